@@ -13,7 +13,7 @@ import type { MemberRun, PeerRecord } from './peer-report.ts'
 import { revisionFloor } from './revision-floor.ts'
 
 /** Version of the cluster's stored records: the identity, the membership and its changes. */
-const formatVersion = 6
+const formatVersion = 7
 /** Number of recent run ids to keep. Older runs can be checked only by their start count. */
 const maxRunIds = 32
 
@@ -23,7 +23,7 @@ export type Retirement =
   | { readonly kind: 'stale'; readonly witness: number; readonly evidence: string }
 
 /** A run of a peer whose evidence against this store has suspended the member. */
-export interface Accuser extends Pick<PeerRecord, 'storageId' | 'starts' | 'runId'> {
+export interface Suspension extends Pick<PeerRecord, 'storageId' | 'starts' | 'runId'> {
   readonly id: number
   readonly evidence: string
 }
@@ -42,7 +42,7 @@ export interface MemberIdentity extends Pick<MemberRun, 'starts' | 'runIds' | 's
   /** The only cluster id to which this founder may agree. */
   readonly proposedId?: string
   readonly retirement?: Retirement
-  readonly accusers?: readonly Accuser[]
+  readonly suspensions?: readonly Suspension[]
   /** Whether the store was restored from a backup and is waiting to bootstrap a new cluster. */
   readonly isRestored?: boolean
   /**
@@ -113,15 +113,15 @@ export function readIdentity(log: LogStore): MemberIdentity | undefined {
 }
 
 /** Describes each mark that retires or suspends the member. */
-export function listMarks({ retirement, accusers = [] }: MemberIdentity): string[] {
-  const marks = accusers.map(({ id, evidence }) => `suspended: according to member ${id}, ${evidence}`)
+export function listMarks({ retirement, suspensions = [] }: MemberIdentity): string[] {
+  const marks = suspensions.map(({ id, evidence }) => `suspended: according to member ${id}, ${evidence}`)
   if (retirement?.kind === 'removed') marks.push('removed from the cluster')
   if (retirement?.kind === 'stale')
     marks.push(`stale: according to member ${retirement.witness}, ${retirement.evidence}`)
   return marks
 }
 
-export function withoutMarks({ retirement, accusers, ...identity }: MemberIdentity): MemberIdentity {
+export function withoutMarks({ retirement, suspensions, ...identity }: MemberIdentity): MemberIdentity {
   return identity
 }
 

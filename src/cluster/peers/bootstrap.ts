@@ -11,12 +11,12 @@ import type { PeerContext } from '../context/member-context.ts'
 import { formatMemberList } from '../context/membership.ts'
 import type { PeerReport } from '../context/peer-report.ts'
 import type { AddressBook } from './address-book.ts'
-import type { Accusations } from './eligibility.ts'
+import type { Eligibility } from './eligibility.ts'
 import { findRollback } from './peer-records.ts'
 
 interface BootstrapDeps {
   readonly addresses: AddressBook
-  readonly accusations: Accusations
+  readonly eligibility: Eligibility
   readonly onChanged: () => void
 }
 
@@ -76,11 +76,11 @@ export class Bootstrap {
 
   #meetCluster(from: number, report: PeerReport, clusterId: string): string | undefined {
     if (clusterId !== this.#context.identity.current.proposedId) {
-      const accusation = this.#hear(from, report, clusterId)
-      if (accusation !== undefined) return accusation
+      const reason = this.#checkOwnId(from, report, clusterId)
+      if (reason !== undefined) return reason
       if (this.founders !== undefined)
         return 'its cluster already exists, but this member is set up to found one. To join, delete this store, omit this member from `members` and set `address`'
-      if (report.standing !== 'learner' || this.#deps.accusations.isAccused) return undefined
+      if (report.standing !== 'learner' || this.#deps.eligibility.isContested) return undefined
     }
     this.#join(clusterId)
     return undefined
@@ -90,16 +90,16 @@ export class Bootstrap {
    * Without a cluster id, this member can check a witness only by its address: a cluster is a stranger unless
    * one of its members answers where `members` says. A sole founder lists nobody, so it must believe anyone.
    */
-  #hear(from: number, { standing, record }: PeerReport, clusterId: string): string | undefined {
+  #checkOwnId(from: number, { standing, record }: PeerReport, clusterId: string): string | undefined {
     const { identity, membership } = this.#context
-    const { addresses, accusations } = this.#deps
+    const { addresses, eligibility } = this.#deps
     const isSoleFounder = this.founders !== undefined && membership.members.size === 1
     if (addresses.isAsConfigured(from)) this.#configuredClusterId = clusterId
     // A peer that still dials a sole founder knows it, even if it cannot confirm its removal yet.
     const isKnown = standing === 'voter' || (isSoleFounder && standing === 'unknown')
     const evidence = isKnown ? 'its peers know a different store' : findRollback(identity.run, record)
     if (isSoleFounder || clusterId === this.#configuredClusterId)
-      return accusations.weigh(from, standing === 'removed', evidence)
+      return eligibility.countWitness(from, standing === 'removed', evidence)
     if (evidence === undefined && standing !== 'removed') return undefined
     return `its cluster ${clusterId} has used this member's id, but has no member at the addresses in \`members\`. If that is this member's cluster, delete this store and join with a new id`
   }

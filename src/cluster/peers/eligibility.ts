@@ -1,5 +1,5 @@
 /**
- * Weighs the reports of peers that this member was removed, or that its store is stale.
+ * Decides whether this member may vote when peers (witnesses) report that it was removed, or that its store is stale.
  *
  * One witness cannot be trusted, because it may run on a wrong volume. It cannot be ignored either, because
  * it may be the only member that has seen what this store lacks. From here, the two cases look the same:
@@ -14,15 +14,15 @@
  * witness returns on another volume that has no such evidence. A sole voter needs no peer in order to commit,
  * so only retirement stops it.
  */
-import type { Accuser, Retirement } from '../context/identity.ts'
+import type { Retirement, Suspension } from '../context/identity.ts'
 import type { PeerContext } from '../context/member-context.ts'
 import { hasSoleVoter, isVoter, votersOf } from '../context/membership.ts'
 import type { PeerReport } from '../context/peer-report.ts'
 import { findFork, findRollback } from './peer-records.ts'
 
-export class Accusations {
+export class Eligibility {
   readonly #context: PeerContext
-  /** The peers whose latest report in this run accuses this member, of what, and at which tick. */
+  /** The peers whose latest report in this run calls this member stale or removed, and its tick. */
   readonly #witnesses = new Map<number, { readonly kind: Retirement['kind']; readonly at: number }>()
 
   constructor(context: PeerContext) {
@@ -34,52 +34,52 @@ export class Accusations {
     const isRecent = [...this.#witnesses.values()].some(
       ({ kind, at }) => kind === 'stale' && at >= ticks - 2 * electionTicks,
     )
-    return isRecent || this.#accusers.length > 0
+    return isRecent || this.#suspensions.length > 0
   }
 
-  /** Whether any peer has accused this member in this run, and has not withdrawn it. */
-  get isAccused(): boolean {
+  /** Whether any peer has called this member stale or removed in this run, and has not withdrawn it. */
+  get isContested(): boolean {
     return this.#witnesses.size > 0
   }
 
   /** The reasons for the suspension, by witness. They remain while the witness is down. */
   get reasons(): Map<number, string> {
-    return new Map(this.#accusers.map(({ id, evidence }) => [id, formatSuspicion(evidence)]))
+    return new Map(this.#suspensions.map(({ id, evidence }) => [id, formatSuspicion(evidence)]))
   }
 
-  get #accusers(): readonly Accuser[] {
-    return this.#context.identity.current.accusers ?? []
+  get #suspensions(): readonly Suspension[] {
+    return this.#context.identity.current.suspensions ?? []
   }
 
   /**
-   * Weighs the report of a peer of this cluster that has passed the identity check. Returns the reason for
+   * Acts on the report of a peer of this cluster that has passed the identity check. Returns the reason for
    * rejecting that peer, if any.
    *
    * @throws {MemberRemovedError} If enough peers report that this member was removed.
    * @throws {StaleStoreError} If enough peers have evidence that this member's store has lost data.
    */
-  hear(from: number, report: PeerReport): string | undefined {
+  checkReport(from: number, report: PeerReport): string | undefined {
     const { identity, membership } = this.#context
     // This member keeps no record of a removed peer, so it cannot check that witness.
     if (membership.removed.includes(from)) return undefined
     const evidence = findRollback(identity.run, report.record)
     if (membership.members.has(from)) this.#updateSuspension(from, report, evidence)
-    return this.weigh(from, report.standing === 'removed', evidence)
+    return this.countWitness(from, report.standing === 'removed', evidence)
   }
 
-  /** Like {@link hear}, for a store that has no cluster yet, and therefore no vote to suspend. */
-  weigh(from: number, isRemoved: boolean, evidence: string | undefined): string | undefined {
+  /** Like {@link checkReport}, for a store that has no cluster yet, and therefore no vote to suspend. */
+  countWitness(from: number, isRemoved: boolean, evidence: string | undefined): string | undefined {
     this.#witnesses.delete(from)
     if (isRemoved) {
-      this.#accuse(from, { kind: 'removed' })
+      this.#addWitness(from, { kind: 'removed' })
       return 'it reports that this member was removed, but no majority confirms that. If it is true, stop this member. Otherwise check the volume of that peer'
     }
     if (evidence === undefined) return undefined
-    this.#accuse(from, { kind: 'stale', witness: from, evidence })
+    this.#addWitness(from, { kind: 'stale', witness: from, evidence })
     return formatSuspicion(evidence)
   }
 
-  #accuse(from: number, retirement: Retirement): void {
+  #addWitness(from: number, retirement: Retirement): void {
     const { id, identity, membership, ticks, health } = this.#context
     this.#witnesses.set(from, { kind: retirement.kind, at: ticks })
     // A new store knows only the founders, whom the cluster may have replaced.
@@ -97,7 +97,7 @@ export class Accusations {
   }
 
   #updateSuspension(from: number, report: PeerReport, evidence: string | undefined): void {
-    const known = this.#accusers.find(({ id }) => id === from)
+    const known = this.#suspensions.find(({ id }) => id === from)
     // The same volume cannot withdraw its evidence, but may have lost it in a crash.
     if (known ? findFork(report, known) === undefined : evidence === undefined) return
     const {
@@ -105,9 +105,9 @@ export class Accusations {
       starts,
       runIds: [runId = 0],
     } = report
-    const accusers = this.#accusers.filter((accuser) => accuser !== known)
-    if (evidence !== undefined) accusers.push({ id: from, storageId, starts, runId, evidence })
-    this.#context.identity.update({ accusers })
+    const suspensions = this.#suspensions.filter((suspension) => suspension !== known)
+    if (evidence !== undefined) suspensions.push({ id: from, storageId, starts, runId, evidence })
+    this.#context.identity.update({ suspensions })
   }
 }
 

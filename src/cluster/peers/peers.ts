@@ -23,7 +23,7 @@ import {
 } from '../context/peer-report.ts'
 import { AddressBook } from './address-book.ts'
 import { Bootstrap } from './bootstrap.ts'
-import { Accusations } from './eligibility.ts'
+import { Eligibility } from './eligibility.ts'
 import { findRollback, PeerRecords } from './peer-records.ts'
 
 const maxReportIntervalTicks = 5
@@ -43,7 +43,7 @@ export class Peers {
   readonly bootstrap: Bootstrap
   readonly records: PeerRecords
   readonly #context: PeerContext
-  readonly #accusations: Accusations
+  readonly #eligibility: Eligibility
   readonly #contacts = new Map<number, Contact>()
   readonly #reachable = new Set<number>()
   readonly #rejections = new Map<number, { readonly reason: string; readonly at: number }>()
@@ -55,17 +55,17 @@ export class Peers {
     this.#context = context
     this.records = new PeerRecords(context)
     this.addresses = new AddressBook(context)
-    this.#accusations = new Accusations(context)
+    this.#eligibility = new Eligibility(context)
     this.bootstrap = new Bootstrap(context, {
       addresses: this.addresses,
-      accusations: this.#accusations,
+      eligibility: this.#eligibility,
       onChanged: () => this.broadcastReport(),
     })
   }
 
   /** The reasons for which peers are currently rejected, by id. */
   get rejections(): Map<number, string> {
-    const reasons = this.#accusations.reasons
+    const reasons = this.#eligibility.reasons
     for (const [id, { reason }] of this.#rejections) reasons.set(id, reason)
     return reasons
   }
@@ -128,7 +128,7 @@ export class Peers {
     return encodeMessage({ kind, runId: this.#context.identity.runId, body })
   }
 
-  /** Returns the parts of a message if its sender is admitted. Throws like {@link Accusations.hear}. */
+  /** Returns the parts of a message if its sender is admitted. Throws like {@link Eligibility.checkReport}. */
   receive(from: number, bytes: Uint8Array): ReceivedMessage | undefined {
     const message = decodeMessage(bytes)
     if (message === undefined) return undefined
@@ -216,7 +216,7 @@ export class Peers {
   #onReport(from: number, report: PeerReport | undefined): void {
     this.addresses.heard(from)
     const reason = this.#check(from, report)
-    const { isSuspended } = this.#accusations
+    const { isSuspended } = this.#eligibility
     if (isSuspended) for (const id of this.#contacts.keys()) this.#forget(id)
     const { clusterId } = this.#context.identity.current
     if (reason !== undefined) this.#reject(from, reason)
@@ -242,7 +242,7 @@ export class Peers {
     this.records.noteProgress()
     const mismatch = checkPeer(this.#context, from, report, this.records.get(from))
     if (mismatch !== undefined || report.clusterId === undefined) return mismatch
-    return this.#accusations.hear(from, report)
+    return this.#eligibility.checkReport(from, report)
   }
 
   #reject(peer: number, reason: string): void {

@@ -276,7 +276,7 @@ export const clusterBugs: Readonly<Record<string, ClusterBug>> = {
     edits: [
       [
         'cluster/peers/bootstrap.ts',
-        "accusations.weigh(from, standing === 'removed', evidence)",
+        "eligibility.countWitness(from, standing === 'removed', evidence)",
         'undefined',
       ],
       [

@@ -211,9 +211,15 @@ export function usableRange(node: NodeStores, gaps: readonly Gap[], mustRebase =
   const from = indexAfter(base)
   const isMatch = term(base.index) === base.term
   if (from < prefix.from || (from <= prefix.to && isMatch && !mustRebase)) return prefix
-  // If the entry at the base or the table of terms is lost, the next entry's term decides.
-  const isBaseLost = term(base.index) === 0 || gaps.some((gap) => gap.from < from && from <= gap.to)
-  return isMatch || (isBaseLost && term(from) >= base.term)
-    ? { ...runFrom(from, true), base }
-    : { from, to: from, base }
+  // The log restarts after the base, B. Its later entries survive only if they continue the history of B:
+  //
+  //                   B          with B in term 2
+  //     terms   1  2  2  2  3    kept: the log has the same entry at B
+  //             1  1  1  1  3    dropped: it has another, so the rest follows a deposed leader's entry
+  //             1  ?  ?  2  3    kept: the term at B is lost, and the next entry can follow B
+  //             1  ?  ?  1  1    dropped: the term at B is lost, but terms never decrease
+  const isTermUnknown = term(base.index) === 0
+  const isBaseInGap = gaps.some((gap) => gap.from < from && from <= gap.to)
+  const canFollowBase = (isTermUnknown || isBaseInGap) && term(from) >= base.term
+  return isMatch || canFollowBase ? { ...runFrom(from, true), base } : { from, to: from, base }
 }

@@ -210,7 +210,7 @@ forEachProtocol((protocol, test) => {
       node.powerOff()
       await node.start()
       // One tick in a single step, so that the next calls meet a member that has barely started.
-      node.process?.rush(1)
+      node.process?.advanceClock(1)
       await cluster.deliver()
     }
     expect(acked).toBeGreaterThan(0)

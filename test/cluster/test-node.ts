@@ -123,7 +123,7 @@ export class TestNode extends Host {
         this.disk.advanceTime(stepMs)
         if (this.isTickDue) this.supervisor.tick()
       },
-      rush: (ticks) => {
+      advanceClock: (ticks) => {
         for (let tick = 0; tick < ticks; tick++) {
           this.#nowMs += tickMs
           this.supervisor.tick()

@@ -239,7 +239,7 @@ class MemberProcess implements HostProcess {
     this.#member?.tick()
   }
 
-  rush(ticks: number): void {
+  advanceClock(ticks: number): void {
     this.#wasFaulty = true
     for (let tick = 0; tick < ticks; tick++) {
       this.#nowMs += tickMs

@@ -190,7 +190,7 @@ export class EngineProcess implements HostProcess {
     this.#checkWrite()
   }
 
-  rush(ticks: number): void {
+  advanceClock(ticks: number): void {
     const { disk } = this.#host.volume
     for (let tick = 0; tick < ticks; tick++) {
       disk.advanceTime(tickMs)
@@ -252,7 +252,7 @@ export class EngineProcess implements HostProcess {
     if (this.#urgentTicks === 0 || this.#host.open?.log.hasPendingWrites) return
     for (let tick = 0; tick < 20 && this.#urgentTicks > 0; tick++) {
       this.#urgentTicks -= 1
-      this.rush(1)
+      this.advanceClock(1)
     }
   }
 

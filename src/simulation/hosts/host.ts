@@ -23,7 +23,7 @@ export interface HostProcess {
   start(): Promise<void>
   step(): void
   /** Makes the monotonic clock and the tick timer run ahead. */
-  rush(ticks: number): void
+  advanceClock(ticks: number): void
   /** Closes the program cleanly, and keeps the host down for `durationSteps` afterward. */
   shutDown(durationSteps: number): Promise<void>
   /** Cuts a dead process off from the network, its clients and the history. */
@@ -118,7 +118,7 @@ export abstract class Host<W extends Environment = Environment, P extends HostPr
 
   /** Runs the clock ahead by an election timeout. */
   campaign(): void {
-    this.process?.rush(20)
+    this.process?.advanceClock(20)
   }
 
   crash({ isPowerLost, durationSteps }: Pick<CrashEvent, 'isPowerLost' | 'durationSteps'>): void {

@@ -130,7 +130,7 @@ export abstract class SimulatedCluster<H extends Host, W extends Environment<H>>
       }
       case 'clock':
         host.skewMs += event.wallMs
-        process?.rush(event.ticks)
+        process?.advanceClock(event.ticks)
         break
       case 'isolate':
         timeline.after(event.durationSteps, network.isolate(id))

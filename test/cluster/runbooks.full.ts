@@ -1,0 +1,116 @@
+/** Follows the procedures of docs/operate.md with the `holdfast` command, on real files. */
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { expect, onTestFinished, vi } from 'vitest'
+import type { Protocol } from '../../src/base/index.ts'
+import { openMember } from '../../src/cluster/index.ts'
+import { MemoryNetwork } from '../../src/network/index.ts'
+import { run } from '../cli/command.ts'
+import { temporaryDirectory } from '../temporary-directory.ts'
+import { forEachProtocol } from './engines/engine-test.ts'
+import { Puts } from './puts.ts'
+
+const timeoutMs = 60_000
+
+function createSite(protocol: Protocol) {
+  const [home, network] = [temporaryDirectory(), new MemoryNetwork()]
+  const copy = join(home, 'copy')
+  async function open(id: number, founders = [1, 2, 3]) {
+    const [machine, directory, address] = [new Puts(), join(home, `${id}`), `member-${id}:1`]
+    const member = await openMember({
+      protocol,
+      id,
+      directory,
+      address,
+      machine,
+      timeoutMs,
+      cluster: `founded-by-${founders[0]}`,
+      members: Object.fromEntries(founders.map((founder) => [founder, `member-${founder}:1`])),
+      transport: network.transport(),
+      create: 'if-cluster-is-new',
+      onEvent() {},
+    })
+    onTestFinished(() => member.close())
+    return { member, machine, directory, address, put: (value = 'a') => member.propose({ key: 'a', value }) }
+  }
+  async function restoreCopy() {
+    await holdfast(0, 'restore', copy, join(home, '11'), '--new-cluster')
+    return await open(11, [11])
+  }
+  return { copy, open, restoreCopy }
+}
+
+/** Checks the exit code, and returns the output. */
+async function holdfast(expectedCode: number, ...words: string[]): Promise<string> {
+  const { code, stdout, stderr } = await run(words)
+  expect(code, stdout + stderr).toBe(expectedCode)
+  return stdout + stderr
+}
+
+/** Writes ten commands, and corrupts the first in the member's newest segment. */
+async function damageLog({ directory, put }: { directory: string; put(value?: string): Promise<number> }) {
+  await put('marker')
+  for (let count = 1; count < 10; count++) await put()
+  for (const name of readdirSync(directory).filter((name) => name.startsWith('segment-'))) {
+    const bytes = readFileSync(join(directory, name))
+    const offset = bytes.indexOf('marker')
+    if (offset >= 0)
+      writeFileSync(join(directory, name), bytes.subarray(0, offset + 1).fill(0, offset), { flag: 'r+' })
+  }
+  await holdfast(1, 'verify', directory)
+  await holdfast(0, 'status', directory)
+}
+
+forEachProtocol((protocol, test) => {
+  test('backs up a diverged member, and rebuilds it with the commands that it prints', async () => {
+    const { copy, open, restoreCopy } = createSite(protocol)
+    const [healthy, , victim] = await Promise.all([open(1), open(2), open(3)])
+    await victim.put()
+    // Only the checksum that follows the snapshot may differ, or the member could stop before it has one.
+    victim.machine.values.set('only here', 'kept')
+    await victim.member.snapshot()
+    victim.machine.count += 100
+    await healthy.put()
+    await vi.waitFor(() => expect(victim.member.status.state).toBe('failed'), timeoutMs)
+    const advice = await holdfast(1, 'status', victim.directory)
+    expect(await holdfast(3, 'backup', victim.directory, copy)).toMatch(/has diverged.*--allow-stale/s)
+    await holdfast(0, 'backup', victim.directory, copy, '--allow-stale')
+
+    const values: Record<string, string> = { DIR: healthy.directory, ID: '4', 'HOST:PORT': 'member-4:1' }
+    const [remove = [], add = []] = [...advice.matchAll(/"holdfast (.*?)"/g)].map(([, command = '']) =>
+      command.split(' ').map((word) => values[word] ?? word),
+    )
+    await victim.member.close()
+    await holdfast(0, ...remove)
+    const successor = await open(4)
+    await holdfast(0, ...add)
+    expect(await successor.put()).toBe(3)
+    expect(Object.keys(successor.member.status.members)).toEqual(['1', '2', '4'])
+    expect((await restoreCopy()).machine.values.get('only here')).toBe('kept')
+  })
+
+  test('replaces a ready member that fails verify', async () => {
+    const { open } = createSite(protocol)
+    const [healthy, , victim] = await Promise.all([open(1), open(2), open(3)])
+    await Promise.all([healthy.member.ready(), victim.member.ready()])
+    await damageLog(victim)
+    await holdfast(0, 'verify', healthy.directory)
+    await victim.member.close()
+    await expect(open(3)).rejects.toThrow('cannot repair its store')
+    await holdfast(0, 'members', healthy.directory, 'remove', '3')
+    const successor = await open(4)
+    await holdfast(0, 'members', healthy.directory, 'add', '4', successor.address)
+    expect(await successor.put()).toBe(11)
+    await holdfast(0, 'verify', successor.directory)
+  })
+
+  test('a snapshot lets salvage keep every write of a sole member that fails verify', async () => {
+    const { copy, open, restoreCopy } = createSite(protocol)
+    const sole = await open(1, [1])
+    await damageLog(sole)
+    await sole.member.snapshot()
+    await sole.member.close()
+    await holdfast(1, 'salvage', sole.directory, copy)
+    expect(await (await restoreCopy()).put()).toBe(11)
+  })
+})

@@ -127,6 +127,7 @@ export interface KeyValue extends AsyncDisposable {
    * the member reopens or repairs its store. It ends on {@link close}.
    *
    * @throws {ClosedError} If the member stops for another reason.
+   * @throws {MemberFailedError} If the member's state has diverged.
    */
   watch(prefix?: KeyValueData, options?: WatchOptions): AsyncGenerator<WatchEvent, void, undefined>
   /**
@@ -141,6 +142,7 @@ export interface KeyValue extends AsyncDisposable {
    *   if writes are too slow for `ttlMs`.
    * @throws {MemberTimeoutError} If the lock was not acquired within `timeoutMs`.
    * @throws {ClosedError} If the member stops during the wait.
+   * @throws {MemberFailedError} If the member's state has diverged.
    * @throws {QuotaExceededError} If the store has no room for the key.
    */
   withLock<T>(name: KeyValueData, work: LockTask<T>, options?: LockOptions): Promise<T>

@@ -7,7 +7,7 @@ import {
   OverloadedError,
   ResultLostError,
 } from '../../replica/index.ts'
-import { MemberFailedError } from '../context/errors.ts'
+import { MemberFailedError, StateDivergedError } from '../context/errors.ts'
 import { abortable } from '../context/waits.ts'
 
 export const retryMs = 100
@@ -25,6 +25,7 @@ const transientErrors = [
 ]
 
 export function isTransient(error: unknown): boolean {
+  if (error instanceof MemberFailedError && error.cause instanceof StateDivergedError) return false
   return transientErrors.some((type) => error instanceof type)
 }
 

@@ -9,7 +9,7 @@ import {
   type LockOptions,
   MemberTimeoutError,
 } from '../../../src/cluster/index.ts'
-import { QuotaExceededError } from '../../../src/kv/index.ts'
+import { type KeyValueStore, QuotaExceededError } from '../../../src/kv/index.ts'
 import { forEachProtocol, engineTest as test } from '../engines/engine-test.ts'
 import { advanceWallClock, createCluster, startThree } from './key-value-cluster.ts'
 
@@ -238,6 +238,19 @@ test('a waiter that never learns the outcome of its writes does not keep its pla
     .withLock('lock', () => undefined, { timeoutMs: 30_000 })
     .finally(() => failpoints.disarm('log.journal.write'))
   expect(await waiting).toBe('done')
+})
+
+test('a wait and a watch end when their member diverges, because it will not reopen', async () => {
+  const { follower, other } = await startThree({ onEvent: () => undefined })
+  const holder = await hold(other)
+  const watch = follower.watch('unused')
+  await watch.next()
+  const outcomes = Promise.allSettled([hold(follower), watch.next()])
+  vi.spyOn(follower.store as KeyValueStore, 'checksum').mockReturnValue(1)
+  await other.put('k', 'v')
+  const diverged = { reason: { cause: { code: 'HOLDFAST_STATE_DIVERGED' } } }
+  expect(await outcomes).toMatchObject([diverged, diverged])
+  await holder.finish()
 })
 
 test('waits for a release without a quorum only until the lock has run out', async () => {

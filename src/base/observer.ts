@@ -127,19 +127,6 @@ export interface MemberStats {
   readonly followerLags: ReadonlyMap<number, number>
 }
 
-/** A counter, a gauge, or a gauge with one series for each value of a `label`. */
-export type MemberMetric = { readonly name: string; readonly help: string } & (
-  | { readonly count: 'leaderChanges' | 'stepDowns' | 'snapshotSendFailures' | 'repairs' }
-  | MemberGauge<number | undefined>
-  | (MemberGauge<Iterable<readonly [label: string | number, value: number]>> & { readonly label: string })
-)
-
-/** Reads a value from each member's statistics, and combines those that share a `log` label. */
-interface MemberGauge<Value> {
-  readonly aggregator: 'sum' | 'max' | 'min'
-  readonly read: (stats: MemberStats) => Value
-}
-
 /** Outcomes of a proposal. `not_committed` guarantees that it had no effect, and `unknown` does not. */
 export const proposalOutcomes = ['applied', 'not_committed', 'unknown'] as const
 
@@ -170,7 +157,7 @@ export type OpenEvent =
   | (Opened<'log', LogStats> & Recovered)
   | (Opened<'state', StateStats> & Recovered)
   | Opened<'replica', ReplicaStats>
-  | (Opened<'member', MemberStats> & { readonly metrics: readonly MemberMetric[] })
+  | Opened<'member', MemberStats>
 
 /** A store has been closed, including by `simulateCrash()`, or has failed to open. */
 export interface CloseEvent {

@@ -1,13 +1,9 @@
 /** Connects store events to a prom-client registry. */
 
 import { Counter, Gauge, Histogram, type Metric } from 'prom-client'
-import {
-  InvalidArgumentError,
-  type MemberMetric,
-  type OperationEvent,
-  type StoreObserver,
-} from '../base/index.ts'
-import { defineMemberMetric, type MetricDefinition, metricDefinitions } from './definitions.ts'
+import { InvalidArgumentError, type OperationEvent, type StoreObserver } from '../base/index.ts'
+import type { MetricDefinition } from './collectors.ts'
+import { metricDefinitions } from './definitions.ts'
 import { LogCounters } from './log-counters.ts'
 
 /** A prom-client `Registry`, version 14 or later. */
@@ -41,8 +37,7 @@ const durationBuckets = [0.001, 0.005, 0.01, 0.025, 0.1, 0.25, 0.5, 1, 2.5, 10]
  * Registers Holdfast's metrics and returns the observer that updates them. Pass the observer to every store
  * and to the layers above it. Repeated calls with the same registry and prefix share one set of metrics.
  *
- * A log's series are exported while it is open. After a failure, they remain until the process exits. The
- * metrics of cluster members are registered when the first one opens.
+ * A log's series are exported while it is open. After a failure, they remain until the process exits.
  *
  * @throws {InvalidArgumentError} If `registry` or `prefix` is invalid, or another metric already uses one of
  *   the names. Nothing is registered.
@@ -55,8 +50,8 @@ export function createMetrics({
   checkRegistry(registry)
   checkPrefix(prefix)
   const shared = sharedMetrics(registry)
-  const metrics = shared.get(prefix) ?? new LogMetrics(registry, prefix)
-  metrics.register()
+  const metrics = shared.get(prefix) ?? new LogMetrics(prefix)
+  metrics.register(registry)
   shared.set(prefix, metrics)
   return metrics.observer(perLog)
 }
@@ -66,7 +61,6 @@ export function createMetrics({
  * their signatures must stay compatible.
  */
 class LogMetrics {
-  readonly #registry: MetricsRegistry
   readonly #prefix: string
   readonly #counters = new Map<string, LogCounters>()
   readonly #histograms: { histogram: Histogram; observes: (event: OperationEvent) => boolean }[] = []
@@ -74,19 +68,17 @@ class LogMetrics {
   readonly #observers = { perLog: this.#createObserver(undefined), all: this.#createObserver(allLogs) }
   #scraped: readonly LogCounters[] | undefined
   /** Metrics keyed by prefixed name. */
-  readonly #metrics: Map<string, Metric>
+  readonly #metrics: ReadonlyMap<string, Metric>
 
-  constructor(registry: MetricsRegistry, prefix: string) {
-    this.#registry = registry
+  constructor(prefix: string) {
     this.#prefix = prefix
     this.#metrics = new Map(
       metricDefinitions.map((definition) => [prefix + definition.name, this.#createMetric(definition)]),
     )
   }
 
-  /** Registers the metrics that the registry lacks. Registers none if any name conflicts. */
-  register(): void {
-    const registry = this.#registry
+  /** Registers the metrics that `registry` lacks. Registers none if any name conflicts. */
+  register(registry: MetricsRegistry): void {
     const missing = [...this.#metrics].filter(([name, metric]) => {
       const found = registry.getSingleMetric(name)
       if (found === undefined || found === metric) return found === undefined
@@ -106,10 +98,7 @@ class LogMetrics {
 
   #createObserver(label: string | undefined): StoreObserver {
     return {
-      onOpen: (event) => {
-        this.#countersFor(label ?? event.log).recordOpen(event)
-        if (event.store === 'member') this.#addMemberMetrics(event.metrics)
-      },
+      onOpen: (event) => this.#countersFor(label ?? event.log).recordOpen(event),
       onClose: (event) => this.#countersFor(label ?? event.log).recordClose(event),
       onFailure: (event) => this.#countersFor(label ?? event.log).recordFailure(event),
       onOperation: (event) => {
@@ -118,14 +107,6 @@ class LogMetrics {
           if (observes(event)) histogram.observe(event.durationMs / 1000)
       },
     }
-  }
-
-  #addMemberMetrics(metrics: readonly MemberMetric[]): void {
-    for (const metric of metrics) {
-      const name = this.#prefix + metric.name
-      if (!this.#metrics.has(name)) this.#metrics.set(name, this.#createMetric(defineMemberMetric(metric)))
-    }
-    this.register()
   }
 
   #countersFor(label: string): LogCounters {

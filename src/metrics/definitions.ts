@@ -1,40 +1,23 @@
-/** The table of the toolkit's metrics. Tests check the documentation, alerts and dashboard against it. */
+/** The table of all metrics. Tests check the documentation, alerts and dashboard against it. */
 
 import { failpoints } from '../../failpoints/index.ts'
-import type {
-  LogStats,
-  MemberMetric,
-  MemberStats,
-  OperationEvent,
-  ReplicaStats,
-  StateStats,
-} from '../base/index.ts'
-import type { FailureCounter, LogCounters, LogStores } from './log-counters.ts'
-import type { StoreTracker } from './store-tracker.ts'
+import type { LogStats, ReplicaStats, StateStats } from '../base/index.ts'
+import {
+  type Collect,
+  collectPerLog,
+  counter,
+  gauge,
+  hasMember,
+  type MetricDefinition,
+  type Sample,
+  type StoreGauge,
+  storeGauge,
+} from './collectors.ts'
+import type { FailureCounter, LogCounters } from './log-counters.ts'
+import { memberDefinitions } from './member-definitions.ts'
 import { packageVersion } from './version.ts'
 
-/** The function that combines the values of stores with the same label, or of `node:cluster` workers. */
-type MetricAggregator = 'sum' | 'max' | 'min'
-
-type Sample = readonly [labels: Readonly<Record<string, string>>, value: number]
-
-type Collect = (logs: readonly LogCounters[]) => Sample[]
-
-export interface MetricDefinition {
-  /** The name without the prefix. */
-  readonly name: string
-  readonly type: 'counter' | 'gauge' | 'histogram'
-  readonly labels: readonly string[]
-  /** The description, including the unit. */
-  readonly help: string
-  readonly aggregator: MetricAggregator
-  /** Returns the current samples of a counter or gauge. */
-  readonly collect?: Collect
-  /** Returns whether a histogram observes the duration of `event`. */
-  readonly observes?: (event: OperationEvent) => boolean
-}
-
-/** In the order of `docs/reference/metrics.md`. */
+/** All metrics, in the order of `docs/reference/metrics.md`. */
 export const metricDefinitions: readonly MetricDefinition[] = [
   {
     ...gauge('failed', 'max', ['log', 'store']),
@@ -251,17 +234,10 @@ export const metricDefinitions: readonly MetricDefinition[] = [
     help: 'Process start time in seconds since the Unix epoch, labeled with the Holdfast version.',
     collect: () => [[{ version: packageVersion }, startedAt]],
   },
+  ...memberDefinitions,
 ]
 
 const startedAt = Math.round(performance.timeOrigin / 1000)
-
-function counter(name: string, labels: readonly string[] = ['log']) {
-  return { name, type: 'counter', labels, aggregator: 'sum' } as const
-}
-
-function gauge(name: string, aggregator: MetricAggregator, labels: readonly string[] = ['log']) {
-  return { name, type: 'gauge', labels, aggregator } as const
-}
 
 /** All logs share one histogram, because per-log histograms would dominate the series count. */
 function histogram(name: string) {
@@ -270,19 +246,6 @@ function histogram(name: string) {
 
 function hasLog({ stores }: LogCounters): boolean {
   return stores.log.wasOpened
-}
-
-function hasMember({ stores }: LogCounters): boolean {
-  return stores.member.wasOpened
-}
-
-/** Collects one sample per log, omitting logs for which `read` returns `undefined`. */
-function collectPerLog(read: (counters: LogCounters) => number | undefined): Collect {
-  return (logs) =>
-    logs.flatMap((counters): Sample[] => {
-      const value = read(counters)
-      return value === undefined ? [] : [[{ log: counters.log }, value]]
-    })
 }
 
 function collectFailures(read: (failures: FailureCounter) => number | undefined): Collect {
@@ -295,11 +258,6 @@ function collectFailures(read: (failures: FailureCounter) => number | undefined)
     )
 }
 
-/** A gauge computed from the statistics of the open stores of one kind. */
-interface StoreGauge<Stats> extends Pick<MetricDefinition, 'name' | 'aggregator' | 'help'> {
-  readonly read: (stats: Stats, recoverySeconds: number) => number | undefined
-}
-
 function logGauge(definition: StoreGauge<LogStats>): MetricDefinition {
   return storeGauge(({ log }) => log, definition)
 }
@@ -310,59 +268,4 @@ function stateGauge(definition: StoreGauge<StateStats>): MetricDefinition {
 
 function replicaGauge(definition: StoreGauge<ReplicaStats>): MetricDefinition {
   return storeGauge(({ replica }) => replica, definition)
-}
-
-export function defineMemberMetric(metric: MemberMetric): MetricDefinition {
-  const { name, help } = metric
-  if ('count' in metric) {
-    const collect = collectPerLog((counters) =>
-      hasMember(counters) ? counters.memberCount(metric.count) : undefined,
-    )
-    return { ...counter(name), help, collect }
-  }
-  if (!('label' in metric)) return storeGauge(({ member }) => member, metric)
-  const { label, aggregator, read } = metric
-  return {
-    ...gauge(name, aggregator, ['log', label]),
-    help,
-    collect: collectMembersBy(label, aggregator, read),
-  }
-}
-
-/** Collects one sample per log and value of `label`. `read` returns pairs of label value and sample value. */
-function collectMembersBy(
-  label: string,
-  aggregator: MetricAggregator,
-  read: (stats: MemberStats) => Iterable<readonly [string | number, number]>,
-): Collect {
-  return (logs) =>
-    logs.flatMap(({ log, stores }) => {
-      const all = new Map<string, number>()
-      for (const { stats } of stores.member.readings)
-        for (const [key, value] of stats === undefined ? [] : read(stats))
-          all.set(`${key}`, combine[aggregator]([value, all.get(`${key}`) ?? 0]))
-      return [...all].map(([key, value]): Sample => [{ log, [label]: key }, value])
-    })
-}
-
-function storeGauge<Stats>(
-  select: (stores: LogStores) => StoreTracker<Stats>,
-  { name, aggregator, help, read }: StoreGauge<Stats>,
-): MetricDefinition {
-  const collect = collectPerLog(({ stores }) => {
-    const { readings } = select(stores)
-    // Most logs have no state machine, replica or member.
-    if (readings.length === 0) return undefined
-    const values = readings.flatMap(
-      ({ stats, recoverySeconds }) => (stats && read(stats, recoverySeconds)) ?? [],
-    )
-    return values.length === 0 ? undefined : combine[aggregator](values)
-  })
-  return { ...gauge(name, aggregator), help, collect }
-}
-
-const combine: Readonly<Record<MetricAggregator, (values: readonly number[]) => number>> = {
-  sum: (values) => values.reduce((sum, value) => sum + value, 0),
-  max: (values) => Math.max(...values),
-  min: (values) => Math.min(...values),
 }

@@ -60,7 +60,7 @@ export interface LogStores {
 /** The statistics that a member counts from 0 each time that it opens. */
 const noMemberCounts = { leaderChanges: 0, stepDowns: 0, snapshotSendFailures: 0 }
 
-type MemberCount = keyof typeof noMemberCounts
+export type MemberCount = keyof typeof noMemberCounts
 
 /** How long the counters of a closed log are kept for a reopen. The limit bounds memory. */
 const retentionMs = 10 * 60_000
@@ -119,8 +119,7 @@ export class LogCounters {
   }
 
   /** Returns the total of `name` over the open and closed members. */
-  memberCount(name: MemberCount | 'repairs'): number {
-    if (name === 'repairs') return this.repairs
+  memberCount(name: MemberCount): number {
     const { readings } = this.stores.member
     return readings.reduce((sum, { stats }) => sum + (stats?.[name] ?? 0), this.#memberCounts[name])
   }

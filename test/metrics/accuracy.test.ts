@@ -5,7 +5,6 @@ import { Registry } from 'prom-client'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { FailpointRegistry } from '../../failpoints/index.ts'
 import type { MemberStats } from '../../src/base/index.ts'
-import { memberMetrics } from '../../src/cluster/member/member-metrics.ts'
 import { type FileSystem, nodeFileSystem } from '../../src/files/index.ts'
 import { FileStateMachine, LmdbStateMachine } from '../../src/kv/index.ts'
 import { MemoryLog, openLog } from '../../src/log/index.ts'
@@ -197,7 +196,7 @@ test('a failed member keeps its series, and its counters continue after a reopen
     rejectedPeers: 0,
     followerLags: new Map([[2, 5]]),
   })
-  options.observer.onOpen?.({ ...member, stats, metrics: memberMetrics })
+  options.observer.onOpen?.({ ...member, stats })
   options.observer.onClose?.({ ...member, hasFailed: true })
   options.observer.onClose?.({ ...member, hasFailed: true, wasOpening: true })
   const series = await scrape(registry)
@@ -211,7 +210,7 @@ test('a failed member keeps its series, and its counters continue after a reopen
     'leader_changes_total{log="log"}': 2,
   })
   expect(series.has('follower_lag_entries{log="log",member="2"}')).toBe(false)
-  options.observer.onOpen?.({ ...member, stats, metrics: memberMetrics })
+  options.observer.onOpen?.({ ...member, stats })
   expect(Object.fromEntries(await scrape(registry))).toMatchObject({
     'failed{log="log",store="member"}': 0,
     'leader_changes_total{log="log"}': 4,

@@ -2,11 +2,9 @@
 import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import { failureReasons } from '../../src/base/index.ts'
-import { memberMetrics } from '../../src/cluster/member/member-metrics.ts'
-import { defineMemberMetric, metricDefinitions } from '../../src/metrics/definitions.ts'
+import { metricDefinitions } from '../../src/metrics/definitions.ts'
 import { packageVersion } from '../../src/metrics/version.ts'
 
-const definitions = [...metricDefinitions, ...memberMetrics.map(defineMemberMetric)]
 const text = (path: string) => readFileSync(new URL(`../../${path}`, import.meta.url), 'utf8')
 const rules = text('monitoring/holdfast.rules.yml')
 const dashboard = text('monitoring/dashboard.json')
@@ -17,7 +15,7 @@ test('packageVersion is the version in package.json', () => {
 })
 
 test('the table in docs/reference/metrics.md matches the definitions', () => {
-  const rows = definitions.map(
+  const rows = metricDefinitions.map(
     ({ name, type, labels, help }) => `| \`${name}\` | ${type} | ${labels.join(', ')} | ${help} |`,
   )
   const found = text('docs/reference/metrics.md').match(/^\| `\w+` \| (counter|gauge|histogram) \|.*$/gm)
@@ -46,5 +44,5 @@ test('each alert has a test in which it fires', () => {
 test('the rules and the dashboard use only defined metrics', () => {
   const named = [...(rules + dashboard).matchAll(/\bholdfast_(\w+?)(?:_bucket)?\b/g)].map(([, name]) => name)
   expect(named).toContain('failures_total')
-  expect(named.filter((used) => !definitions.some(({ name }) => name === used))).toStrictEqual([])
+  expect(named.filter((used) => !metricDefinitions.some(({ name }) => name === used))).toStrictEqual([])
 })

@@ -23,7 +23,6 @@ import { MemberDamagedError } from '../context/errors.ts'
 import type { MemberLocation, PeerContext } from '../context/member-context.ts'
 import { resolveMemberLimits } from '../context/member-tuning.ts'
 import { Peers } from '../peers/peers.ts'
-import { memberMetrics } from './member-metrics.ts'
 import { describeIdleMember, type MemberStatus, toMemberStats } from './member-status.ts'
 import type { MemberDeps } from './running-member.ts'
 
@@ -114,9 +113,7 @@ export class RepairRun implements TransportReceiver {
   start(): void {
     const { store, observer } = this.#deps
     const stats = (): MemberStats => toMemberStats(this.status)
-    notify(() =>
-      observer?.onOpen?.({ log: store.logStore.name, store: 'member', stats, metrics: memberMetrics }),
-    )
+    notify(() => observer?.onOpen?.({ log: store.logStore.name, store: 'member', stats }))
     this.#peers.addresses.update()
     this.#guard(() => this.#peers.broadcastReport())
   }

@@ -36,7 +36,6 @@ import type { CreateDriver } from '../replication/driver-setup.ts'
 import { Handover } from '../replication/handover.ts'
 import { Reads } from '../replication/reads.ts'
 import { Reconfiguration } from '../replication/reconfiguration.ts'
-import { memberMetrics } from './member-metrics.ts'
 import { type MemberStatus, StatusReporter } from './member-status.ts'
 
 /** A sole founder listens for at least twice the longest interval at which the TCP transport redials. */
@@ -121,7 +120,6 @@ export class RunningMember<C, R> implements TransportReceiver {
         log: store.logStore.name,
         store: 'member',
         stats: () => this.#reporter.stats,
-        metrics: memberMetrics,
       }),
     )
     this.#peers.addresses.update()

@@ -1,0 +1,77 @@
+/** The parts from which the tables of metrics are built. */
+import type { OperationEvent } from '../base/index.ts'
+import type { LogCounters, LogStores } from './log-counters.ts'
+import type { StoreTracker } from './store-tracker.ts'
+
+/** The function that combines the values of stores with the same label, or of `node:cluster` workers. */
+export type MetricAggregator = 'sum' | 'max' | 'min'
+
+export type Sample = readonly [labels: Readonly<Record<string, string>>, value: number]
+
+export type Collect = (logs: readonly LogCounters[]) => Sample[]
+
+export interface MetricDefinition {
+  /** The name without the prefix. */
+  readonly name: string
+  readonly type: 'counter' | 'gauge' | 'histogram'
+  readonly labels: readonly string[]
+  /** The description, including the unit. */
+  readonly help: string
+  readonly aggregator: MetricAggregator
+  /** Returns the current samples of a counter or gauge. */
+  readonly collect?: Collect
+  /** Returns whether a histogram observes the duration of `event`. */
+  readonly observes?: (event: OperationEvent) => boolean
+}
+
+export function counter(name: string, labels: readonly string[] = ['log']): Omit<MetricDefinition, 'help'> {
+  return { name, type: 'counter', labels, aggregator: 'sum' }
+}
+
+export function gauge(
+  name: string,
+  aggregator: MetricAggregator,
+  labels: readonly string[] = ['log'],
+): Omit<MetricDefinition, 'help'> {
+  return { name, type: 'gauge', labels, aggregator }
+}
+
+export function hasMember({ stores }: LogCounters): boolean {
+  return stores.member.wasOpened
+}
+
+/** Collects one sample per log, omitting logs for which `read` returns `undefined`. */
+export function collectPerLog(read: (counters: LogCounters) => number | undefined): Collect {
+  return (logs) =>
+    logs.flatMap((counters): Sample[] => {
+      const value = read(counters)
+      return value === undefined ? [] : [[{ log: counters.log }, value]]
+    })
+}
+
+/** A gauge computed from the statistics of the open stores of one kind. */
+export interface StoreGauge<Stats> extends Pick<MetricDefinition, 'name' | 'aggregator' | 'help'> {
+  readonly read: (stats: Stats, recoverySeconds: number) => number | undefined
+}
+
+export function storeGauge<Stats>(
+  select: (stores: LogStores) => StoreTracker<Stats>,
+  { name, aggregator, help, read }: StoreGauge<Stats>,
+): MetricDefinition {
+  const collect = collectPerLog(({ stores }) => {
+    const { readings } = select(stores)
+    // Most logs have no state machine, replica or member.
+    if (readings.length === 0) return undefined
+    const values = readings.flatMap(
+      ({ stats, recoverySeconds }) => (stats && read(stats, recoverySeconds)) ?? [],
+    )
+    return values.length === 0 ? undefined : combine[aggregator](values)
+  })
+  return { ...gauge(name, aggregator), help, collect }
+}
+
+export const combine: Readonly<Record<MetricAggregator, (values: readonly number[]) => number>> = {
+  sum: (values) => values.reduce((sum, value) => sum + value, 0),
+  max: (values) => Math.max(...values),
+  min: (values) => Math.min(...values),
+}

@@ -92,8 +92,9 @@ export interface Member<C, R> {
   snapshot(options?: CallOptions): Promise<void>
   /**
    * Resolves once `status.state` is `ready`. It keeps waiting while the member has no quorum, catches up, or
-   * is `failed` or `repairing`. Unlike other calls, it has no time limit unless you pass `timeoutMs`.
+   * reopens or repairs its store. Unlike other calls, it has no time limit unless you pass `timeoutMs`.
    *
+   * @throws {MemberFailedError} If its state has diverged.
    * @throws {MemberTimeoutError} If `timeoutMs` expires.
    * @throws {ClosedError} If the member stops for good.
    */

@@ -124,7 +124,7 @@ export class Supervisor<C, R> {
 
   /** Resolves once the status is `ready`, in this run or a later one. */
   async ready(options: CallOptions = {}): Promise<void> {
-    if (this.#error instanceof ClosedError) throw this.#error
+    if (this.#error instanceof ClosedError || this.#hasDiverged) throw this.#error
     await this.#waits.limit('', options, (call) => {
       const isReady = (): boolean => {
         const { state } = this.status
@@ -155,7 +155,7 @@ export class Supervisor<C, R> {
       const waitingFor = 'the disk or the state machine. The store stays locked until it responds'
       this.#rejectClose?.(new MemberTimeoutError(this.#deps.timeoutMs, waitingFor))
     }
-    if (this.#error?.cause instanceof StateDivergedError) return
+    if (this.#hasDiverged) return
     if (this.#error instanceof MemberFailedError && !this.#transition && this.#backoff.isDue(now))
       this.#beginTransition(this.#open(true).catch((error) => this.#stopped(error)))
   }
@@ -173,6 +173,10 @@ export class Supervisor<C, R> {
   /** Stops the latest run without flushing, as if killed by SIGKILL. For tests. */
   simulateCrash(): void {
     this.#run.simulateCrash()
+  }
+
+  get #hasDiverged(): boolean {
+    return this.#error?.cause instanceof StateDivergedError
   }
 
   async #open(isReopening: boolean): Promise<void> {
@@ -209,6 +213,7 @@ export class Supervisor<C, R> {
     if (this.#error instanceof ClosedError) return
     if (error instanceof StateDivergedError && !this.#closing) {
       this.#error = new MemberFailedError(id, error)
+      this.#waits.abortCalls(this.#error)
       this.#emit({ kind: 'diverged', error })
       return
     }

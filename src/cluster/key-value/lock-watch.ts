@@ -6,11 +6,8 @@ export class LockWatch {
   readonly #queue = new Map<string, number>()
   readonly #waiters = new Map<string, () => void>()
   readonly #ended = new AbortController()
-  readonly #keyBytes: number
 
-  /** @param keyBytes The length of this lock's keys. A longer one belongs to a lock whose name has a zero byte. */
-  constructor(watch: (signal: AbortSignal) => AsyncIterable<WatchEvent>, keyBytes: number) {
-    this.#keyBytes = keyBytes
+  constructor(watch: (signal: AbortSignal) => AsyncIterable<WatchEvent>) {
     this.#follow(watch(this.#ended.signal)).catch((error) => {
       this.#ended.abort(error)
       for (const wake of this.#waiters.values()) wake()
@@ -58,7 +55,7 @@ export class LockWatch {
   /** A renewal keeps its place. */
   #add({ key, createRevision }: KeyValueEntry): void {
     const name = keyToString(key)
-    if (key.length !== this.#keyBytes || this.#queue.get(name) === createRevision) return
+    if (this.#queue.get(name) === createRevision) return
     this.#queue.delete(name)
     this.#queue.set(name, createRevision)
   }

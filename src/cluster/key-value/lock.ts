@@ -72,8 +72,8 @@ const maxDelayMs = 2 ** 31 - 1
 /** The share of the TTL on which a holder relies. The rest allows for clock drift and late timers. */
 const trustedShare = 0.9
 const renewalsPerTtl = 3
-/** An election can delay a grant. If it happens this often, writes are too slow for the TTL. */
-const maxSlowGrants = 3
+/** An election can delay one attempt. After this many, a waiter gives up, since its renewals only add load. */
+const maxSlowAttempts = 3
 
 export class Lock {
   readonly #store: LockStore
@@ -91,8 +91,8 @@ export class Lock {
   #lost: LockLostError | undefined
 
   constructor(store: LockStore, name: Uint8Array, options: LockOptions) {
-    if (name.length === 0 || name.length > maxNameBytes)
-      throw invalidArgument('name', `1 to ${maxNameBytes} bytes`, name.length)
+    if (name.length === 0 || name.length > maxNameBytes || name.includes(0))
+      throw invalidArgument('name', `1 to ${maxNameBytes} bytes, none of them zero`, name)
     checkOptions(options, ['ttlMs', 'timeoutMs', 'signal'])
     const { ttlMs = 10_000, timeoutMs, signal } = options
     if (!Number.isInteger(ttlMs) || ttlMs < minTtlMs || ttlMs > maxDelayMs)
@@ -157,8 +157,7 @@ export class Lock {
       )
     const timer = timeoutMs === undefined ? undefined : setTimeout(expire, timeoutMs, timeoutMs)
     const [name, prefix] = [keyToString(this.#name), this.#key.subarray(0, this.#name.length + 1)]
-    const watch =
-      watches.get(name) ?? new LockWatch((signal) => this.#store.watch(prefix, { signal }), this.#key.length)
+    const watch = watches.get(name) ?? new LockWatch((signal) => this.#store.watch(prefix, { signal }))
     watches.set(name, watch)
     watch.join(this.#key)
     try {
@@ -173,16 +172,16 @@ export class Lock {
     const { signal } = this.#stop
     // Do not start the work unless there is time for a renewal.
     const isPrompt = (): boolean => performance.now() - this.#confirmedAt < this.#ttlMs / 2
-    for (let slowGrants = 0; slowGrants < maxSlowGrants; ) {
+    for (let slowAttempts = 0; slowAttempts < maxSlowAttempts; ) {
       try {
         // A waiter renews with a put, so if its key has expired, it joins the end of the queue again.
         await this.#put()
-        slowGrants += 1
+        slowAttempts += 1
         if (!isPrompt()) continue
         const token = await within(this.#renewalDueInMs, watch.untilFirst(this.#key), signal)
         // The watch may not have reported yet that the key expired together with those before it.
         const entry = token === undefined ? undefined : await this.#store.get(this.#key, { signal })
-        if (entry === undefined || entry.createRevision !== token) slowGrants = 0
+        if (entry === undefined || entry.createRevision !== token) slowAttempts = 0
         else if (isPrompt()) return token
       } catch (error) {
         if (!isTransient(error)) throw error
@@ -192,7 +191,7 @@ export class Lock {
     }
     throw new LockLostError(
       this.#name,
-      `each grant took more than half of its TTL, so raise ttlMs above ${this.#ttlMs}`,
+      `its requests keep taking more than half of its TTL, so raise ttlMs above ${this.#ttlMs}`,
       undefined,
     )
   }

@@ -135,7 +135,7 @@ export interface KeyValue extends AsyncDisposable {
    * all members get the lock in the order in which their requests were committed. It is not reentrant. A pause
    * or a clock that jumps can give it to another holder unnoticed, so only the fencing token makes it safe.
    *
-   * `name` has 1 to 987 bytes. The lock uses the keys that begin with `name` and a zero byte.
+   * `name` has 1 to 987 nonzero bytes. The lock uses the keys that begin with `name` and a zero byte.
    *
    * @returns The result of `work`. If `work` throws, the call rejects with that error.
    * @throws {LockLostError} If the lock was found lost before `work` had settled, even if `work` succeeded, or

@@ -250,6 +250,7 @@ test('a wait and a watch end when their member diverges, because it will not reo
   await other.put('k', 'v')
   const diverged = { reason: { cause: { code: 'HOLDFAST_STATE_DIVERGED' } } }
   expect(await outcomes).toMatchObject([diverged, diverged])
+  await expect(follower.member.ready()).rejects.toMatchObject(diverged.reason)
   await holder.finish()
 })
 
@@ -335,7 +336,7 @@ test('on close, aborts the holder and the waiters, and keeps the key while the w
 test('ignores the keys that only begin with the name of the lock', async () => {
   const kv = await createCluster([1]).open()
   await kv.put('lock/data', 'v')
-  await kv.withLock('lock\0other', async () => (await hold(kv)).finish(), long)
+  await kv.withLock('lock/other', async () => (await hold(kv)).finish(), long)
 })
 
 test('rejects invalid arguments and a full store without calling the work', async () => {
@@ -343,6 +344,7 @@ test('rejects invalid arguments and a full store without calling the work', asyn
   const work = vi.fn()
   for (const call of [
     () => kv.withLock('', work),
+    () => kv.withLock('lock\0other', work),
     () => kv.withLock('n'.repeat(988), work),
     () => kv.withLock('lock', { ttlMs: 1000 } as never),
     () => kv.withLock('lock', work, { ttlMs: 99 }),

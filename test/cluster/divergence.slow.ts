@@ -16,7 +16,7 @@ function createSum(hashedFrom?: number): SimpleMachine<Put, number> {
   return {
     apply({ value: { length: amount } }, { version }) {
       state.sum += amount
-      if (hashedFrom && version >= hashedFrom) state.hash = ((state.hash ?? 0) * 31 + amount) >>> 0
+      if (hashedFrom && version >= hashedFrom) state.hash = ((state.hash ?? 0) * 31 + state.sum) >>> 0
       return state.sum
     },
     save: () => [Buffer.from(JSON.stringify(state))],

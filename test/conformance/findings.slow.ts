@@ -98,12 +98,12 @@ test('reports one finding for a store with a file for each key', () => {
   expect(files('no-sync').findings).toHaveLength(1)
 })
 
-test('a known bug in the creation does not hide lost data with the same error', () => {
+test.each(['create-in-place', 'format-in-place'])('a known %s hides no bug with the same error', (bug) => {
   const known = join(temporaryDirectory(), 'known.json')
-  const { findings } = files('create-in-place')
+  const { findings } = files(bug)
   expect(findings).toHaveLength(1)
   writeFileSync(known, JSON.stringify({ [`${findings[0]?.id}`]: 'harmless' }))
-  expect(files('create-in-place set-in-place', '--known', known).status).toBe(1)
+  expect(files(`${bug} set-in-place`, '--known', known).status).toBe(1)
 })
 
 test('a known lazy delete does not hide a lazy set', () => {
@@ -149,8 +149,8 @@ test('tells apart two files that a kill can leave empty, and reports each once',
       .filter((cause) => cause.includes('kill'))
       .sort(),
   ).toEqual([
-    'a rejected state (code 1) after a kill that follows a change to store/a',
-    'a rejected state (code 1) after a kill that follows a change to store/b',
+    'a rejected state (code 1) after a kill that follows a change to store/a during the workload',
+    'a rejected state (code 1) after a kill that follows a change to store/b during the workload',
   ])
 })
 

@@ -40,6 +40,7 @@ export default defineAdapter({
   },
   set({ directory, values }, { key, value }) {
     save(directory, key, value, bugs.includes('set-in-place'))
+    if (bugs.includes('format-in-place')) save(directory, 'format', 1, true)
     values[key] = value
   },
   read: ({ values }) => ({ values }),

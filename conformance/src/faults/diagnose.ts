@@ -25,8 +25,8 @@ export interface Crash {
   readonly hasData: boolean
   /** The error that preceded the crash, if any. */
   readonly error?: IoError | undefined
-  /** Names the step since which a plain kill has failed, for a symptom that does not identify the bug. */
-  findTrigger?(): Promise<string>
+  /** Checks a kill at one of the point's siblings. */
+  survivesKill(at: number): Promise<boolean>
   check(disk: DiskState, crash: 'kill' | 'power failure'): Promise<Verdict>
 }
 
@@ -172,20 +172,18 @@ async function findCause(
     return blameError(violation, error)
   if (isHang(violation.text)) return { cause: `a hang after a crash during ${point.phase}`, bug: 'a hang' }
   const symptom = describeSymptom(violation)
-  if (first === undefined && crash.findTrigger !== undefined)
-    return { cause: `${symptom} after a kill that follows ${await crash.findTrigger()}` }
-  if (first === undefined) {
-    const cause = `${symptom} after a kill during ${point.phase}`
-    // An error message identifies a bug, but "missing data" does not.
-    return { cause, bug: symptom.startsWith('"') ? symptom : cause }
-  }
+  if (first === undefined) return await blameKill(crash, symptom)
   const change = describeChange(crash, first)
+  const mark = markOf(point.marks(), first)
   // Each call may sync in its own way, so tolerating a lazy `delete` must not hide a lazy `set`.
-  const phase = markOf(point.marks(), first)?.phase ?? point.phase
+  const phase = mark?.phase ?? point.phase
   const place = placeOf(phase)
   const isAcknowledged = acknowledgedPhase(first) !== undefined
   // A store that cannot even be killed during a change also fails when a power failure interrupts it.
-  const explainedBy = !isAcknowledged && symptom.startsWith('"') ? [symptom] : []
+  const explainedBy =
+    !isAcknowledged && symptom.startsWith('"')
+      ? [`${symptom} ${describeTrigger(point, mark)} ${place}`, symptom]
+      : []
   if (first.kind === 'name') {
     const cause = `no directory sync after the ${change} during ${phase}`
     return { cause, bug: `${change} ${place}`, explainedBy }
@@ -197,6 +195,41 @@ async function findCause(
     : `${describeEffect(violation)} after an interrupted ${change} during ${phase}`
   return { cause, bug: `${isAcknowledged ? 'unsynced' : 'interrupted'} ${change} ${place}`, explainedBy }
 }
+
+/** Identifies a bug that needs no lost write. Many bugs have the same symptom, so it looks for their start. */
+async function blameKill(crash: Crash, symptom: string): Promise<Diagnosis> {
+  const start = crash.hasData ? await findFirstFailingKill(crash) : undefined
+  if (start === undefined) {
+    const { phase } = crash.point
+    // An error message identifies a bug, but "missing data" does not.
+    const bug = symptom.startsWith('"') ? symptom : `${symptom} ${placeOf(phase)}`
+    return { cause: `${symptom} after a kill during ${phase}`, bug }
+  }
+  const trigger = describeTrigger(start, start.isAcknowledgement ? undefined : start.marks().at(-1))
+  return {
+    cause: `${symptom} after a kill that follows ${trigger} during ${start.phase}`,
+    bug: `${symptom} ${trigger} ${placeOf(start.phase)}`,
+  }
+}
+
+/**
+ * Searches back, in growing and then shrinking strides, for a failing kill that follows a passing one. Returns
+ * `undefined` if the failure takes further calls to show.
+ */
+async function findFirstFailingKill({ point, survivesKill }: Crash): Promise<Crash['point'] | undefined> {
+  let [passing, failing] = [-1, point.siblings.indexOf(point)]
+  if (await survivesKill(failing)) return undefined
+  for (let stride = 1; failing - passing > 1; stride *= 2) {
+    // Searches from different points meet at multiples of the stride, and then share their checks.
+    const at = Math.max(stride * Math.floor((failing - 1) / stride), Math.floor((passing + failing) / 2))
+    if (await survivesKill(at)) passing = at
+    else failing = at
+  }
+  return point.siblings[failing]
+}
+
+const describeTrigger = ({ roles }: Crash['point'], mark: TimelineMark | undefined): string =>
+  mark?.path === undefined ? 'an acknowledgement' : `a change to ${roles.ofPath(mark.path)}`
 
 /** Names the code of a phase. Creation, reopening and recovery all run the store's `open`. */
 const placeOf = (phase: string): string => `in ${phase.replace(/^(creation|reopen|recovery)$/, 'open')}`

@@ -44,13 +44,29 @@ function oracleAfter(point: StorePoint, crash: 'kill' | 'power failure'): Oracle
   return oracle
 }
 
+/** The diagnoses of neighbouring states need the same kills. */
+const survivedKills = new WeakMap<StorePoint, Promise<boolean>>()
+
+/** Only opens and reads the store, so that the answer does not depend on a seed. */
+function opensAfterKill(target: Target, point: StorePoint): Promise<boolean> {
+  const survived =
+    survivedKills.get(point) ??
+    checkRecovery(target, point.disk, oracleAfter(point, 'kill')).then(({ violation }) => !violation)
+  survivedKills.set(point, survived)
+  return survived
+}
+
 /** Recovers from a crash state, makes more calls, and restarts again. */
 export function checkCrash(target: Target, sample: Sample<StorePoint>, error?: IoError): Promise<Verdict> {
   const { point, seed } = sample
   const check = (disk: DiskState, crash: 'kill' | 'power failure') =>
     checkRecovery(target, disk, oracleAfter(point, crash), seed)
   const hasData = point.promises.oracle.acknowledged > 0
-  return diagnose({ point, hasData, error, check }, survivorsOf(sample, target.fileSystem ?? 'posix'))
+  const survivesKill = (at: number) => opensAfterKill(target, point.siblings[at] as StorePoint)
+  return diagnose(
+    { point, hasData, error, check, survivesKill },
+    survivorsOf(sample, target.fileSystem ?? 'posix'),
+  )
 }
 
 /** Returns the parts of a replay token for a fault that needs the steps up to `lastStep`. */
@@ -87,7 +103,8 @@ export function recordedTrial({ oracle, scenario, files }: Recording): Trial {
     ...location,
     violation,
     cause,
-    bug,
+    // An error message identifies a bug, but "missing data" does not.
+    bug: bug?.startsWith('"') ? bug : cause,
     isBeforeData,
     disk: files,
     trace: formatEvents(events),

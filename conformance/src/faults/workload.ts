@@ -34,7 +34,8 @@ class CrashChecker {
       // What the setup wrote is at stake from the start.
       hasData: true,
       check: (disk, kind) => (kind === 'kill' ? this.#checkKill(point) : this.#check(point, disk, kind)),
-      findTrigger: () => this.#findTrigger(point),
+      survivesKill: async (at) =>
+        (await this.#checkKill(point.siblings[at] as Point)).violation === undefined,
     }
     const verdict = await diagnose(crash, survivorsOf(sample, this.#fileSystem))
     const faultParams = verdict.violation === undefined ? [] : encodeSample(this.#recorded.points, sample)
@@ -57,19 +58,6 @@ class CrashChecker {
     const verdict = this.#kills.get(point) ?? this.#check(point, point.disk, 'kill')
     this.#kills.set(point, verdict)
     return verdict
-  }
-
-  /** Searches back from a failing kill, in growing and then shrinking strides, for one that follows a pass. */
-  async #findTrigger(point: Point): Promise<string> {
-    const { points } = this.#recorded
-    let [passing, failing] = [-1, points.indexOf(point)]
-    for (let stride = 1; failing - passing > 1; stride *= 2) {
-      const at = Math.max(failing - stride, Math.floor((passing + failing) / 2))
-      if ((await this.#checkKill(points[at] as Point)).violation === undefined) passing = at
-      else failing = at
-    }
-    const path = points[failing]?.marks().at(-1)?.path
-    return path === undefined ? 'an acknowledgement' : `a change to ${point.roles.ofPath(path)}`
   }
 }
 

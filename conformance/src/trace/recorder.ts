@@ -25,6 +25,8 @@ export interface CrashPoint<T> {
   readonly disk: DiskState
   readonly promises: T
   readonly roles: FileRoles
+  /** All points of its recording, in order. */
+  readonly siblings: readonly CrashPoint<T>[]
   marks(): TimelineMark[]
 }
 
@@ -117,6 +119,7 @@ export class Recorder<T> {
       disk,
       roles,
       promises: this.#promises(),
+      siblings: this.points,
       get site() {
         site ??= describeSite()
         return site

@@ -1,10 +1,12 @@
 /** Checks the error messages for invalid adapters. */
+import { deflateSync } from 'node:zlib'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { commandUrl, defineAdapter, storageKinds } from '../../conformance/src/adapters/index.ts'
 import { Draw, recorded, seeded } from '../../conformance/src/core/draw.ts'
 import { Oracle } from '../../conformance/src/core/oracle.ts'
 import { attempt, replayScript } from '../../conformance/src/core/run.ts'
 import type { AnySubject } from '../../conformance/src/core/subject.ts'
+import { identifyValue, valueToBytes } from '../../conformance/src/core/values.ts'
 import { drawHistory, drawLongHistory } from '../../conformance/src/faults/draw-steps.ts'
 import { runInProcess } from '../../conformance/src/faults/in-process.ts'
 
@@ -122,4 +124,11 @@ test('entries that are missing from the middle of a log count as lost', () => {
 
 test.each([1, 2, 500])('the ordinary choice %i does not reach an extreme after shrinking', (choice) => {
   expect(new Draw(recorded([choice])).reaches('many entries')).toBe(false)
+})
+
+test("the values for stores with Holdfast's interfaces are incompressible, and show damage", () => {
+  const bytes = valueToBytes('v1.0:5000')
+  expect(deflateSync(bytes).length).toBeGreaterThan(4500)
+  expect(identifyValue(bytes)).toBe('v1.0:5000')
+  expect(identifyValue(bytes.fill(0, 4990))).toBe('5000 unrecognized bytes')
 })

@@ -1,8 +1,7 @@
 /** Converts between the value names in models and the strings that adapters exchange. Validates replies. */
-import { createHash } from 'node:crypto'
 import { inspect } from 'node:util'
 import type { Draw } from '../core/draw.ts'
-import { valueSize } from '../core/values.ts'
+import { noiseFor, valueSize } from '../core/values.ts'
 import { AdapterError } from './adapter-error.ts'
 import type { Fields } from './calls.ts'
 
@@ -52,7 +51,7 @@ function toBytes(name: string, { binaryValues }: ValueOptions): Buffer {
   const filler = [0, 0xff][bytes.length % 7]
   if (!binaryValues && (filler !== undefined || bytes.length <= 16)) return bytes
   if (filler !== undefined) return bytes.fill(filler, name.length + 1)
-  const noise = createHash('shake128', { outputLength: bytes.length }).update(name).digest()
+  const noise = noiseFor(name)
   return bytes.fill(binaryValues ? noise : noise.toString('base64url'), name.length + 1)
 }
 

@@ -1,4 +1,5 @@
-/** Self-identifying test values. Each consists of its unique name, repeated to fill the required size. */
+/** Self-identifying test values. Each consists of its unique name, followed by filler. */
+import { createHash } from 'node:crypto'
 import type { Draw } from './draw.ts'
 
 const sizes = { small: 16, page: 5_000, large: 150_000, empty: 0 } as const
@@ -27,15 +28,26 @@ export function expandNames(names: readonly string[]): string[] {
 
 export const valueSize = (name: string): number => Number(name.split(':')[1] ?? 0)
 
+/** Returns as many bytes as the named value has, which a store cannot compress. */
+export const noiseFor = (name: string): Buffer =>
+  createHash('shake128', { outputLength: valueSize(name) })
+    .update(name)
+    .digest()
+
+/** A value repeats its name for this long. Hashing would slow down the batches of thousands of small values. */
+const labelBytes = 100
+
 /** Builds the named value as a view into a larger buffer, to catch stores that ignore the view's bounds. */
 export function valueToBytes(name: string): Uint8Array {
   const size = valueSize(name)
-  return Buffer.alloc(size + 2, `;${name}`).subarray(1, size + 1)
+  const bytes = Buffer.alloc(size + 2, `;${name}`).subarray(1, size + 1)
+  return size > labelBytes ? bytes.fill(noiseFor(name), labelBytes) : bytes
 }
 
 export function identifyValue(bytes: Uint8Array): string {
   const [name = ''] = Buffer.from(bytes.subarray(0, 40)).toString('latin1').split(';')
-  return Buffer.compare(valueToBytes(name), bytes) === 0 ? name : `${bytes.length} unrecognized bytes`
+  const isIntact = valueSize(name) === bytes.length && Buffer.compare(valueToBytes(name), bytes) === 0
+  return isIntact ? name : `${bytes.length} unrecognized bytes`
 }
 
 /** Overwrites a buffer passed to or returned by a store, to detect whether the store still references it. */

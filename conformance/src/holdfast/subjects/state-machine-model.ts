@@ -1,7 +1,7 @@
 /** A naive reference model of the key-value state machine: a sorted array of rows with string values. */
 
 import type { ObservedState } from '../../core/subject.ts'
-import { valueToBytes } from '../../core/values.ts'
+import { valueSize } from '../../core/values.ts'
 
 export type ModelCommand =
   | { readonly kind: 'noop' }
@@ -126,7 +126,7 @@ export function sizeOf({ rows }: ModelView): number {
 
 /** A value name stands for the bytes that it expands to. */
 const valueBytes = (value: string): number =>
-  isValueName(value) ? valueToBytes(value).length : Buffer.byteLength(value)
+  isValueName(value) ? valueSize(value) : Buffer.byteLength(value)
 export const isValueName = (text: string): boolean => /^v\d+\.\d+:\d+$/.test(text)
 const noChange = (code: string): ModelResult => ({ code, changed: false })
 const without = ({ rows }: ModelView, key: string): ModelRow[] => rows.filter((row) => row.key !== key)

@@ -9,6 +9,7 @@ import type { AnySubject } from '../../conformance/src/core/subject.ts'
 import { identifyValue, valueToBytes } from '../../conformance/src/core/values.ts'
 import { drawHistory, drawLongHistory } from '../../conformance/src/faults/draw-steps.ts'
 import { runInProcess } from '../../conformance/src/faults/in-process.ts'
+import { logAdapter } from '../../conformance/src/holdfast/subjects/index.ts'
 
 const valid = { name: 'mine', kind: 'log', open: () => 0, append: () => 0, read: () => ({ entries: [] }) }
 
@@ -80,16 +81,22 @@ function completeSubject(kind: (typeof kinds)[number]): AnySubject {
   return adapter.subjects[kind] as AnySubject
 }
 
-test.each(kinds)('the long history gives a %s store thousands of items, and removes many', (kind) => {
-  const subject = completeSubject(kind)
+test.each([
+  ...kinds.map((kind) => [`a ${kind} store`, completeSubject(kind)] as const),
+  ...Object.entries(logAdapter('mine', () => expect.unreachable()).subjects),
+])('the long history gives %s thousands of items and over 1 MiB, and removes many', (_, subject) => {
   const steps = drawLongHistory(seeded(1))
   const script = replayScript(subject, steps)
   const sizes: number[] = []
   let state = subject.initial
+  let bytes = 0
   for (let at = 0; at < steps.length - 1; at++) {
-    state = subject.apply(state, script(state, at)?.call).state
+    const call = script(state, at)?.call
+    for (const [, size] of JSON.stringify(call).matchAll(/v\d+\.\d+:(\d+)/g)) bytes += Number(size)
+    state = subject.apply(state, call).state
     sizes.push((state.entries ?? Object.keys(state)).length)
   }
+  expect(bytes).toBeGreaterThan(2 ** 20)
   expect(Math.max(...sizes)).toBeGreaterThan(2000)
   expect(sizes.filter((size, at) => size < (sizes[at - 1] ?? 0)).length).toBeGreaterThan(30)
 })

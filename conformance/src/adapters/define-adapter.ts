@@ -8,6 +8,7 @@ import { AdapterError } from './adapter-error.ts'
 import type { CallTable, Methods } from './calls.ts'
 import { type keyValueCalls, keyValueKind } from './key-value.ts'
 import type { StorageKind } from './kind.ts'
+import { bulkEntryBytes } from './kind.ts'
 import { type logCalls, logKind } from './log.ts'
 import { type paxosCalls, paxosKind } from './paxos.ts'
 import { type raftCalls, raftKind } from './raft.ts'
@@ -98,7 +99,7 @@ export function defineAdapter<H>(definition: Definition<H>): Adapter {
     anyFirstIndex,
     canBeEmptied,
     has: (method) => methodsOf(definition)[method] !== undefined,
-    drawValue: (draw, stepId, at = 0, bulkBytes) =>
+    drawValue: (draw, stepId, at = 0, bulkBytes = bulkEntryBytes(stepId)) =>
       drawValue(draw, `v${stepId}.${at}`, definition, bulkBytes),
   })
   const subject: AnySubject = {

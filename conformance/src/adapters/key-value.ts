@@ -59,7 +59,7 @@ function nextBulkCall(
   if (kind === 'large') return { kind: 'set', values: { k1: drawValue(draw, stepId, 0, 8000) } }
   const key = `k${kind === 'add' ? stepId : draw.between(1, stepId)}`
   if (kind === 'delete' && key in values) return { kind, key }
-  return { kind: 'set', values: { [key]: drawValue(draw, stepId) } }
+  return { kind: 'set', values: { [key]: drawValue(draw, stepId, 0, 16) } }
 }
 
 export const keyValueKind: StorageKind<State, Call> = {

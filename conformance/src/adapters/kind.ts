@@ -1,5 +1,5 @@
 /** Interface for the storage kinds that third-party adapters implement, and code shared by their models. */
-import type { Draw } from '../core/draw.ts'
+import { bulkSteps, type Draw } from '../core/draw.ts'
 import type { Model, Transition } from '../core/subject.ts'
 import type { CallTable, Invocations } from './calls.ts'
 
@@ -10,7 +10,7 @@ export interface Capabilities {
   readonly isAtomic: boolean
   readonly anyFirstIndex: boolean
   readonly canBeEmptied: boolean
-  /** Draws the name of value number `at` of a step. `bulkBytes` is its size in a bulk step. Default: 16. */
+  /** Draws the name of value number `at` of a step. `bulkBytes` is its size in a bulk step. */
   drawValue(draw: Draw, stepId: number, at?: number, bulkBytes?: number): string
 }
 
@@ -24,6 +24,12 @@ export interface StorageKind<S, C> {
 
 /** The size of a batch that overflows typical caches and index blocks. */
 export const manyEntries = 2_000
+
+/**
+ * Returns the default size of a value in a bulk step. The megabytes that fill a log's segments come last, because
+ * some stores rewrite all of their data in every call.
+ */
+export const bulkEntryBytes = (stepId: number): number => (stepId > bulkSteps - 100 ? 16_000 : 16)
 
 /** Returns how many of `count` entries a call may remove. Bulk steps let a log grow long first. */
 export function maxRemoved(draw: Draw, count: number): number {

@@ -23,7 +23,7 @@ type Shape = Readonly<Record<string, keyof Fields>>
 type Json = Readonly<Record<string, unknown>>
 
 /** Draws a value name. Sizes cluster below sector and page boundaries, leaving room for any record header. */
-export function drawValue(draw: Draw, label: string, options: ValueOptions, bulkBytes = 16): string {
+export function drawValue(draw: Draw, label: string, options: ValueOptions, bulkBytes: number): string {
   const { minValueBytes = 0, maxValueBytes = defaultMaxValueBytes } = options
   const sizes = {
     small: () => 16,

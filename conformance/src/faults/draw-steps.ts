@@ -1,5 +1,6 @@
 /** Generates a fault-free history from the model alone, without opening a store. */
 import {
+  bulkSteps,
   type Extreme,
   type Source,
   type StepChoices,
@@ -70,7 +71,7 @@ export function drawHistory(
 }
 
 /** Draws a history that is long enough to reach a store's compaction, with over 2,000 keys or entries. */
-export function drawLongHistory(draw: Source, length = 4000): StepChoices[] {
+export function drawLongHistory(draw: Source, length = bulkSteps): StepChoices[] {
   return [...Array(length).fill(choicesForBulkCall(draw(2 ** 32))), choicesForAction('reopen')]
 }
 

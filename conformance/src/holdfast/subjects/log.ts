@@ -60,6 +60,15 @@ export function drawIndex(log: ModelLog, draw: Draw): number {
   return where === 'near' ? Math.max(0, draw.backFrom(next, 4)) : next + 1 + draw.below(3)
 }
 
+/**
+ * Draws the entries to append, if this step of a long history must. Other calls soon empty a log, so a few hundred
+ * of them alternate with a thousand appends.
+ */
+export function drawGrowth(draw: Draw, stepId: number): string[] | undefined {
+  if (!draw.isBulk || stepId % 1350 < 350) return undefined
+  return [valueName(draw, stepId), ...draw.list(3, (at) => valueName(draw, stepId, at + 1))]
+}
+
 /** Occasionally starts a new log just below index 2^32, or with enough entries to overflow a cache. */
 export function drawInitialOps(log: ModelLog, draw: Draw, stepId: number): Op[] {
   if (modelNextIndex(log) > 0) return []
@@ -95,6 +104,8 @@ function logModel(): Model<ModelLog, LogCall> {
   return {
     initial: emptyModelLog,
     next(log, draw, stepId): LogCall {
+      const entries = drawGrowth(draw, stepId)
+      if (entries !== undefined) return { kind: 'commit', ops: [{ kind: 'append', entries }] }
       const initial = drawInitialOps(log, draw, stepId)
       if (initial.length > 0) return { kind: 'commit', ops: initial }
       const kind = draw.weighted({

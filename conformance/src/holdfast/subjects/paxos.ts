@@ -11,7 +11,15 @@ import {
   type Transition,
 } from '../../core/subject.ts'
 import { consume, expandNames, lend, valueName, valueToBytes } from '../../core/values.ts'
-import { consumeValue, drawIndex, drawInitialOps, type OpenLog, observeLog, openOnLog } from './log.ts'
+import {
+  consumeValue,
+  drawGrowth,
+  drawIndex,
+  drawInitialOps,
+  type OpenLog,
+  observeLog,
+  openOnLog,
+} from './log.ts'
 import {
   applyOps,
   emptyModelLog,
@@ -161,6 +169,8 @@ function toLogOp(write: Write): Op {
 export const paxosModel: Model<ModelLog, Call> = {
   initial: emptyModelLog,
   next(log, draw, stepId): Call {
+    const entries = drawGrowth(draw, stepId)
+    if (entries !== undefined) return { kind: 'appendEntries', entries }
     const [initial] = drawInitialOps(log, draw, stepId)
     if (initial?.kind === 'append') return { kind: 'appendEntries', entries: initial.entries }
     if (initial?.kind === 'compact')

@@ -10,7 +10,7 @@ import {
   type Transition,
 } from '../../core/subject.ts'
 import { consume, lend, valueName, valueToBytes } from '../../core/values.ts'
-import { consumeValue, type OpenLog, observeAudit, openOnLog } from './log.ts'
+import { consumeValue, drawGrowth, type OpenLog, observeAudit, openOnLog } from './log.ts'
 
 interface Entry extends LogId {
   readonly value: string
@@ -62,6 +62,8 @@ function nextCall(raft: RaftState, draw: Draw, stepId: number): Call {
   const { boundary, hardState = { currentTerm: 0, votedFor: undefined } } = raft
   const { currentTerm: term, votedFor, commit = 0 } = hardState
   const last = lastEntryId(raft).index
+  const growth = drawGrowth(draw, stepId)?.map((value, at) => ({ index: last + 1 + at, term, value }))
+  if (growth !== undefined) return { kind: 'append', entries: growth }
   const committed = Math.max(commit, boundary.index)
   const entries = (from: number, entryTerm: number): Entry[] =>
     draw.list(3, (at) => ({ index: from + at, term: entryTerm, value: valueName(draw, stepId, at) }))

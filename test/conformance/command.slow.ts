@@ -2,7 +2,7 @@
 import { execFileSync } from 'node:child_process'
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { expect, test } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
 import { commandUrl } from '../../conformance/dist/adapters/index.js'
 import { crashTests } from '../../conformance/dist/index.js'
 import { temporaryDirectory } from '../temporary-directory.ts'
@@ -144,4 +144,13 @@ test('crashTests() rejects unknown modes, and fails a test that cannot follow th
   await expect(crashTests(url, { fileSystem: 'xfs' as never })).rejects.toThrow('expected posix or ext4')
   const [only] = await crashTests(url, { faultModes: ['power-loss'] })
   await expect(only?.run()).rejects.toThrow('outside its directory')
+})
+
+test('crashTests() prints findings as they occur, and then its warnings', async () => {
+  const write = vi.spyOn(process.stderr, 'write').mockReturnValue(true)
+  onTestFinished(() => write.mockRestore())
+  const url = new URL('planted-journal.mjs?bug=lazy-set', import.meta.url)
+  const [only] = await crashTests(url, { faultModes: ['power-loss'], effort: 0.01 })
+  await expect(only?.run()).rejects.toThrow()
+  expect(write.mock.calls.join('')).toMatch(/Found in journal .* unsynced\n.*never rotated a file/s)
 })

@@ -12,6 +12,9 @@ const terminalIntervalMs = 200
 const logIntervalMs = 15_000
 const clearLine = '\r\x1b[K'
 
+export const formatAnnouncement = ({ storage, id }: TestResult, { cause }: Finding): string =>
+  `Found in ${storage} (${id}): ${cause}\n`
+
 export class Progress {
   readonly #output: Output
   readonly #total: number
@@ -35,8 +38,8 @@ export class Progress {
   }
 
   /** Prints a finding at once, so that even a run that is killed has shown it. */
-  announce({ storage, id }: TestResult, { cause }: Finding): void {
-    const line = `Found in ${storage} (${id}): ${cause}\n`
+  announce(test: TestResult, finding: Finding): void {
+    const line = formatAnnouncement(test, finding)
     if (!this.#announced.has(line)) this.#output.write(this.#output.isTTY ? clearLine + line : line)
     this.#announced.add(line)
   }

@@ -1,5 +1,6 @@
 /** Exposes the crash tests to test runners such as `node:test` and Vitest. */
 import type { FileSystemModel } from 'holdfast/internal'
+import type { Finding } from '../report/index.ts'
 import { CommandLineError, formatReplayCommand, parseFileSystem, parsePositive } from './options.ts'
 
 export interface CrashTest {
@@ -41,10 +42,10 @@ export async function crashTests(
   parsePositive('effort', String(effort))
   parseFileSystem('fileSystem', fileSystem)
   // Load the runner late, because every child process imports this module through its adapter.
-  const { formatProblems } = await import('../report/index.ts')
+  const { formatAnnouncement, formatProblems } = await import('../report/index.ts')
   const { checkAdapter, noFaultsMode } = await import('./check-adapter.ts')
   const { loadTargets, planJobs } = await import('./plan.ts')
-  const { runJob } = await import('./run.ts')
+  const { runJob, toTestResult } = await import('./run.ts')
   await checkAdapter(String(adapterUrl))
   const targets = await loadTargets([String(adapterUrl)], fileSystem)
   const jobs = await planJobs(targets, { fault: names })
@@ -58,7 +59,12 @@ export async function crashTests(
     name: `${job.mode.name} ${job.kind}`,
     async run() {
       const failed = baselines.find(({ kind, outcome }) => kind === job.kind && outcome === 'failed')
-      const result = failed ?? (await runJob(job, jobOptions))
+      // The runner's timeout may end the test before it can throw.
+      const onFinding = (finding: Finding) =>
+        process.stderr.write(formatAnnouncement(toTestResult(job, []), finding))
+      const result = failed ?? (await runJob(job, { ...jobOptions, onFinding }))
+      for (const warning of result.warnings)
+        process.stderr.write(`Warning for ${result.storage} (${result.id}): ${warning}\n`)
       if (result.outcome !== 'passed' && result.outcome !== 'known') throw new Error(formatProblems(result))
     },
   }))

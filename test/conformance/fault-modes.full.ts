@@ -22,7 +22,7 @@ test.each([
   ['planted-journal', 'compact-drops-keys', 'power-loss'],
   ['planted-journal', 'compact-without-sync', 'power-loss'],
   ['planted-journal', 'compact-without-directory-sync', 'power-loss'],
-  ['planted-journal', 'compact-ignores-error', 'io-errors'],
+  ['planted-journal', 'compact-ignores-error&interval=2048', 'io-errors'],
   ['planted-journal', 'continue-after-spill', 'io-errors'],
   ['planted-log', 'hole', 'io-errors'],
   ['planted-log', 'trust-cache', 'io-errors'],

@@ -1,5 +1,5 @@
 /**
- * A key-value store with a checksummed journal, which it compacts when it opens and after every 700 changes.
+ * A key-value store with a checksummed journal, which it compacts when it opens and after every `interval` changes.
  * A query such as `?bug=compact-in-place` plants a bug, and may be repeated.
  */
 import fs from 'node:fs'
@@ -9,6 +9,7 @@ import { defineAdapter } from '../../conformance/dist/index.js'
 const has = (bug) => new URL(import.meta.url).searchParams.getAll('bug').includes(bug)
 const frame = (text) => `${crc32(text)} ${text}\n`
 const encode = (changes) => frame(deflateSync(JSON.stringify(changes), { level: 1 }).toString('base64'))
+const interval = Number(new URL(import.meta.url).searchParams.get('interval') ?? 700)
 const bufferBytes = 32_768
 
 function sync(path) {
@@ -61,7 +62,7 @@ class Journal {
     }
     if (!has(`lazy-${call}`)) fs.fsyncSync(this.file)
     this.#apply(change)
-    if (++this.count % 700 === 0) this.#compact(has)
+    if (++this.count % interval === 0) this.#compact(has)
     this.isPoisoned = false
   }
 }

@@ -71,8 +71,8 @@ export function drawHistory(
 }
 
 /** Draws a history that is long enough to reach a store's compaction, with over 2,000 keys or entries. */
-export function drawLongHistory(draw: Source, length = bulkSteps): StepChoices[] {
-  return [...Array(length).fill(choicesForBulkCall(draw(2 ** 32))), choicesForAction('reopen')]
+export function drawLongHistory(draw: Source): StepChoices[] {
+  return [...Array(bulkSteps).fill(choicesForBulkCall(draw(2 ** 32))), choicesForAction('reopen')]
 }
 
 /**

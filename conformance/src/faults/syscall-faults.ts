@@ -6,7 +6,7 @@
 import { join } from 'node:path'
 import type { DiskState } from 'holdfast/internal'
 import { loadSubject } from '../core/adapter.ts'
-import { type Source, seeded } from '../core/draw.ts'
+import { bulkSteps, type Source, seeded } from '../core/draw.ts'
 import { groupBy } from '../core/group-by.ts'
 import { IncompleteError } from '../core/incomplete-error.ts'
 import { inParallel } from '../core/parallel.ts'
@@ -51,14 +51,13 @@ interface Injection {
 
 /**
  * The faults of a test at an effort of 1. Opening a store has most of the sites but puts the least data at
- * stake, so it must not use up the budget of the calls. A fault in the long history repeats hundreds of calls.
+ * stake, so it must not use up the budget of the calls. A fault in the long history repeats up to thousands of calls.
  */
 const budgets = {
   calls: { min: 60, max: 200 },
   open: { min: 15, max: 30 },
   'the long history': { min: 0, max: 16 },
 }
-const longHistorySteps = 1200
 const stepsAfterFault = 4
 const attemptsPerSite = 3
 /** The faults that can run at once. It is fixed, so that the number of cores does not change the choices. */
@@ -282,10 +281,7 @@ async function* recordBaselines(target: Target, effort: number, seeds: Source): 
       yield await Recording.of(scenario, noFault)
   }
   if (effort >= 1)
-    yield await Recording.of(
-      await newScenario(target, drawLongHistory(seeds, longHistorySteps).slice(0, -1)),
-      noFault,
-    )
+    yield await Recording.of(await newScenario(target, drawLongHistory(seeds).slice(0, -1)), noFault)
 }
 
 const mappingWarning =
@@ -306,10 +302,13 @@ async function checkBaseline(baseline: Recording): Promise<Trial> {
 /** Assigns the injections to budgets. The long history adds only the first occurrence of each new site. */
 function divide(injections: readonly Injection[]): Map<string, Injection[]> {
   const seen = new Set<string>()
-  const isLong = ({ baseline }: Injection) => baseline.scenario.steps.length >= longHistorySteps
+  const isLong = ({ baseline }: Injection) => baseline.scenario.steps.length >= bulkSteps
   const useful = injections.filter((injection) => {
-    const isNew = !seen.has(injection.site)
-    seen.add(injection.site)
+    const { site, call } = injection
+    // Any kind of call may happen to start a compaction, and one fault in that code is enough.
+    const code = isLong(injection) ? site.replace(`${call.phase}:`, '') : site
+    const isNew = !seen.has(site) && !seen.has(code)
+    seen.add(code)
     return isNew || !isLong(injection)
   })
   return groupBy(useful, (injection): keyof typeof budgets => {

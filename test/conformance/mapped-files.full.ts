@@ -42,6 +42,17 @@ test('does not call the loss of a mapped write a kill at the creation of a file'
   ])
 })
 
+test.each([
+  ['maps a file', `${python} -c 'import mmap, os; mmap.mmap(os.open("f", os.O_RDWR), 0)'`],
+  ['reads the boot ID', 'read -r id </proc/sys/kernel/random/boot_id'],
+])('does not claim that a kill is enough if the store %s', (_, start) => {
+  const program = `${start}; echo 1 >f; sync f; echo 1; rm f`
+  const check = '[ -s f ] && { ! read -r n || grep -q 1 f; }'
+  const { output } = crashTest(['--setup', 'echo 0 >f', '--workload', program, '--check', check])
+  expect(output).toContain('after a crash that follows')
+  expect(output).not.toContain('kill')
+})
+
 /** Each writer syncs a page of data before the page that commits it. ctypes releases Python's global lock. */
 const writers = (start: string) => `import ctypes, multiprocessing
 base = ctypes.addressof(ctypes.c_char.from_buffer(m)); msync = ctypes.CDLL(None).msync

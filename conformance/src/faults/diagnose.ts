@@ -19,6 +19,8 @@ export interface IoError {
   readonly phase: string
 }
 
+export type CrashName = CrashPoint<unknown>['stop'] | 'power failure'
+
 export interface Crash {
   readonly point: CrashPoint<unknown>
   /** Whether the store has acknowledged any data by then. */
@@ -27,7 +29,7 @@ export interface Crash {
   readonly error?: IoError | undefined
   /** Checks a kill at one of the point's siblings. */
   survivesKill(at: number): Promise<boolean>
-  check(disk: DiskState, crash: 'kill' | 'power failure'): Promise<Verdict>
+  check(disk: DiskState, crash: CrashName): Promise<Verdict>
 }
 
 /** The number of checks that may be spent on restoring single changes. */
@@ -97,7 +99,7 @@ class FailingState {
 async function checkState({ point, check }: Crash, survivors: Survivors): Promise<Verdict> {
   const isKill = point.disk.pending().every(({ number }) => survivors.get(number) === 'whole')
   const disk = isKill ? point.disk : point.disk.afterPowerLoss(survivors)
-  return { ...(await check(disk, isKill ? 'kill' : 'power failure')), disk }
+  return { ...(await check(disk, isKill ? point.stop : 'power failure')), disk }
 }
 
 export async function diagnose(crash: Crash, survivors: Survivors): Promise<Verdict> {
@@ -200,14 +202,14 @@ async function findCause(
 async function blameKill(crash: Crash, symptom: string): Promise<Diagnosis> {
   const start = crash.hasData ? await findFirstFailingKill(crash) : undefined
   if (start === undefined) {
-    const { phase } = crash.point
+    const { phase, stop } = crash.point
     // An error message identifies a bug, but "missing data" does not.
     const bug = symptom.startsWith('"') ? symptom : `${symptom} ${placeOf(phase)}`
-    return { cause: `${symptom} after a kill during ${phase}`, bug }
+    return { cause: `${symptom} after a ${stop} during ${phase}`, bug }
   }
   const trigger = describeTrigger(start, start.isAcknowledgement ? undefined : start.marks().at(-1))
   return {
-    cause: `${symptom} after a kill that follows ${trigger} during ${start.phase}`,
+    cause: `${symptom} after a ${start.stop} that follows ${trigger} during ${start.phase}`,
     bug: `${symptom} ${trigger} ${placeOf(start.phase)}`,
   }
 }

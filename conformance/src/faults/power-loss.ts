@@ -24,7 +24,7 @@ import {
   survivorsOf,
   variantOf,
 } from './crash-states.ts'
-import { diagnose, type IoError } from './diagnose.ts'
+import { type CrashName, diagnose, type IoError } from './diagnose.ts'
 import { drawHistory, drawLongHistory, drawSteps } from './draw-steps.ts'
 import { emptyTrial, type FaultMode, type Target, type Trial, type Verdict } from './fault-mode.ts'
 import { newScenario, Recording, type Scenario, type StorePoint } from './recording.ts'
@@ -33,7 +33,7 @@ import { describeSymptom } from './symptoms.ts'
 
 const work = { histories: 6, statesPerHistory: 100, restartsPerHistory: 6, statesPerRestart: 5 }
 
-function oracleAfter(point: StorePoint, crash: 'kill' | 'power failure'): Oracle {
+function oracleAfter(point: StorePoint, crash: CrashName): Oracle {
   const oracle = point.promises.oracle.copy()
   const last = point.marks().at(-1)
   oracle.record({
@@ -51,7 +51,7 @@ const survivedKills = new WeakMap<StorePoint, Promise<boolean>>()
 function opensAfterKill(target: Target, point: StorePoint): Promise<boolean> {
   const survived =
     survivedKills.get(point) ??
-    checkRecovery(target, point.disk, oracleAfter(point, 'kill')).then(({ violation }) => !violation)
+    checkRecovery(target, point.disk, oracleAfter(point, point.stop)).then(({ violation }) => !violation)
   survivedKills.set(point, survived)
   return survived
 }
@@ -59,7 +59,7 @@ function opensAfterKill(target: Target, point: StorePoint): Promise<boolean> {
 /** Recovers from a crash state, makes more calls, and restarts again. */
 export function checkCrash(target: Target, sample: Sample<StorePoint>, error?: IoError): Promise<Verdict> {
   const { point, seed } = sample
-  const check = (disk: DiskState, crash: 'kill' | 'power failure') =>
+  const check = (disk: DiskState, crash: CrashName) =>
     checkRecovery(target, disk, oracleAfter(point, crash), seed)
   const hasData = point.promises.oracle.acknowledged > 0
   const survivesKill = (at: number) => opensAfterKill(target, point.siblings[at] as StorePoint)
@@ -120,7 +120,7 @@ async function restartFrom(recording: Recording, sample: Sample<StorePoint>): Pr
   const { target } = recording.scenario
   const { point, seed } = sample
   const disk = diskAfter(sample, target.fileSystem ?? 'posix')
-  const crash = variantOf(seed) === 'kill' ? 'kill' : 'power failure'
+  const crash = variantOf(seed) === 'kill' ? point.stop : 'power failure'
   const oracle = oracleAfter(point, crash)
   const { violation, recovered: start } = await checkRecovery(target, disk, oracle, seed)
   if (violation !== undefined || start === undefined) return undefined

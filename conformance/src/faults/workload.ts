@@ -33,7 +33,7 @@ class CrashChecker {
       point,
       // What the setup wrote is at stake from the start.
       hasData: true,
-      check: (disk, kind) => (kind === 'kill' ? this.#checkKill(point) : this.#check(point, disk, kind)),
+      check: (disk, kind) => (kind === point.stop ? this.#checkKill(point) : this.#check(point, disk, kind)),
       survivesKill: async (at) =>
         (await this.#checkKill(point.siblings[at] as Point)).violation === undefined,
     }
@@ -55,7 +55,7 @@ class CrashChecker {
   }
 
   #checkKill(point: Point): Promise<Verdict> {
-    const verdict = this.#kills.get(point) ?? this.#check(point, point.disk, 'kill')
+    const verdict = this.#kills.get(point) ?? this.#check(point, point.disk, point.stop)
     this.#kills.set(point, verdict)
     return verdict
   }

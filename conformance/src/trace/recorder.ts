@@ -3,7 +3,7 @@ import type { Content, DiskState } from 'holdfast/internal'
 import { FileRoles } from './file-roles.ts'
 import { isStoppingCall } from './mapped-files.ts'
 import { SyscallReplayer, type SyscallReplayerOptions, syscallEffects } from './syscall-replayer.ts'
-import type { TracedCall } from './traced-call.ts'
+import { parseDescriptorPath, type TracedCall } from './traced-call.ts'
 
 export interface TimelineMark {
   readonly kind: 'call' | 'acknowledgement' | 'write' | 'sync' | 'directory' | 'fault'
@@ -25,6 +25,11 @@ export interface CrashPoint<T> {
   readonly disk: DiskState
   readonly promises: T
   readonly roles: FileRoles
+  /**
+   * What reports call a stop here that loses no change. Only a power failure may be able to cause it if the store
+   * maps files, whose snapshots race with its threads, or reads the boot ID (see `LMDB_RESTORE`).
+   */
+  readonly stop: 'kill' | 'crash'
   /** All points of its recording, in order. */
   readonly siblings: readonly CrashPoint<T>[]
   marks(): TimelineMark[]
@@ -42,6 +47,7 @@ export class Recorder<T> {
   readonly #marks: TimelineMark[]
   /** Whether the disk has changed since the last crash point. */
   #isPointDue = false
+  #readsBootId = false
   readonly #promises: () => T
 
   /** @param origin The crash from which the store restarts, if any. */
@@ -59,6 +65,7 @@ export class Recorder<T> {
   apply(call: TracedCall): string | undefined {
     const { replayer, phase } = this
     if (call.snapshot !== undefined) this.applySnapshot(call.snapshot)
+    this.#readsBootId ||= parseDescriptorPath(call.args[0]) === '/proc/sys/kernel/random/boot_id'
     const path = replayer.pathOf(call)
     const firstChange = replayer.disk.changeCount
     for (const disk of replayer.apply(call)) {
@@ -113,12 +120,13 @@ export class Recorder<T> {
     }
     let site: string | undefined
     const markCount = this.#marks.length
-    const point = {
+    const point: CrashPoint<T> = {
       phase,
       isAcknowledgement,
       disk,
       roles,
       promises: this.#promises(),
+      stop: this.#readsBootId || this.replayer.mappedPath !== undefined ? 'crash' : 'kill',
       siblings: this.points,
       get site() {
         site ??= describeSite()

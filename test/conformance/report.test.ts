@@ -229,3 +229,9 @@ test('round-trips steps and fault parameters through a replay token', () => {
     expect(parseToken(token.slice(0, length))).toBeUndefined()
   expect(parseToken('power-loss:log')).toBeUndefined()
 })
+
+test('shows the step that wrote the lost value, however long ago', () => {
+  const trace = Array.from({ length: 500 }, (_, at) => `append(v${at + 1}.0:5000) returned`)
+  const text = formatProblems({ ...failed, findings: [{ ...lost, trace }] })
+  expect(text).toMatch(/expected A\n.*Earlier:\n {2}2\. append\(A\) returned$/s)
+})

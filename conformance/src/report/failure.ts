@@ -41,9 +41,10 @@ export function formatProblems(result: TestResult): string {
 
 /** The number of final steps shown first. Earlier steps move to the end of the report. */
 const maxLines = 14
-/** A long history has thousands of earlier steps. The JSON report lists them all. */
+/** Of more earlier steps, only those with the violation's values are shown. The JSON report lists them all. */
 const maxEarlierLines = 100
 const maxLineLength = 400
+const valuePattern = /\bv\d+\.\d+:\d+/g
 
 /** Names the file system models that allow a finding. */
 export const formatFileSystems = ({ fileSystems }: Finding): string =>
@@ -68,7 +69,10 @@ export function formatEvidence(finding: Finding): string[] {
   // Detail lines give the outcome of each unsynced system call.
   const isDetail = (line: string): boolean => /^(lost|persisted|torn): /.test(line)
   const numbered = trace.filter((line) => !isDetail(line)).map((line, at) => `${at + 1}. ${line}`)
-  const listed = numbered.length > maxLines + maxEarlierLines ? numbered.slice(-maxLines) : numbered
+  const named = violation.text.match(valuePattern) ?? []
+  const isEssential = (line: string, at: number): boolean =>
+    at >= numbered.length - maxLines || named.some((name) => line.includes(name))
+  const listed = numbered.length > maxLines + maxEarlierLines ? numbered.filter(isEssential) : numbered
   const { abbreviate, sizes } = abbreviateValues([...listed, violation.text])
   const steps = listed.map(abbreviate)
   const earlier = Math.max(0, steps.length - maxLines)
@@ -95,8 +99,7 @@ function abbreviateValues(texts: readonly string[]): {
   readonly abbreviate: (text: string) => string
   readonly sizes: string
 } {
-  const pattern = /\bv\d+\.\d+:(\d+)/g
-  const names = [...new Set(texts.flatMap((text) => text.match(pattern) ?? []))]
+  const names = [...new Set(texts.flatMap((text) => text.match(valuePattern) ?? []))]
   const letter = (name: string): string => {
     const at = names.indexOf(name)
     return `${String.fromCharCode(65 + (at % 26))}${at < 26 ? '' : Math.floor(at / 26)}`
@@ -107,7 +110,7 @@ function abbreviateValues(texts: readonly string[]): {
   return {
     abbreviate: (text) =>
       text
-        .replaceAll(pattern, letter)
+        .replaceAll(valuePattern, letter)
         .replaceAll(/\p{Cc}/gu, (character) => JSON.stringify(character).slice(1, -1)),
     sizes: large.join(', '),
   }

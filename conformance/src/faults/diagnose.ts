@@ -200,18 +200,19 @@ async function findCause(
 
 /** Identifies a bug that needs no lost write. Many bugs have the same symptom, so it looks for their start. */
 async function blameKill(crash: Crash, symptom: string): Promise<Diagnosis> {
-  const start = crash.hasData ? await findFirstFailingKill(crash) : undefined
-  if (start === undefined) {
-    const { phase, stop } = crash.point
+  const { phase, stop } = crash.point
+  const bySymptom = {
+    cause: `${symptom} after a ${stop} during ${phase}`,
     // An error message identifies a bug, but "missing data" does not.
-    const bug = symptom.startsWith('"') ? symptom : `${symptom} ${placeOf(phase)}`
-    return { cause: `${symptom} after a ${stop} during ${phase}`, bug }
+    bug: symptom.startsWith('"') ? symptom : `${symptom} ${placeOf(phase)}`,
   }
+  const start = await findFirstFailingKill(crash)
+  if (start === undefined) return bySymptom
   const trigger = describeTrigger(start, start.isAcknowledgement ? undefined : start.marks().at(-1))
-  return {
-    cause: `${symptom} after a ${start.stop} that follows ${trigger} during ${start.phase}`,
-    bug: `${symptom} ${trigger} ${placeOf(start.phase)}`,
-  }
+  const bug = `${symptom} ${trigger} ${placeOf(start.phase)}`
+  // Without data, a shared ID hides no loss.
+  if (!crash.hasData) return { ...bySymptom, explainedBy: [bug] }
+  return { cause: `${symptom} after a ${start.stop} that follows ${trigger} during ${start.phase}`, bug }
 }
 
 /**

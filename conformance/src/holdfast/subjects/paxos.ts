@@ -54,7 +54,8 @@ function nextWrites(log: ModelLog, draw: Draw, stepId: number): Write[] {
     draw.below(6) === 5 ? Math.max(0, draw.pick([low - 1, high + 1])) : draw.between(low, Math.max(low, high))
   const [promised, decided, next] = [roundOf(log, 'promise'), decidedOf(log), modelNextIndex(log)]
   const weights = { append: 6, round: 4, replace: 3, decide: 3, compact: 1, trim: 1, install: 2 }
-  switch (draw.weighted({ ...weights, snapshot: 1, stop: 1 })) {
+  // A decided stop sign ends the log, and the rest of a long history would be rejected.
+  switch (draw.weighted({ ...weights, snapshot: 1, stop: draw.isBulk ? 0 : 1 })) {
     case 'append':
       return draw.below(2) === 0
         ? [{ kind: 'appendEntry', entry: valueName(draw, stepId) }]

@@ -55,7 +55,7 @@ interface Injection {
  */
 const budgets = {
   calls: { min: 60, max: 200 },
-  open: { min: 15, max: 30 },
+  open: { min: 15, max: 50 },
   'the long history': { min: 0, max: 16 },
 }
 const stepsAfterFault = 4

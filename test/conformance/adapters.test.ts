@@ -94,7 +94,7 @@ test.each([
     const call = script(state, at)?.call
     for (const [, size] of JSON.stringify(call).matchAll(/v\d+\.\d+:(\d+)/g)) bytes += Number(size)
     state = subject.apply(state, call).state
-    sizes.push((state.entries ?? Object.keys(state)).length)
+    sizes.push((Array.isArray(state) ? state : state.entries).length)
   }
   expect(bytes).toBeGreaterThan(2 ** 20)
   expect(Math.max(...sizes)).toBeGreaterThan(2000)

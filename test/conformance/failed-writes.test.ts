@@ -230,7 +230,7 @@ describe('a write that a restart recovers without syncing it', () => {
 })
 
 test('a failed write that the next read does not show must stay hidden until a restart', () => {
-  const oracle = new Oracle(adapterSubject('key-value'), { a: 'old' })
+  const oracle = new Oracle(adapterSubject('key-value'), [['a', 'old']])
   const start = (at: number, call: object) =>
     oracle.record({ kind: 'started', at, action: { kind: 'call', call, choices: [] } })
   start(0, { kind: 'set', values: { a: 'new' } })

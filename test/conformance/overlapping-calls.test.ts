@@ -14,7 +14,7 @@ const kinds = {
   'key-value': {
     method: 'set',
     call: { kind: 'set', values: { a: '', b: '', c: '' } },
-    toState: (names: string) => Object.fromEntries(Array.from(names, (key) => [key, ''])),
+    toState: (names: string) => Array.from(names, (key) => [key, '']),
   },
   log: {
     method: 'append',

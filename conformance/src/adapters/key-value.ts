@@ -27,19 +27,29 @@ export const keyValueCalls = {
   read: { description: 'Returns all keys and their values.', returns: { values: 'values' } },
 } as const satisfies CallTable
 
-type State = Readonly<Record<string, string>>
+type Values = Readonly<Record<string, string>>
+
+/** Sorted by key. Each call copies the state, which takes milliseconds for an object with thousands of keys. */
+type State = readonly (readonly [key: string, value: string])[]
+
+const lookUp = (state: State, key: string): string | undefined => state.find((row) => row[0] === key)?.[1]
+
+function withRow(state: State, row: State[number]): State {
+  const at = state.findLastIndex((other) => other[0] < row[0]) + 1
+  return state.toSpliced(at, state[at]?.[0] === row[0] ? 1 : 0, row)
+}
 
 type Call =
   /** One concurrent `set` per key, started `ticks` event loop ticks apart. */
-  | { readonly kind: 'set'; readonly values: State; readonly ticks?: number }
-  | { readonly kind: 'setAll'; readonly values: State }
+  | { readonly kind: 'set'; readonly values: Values; readonly ticks?: number }
+  | { readonly kind: 'setAll'; readonly values: Values }
   | { readonly kind: 'delete'; readonly key: string }
   | { readonly kind: 'get'; readonly key: string }
 
 /** They differ only in a number, so that the files of a store with one file for each key have one role. */
 const keys = ['k1', 'k2', 'k3', 'k4', 'k5'] as const
 
-function nextValues(draw: Draw, count: number, valueAt: (at: number) => string): State {
+function nextValues(draw: Draw, count: number, valueAt: (at: number) => string): Values {
   const from = draw.below(keys.length)
   const chosen = Array.from({ length: count }, (_, at) => keys[(from + at) % keys.length] ?? 'k1')
   return Object.fromEntries(chosen.map((key, at) => [key, valueAt(at)]))
@@ -58,14 +68,14 @@ function nextBulkCall(
   const kind = draw.weighted({ add: 10, large: 3, overwrite: 3, delete: has('delete') ? 3 : 0 })
   if (kind === 'large') return { kind: 'set', values: { k1: drawValue(draw, stepId, 0, 8000) } }
   const key = `k${kind === 'add' ? stepId : draw.between(1, stepId)}`
-  if (kind === 'delete' && key in values) return { kind, key }
+  if (kind === 'delete' && lookUp(values, key) !== undefined) return { kind, key }
   return { kind: 'set', values: { [key]: drawValue(draw, stepId, 0, 16) } }
 }
 
 export const keyValueKind: StorageKind<State, Call> = {
   calls: keyValueCalls,
   model: ({ has, drawValue }) => ({
-    initial: {},
+    initial: [],
     next(values, draw, stepId) {
       if (draw.isBulk) return nextBulkCall(values, draw, stepId, { has, drawValue })
       const kind = draw.weighted({
@@ -74,7 +84,7 @@ export const keyValueKind: StorageKind<State, Call> = {
         delete: has('delete') ? 2 : 0,
         get: has('get') ? 2 : 0,
       })
-      const [first, ...others] = Object.keys(values)
+      const [first, ...others] = values.map(([key]) => key)
       if ((kind === 'delete' || kind === 'get') && first !== undefined)
         return { kind, key: draw.pick([first, ...others]) }
       const updates = nextValues(draw, 1 + draw.below(3), (at) => drawValue(draw, stepId, at))
@@ -83,19 +93,17 @@ export const keyValueKind: StorageKind<State, Call> = {
       return { kind: 'set', values: updates, ...(ticks > 0 && { ticks }) }
     },
     apply(values, call) {
-      if (call.kind === 'get') return readOnly(values, { value: values[call.key] })
-      if (call.kind !== 'delete') return durableWrite({ ...values, ...call.values })
-      const { [call.key]: _, ...others } = values
-      return durableWrite(others)
+      if (call.kind === 'get') return readOnly(values, { value: lookUp(values, call.key) })
+      if (call.kind === 'delete') return durableWrite(values.filter(([key]) => key !== call.key))
+      return durableWrite(Object.entries(call.values).reduce(withRow, values))
     },
-    observe: (values) =>
-      Object.fromEntries(Object.entries(values).map(([key, name]) => [`key ${key}`, name])),
+    observe: (values) => Object.fromEntries(values.map(([key, name]) => [`key ${key}`, name])),
     /** Lists every subset of the concurrent `set` calls, because they may persist in any order. */
     partialStates(values, call, durableParts = []) {
       if (call.kind !== 'set') return []
       return Object.entries(call.values).reduce<State[]>(
-        (states, [key, value], part) => {
-          const applied = states.map((state) => ({ ...state, [key]: value }))
+        (states, row, part) => {
+          const applied = states.map((state) => withRow(state, row))
           return durableParts.includes(part) ? applied : states.concat(applied)
         },
         [values],
@@ -112,5 +120,6 @@ export const keyValueKind: StorageKind<State, Call> = {
           at && (call.ticks ?? 0),
         ])
   },
-  toState: ({ values }: FieldValues<typeof keyValueCalls.read.returns>) => values,
+  toState: ({ values }: FieldValues<typeof keyValueCalls.read.returns>) =>
+    Object.entries(values).sort(([a], [b]) => (a < b ? -1 : 1)),
 }

@@ -6,7 +6,7 @@
 import { join } from 'node:path'
 import type { DiskState } from 'holdfast/internal'
 import { loadSubject } from '../core/adapter.ts'
-import { bulkSteps, type Source, seeded } from '../core/draw.ts'
+import { type Source, seeded } from '../core/draw.ts'
 import { groupBy } from '../core/group-by.ts'
 import { IncompleteError } from '../core/incomplete-error.ts'
 import { inParallel } from '../core/parallel.ts'
@@ -280,8 +280,6 @@ async function* recordBaselines(target: Target, effort: number, seeds: Source): 
     for await (const scenario of sampleRestarts(recording, Math.min(2, 4 * effort), sampler, draw))
       yield await Recording.of(scenario, noFault)
   }
-  if (effort >= 1)
-    yield await Recording.of(await newScenario(target, drawLongHistory(seeds).slice(0, -1)), noFault)
 }
 
 const mappingWarning =
@@ -299,22 +297,22 @@ async function checkBaseline(baseline: Recording): Promise<Trial> {
   return { ...trial, ...(await checkCrash(onExt4(baseline.scenario.target), sample)) }
 }
 
-/** Assigns the injections to budgets. The long history adds only the first occurrence of each new site. */
-function divide(injections: readonly Injection[]): Map<string, Injection[]> {
-  const seen = new Set<string>()
-  const isLong = ({ baseline }: Injection) => baseline.scenario.steps.length >= bulkSteps
-  const useful = injections.filter((injection) => {
-    const { site, call } = injection
-    // Any kind of call may happen to start a compaction, and one fault in that code is enough.
-    const code = isLong(injection) ? site.replace(`${call.phase}:`, '') : site
-    const isNew = !seen.has(site) && !seen.has(code)
-    seen.add(code)
-    return isNew || !isLong(injection)
-  })
-  return groupBy(useful, (injection): keyof typeof budgets => {
-    if (isOpening(injection.call)) return 'open'
-    return isLong(injection) ? 'the long history' : 'calls'
-  })
+/** Yields the checks of a run without a fault. Returns its injections, unless it fails even so. */
+async function* survey(baseline: Recording): AsyncGenerator<Trial, Injection[] | undefined> {
+  const trial = await checkBaseline(baseline)
+  if (baseline.recorder.replayer.mappedPath !== undefined) yield { ...emptyTrial, warning: mappingWarning }
+  if (trial.violation === undefined) return listInjections(baseline)
+  yield trial
+  return undefined
+}
+
+/** Returns the first occurrence of each site that only the long history has. */
+function selectNewSites(long: readonly Injection[], short: readonly Injection[]): Injection[] {
+  const seen = new Set(short.map(({ site }) => site))
+  const added = long.filter(({ site }) => !seen.has(site))
+  // Any kind of call may happen to start a compaction, and one fault in that code is enough.
+  const byCode = groupBy(added, ({ site, call }) => site.replace(`${call.phase}:`, ''))
+  return [...byCode.values()].flatMap((members) => members.slice(0, 1))
 }
 
 /** Orders sites by the damage that a mishandled fault can do. Lower ranks come first. */
@@ -343,11 +341,13 @@ function pickOccurrence(members: readonly Injection[], draw: Source): Injection 
 
 /** Injects `min` faults. Then tries the sites that have not been hit, until it has made `max` runs in all. */
 async function* injectAtSites(
-  scope: string,
+  scope: keyof typeof budgets,
   injections: readonly Injection[],
-  { min, max }: { readonly min: number; readonly max: number },
+  effort: number,
   draw: Source,
 ): AsyncGenerator<Trial> {
+  const min = Math.ceil(budgets[scope].min * effort)
+  const max = effort < 1 ? 0 : Math.ceil(budgets[scope].max * effort)
   const sites = shuffle([...groupBy(injections, ({ site }) => site)], draw)
     .sort(([, a], [, b]) => a.length - b.length)
     .map(([name, members]) => ({ name, members, cost: rank(members[0] as Injection), hits: 0, misses: 0 }))
@@ -396,21 +396,24 @@ export const ioErrorsMode: FaultMode = {
     const injections: Injection[][] = []
     const draw = seeded(seed)
     for await (const baseline of recordBaselines(target, effort, draw)) {
-      const trial = await checkBaseline(baseline)
-      if (baseline.recorder.replayer.mappedPath !== undefined)
-        yield { ...emptyTrial, warning: mappingWarning }
-      if (trial.violation === undefined) injections.push(listInjections(baseline))
-      else yield trial
+      const found = yield* survey(baseline)
+      if (found !== undefined) injections.push(found)
     }
     // Every history has failed without a fault.
     if (injections.length === 0) return
-    const scopes = divide(injections.flat())
-    if (!scopes.has('calls'))
+    const short = injections.flat()
+    const inCalls = short.filter(({ call }) => !isOpening(call))
+    const inOpen = short.filter(({ call }) => isOpening(call))
+    if (inCalls.length === 0)
       throw new IncompleteError("the store's calls made no system calls in its directory")
-    for (const [scope, { min, max }] of Object.entries(budgets)) {
-      const budget = { min: Math.ceil(min * effort), max: effort < 1 ? 0 : Math.ceil(max * effort) }
-      yield* injectAtSites(scope, scopes.get(scope) ?? [], budget, draw)
-    }
+    yield* injectAtSites('calls', inCalls, effort, draw)
+    yield* injectAtSites('open', inOpen, effort, draw)
+    if (effort < 1) return
+    // The long history is slow to record, and would delay the other findings.
+    const long = yield* survey(
+      await Recording.of(await newScenario(target, drawLongHistory(seeded(seed)).slice(0, -1)), noFault),
+    )
+    yield* injectAtSites('the long history', selectNewSites(long ?? [], short), effort, draw)
   },
   async replay(target, steps, faultParams) {
     const baseline = await Recording.of(await replayScenario(target, steps, faultParams), noFault)

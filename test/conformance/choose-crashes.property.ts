@@ -42,7 +42,17 @@ function record(operations: readonly Operation[]): Point[] {
     else if (kind === 'truncate') disk = disk.resize(file, offset, text)
     else disk = disk.rename({ directory: rootInode, name }, { directory: rootInode, name: 'c' }, text)
     const isAcknowledgement = kind === 'acknowledge'
-    return { site: text, phase: 'use', isAcknowledgement, disk, promises, roles, marks: () => [] }
+    return {
+      site: text,
+      phase: 'use',
+      isAcknowledgement,
+      disk,
+      promises,
+      roles,
+      stop: 'kill',
+      siblings: [],
+      marks: () => [],
+    }
   })
 }
 

@@ -37,6 +37,7 @@ test.each<[string, (Survival | undefined)[], string]>([
     {
       point,
       hasData: true,
+      survivesKill: async () => true,
       check: async (disk) => ({
         violation: disk.hash() === failing ? { rule: 'unusable', text: 'failed' } : undefined,
         trace: [],

@@ -46,7 +46,7 @@ test.each([
   ['maps a file', `${python} -c 'import mmap, os; mmap.mmap(os.open("f", os.O_RDWR), 0)'`],
   ['reads the boot ID', 'read -r id </proc/sys/kernel/random/boot_id'],
 ])('does not claim that a kill is enough if the store %s', (_, start) => {
-  const program = `${start}; echo 1 >f; sync f; echo 1`
+  const program = `${start}; rm f; echo 1 >f; sync f .; echo 1`
   const check = '[ -s f ] && { ! read -r n || grep -q 1 f; }'
   const { output } = crashTest(['--setup', 'echo 0 >f', '--workload', program, '--check', check])
   expect(output).toContain('after a crash that follows')

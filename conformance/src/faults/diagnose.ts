@@ -201,18 +201,15 @@ async function findCause(
 /** Identifies a bug that needs no lost write. Many bugs have the same symptom, so it looks for their start. */
 async function blameKill(crash: Crash, symptom: string): Promise<Diagnosis> {
   const { phase, stop } = crash.point
-  const bySymptom = {
-    cause: `${symptom} after a ${stop} during ${phase}`,
-    // An error message identifies a bug, but "missing data" does not.
-    bug: symptom.startsWith('"') ? symptom : `${symptom} ${placeOf(phase)}`,
-  }
+  // An error message identifies a bug, but "missing data" does not.
+  const general = symptom.startsWith('"') ? symptom : `${symptom} ${placeOf(phase)}`
   const start = await findFirstFailingKill(crash)
-  if (start === undefined) return bySymptom
+  if (start === undefined) return { cause: `${symptom} after a ${stop} during ${phase}`, bug: general }
   const trigger = describeTrigger(start, start.isAcknowledgement ? undefined : start.marks().at(-1))
   const bug = `${symptom} ${trigger} ${placeOf(start.phase)}`
+  const cause = `${symptom} after a ${start.stop} that follows ${trigger} during ${start.phase}`
   // Without data, a shared ID hides no loss.
-  if (!crash.hasData) return { ...bySymptom, explainedBy: [bug] }
-  return { cause: `${symptom} after a ${start.stop} that follows ${trigger} during ${start.phase}`, bug }
+  return crash.hasData ? { cause, bug } : { cause, bug: general, explainedBy: [bug] }
 }
 
 /**

@@ -233,10 +233,11 @@ test('ends a watch on close, and throws if the member stops for another reason',
   const ended = closing.watch()
   await ended.next()
   expect((await Promise.all([ended.next(), closing.close()]))[0].done).toBe(true)
-  const stopping = await open()
-  const stopped = stopping.watch()
+  const { follower, other } = await startThree()
+  const stopped = follower.watch()
   await stopped.next()
-  await Promise.all([expect(stopped.next()).rejects.toThrow(ClosedError), stopping.member.close()])
+  const removal = other.member.members.remove(follower.member.status.id)
+  await Promise.all([expect(stopped.next()).rejects.toThrow(ClosedError), removal])
 })
 
 forEachProtocol((protocol, test) => {

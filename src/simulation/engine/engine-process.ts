@@ -11,6 +11,7 @@ import {
   invalidArgument,
   isThenable,
   messageOf,
+  type Protocol,
   reasonOf,
 } from '../../base/index.ts'
 import type { Transport } from '../../network/index.ts'
@@ -37,7 +38,7 @@ type Storage = RaftStorage<unknown> | PaxosStorage<unknown>
 
 /** The user's code. */
 export interface Engine {
-  readonly protocol: 'raft' | 'paxos'
+  readonly protocol: Protocol
   readonly codecs: object
   start(context: EngineContext<Storage, unknown>): EngineNode<unknown> | Promise<EngineNode<unknown>>
   claims(message: unknown, route: { readonly from: number; readonly to: number }): unknown

@@ -16,6 +16,7 @@ import {
   invalidArgument,
   type LogId,
   PoisonedError,
+  type Protocol,
 } from '../../base/index.ts'
 import { bytesCodec } from '../../codec/index.ts'
 import { SimulatedDisk } from '../../disk/index.ts'
@@ -130,7 +131,7 @@ export function formatClaim(claim: Claim): string {
 }
 
 /** @throws {InvalidArgumentError} If `claim` is malformed or claims nothing. */
-export function checkClaim(claim: unknown, protocol: 'raft' | 'paxos'): asserts claim is Claim {
+export function checkClaim(claim: unknown, protocol: Protocol): asserts claim is Claim {
   if (protocol === 'raft') checkRaftClaim(claim as RaftClaim)
   else checkPaxosClaim(claim as PaxosClaim)
 }
@@ -162,10 +163,10 @@ function checkPaxosClaim(claim: PaxosClaim): void {
 export class DurableStore {
   readonly disk: SimulatedDisk
   readonly #directory: string
-  readonly #protocol: 'raft' | 'paxos'
+  readonly #protocol: Protocol
   #cached: { readonly flushes: number; readonly state: StoredState } | undefined
 
-  constructor(disk: SimulatedDisk, directory: string, protocol: 'raft' | 'paxos') {
+  constructor(disk: SimulatedDisk, directory: string, protocol: Protocol) {
     this.disk = disk
     this.#directory = directory
     this.#protocol = protocol

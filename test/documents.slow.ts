@@ -1,10 +1,11 @@
 /** Runs the code examples in the documentation. */
 import { execFileSync, spawnSync } from 'node:child_process'
-import { existsSync, readdirSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, readdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
 import {
   documentedOutput,
+  examples,
   lacksEngine,
   newProject,
   read,
@@ -30,6 +31,37 @@ const runnable = documents.flatMap((name) => snippets(name).map((code, at) => [n
 
 test('finds runnable examples in the documentation', () => {
   expect(runnable.length).toBeGreaterThanOrEqual(4)
+})
+
+test('every example passes a strict type check against the built declarations', () => {
+  const project = newProject()
+  for (const name of documents) {
+    expect(read(name), `${name} has an example that nothing checks`).not.toMatch(
+      /^```(js|javascript|typescript)\b/m,
+    )
+    const directory = join(project, name)
+    mkdirSync(directory, { recursive: true })
+    for (const [at, { file, code }] of examples(name).entries()) {
+      writeFileSync(join(directory, `example-${at + 1}.ts`), code)
+      // Other examples of the page may import this one.
+      if (file !== undefined) writeFileSync(join(directory, file), code)
+    }
+  }
+  const compilerOptions = {
+    strict: true,
+    module: 'nodenext',
+    types: ['node'],
+    skipLibCheck: true,
+    noEmit: true,
+    // Node's type stripping needs these three.
+    allowImportingTsExtensions: true,
+    erasableSyntaxOnly: true,
+    verbatimModuleSyntax: true,
+  }
+  writeFileSync(join(project, 'tsconfig.json'), JSON.stringify({ compilerOptions }))
+  const tsc = join(root, 'node_modules/typescript/bin/tsc')
+  const { status, stdout } = spawnSync(process.execPath, [tsc], { cwd: project, encoding: 'utf8' })
+  expect({ status, stdout }).toEqual({ status: 0, stdout: '' })
 })
 
 test.for(runnable)('runs example %s %i', ([name, , code], { skip }) => {

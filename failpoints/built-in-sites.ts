@@ -1,5 +1,5 @@
 /**
- * Holdfast's own sites, which every registry knows. The table in `docs/reference/failpoints.md` is
+ * Holdfast's own sites, which every registry knows. The table in `docs/appendix/failpoints.md` is
  * generated from this one, and `test/failpoints/built-in-sites.test.ts` checks each effect.
  */
 

@@ -1,5 +1,5 @@
 /**
- * Failpoints: named locations in the code where tests can inject faults. See `docs/reference/failpoints.md`.
+ * Failpoints: named locations in the code where tests can inject faults. See `docs/failpoints.md`.
  */
 
 export type { FailpointCallback, FailpointReturn } from './actions.ts'

@@ -93,7 +93,7 @@ interface SiteState {
 /**
  * Tracks the actions armed at failpoint sites. Your own sites need no declaration. Except for `hit` and
  * `hitAsync`, a method throws {@link FailpointUsageError} if a name is malformed or misspells a built-in site.
- * See `docs/reference/failpoints.md` for that rule and the syntax.
+ * See `docs/failpoints.md` for that rule and the syntax.
  */
 export class FailpointRegistry {
   readonly #sites = new Map<string, SiteState>()

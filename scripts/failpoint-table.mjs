@@ -1,9 +1,9 @@
-// Writes the table of built-in sites to docs/reference/failpoints.md. With --check, fails if the table is
+// Writes the table of built-in sites to docs/appendix/failpoints.md. With --check, fails if the table is
 // stale. Usage: npm run build && node scripts/failpoint-table.mjs [--check]
 import { readFileSync, writeFileSync } from 'node:fs'
 import { builtInSites } from '../dist/failpoints/index.js'
 
-const path = new URL('../docs/reference/failpoints.md', import.meta.url)
+const path = new URL('../docs/appendix/failpoints.md', import.meta.url)
 const header = '| site | where | effect of `return` | can hold |\n| --- | --- | --- | --- |\n'
 const rows = builtInSites.map(
   ({ name, description, onReturn, canHold }) =>
@@ -12,14 +12,14 @@ const rows = builtInSites.map(
 
 const current = readFileSync(path, 'utf8')
 const start = current.indexOf(header)
-if (start === -1) throw new Error(`docs/reference/failpoints.md has no table with this header:\n${header}`)
+if (start === -1) throw new Error(`docs/appendix/failpoints.md has no table with this header:\n${header}`)
 const updated =
   current.slice(0, start) + current.slice(start).replace(/^(\|.*\n)+/, () => header + rows.join(''))
 
 if (!process.argv.includes('--check')) writeFileSync(path, updated)
 else if (updated !== current) {
   process.stderr.write(
-    'The table in docs/reference/failpoints.md is stale. Run node scripts/failpoint-table.mjs\n',
+    'The table in docs/appendix/failpoints.md is stale. Run node scripts/failpoint-table.mjs\n',
   )
   process.exitCode = 1
 }

@@ -58,7 +58,7 @@ export function newProject(): string {
   symlinkSync(root, join(directory, 'node_modules', 'holdfast'))
   symlinkSync(join(root, 'conformance'), join(directory, 'node_modules', 'holdfast-conformance'))
   writeFileSync(join(directory, 'package.json'), '{ "type": "module" }')
-  for (const peer of ['@types', 'fast-check', 'prom-client', 'vitest']) {
+  for (const peer of ['@types', 'fast-check', 'prom-client']) {
     symlinkSync(join(root, 'node_modules', peer), join(directory, 'node_modules', peer))
   }
   return directory

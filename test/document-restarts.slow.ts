@@ -3,8 +3,7 @@ import { lstatSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { openLog } from '../src/api/holdfast.ts'
-import { RaftStorage } from '../src/raft/index.ts'
-import { lacksEngine, run, snippets, userProject } from './document-examples.ts'
+import { lacksEngine, newProject, run, snippets } from './document-examples.ts'
 
 const rounds = 10
 
@@ -17,12 +16,7 @@ function diskUse(directory: string, fillsSegments: boolean): { files: number; by
 }
 
 /** The preallocated segment hides the growth of a short log, so its entries are counted as well. */
-function raftEntries(directory: string): number {
-  using storage = RaftStorage.open(directory)
-  return storage.log.lastIndex - storage.log.purgeBoundary.index
-}
-
-function paxosEntries(directory: string): number {
+function countEntries(directory: string): number {
   using log = openLog(directory)
   return log.nextIndex - log.firstIndex
 }
@@ -31,35 +25,31 @@ const sum = (round: number): string => `${5 * round}\n`
 
 test.for([
   {
-    name: 'the main loop of docs/embed.md',
-    code: snippets('docs/embed.md')[0],
-    store: 'node-1',
-    countEntries: raftEntries,
+    name: 'the main loop of docs/raft.md',
+    code: snippets('docs/raft.md')[0],
+    store: 'raft-1',
     maxEntries: 0,
-    printed: (round: number) =>
-      `starting in term ${round - 1} after entry ${round - 1}\nsending ack for entry ${round}\n`,
+    printed: (round: number) => `acknowledging entry ${round}\n${sum(round)}`,
   },
   {
-    name: 'the Paxos cluster of docs/cluster.md',
-    code: snippets('docs/cluster.md').find((code) => code.includes('MemoryNetwork')),
-    store: 'paxos-1',
+    name: 'the Paxos cluster of docs/cluster/guide.md',
+    code: snippets('docs/cluster/guide.md').find((code) => code.includes('MemoryNetwork')),
+    store: 'counter-1',
     fillsSegments: true,
-    countEntries: paxosEntries,
     // Without trimming, each round leaves at least one entry.
     maxEntries: 0.5 * rounds,
     printed: sum,
   },
   {
-    name: 'the Paxos storage of docs/building-blocks.md',
-    code: snippets('docs/building-blocks.md').find((code) => code.includes('setCompactedIdx')),
-    store: 'node-1',
-    countEntries: paxosEntries,
+    name: 'the Paxos storage of docs/paxos.md',
+    code: snippets('docs/paxos.md').find((code) => code.includes('setCompactedIdx')),
+    store: 'paxos-1',
     maxEntries: 0,
     printed: sum,
   },
 ])('$name restarts with bounded disk use', ({ code = '', store, printed, ...limits }, { skip }) => {
   skip(lacksEngine(code), 'requires Rust')
-  const project = userProject()
+  const project = newProject()
   const directory = join(project, store)
   const uses = Array.from({ length: rounds }, (_, at) => {
     const { status, stdout, stderr } = run(code, project)
@@ -71,5 +61,5 @@ test.for([
     const firstHalf = Math.max(...values.slice(0, rounds / 2))
     expect(Math.max(...values), measure).toBeLessThanOrEqual(1.25 * firstHalf)
   }
-  expect(limits.countEntries(directory)).toBeLessThanOrEqual(limits.maxEntries)
+  expect(countEntries(directory)).toBeLessThanOrEqual(limits.maxEntries)
 })

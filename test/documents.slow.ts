@@ -12,7 +12,6 @@ import {
   root,
   run,
   snippets,
-  userProject,
 } from './document-examples.ts'
 
 /** Extracts the `npx holdfast` commands from shell blocks. */
@@ -69,10 +68,7 @@ test.for(runnable)('runs example %s %i', ([name, , code], { skip }) => {
   if (expected === undefined)
     expect(code, 'an example needs its output or an assertion').toMatch(/\bassert[.(]/)
   skip(lacksEngine(code), 'requires Go or Rust')
-  const { status, stdout, stderr } = run(
-    code,
-    userProject(code.includes("'member-1'") ? 'member-1' : 'node-1'),
-  )
+  const { status, stdout, stderr } = run(code, newProject())
   expect({ status, stdout, stderr }).toEqual({
     status: 0,
     stdout: expected ?? '',
@@ -80,8 +76,8 @@ test.for(runnable)('runs example %s %i', ([name, , code], { skip }) => {
   })
 })
 
-test.each(['README.md', 'docs/embed.md', 'docs/operate.md'])('runs the commands in %s in order', (name) => {
-  const script = commands(name).join('\n')
+test('runs the commands in docs/cli.md in order', () => {
+  const script = commands('docs/cli.md').join('\n')
   expect(script).toContain('npx holdfast init')
   // Stub npx, because it takes a second to start.
   const npx = `npx() { shift; node '${root}/dist/src/cli/main.js' "$@"; }\n`
@@ -91,8 +87,8 @@ test.each(['README.md', 'docs/embed.md', 'docs/operate.md'])('runs the commands 
   expect({ status, errors }).toEqual({ status: 0, errors: '' })
 })
 
-test('the command in docs/reference/failpoints.md kills a program at its seventh commit', () => {
-  const [, command = ''] = /^```sh\n(.*?)^```$/ms.exec(read('docs/reference/failpoints.md')) ?? []
+test('the command in docs/failpoints.md kills a program at its seventh commit', () => {
+  const [, command = ''] = /^```sh\n(.*?)^```$/ms.exec(read('docs/failpoints.md')) ?? []
   const project = newProject()
   writeFileSync(
     join(project, 'server.js'),
@@ -109,26 +105,28 @@ test('the command in docs/reference/failpoints.md kills a program at its seventh
 })
 
 describe('the README', () => {
-  test('quick start prints the stored state and resumes from it on the next run', () => {
-    const [first = ''] = snippets('README.md')
-    const project = userProject()
-    expect(run(first, project).stdout).toBe('{ index: 1, term: 1 } node-2\n')
-    expect(run(first, project).stdout).toBe('{ index: 2, term: 2 } node-2\n')
+  const example = (text: string): string => snippets('README.md').find((code) => code.includes(text)) ?? ''
+
+  test('moves its log to LMDB by changing one line', () => {
+    const code = example('compactedIndex')
+    const [, line = ''] = /`(import .*lmdb')`/.exec(read('README.md')) ?? []
+    const project = newProject()
+    expect(run(code.replace(/.*/, line), project).stdout).toBe(documentedOutput('README.md', code))
+    expect(readdirSync(join(project, 'my-log'))).toContain('data.mdb')
   })
 
-  test('shows the output of each program', () => {
-    for (const code of snippets('README.md')) expect(documentedOutput('README.md', code), code).toBeDefined()
-  })
-
-  test('quotes the finding of the crash test tutorial, which `tutorial.slow.ts` reproduces', () => {
-    const [, finding = 'none'] = /my-adapter\.mjs\n(my store: .*?)```/s.exec(read('README.md')) ?? []
-    expect(read('docs/crash-tests.md')).toContain(finding)
+  test('has a crash property that fails without the await', () => {
+    const code = example('fast-check').replace('await log.write', 'log.write')
+    expect(run(code, newProject()).stderr).toMatch(/Property failed.*AssertionError/s)
   })
 })
 
-test('the tests and scripts that the documentation names exist', () => {
-  const text = [...documents, 'ARCHITECTURE.md', 'CONTRIBUTING.md', 'SECURITY.md'].map(read).join('')
-  const paths = Array.from(text.matchAll(/`((?:src|test|scripts)\/[\w./-]+\.\w+)`/g), ([, path = '']) => path)
+test('the files and folders that the documentation names exist', () => {
+  const others = ['ARCHITECTURE.md', 'CONTRIBUTING.md', 'SECURITY.md', 'src/cluster/README.md']
+  const pattern =
+    /[` ]((?:\.ci|\.github|conformance|docs|engines|examples|monitoring|scripts|src|test)\/[\w./-]*\w)/g
+  const text = [...documents, ...others].map(read).join('')
+  const paths = Array.from(text.matchAll(pattern), ([, path = '']) => path)
   expect(paths.length).toBeGreaterThan(0)
   expect(paths.filter((path) => !existsSync(join(root, path)))).toEqual([])
 })
@@ -156,11 +154,9 @@ describe('the entry points', () => {
     expect(values.filter((value) => value.endsWith('Error') && !guide.includes(`\`${value}\``))).toEqual([])
   })
 
-  test('each have a reference page', () => {
-    const titles = documents.map((name) => read(name).split('\n')[0])
-    const missing = entries.filter(({ name }) => !titles.includes(`# \`${name}\``))
-    // This one has two functions, which the page of its package covers.
-    expect(missing.map(({ name }) => name)).toEqual(['holdfast-conformance/holdfast'])
+  test('each appear in an example', () => {
+    const text = documents.map(read).join('')
+    expect(entries.filter(({ name }) => !text.includes(` from '${name}'\n`))).toEqual([])
   })
 })
 

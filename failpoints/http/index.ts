@@ -1,3 +1,3 @@
-/** Failpoints over HTTP: see `docs/reference/failpoints.md`. */
+/** Failpoints over HTTP: see `docs/failpoints.md`. */
 
 export { type FailpointServer, type FailpointServerOptions, serveFailpoints } from './serve-failpoints.ts'

@@ -1,4 +1,4 @@
-/** State machine replication with Raft or Paxos. See `docs/reference/cluster.md`. */
+/** State machine replication with Raft or Paxos. See `docs/cluster/guide.md`. */
 
 export * from './context/errors.ts'
 export type { MemberEvent } from './context/events.ts'

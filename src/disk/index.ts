@@ -1,4 +1,4 @@
-/** A simulated disk for crash tests, and the model of durability behind it. See `docs/reference/disk.md`. */
+/** A simulated disk for crash tests, and the model of durability behind it. See `docs/testing.md`. */
 
 export { blockBytes, Content } from './content.ts'
 export { Directory } from './directory.ts'

@@ -1,4 +1,4 @@
-/** Key-value state machines with TTLs, on files or LMDB. See `docs/reference/kv.md`. */
+/** Key-value state machines with TTLs, on files or LMDB. See `docs/state-machines.md`. */
 
 export { findLimitViolation } from './commands/apply.ts'
 export type { BatchCommand } from './commands/check-batch.ts'

@@ -1,4 +1,4 @@
-/** The OmniPaxos storage contract. See `docs/reference/paxos.md`. */
+/** The OmniPaxos storage contract. See `docs/paxos.md`. */
 
 export type { Ballot } from './ballot.ts'
 export { checkBallot, compareBallots, formatBallot, zeroBallot } from './ballot.ts'

@@ -1,4 +1,4 @@
-/** Raft storage: log entries, hard state and snapshots. See `docs/reference/raft.md`. */
+/** Raft storage: log entries, hard state and snapshots. See `docs/raft.md`. */
 
 export { asDEngineStorage, type DEngineStorage } from './as-d-engine-storage.ts'
 export {

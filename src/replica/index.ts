@@ -1,4 +1,4 @@
-/** Runs a state machine on any Raft or Paxos engine. See `docs/reference/replica.md`. */
+/** Runs a state machine on any Raft or Paxos engine. See `docs/state-machines.md`. */
 
 export type { StateChecksum } from './checksums.ts'
 export { decodeCompaction, replicaCompactionKey } from './compactor.ts'

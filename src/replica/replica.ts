@@ -1,4 +1,4 @@
-/** Joins a consensus log with a state machine. See `docs/reference/replica.md`. */
+/** Joins a consensus log with a state machine. See `docs/state-machines.md`. */
 
 import assert from 'node:assert/strict'
 import { isUint8Array } from 'node:util/types'

@@ -1,4 +1,4 @@
-/** Snapshot storage with atomic publication and checksummed reads. See `docs/reference/raft.md`. */
+/** Snapshot storage with atomic publication and checksummed reads. See `docs/raft.md`. */
 export { listSnapshotDirectories, stripStateSuffix } from './directory-names.ts'
 export {
   canReplay,

@@ -1,4 +1,4 @@
-/** Runs the start script of `docs/deploy.md` in real processes, and administers them as an operator would. */
+/** Runs the start script of `docs/cluster/deployment.md` in real processes, and administers them as an operator would. */
 import { copyFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, onTestFinished, vi } from 'vitest'
@@ -18,8 +18,8 @@ export class Deployment {
   constructor(protocol: Protocol, founders: Record<number, string>) {
     this.#protocol = protocol
     this.#founders = founders
-    writeFileSync(join(this.#home, 'service.mjs'), namedSnippet('docs/deploy.md', 'service.mjs'))
-    copyFileSync('test/cluster/children/app.mjs', join(this.#home, 'app.mjs'))
+    writeFileSync(join(this.#home, 'service.js'), namedSnippet('docs/cluster/deployment.md', 'service.ts'))
+    copyFileSync('test/cluster/children/app.mjs', join(this.#home, 'app.js'))
   }
 
   process(id: number): MemberProcess {
@@ -38,7 +38,7 @@ export class Deployment {
   ): MemberProcess {
     const directory = this.directory(id)
     const env = { TLS_DIRECTORY: this.#home, LINGER_SECONDS: '0', ...variables }
-    const program = { path: join(this.#home, 'service.mjs'), env }
+    const program = { path: join(this.#home, 'service.js'), env }
     const member = new MemberProcess({
       protocol: this.#protocol,
       id,

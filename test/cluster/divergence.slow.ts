@@ -10,7 +10,7 @@ import type { Put } from './puts.ts'
 import { caught, TestCluster } from './test-cluster.ts'
 import type { TestNode } from './test-node.ts'
 
-/** A sum. If `hashedFrom` is given, it has a running hash from that version on, as in docs/reference/replica.md. */
+/** A sum. If `hashedFrom` is given, it has a running hash from that version on, as in docs/state-machines.md. */
 function createSum(hashedFrom?: number): SimpleMachine<Put, number> {
   let state: { sum: number; hash?: number } = { sum: 0 }
   return {

@@ -1,4 +1,4 @@
-/** Follows the procedures of docs/operate.md with the `holdfast` command, on real files. */
+/** Follows the procedures of docs/cluster/runbook.md with the `holdfast` command, on real files. */
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, onTestFinished, vi } from 'vitest'

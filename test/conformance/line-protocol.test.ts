@@ -1,5 +1,5 @@
 /**
- * Generates docs/reference/line-protocol.md from the call tables. To update the page, run `npx vitest run
+ * Generates docs/appendix/line-protocol.md from the call tables. To update the page, run `npx vitest run
  * test/conformance/line-protocol.test.ts --update`.
  */
 import { readFileSync } from 'node:fs'
@@ -55,7 +55,7 @@ failure, then restart it on the surviving files and check that no acknowledged w
 
 - \`hello\` is the handshake. Reply with the store's \`name\`, its \`kind\` (\`${Object.keys(storageKinds).join('`, `')}\`),
   and \`calls\`, a list of the optional calls it supports (marked * below). The reply may also set the
-  [adapter options](conformance.md#adapter-options), such as \`isAtomic\` and \`binaryValues\`.
+  [adapter options](../conformance.md#adapter-options), such as \`isAtomic\` and \`binaryValues\`.
 - \`open\` passes an existing \`directory\`. If it is empty, create a new store in it. If the store rotates files,
   make it do so every \`segmentBytes\`.
 - \`close\` closes the store. Another \`open\` may follow, for the same directory or a different one.
@@ -152,6 +152,6 @@ ${example('log.py')}
 After creating or renaming a file, also sync its parent directory.
 `
 
-test('docs/reference/line-protocol.md is up to date', async () => {
-  await expect(page).toMatchFileSnapshot('../../docs/reference/line-protocol.md')
+test('docs/appendix/line-protocol.md is up to date', async () => {
+  await expect(page).toMatchFileSnapshot('../../docs/appendix/line-protocol.md')
 })

@@ -1,84 +1,52 @@
-/** Follows the tutorial in docs/crash-tests.md by writing its code blocks to files and running them. */
+/** Follows the tutorial in docs/conformance.md by writing its code blocks to files and running them. */
 import { spawnSync } from 'node:child_process'
-import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs'
+import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { namedSnippet, read, root } from '../document-examples.ts'
-import { temporaryDirectory } from '../temporary-directory.ts'
+import { examples, newProject, read, root, toJavaScript } from '../document-examples.ts'
 
-const pageName = 'docs/crash-tests.md'
-const page = read(pageName)
+const page = 'docs/conformance.md'
 
-/** The code blocks that start with a file name comment, in page order. */
-const files = Array.from(
-  page.matchAll(/^```js\n\/\/ ([\w.-]+).*\n([\s\S]*?)^```$/gm),
-  ([, name = '', code = '']) => ({
-    name,
-    code,
-  }),
-)
+/** The files are compiled, so their names change wherever they appear. */
+const renamed = (text: string): string => text.replace(/\.ts\b/g, '.js')
 
-function project(): { write: (name: string, version?: number) => void; run: (...args: string[]) => string } {
-  const directory = temporaryDirectory()
-  mkdirSync(join(directory, 'node_modules'))
-  for (const [name, target] of [
-    ['holdfast', '.'],
-    ['holdfast-conformance', 'conformance'],
-    ['vitest', 'node_modules/vitest'],
-  ] as const)
-    symlinkSync(join(root, target), join(directory, 'node_modules', name))
-  return {
-    write(name, version = 0) {
-      const code = files.filter((file) => file.name === name)[version]?.code ?? namedSnippet(pageName, name)
-      writeFileSync(join(directory, name), code)
-    },
-    run(...args) {
-      const { status, stdout, stderr } = spawnSync(process.execPath, args, {
-        cwd: directory,
-        encoding: 'utf8',
-      })
-      return `${stdout}${stderr}exit code ${status}`
-    },
+/** Creates a project with the page's files, and returns a function that runs Node there. */
+function project(store: 'naive' | 'fixed'): (...args: string[]) => string {
+  const cwd = newProject()
+  // The page has two versions of the store, and the one that is written last counts.
+  for (const { file = '', code } of store === 'fixed' ? examples(page) : examples(page).toReversed())
+    writeFileSync(join(cwd, renamed(file)), renamed(toJavaScript(code)))
+  return (...args) => {
+    const { status, stdout, stderr } = spawnSync(process.execPath, args, { cwd, encoding: 'utf8' })
+    return `${stdout}${stderr}exit code ${status}`
   }
 }
 
 const command = join(root, 'conformance/dist/run/main.js')
-const crash = [command, './my-adapter.mjs', '--fault', 'power-loss', '--seed', '1', '--effort']
+const powerLoss = ['--fault', 'power-loss', '--seed', '1', '--effort']
 
 test('the naive store fails as documented, and its token reproduces the failure', () => {
-  const { write, run } = project()
-  write('my-store.mjs')
-  write('my-adapter.mjs')
-  const output = run(...crash, '0.2')
-  const [, report = 'none'] = /^Its findings include:\n\n```\n([\s\S]*?)^```$/m.exec(page) ?? []
+  const run = project('naive')
+  const output = run(command, './my-adapter.js', ...powerLoss, '0.2')
+  const [, report = 'none'] = /^Its findings include:\n\n```\n(.*?)^```$/ms.exec(renamed(read(page))) ?? []
   expect(output).toContain(report)
   expect(output).toMatch(/exit code 1$/)
   const [, token = ''] = /--replay (\S+)/.exec(report) ?? []
-  expect(run(command, './my-adapter.mjs', '--replay', token)).toContain(report)
+  expect(run(command, './my-adapter.js', '--replay', token)).toContain(report)
 })
 
 test('the fixed store passes', () => {
-  const { write, run } = project()
-  write('my-store.mjs', 1)
-  write('my-adapter.mjs')
-  expect(run(...crash, '0.1')).toMatch(/exit code 0$/)
+  expect(project('fixed')(command, './my-adapter.js', '--seed', '1', '--effort', '0.1')).toMatch(
+    /exit code 0$/,
+  )
 })
 
-test.each([
-  ['node.test.mjs', ['--test', '--test-name-pattern=power-loss', 'node.test.mjs']],
-  ['vitest.test.mjs', ['node_modules/vitest/vitest.mjs', 'run', '-t', 'power-loss', 'vitest.test.mjs']],
-])('the %s example fails with the report', (name, args) => {
-  const { write, run } = project()
-  for (const file of ['my-store.mjs', 'my-adapter.mjs', name]) write(file)
-  const output = run(...args)
+test('the test runner fails with the report', () => {
+  const output = project('naive')('--test', '--test-name-pattern=power-loss', 'crash.test.js')
   expect(output).toContain('open failed')
   expect(output).toMatch(/exit code 1$/)
 })
 
-test.each(['log-adapter.mjs', 'machine-adapter.mjs'])('%s passes', (name) => {
-  const { write, run } = project()
-  write(name)
-  expect(run(command, `./${name}`, '--fault', 'power-loss', '--seed', '1', '--effort', '0.1')).toMatch(
-    /exit code 0$/,
-  )
+test('the adapter for a LogStore passes', () => {
+  expect(project('fixed')(command, './log-adapter.js', ...powerLoss, '0.1')).toMatch(/exit code 0$/)
 })

@@ -40,7 +40,7 @@ test('has a scenario for every site', () => {
   expect(new Set(scenarios.map(({ site }) => site))).toEqual(new Set(builtInSites.map(({ name }) => name)))
 })
 
-test('docs/reference/failpoints.md has the current table', () => {
+test('docs/appendix/failpoints.md has the current table', () => {
   const { status, stderr } = spawnSync(process.execPath, ['scripts/failpoint-table.mjs', '--check'], {
     encoding: 'utf8',
   })

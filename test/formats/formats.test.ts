@@ -1,4 +1,4 @@
-/** Reads the stores and messages that each release has recorded. See docs/formats.md. */
+/** Reads the stores and messages that each release has recorded. See docs/appendix/formats.md. */
 import { execFileSync } from 'node:child_process'
 import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

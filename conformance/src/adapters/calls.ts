@@ -36,7 +36,7 @@ export interface AdapterRaftEntry {
 
 export interface CallTable {
   readonly [name: string]: {
-    /** The text shown in docs/reference/line-protocol.md. */
+    /** The text shown in docs/appendix/line-protocol.md. */
     readonly description: string
     readonly params?: Readonly<Record<string, keyof Fields>>
     /** The fields of the result. Default: none. */

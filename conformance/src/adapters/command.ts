@@ -1,6 +1,6 @@
 /**
  * Adapts a store written in any language. Its process reads requests from stdin and replies in order on
- * stdout, one JSON object per line. See docs/reference/line-protocol.md.
+ * stdout, one JSON object per line. See docs/appendix/line-protocol.md.
  */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { readlinkSync } from 'node:fs'

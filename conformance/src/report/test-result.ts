@@ -36,7 +36,10 @@ export interface Finding extends Pick<Trial, 'trace' | 'timeline'> {
   readonly cause: string
   readonly violation: NonNullable<Trial['violation']>
   readonly occurrences: number
-  /** From 0 to 15, where higher is worse. See "Findings" in `docs/reference/conformance.md`. */
+  /**
+   * From 0 to 15, where higher is worse. Each of these outweighs the later ones: the store had acknowledged data,
+   * ext4 allows the failure, it needs no I/O error or corruption, and no error is reported.
+   */
   readonly severity: number
   /** The file system models that allow it. */
   readonly fileSystems: readonly FileSystemModel[]

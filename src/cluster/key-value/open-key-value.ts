@@ -1,4 +1,4 @@
-/** A replicated key-value store. See `docs/reference/kv.md`. */
+/** A replicated key-value store. See `docs/cluster/guide.md`. */
 
 import { join } from 'node:path'
 import { isUint8Array } from 'node:util/types'

@@ -1,4 +1,4 @@
-/** Public API of `holdfast/cluster`. See `docs/reference/cluster.md`. */
+/** Public API of `holdfast/cluster`. See `docs/cluster/guide.md`. */
 import {
   checkClusterName,
   checkFunction,

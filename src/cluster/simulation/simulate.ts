@@ -1,4 +1,4 @@
-/** Tests an application's state machine in simulated clusters. See `docs/reference/simulation.md`. */
+/** Tests an application's state machine in simulated clusters. See `docs/cluster/guide.md`. */
 import { randomInt } from 'node:crypto'
 import { createRandom } from '../../../failpoints/index.ts'
 import type { Protocol } from '../../base/index.ts'

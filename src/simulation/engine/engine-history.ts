@@ -6,7 +6,7 @@ import { formatBallot } from '../../paxos/index.ts'
 import { type Claim, commandsIn, compareTerms, formatClaim, type Term } from '../hosts/claims.ts'
 import { formatStep, type Timeline } from '../hosts/timeline.ts'
 
-/** The rules that `docs/reference/simulation.md` defines. */
+/** The rules that `docs/testing.md` defines. */
 type Rule =
   | 'Durability'
   | 'Election Safety'

@@ -1,4 +1,4 @@
-/** Tests a user's consensus engine on Holdfast's storage. See `docs/embed.md`. */
+/** Tests a user's consensus engine on Holdfast's storage. See `docs/testing.md`. */
 import { randomInt } from 'node:crypto'
 import { SeededRandom } from '../../../failpoints/index.ts'
 import { checkFunction, checkOptions, invalidArgument, resolveProtocol } from '../../base/index.ts'

@@ -30,7 +30,17 @@ export interface Stage {
   request(): ClientRequest
 }
 
-/** A kind of fault or operation that a simulation can include. */
+/**
+ * A kind of fault or operation that a simulation can include. These need an explanation:
+ *
+ * - `blackout`: all hosts lose power. `pause`: a process is suspended. `clock`: clocks jump.
+ * - `failing disk`: flushes fail with `EIO`. `bit rot`: bits flip in any file of one member.
+ * - `bad link`, `slow links`: messages are dropped, duplicated, delayed or reordered.
+ * - `old messages`: messages of any age arrive again, even those that were lost.
+ * - `churn`: short rounds split the cluster, start an election and propose.
+ * - `wrong volume`, `drill volume`: a member starts on an empty or old volume, or on a copy that ran elsewhere.
+ * - `wrong removal`: while a minority is broken, the operator tries to remove a healthy member.
+ */
 export type SimulatedFault =
   | 'crash'
   | 'crash in write'

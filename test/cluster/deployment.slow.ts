@@ -1,0 +1,25 @@
+/** Follows docs/cluster/deployment.md from the certificates to the first write. */
+import { execFileSync } from 'node:child_process'
+import { join } from 'node:path'
+import { expect } from 'vitest'
+import { read } from '../document-examples.ts'
+import { freeAddress } from '../free-ports.ts'
+import { temporaryDirectory } from '../temporary-directory.ts'
+import { Deployment } from './deployment.ts'
+import { engineTest } from './engines/engine-test.ts'
+
+engineTest('the start script forms a cluster with the documented certificates', async () => {
+  const [, script = ''] =
+    /^```sh certificates\.sh\n(.*?)^```$/ms.exec(read('docs/cluster/deployment.md')) ?? []
+  const cwd = temporaryDirectory()
+  execFileSync('sh', ['-ec', script.replace('10.0.0.1', '127.0.0.1')], { cwd, stdio: 'pipe' })
+
+  const founders = { 1: await freeAddress(), 2: await freeAddress() }
+  const deployment = new Deployment('raft', founders)
+  for (const id of [1, 2] as const)
+    deployment.start(id, founders[id], { TLS_DIRECTORY: join(cwd, 'tls-127.0.0.1') })
+  for (const id of [1, 2]) await deployment.ready(id)
+
+  await deployment.process(1).request('write', { key: 'a', value: 1 })
+  expect(await deployment.process(2).request('read', { key: 'a' })).toMatchObject({ result: 1 })
+})

@@ -16,6 +16,13 @@ const name = 'fs-native-extensions'
 
 /** @throws {FeatureDisabledError} If the package is missing or has no binary that this host can load. */
 export function loadLocks(): NativeLocks {
+  // Deno loads the addon, but lacks libuv functions that it calls, so the first lock would end the process.
+  // Deno's own file lock is no substitute: on Linux, `flock` does not exclude the `fcntl` lock of a Node owner.
+  if ('deno' in process.versions)
+    throw new FeatureDisabledError(
+      'owner lock',
+      `Cannot lock the directory: "${name}" does not work on Deno. Run the program with Node.js`,
+    )
   try {
     return requireInstalled(name) as NativeLocks
   } catch (cause) {

@@ -295,6 +295,17 @@ test('acquire() locks if the package does not find its own binary, as on Alpine 
   expect(acquireError(directory)).toBeUndefined()
 })
 
+test('acquire() on Deno throws without calling the addon, which would end the process', () => {
+  const tryLock = vi.fn(() => true)
+  replaceNativeModule(() => ({ tryLock }))
+  Object.assign(process.versions, { deno: '2.8.0' })
+  onTestFinished(() => void Reflect.deleteProperty(process.versions, 'deno'))
+  const error = acquireError(temporaryDirectory())
+  expect(error).toBeInstanceOf(FeatureDisabledError)
+  expect(String(error)).toMatch(/Deno.*Node\.js/)
+  expect(tryLock).not.toHaveBeenCalled()
+})
+
 test('acquire() with allowUnlocked succeeds without the native module', () => {
   withoutNativeModule()
   const directory = temporaryDirectory()

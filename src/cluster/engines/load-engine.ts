@@ -31,7 +31,10 @@ async function compile(name: string, toolchain: string): Promise<object> {
   const root = dirname(resolveInstalled('holdfast/package.json'))
   const file = join(root, `dist/engines/${name}.wasm`)
   const bytes = await readFile(file).catch((cause) => {
-    const message = `Cannot start the ${name} engine: failed to read ${file}. Install ${toolchain} and run "npm run build:engines" in a clone of Holdfast, or install a release tarball`
+    const message =
+      `Cannot start the ${name} engine: failed to read ${file}. Install ${toolchain} and run ` +
+      '"npm run build:engines" in a clone of Holdfast. If you installed a tarball, then run ' +
+      '"npm pack --ignore-scripts" there and install the new one'
     throw new FeatureDisabledError(name, message, { cause })
   })
   return await WebAssembly.compile(bytes)

@@ -1,6 +1,6 @@
 // A member started by catch-up.mjs. Its state is empty, so that only the log is measured.
 import { setTimeout as sleep } from 'node:timers/promises'
-import { openMember } from '../../dist/src/cluster/index.js'
+import { openMember } from '../../dist/src/api/cluster.js'
 
 const opening = openMember({
   ...JSON.parse(process.argv[2]),

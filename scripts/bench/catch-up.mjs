@@ -2,8 +2,8 @@
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { bytesCodec } from '../../dist/src/api/holdfast.js'
-import { PaxosStorage } from '../../dist/src/paxos/index.js'
-import { RaftStorage } from '../../dist/src/raft/index.js'
+import { PaxosStorage } from '../../dist/src/api/paxos.js'
+import { RaftStorage } from '../../dist/src/api/raft.js'
 import { forkMember, freePorts } from './cluster-processes.mjs'
 
 const laggedEntries = 2_000_000
@@ -78,5 +78,5 @@ export async function benchCatchUp(root, { mebibytes, print }) {
   for (const protocol of ['raft', 'paxos'])
     for (const [name, lag] of Object.entries(lags))
       print(`| ${protocol} | ${name} | ${await measure(join(root, 'catch-up'), protocol, lag)} |`)
-  print('| target | | | 200 ms | 100 MiB |')
+  print()
 }

@@ -3,7 +3,7 @@ import { createInterface } from 'node:readline'
 import { buffer } from 'node:stream/consumers'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { deserialize, serialize } from 'node:v8'
-import { openMember } from 'holdfast/cluster'
+import { openMember } from '../../dist/src/api/cluster.js'
 import { openLog } from '../../dist/src/api/holdfast.js'
 import { quantileOf } from './statistics.mjs'
 

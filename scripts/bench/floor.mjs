@@ -23,7 +23,6 @@ export function openFloor(directory) {
   }
   return {
     write: (bytes) => writeAsync(descriptor, bytes, 0, bytes.length, nextOffset(bytes)),
-    writeSync: (bytes) => void writeSync(descriptor, bytes, 0, bytes.length, nextOffset(bytes)),
     close: () => closeSync(descriptor),
   }
 }

@@ -53,10 +53,7 @@ async function measureIdleMemory(root) {
 export async function benchFootprint(root, { print }) {
   const ratio = await measureWrites(join(root, 'trimmed'))
   if (Number.isNaN(ratio)) print('The system does not report how many bytes this disk writes.')
-  else
-    print(
-      `A log that is trimmed every 64 MiB writes ${ratio.toFixed(2)} bytes per logged byte (target: 1.1).`,
-    )
+  else print(`A log that is trimmed every 64 MiB writes ${ratio.toFixed(2)} bytes per logged byte.`)
   const [buffers, resident] = await measureIdleMemory(root)
   print(
     `${idleLogs} logs that were busy hold ${buffers} MiB of buffers after ${idleSeconds} idle seconds, ` +

@@ -1,34 +1,49 @@
 import { formatFigure } from './statistics.mjs'
 
-const [panelWidth, labelWidth, barWidth, rowHeight, margin] = [400, 115, 205, 20, 16]
+const [margin, labelWidth, columnWidth, barWidth, rowHeight, headerHeight] = [16, 170, 136, 72, 21, 80]
+const title = 'Mean microseconds per call (shorter is better)'
+const legend =
+  'Durable saves (entries × size) to a growing or regularly purged log. Each row has its own scale; the best is bold.'
 
-function drawPanel({ title, bars }) {
-  const max = Math.max(1, ...bars.map(({ value }) => value))
-  const rows = bars.map(({ label, value }, at) => {
-    const [y, width] = [(at + 1) * rowHeight, Math.round((value / max) * barWidth)]
-    const color = label.startsWith('Holdfast') ? '#0b62d6' : '#9aa4b1'
-    return `<text y="${y}">${label}</text>
-<rect x="${labelWidth}" y="${y - 12}" width="${width}" height="15" fill="${color}"/>
-<text x="${labelWidth + width + 6}" y="${y}">${formatFigure(value)}</text>`
+const columnX = (column) => margin + labelWidth + column * columnWidth
+const text = (x, y, content, isBold = false) =>
+  `<text x="${x}" y="${y}"${isBold ? ' font-weight="bold"' : ''}>${content}</text>`
+
+function drawRow(names, { label, means }, y) {
+  const measured = names.flatMap((name) => means[name] ?? [])
+  const cells = names.flatMap((name, column) => {
+    const [x, mean] = [columnX(column), means[name]]
+    if (mean === undefined) return text(x, y, 'n/a')
+    const width = Math.ceil((mean / Math.max(...measured)) * barWidth)
+    const color = name === 'save' ? '#0b62d6' : '#9aa4b1'
+    return [
+      `<rect x="${x}" y="${y - 11}" width="${width}" height="13" fill="${color}"/>`,
+      text(x + width + 5, y, formatFigure(mean), mean === Math.min(...measured)),
+    ]
   })
-  return [`<text font-weight="bold">${title}</text>`, ...rows].join('\n')
+  return [text(margin, y, label), ...cells].join('')
 }
 
-/** Returns an SVG image with two columns of panels, each `{ title, bars: [{ label, value }] }`. */
-export function barChart(title, panels) {
-  const panelHeight = (Math.max(...panels.map(({ bars }) => bars.length)) + 2) * rowHeight
-  const rows = Math.ceil(panels.length / 2)
-  const [width, height] = [2 * panelWidth + margin, 2 * rowHeight + rows * panelHeight]
-  const groups = panels.map((panel, at) => {
-    const [x, y] = [margin + Math.floor(at / rows) * panelWidth, 3 * rowHeight + (at % rows) * panelHeight]
-    return `<g transform="translate(${x} ${y})">\n${drawPanel(panel)}\n</g>`
-  })
+/**
+ * Returns an SVG image with a column of bars for each store. Its background is opaque, because an image cannot
+ * see the theme of its page.
+ *
+ * @param headings The heading of each column, by store name.
+ * @param rows Each is `{ label, means }`, with microseconds by store name.
+ */
+export function drawChart(headings, rows, caption) {
+  const names = Object.keys(headings)
+  const rowY = (row) => headerHeight + (row + 1) * rowHeight
+  const [width, height] = [columnX(names.length) + margin, rowY(rows.length + 1) + margin]
   return `<svg xmlns="http://www.w3.org/2000/svg" width="${width}" height="${height}" viewBox="0 0 ${width} ${height}"
- font-family="sans-serif" font-size="13" fill="#1f2328">
+ font-family="Helvetica, Arial, sans-serif" font-size="13" fill="#1f2328">
 <title>${title}</title>
-<rect width="100%" height="100%" fill="#fff"/>
-<text x="${margin}" y="26" font-size="15">${title}</text>
-${groups.join('\n')}
+<rect width="100%" height="100%" rx="6" fill="#fff"/>
+<g font-size="16">${text(margin, 28, title, true)}</g>
+${text(margin, 48, legend)}
+${names.map((name, column) => text(columnX(column), headerHeight, headings[name], true)).join('')}
+${rows.map((row, at) => drawRow(names, row, rowY(at))).join('\n')}
+<g fill="#59636e">${text(margin, height - margin, caption)}</g>
 </svg>
 `
 }

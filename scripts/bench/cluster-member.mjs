@@ -48,9 +48,7 @@ async function measure({ kind, clients, seconds, bytes, keys }) {
   }
   await Promise.all(Array.from({ length: clients }, client))
   const result = { ops: times.length, seconds: (performance.now() - startedAt) / 1000, failed }
-  return times.length === 0
-    ? result
-    : { ...result, p50: quantileOf(times, 0.5), p99: quantileOf(times, 0.99) }
+  return times.length === 0 ? result : { ...result, p99: quantileOf(times, 0.99) }
 }
 
 function status() {

@@ -6,7 +6,6 @@ import { createServer } from 'node:net'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { writtenBytes } from './written-bytes.mjs'
 
 const timeoutMs = 60_000
 const sum = (numbers) => numbers.reduce((a, b) => a + b, 0)
@@ -89,20 +88,17 @@ export class Cluster {
   }
 
   /**
-   * Returns the rate and the latencies in ms, and for all three processes the CPU in µs per operation, the memory
-   * in MiB, and the bytes that they have written and logged.
+   * Returns the rate and the latencies in ms, and for all three processes the CPU in µs per operation and the
+   * memory in MiB.
    */
   async measure(seconds) {
     const before = await this.settled()
-    const writtenBefore = writtenBytes(this.#directory)
     const result = await this.#members[before.findIndex(({ leads }) => leads)].ask({ ...this.#load, seconds })
     const after = await this.settled()
     if (this.#load.kind === 'put') this.#checkApplied(result, after[0].applied)
     const cpu = sum(after.map((status, at) => status.cpu - before[at].cpu)) / result.ops
-    const written = writtenBytes(this.#directory) - writtenBefore
-    const logged = this.#load.kind === 'put' ? this.#members.length * result.ops * this.#load.bytes : 0
     const memory = this.#residentMebibytes()
-    return { ...result, rate: result.ops / result.seconds, cpu, memory, written, logged }
+    return { ...result, rate: result.ops / result.seconds, cpu, memory }
   }
 
   async stop() {

@@ -1,7 +1,6 @@
 // Compares Holdfast with other embedded Raft libraries. docs/benchmarks.md describes the method.
 import { execFileSync } from 'node:child_process'
 import { join } from 'node:path'
-import { barChart } from './chart.mjs'
 import { Cluster, freePorts } from './cluster-processes.mjs'
 import { formatFigure, quantileOf } from './statistics.mjs'
 
@@ -43,33 +42,29 @@ function programOf(library) {
 }
 
 /** Measures the clusters in turns, so that a change in the machine's speed affects all of them. */
-async function measureInTurns(runs, phase) {
+async function measureInTurns(runs, phase, seconds) {
   for (let round = 0; round < rounds; round++)
     for (const turn of runs.keys()) {
       const run = runs[(turn + round) % runs.length]
-      run[phase].push(await run.cluster.measure(roundSeconds))
+      run[phase].push(await run.cluster.measure(seconds))
     }
 }
 
-async function measureLoad(root, programs, load, { warmUpSeconds, steadySeconds }) {
+async function measureLoad(root, programs, load, warmUpSeconds) {
   const ports = await freePorts(3 * programs.length)
   const runs = programs.map(({ name, program }) => ({
     name,
     cluster: new Cluster(root, program, ports.splice(0, 3), load),
-    between: [],
-    warm: [],
+    warmUp: [],
     steady: [],
   }))
   try {
     for (const { cluster } of runs) await cluster.settled()
     for (const run of runs) run.cold = await run.cluster.measure(roundSeconds)
-    for (const run of runs) run.between.push(await run.cluster.measure(warmUpSeconds))
-    await measureInTurns(runs, 'warm')
     // Take turns here too, so that no cluster is idle for long before it is measured.
-    const remainingSeconds = steadySeconds - (1 + rounds) * roundSeconds - warmUpSeconds
-    for (let round = 0; round < rounds && remainingSeconds > 0; round++)
-      for (const run of runs) run.between.push(await run.cluster.measure(remainingSeconds / rounds))
-    await measureInTurns(runs, 'steady')
+    const remainingSeconds = warmUpSeconds - roundSeconds
+    if (remainingSeconds > 0) await measureInTurns(runs, 'warmUp', remainingSeconds / rounds)
+    await measureInTurns(runs, 'steady', roundSeconds)
     return runs
   } finally {
     await Promise.all(runs.map(({ cluster }) => cluster.stop()))
@@ -81,46 +76,34 @@ function figure(results, field, quantile = 0.5) {
   return quantileOf(samples, quantile)
 }
 
-const total = (results, field) => results.reduce((sum, result) => sum + result[field], 0)
-
 const columns = {
   'Steady ops/s (range)': ({ steady }) => {
     const [median, low, high] = [0.5, 0, 1].map((at) => formatFigure(figure(steady, 'rate', at)))
     return `${median} (${low}–${high})`
   },
-  'p50 ms': ({ steady }) => formatFigure(figure(steady, 'p50')),
   'p99 ms': ({ steady }) => formatFigure(figure(steady, 'p99')),
   'CPU µs/op': ({ steady }) => formatFigure(figure(steady, 'cpu')),
   'Memory MiB': ({ steady }) => formatFigure(figure(steady, 'memory')),
-  'Written per logged byte': ({ steady }) => {
-    const ratio = total(steady, 'written') / total(steady, 'logged')
-    return Number.isFinite(ratio) ? formatFigure(ratio) : ''
-  },
-  'Warm ops/s': ({ warm }) => formatFigure(figure(warm, 'rate')),
   'Cold ops/s': ({ cold }) => formatFigure(cold.rate),
-  'Cold CPU µs/op': ({ cold }) => formatFigure(cold.cpu),
-  Failed: ({ cold, between, warm, steady }) => total([cold, ...between, ...warm, ...steady], 'failed'),
 }
 
-/** Prints a Markdown table, and returns an SVG chart of the steady rates. */
-export async function benchCluster(root, { loadNames, libraryNames, print, ...durations }) {
+export async function benchCluster(root, { loadNames, libraryNames, warmUpSeconds, print }) {
   const programs = libraryNames.map((library) => ({ name: libraries[library], program: programOf(library) }))
   const row = (cells) => print(`| ${cells.join(' | ')} |`)
   const headings = ['Load', 'Library', ...Object.keys(columns)]
   row(headings)
   row(headings.map(() => '---'))
-  const panels = []
+  let failed = 0
   for (const loadName of loadNames) {
     const load = loads[loadName]
     const selected = programs.filter(({ name }) => name !== libraries.paxos || paxosLoads.includes(loadName))
-    const runs = await measureLoad(root, selected, load, durations)
-    for (const run of runs) row([load.title, run.name, ...Object.values(columns).map((cell) => cell(run))])
-    const bars = runs.map((run) => ({ label: run.name, value: figure(run.steady, 'rate') }))
-    panels.push({ title: load.title, bars })
+    const runs = await measureLoad(root, selected, load, warmUpSeconds)
+    for (const run of runs) {
+      row([run === runs[0] ? load.title : '', run.name, ...Object.values(columns).map((cell) => cell(run))])
+      for (const result of [run.cold, ...run.warmUp, ...run.steady]) failed += result.failed
+    }
   }
   print(
-    `\nFigures are medians of ${rounds} rounds of ${roundSeconds} s. The warm ones follow a warm-up of ` +
-      `${durations.warmUpSeconds} s, and the steady ones ${durations.steadySeconds} s of load.`,
+    `\nMedians of ${rounds} rounds of ${roundSeconds} s, after ${warmUpSeconds} s of load. ${failed} requests failed.`,
   )
-  return barChart('Operations per second on three members, steady. Each load has its own scale.', panels)
 }

@@ -11,6 +11,7 @@ import { mkdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { drawChart } from './chart.mjs'
 import { formatFigure, quantileOf } from './statistics.mjs'
 
 const here = import.meta.dirname
@@ -49,6 +50,14 @@ export const stores = {
   'etcd-wal': { program: go, lacks: ['reads'] },
   'raft-boltdb': { program: go },
   'raft-engine': { program: rust },
+}
+
+const chartHeadings = {
+  save: 'Holdfast (async)',
+  'raft-wal': 'raft-wal (Go)',
+  'etcd-wal': 'etcd WAL (Go)',
+  'raft-boltdb': 'raft-boltdb (Go)',
+  'raft-engine': 'raft-engine (Rust)',
 }
 
 const shapes = {
@@ -159,14 +168,20 @@ async function measure(workers, command, request) {
   return turns
 }
 
+function meanMicroseconds(turns) {
+  const calls = turns.reduce((sum, { times }) => sum + times.length, 0)
+  return (1000 * turns.reduce((sum, { ms }) => sum + ms, 0)) / calls
+}
+
 function formatCell(turns) {
   if (turns === undefined) return ''
   const times = turns.flatMap((turn) => turn.times)
-  const meanMs = turns.reduce((sum, { ms }) => sum + ms, 0) / times.length
-  return `${formatFigure(1000 * meanMs)} (${formatFigure(1000 * quantileOf(times, 0.99))})`
+  return `${formatFigure(meanMicroseconds(turns))} (${formatFigure(1000 * quantileOf(times, 0.99))})`
 }
 
-export async function benchLogs(root, { storeNames, workloadNames, turnSeconds, print }) {
+/** Prints a Markdown table, and returns a chart. It has every row, so that no selection can favor a store. */
+export async function benchLogs(root, { storeNames, workloadNames, turnSeconds, setup, print }) {
+  const chartRows = []
   const all = storeNames.map((name) => new Worker(name, join(root, `log-${name}`)))
   const printRow = (cells) => print(`| ${cells.join(' | ')} |`)
   // V8 needs several thousand calls to fully optimize a function.
@@ -184,9 +199,12 @@ export async function benchLogs(root, { storeNames, workloadNames, turnSeconds, 
             ...request,
           })
           printRow([label, ...storeNames.map((name) => formatCell(turns.get(name)))])
+          const means = workers.map(({ name }) => [name, meanMicroseconds(turns.get(name))])
+          chartRows.push({ label, means: Object.fromEntries(means) })
         }
       })
   }
   for (const worker of all) await worker.end()
   print(`\nEach store had a turn to warm up, and then ${rounds} turns of up to ${turnSeconds} s.`)
+  return drawChart(chartHeadings, chartRows, setup)
 }

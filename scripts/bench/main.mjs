@@ -16,6 +16,7 @@ const parts = {
       storeNames: options.store,
       workloadNames: options.workload,
       turnSeconds: Number(options.turn),
+      setup,
       print,
     }),
   footprint: () => benchFootprint(root, { print }),
@@ -24,7 +25,6 @@ const parts = {
       loadNames: options.load,
       libraryNames: options.library,
       warmUpSeconds: Number(options['warm-up']),
-      steadySeconds: Number(options.steady),
       print,
     }),
   'catch-up': () => benchCatchUp(root, { mebibytes: Number(options.mebibytes), print }),
@@ -40,8 +40,7 @@ const { values: options } = parseArgs({
     part: { type: 'string', multiple: true, default: Object.keys(parts) },
     load: { type: 'string', multiple: true, default: Object.keys(loads) },
     library: { type: 'string', multiple: true, default: Object.keys(libraries) },
-    'warm-up': { type: 'string', default: '2' },
-    steady: { type: 'string', default: '15' },
+    'warm-up': { type: 'string', default: '15' },
     write: { type: 'boolean', default: false },
     help: { type: 'boolean', default: false },
   },
@@ -55,8 +54,7 @@ if (options.help) {
   --turn N             logs: seconds for each turn of a store (default 0.7)
   --load NAME          cluster: ${Object.keys(loads).join(', ')}; repeatable
   --library NAME       cluster: ${Object.keys(libraries).join(', ')}; repeatable
-  --warm-up N          cluster: seconds of load between the cold and the warm rounds (default 2)
-  --steady N           cluster: seconds of load before the steady rounds (default 15)
+  --warm-up N          cluster: seconds of load before the steady rounds (default 15)
   --mebibytes N        catch-up: size of the log that is copied (default 1,024)
   --write              put the results in docs/benchmarks.md, and draw the logs in docs/benchmarks.svg
 `)

@@ -138,7 +138,7 @@ func measure(member Member, load request) map[string]any {
 	slices.Sort(all)
 	result := map[string]any{"ops": len(all), "seconds": seconds, "failed": failed.Load()}
 	if len(all) > 0 {
-		result["p50"], result["p99"] = all[len(all)/2], all[len(all)*99/100]
+		result["p99"] = all[len(all)*99/100]
 	}
 	return result
 }

@@ -27,10 +27,11 @@ const repeatLastEntry = {
   },
   paxos(directory) {
     const storage = PaxosStorage.open(directory, { entryCodec: bytesCodec })
-    const { log } = storage
-    const entries = Array(entriesPerWrite).fill(log.get(log.nextIndex - 1))
-    while (log.nextIndex < laggedEntries) storage.appendEntries(entries)
-    storage.setDecidedIdx(log.nextIndex)
+    const end = () => storage.getCompactedIdx() + storage.getLogLen()
+    const [last] = storage.getSuffix(end() - 1)
+    const entries = Array(entriesPerWrite).fill(last)
+    while (end() < laggedEntries) storage.appendEntries(entries)
+    storage.setDecidedIdx(end())
     storage.close()
   },
 }

@@ -38,7 +38,13 @@ class Recorder implements StoreObserver {
 
   #record(
     kind: string,
-    { durationMs, stats: _stats, store: _store, ...event }: Partial<Record<string, unknown>>,
+    {
+      durationMs,
+      stats: _stats,
+      store: _store,
+      readFreeBytes: _read,
+      ...event
+    }: Partial<Record<string, unknown>>,
   ): void {
     if (kind === 'open' || kind === 'write')
       assert.ok(typeof durationMs === 'number' && durationMs >= 0, `durationMs ${durationMs}`)

@@ -167,6 +167,8 @@ export interface CloseEvent {
   readonly hasFailed: boolean
   /** True if the store failed to open, so that no `onOpen` preceded this event. */
   readonly wasOpening?: boolean
+  /** Returns the space that is now available on the log's file system, if known. Stays valid after the event. */
+  readonly readFreeBytes?: (() => number | undefined) | undefined
 }
 
 /** An operation that has succeeded. */
@@ -298,11 +300,11 @@ function isConsequence(error: unknown, origin: string, known: WeakMap<object, st
 /** Notifies `observer` that a store failed to open. Returns `error` so that the caller can throw it. */
 export function reportOpenFailure(
   observer: StoreObserver | undefined,
-  context: Pick<CloseEvent, 'log' | 'store'>,
+  context: Pick<CloseEvent, 'log' | 'store' | 'readFreeBytes'>,
   error: unknown,
 ): unknown {
   if (error instanceof LogLockedError || isStoreClosed(error)) return error
-  reportFailure(observer, { ...context, operation: 'open', error })
+  reportFailure(observer, { log: context.log, store: context.store, operation: 'open', error })
   notify(() => observer?.onClose?.({ ...context, hasFailed: true, wasOpening: true }))
   return error
 }

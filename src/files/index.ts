@@ -7,7 +7,7 @@ export { claimBlocks, flushFilesSync, flushParentsSync } from './copied-files.ts
 export { DirectReads } from './direct-reads.ts'
 export * from './file-system.ts'
 export { flushDirectory, flushDirectorySync, flushFileSync, publishFile } from './flush.ts'
-export { assertSpace, knownFreeBytes } from './free-space.ts'
+export { assertSpace, freeBytesReader, knownFreeBytes } from './free-space.ts'
 export { GrowingFile } from './growing-file.ts'
 export { guardDirectory } from './guard-directory.ts'
 export { hasStoreId, lockFileName, manifestName, markBackup, readLockFile } from './lock-file.ts'

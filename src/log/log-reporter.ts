@@ -3,6 +3,7 @@
  * commit is reported once, with every operation that it held.
  */
 import {
+  type CloseEvent,
   CorruptionError,
   classifyWriteFailure,
   type DiscardedTail,
@@ -137,11 +138,11 @@ export class LogReporter {
   }
 
   /** A log that is closed after a corrupt read is out of service too, although it was not poisoned. */
-  ended(isPoisoned: boolean): void {
+  ended(isPoisoned: boolean, readFreeBytes: CloseEvent['readFreeBytes']): void {
     const hasFailed = isPoisoned || this.#isCorrupt
     this.#staged.length = 0
     this.#takeDeferred()
-    notify(() => this.#observer.onClose?.({ log: this.#log, store: 'log', hasFailed }))
+    notify(() => this.#observer.onClose?.({ log: this.#log, store: 'log', hasFailed, readFreeBytes }))
   }
 
   #takeDeferred(): readonly string[] {

@@ -1,5 +1,6 @@
 import { checkStoreOptions, resolveFailpoints } from '../base/index.ts'
 import { SimulatedDisk } from '../disk/index.ts'
+import { freeBytesReader } from '../files/index.ts'
 import { openJournalBackend } from './journal-log/open-log.ts'
 import { StoredLog, type StoredLogOptions } from './stored-log.ts'
 
@@ -25,6 +26,7 @@ export class MemoryLog extends StoredLog {
       openJournalBackend('/log', { name, failpoints, fileSystem: disk, create: true, segmentBytes: 65_536 }),
       { ...options, failpoints },
       startedAt,
+      freeBytesReader('/log', disk),
     )
     this.disk = disk
   }

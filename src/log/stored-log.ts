@@ -6,6 +6,7 @@ import assert from 'node:assert/strict'
 import type { FailpointRegistry } from '../../failpoints/index.ts'
 import {
   ClosedError,
+  type CloseEvent,
   CorruptionError,
   checkIndex,
   checkOptions,
@@ -53,6 +54,7 @@ export class StoredLog implements LogStore {
   readonly #backend: LogBackend
   readonly #failpoints: FailpointRegistry | undefined
   readonly #reporter: LogReporter
+  readonly #readFreeBytes: CloseEvent['readFreeBytes']
   readonly #entries: VisibleEntries
   readonly #guard: WriteGuard
   /** The cursor of the last commit that the backend accepted. */
@@ -69,8 +71,14 @@ export class StoredLog implements LogStore {
    * @param startedAt When the caller began to open the backend, from `performance.now()`.
    * @internal
    */
-  constructor(backend: LogBackend, options: StoredLogOptions = {}, startedAt: number = performance.now()) {
+  constructor(
+    backend: LogBackend,
+    options: StoredLogOptions = {},
+    startedAt: number = performance.now(),
+    readFreeBytes?: CloseEvent['readFreeBytes'],
+  ) {
     this.#backend = backend
+    this.#readFreeBytes = readFreeBytes
     this.#guard = new WriteGuard({ location: `on log "${backend.name}"`, activity: 'writes' })
     this.#failpoints = options.failpoints
     this.#reporter = new LogReporter(backend.name, options.observer ?? silentObserver)
@@ -359,7 +367,7 @@ export class StoredLog implements LogStore {
     try {
       this.#backend.end(mode)
     } finally {
-      this.#reporter.ended(this.#backend.isPoisoned)
+      this.#reporter.ended(this.#backend.isPoisoned, this.#readFreeBytes)
     }
   }
 

@@ -100,12 +100,11 @@ export const metricDefinitions: readonly MetricDefinition[] = [
     help: 'Size of the log files in bytes.',
     read: ({ sizeBytes }) => sizeBytes,
   }),
-  logGauge({
-    name: 'filesystem_avail_bytes',
-    aggregator: 'min',
-    help: "Bytes available to this process on the log's file system.",
-    read: ({ filesystemAvailBytes }) => filesystemAvailBytes,
-  }),
+  {
+    ...gauge('filesystem_avail_bytes', 'min'),
+    help: "Bytes available to this process on the log's file system. Also measured while the log is closed after a failure.",
+    collect: collectPerLog(({ freeBytes }) => freeBytes),
+  },
   logGauge({
     name: 'recovery_duration_seconds',
     aggregator: 'max',

@@ -90,6 +90,8 @@ export class LogCounters {
   readonly #longestCommit = new RecentMaximum()
   /** The totals of the members that have closed. */
   readonly #memberCounts = { ...noMemberCounts }
+  /** The stores that have failed since their log was opened, by name. A log leaves its reader when it closes. */
+  readonly #freeBytesReaders = new Map<string, CloseEvent['readFreeBytes']>()
   #closedAtMs = performance.now()
 
   constructor(log: string) {
@@ -118,6 +120,15 @@ export class LogCounters {
     return Math.max(this.#longestCommit.seconds, ...waits)
   }
 
+  /** The least free space among the logs that are open, or closed after a failure. */
+  get freeBytes(): number | undefined {
+    const known = [
+      ...this.stores.log.readings.map(({ stats }) => stats?.filesystemAvailBytes),
+      ...Array.from(this.#freeBytesReaders.values(), (read) => read?.()),
+    ].filter((bytes) => bytes !== undefined)
+    return known.length === 0 ? undefined : Math.min(...known)
+  }
+
   /** Returns the total of `name` over the open and closed members. */
   memberCount(name: MemberCount): number {
     const { readings } = this.stores.member
@@ -127,6 +138,7 @@ export class LogCounters {
   recordOpen(event: OpenEvent): void {
     const tracker = this.stores[event.store] as StoreTracker<unknown>
     tracker.opened(event)
+    if (event.store === 'log') this.#freeBytesReaders.delete(event.log)
     if (!('discardedTail' in event) || event.discardedTail === undefined) return
     this.discardedTails += 1
     this.discardedTailBytes += event.discardedTail.bytes
@@ -134,6 +146,9 @@ export class LogCounters {
 
   recordClose(event: CloseEvent): void {
     this.#closedAtMs = performance.now()
+    // A full disk fails writes without making the log unusable, so `hasFailed` alone would miss it.
+    if (event.hasFailed || this.#freeBytesReaders.has(event.log))
+      this.#keepFreeBytes(event.log, event.readFreeBytes)
     if (event.store === 'member') this.stores.member.closed(event, (last) => this.#retireMember(last))
     else this.stores[event.store].closed(event)
   }
@@ -162,13 +177,18 @@ export class LogCounters {
     }
   }
 
-  recordFailure({ operation, batch = [operation], reason, durationMs = 0 }: FailureEvent): void {
+  recordFailure({ log, operation, batch = [operation], reason, durationMs = 0 }: FailureEvent): void {
+    if (reason !== 'invalid') this.#keepFreeBytes(log)
     this.#longestCommit.observe(durationMs / 1000)
     for (const op of batch) {
       const key = `${op} ${reason}`
       const count = (this.failures.get(key)?.count ?? 0) + 1
       this.failures.set(key, { op, reason, count, lastAtMs: performance.now() })
     }
+  }
+
+  #keepFreeBytes(log: string, read?: CloseEvent['readFreeBytes']): void {
+    this.#freeBytesReaders.set(log, read ?? this.#freeBytesReaders.get(log))
   }
 
   /** Keeps the counts of a member that has closed, and returns its statistics as a failed member. */

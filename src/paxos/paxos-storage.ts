@@ -142,8 +142,10 @@ export class PaxosStorage<T, S = unknown> {
       })
       return storage
     } catch (error) {
+      // Report before closing, so that the observer knows that the log closes after a failure.
+      reportOpenFailure(observer, { log: name, store: 'log' }, error)
       log.simulateCrash()
-      throw reportOpenFailure(observer, { log: name, store: 'log' }, error)
+      throw error
     }
   }
 

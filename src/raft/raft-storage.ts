@@ -148,8 +148,10 @@ export class RaftStorage<T = Uint8Array> {
         { codec, failpoints, observer },
       )
     } catch (error) {
+      // Report before closing, so that the observer knows that the log closes after a failure.
+      reportOpenFailure(observer, { log: name, store: 'log' }, error)
       log.simulateCrash()
-      throw reportOpenFailure(observer, { log: name, store: 'log' }, error)
+      throw error
     }
   }
 

@@ -41,9 +41,11 @@ export function startMember<C, R>(settings: MemberSettings<C, R>): Promise<Super
       if (run instanceof RunningMember) previous = run
       return run
     } catch (error) {
-      // Report the original error, of which a failure to close is usually a consequence.
+      // Report before closing, so that the observer knows that the log closes after a failure.
+      reportOpenFailure(observer, { log: store.logStore.name, store: 'member' }, error)
+      // Throw the original error, of which a failure to close is usually a consequence.
       await Promise.allSettled([transport.close(), (async () => store.close())()])
-      throw reportOpenFailure(observer, { log: store.logStore.name, store: 'member' }, error)
+      throw error
     }
   }
   return Supervisor.start({

@@ -7,7 +7,7 @@ import {
   resolveFailpoints,
   withOpenErrors,
 } from '../../base/index.ts'
-import { guardDirectory, Path } from '../../files/index.ts'
+import { freeBytesReader, guardDirectory, Path } from '../../files/index.ts'
 import {
   checkSegmentBytes,
   claimJournal,
@@ -61,12 +61,13 @@ export function openLog(directory: string, options: OpenLogOptions = {}): LogSto
   const failpoints = resolveFailpoints(options.failpoints)
   checkDirectory(directory)
   checkSegmentBytes(segmentBytes)
+  const readFreeBytes = freeBytesReader(directory, options.fileSystem)
   const startedAt = performance.now()
   try {
     const backend = openJournalBackend(directory, { ...options, name, failpoints })
-    return new StoredLog(backend, { ...options, failpoints }, startedAt)
+    return new StoredLog(backend, { ...options, failpoints }, startedAt, readFreeBytes)
   } catch (error) {
-    throw reportOpenFailure(options.observer, { log: name, store: 'log' }, error)
+    throw reportOpenFailure(options.observer, { log: name, store: 'log', readFreeBytes }, error)
   }
 }
 

@@ -6,6 +6,7 @@ import {
   reportOpenFailure,
   resolveFailpoints,
 } from '../../base/index.ts'
+import { freeBytesReader } from '../../files/index.ts'
 import { LmdbEnvironment, type LmdbEnvironmentOptions } from '../../lmdb/index.ts'
 import type { LogStore } from '../log-store.ts'
 import { StoredLog, type StoredLogOptions } from '../stored-log.ts'
@@ -47,7 +48,12 @@ export function openLmdbLog(directory: string, options: LmdbLogOptions = {}): Lo
     return openIn(opened, 'log', options, () => opened.close(), startedAt)
   } catch (error) {
     environment?.close()
-    throw reportOpenFailure(options.observer, { log: options.name ?? 'log', store: 'log' }, error)
+    const readFreeBytes = freeBytesReader(directory)
+    throw reportOpenFailure(
+      options.observer,
+      { log: options.name ?? 'log', store: 'log', readFreeBytes },
+      error,
+    )
   }
 }
 
@@ -74,7 +80,8 @@ export function openLmdbLogIn(
   try {
     return openIn(environment, name, options, () => undefined, performance.now())
   } catch (error) {
-    throw reportOpenFailure(options.observer, { log: name, store: 'log' }, error)
+    const readFreeBytes = freeBytesReader(environment.directory)
+    throw reportOpenFailure(options.observer, { log: name, store: 'log', readFreeBytes }, error)
   }
 }
 
@@ -100,7 +107,12 @@ function openIn(
       if (!create) throw notFound(environment, databaseName)
       backend.initialize()
     }
-    return new StoredLog(backend, { ...options, failpoints }, startedAt)
+    return new StoredLog(
+      backend,
+      { ...options, failpoints },
+      startedAt,
+      freeBytesReader(environment.directory),
+    )
   } catch (error) {
     backend.end()
     throw error

@@ -1,12 +1,13 @@
-# A minimal configuration for the cluster of docs/deploy.md: prometheus --config.file=prometheus.yml
+# A minimal configuration: prometheus --config.file=prometheus.yml
 # To be notified of the alerts, add an `alerting` section that names your Alertmanager.
 global:
   scrape_interval: 15s
   evaluation_interval: 15s
 rule_files:
-  - holdfast.rules.yml
+  - storage.rules.yml
+  - cluster.rules.yml # Needed only for holdfast/cluster.
 scrape_configs:
-  # Use one job per cluster, and list each member's METRICS_HOST and METRICS_PORT.
+  # List the address at which each process serves its metrics. Use one job per cluster.
   - job_name: holdfast
     static_configs:
       - targets: ["10.0.0.1:9464", "10.0.0.2:9464", "10.0.0.3:9464"]

@@ -217,7 +217,7 @@ export interface FailureEvent {
   readonly log: string
   /** The store that detected the failure. */
   readonly store: StoreKind | 'snapshots'
-  /** The operation that failed, such as `open`, `read` or `set_promise`. See `docs/reference/metrics.md`. */
+  /** The operation that failed, such as `open`, `read` or `set_promise`. See `docs/appendix/metrics.md`. */
   readonly operation: string
   /**
    * The distinct operations that a failed write to a log held, including deferred ones. If present, metrics

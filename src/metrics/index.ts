@@ -1,3 +1,3 @@
-/** Prometheus metrics through prom-client, which the application installs. See `docs/reference/metrics.md`. */
+/** Prometheus metrics through prom-client, which the application installs. See `docs/metrics.md`. */
 
 export { createMetrics, type MetricsOptions, type MetricsRegistry } from './create-metrics.ts'

@@ -56,18 +56,15 @@ function member(
   }
 }
 
-const firstRow = [
-  'Members up',
-  'Leader',
-  'Quorum',
-  'Failures in the last hour',
-  'Processes down',
-  'Stores out of service',
-]
+const firstRow = ['Members up', 'Leader', 'Quorum', 'Failing operations', 'Processes down', 'Failing stores']
 
-test('the first row summarizes health, and no summary shows an old value', () => {
-  expect(panels[0]).toMatchObject({ type: 'row', title: 'Health' })
-  expect(panels.filter(({ gridPos }) => gridPos.y === 1).map(({ title }) => title)).toEqual(firstRow)
+test('the first rows summarize health, and no summary shows an old value', () => {
+  expect(
+    panels
+      .filter(({ gridPos }) => gridPos.y === 0)
+      .map(({ title }) => title)
+      .sort(),
+  ).toEqual([...firstRow, 'Free space'].sort())
   const summaries = panels.filter(({ type }) => type === 'stat').flatMap(({ targets = [] }) => targets)
   expect(summaries.filter(({ instant }) => !instant)).toEqual([])
 })
@@ -102,34 +99,35 @@ describe.skipIf(spawnSync('promtool', ['--version']).status !== 0)('with promtoo
 
   const failure = `{${store(1)}, op="append", reason="io"}`
   test.each([
-    ['the first failure', '_x70 1', '_x70 5', 1, 1, 5],
-    ['a first failure whose process has died', '_x60 1 stale', '_x60 5 stale', 1, undefined, 605],
-    ['further failures', '1x69 3', '0+60x69 5', 2, 2, 5],
-    ['a failure that repeats after a restart', '1x69 1', '0+60x69 5', 1, 1, 5],
-    [
-      'no old failure after a gap in the scrapes',
-      '1x8 stale _x2 1x59',
-      '0+60x8 stale _x2 720+60x59',
-      undefined,
-      undefined,
-      4200,
-    ],
-    ['no old failure', '1x70', '0+60x70', undefined, undefined, 4200],
-  ])('shows %s', (_name, counts, ages, lastHour, lastMinute, age) => {
+    ['the first failure', '_x70 1', '_x70 5', 1, 1],
+    ['further failures', '1x69 3', '0+60x69 5', 2, 1],
+    ['a failure that repeats after a restart', '1x69 1', '0+60x69 5', 1, 1],
+    ['no old failure', '1x70', '0+60x70', 0, 0],
+  ])('shows %s of a store that stays open', (_name, counts, ages, lastMinute, failing) => {
     const series = {
+      [`holdfast_start_time_seconds{${target(1)}}`]: '1x70',
+      [`holdfast_failed{${store(1)}, store="log"}`]: '0x70',
       [`holdfast_failures_total${failure}`]: counts,
       [`holdfast_last_failure_age_seconds${failure}`]: ages,
     }
     expectSums(series, 70, [
-      [queryOf('Failures in the last hour'), lastHour],
+      [queryOf('Failing stores'), failing],
       [queryOf('Failures'), lastMinute],
-      [queryOf('Last failures'), age],
+      [queryOf('Failing operations'), failing],
     ])
+  })
+
+  test.each([
+    ['failed', '_x5 0+60x9'],
+    ['dead', '_x4 5 stale'],
+  ] as const)('keeps showing why a store is %s', (state, ages) => {
+    const series = { ...member(1, state), [`holdfast_last_failure_age_seconds${failure}`]: ages }
+    expectSums(series, 14, [[queryOf('Failing operations'), 1]])
   })
 
   test('every query returns data from the documented series', () => {
     const series: Record<string, string> = { [`up{${target(1)}}`]: '1x9' }
-    const table = read('docs/reference/metrics.md').matchAll(
+    const table = read('docs/appendix/metrics.md').matchAll(
       /^\| `(\w+)` \| (counter|gauge|histogram) \|(.*?)\|/gm,
     )
     for (const [, name, type, names = ''] of table) {

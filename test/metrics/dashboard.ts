@@ -1,4 +1,4 @@
-/** The panels of `monitoring/dashboard.json`, with their queries as Grafana sends them by default. */
+/** The panels of the dashboards in `monitoring/`, with their queries as Grafana sends them by default. */
 import { read } from '../document-examples.ts'
 
 interface Panel {
@@ -8,7 +8,11 @@ interface Panel {
   readonly targets?: readonly { readonly expr: string; readonly instant?: boolean }[]
 }
 
-export const panels: readonly Panel[] = JSON.parse(read('monitoring/dashboard.json')).panels
+const panelsOf = (name: string): readonly Panel[] =>
+  JSON.parse(read(`monitoring/${name}.dashboard.json`)).panels
+
+export const storagePanels = panelsOf('storage')
+export const panels = [...storagePanels, ...panelsOf('cluster')]
 
 export function queriesOf({ targets = [] }: Panel): string[] {
   return targets.map(({ expr }) =>
@@ -19,6 +23,6 @@ export function queriesOf({ targets = [] }: Panel): string[] {
 /** Returns the first query of the panel called `title`. */
 export function queryOf(title: string): string {
   const [query] = panels.filter((panel) => panel.title === title).flatMap(queriesOf)
-  if (query === undefined) throw new Error(`The dashboard has no panel called "${title}"`)
+  if (query === undefined) throw new Error(`No dashboard has a panel called "${title}"`)
   return query
 }

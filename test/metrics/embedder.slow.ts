@@ -1,46 +1,10 @@
-/** Runs the program of docs/write-failures.md that keeps a failure visible. */
-import { spawn } from 'node:child_process'
+/** Tests the program of docs/metrics.md that keeps a failure visible. */
 import { readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { expect, onTestFinished, test, vi } from 'vitest'
+import { test } from 'vitest'
 import { RaftStorage } from '../../src/raft/index.ts'
-import { eventually } from '../cluster/tcp/transports.ts'
-import { namedSnippet, userProject } from '../document-examples.ts'
-import { freeAddress } from '../free-ports.ts'
-
-/** Appends three entries per run, and then waits. */
-const engine = `export async function runEngine(storage) {
-  const { lastLogId } = await storage.recover()
-  console.log('recovered', lastLogId.index)
-  for (const index of [1, 2, 3].map((step) => lastLogId.index + step)) {
-    const entries = [{ index, term: 1, kind: 'command', data: Buffer.from('a') }]
-    await storage.save({ hardState: { currentTerm: 1, votedFor: undefined }, entries })
-    console.log('ack', index)
-  }
-  await new Promise(() => {})
-}`
-
-async function startNode(project: string, variables: Readonly<Record<string, string>> = {}, code = engine) {
-  writeFileSync(join(project, 'node.mjs'), namedSnippet('docs/write-failures.md', 'node.mjs'))
-  writeFileSync(join(project, 'my-engine.mjs'), code)
-  const url = new URL(`http://${await freeAddress()}/metrics`)
-  const env = { ...process.env, METRICS_PORT: url.port, ...variables }
-  const child = spawn(process.execPath, ['node.mjs'], {
-    cwd: project,
-    env,
-    stdio: ['ignore', 'pipe', 'ignore'],
-  })
-  onTestFinished(() => void child.kill('SIGKILL'))
-  let stdout = ''
-  child.stdout.on('data', (data) => {
-    stdout += data
-  })
-  return {
-    prints: (text: string) => eventually(() => expect(stdout).toBe(text)),
-    exports: (sample: RegExp) =>
-      vi.waitFor(async () => expect(await (await fetch(url)).text()).toMatch(sample), 60_000),
-  }
-}
+import { userProject } from '../document-examples.ts'
+import { startNode } from './embedder.ts'
 
 test.each([
   ['EIO', /^holdfast_failures_total\{.*reason="io".*\} 2$/m],

@@ -16,8 +16,8 @@ export const ids = [1, 2, 3] as const
 type Addresses = Record<(typeof ids)[number], string>
 type Id = keyof Addresses
 
-export const healthy = { 'Members up': 3, Quorum: 1, 'Processes down': 0, 'Stores out of service': 0 }
-export const oneFailed = { 'Members up': 2, Quorum: 1, 'Processes down': 0, 'Stores out of service': 1 }
+export const healthy = { 'Members up': 3, Quorum: 1, 'Processes down': 0, 'Failing stores': 0 }
+export const oneFailed = { 'Members up': 2, Quorum: 1, 'Processes down': 0, 'Failing stores': 1 }
 
 /** Waits longer than any alert under test takes to fire or resolve. */
 export function soon<T>(check: () => Promise<T>): Promise<T> {
@@ -58,7 +58,7 @@ export class MonitoredCluster {
   async startAll(): Promise<void> {
     for (const id of ids) this.start(id)
     for (const id of ids) await this.probes(id, '200 ready')
-    await this.shows({ ...healthy, 'Failures in the last hour': 0 })
+    await this.shows(healthy)
   }
 
   /** Writes through member `id`, until the write is acknowledged. */
@@ -92,7 +92,7 @@ export class MonitoredCluster {
     const alerts = (await this.query(query)).map(({ labels: { alertname, instance, reason } }) =>
       [alertname, ids.find((id) => this.#targets[id] === instance), reason].join(' ').trim(),
     )
-    return [...new Set(alerts)].sort()
+    return alerts.sort()
   }
 
   async fires(...alerts: readonly string[]): Promise<void> {
@@ -113,18 +113,22 @@ export async function survivesFullDisk(
     await cluster.write(1, 'x'.repeat(500_000))
     expect(await cluster.query('holdfast_failures_total{reason="no_space"} >= 4')).not.toEqual([])
   })
-  await cluster.fires('HoldfastStoreFailed 2', 'HoldfastReadsOrWritesFail 2 no_space')
+  await cluster.fires('HoldfastStoreFailing 2')
   await cluster.probes(2, '503 failed')
   await cluster.shows(oneFailed)
-  expect((await cluster.query(queryOf('Failures'))).map(({ labels }) => labels['reason'])).toContain(
-    'no_space',
+  expect(
+    (await cluster.query(queryOf('Failing operations'))).map(({ labels }) => labels['reason']),
+  ).toContain('no_space')
+  // Includes pending alerts, which would fire if the disk stayed full.
+  await soon(async () =>
+    expect(await cluster.alerts('ALERTS{severity="critical"}')).toEqual(['HoldfastStoreFailing 2']),
   )
-  expect(await cluster.alerts('ALERTS')).not.toContain('HoldfastNoLeader 2')
+  expect(await cluster.query('holdfast_filesystem_avail_bytes')).toHaveLength(ids.length)
   await cluster.write(1, 'written while the disk was full')
 
   free()
   await cluster.probes(2, '200 ready')
-  await cluster.shows(healthy)
+  await cluster.shows({ 'Members up': 3, Quorum: 1 })
   await soon(async () =>
     expect((await member.request('read', { key: 'k' })).result).toBe('written while the disk was full'),
   )

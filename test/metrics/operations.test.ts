@@ -52,7 +52,7 @@ const paxosWrites: readonly (readonly [label: string, op: Op, call: (paxos: Paxo
 test('the Paxos cases cover every operation, and the documentation lists every label', () => {
   const labels = paxosWrites.map(([label]) => label)
   expect(labels).toStrictEqual(Object.values(paxosOperationNames))
-  const page = readFileSync(new URL('../../docs/reference/metrics.md', import.meta.url), 'utf8')
+  const page = readFileSync(new URL('../../docs/appendix/metrics.md', import.meta.url), 'utf8')
   expect([...labels, ...raftOperations].filter((label) => !page.includes(`\`${label}\``))).toStrictEqual([])
 })
 

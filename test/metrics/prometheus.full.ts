@@ -22,10 +22,10 @@ forEachProtocol((protocol, test) => {
 
     await deployment.process(1).request('arm', { site: 'log.commit.before', actions: '1*return(EIO)' })
     await cluster.write(3, 'first')
-    await cluster.fires('HoldfastReadsOrWritesFail 1 io')
+    await cluster.fires('HoldfastStoreFailing 1')
+    expect(await cluster.panel('Failing operations')).toBeGreaterThan(0)
     await cluster.probes(1, '200 ready')
     await cluster.shows(healthy)
-    expect(await cluster.panel('Failures in the last hour')).toBeGreaterThan(0)
 
     await survivesFullDisk(cluster, limitFileSize)
 
@@ -37,17 +37,11 @@ forEachProtocol((protocol, test) => {
     await cluster.shows(healthy)
     await soon(async () => expect(await cluster.alerts()).toEqual([]))
 
-    // A scrape may or may not fall within the 250 ms for which the EIO kept member 1 out of service.
     const fired = await cluster.alerts('last_over_time(ALERTS{alertstate="firing"}[1h])')
-    expect(fired.filter((alert) => alert !== 'HoldfastStoreFailed 1')).toEqual([
-      'HoldfastReadsOrWritesFail 1 io',
-      'HoldfastReadsOrWritesFail 2 no_space',
-      'HoldfastStoreFailed 2',
-      'HoldfastUnreachable 3',
-    ])
+    expect(fired).toEqual(['HoldfastStoreFailing 1', 'HoldfastStoreFailing 2', 'HoldfastUnreachable 3'])
     // The value of this series is the time at which the alert became active, so it changes if the alert flaps.
     expect(
-      await cluster.alerts('changes(ALERTS_FOR_STATE{alertname="HoldfastStoreFailed"}[1h]) > 0'),
+      await cluster.alerts('changes(ALERTS_FOR_STATE{alertname="HoldfastStoreFailing"}[1h]) > 0'),
     ).toEqual([])
     for (const query of panels.flatMap(queriesOf)) await cluster.query(query)
 
@@ -57,9 +51,8 @@ forEachProtocol((protocol, test) => {
       Leader: 0,
       Quorum: 0,
       'Processes down': 3,
-      'Stores out of service': 3,
+      'Failing stores': 3,
     })
-    expect(await cluster.panel('Failures in the last hour')).toBeGreaterThanOrEqual(5)
   })
 
   describe.skipIf(!canMount())('on a full tmpfs (needs permission to mount)', () => {
@@ -73,7 +66,7 @@ forEachProtocol((protocol, test) => {
         const filler = fillUp(directory)
         return () => rmSync(filler)
       })
-      await soon(async () => expect(await cluster.alerts()).not.toContain('HoldfastStoreFailed 2'))
+      await soon(async () => expect(await cluster.alerts()).not.toContain('HoldfastStoreFailing 2'))
     })
   })
 })

@@ -4,7 +4,7 @@ import { forEachProtocol } from '../cluster/engines/engine-test.ts'
 import { limitFileSize, MonitoredCluster, oneFailed, soon, survivesFullDisk } from './monitored-cluster.ts'
 
 forEachProtocol((protocol, test) => {
-  test('a member that cannot write raises its alerts, and rejoins', async () => {
+  test('a member that cannot write raises one critical alert, and rejoins', async () => {
     const cluster = await MonitoredCluster.create(protocol)
     await cluster.startAll()
     await survivesFullDisk(cluster, limitFileSize)
@@ -21,7 +21,7 @@ forEachProtocol((protocol, test) => {
     cluster.start(3, { LINGER_SECONDS: '10' })
     expect(await deployment.process(3).exited).toBe(78)
     await cluster.shows({ ...oneFailed, 'Processes down': 1 })
-    await cluster.fires('HoldfastStoreFailed 3')
+    await cluster.fires('HoldfastStoreFailing 3')
 
     // The store is now marked as stale, so the next process cannot open it. SIGTERM cuts its wait short.
     cluster.start(3, { LINGER_SECONDS: '3600' })

@@ -24,7 +24,8 @@ export async function startPrometheus(targets: readonly string[]): Promise<Query
     .replaceAll('_interval: 15s', '_interval: 2s')
     .replace(/targets: .*/, `targets: ${JSON.stringify(targets)}`)
   writeFileSync(join(directory, 'prometheus.yml'), configuration)
-  copyFileSync(join(root, 'monitoring/holdfast.rules.yml'), join(directory, 'holdfast.rules.yml'))
+  for (const file of ['storage.rules.yml', 'cluster.rules.yml'])
+    copyFileSync(join(root, 'monitoring', file), join(directory, file))
   const child = spawn(
     'prometheus',
     [

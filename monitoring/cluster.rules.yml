@@ -1,0 +1,67 @@
+# Prometheus alerts for the members of a Holdfast cluster. Load storage.rules.yml too: it covers their disks and
+# processes, and its alerts silence the symptoms here.
+groups:
+  - name: holdfast-cluster
+    rules:
+      - alert: HoldfastMemberUnavailable
+        expr: |
+          (holdfast_member_leader == 0 or holdfast_member_stalled > 0)
+          unless on (job, instance) ALERTS{alertname=~"HoldfastStoreFailing|HoldfastStalled"}
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: Member {{ $labels.log }} on {{ $labels.instance }} cannot serve requests
+          description: It has no leader, or its disk or state machine makes no progress.
+          runbook_url: docs/cluster/alerts.md#holdfastmemberunavailable
+
+      - alert: HoldfastStateDisputed
+        expr: holdfast_member_state_disputed > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: The state of {{ $labels.log }} on {{ $labels.instance }} differs from a peer's
+          description: No majority agrees on a checksum, so all members keep serving, and may answer differently.
+          runbook_url: docs/cluster/alerts.md#holdfaststatedisputed
+
+      - alert: HoldfastPeerRejected
+        expr: holdfast_member_rejected_peers > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: Member {{ $labels.log }} on {{ $labels.instance }} rejects a peer
+          description: A process with the wrong store or member list is running, and may be serving clients.
+          runbook_url: docs/cluster/alerts.md#holdfastpeerrejected
+
+      - alert: HoldfastRedundancyLow
+        expr: |
+          (holdfast_member_unreachable_peers > 0 or holdfast_follower_lag_entries > 1000)
+          unless on (job, instance) ALERTS{alertname="HoldfastStoreFailing"}
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: Member {{ $labels.log }} on {{ $labels.instance }} has an unreachable or lagging peer
+          description: The cluster may not tolerate the loss of another member.
+          runbook_url: docs/cluster/alerts.md#holdfastredundancylow
+
+      - alert: HoldfastClockSkew
+        expr: holdfast_member_clock_skew_seconds > 2
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: The clock of {{ $labels.log }} on {{ $labels.instance }} differs from its peers'
+          description: It is {{ $value | humanizeDuration }} away from the time that the majority has reached.
+          runbook_url: docs/cluster/alerts.md#holdfastclockskew
+
+      - alert: HoldfastLeaderTaskFails
+        expr: min without (reason) (min_over_time(holdfast_last_failure_age_seconds{op="task"}[1m])) < 60
+        labels:
+          severity: warning
+        annotations:
+          summary: A leader task of {{ $labels.log }} on {{ $labels.instance }} failed
+          description: It threw in the last 2 minutes. The member restarts it with backoff.
+          runbook_url: docs/cluster/alerts.md#holdfastleadertaskfails

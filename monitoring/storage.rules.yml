@@ -1,0 +1,127 @@
+# Prometheus alerts for every process that opens a Holdfast store, with the default metric prefix. Prefix each
+# runbook_url with the location of your copy of the documentation.
+#
+# Scrape at least every 30 seconds. The windows of one minute bridge the moments in which a failing store has
+# just been reopened or its process is restarting. The clauses with `up == 0` keep a failure visible for up to
+# a day after its process has exited. Alerts about symptoms are silent while HoldfastStoreFailing fires.
+groups:
+  - name: holdfast-storage
+    rules:
+      # One alert per process, because one full disk fails several operations of several stores.
+      # Uses the age because increase() misses failures that precede the first scrape of a series.
+      # Each kind of write has its own `op`, so the selector lists the operations that have other alerts.
+      - alert: HoldfastStoreFailing
+        expr: |
+          group without (log, store, op, reason) (
+            max_over_time(holdfast_failed[1m]) > 0
+            or min_over_time(holdfast_last_failure_age_seconds{op!~"snapshot|install|checkpoint|replica_control_record|task", reason!~"invalid|corrupt"}[1m]) < 60
+            or (
+              last_over_time(holdfast_failed[1d]) > 0
+              or last_over_time(holdfast_last_failure_age_seconds{op!~"snapshot|install|checkpoint|replica_control_record|task", reason!~"invalid|corrupt"}[1d]) < 300
+            ) and on (job, instance) up == 0
+          )
+        labels:
+          severity: critical
+        annotations:
+          summary: A store on {{ $labels.instance }} is failing
+          description: >-
+            Reads or writes fail, or the store is out of service.
+            {{- range printf `bottomk(1, holdfast_last_failure_age_seconds{job=%q, instance=%q, op!="task", reason!="invalid"})` $labels.job $labels.instance | query }}
+            Last failure: {{ .Labels.op }} on {{ .Labels.log }} ({{ .Labels.reason }}).
+            {{- end }}
+          runbook_url: docs/metrics.md#holdfaststorefailing
+
+      - alert: HoldfastCorruption
+        expr: |
+          min_over_time(holdfast_last_failure_age_seconds{reason="corrupt"}[1m]) < 86400
+          or (last_over_time(holdfast_last_failure_age_seconds{reason="corrupt"}[1d]) < 86400 and on (job, instance) up == 0)
+        labels:
+          severity: critical
+        annotations:
+          summary: Data of {{ $labels.log }} on {{ $labels.instance }} is corrupt
+          description: Stored data failed an integrity check, or a member's state has diverged.
+          runbook_url: docs/metrics.md#holdfastcorruption
+
+      # The offset excludes a replica that has existed for less than the window.
+      - alert: HoldfastStalled
+        expr: |
+          (
+            holdfast_longest_commit_seconds > 10
+            or (
+              min_over_time(holdfast_replica_lag_entries[5m]) > 0
+              and changes(holdfast_replica_applied_index[5m]) == 0
+              and holdfast_replica_applied_index == holdfast_replica_applied_index offset 5m
+            )
+          )
+          unless on (job, instance) ALERTS{alertname="HoldfastStoreFailing"}
+        labels:
+          severity: critical
+        annotations:
+          summary: Store {{ $labels.log }} on {{ $labels.instance }} has stalled
+          description: A commit has taken over 10 seconds, or no committed entry has been applied for 5 minutes.
+          runbook_url: docs/metrics.md#holdfaststalled
+
+      - alert: HoldfastUnreachable
+        expr: |
+          up == 0 and on (job, instance) max_over_time(holdfast_start_time_seconds[1d])
+          unless on (job, instance) ALERTS{alertname="HoldfastStoreFailing"}
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: The Holdfast process on {{ $labels.instance }} is not responding
+          description: The process has exited, or its event loop is blocked on disk I/O.
+          runbook_url: docs/metrics.md#holdfastunreachable
+
+      - alert: HoldfastRestarting
+        expr: changes(holdfast_start_time_seconds[15m]) > 2
+        labels:
+          severity: warning
+        annotations:
+          summary: The Holdfast process on {{ $labels.instance }} is restarting repeatedly
+          description: It has restarted {{ $value }} times in 15 minutes.
+          runbook_url: docs/metrics.md#holdfastrestarting
+
+      # Has no threshold in bytes, which a small volume would always be below.
+      - alert: HoldfastSpaceLow
+        expr: |
+          min without (log) (
+            holdfast_filesystem_avail_bytes <= 0.1 * max_over_time(holdfast_filesystem_avail_bytes[1d])
+            or holdfast_filesystem_avail_bytes and predict_linear(holdfast_filesystem_avail_bytes[4h], 4 * 3600) < 0
+          )
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: A disk of {{ $labels.instance }} is filling up
+          description: "Available space is {{ $value | humanize1024 }}B."
+          runbook_url: docs/metrics.md#holdfastspacelow
+
+      - alert: HoldfastSnapshotsFail
+        expr: holdfast_last_failure_age_seconds{op=~"snapshot|install|checkpoint|replica_control_record", reason!~"invalid|corrupt"} < 86400
+        labels:
+          severity: warning
+        annotations:
+          summary: "Log {{ $labels.log }} on {{ $labels.instance }}: {{ $labels.op }} failed ({{ $labels.reason }})"
+          description: No attempt has succeeded since. The log may grow until the disk is full.
+          runbook_url: docs/metrics.md#holdfastsnapshotsfail
+
+      - alert: HoldfastCommitSlow
+        expr: histogram_quantile(0.99, rate(holdfast_commit_duration_seconds_bucket[5m])) > 0.5
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: Commits on {{ $labels.instance }} are slow
+          description: The p99 commit latency is {{ $value | humanizeDuration }}.
+          runbook_url: docs/metrics.md#holdfastcommitslow
+
+      - alert: HoldfastQuotaAlmostFull
+        expr: holdfast_state_used_bytes / (holdfast_state_quota_bytes > 0) > 0.8
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: The key-value store {{ $labels.log }} on {{ $labels.instance }} is close to its quota
+          description: It uses {{ $value | humanizePercentage }} of it. Writes that would exceed it are refused.
+          runbook_url: docs/metrics.md#holdfastquotaalmostfull

@@ -253,9 +253,10 @@ export class Replica<C, R> {
   /**
    * Passes each pending entry to `send`, which delivers it to the leader's {@link admit}. Delivery may lose,
    * duplicate or reorder entries. `send` returns false only if it did nothing, for example without a leader.
+   * Ignored after closing, because `onProposals` may already have scheduled the call.
    */
   sendProposals(send: (entry: Uint8Array) => boolean): void {
-    this.#assertOpen()
+    if (this.#stopError) return
     this.#proposals.send(send, this.applied.index)
   }
 

@@ -114,6 +114,8 @@ test.for(['timeout', 'abort', 'close'])('distinguishes sent from unsent proposal
   if (cause === 'close') await node.replica.close()
   await Promise.all([sent, unsent])
   if (cause === 'close') await expect(node.replica.propose('c')).rejects.toThrow(ClosedError)
+  // The engine may have scheduled this call before the proposals ended.
+  if (cause === 'close') node.replica.sendProposals(() => expect.unreachable())
   else expect(await node.run('c')).toBe(1)
 })
 

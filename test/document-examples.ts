@@ -64,10 +64,10 @@ export function newProject(): string {
   return directory
 }
 
-/** Creates a project with a store initialized as in the README. */
-export function userProject(store = 'node-1'): string {
+/** Creates a project with an initialized store, `node-1`. */
+export function userProject(): string {
   const directory = newProject()
-  spawnSync(process.execPath, [join(root, 'dist/src/cli/main.js'), 'init', store], { cwd: directory })
+  spawnSync(process.execPath, [join(root, 'dist/src/cli/main.js'), 'init', 'node-1'], { cwd: directory })
   return directory
 }
 

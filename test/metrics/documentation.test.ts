@@ -19,8 +19,8 @@ test('the table in docs/appendix/metrics.md matches the definitions', () => {
   expect(found).toStrictEqual(rows)
 })
 
-test('docs/reference/holdfast.md lists every failure reason', () => {
-  const [, section = ''] = /^## Reasons$(.*?)^## /ms.exec(text('docs/reference/holdfast.md')) ?? []
+test('docs/errors.md lists every failure reason', () => {
+  const [, section = ''] = /^## Reasons$(.*?)^## /ms.exec(text('docs/errors.md')) ?? []
   expect([...section.matchAll(/^\| `([a-z_]+)` \|/gm)].map(([, reason]) => reason)).toStrictEqual([
     ...failureReasons,
   ])

@@ -8,4 +8,4 @@ export {
   PaxosStorage,
   paxosMetaKeys,
 } from './paxos-storage.ts'
-export type { StopSign } from './stop-sign.ts'
+export { encodeStopSign, type StopSign } from './stop-sign.ts'

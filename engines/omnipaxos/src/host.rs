@@ -14,6 +14,8 @@ unsafe extern "C" {
     pub safe fn has_attachments() -> bool;
     pub safe fn release(entry: u32);
     pub safe fn is_stop_sign(bytes: *const u8, length: usize) -> bool;
+    /// Compares by value, because a stop sign has several encodings.
+    pub safe fn is_stored_stop_sign(bytes: *const u8, length: usize) -> bool;
     /// Returns whether the host can send a peer the entries after its decided index.
     pub safe fn admit(pid: u32, decided_index: usize) -> bool;
     pub safe fn panicked(message: *const u8, length: usize);

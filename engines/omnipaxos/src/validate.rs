@@ -66,10 +66,19 @@ impl Receiver<'_> {
                     && (!self.awaits_sync(accept.n)
                         || end_after(&accept.log_sync).is_some_and(|end| accept.decided_idx <= end))
             }
-            PaxosMsg::AcceptDecide(accept) => is_in_session(accept.n, accept.seq_num),
+            PaxosMsg::AcceptDecide(accept) => {
+                is_in_session(accept.n, accept.seq_num)
+                    && (accept.entries.is_empty()
+                        || !is_same_round(accept.n, self.promise)
+                        || !is_stopped())
+            }
             PaxosMsg::Decide(decide) => is_in_session(decide.n, decide.seq_num),
             PaxosMsg::AcceptStopSign(accept) => {
-                is_in_session(accept.n, accept.seq_num) && is_stop_sign(&accept.ss)
+                is_in_session(accept.n, accept.seq_num)
+                    && is_stop_sign(&accept.ss)
+                    && (!is_same_round(accept.n, self.promise)
+                        || !is_stopped()
+                        || is_stored(&accept.ss))
             }
             PaxosMsg::Accepted(accepted) => {
                 !is_same_round(accepted.n, self.promise)
@@ -125,12 +134,14 @@ fn accepted_index() -> usize {
     read(Field::NextIndex) + read(Field::StopSigns)
 }
 
-/// Returns the accepted index after `sync`, unless it would leave a gap or remove something that is decided.
+/// Returns the accepted index after `sync`, unless it would leave a gap or change something that is decided.
 fn end_after(sync: &LogSync<Command>) -> Option<usize> {
     let (decided, next) = (read(Field::DecidedIndex), read(Field::NextIndex));
     let is_valid = sync.decided_snapshot.is_none()
         && (decided.min(next)..=next).contains(&sync.sync_idx)
-        && sync.stopsign.as_ref().is_none_or(is_stop_sign);
+        && sync.stopsign.as_ref().is_none_or(is_stop_sign)
+        && (!is_stopped()
+            || sync.suffix.is_empty() && sync.stopsign.as_ref().is_some_and(is_stored));
     is_valid
         .then(|| sync.sync_idx + sync.suffix.len() + usize::from(sync.stopsign.is_some()))
         .filter(|end| *end >= decided)
@@ -139,4 +150,14 @@ fn end_after(sync: &LogSync<Command>) -> Option<usize> {
 fn is_stop_sign(sign: &StopSign) -> bool {
     let bytes = sign.metadata.as_ref();
     bytes.is_some_and(|bytes| host::is_stop_sign(bytes.as_ptr(), bytes.len()))
+}
+
+/// Returns whether a stop sign is decided. It must then stay the end of the log.
+fn is_stopped() -> bool {
+    read(Field::DecidedIndex) > read(Field::NextIndex)
+}
+
+fn is_stored(sign: &StopSign) -> bool {
+    let bytes = sign.metadata.as_ref();
+    bytes.is_some_and(|bytes| host::is_stored_stop_sign(bytes.as_ptr(), bytes.len()))
 }

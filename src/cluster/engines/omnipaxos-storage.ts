@@ -1,8 +1,9 @@
 /** The storage functions that `engines/omnipaxos/src/host.rs` imports. */
+
 import assert from 'node:assert/strict'
 import type { Codec } from '../../codec/index.ts'
 import { createCborCodec } from '../../codec/index.ts'
-import type { PaxosOp, PaxosStorage, StopSign } from '../../paxos/index.ts'
+import { encodeStopSign, type PaxosOp, type PaxosStorage, type StopSign } from '../../paxos/index.ts'
 
 type Storage = PaxosStorage<Uint8Array>
 type Operation = PaxosOp<Uint8Array, unknown>
@@ -70,6 +71,11 @@ export function storageImports(
     },
     is_stop_sign: (address: number, length: number) =>
       decodeStopSign(memory.copy(address, length)) !== undefined,
+    is_stored_stop_sign(address: number, length: number) {
+      const [offered, stored] = [decodeStopSign(memory.copy(address, length)), storage.getStopsign()]
+      if (offered === undefined || stored === undefined) return false
+      return Buffer.compare(encodeStopSign(offered), encodeStopSign(stored)) === 0
+    },
     read_stop_sign() {
       const stopSign = storage.getStopsign()
       if (stopSign !== undefined) memory.setInput(stopSignCodec.encode(stopSign))

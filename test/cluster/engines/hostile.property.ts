@@ -92,8 +92,12 @@ forEachProtocol((protocol, test) => {
         counts.applied = Math.max(counts.applied, shortest.length)
       }
     })
-    await assertReaching(property, propertyParameters(8), () =>
-      Object.entries(counts).flatMap(([name, count]) => (count === 0 ? [name] : [])),
+    const changesDecidedStopSign = 2_139_095_040
+    const repeatsDecidedStopSign = 674_332_554
+    await assertReaching(
+      property,
+      propertyParameters(8, [[changesDecidedStopSign], [repeatsDecidedStopSign]]),
+      () => Object.entries(counts).flatMap(([name, count]) => (count === 0 ? [name] : [])),
     )
   })
 })

@@ -15,7 +15,8 @@ const bugs: Record<string, readonly [find: string, replace: string, violation: R
   'acknowledges a snapshot early': [
     persist,
     `if (received) ${sendEarly}; ${persist}`,
-    /acknowledged the entries through .* before they were durable|before that term was durable/,
+    // The reply has only an index, which a stale log can reach too. The bug then shows in what the node applies.
+    /before they were durable|before that term was durable|(Log Matching|Commit Quorum|State Machine Safety) violated/,
   ],
   'does not save its vote': [
     'votedFor: vote || undefined',

@@ -128,6 +128,6 @@ function readerTablePath(directory: string): string {
 function notFound(directory: string): LogNotFoundError {
   return new LogNotFoundError(
     directory,
-    `No log found in ${directory}. Check the path, or open it with create: true`,
+    `No log found in ${directory}. Check that the volume is mounted, or pass \`create: true\` on the first start`,
   )
 }

@@ -122,6 +122,6 @@ function openIn(
 function notFound(environment: LmdbEnvironment, name: string): LogNotFoundError {
   return new LogNotFoundError(
     name,
-    `Log "${name}" not found in ${environment.directory}. Check the name, or open it with create: true`,
+    `Log "${name}" not found in ${environment.directory}. Check the name, or pass \`create: true\` on the first start`,
   )
 }

@@ -1,12 +1,15 @@
 /** Follows docs/cluster/deployment.md from the certificates to the first write. */
+
 import { execFileSync } from 'node:child_process'
+import { existsSync } from 'node:fs'
 import { join } from 'node:path'
-import { expect } from 'vitest'
+import { expect, vi } from 'vitest'
 import { read } from '../document-examples.ts'
 import { freeAddress } from '../free-ports.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
 import { Deployment } from './deployment.ts'
 import { engineTest } from './engines/engine-test.ts'
+import { Authority } from './tcp/certificates.ts'
 
 engineTest('the start script forms a cluster with the documented certificates', async () => {
   const [, script = ''] =
@@ -22,4 +25,15 @@ engineTest('the start script forms a cluster with the documented certificates', 
 
   await deployment.process(1).request('write', { key: 'a', value: 1 })
   expect(await deployment.process(2).request('read', { key: 'a' })).toMatchObject({ result: 1 })
+})
+
+engineTest('the start script does not let a sole founder start over on an empty volume', async () => {
+  const address = await freeAddress()
+  const deployment = new Deployment('raft', { 1: address })
+  await deployment.installTls(new Authority().identity('127.0.0.1'))
+  const founder = deployment.start(1, address)
+
+  await vi.waitFor(() => expect(founder.stderr).toMatch(/LogNotFoundError|cluster-joined/), 120_000)
+  expect(existsSync(deployment.directory(1))).toBe(false)
+  expect(await founder.exited).toBe(1)
 })

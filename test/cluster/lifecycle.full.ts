@@ -3,6 +3,7 @@ import { execFileSync } from 'node:child_process'
 import { rmSync } from 'node:fs'
 import { setTimeout } from 'node:timers/promises'
 import { expect, onTestFinished } from 'vitest'
+import { run } from '../cli/command.ts'
 import { freeAddress } from '../free-ports.ts'
 import { Deployment } from './deployment.ts'
 import { forEachProtocol } from './engines/engine-test.ts'
@@ -126,6 +127,7 @@ forEachProtocol((protocol, test) => {
     const founder = await freeAddress()
     const deployment = new Deployment(protocol, { 1: founder })
     await deployment.installTls(old)
+    await run(['init', deployment.directory(1)])
     deployment.start(1, founder)
     const { clusterId } = await deployment.ready(1)
     const operator = new Operator(deployment)

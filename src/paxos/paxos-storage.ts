@@ -312,8 +312,8 @@ export class PaxosStorage<T, S = unknown> {
    *
    * @param work Synchronous callback in which the engine handles messages and proposals.
    * @returns The result of `work`, once the writes are durable.
-   * @throws The error of the first failed write, or else the error thrown by `work`. Discard the engine
-   *   instance and start a new one from this store.
+   * @throws The error of the first failed write, or else the error thrown by `work`. The writes before it
+   *   are not undone. Discard the engine instance and start a new one from this store.
    */
   async batch<R>(work: () => R): Promise<R> {
     if (typeof work !== 'function') {

@@ -66,6 +66,28 @@ forEachProtocol((protocol, test) => {
     expect(victim.count('repairing')).toBe(1)
   })
 
+  test('survives damage to a received snapshot before it is installed', async () => {
+    const { cluster, leader, victim } = await startThree(protocol, {
+      snapshotAfterBytes: 1000,
+      maxRetainedLogBytes: 0,
+    })
+    victim.powerOff()
+    await fillLog(cluster, leader)
+    await victim.start()
+    const { disk } = victim
+    disk.onCall = ({ syscall, path }) => {
+      // This flush publishes the snapshot.
+      if (syscall !== 'fsync' || path !== '/node/snapshots') return undefined
+      disk.onCall = undefined
+      corruptSnapshots(disk, 'metadata')
+      return undefined
+    }
+    await cluster.while(() => victim.count('reopened') === 0 && victim.failure === undefined)
+    expect(victim.failure).toBeUndefined()
+    await cluster.ready()
+    expect(await cluster.write(victim.id)).toBe(10)
+  })
+
   test('a member that finds a corrupt entry while serving a peer steps aside, and nobody else suffers', async () => {
     const { cluster, leader, victim, other } = await startThree(protocol, {
       ...withoutCompaction,

@@ -4,6 +4,7 @@ import {
   CorruptionError,
   causesOf,
   findStorageFailure,
+  PurgeRefusedError,
   ReplicaMismatchError,
   SnapshotError,
 } from '../../base/index.ts'
@@ -16,6 +17,8 @@ export function findDamage(error: unknown): Error | undefined {
   return causesOf(error).find(
     (cause) =>
       cause instanceof CorruptionError ||
+      // A member purges only behind a snapshot that it has stored, so that snapshot has been damaged since.
+      cause instanceof PurgeRefusedError ||
       (cause instanceof ReplicaMismatchError && cause.kind === 'gap') ||
       (cause instanceof SnapshotError && (cause.reason === 'corrupt' || cause.kind === 'notFound')),
   )

@@ -68,6 +68,13 @@ function readMetaPages(file: Path): DataFile | undefined {
   return { pageSize, pageCount, transaction: Math.max(a, b), metaPages: header.subarray(0, 2 * pageSize) }
 }
 
+/** Returns the pages of the database that a value of the root database describes, or 0 for any other value. */
+export function countPagesOfRecord(value: Uint8Array): number {
+  if (value.length !== 48) return 0
+  const record = Buffer.from(value)
+  return Number(record.readBigUInt64LE(8) + record.readBigUInt64LE(16) + record.readBigUInt64LE(24))
+}
+
 function throwCorruptMeta(path: string): never {
   throw new CorruptionError(
     { log: path },

@@ -22,15 +22,10 @@ export interface LmdbEntry {
 interface DatabaseAccess {
   /** The read transaction for all reads. Default: read the latest data. */
   readonly asOf?: NativeTransaction
-  /**
-   * Called before each write with the maximum file growth in bytes. Throws to reject the write. Default:
-   * reject all writes.
-   */
+  /** Called before each write with the size of its value. Throws to reject it. Default: reject all writes. */
   readonly beforeWrite?: (bytes: number) => void
 }
 
-/** Allowance for the pages that LMDB copies, splits or adds to store one key, excluding its value. */
-const bytesPerKey = 3 * 4096
 const insertOptions = { noOverwrite: true } as const
 const appendOptions = { append: true } as const
 
@@ -66,7 +61,7 @@ export class LmdbDatabase {
 
   /** Sets `key` in the current write transaction. */
   put(key: Uint8Array, value: Uint8Array): void {
-    this.#beforeWrite(bytesToWrite(value))
+    this.#beforeWrite(value.length)
     if (!this.#database.putSync(key, value)) throw putFailedError()
   }
 
@@ -77,7 +72,7 @@ export class LmdbDatabase {
    * @internal
    */
   insert(key: Uint8Array, value: Uint8Array, isLast = true): boolean {
-    this.#beforeWrite(bytesToInsert(key.length + value.length, isLast))
+    this.#beforeWrite(value.length)
     return this.#database.putSync(key, value, isLast ? appendOptions : insertOptions)
   }
 
@@ -91,23 +86,8 @@ export class LmdbDatabase {
 
   /** Deletes a key and returns whether it existed. */
   remove(key: Uint8Array): boolean {
-    this.#beforeWrite(bytesToWrite(undefined))
+    this.#beforeWrite(0)
     return this.#database.removeSync(key)
-  }
-
-  /**
-   * Deletes a key as part of a range deletion. Reserves less space than {@link remove}, because the emptied
-   * pages are freed instead of copied.
-   * @internal
-   */
-  removeInRange(key: Uint8Array): boolean {
-    this.#beforeWrite(this.bytesToRemoveInRange(key))
-    return this.#database.removeSync(key)
-  }
-
-  /** @internal */
-  bytesToRemoveInRange(key: Uint8Array): number {
-    return 16 + (this.peek(key)?.length ?? 0) / 256
   }
 
   /** Returns the first `limit` keys of `range` in ascending order, copied or mapped through `decode`. */
@@ -163,17 +143,6 @@ export class LmdbDatabase {
   count(): number {
     return this.#database.getStats().entryCount
   }
-}
-
-/** Returns the maximum file growth for writing `value`, or for a deletion if it is `undefined`. */
-export function bytesToWrite(value: Uint8Array | undefined): number {
-  return bytesPerKey + (value?.length ?? 0)
-}
-
-/** Returns the maximum file growth for {@link LmdbDatabase.insert} of a key and value of `bytes` in total. */
-export function bytesToInsert(bytes: number, isLast: boolean): number {
-  // Pages may be left half empty, and a split before the last key halves them again.
-  return 2 * (bytes + 64) + (isLast ? 0 : Math.min(2 * (bytes + 64), bytesPerKey))
 }
 
 /** lmdb-js leaves a cursor open if moving it fails, which would keep its read transaction from ending. */

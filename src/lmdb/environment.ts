@@ -27,10 +27,10 @@ import {
   withOpenErrors,
 } from '../base/index.ts'
 import { bestEffort, OwnerLock, Path, thisProcess, tryLockIfSupported } from '../files/index.ts'
-import { bytesToWrite, LmdbDatabase } from './database.ts'
+import { LmdbDatabase } from './database.ts'
 import { checkMarker, writeMarker } from './marker.ts'
 import { maxDatabases, type NativeRoot, type NativeTransaction, openNamed, openRoot } from './native.ts'
-import { Preallocator } from './preallocator.ts'
+import { bytesToWrite, Preallocator } from './preallocator.ts'
 import { checkDatabaseName, dataFilePath, prepareDataFile, prepareDirectory } from './prepare-files.ts'
 import { type EnvironmentStats, readEnvironmentStats } from './stats.ts'
 
@@ -50,6 +50,8 @@ export interface Transaction {
   /** Name of the log or store, used in errors. */
   readonly log: string
   readonly operation: string
+  /** An estimate of the file space that it needs. Default: none, so that a full disk does not reject it. */
+  readonly bytes?: number
   /**
    * Whether the transaction adds almost no data. Small transactions may use the reserve that keeps votes and
    * deletions possible on a full disk. Default: false.
@@ -70,14 +72,13 @@ export interface TransactionSites {
 export interface StagedChanges {
   /** Writes the changes, inside the transaction. */
   write(): void
-  /** Makes optional deletions. They follow all writes of the group, because they may use up its space. */
-  collect(): void
   /** Called once they are durable. If it throws, the environment is poisoned. */
   committed(): void
 }
 
-/** Bounds the memory of a group commit, and how long it blocks. */
-const maxStagedBytes = 16 * 1024 * 1024
+/** Bounds the estimated file space of a group commit, and with it the memory. Enough for 1,000 small saves. */
+const maxStagedBytes = 64 * 1024 * 1024
+const stepBytes = 1024 * 1024
 
 /** A put, or a deletion if `value` is `undefined`. */
 export interface LmdbWrite {
@@ -111,6 +112,8 @@ export class LmdbEnvironment {
   readonly #staged = new Set<StagedChanges>()
   /** The file space that is allocated for them. No other transaction precedes theirs, so none can take it. */
   #stagedBytes = 0
+  /** The estimated space for the writes of the current transaction, for one that cannot tell in advance. */
+  #writtenBytes = 0
   /** ID of this owner's last commit, used to detect other writers. */
   #lastTransactionId: number
   /** The first in-doubt failure. Once set, calls are rejected until the environment is reopened. */
@@ -173,7 +176,7 @@ export class LmdbEnvironment {
       if (this.#lastTransactionId > 0) checkMarker(directory, this.#root)
       // The last commit may exist only in the page cache, or a failed commit may be on disk but invisible. In
       // both cases a power failure would change the visible state. A new commit rules out both.
-      this.writeSync({ log: directory, operation: 'open', isSmall: true }, () => writeMarker(this.#root))
+      this.writeSync({ log: directory, operation: 'open' }, () => writeMarker(this.#root))
       if (lock.store === undefined) lock.recordStoreId('LMDB')
     } catch (error) {
       this.#releaseResources()
@@ -214,14 +217,14 @@ export class LmdbEnvironment {
       )
     let opened = openNamed(this.#root, name)
     if (opened === undefined && options.create) {
-      this.writeSync({ log: name, operation: 'create' }, () => {
+      this.writeSync({ log: name, operation: 'create', bytes: bytesToWrite(0) }, () => {
         opened = openNamed(this.#root, name, true)
       })
     }
     if (opened === undefined) return undefined
     const beforeWrite = (bytes: number): void => {
       assert(this.#guard.isInside, 'database writes must run inside LmdbEnvironment.transact')
-      this.#preallocator.reserve(bytes)
+      this.#writtenBytes += bytesToWrite(bytes)
     }
     const database = new LmdbDatabase(opened, { beforeWrite })
     this.#databases.set(name, database)
@@ -248,7 +251,12 @@ export class LmdbEnvironment {
    *   environment is poisoned. Otherwise nothing was written.
    */
   transact(work: () => void): void {
-    this.writeSync({ log: this.directory, operation: 'transact' }, work)
+    this.writeSync({ log: this.directory, operation: 'transact' }, () => {
+      this.#writtenBytes = 0
+      work()
+      // LMDB keeps the pages in memory until the commit.
+      this.#preallocator.require(this.#writtenBytes, false)
+    })
   }
 
   /**
@@ -256,14 +264,15 @@ export class LmdbEnvironment {
    * @internal
    */
   writeSync(transaction: Transaction, work: () => void): void {
-    const { log, operation, isSmall = false, sites } = transaction
+    const { log, operation, bytes, isSmall = false, sites } = transaction
     this.assertUsable(log, operation)
     this.flushSync(transaction)
     let isCommitted = false
     this.#guard.enter(operation)
     try {
       hit(sites, 'before')
-      this.#commit(isSmall, () => {
+      this.#commit(() => {
+        if (bytes !== undefined) this.#preallocator.require(bytes, isSmall)
         work()
         hit(sites, 'inside')
       })
@@ -277,19 +286,19 @@ export class LmdbEnvironment {
   }
 
   /**
-   * Adds `changes` to the next group commit, and allocates `bytes` more of the file for them. Returns false if
+   * Adds `changes` to the next group commit, and allocates the space of `transaction` for them. Returns false if
    * the disk or the group is full. Use {@link writeSync} then, which can still be rejected without effect.
    *
    * @throws {WriteFailedError} As {@link transact} does.
    * @internal
    */
-  stage(transaction: Transaction, changes: StagedChanges, bytes: number): boolean {
-    const { log, operation, sites } = transaction
+  stage(transaction: Transaction, changes: StagedChanges): boolean {
+    const { log, operation, bytes = 0, sites } = transaction
     this.assertUsable(log, operation)
     const stagedBytes = this.#stagedBytes + bytes
     this.#guard.enter(operation)
     try {
-      if (stagedBytes > maxStagedBytes || !this.#preallocator.hasReserve(stagedBytes)) return false
+      if (stagedBytes > maxStagedBytes || !this.#preallocator.allocate(stagedBytes)) return false
       hit(sites, 'before')
       hit(sites, 'inside')
     } catch (cause) {
@@ -323,10 +332,8 @@ export class LmdbEnvironment {
     try {
       if (this.#poison) throw this.#poison.cause
       if (this.#isClosed) throw new Error('the environment was closed before its logs')
-      // The changes have their own space. Optional deletions may also use the reserve.
-      this.#commit(true, () => {
+      this.#commit(() => {
         for (const changes of this.#staged) changes.write()
-        for (const changes of this.#staged) changes.collect()
       })
       for (const changes of this.#staged) {
         changes.committed()
@@ -341,8 +348,8 @@ export class LmdbEnvironment {
     }
   }
 
-  #commit(isSmall: boolean, work: () => void): void {
-    this.#prepare(isSmall)
+  #commit(work: () => void): void {
+    this.#prepare()
     this.#root.transactionSync(work)
     this.#lastTransactionId = this.#root.env.info().lastTxnId
   }
@@ -374,12 +381,13 @@ export class LmdbEnvironment {
     let committed: Promise<unknown> | undefined
     this.#pins += 1
     try {
-      this.#prepare(false)
+      this.#prepare()
+      const bytes = writes.reduce((sum, { value }) => sum + bytesToWrite(value?.length ?? 0), 0)
       const slice = new TimeSlice()
-      for (const { value } of writes) {
-        this.#preallocator.reserve(bytesToWrite(value))
+      // Extend the file in steps, so that writing the zeros does not block the event loop for long.
+      for (let step = stepBytes; step < bytes && this.#preallocator.allocate(step); step += stepBytes)
         if (slice.isOver) await slice.next()
-      }
+      this.#preallocator.require(bytes, false)
       const writeHold = holdAt?.('write')
       if (writeHold !== undefined) await writeHold.then(() => this.assertUsable(log, operation))
       committed = this.#root.batch(() => {
@@ -472,7 +480,7 @@ export class LmdbEnvironment {
     }
   }
 
-  #prepare(isSmall: boolean): void {
+  #prepare(): void {
     const found = statSync(this.#dataFile, { throwIfNoEntry: false })
     if (found?.ino !== this.#identity.ino || found.dev !== this.#identity.dev)
       throw new DiskChangedError(`${this.#dataFile} was removed or replaced after it was opened`)
@@ -480,7 +488,6 @@ export class LmdbEnvironment {
     if (this.#root.env.info().lastTxnId !== this.#lastTransactionId)
       throw new DiskChangedError(`another process has written to ${this.#dataFile}`)
     this.#guardCopies()
-    this.#preallocator.begin(!isSmall)
   }
 
   /** Holds a read transaction on behalf of any `LmdbView` that has pinned the data file. */
@@ -493,7 +500,7 @@ export class LmdbEnvironment {
       )
     })
     // Without page reuse the file grows, so on a full disk votes take precedence over the copy.
-    if (isPinned && this.#preallocator.hasReserve()) {
+    if (isPinned && this.#preallocator.allocate(0)) {
       this.#copyGuard ??= this.#root.useReadTransaction()
       return
     }

@@ -3,14 +3,15 @@
  * conditions under which LMDB crashes the process.
  */
 
-export { bytesToInsert, bytesToWrite, LmdbDatabase, type LmdbEntry, type LmdbKeyRange } from './database.ts'
+export { LmdbDatabase, type LmdbEntry, type LmdbKeyRange } from './database.ts'
 export type { StagedChanges } from './environment.ts'
 export {
   LmdbEnvironment,
   type LmdbEnvironmentOptions,
   type LmdbPin,
   type LmdbWrite,
+  type Transaction,
   type TransactionSites,
 } from './environment.ts'
-export { NoSpaceError } from './preallocator.ts'
+export { bytesToFree, bytesToInsert, bytesToWrite, NoSpaceError } from './preallocator.ts'
 export { LmdbView } from './view.ts'

@@ -34,7 +34,7 @@ export interface NativeDatabase {
   /** Returns a buffer owned by LMDB, valid until the next call. */
   getBinaryFast(key: Uint8Array, options?: ReadOptions): Uint8Array | undefined
   getKeys(options?: KeysOptions): Iterable<Uint8Array>
-  getRange(options: RangeOptions): Iterable<{ readonly key: Uint8Array; readonly value: Uint8Array }>
+  getRange(options?: RangeOptions): Iterable<{ readonly key: Uint8Array; readonly value: Uint8Array }>
   /** Returns false and writes nothing if the key does not sort last (`append`), or exists (`noOverwrite`). */
   putSync(
     key: Uint8Array,

@@ -1,23 +1,42 @@
 /**
- * Preallocates space at the end of the data file, so that LMDB never encounters a full disk.
+ * Keeps zeros at the end of the data file, so that a full disk rejects a transaction before it begins, and
+ * leaves a reserve for votes and deletions. If LMDB itself meets a full disk, the write is in doubt.
  *
- * When a write fails, lmdb 3.5.6 formats a message of up to 130 characters into a 100-byte buffer
- * (`mdb_page_flush` in mdb.c), which corrupts the heap. The file is therefore extended with zeros in advance,
- * and a transaction that might exceed the preallocated space is rejected before it commits.
+ *     | pages in use, and free ones | estimate of the next transaction | reserve |
  *
- * This assumes that the file system overwrites in place. On a copy-on-write file system such as Btrfs, an
- * overwrite can also fail with ENOSPC.
+ * Every size here is an estimate of what LMDB will do, and may be wrong. That can only cause an error: the file
+ * is opened with `O_APPEND`, so the kernel puts the zeros after whatever LMDB has written, on any thread.
+ *
+ * The reserve needs a file system that overwrites in place, unlike Btrfs.
  */
-import { closeSync, fstatSync, openSync, writeSync } from 'node:fs'
+import { closeSync, constants, fstatSync, openSync, writeSync } from 'node:fs'
+import { hasCode } from '../files/index.ts'
 import type { NativeRoot } from './native.ts'
 import { unusedBytes } from './stats.ts'
 
-const growthBytes = 256 * 1024
-/** Allowance per transaction for branch pages and the free list. */
-const overheadBytes = 256 * 1024
-/** Space withheld from transactions that add data, so that deletions still succeed on a full disk. */
+/** Space that is withheld from transactions that add data. */
 const reserveBytes = 1024 * 1024
-const zeros = new Uint8Array(growthBytes)
+/** The part of it that is withheld from small transactions too, for the free list and for reopening. */
+const minReserveBytes = 256 * 1024
+const zeros = new Uint8Array(256 * 1024)
+/** The pages that LMDB copies or splits to change one key, if the transaction shares the upper levels. */
+const bytesPerKey = 3 * 4096
+
+/** Estimates the space for putting or deleting one key at any place, with a value of `bytes`. */
+export function bytesToWrite(bytes: number): number {
+  return bytesPerKey + bytes
+}
+
+/** Estimates the space for one of a series of adjacent keys, which has `bytes` together with its value. */
+export function bytesToInsert(bytes: number): number {
+  // Pages may be left half empty, and a split before the last key halves them again.
+  return Math.min(4 * (bytes + 64), bytesToWrite(bytes))
+}
+
+/** Estimates by how much the free list grows when adjacent keys with values of `bytes` are deleted. */
+export function bytesToFree(bytes: number): number {
+  return 16 + bytes / 256
+}
 
 /** A transaction was rejected because it might need more space than is available. Nothing was written. */
 export class NoSpaceError extends Error {
@@ -28,86 +47,54 @@ export class Preallocator {
   readonly #root: NativeRoot
   readonly #pageBytes: number
   readonly #descriptor: number
-  /** Size of the file. */
-  #bytes: number
-  /** Space still available to the current transaction. */
-  #budgetBytes = 0
-  #isDiskFull = false
 
   /** @param path The data file that `root` has open. */
   constructor(path: string, root: NativeRoot) {
     this.#root = root
     this.#pageBytes = root.getStats().pageSize
-    this.#descriptor = openSync(path, 'r+')
-    this.#bytes = fstatSync(this.#descriptor).size
+    this.#descriptor = openSync(path, constants.O_WRONLY | constants.O_APPEND)
   }
 
   /**
-   * Computes the space budget of a new transaction, which may use the reserve unless `isAdding` is set.
+   * Extends the file until it has room for `bytes` and an intact reserve. Returns false if the disk is too full.
    *
-   * @throws {NoSpaceError} If the disk is full and too little preallocated space remains.
    * @throws Other file system errors unchanged, such as `EROFS` after a read-only remount.
    */
-  begin(isAdding: boolean): void {
-    writeSync(this.#descriptor, zeros, 0, 0, 0)
-    const usedBytes = (this.#root.env.info().lastPageNumber + 1) * this.#pageBytes
-    // On a full disk, free pages count towards the reserve. Count only half of them, because pages freed by
-    // the latest transactions cannot be reused yet.
-    const freeBytes = isAdding && this.#isDiskFull ? unusedBytes(this.#root) / 2 : 0
-    const withheldBytes = isAdding ? Math.max(reserveBytes - freeBytes, overheadBytes) : overheadBytes
-    this.#budgetBytes = this.#bytes - usedBytes - withheldBytes
-    this.reserve(0)
+  allocate(bytes: number): boolean {
+    // Even an empty write reports a read-only file system.
+    writeSync(this.#descriptor, zeros, 0, 0)
+    let missingBytes = bytes + reserveBytes - this.#spareBytes()
+    try {
+      while (missingBytes > 0) missingBytes -= writeSync(this.#descriptor, zeros)
+    } catch (error) {
+      if (!hasCode(error, 'ENOSPC', 'EDQUOT', 'EFBIG')) throw error
+    }
+    return missingBytes <= 0
   }
 
   /**
-   * Reserves `bytes` for the current transaction, growing the file if necessary. Throws like {@link begin}.
+   * Like {@link allocate}, but on a full disk it counts free pages too, and lets a small transaction use the
+   * reserve.
+   *
+   * @throws {NoSpaceError} If there is still no room.
    */
-  reserve(bytes: number): void {
-    this.#budgetBytes -= bytes
-    if (this.#budgetBytes < 0) this.#grow()
-    if (this.#budgetBytes < 0) throw this.#noSpaceError(bytes)
-  }
-
-  /** Returns whether the file has room for `bytes` besides an intact reserve, after growing it if necessary. */
-  hasReserve(bytes = 0): boolean {
-    this.#isDiskFull = false
-    try {
-      this.begin(true)
-      this.reserve(bytes)
-    } catch (error) {
-      if (!(error instanceof NoSpaceError)) throw error
-    }
-    return !this.#isDiskFull
+  require(bytes: number, isSmall: boolean): void {
+    if (this.allocate(bytes)) return
+    // Recently freed pages cannot be reused yet, and scattered ones cannot hold a large value. So only half of
+    // them count, and only in place of the reserve.
+    const freeBytes = Math.min(unusedBytes(this.#root) / 2, reserveBytes - minReserveBytes)
+    if (this.#spareBytes() + freeBytes - bytes >= (isSmall ? minReserveBytes : reserveBytes)) return
+    throw new NoSpaceError(
+      `ENOSPC: cannot reserve ${Math.ceil(bytes)} bytes in the data file because the disk is full`,
+    )
   }
 
   close(): void {
     closeSync(this.#descriptor)
   }
 
-  /** Extends the file until the budget is covered or the disk is full. */
-  #grow(): void {
-    const targetBytes = this.#bytes - this.#budgetBytes + growthBytes
-    try {
-      while (this.#bytes < targetBytes) {
-        const written = writeSync(this.#descriptor, zeros, 0, zeros.length, this.#bytes)
-        this.#bytes += written
-        this.#budgetBytes += written
-      }
-      this.#isDiskFull = false
-    } catch (error) {
-      if (!isFull(error)) throw error
-      this.#isDiskFull = true
-    }
+  /** Returns the size of the file beyond LMDB's last page. */
+  #spareBytes(): number {
+    return fstatSync(this.#descriptor).size - (this.#root.env.info().lastPageNumber + 1) * this.#pageBytes
   }
-
-  #noSpaceError(bytes: number): NoSpaceError {
-    return new NoSpaceError(
-      `ENOSPC: cannot reserve ${bytes} more bytes in the data file because the disk is full`,
-    )
-  }
-}
-
-function isFull(error: unknown): boolean {
-  const { code } = error as NodeJS.ErrnoException
-  return code === 'ENOSPC' || code === 'EDQUOT' || code === 'EFBIG'
 }

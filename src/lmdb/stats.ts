@@ -2,7 +2,8 @@
 
 import { statSync } from 'node:fs'
 import { knownFreeBytes, Path } from '../files/index.ts'
-import { listDatabaseNames, type NativeRoot, type NativeTree, openNamed } from './native.ts'
+import { countPagesOfRecord } from './data-file.ts'
+import type { NativeRoot, NativeTree } from './native.ts'
 import { dataFilePath } from './prepare-files.ts'
 
 /** The resource usage of an LMDB environment. */
@@ -38,12 +39,13 @@ export function readEnvironmentStats(
 /** Returns the total size of the free pages. Takes time linear in the number of databases. */
 export function unusedBytes(root: NativeRoot): number {
   const { pageSize, root: names, free } = root.getStats()
-  const trees = listDatabaseNames(root).map((name) => openNamed(root, name)?.getStats())
   const metaPages = 2
-  const usedPages = [names, free, ...trees].reduce((pages, tree) => pages + countPages(tree), metaPages)
+  let usedPages = metaPages + countPages(names) + countPages(free)
+  // The root database has a record for each of the others, which is much faster to read than to open them.
+  for (const { value } of root.getRange()) usedPages += countPagesOfRecord(value)
   return (root.env.info().lastPageNumber + 1 - usedPages) * pageSize
 }
 
-function countPages(tree: NativeTree | undefined): number {
-  return tree === undefined ? 0 : tree.treeBranchPageCount + tree.treeLeafPageCount + tree.overflowPages
+function countPages(tree: NativeTree): number {
+  return tree.treeBranchPageCount + tree.treeLeafPageCount + tree.overflowPages
 }

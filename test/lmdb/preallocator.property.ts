@@ -1,64 +1,55 @@
-/** Preallocation must cover every transaction, because LMDB crashes if it encounters a full disk. */
+/** The estimates must cover every transaction, or a full disk would leave it in doubt instead of rejecting it. */
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { type LmdbDatabase, LmdbEnvironment, type LmdbPin } from '../../src/lmdb/index.ts'
+import type { LogOp, LogStore } from '../../src/api/holdfast.ts'
+import { LmdbEnvironment, openLmdbLogIn } from '../../src/api/lmdb.ts'
 import { propertyParameters } from '../property-parameters.ts'
-import { temporaryDirectory } from '../temporary-directory.ts'
-
-const numberedKey = (number: number): Uint8Array => Buffer.from(`key ${String(number).padStart(9, '0')}`)
-
-interface Work {
-  readonly kind: 'put' | 'append' | 'insert' | 'remove' | 'removeRange'
-  readonly count: number
-  readonly bytes: number
-  readonly isPinned: boolean
-}
+import { fastDirectory } from '../temporary-directory.ts'
 
 const work = fc.record({
-  kind: fc.constantFrom<Work['kind'][]>('put', 'append', 'append', 'insert', 'remove', 'removeRange'),
-  count: fc.integer({ min: 1, max: 1000 }),
+  kind: fc.constantFrom('append', 'append', 'replace', 'trim', 'vote', 'put', 'remove'),
+  logs: fc.constantFrom(1, 100),
+  count: fc.constantFrom(1, 20, 1000),
   bytes: fc.oneof(
     fc.integer({ min: 0, max: 200 }),
     fc.integer({ min: 1300, max: 2100 }),
     fc.integer({ min: 0, max: 20_000 }),
   ),
-  isPinned: fc.boolean(),
 })
 
-/** Applies workloads to numbered keys. Range deletions advance `from`, and appends advance `to`. */
-class Keys {
-  from = 0
-  to = 0
-
-  do({ kind, count, bytes }: Work, database: LmdbDatabase): void {
-    const value = new Uint8Array(bytes)
-    for (let at = 0; at < count; at++) {
-      // A prime stride spreads the accesses over all keys.
-      const scatteredKey = numberedKey((at * 7919) % (this.to + 1))
-      if (kind === 'put') database.put(scatteredKey, value)
-      if (kind === 'append') database.insert(numberedKey(this.to++), value)
-      if (kind === 'insert') database.insert(Buffer.from(`before ${numberedKey(this.to++)}`), value, false)
-      if (kind === 'remove') database.remove(scatteredKey)
-      if (kind === 'removeRange') database.removeInRange(numberedKey(this.from++))
-    }
-    this.to = Math.max(this.to, this.from)
-  }
+function change({ firstIndex, nextIndex }: LogStore, kind: string, entries: Uint8Array[]): LogOp {
+  if (kind === 'append') return { kind, entries }
+  if (kind === 'trim') return { kind, upTo: Math.min(nextIndex, firstIndex + entries.length) }
+  if (kind === 'vote') return { kind: 'setMeta', key: 'vote', value: entries[0] as Uint8Array }
+  return { kind: 'replaceSuffix', from: Math.floor((firstIndex + nextIndex) / 2), entries }
 }
 
-test('leaves preallocated space unused after every transaction', () => {
-  const property = fc.property(fc.array(work, { minLength: 1, maxLength: 20 }), (steps) => {
-    using environment = LmdbEnvironment.open(temporaryDirectory(), { create: true })
+test('leaves the reserve unused after every transaction', async () => {
+  const history = fc.noBias(fc.array(work, { minLength: 1, maxLength: 20, size: 'max' }))
+  const property = fc.asyncProperty(history, async (steps) => {
+    using environment = LmdbEnvironment.open(fastDirectory(), { create: true })
     const database = environment.openDatabase('keys', { create: true })
-    const keys = new Keys()
-    let pin: LmdbPin | undefined
-    for (const step of steps) {
-      pin?.release()
-      pin = step.isPinned ? environment.pin(['keys']) : undefined
-      environment.transact(() => database && keys.do(step, database))
+    const logs = Array.from({ length: 100 }, (_, at) => openLmdbLogIn(environment, `${at}`, { create: true }))
+    // Three levels.
+    for (const log of logs.slice(0, 30))
+      log.writeSync([{ kind: 'append', entries: Array(450).fill(new Uint8Array(1500)) }])
+    // A reader keeps LMDB from reusing pages, so that every copy takes new space.
+    const pin = environment.pin([])
+    for (const { kind, logs: logCount, count, bytes } of steps) {
+      const value = new Uint8Array(bytes)
+      if (kind === 'put' || kind === 'remove')
+        environment.transact(() => {
+          // A prime stride spreads the accesses over all keys.
+          for (let at = 0; at < count; at++) database?.[kind](Buffer.from(`${(at * 7919) % 5000}`), value)
+        })
+      else {
+        const entries = Array(Math.ceil(count / logCount)).fill(value)
+        await Promise.all(logs.slice(0, logCount).map((log) => log.write([change(log, kind, entries)])))
+      }
       const { sizeBytes, usedBytes } = environment.stats()
-      expect(sizeBytes - usedBytes).toBeGreaterThan(128 * 1024)
+      expect(sizeBytes - usedBytes).toBeGreaterThan(896 * 1024)
     }
-    pin?.release()
+    pin.release()
   })
-  fc.assert(property, propertyParameters(6))
+  await fc.assert(property, propertyParameters(3))
 })

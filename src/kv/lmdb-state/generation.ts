@@ -6,7 +6,13 @@ import type { FailpointRegistry } from '../../../failpoints/index.ts'
 import { CorruptionError, hitFailpoint, holdAtSite, LogNotFoundError, TimeSlice } from '../../base/index.ts'
 import { encodeFrame } from '../../codec/index.ts'
 import { Path } from '../../files/index.ts'
-import { type LmdbDatabase, LmdbEnvironment, type LmdbWrite } from '../../lmdb/index.ts'
+import {
+  bytesToInsert,
+  bytesToWrite,
+  type LmdbDatabase,
+  LmdbEnvironment,
+  type LmdbWrite,
+} from '../../lmdb/index.ts'
 import type { FlushBatch, PinnedState } from '../backend.ts'
 import { encodeExpiryKey } from '../commands/expiry-key.ts'
 import { packedRowToBytes, packRow } from '../commands/packed-row.ts'
@@ -126,7 +132,11 @@ export class LmdbGeneration {
   /** Appends rows in one transaction. They must sort after all existing rows. */
   append(rows: readonly Row[]): void {
     const counts = new RowCounter(this.#counts)
-    this.#transact('build', () => {
+    let bytes = 0
+    for (const { key, value, expireAt } of rows)
+      bytes +=
+        bytesToInsert(key.length + value.length) + (expireAt === undefined ? 0 : bytesToWrite(key.length))
+    this.#build(bytes, () => {
       for (const row of rows) {
         const isAppended = this.tables.rows.insert(
           row.key,
@@ -146,7 +156,7 @@ export class LmdbGeneration {
 
   /** Durably stores the owner of the rows and their position. */
   label(storeId: string, applied: AppliedState): void {
-    this.#transact('build', () => {
+    this.#build(0, () => {
       this.#putMeta(stateMetaKeys.format, encodeFormat(storeId))
       this.#putApplied(applied, this.#counts)
     })
@@ -192,8 +202,10 @@ export class LmdbGeneration {
     removeGeneration(directory)
   }
 
-  #transact(operation: string, work: () => void): void {
-    this.environment.writeSync({ log: this.#context.name, operation }, work)
+  /** Commits `work`, which writes the metadata and rows with an estimated size of `rowBytes`. */
+  #build(rowBytes: number, work: () => void): void {
+    const bytes = rowBytes + bytesToWrite(0)
+    this.environment.writeSync({ log: this.#context.name, operation: 'build', bytes }, work)
   }
 
   async #encodeWrites(pending: FlushBatch['rows']): Promise<LmdbWrite[]> {

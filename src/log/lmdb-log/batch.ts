@@ -4,6 +4,12 @@ import { firstChangedIndex, type LogWrites } from '../backend.ts'
 import type { Cursor } from '../cursor.ts'
 import { entryKey, metaKey, writeEntryKey } from '../records.ts'
 
+/**
+ * The space that any change of a log needs. LMDB copies the paths to the cursor and to the end, in a tree of up
+ * to four levels, and may split or merge pages along both.
+ */
+export const bytesPerBatch: number = 4 * bytesToWrite(0)
+
 /** The net effect of the commits that share a transaction. Values are framed, and thereby copied. */
 export class Batch {
   cursor: Cursor
@@ -37,16 +43,17 @@ export class Batch {
     return this
   }
 
-  /** Returns by how much adding `writes` can grow the data file. */
+  get entryBytes(): number {
+    let bytes = 0
+    for (const frame of this.entries.values()) bytes += frame.length
+    return bytes
+  }
+
+  /** Estimates the file space for adding `writes`. */
   bytesToAdd({ runs, meta }: LogWrites): number {
-    // The first commit also pays for the cursor.
-    let bytes = this.undurableFrom === Number.POSITIVE_INFINITY ? bytesToWrite(undefined) : 0
-    for (const { entries } of runs)
-      for (const entry of entries) bytes += bytesToInsert(entry.length + maxOverheadBytes, false)
-    for (const value of meta.values()) bytes += bytesToWrite(value) + maxOverheadBytes
+    let bytes = this.undurableFrom === Number.POSITIVE_INFINITY ? bytesPerBatch : 0
+    for (const { entries } of runs) for (const entry of entries) bytes += bytesToInsert(entry.length)
+    for (const value of meta.values()) bytes += bytesToWrite(value?.length ?? 0)
     return bytes
   }
 }
-
-/** An upper bound on the frame of a value together with the key of an entry. */
-const maxOverheadBytes = 32

@@ -20,10 +20,12 @@ import {
 } from '../../base/index.ts'
 import { decodeFrame, encodeFrame, formatFrameError, frameVersion } from '../../codec/index.ts'
 import {
+  bytesToFree,
   type LmdbDatabase,
   type LmdbEnvironment,
   NoSpaceError,
   type StagedChanges,
+  type Transaction,
   type TransactionSites,
 } from '../../lmdb/index.ts'
 import { describeReadError } from '../audit.ts'
@@ -43,14 +45,21 @@ import {
   type StoredCursor,
   writeEntryKey,
 } from '../records.ts'
-import { Batch } from './batch.ts'
+import { Batch, bytesPerBatch } from './batch.ts'
 
 const everyKey = { from: new Uint8Array(1), to: new Uint8Array(16).fill(0xff) } as const
 const noLimit = Number.MAX_SAFE_INTEGER
-/** Number of trimmed entries, and of stale ones, that a transaction deletes, plus one for each entry that it appends. */
-const removedPerCommit = 16
-/** The number that it deletes to reclaim space on a full disk. */
-const removedWhenFull = 10_000
+
+/** Bounds the deletion of trimmed or of stale entries, which takes time, and space in the free list. */
+interface RemovalLimit {
+  readonly entries: number
+  readonly bytes: number
+}
+
+/** What a transaction deletes, in addition to as much as it appends. */
+const removedPerCommit: RemovalLimit = { entries: 16, bytes: 2 * 1024 * 1024 }
+/** What it deletes to reclaim space on a full disk. */
+const removedWhenFull: RemovalLimit = { entries: 10_000, bytes: 32 * 1024 * 1024 }
 
 interface LmdbBackendDeps {
   readonly name: string
@@ -109,7 +118,7 @@ export class LmdbBackend implements LogBackend {
 
   /** Writes the cursor of a new log. Durable when it returns. */
   initialize(): void {
-    this.#deps.environment.writeSync({ log: this.name, operation: 'create' }, () =>
+    this.#deps.environment.writeSync({ log: this.name, operation: 'create', bytes: bytesPerBatch }, () =>
       this.#putCursor(this.#stored.cursor),
     )
   }
@@ -193,15 +202,11 @@ export class LmdbBackend implements LogBackend {
   }
 
   stage(writes: LogWrites, operation: string, durability: Durability): void {
-    const { environment, database } = this.#deps
+    const { environment } = this.#deps
     const transaction = { log: this.name, operation, sites: this.#sites }
     if (durability === 'background') {
       const staged = this.#staged ?? this.#createStaged()
-      let bytes = staged.batch.bytesToAdd(writes)
-      const keptEnd = Math.min(staged.batch.cursor.end, writes.truncateFrom)
-      for (const index of this.#staleWithin(writes.cursor, keptEnd))
-        bytes += database.bytesToRemoveInRange(entryKey(index))
-      if (environment.stage(transaction, staged, bytes)) {
+      if (environment.stage({ ...transaction, bytes: this.#bytesToAdd(staged.batch, writes) }, staged)) {
         staged.batch.add(writes)
         this.#staged = staged
         return
@@ -209,18 +214,21 @@ export class LmdbBackend implements LogBackend {
     }
     // In a transaction of its own, the commit can be rejected without affecting those that are visible.
     environment.flushSync(transaction)
-    const batch = new Batch(this.#stored.cursor).add(writes)
+    const batch = new Batch(this.#stored.cursor)
+    const bytes = this.#bytesToAdd(batch, writes)
     const isSmall = writes.runs.length === 0 && isSmallChange(writes.meta, 2)
+    batch.add(writes)
     try {
-      this.#commit(batch, operation, isSmall, removedPerCommit)
+      this.#commit({ ...transaction, bytes, isSmall }, batch, removedPerCommit)
     } catch (error) {
       const isFull = error instanceof WriteFailedError && error.cause instanceof NoSpaceError
       const collectable = [...(openLogs.get(environment) ?? [])].filter((log) => log.#hasGarbage)
       if (!isFull || collectable.length === 0) throw error
+      const collection = { ...transaction, bytes: bytesPerBatch, isSmall: true }
       // Commit twice, because LMDB reuses a page only two commits after freeing it.
       for (const log of [...collectable, ...collectable])
-        log.#commit(new Batch(log.#stored.cursor), operation, true, removedWhenFull)
-      this.#commit(batch, operation, isSmall, removedPerCommit)
+        log.#commit(collection, new Batch(log.#stored.cursor), removedWhenFull)
+      this.#commit({ ...transaction, bytes, isSmall }, batch, removedPerCommit)
     }
   }
 
@@ -305,16 +313,23 @@ export class LmdbBackend implements LogBackend {
     return this.#deps.database.keys({ from: lower, to: upper }, limit, (key) => this.#decodeIndex(key))
   }
 
+  /** Estimates the file space for adding `writes` to `batch`. */
+  #bytesToAdd(batch: Batch, writes: LogWrites): number {
+    const stale = this.#staleWithin(writes.cursor, Math.min(batch.cursor.end, writes.truncateFrom))
+    return stale.reduce((sum, index) => sum + bytesToFree(this.#sizeOf(index)), batch.bytesToAdd(writes))
+  }
+
+  #sizeOf(index: number): number {
+    return this.#deps.database.peek(entryKey(index))?.length ?? 0
+  }
+
   #createStaged(): Staged {
     const batch = new Batch(this.#stored.cursor)
     let stored = this.#stored
     return {
       batch,
       write: () => {
-        stored = this.#write(batch)
-      },
-      collect: () => {
-        stored = this.#collect(stored, removedPerCommit + batch.entries.size)
+        stored = this.#write(batch, removedPerCommit)
       },
       committed: () => {
         hitSite(this.#deps.failpoints, this.#sites.after)
@@ -324,21 +339,20 @@ export class LmdbBackend implements LogBackend {
     }
   }
 
-  #commit(batch: Batch, operation: string, isSmall: boolean, limit: number): void {
+  #commit(transaction: Transaction, batch: Batch, limit: RemovalLimit): void {
     let stored = this.#stored
-    this.#deps.environment.writeSync({ log: this.name, operation, isSmall, sites: this.#sites }, () => {
-      stored = this.#collect(this.#write(batch), limit + batch.entries.size)
+    this.#deps.environment.writeSync(transaction, () => {
+      stored = this.#write(batch, limit)
     })
     this.#stored = stored
   }
 
-  /** Writes `batch` inside a transaction. */
-  #write(batch: Batch): Stored {
+  /** Writes `batch` inside a transaction, and deletes some of the stale and the trimmed entries. */
+  #write(batch: Batch, limit: RemovalLimit): Stored {
     const { database } = this.#deps
     const { first, end } = batch.cursor
     const { staleEnd } = this.#stored.cursor
-    for (const index of this.#staleWithin(batch.cursor, batch.keptEnd))
-      database.removeInRange(entryKey(index))
+    for (const index of this.#staleWithin(batch.cursor, batch.keptEnd)) database.remove(entryKey(index))
     const hasStale = this.#indexesOnDisk(end, staleEnd, 1).length > 0
     const cursor = { ...batch.cursor, staleEnd: hasStale ? staleEnd : end }
     this.#putCursor(cursor)
@@ -352,30 +366,21 @@ export class LmdbBackend implements LogBackend {
       const description = `cannot append entry ${index} because an equal or greater key exists`
       throw new CorruptionError({ log: this.name, index }, description)
     }
-    return { ...this.#stored, cursor }
+    const removed = { entries: limit.entries + batch.entries.size, bytes: limit.bytes + batch.entryBytes }
+    this.#remove(end, cursor.staleEnd, removed)
+    return { cursor, storedFrom: this.#remove(this.#stored.storedFrom, first, removed) }
   }
 
-  /** Deletes up to `limit` stale entries, and as many trimmed ones. */
-  #collect({ cursor, storedFrom }: Stored, limit: number): Stored {
-    this.#remove(cursor.end, cursor.staleEnd, limit)
-    return { cursor, storedFrom: this.#remove(storedFrom, cursor.first, limit) }
-  }
-
-  /**
-   * Deletes up to `limit` entries in `[from, to)`, stopping early if the free list has no space to grow.
-   * Returns the index at which to resume.
-   */
-  #remove(from: number, to: number, limit: number): number {
-    const indexes = this.#indexesOnDisk(from, to, limit)
+  /** Deletes entries in `[from, to)` until it reaches `limit`. Returns the index at which to resume. */
+  #remove(from: number, to: number, limit: RemovalLimit): number {
+    const indexes = this.#indexesOnDisk(from, to, limit.entries)
+    let bytes = 0
     for (const index of indexes) {
-      try {
-        this.#deps.database.removeInRange(entryKey(index))
-      } catch (error) {
-        if (error instanceof NoSpaceError) return index
-        throw error
-      }
+      if (bytes >= limit.bytes) return index
+      bytes += this.#sizeOf(index)
+      this.#deps.database.remove(entryKey(index))
     }
-    return indexes.length < limit ? to : (indexes.at(-1) ?? 0) + 1
+    return indexes.length < limit.entries ? to : (indexes.at(-1) ?? 0) + 1
   }
 
   #putCursor(cursor: StoredCursor): void {

@@ -401,8 +401,10 @@ function copyOptionalBytes(bytes: Uint8Array | undefined): Uint8Array | undefine
   return bytes && new Uint8Array(bytes)
 }
 
+/** Excludes an injected `ENOSPC`, which a retry would hide from the test that armed it. */
 function isDiskFull(error: unknown): boolean {
-  return error instanceof WriteFailedError && error.reason === 'no_space' && !error.inDoubt
+  if (!(error instanceof WriteFailedError) || error.cause instanceof InjectedFailure) return false
+  return error.reason === 'no_space' && !error.inDoubt
 }
 
 /** Copies the operation's value, because the caller may reuse its buffer while the operation is deferred. */

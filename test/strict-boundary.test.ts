@@ -13,7 +13,7 @@ import {
 import { SimulatedDisk } from '../src/disk/index.ts'
 import { LmdbEnvironment } from '../src/lmdb/index.ts'
 import { maxLogValueBytes } from '../src/log/index.ts'
-import { openLmdbLog, openLmdbLogView } from '../src/log/lmdb-log/index.ts'
+import { openLmdbLog } from '../src/log/lmdb-log/index.ts'
 import { PaxosStorage } from '../src/paxos/index.ts'
 import { RaftStorage } from '../src/raft/index.ts'
 import { MemoryNode } from './raft/fixtures.ts'
@@ -29,7 +29,6 @@ const openers: Record<string, (directory: string, options: never) => unknown> = 
   openLog,
   openLogView,
   openLmdbLog,
-  openLmdbLogView,
   'LmdbEnvironment.open': LmdbEnvironment.open,
   'RaftStorage.open': RaftStorage.open,
   'PaxosStorage.open': PaxosStorage.open,

@@ -10,6 +10,8 @@ export {
 export {
   type LmdbLogInOptions,
   type LmdbLogOptions,
+  listLmdbLogs,
   openLmdbLog,
   openLmdbLogIn,
+  removeLmdbLog,
 } from '../log/lmdb-log/index.ts'

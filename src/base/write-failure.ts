@@ -11,6 +11,7 @@ import {
   CorruptionError,
   type FailureReason,
   HoldfastError,
+  messageOf,
   ReadFailedError,
   WriteFailedError,
 } from './errors.ts'
@@ -21,13 +22,21 @@ interface WriteFailure {
 }
 
 /** LMDB error codes, from lmdb.h. */
-const lmdbCodes = {
-  readersFull: -30790,
-  pageNotFound: -30797,
-  corrupted: -30796,
-  panic: -30795,
-  mapFull: -30792,
-} as const
+const lmdbCodes = { readersFull: -30790, panic: -30795, mapFull: -30792 } as const
+/** Those with which LMDB reports damage to its own page structure. */
+const lmdbCorruptionCodes = [
+  -30797, // MDB_PAGE_NOTFOUND
+  -30796, // MDB_CORRUPTED
+  -30794, // MDB_VERSION_MISMATCH, after `checkDataFile` has accepted the version
+  -30793, // MDB_INVALID
+  -30787, // MDB_CURSOR_FULL, for a tree with a cycle
+  -30786, // MDB_PAGE_FULL
+  -30784, // MDB_INCOMPATIBLE, for the flags of a database
+  -30782, // MDB_BAD_TXN, from every call that follows one of these errors in a transaction
+  -30781, // MDB_BAD_VALSIZE
+  -30780, // MDB_BAD_DBI, for a database whose name is no longer found
+  -30779, // MDB_PROBLEM
+]
 
 const { EIO, ENOENT, ENOMEM, ENOSPC, EFBIG, EDQUOT, EROFS, EACCES, EPERM } = constants.errno
 
@@ -44,8 +53,7 @@ const failures = new Map<number, WriteFailure>([
   [lmdbCodes.readersFull, { reason: 'other', inDoubt: false }],
   [lmdbCodes.mapFull, { reason: 'map_full', inDoubt: false }],
   [lmdbCodes.panic, { reason: 'io', inDoubt: true }],
-  [lmdbCodes.corrupted, { reason: 'corrupt', inDoubt: true }],
-  [lmdbCodes.pageNotFound, { reason: 'corrupt', inDoubt: true }],
+  ...lmdbCorruptionCodes.map((code) => [code, { reason: 'corrupt', inDoubt: true }] as const),
 ])
 
 /** The store's files were modified externally while it was open. */
@@ -183,8 +191,9 @@ export function toRecoverableError(
   return failure ? new WriteFailedError({ ...context, cause, reason: failure.reason, inDoubt: false }) : cause
 }
 
-/** Wraps a storage error in a `ReadFailedError`, and returns other errors unchanged. */
+/** Wraps a storage error in a `ReadFailedError` or a `CorruptionError`, and returns other errors unchanged. */
 export function toReadError(log: string, cause: unknown): unknown {
   const failure = cause instanceof HoldfastError ? undefined : classifyWriteFailure(cause)
+  if (failure?.reason === 'corrupt') return new CorruptionError({ log }, messageOf(cause), { cause })
   return failure ? new ReadFailedError({ log, cause, reason: failure.reason }) : cause
 }

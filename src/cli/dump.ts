@@ -8,6 +8,7 @@ import { formatInline, toJson } from './format.ts'
 import type { InspectOptions } from './inspect.ts'
 import { noProgress } from './progress.ts'
 import { findStores } from './stores/find-stores.ts'
+import { type LmdbViews, withLmdbViews } from './stores/lmdb-views.ts'
 import { type IndexRange, type Item, isIntegrityError } from './stores/store.ts'
 import { writeLines } from './write-lines.ts'
 
@@ -16,10 +17,18 @@ import { writeLines } from './write-lines.ts'
  *
  * @throws {CliUsageError} If `directory` and `options.log` do not identify exactly one store.
  */
-export async function dump(directory: string, options: InspectOptions & IndexRange): Promise<ExitCode> {
+export function dump(directory: string, options: InspectOptions & IndexRange): Promise<ExitCode> {
+  return withLmdbViews((views) => dumpStore(directory, options, views))
+}
+
+async function dumpStore(
+  directory: string,
+  options: InspectOptions & IndexRange,
+  views: LmdbViews,
+): Promise<ExitCode> {
   const { log, json, from, to } = options
   const decode = await loadDecoder(options.decode)
-  const { locations } = await findStores(new Path(directory), log)
+  const { locations } = findStores(new Path(directory), views, log)
   const topLevel = locations.filter((location) => location.relativePath === '.')
   const [location, other] = topLevel.length > 0 ? topLevel : locations
   if (location === undefined || other !== undefined) {
@@ -28,7 +37,7 @@ export async function dump(directory: string, options: InspectOptions & IndexRan
     )
     throw new CliUsageError(`Found several stores in ${directory}. Specify one of: ${names.join(', ')}`)
   }
-  const store = await location.open()
+  const store = await location.open(views)
   let hasErrors = false
   const formatItem = (item: unknown): string => {
     if (isIntegrityError(item)) hasErrors = true

@@ -6,6 +6,7 @@ import { loadDecoder } from './decoder.ts'
 import { type ExitCode, exitCodes } from './exit-codes.ts'
 import { formatFields, toJson } from './format.ts'
 import { findStores, type StoreLocation } from './stores/find-stores.ts'
+import { type LmdbViews, withLmdbViews } from './stores/lmdb-views.ts'
 import { isIntegrityError, type ReportFields, tryReadAsync } from './stores/store.ts'
 import { writeLines } from './write-lines.ts'
 
@@ -24,9 +25,11 @@ export interface InspectOptions {
  */
 export async function inspect(directory: string, options: InspectOptions): Promise<ExitCode> {
   const decode = await loadDecoder(options.decode)
-  const reports = []
-  for (const location of (await findStores(new Path(directory), options.log)).locations)
-    reports.push(await inspectStore(directory, location))
+  const reports: StoreReport[] = []
+  await withLmdbViews(async (views) => {
+    for (const location of findStores(new Path(directory), views, options.log).locations)
+      reports.push(await inspectStore(directory, location, views))
+  })
   await writeLines(
     options.json
       ? [JSON.stringify({ directory, stores: toJson(reports, decode) }, undefined, 2)]
@@ -47,6 +50,7 @@ interface StoreReport extends Pick<StoreLocation, 'log'> {
 async function inspectStore(
   root: string,
   { directory, relativePath, log, open }: StoreLocation,
+  views: LmdbViews,
 ): Promise<StoreReport> {
   const location = {
     directory: join(root, relativePath),
@@ -54,7 +58,7 @@ async function inspectStore(
     owner: findOwner(directory),
     backup: readLockFile(directory).backup,
   }
-  const store = await tryReadAsync(open)
+  const store = await tryReadAsync(() => open(views))
   if (isIntegrityError(store)) return { ...location, kind: 'store', summary: { corruption: store } }
   const {
     kind,

@@ -10,6 +10,7 @@ export {
   formatFrameError,
   frameOverheadBytes,
   frameVersion,
+  storedChecksum,
 } from './frame.ts'
 export { GrowingBuffer } from './growing-buffer.ts'
 export { readU16, readU32, readU64, writeU16, writeU32, writeU64 } from './integers.ts'

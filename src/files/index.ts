@@ -10,7 +10,14 @@ export { flushDirectory, flushDirectorySync, flushFileSync, publishFile } from '
 export { assertSpace, freeBytesReader, knownFreeBytes } from './free-space.ts'
 export { GrowingFile } from './growing-file.ts'
 export { guardDirectory } from './guard-directory.ts'
-export { hasStoreId, lockFileName, manifestName, markBackup, readLockFile } from './lock-file.ts'
+export {
+  hasStoreId,
+  type LockContent,
+  lockFileName,
+  manifestName,
+  markBackup,
+  readLockFile,
+} from './lock-file.ts'
 export { makeDirectoryDurable } from './make-directory-durable.ts'
 export { nodeFileSystem } from './node-file-system.ts'
 export { numberedName, parseNumberedNames } from './numbered-name.ts'

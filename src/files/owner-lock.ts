@@ -135,6 +135,11 @@ export class OwnerLock {
     })
   }
 
+  /** Like {@link recordDurableEndSync}, but leaves the flush to the kernel, so it is cheap enough for each commit. */
+  noteDurableEnd(durableEnd: DurableEnd): void {
+    bestEffort(() => this.#update({ durableEnd }))
+  }
+
   recordIgnoredPin(): void {
     this.#update({ ignoredPins: (this.#content.ignoredPins ?? 0) + 1 })
   }

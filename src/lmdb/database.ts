@@ -3,7 +3,8 @@
  * a transaction of its {@link LmdbEnvironment}.
  */
 import { AssertionError } from 'node:assert/strict'
-import type { NativeDatabase, NativeTransaction } from './native.ts'
+import { ClosedError, CorruptionError } from '../base/index.ts'
+import type { NativeDatabase, NativeTransaction, NativeTree } from './native.ts'
 
 /** A half-open range of keys. */
 export interface LmdbKeyRange {
@@ -31,13 +32,15 @@ const appendOptions = { append: true } as const
 
 /** A named database of an environment, with keys in byte order. Write to it only inside `transact`. */
 export class LmdbDatabase {
-  readonly #database: NativeDatabase
+  #handle: NativeDatabase | undefined
+  readonly #name: string
   readonly #readOptions: { readonly transaction?: NativeTransaction }
   readonly #beforeWrite: (bytes: number) => void
 
   /** @internal */
   constructor(database: NativeDatabase, { asOf, beforeWrite = rejectWrite }: DatabaseAccess = {}) {
-    this.#database = database
+    this.#handle = database
+    this.#name = database.name ?? ''
     this.#readOptions = asOf ? { transaction: asOf } : {}
     this.#beforeWrite = beforeWrite
   }
@@ -62,7 +65,8 @@ export class LmdbDatabase {
   /** Sets `key` in the current write transaction. */
   put(key: Uint8Array, value: Uint8Array): void {
     this.#beforeWrite(value.length)
-    if (!this.#database.putSync(key, value)) throw putFailedError()
+    if (!this.#database.putSync(key, value))
+      throw new CorruptionError({ log: this.#name }, 'LMDB found no place in its tree for a key')
   }
 
   /**
@@ -143,6 +147,39 @@ export class LmdbDatabase {
   count(): number {
     return this.#database.getStats().entryCount
   }
+
+  /**
+   * Returns the size of the database's pages.
+   * @internal
+   */
+  sizeBytes(): number {
+    const stats = this.#database.getStats()
+    return countPages(stats) * stats.pageSize
+  }
+
+  /**
+   * Deletes the database in the current transaction, and closes it.
+   * @internal
+   */
+  drop(): void {
+    this.#database.dropSync()
+    this.#handle = undefined
+  }
+
+  /**
+   * Frees the handle. Idempotent.
+   * @internal
+   */
+  close(): void {
+    void this.#handle?.close()
+    this.#handle = undefined
+  }
+
+  /** LMDB gives a freed handle to the next database, so a stale one would access that database. */
+  get #database(): NativeDatabase {
+    if (this.#handle === undefined) throw new ClosedError('store', this.#name)
+    return this.#handle
+  }
 }
 
 /** lmdb-js leaves a cursor open if moving it fails, which would keep its read transaction from ending. */
@@ -155,14 +192,14 @@ function* closingOnError<T>(cursor: Iterable<T>): Generator<T, void, undefined> 
   }
 }
 
+export function countPages(tree: NativeTree): number {
+  return tree.treeBranchPageCount + tree.treeLeafPageCount + tree.overflowPages
+}
+
 function copyKey(key: Uint8Array): Uint8Array {
   return new Uint8Array(key)
 }
 
 function rejectWrite(): never {
   throw new AssertionError({ message: 'database writes must run inside LmdbEnvironment.transact' })
-}
-
-function putFailedError(): Error {
-  return new AssertionError({ message: 'LMDB rejected a put without reporting an error' })
 }

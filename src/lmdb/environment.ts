@@ -26,12 +26,20 @@ import {
   WriteGuard,
   withOpenErrors,
 } from '../base/index.ts'
-import { bestEffort, OwnerLock, Path, thisProcess, tryLockIfSupported } from '../files/index.ts'
+import { bestEffort, OwnerLock, Path, readLockFile, thisProcess, tryLockIfSupported } from '../files/index.ts'
 import { LmdbDatabase } from './database.ts'
-import { checkMarker, writeMarker } from './marker.ts'
-import { maxDatabases, type NativeRoot, type NativeTransaction, openNamed, openRoot } from './native.ts'
+import { toCorruptionError } from './lmdb-errors.ts'
+import {
+  listDatabaseNames,
+  maxDatabases,
+  type NativeRoot,
+  type NativeTransaction,
+  openNamed,
+  openRoot,
+} from './native.ts'
 import { bytesToWrite, Preallocator } from './preallocator.ts'
 import { checkDatabaseName, dataFilePath, prepareDataFile, prepareDirectory } from './prepare-files.ts'
+import { Stamps } from './stamps.ts'
 import { type EnvironmentStats, readEnvironmentStats } from './stats.ts'
 
 /** Options of {@link LmdbEnvironment.open}. */
@@ -99,6 +107,8 @@ export interface LmdbPin {
 export class LmdbEnvironment {
   /** Absolute path of the environment. */
   readonly directory: string
+  /** @internal */
+  readonly stamps: Stamps
   readonly #root: NativeRoot
   readonly #lock: OwnerLock
   readonly #dataFile: string
@@ -158,7 +168,7 @@ export class LmdbEnvironment {
         return new LmdbEnvironment(path, lock)
       } catch (error) {
         lock.release()
-        throw error
+        throw toCorruptionError(path, error)
       }
     })
   }
@@ -173,10 +183,10 @@ export class LmdbEnvironment {
     this.#lastTransactionId = this.#root.env.info().lastTxnId
     this.#preallocator = new Preallocator(this.#dataFile, this.#root)
     try {
-      if (this.#lastTransactionId > 0) checkMarker(directory, this.#root)
+      this.stamps = new Stamps(directory, this.#root, readLockFile(new Path(directory)))
       // The last commit may exist only in the page cache, or a failed commit may be on disk but invisible. In
       // both cases a power failure would change the visible state. A new commit rules out both.
-      this.writeSync({ log: directory, operation: 'open' }, () => writeMarker(this.#root))
+      this.writeSync({ log: directory, operation: 'open' }, () => undefined)
       if (lock.store === undefined) lock.recordStoreId('LMDB')
     } catch (error) {
       this.#releaseResources()
@@ -213,7 +223,7 @@ export class LmdbEnvironment {
     if (this.#databases.size === maxDatabases)
       throw new InvalidArgumentError(
         'name',
-        `Cannot open "${name}": the limit of ${maxDatabases} open databases has been reached`,
+        `Cannot open "${name}": ${maxDatabases} logs and databases are already open. Close a log first`,
       )
     let opened = openNamed(this.#root, name)
     if (opened === undefined && options.create) {
@@ -232,15 +242,66 @@ export class LmdbEnvironment {
   }
 
   /**
-   * Claims exclusive use of `name`, and returns a function that releases the claim.
+   * Returns the names of all databases, sorted.
+   * @internal
+   */
+  databaseNames(): string[] {
+    this.assertUsable(this.directory, 'list the logs')
+    return listDatabaseNames(this.#root)
+  }
+
+  /**
+   * Calls `read` with an existing database, which is open only during the call unless it was open before.
+   * @internal
+   */
+  examine<T>(name: string, read: (database: LmdbDatabase | undefined) => T): T {
+    if (this.#databases.has(name)) return read(this.#databases.get(name))
+    const opened = openNamed(this.#root, name)
+    try {
+      return read(opened && new LmdbDatabase(opened))
+    } finally {
+      void opened?.close()
+    }
+  }
+
+  /**
+   * Claims exclusive use of `name`, and returns a function that releases the claim. That also closes the
+   * database, unless it was open before.
    *
    * @throws {LogLockedError} If the name is already claimed.
    * @internal
    */
   claim(name: string): () => void {
+    this.assertUsable(name, 'open')
     if (this.#claimed.has(name)) throw new LogLockedError(`log "${name}" in ${this.directory}`, thisProcess())
     this.#claimed.add(name)
-    return () => this.#claimed.delete(name)
+    const wasOpen = this.#databases.has(name)
+    return () => {
+      this.#claimed.delete(name)
+      if (!wasOpen) this.#closeDatabase(name)
+    }
+  }
+
+  /**
+   * Deletes the open database `name` and its stamp, in a transaction that is durable on return.
+   *
+   * @throws {WriteFailedError} As {@link transact} does.
+   * @internal
+   */
+  dropDatabase(transaction: Transaction, name: string): void {
+    try {
+      this.writeSync(transaction, () => {
+        this.#databases.get(name)?.drop()
+        this.stamps.delete(name)
+      })
+    } finally {
+      this.#closeDatabase(name)
+    }
+  }
+
+  #closeDatabase(name: string): void {
+    if (!this.#isClosed) this.#databases.get(name)?.close()
+    this.#databases.delete(name)
   }
 
   /**
@@ -350,17 +411,26 @@ export class LmdbEnvironment {
 
   #commit(work: () => void): void {
     this.#prepare()
-    this.#root.transactionSync(work)
+    this.#root.transactionSync(() => {
+      this.stamps.advance()
+      work()
+    })
+    this.#recordCommit()
+  }
+
+  /** A damaged ID in a meta page looks like a commit that never finished, unless the lock file proves that it did. */
+  #recordCommit(): void {
     this.#lastTransactionId = this.#root.env.info().lastTxnId
+    this.#lock.noteDurableEnd([this.#lastTransactionId, 0])
   }
 
   /** Poisons the environment if the outcome is in doubt. */
   #toWriteError({ log, operation }: Transaction, cause: unknown, isCommitted: boolean): unknown {
     const failure = classifyWriteFailure(cause)
-    if (failure === undefined) return cause
-    const inDoubt = isCommitted || failure.inDoubt || isLmdbError(cause)
+    if (failure === undefined && !isCommitted) return cause
+    const inDoubt = isCommitted || failure?.inDoubt === true || isLmdbError(cause)
     if (inDoubt) this.#poison ??= { cause }
-    return new WriteFailedError({ log, operation, cause, reason: failure.reason, inDoubt })
+    return new WriteFailedError({ log, operation, cause, reason: failure?.reason ?? 'other', inDoubt })
   }
 
   /**
@@ -394,7 +464,7 @@ export class LmdbEnvironment {
         for (const { database, key, value } of writes) database.queueWrite(key, value)
       })
       await committed
-      this.#lastTransactionId = this.#root.env.info().lastTxnId
+      this.#recordCommit()
       const flushHold = holdAt?.('flush')
       if (flushHold !== undefined) await flushHold.then(() => this.assertUsable(log, operation))
     } catch (error) {

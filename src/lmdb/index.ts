@@ -8,10 +8,10 @@ export type { StagedChanges } from './environment.ts'
 export {
   LmdbEnvironment,
   type LmdbEnvironmentOptions,
-  type LmdbPin,
   type LmdbWrite,
   type Transaction,
   type TransactionSites,
 } from './environment.ts'
+export { toCorruptionError } from './lmdb-errors.ts'
 export { bytesToFree, bytesToInsert, bytesToWrite, NoSpaceError } from './preallocator.ts'
 export { LmdbView } from './view.ts'

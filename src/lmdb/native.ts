@@ -2,7 +2,6 @@
  * Loads lmdb-js lazily and declares the subset of its API that Holdfast uses. Its own type declarations are
  * incomplete and do not compile in strict mode.
  */
-import { closeSync, openSync } from 'node:fs'
 import { FeatureDisabledError, messageOf, requireInstalled } from '../base/index.ts'
 import { maxAddressSpace } from '../files/index.ts'
 
@@ -31,6 +30,8 @@ interface RangeOptions extends ReadOptions {
 }
 
 export interface NativeDatabase {
+  /** `null` for the root database. */
+  readonly name: string | null
   /** Returns a buffer owned by LMDB, valid until the next call. */
   getBinaryFast(key: Uint8Array, options?: ReadOptions): Uint8Array | undefined
   getKeys(options?: KeysOptions): Iterable<Uint8Array>
@@ -48,6 +49,9 @@ export interface NativeDatabase {
   put(key: Uint8Array, value: Uint8Array): unknown
   remove(key: Uint8Array): unknown
   getStats(): NativeStats
+  /** Deletes the database and closes this handle, even if the transaction then aborts. */
+  dropSync(): void
+  close(): unknown
 }
 
 /** Page and key counts of one B+ tree. */
@@ -73,7 +77,8 @@ export interface NativeRoot extends NativeDatabase {
   /** Commits the writes queued by `work` as one transaction. Resolves when it is durable. */
   batch(work: () => void): Promise<unknown>
   useReadTransaction(): NativeTransaction
-  close(): unknown
+  /** Stops using the current read transaction for new reads. */
+  resetReadTxn(): void
 }
 
 /** Options that pass keys and values through as raw bytes. */
@@ -84,9 +89,14 @@ const explicitBatching = { eventTurnBatching: false, batchStartThreshold: 2 ** 3
 
 /** Initial map size. lmdb-js enlarges the map automatically. */
 const mapBytes = 2 ** 34
-const requiredDescriptors = 6
 /** Maximum number of open named databases per environment. */
 export const maxDatabases = 1024
+/** Handles for the stamps, and for a database that is open only while it is examined. */
+const internalHandles = 2
+/** Tools open all logs of a view at once, including those that the owner keeps closed. */
+const maxDatabasesOfView = 65_536
+/** The name of the stamps database. It is not a valid name for any other, and sorts after all valid ones. */
+export const stampsName = '~stamps'
 
 /**
  * Opens the environment with every commit flushed. Unflushed commits are unsafe: they reuse pages that the
@@ -95,48 +105,41 @@ export const maxDatabases = 1024
  * @throws {FeatureDisabledError} If the host has no lmdb binary or limits the address space.
  */
 export function openRoot(directory: string, readOnly = false): NativeRoot {
-  assertLimits(directory)
-  const options = {
-    path: directory,
-    noSubdir: false,
-    overlappingSync: false,
-    maxDbs: maxDatabases,
-    ...explicitBatching,
-  }
-  return load().open({ ...binary, ...options, mapSize: mapBytes, readOnly })
-}
-
-/**
- * Checks resource limits in advance. LMDB crashes if it cannot map its file, and closes unrelated descriptors
- * if it reaches the descriptor limit.
- */
-function assertLimits(directory: string): void {
+  // If lmdb-js cannot enlarge the map, it reports intact pages as corrupt.
   if (maxAddressSpace() !== Number.POSITIVE_INFINITY)
     throw new FeatureDisabledError(
       'lmdb',
       'Cannot open LMDB with a limited address space. Set "ulimit -v" to unlimited',
     )
-  const spare: number[] = []
-  try {
-    while (spare.length < requiredDescriptors) spare.push(openSync(directory, 'r'))
-  } finally {
-    for (const descriptor of spare) closeSync(descriptor)
+  const options = {
+    path: directory,
+    noSubdir: false,
+    overlappingSync: false,
+    maxDbs: (readOnly ? maxDatabasesOfView : maxDatabases) + internalHandles,
+    ...explicitBatching,
   }
+  return load().open({ ...binary, ...options, mapSize: mapBytes, readOnly })
 }
 
 /** Opens a named database. Returns `undefined` if it does not exist and `create` is false. */
 export function openNamed(root: NativeRoot, name: string, create = false): NativeDatabase | undefined {
-  return root.openDB({ ...binary, name, create })
+  // Inside a write transaction, opening ends the current read transaction, even if it is still in use.
+  root.resetReadTxn()
+  const database = root.openDB({ ...binary, name, create })
+  // lmdb-js keeps every handle in a global map, which would grow with each retired log.
+  const { allDbs } = load()
+  for (const [key, value] of allDbs) if (value === database) allDbs.delete(key)
+  return database
 }
 
 /** Returns the names of all databases, sorted. */
 export function listDatabaseNames(root: NativeRoot): string[] {
   // lmdb-js terminates names with NUL. The key that starts with NUL is the marker record.
   const names = Array.from(root.getKeys(), (key) => Buffer.from(key).toString().replace(/\0$/, ''))
-  return names.filter((name) => !name.startsWith('\0')).sort()
+  return names.filter((name) => !name.startsWith('\0') && name !== stampsName).sort()
 }
 
-function load(): { open(options: object): NativeRoot } {
+function load(): { open(options: object): NativeRoot; readonly allDbs: Map<string, unknown> } {
   try {
     return requireInstalled('lmdb') as ReturnType<typeof load>
   } catch (cause) {

@@ -14,7 +14,7 @@ import {
   Path,
   publishFile,
 } from '../files/index.ts'
-import { readDataFile } from './data-file.ts'
+import { checkDataFile } from './data-file.ts'
 import { openRoot } from './native.ts'
 
 /** Size of `lock.mdb`, enough for LMDB's default of 126 readers. */
@@ -59,7 +59,7 @@ export function prepareDataFile(directory: string, create: boolean, lock: OwnerL
   flushFilesSync(new Path(directory), (name) => name === 'data.mdb' || name === lockFileName)
   flushParentsSync(new Path(directory))
   const dataFile = new Path(dataFilePath(directory))
-  const { pageCount, pageSize } = readDataFile(dataFile)
+  const { pageCount, pageSize } = checkDataFile(dataFile)
   // Only the preallocated end, because the file can be huge. Without the space, the store must still open.
   claimBlocks(dataFile, pageCount * pageSize)
   resetReaderTable(directory)

@@ -3,7 +3,8 @@
 import { statSync } from 'node:fs'
 import { knownFreeBytes, Path } from '../files/index.ts'
 import { countPagesOfRecord } from './data-file.ts'
-import type { NativeRoot, NativeTree } from './native.ts'
+import { countPages } from './database.ts'
+import type { NativeRoot } from './native.ts'
 import { dataFilePath } from './prepare-files.ts'
 
 /** The resource usage of an LMDB environment. */
@@ -44,8 +45,4 @@ export function unusedBytes(root: NativeRoot): number {
   // The root database has a record for each of the others, which is much faster to read than to open them.
   for (const { value } of root.getRange()) usedPages += countPagesOfRecord(value)
   return (root.env.info().lastPageNumber + 1 - usedPages) * pageSize
-}
-
-function countPages(tree: NativeTree): number {
-  return tree.treeBranchPageCount + tree.treeLeafPageCount + tree.overflowPages
 }

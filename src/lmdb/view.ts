@@ -28,12 +28,13 @@ import {
   tryLockIfSupported,
   writeFullySync,
 } from '../files/index.ts'
-import { readDataFile } from './data-file.ts'
+import { checkDataFile, readMetaPages } from './data-file.ts'
 import { LmdbDatabase } from './database.ts'
 import type { Transaction } from './environment.ts'
-import { checkMarker } from './marker.ts'
+import { toCorruptionError } from './lmdb-errors.ts'
 import { listDatabaseNames, type NativeRoot, openNamed, openRoot } from './native.ts'
-import { checkDatabaseName, dataFilePath, hasDataFile } from './prepare-files.ts'
+import { dataFilePath, hasDataFile } from './prepare-files.ts'
+import { Stamps } from './stamps.ts'
 import { type EnvironmentStats, readEnvironmentStats } from './stats.ts'
 
 /** Number of attempts to obtain a consistent copy while the owner is writing. */
@@ -44,6 +45,7 @@ const copyChunkBytes = 1024 * 1024
 export class LmdbView {
   readonly directory: string
   readonly isPoisoned = false
+  readonly stamps: Stamps
   readonly #root: NativeRoot
   #isClosed = false
 
@@ -65,12 +67,13 @@ export class LmdbView {
     if (!hasDataFile(directory))
       throw new LogNotFoundError(directory, `No log found in ${directory}. Check the path`)
     this.directory = directory
+    const lock = readLockFile(new Path(directory))
     this.#root = openCopy(directory)
     try {
-      checkMarker(directory, this.#root)
+      this.stamps = new Stamps(directory, this.#root, lock)
     } catch (error) {
       this.close()
-      throw error
+      throw toCorruptionError(directory, error)
     }
   }
 
@@ -81,9 +84,12 @@ export class LmdbView {
 
   /** Opens a named database, or returns `undefined` if it does not exist. */
   openDatabase(name: string): LmdbDatabase | undefined {
-    checkDatabaseName(name)
     const opened = openNamed(this.#root, name)
     return opened && new LmdbDatabase(opened)
+  }
+
+  examine<T>(name: string, read: (database: LmdbDatabase | undefined) => T): T {
+    return read(this.openDatabase(name))
   }
 
   /** Throws `ClosedError` if the view is closed. */
@@ -116,15 +122,22 @@ export class LmdbView {
     this.#isClosed = true
     void this.#root.close()
   }
+
+  [Symbol.dispose](): void {
+    this.close()
+  }
 }
 
 /** Opens a temporary copy and unlinks it, so that its space is freed when it is closed. */
 function openCopy(directory: string): NativeRoot {
   const copyDirectory = mkdtempSync(join(tmpdir(), 'holdfast-'))
+  const [original, copy] = [dataFilePath(directory), dataFilePath(copyDirectory)]
   try {
-    for (let attempt = 0; attempt < maxCopyAttempts; attempt++)
-      if (copyDataFile(dataFilePath(directory), dataFilePath(copyDirectory)))
-        return openRoot(copyDirectory, true)
+    for (let attempt = 0; attempt < maxCopyAttempts; attempt++) {
+      if (!copyDataFile(original, copy)) continue
+      checkDataFile(new Path(copy), original)
+      return openRoot(copyDirectory, true)
+    }
     throw new LogLockedError(directory, findOwner(new Path(directory)))
   } finally {
     rmSync(copyDirectory, { recursive: true })
@@ -140,14 +153,16 @@ function copyDataFile(from: string, to: string): boolean {
   return source.withFile('read', (file) => {
     const isPinned = tryLockIfSupported(file, 'shared') === true
     const before = readLockFile(source.parent)
-    const { metaPages, transaction } = readDataFile(source)
-    const { size } = file.statSync()
+    const { metaPages, transaction, pageCount, pageSize } = readMetaPages(source)
+    const size = Math.min(file.statSync().size, pageCount * pageSize)
     const chunk = Buffer.allocUnsafeSlow(copyChunkBytes)
     new Path(to).withFile('create', (copy) => {
       for (let at = 0; at < size; at += chunk.length) writeFullySync(copy, readFullySync(file, chunk, at), at)
       writeFullySync(copy, metaPages, 0)
     })
-    const isHonoured = before.owner !== undefined && isDeepStrictEqual(before, readLockFile(source.parent))
-    return (isPinned && isHonoured) || readDataFile(source).transaction <= transaction + 1
+    const after = readLockFile(source.parent)
+    const isSameOwner = before.owner !== undefined && isDeepStrictEqual(before.owner, after.owner)
+    const isHonoured = isSameOwner && before.ignoredPins === after.ignoredPins
+    return (isPinned && isHonoured) || readMetaPages(source).transaction <= transaction + 1
   })
 }

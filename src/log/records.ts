@@ -2,13 +2,14 @@
  * Key layout of a log in an ordered key-value store. Each key starts with a one-byte tag. Entries have the
  * highest tag, so that an append always inserts at the end of the key space.
  *
- *     01                    the cursor: first, denseFrom, end, floor as four u64, then staleEnd if above end
+ *     01                    the cursor: first, denseFrom, end, floor, staleEnd and stamp as u64, metaChecksum as u32
  *     02 name (UTF-8)       metadata
  *     03 index (u64)        an entry
  *
+ * The cursors of earlier versions end after floor, or after staleEnd.
  * Every value is framed (codec/frame.ts) with a checksum that also covers its key.
  */
-import { readU64, writeU64 } from '../codec/index.ts'
+import { readU32, readU64, writeU32, writeU64 } from '../codec/index.ts'
 import type { Cursor } from './cursor.ts'
 
 const tags = { cursor: 0x01, meta: 0x02, entry: 0x03 } as const
@@ -18,7 +19,8 @@ interface Range {
 }
 
 const entryKeyBytes = 9
-const cursorBytes = 32
+const cursorBytes = 52
+const earlierCursorBytes = [32, 40]
 
 export const cursorKey: Uint8Array = Uint8Array.of(tags.cursor)
 /** Half-open key ranges. */
@@ -40,6 +42,10 @@ export function metaKey(name: string): Uint8Array {
   return Buffer.concat([metaKeyRange.from, Buffer.from(name, 'utf8')])
 }
 
+export function metaNameOf(key: Uint8Array): string {
+  return Buffer.from(key.subarray(1)).toString()
+}
+
 /** Returns the index in an entry key, or `undefined` if `key` is not a valid entry key. */
 export function indexOfKey(key: Uint8Array): number | undefined {
   if (key.length !== entryKeyBytes || key[0] !== tags.entry) return undefined
@@ -51,30 +57,37 @@ export function isMetaKey(key: Uint8Array): boolean {
   return key[0] === tags.meta && key.length > 1
 }
 
-/** Entries that are stored in `[end, staleEnd)` have been truncated, and await deletion. */
 export interface StoredCursor extends Cursor {
+  /** Entries that are stored in `[end, staleEnd)` have been truncated, and await deletion. */
   readonly staleEnd: number
+  /** The stamp of the transaction that wrote the cursor. See lmdb/stamps.ts. */
+  readonly stamp?: number
+  /** The XOR of the checksums of all metadata, which reveals a key that is hidden or outdated. */
+  readonly metaChecksum?: number
 }
 
-export function encodeCursor({ first, denseFrom, end, floor, staleEnd }: StoredCursor): Uint8Array {
-  const bytes = new Uint8Array(staleEnd > end ? cursorBytes + 8 : cursorBytes)
-  writeU64(bytes, 0, first)
-  writeU64(bytes, 8, denseFrom)
-  writeU64(bytes, 16, end)
-  writeU64(bytes, 24, floor)
-  if (staleEnd > end) writeU64(bytes, cursorBytes, staleEnd)
+export function encodeCursor(cursor: Required<StoredCursor>): Uint8Array {
+  const bytes = new Uint8Array(cursorBytes)
+  writeU64(bytes, 0, cursor.first)
+  writeU64(bytes, 8, cursor.denseFrom)
+  writeU64(bytes, 16, cursor.end)
+  writeU64(bytes, 24, cursor.floor)
+  writeU64(bytes, 32, cursor.staleEnd)
+  writeU64(bytes, 40, cursor.stamp)
+  writeU32(bytes, 48, cursor.metaChecksum)
   return bytes
 }
 
 /** Returns `undefined` if `bytes` has the wrong length. The caller validates the bounds. */
 export function decodeCursor(bytes: Uint8Array): StoredCursor | undefined {
-  if (bytes.length !== cursorBytes && bytes.length !== cursorBytes + 8) return undefined
+  if (bytes.length !== cursorBytes && !earlierCursorBytes.includes(bytes.length)) return undefined
   const end = readU64(bytes, 16)
   return {
     first: readU64(bytes, 0),
     denseFrom: readU64(bytes, 8),
     end,
     floor: readU64(bytes, 24),
-    staleEnd: bytes.length > cursorBytes ? readU64(bytes, cursorBytes) : end,
+    staleEnd: bytes.length > 32 ? readU64(bytes, 32) : end,
+    ...(bytes.length === cursorBytes && { stamp: readU64(bytes, 40), metaChecksum: readU32(bytes, 48) }),
   }
 }

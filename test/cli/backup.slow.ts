@@ -19,7 +19,7 @@ import { InvalidArgumentError } from '../../src/base/index.ts'
 import { LmdbStateMachine } from '../../src/kv/index.ts'
 import { LmdbEnvironment } from '../../src/lmdb/index.ts'
 import { openLogView } from '../../src/log/index.ts'
-import { openLmdbLog, openLmdbLogIn, openLmdbLogView } from '../../src/log/lmdb-log/index.ts'
+import { openLmdbLog, openLmdbLogIn } from '../../src/log/lmdb-log/index.ts'
 import { PaxosStorage } from '../../src/paxos/index.ts'
 import { RaftStorage } from '../../src/raft/index.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
@@ -219,9 +219,10 @@ test('the logs of an LMDB environment keep their names and entries', async () =>
       { kind: 'append', entries: [Buffer.from(name)] },
     ])
   const restored = await roundTrip(directory)
+  using copy = LmdbEnvironment.open(join(restored, 'data.mdb'))
   for (const name of names) {
-    using view = openLmdbLogView(join(restored, 'data.mdb'), { name })
-    expect(Array.from(view.entries(), ({ value }) => Buffer.from(value).toString())).toEqual([name])
+    using log = openLmdbLogIn(copy, name)
+    expect(Array.from(log.entries(), ({ value }) => Buffer.from(value).toString())).toEqual([name])
   }
 })
 

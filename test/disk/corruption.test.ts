@@ -134,7 +134,7 @@ describe('bit flips', () => {
     })
     expect(errorOf(() => openLmdbLog(directory))).toMatchObject({
       code: 'HOLDFAST_CORRUPTION',
-      actualBytes: 37,
+      actualBytes: 57,
     })
   })
 })
@@ -251,11 +251,11 @@ describe('newer format versions', () => {
     const directory = createLog()
     const marker = Buffer.from('\0holdfast')
     tamper(directory, (root) =>
-      root.putSync(marker, Buffer.from(encodeFrame(marker, Uint8Array.of(0, 0, 0, 2)))),
+      root.putSync(marker, Buffer.from(encodeFrame(marker, Uint8Array.of(0, 0, 0, 3)))),
     )
     const error = errorOf(() => openLmdbLog(directory))
     expect(error).toBeInstanceOf(FormatVersionError)
-    expect(error).toMatchObject({ found: 2, supported: 1 })
+    expect(error).toMatchObject({ found: 3, supported: 2 })
   })
 })
 

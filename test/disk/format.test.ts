@@ -26,9 +26,9 @@ function record(key: Buffer, payload: Uint8Array): readonly [string, string] {
   return [key.toString('hex'), Buffer.concat([version, checksum, payload]).toString('hex')]
 }
 
-function recordsIn(directory: string): (readonly [string, string])[] {
+function recordsIn(directory: string, name: string): (readonly [string, string])[] {
   const root = open<Buffer, Buffer>({ path: directory, noSubdir: false, readOnly: true, ...binary })
-  const database = root.openDB<Buffer, Buffer>({ name: 'log', ...binary })
+  const database = root.openDB<Buffer, Buffer>({ name, ...binary })
   const records = Array.from(
     database.getRange({}),
     ({ key, value }) => [Buffer.from(key).toString('hex'), Buffer.from(value).toString('hex')] as const,
@@ -56,9 +56,17 @@ test('stores the same records regardless of how entries are batched', () => {
     log.writeSync([{ kind: 'setMeta', key: 'námē', value: Buffer.from('value') }])
     log.writeSync([{ kind: 'append', entries: entries.slice(12) }])
   }
-  expect(recordsIn(directory)).toEqual([
-    record(Buffer.of(1), Buffer.concat([u64(0), u64(0), u64(entries.length), u64(0)])),
-    record(Buffer.concat([Buffer.of(2), name]), Buffer.from('value')),
+  const meta = record(Buffer.concat([Buffer.of(2), name]), Buffer.from('value'))
+  const metaChecksum = Buffer.from(meta[1], 'hex').subarray(1, 5)
+  // Opening took one transaction, and creating the log took two.
+  const stamp = u64(7)
+  const end = u64(entries.length)
+  expect(recordsIn(directory, '~stamps')).toEqual(
+    ['log', '~stamps'].map((key) => record(Buffer.from(key), stamp)),
+  )
+  expect(recordsIn(directory, 'log')).toEqual([
+    record(Buffer.of(1), Buffer.concat([u64(0), u64(0), end, u64(0), end, stamp, metaChecksum])),
+    meta,
     ...entries.map((entry, index) => record(Buffer.concat([Buffer.of(3), u64(index)]), entry)),
   ])
 })

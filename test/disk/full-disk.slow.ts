@@ -3,8 +3,9 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import type { LogOp } from '../../src/api/holdfast.ts'
-import { LmdbEnvironment, openLmdbLog, openLmdbLogIn } from '../../src/api/lmdb.ts'
+import { LmdbEnvironment, openLmdbLog, openLmdbLogIn, removeLmdbLog } from '../../src/api/lmdb.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
+import { errorOf } from '../thrown-by.ts'
 import { canMount, fillUp, mountTmpfs } from '../tmpfs.ts'
 import { type ChildRun, runChild } from './run-child.ts'
 
@@ -72,7 +73,7 @@ describe.skipIf(!canMount())(
       const environment = LmdbEnvironment.open(directory, { create: true })
       onTestFinished(() => environment.close())
       const open = (name: string) => openLmdbLogIn(environment, name, { create: true })
-      return { directory, open, a: open('a'), b: open('b') }
+      return { directory, environment, open, a: open('a'), b: open('b') }
     }
 
     test('deletions leave room for a vote in the same group', async () => {
@@ -91,6 +92,32 @@ describe.skipIf(!canMount())(
       const written = a.write([{ kind: 'compact', index: 150_000 }, append(1, 1)])
       await expect(written).rejects.toMatchObject({ reason: 'no_space', inDoubt: false })
       await b.write([vote])
+    })
+
+    test('a wrong estimate costs an error, and the logs reopen and vote on the full disk', () => {
+      const { directory, environment, a } = openLogs(8)
+      const database = environment.openDatabase('application', { create: true })
+      a.writeSync([append(100, 1000)])
+      fillUp(directory)
+      const put = () => database?.put(Uint8Array.of(1), new Uint8Array(4_000_000))
+      expect(errorOf(() => environment.transact(put))).toMatchObject({ reason: 'no_space', inDoubt: false })
+      const wrong = { log: 'application', operation: 'put', bytes: 0, isSmall: true }
+      expect(errorOf(() => environment.writeSync(wrong, put))).toMatchObject({ inDoubt: true })
+      environment.close()
+      using reopened = LmdbEnvironment.open(directory)
+      const log = openLmdbLogIn(reopened, 'a')
+      log.writeSync([vote])
+      expect(log.read(0, 100)).toHaveLength(100)
+    })
+
+    test('removing a log frees space for the other', async () => {
+      const { environment, a, b } = openLogs(8)
+      expect(() => {
+        for (;;) a.writeSync([append(20, 1000)])
+      }).toThrow('full')
+      a.close()
+      removeLmdbLog(environment, 'a')
+      for (let count = 0; count < 100; count++) await b.write([append(20, 1000)])
     })
 
     test.each([truncate, { kind: 'trim', upTo: 1e6 } as const])(

@@ -14,11 +14,10 @@ import {
   PoisonedError,
   WriteFailedError,
 } from '../../src/api/holdfast.ts'
-import { LmdbEnvironment } from '../../src/lmdb/index.ts'
+import { LmdbEnvironment, LmdbView } from '../../src/lmdb/index.ts'
 import { openNamed, openRoot } from '../../src/lmdb/native.ts'
 import { maxLogValueBytes } from '../../src/log/index.ts'
 import { openLmdbLog, openLmdbLogIn } from '../../src/log/lmdb-log/index.ts'
-import { listLmdbDatabases } from '../../src/log/lmdb-log/lmdb-log-view.ts'
 import { PaxosStorage, type StopSign } from '../../src/paxos/index.ts'
 import { captureWarnings } from '../captured.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
@@ -242,7 +241,8 @@ describe('external changes to the directory', () => {
     )
     expect(() => first.get(0)).toThrow(PoisonedError)
     first.close()
-    expect(listLmdbDatabases(directory).others).toContain('foreign')
+    using view = LmdbView.open(directory)
+    expect(view.databaseNames()).toContain('foreign')
     using reopened = openLmdbLog(directory)
     expect(reopened.read(0, reopened.nextIndex).map(text)).toEqual(['first'])
     expect(reopened.audit()).toEqual([])

@@ -1,6 +1,6 @@
 import { readdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
-import { describe, expect, test, vi } from 'vitest'
+import { describe, expect, onTestFinished, test } from 'vitest'
 import { LogNotFoundError, WriteFailedError } from '../../src/api/holdfast.ts'
 import { LmdbView } from '../../src/lmdb/index.ts'
 import { openLmdbLog, openLmdbLogView } from '../../src/log/lmdb-log/index.ts'
@@ -10,13 +10,19 @@ const bytes = (text: string): Uint8Array => new TextEncoder().encode(text)
 const texts = (values: Iterable<Uint8Array>): string[] =>
   Array.from(values, (value) => new TextDecoder().decode(value))
 
+function openView(directory: string, name = 'log') {
+  const view = LmdbView.open(directory)
+  onTestFinished(() => view.close())
+  return openLmdbLogView(view, name)
+}
+
 describe('openLmdbLogView()', () => {
   test('writes nothing to the directory and needs no reader table', () => {
     const directory = temporaryDirectory()
     openLmdbLog(directory, { create: true }).close()
     rmSync(join(directory, 'lock.mdb'))
     const before = readdirSync(directory)
-    openLmdbLogView(directory).close()
+    openView(directory).close()
     expect(readdirSync(directory)).toEqual(before)
   })
 
@@ -24,7 +30,7 @@ describe('openLmdbLogView()', () => {
     const directory = temporaryDirectory()
     using log = openLmdbLog(directory, { create: true })
     log.writeSync([{ kind: 'append', entries: ['a', 'b', 'c'].map(bytes) }])
-    using view = openLmdbLogView(directory)
+    using view = openView(directory)
     // Delete every entry in the view, then write enough for LMDB to reuse their pages.
     log.writeSync([{ kind: 'trim', upTo: 3 }])
     for (let round = 0; round < 50; round++)
@@ -34,31 +40,23 @@ describe('openLmdbLogView()', () => {
     expect(texts(Array.from(view.entries(), ({ value }) => value))).toEqual(['a', 'b', 'c'])
     expect(view.audit()).toEqual([])
     expect(log.audit()).toEqual([])
-    using later = openLmdbLogView(directory)
+    using later = openView(directory)
     expect([later.firstIndex, later.nextIndex]).toEqual([3, 53])
     expect(later.audit()).toEqual([])
-  })
-
-  test('frees its copy if the name is invalid', () => {
-    const directory = temporaryDirectory()
-    openLmdbLog(directory, { create: true }).close()
-    using close = vi.spyOn(LmdbView.prototype, 'close')
-    expect(() => openLmdbLogView(directory, { name: 'not valid' })).toThrow('Invalid log name')
-    expect(close).toHaveBeenCalledOnce()
   })
 
   test('omits deferred writes', () => {
     const directory = temporaryDirectory()
     using log = openLmdbLog(directory, { create: true })
     log.defer([{ kind: 'setMeta', key: 'decided', value: bytes('1') }])
-    using view = openLmdbLogView(directory)
+    using view = openView(directory)
     expect(view.getMeta('decided')).toBeUndefined()
   })
 
   test('rejects writes with reason read_only, and writes nothing on close', () => {
     const directory = temporaryDirectory()
     openLmdbLog(directory, { create: true }).close()
-    const view = openLmdbLogView(directory)
+    const view = openView(directory)
     const rejected = (): void => view.writeSync([{ kind: 'append', entries: [bytes('x')] }])
     expect(rejected).toThrow(WriteFailedError)
     expect(rejected).toThrow(expect.objectContaining({ reason: 'read_only', inDoubt: false }))
@@ -70,9 +68,9 @@ describe('openLmdbLogView()', () => {
 
   test('throws LogNotFoundError for a missing directory, data file or log', () => {
     const directory = temporaryDirectory()
-    expect(() => openLmdbLogView(directory)).toThrow(LogNotFoundError)
-    expect(() => openLmdbLogView(`${directory}/none`)).toThrow(LogNotFoundError)
+    expect(() => openView(directory)).toThrow(LogNotFoundError)
+    expect(() => openView(`${directory}/none`)).toThrow(LogNotFoundError)
     openLmdbLog(directory, { create: true }).close()
-    expect(() => openLmdbLogView(directory, { name: 'other' })).toThrow(LogNotFoundError)
+    expect(() => openView(directory, 'other')).toThrow(LogNotFoundError)
   })
 })

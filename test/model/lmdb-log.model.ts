@@ -7,13 +7,13 @@ import { type LogOp, type LogStore, MemoryLog } from '../../src/api/holdfast.ts'
 import { LmdbEnvironment, openLmdbLogIn } from '../../src/api/lmdb.ts'
 import type { FailureEvent } from '../../src/base/index.ts'
 import { Path } from '../../src/files/index.ts'
-import { readDataFile } from '../../src/lmdb/data-file.ts'
+import { readMetaPages } from '../../src/lmdb/data-file.ts'
 import { propertyParameters } from '../property-parameters.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
 
 const openEnvironment = () => LmdbEnvironment.open(temporaryDirectory(), { create: true })
 const transactions = ({ directory }: LmdbEnvironment) =>
-  readDataFile(new Path(join(directory, 'data.mdb'))).transaction
+  readMetaPages(new Path(join(directory, 'data.mdb'))).transaction
 const entriesOf = (count: number, tag = 0) => Array.from({ length: count }, (_, at) => Uint8Array.of(tag, at))
 const append = (count: number): LogOp[] => [{ kind: 'append', entries: entriesOf(count) }]
 

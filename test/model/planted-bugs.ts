@@ -276,7 +276,7 @@ export const plantedBugs: Readonly<Record<string, Bug>> = {
     'batch.keptEnd))',
     '[...batch.entries.keys()][0] ?? end))',
   ],
-  'LMDB forgets its stale entries': [lmdbLog, 'log/records.ts', 'bytes.length > cursorBytes', 'false'],
+  'LMDB forgets its stale entries': [lmdbLog, 'log/records.ts', 'bytes.length > 32', 'false'],
   'synchronous writes not durable': [
     log,
     'journal/segment-file.ts',

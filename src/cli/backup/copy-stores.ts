@@ -19,6 +19,7 @@ import { BadSectors } from '../stores/bad-sectors.ts'
 import { type Capture, withCapture } from '../stores/capture.ts'
 import type { CutRequest } from '../stores/engines.ts'
 import { findStores, type StoreLocation } from '../stores/find-stores.ts'
+import { withLmdbViews } from '../stores/lmdb-views.ts'
 import type { Gap } from '../stores/log-store.ts'
 import {
   assertSelfContained,
@@ -158,7 +159,7 @@ export async function restoreBackup(
   progress: Progress = noProgress,
 ): Promise<CopyReport> {
   // Report a wrong path as a usage error, not as a corrupt backup.
-  if (!source.join(manifestName).exists()) await findStores(source)
+  if (!source.join(manifestName).exists()) await withLmdbViews((views) => findStores(source, views))
   const info = verifyBackupManifest(source, progress)
   const lost = [...info.lost]
   return await withCapture(source, {}, (capture) =>

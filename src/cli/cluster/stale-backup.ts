@@ -19,6 +19,7 @@ import type { Path } from '../../files/index.ts'
 import { ControlState, decodeControlRecord } from '../../replica/index.ts'
 import { scanEntries } from '../stores/entries.ts'
 import { findStores } from '../stores/find-stores.ts'
+import { withLmdbViews } from '../stores/lmdb-views.ts'
 import type { NodeStores } from '../stores/nodes.ts'
 import { isIntegrityError, readMeta } from '../stores/store.ts'
 
@@ -31,7 +32,8 @@ export type Confirmations = ReadonlyMap<string, Confirmation>
 
 /** Asks the owner of each log under `root` to confirm its position. Call it before the stores are opened. */
 export async function confirmPositions(root: Path, timeoutMs: number): Promise<Confirmations> {
-  const logs = (await findStores(root)).locations.filter(({ role }) => role === 'log')
+  const { locations } = await withLmdbViews((views) => findStores(root, views))
+  const logs = locations.filter(({ role }) => role === 'log')
   const confirmations = new Map<string, Confirmation>()
   for (const { relativePath, directory } of logs)
     confirmations.set(relativePath, await confirm(directory, timeoutMs))

@@ -16,6 +16,7 @@ import { InconclusiveError } from '../errors.ts'
 import { asUnreadable } from './bad-sectors.ts'
 import type { CutRequest } from './engines.ts'
 import { type DiscoveredStores, findSnapshotStores, findStores, type StoreLocation } from './find-stores.ts'
+import { LmdbViews } from './lmdb-views.ts'
 import { LogOnDisk } from './log-store.ts'
 import {
   coveredPosition,
@@ -60,8 +61,9 @@ export async function withCapture<T>(
   let lostPin: PinLostError | undefined
   for (let attempt = 1; attempt <= maxAttempts; attempt++) {
     const opened: OpenStore[] = []
+    const views = [new LmdbViews(), new LmdbViews()] as const
     try {
-      const capture = await captureOnce(root, options, opened)
+      const capture = await captureOnce(root, options, opened, views)
       if (!options.allowsRaces && capture.nodes.some(({ isRacing }) => isRacing)) continue
       if (attempt < attemptsToConfirm && hasSuspectRunningStore(capture)) continue
       return await use(capture)
@@ -70,6 +72,7 @@ export async function withCapture<T>(
       lostPin = error
     } finally {
       for (const { store } of opened) store.close()
+      for (const view of views) view.close()
     }
   }
   if (lostPin)
@@ -81,24 +84,29 @@ export async function withCapture<T>(
   )
 }
 
-async function captureOnce(root: Path, { log }: CaptureOptions, opened: OpenStore[]): Promise<Capture> {
-  const open = async (locations: readonly StoreLocation[]): Promise<OpenStore[]> => {
+async function captureOnce(
+  root: Path,
+  { log }: CaptureOptions,
+  opened: OpenStore[],
+  [firstViews, secondViews]: readonly [LmdbViews, LmdbViews],
+): Promise<Capture> {
+  const open = async (locations: readonly StoreLocation[], views = firstViews): Promise<OpenStore[]> => {
     const first = opened.length
     for (const location of locations) {
-      const store = await tryReadAsync(location.open).catch((error) =>
+      const store = await tryReadAsync(() => location.open(views)).catch((error) =>
         asUnreadable(location.directory, error),
       )
       opened.push({ location, store: isIntegrityError(store) ? unreadableStore(store) : store })
     }
     return opened.slice(first)
   }
-  const { locations, others, aliases } = await findStores(root, log)
+  const { locations, others, aliases } = findStores(root, firstViews, log)
   const logLocations = locations.filter(({ role }) => role === 'log')
   const before = await open(logLocations)
   const states = await open(locations.filter(({ role }) => role === 'state'))
   // Search again, because the node may have taken its first snapshot since.
   const companions = [...(log === undefined ? await open(findSnapshotStores(root)) : []), ...states]
-  const after = companions.length === 0 ? before : await open(logLocations)
+  const after = companions.length === 0 ? before : await open(logLocations, secondViews)
   const nodes = findNodes([...after, ...companions]).map((node) => {
     const earlier = before.find(({ location }) => location === node.location)?.store
     return earlier instanceof LogOnDisk ? reconcile(node, earlier) : node

@@ -5,8 +5,10 @@ import { CorruptionError } from '../../base/index.ts'
 import { hasStoreId, lockFileName, type Path, parseNumberedNames } from '../../files/index.ts'
 import { identifyJournal } from '../../journal/index.ts'
 import { generationName, listGenerations, readCurrent } from '../../kv/index.ts'
+import { findLogs } from '../../log/lmdb-log/index.ts'
 import { parseSnapshotId } from '../../snapshots/index.ts'
 import { CliUsageError, InconclusiveError } from '../errors.ts'
+import type { LmdbViews } from './lmdb-views.ts'
 import { openFileLog, openLogInLmdb } from './log-store.ts'
 import { openSnapshots } from './snapshots-store.ts'
 import { openStateInFiles, openStateInLmdb } from './state-store.ts'
@@ -21,7 +23,7 @@ export interface StoreLocation {
   /** The log's name in an LMDB environment. */
   readonly log?: string | undefined
   /** @throws {CorruptionError} If nothing can be read. */
-  readonly open: () => Store | Promise<Store>
+  readonly open: (views: LmdbViews) => Store | Promise<Store>
 }
 
 export interface DiscoveredStores {
@@ -34,10 +36,11 @@ export interface DiscoveredStores {
 /**
  * Finds the stores under `root`, without opening them.
  *
+ * @param views Receives the views in which LMDB logs are found. Pass it to `open` to use them again.
  * @param log Restricts the result to the LMDB log of this name.
  * @throws {CliUsageError} If there is no store.
  */
-export async function findStores(root: Path, log?: string): Promise<DiscoveredStores> {
+export function findStores(root: Path, views: LmdbViews, log?: string): DiscoveredStores {
   const kind = root.stat()?.kind
   const advice = 'check the path, and that its volume is mounted'
   if (kind === undefined) throw new CliUsageError(`Directory ${root} does not exist: ${advice}`)
@@ -49,8 +52,7 @@ export async function findStores(root: Path, log?: string): Promise<DiscoveredSt
       `${root} holds an unfinished copy. If the command was interrupted, empty the directory and repeat it`,
     )
   const locations: StoreLocation[] = []
-  for (const listing of listings)
-    locations.push(...(await storesIn(listing, others)), ...snapshotsIn(listing))
+  for (const listing of listings) locations.push(...storesIn(listing, views, others), ...snapshotsIn(listing))
   const selected = locations.filter((location) => log === undefined || location.log === log)
   if (selected.length > 0) return { locations: selected, others, aliases }
   throw new CliUsageError(
@@ -67,10 +69,11 @@ function snapshotsIn({ directory, relativePath, names }: Listing): StoreLocation
   return [{ directory, relativePath, role: 'snapshots', open: () => openSnapshots(directory) }]
 }
 
-async function storesIn(
+function storesIn(
   { directory, relativePath, names }: Listing,
+  views: LmdbViews,
   others: string[],
-): Promise<StoreLocation[]> {
+): StoreLocation[] {
   const at = { directory, relativePath }
   const has = (pattern: RegExp): boolean => names.some((name) => pattern.test(name))
   if (parseNumberedNames('segment', names).length > 0) {
@@ -89,15 +92,16 @@ async function storesIn(
   if (has(/^(data|lock)\.mdb$/)) {
     if (/[\\/]gen-\d{8}$/.test(directory.absolute))
       return [{ ...at, role: 'state', open: () => openStateInLmdb(directory.absolute) }]
-    const { listLmdbDatabases } = await import('../../log/lmdb-log/index.ts')
     try {
-      const databases = listLmdbDatabases(directory.absolute)
-      others.push(...databases.others.map((name) => `${join(relativePath, 'data.mdb')}, database "${name}"`))
-      return databases.logs.map((log) => ({
+      const view = views.of(directory)
+      const logs = new Set(findLogs(view))
+      for (const name of view.databaseNames())
+        if (!logs.has(name)) others.push(`${join(relativePath, 'data.mdb')}, database "${name}"`)
+      return Array.from(logs, (log) => ({
         ...at,
         role: 'log',
         log,
-        open: () => openLogInLmdb(directory, log),
+        open: (current) => openLogInLmdb(current.of(directory), log),
       }))
     } catch (error) {
       if (isIntegrityError(error) || names.includes(lockFileName))

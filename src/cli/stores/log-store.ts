@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict'
 import { CorruptionError } from '../../base/index.ts'
 import type { Path } from '../../files/index.ts'
+import { LmdbEnvironment, type LmdbView } from '../../lmdb/index.ts'
 import {
   type CorruptLog,
   type LogCut,
@@ -13,6 +14,7 @@ import {
   openLog,
   openLogView,
 } from '../../log/index.ts'
+import { openLmdbLogIn, openLmdbLogView } from '../../log/lmdb-log/index.ts'
 import type { Progress } from '../progress.ts'
 import { type CutRequest, detectEngine, type EngineAdapter } from './engines.ts'
 import { scanEntries } from './entries.ts'
@@ -213,15 +215,12 @@ const createLog: CreateLog = ({ absolute, fileSystem }) => {
   return { log, close: () => log.close() }
 }
 
-export async function openLogInLmdb(directory: Path, name: string): Promise<LogOnDisk> {
-  const { openLmdbLogView } = await import('../../log/lmdb-log/index.ts')
-  return new LogOnDisk(openLmdbLogView(directory.absolute, { name }), await lmdbCreator(name))
+export function openLogInLmdb(view: LmdbView, name: string): LogOnDisk {
+  return new LogOnDisk(openLmdbLogView(view, name), lmdbCreator(name))
 }
 
 /** Returns a function that adds the log to an LMDB environment, which may already hold others. */
-async function lmdbCreator(name: string): Promise<CreateLog> {
-  const { LmdbEnvironment } = await import('../../lmdb/index.ts')
-  const { openLmdbLogIn } = await import('../../log/lmdb-log/index.ts')
+function lmdbCreator(name: string): CreateLog {
   return (directory) => {
     const environment = LmdbEnvironment.open(directory.absolute, { create: true })
     // Closing the environment also closes the log. A copy leaves no deferred writes to flush.

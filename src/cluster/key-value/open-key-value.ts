@@ -42,7 +42,10 @@ export type KeyValueData = string | Uint8Array
 
 /** Options of {@link openKeyValue}. */
 export interface KeyValueOptions extends Omit<MemberOptions<Command, ApplyResult>, 'machine'> {
-  /** `file` keeps the state in memory, and `lmdb` on disk. Members may differ. Default: `file`. */
+  /**
+   * `file` keeps the state in memory, and `lmdb` on disk. LMDB has no checksums on its pages, so a damaged one can
+   * make this member report a key as missing, or crash it. Members may differ. Default: `file`.
+   */
   readonly backend?: 'file' | 'lmdb' | undefined
 }
 

@@ -12,6 +12,7 @@ import {
   type LmdbDatabase,
   LmdbEnvironment,
   type LmdbWrite,
+  toCorruptionError,
 } from '../../lmdb/index.ts'
 import type { FlushBatch, PinnedState } from '../backend.ts'
 import { encodeExpiryKey } from '../commands/expiry-key.ts'
@@ -26,7 +27,6 @@ import {
   stringToKey,
 } from '../commands/values.ts'
 import { generationName, removeGeneration } from './current-file.ts'
-import { toCorruptionError } from './lmdb-errors.ts'
 import { LmdbPinnedState } from './lmdb-pinned-state.ts'
 import { encodeAppliedRecord, encodeFormat, noValue, stateDatabaseNames, stateMetaKeys } from './records.ts'
 import { LmdbTables } from './tables.ts'

@@ -10,6 +10,9 @@ import { LmdbStateDisk } from './lmdb-state-disk.ts'
  * Applied batches are buffered in memory and written in the background with group commit. Each durable
  * transaction atomically updates the rows, the expiry index and the applied position.
  *
+ * Rows have checksums, but LMDB's pages do not. A damaged page can hide a key, bring back an earlier value or
+ * crash the process. `FileStateMachine` detects all corruption.
+ *
  * Close it before its thread exits: terminating a worker during a transaction prevents the process from
  * exiting.
  */

@@ -14,7 +14,7 @@
 
 import { CorruptionError, FormatVersionError } from '../../base/index.ts'
 import { decodeFrameInPlace, formatFrameError, readU32 } from '../../codec/index.ts'
-import type { LmdbDatabase, LmdbEntry, LmdbKeyRange } from '../../lmdb/index.ts'
+import { type LmdbDatabase, type LmdbEntry, type LmdbKeyRange, toCorruptionError } from '../../lmdb/index.ts'
 import type { ExpiryRange, RowLimit, RowRange } from '../backend.ts'
 import { decodeExpiryKey, encodeExpiryKey } from '../commands/expiry-key.ts'
 import { maxKeyBytes } from '../commands/limits.ts'
@@ -22,7 +22,6 @@ import { minPackedBytes, viewPackedRow } from '../commands/packed-row.ts'
 import { RowCounter } from '../commands/row-counter.ts'
 import type { AppliedState, ExpiryEntry, Row, StoredCounts } from '../commands/values.ts'
 import { copyRow, emptyCounts, keyAfter } from '../commands/values.ts'
-import { toCorruptionError } from './lmdb-errors.ts'
 import { decodeAppliedRecord, formatVersion, noValue, stateMetaKeys } from './records.ts'
 
 /** Bounds of a range that contains every valid key. */

@@ -16,17 +16,28 @@ import {
   type Durability,
   FormatVersionError,
   hitSite,
+  InvalidArgumentError,
+  LogNotFoundError,
+  toReadError,
   WriteFailedError,
 } from '../../base/index.ts'
-import { decodeFrame, encodeFrame, formatFrameError, frameVersion } from '../../codec/index.ts'
+import {
+  decodeFrame,
+  encodeFrame,
+  formatFrameError,
+  frameVersion,
+  storedChecksum,
+} from '../../codec/index.ts'
 import {
   bytesToFree,
   type LmdbDatabase,
   type LmdbEnvironment,
+  type LmdbView,
   NoSpaceError,
   type StagedChanges,
   type Transaction,
   type TransactionSites,
+  toCorruptionError,
 } from '../../lmdb/index.ts'
 import { describeReadError } from '../audit.ts'
 import type { BackendStats, LogBackend, LogWrites } from '../backend.ts'
@@ -42,6 +53,7 @@ import {
   isMetaKey,
   metaKey,
   metaKeyRange,
+  metaNameOf,
   type StoredCursor,
   writeEntryKey,
 } from '../records.ts'
@@ -61,21 +73,29 @@ const removedPerCommit: RemovalLimit = { entries: 16, bytes: 2 * 1024 * 1024 }
 /** What it deletes to reclaim space on a full disk. */
 const removedWhenFull: RemovalLimit = { entries: 10_000, bytes: 32 * 1024 * 1024 }
 
-interface LmdbBackendDeps {
+interface OpenOptions {
+  /** The log's name in errors. */
   readonly name: string
-  readonly environment: Pick<
-    LmdbEnvironment,
-    'isPoisoned' | 'assertUsable' | 'writeSync' | 'stage' | 'unstage' | 'flushSync' | 'stats'
-  >
-  readonly database: LmdbDatabase
-  readonly failpoints: FailpointRegistry | undefined
+  readonly create: boolean
+  readonly failpoints?: FailpointRegistry | undefined
   /** Called once, when the log is closed. */
   readonly release: () => void
+}
+
+interface LmdbBackendDeps extends OpenOptions {
+  readonly environment: Pick<
+    LmdbEnvironment,
+    'stamps' | 'isPoisoned' | 'assertUsable' | 'writeSync' | 'stage' | 'unstage' | 'flushSync' | 'stats'
+  >
+  readonly database: LmdbDatabase
+  readonly databaseName: string
 }
 
 /** The state after a transaction. */
 interface Stored {
   readonly cursor: StoredCursor
+  /** The checksum of the metadata that is actually stored. */
+  readonly metaChecksum: number
   /** No entry is stored below this index. */
   readonly storedFrom: number
 }
@@ -93,16 +113,56 @@ export class LmdbBackend implements LogBackend {
   readonly name: string
   readonly #deps: LmdbBackendDeps
   readonly #sites: TransactionSites
-  #stored: Stored = { cursor: { ...emptyCursor, staleEnd: 0 }, storedFrom: 0 }
+  #stored: Stored = { cursor: { ...emptyCursor, staleEnd: 0 }, metaChecksum: 0, storedFrom: 0 }
+  /** The checksum of each stored metadata value, so that a page that is damaged later cannot hide or revert it. */
+  readonly #metaChecksums = new Map<string, number>()
   #staged: Staged | undefined
   #isReleased = false
   #areKeysAudited = false
   #lastStats: BackendStats | undefined
 
-  constructor(deps: LmdbBackendDeps) {
+  /**
+   * Opens the log in the database `databaseName`, and checks that it is the latest state of that log.
+   *
+   * @throws {LogNotFoundError} If the log does not exist and `create` is false.
+   * @throws {CorruptionError} If the log is lost or outdated, or its cursor is corrupt.
+   */
+  static open(
+    environment: LmdbEnvironment | LmdbView,
+    databaseName: string,
+    options: OpenOptions,
+  ): LmdbBackend {
+    const { name, create } = options
+    try {
+      let database = environment.openDatabase(databaseName, { create: false })
+      const stamp = environment.stamps.get(databaseName)
+      const isNew = stamp === undefined && !isLog(database)
+      // An empty database is accepted, because a crash during the creation of a log can leave one.
+      if (isNew && database?.keys(everyKey, 1).length)
+        throw new InvalidArgumentError(
+          'name',
+          `The database "${databaseName}" in ${environment.directory} is not a log. Check the name`,
+        )
+      if (isNew && !create)
+        throw new LogNotFoundError(
+          databaseName,
+          `Log "${databaseName}" not found in ${environment.directory}. Check the name, or pass \`create: true\` on the first start`,
+        )
+      if (isNew) database = environment.openDatabase(databaseName, { create })
+      if (database === undefined) throw new CorruptionError({ log: name }, 'its database is missing')
+      const backend = new LmdbBackend({ ...options, environment, database, databaseName })
+      if (isNew) backend.#initialize()
+      else backend.#recover(stamp)
+      openLogs.set(environment, (openLogs.get(environment) ?? new Set()).add(backend))
+      return backend
+    } catch (error) {
+      throw toCorruptionError(name, error)
+    }
+  }
+
+  private constructor(deps: LmdbBackendDeps) {
     this.name = deps.name
     this.#deps = deps
-    openLogs.set(deps.environment, (openLogs.get(deps.environment) ?? new Set()).add(this))
     this.#sites = {
       failpoints: deps.failpoints,
       before: 'log.commit.before',
@@ -111,16 +171,28 @@ export class LmdbBackend implements LogBackend {
     }
   }
 
-  /** Whether the database has no keys, which means that it was created but never initialized. */
-  get isUninitialized(): boolean {
-    return this.#deps.database.keys(everyKey, 1).length === 0
+  #initialize(): void {
+    const transaction = { log: this.name, operation: 'create', bytes: bytesPerBatch }
+    this.#commit(transaction, new Batch(emptyCursor), removedPerCommit)
   }
 
-  /** Writes the cursor of a new log. Durable when it returns. */
-  initialize(): void {
-    this.#deps.environment.writeSync({ log: this.name, operation: 'create', bytes: bytesPerBatch }, () =>
-      this.#putCursor(this.#stored.cursor),
-    )
+  #recover(stamp: number | undefined): void {
+    const cursor = this.#readCursor()
+    if (cursor.stamp !== stamp) {
+      const detail = `the cursor has stamp ${cursor.stamp ?? 'none'}, but that of the last commit is ${stamp ?? 'missing'}`
+      throw new CorruptionError({ log: this.name }, detail)
+    }
+    const { database } = this.#deps
+    let metaChecksum = 0
+    for (const key of database.keys(metaKeyRange, noLimit)) {
+      const checksum = storedChecksum(database.peek(key) ?? Uint8Array.of())
+      this.#metaChecksums.set(metaNameOf(key), checksum)
+      metaChecksum = xor(metaChecksum, checksum)
+    }
+    // If a damaged key or value explains the difference, reading it fails, and the rest stays readable.
+    if (metaChecksum !== (cursor.metaChecksum ?? metaChecksum) && this.auditKeys().length === 0)
+      throw new CorruptionError({ log: this.name }, 'a metadata key is missing or outdated')
+    this.#stored = { cursor, metaChecksum, storedFrom: 0 }
   }
 
   get isPoisoned(): boolean {
@@ -137,13 +209,14 @@ export class LmdbBackend implements LogBackend {
   }
 
   loadCursor(): Cursor {
+    const { first, denseFrom, end, floor } = this.#readCursor()
+    return this.#staged?.batch.cursor ?? { first, denseFrom, end, floor }
+  }
+
+  #readCursor(): StoredCursor {
     const payload = this.#load(cursorKey, undefined, 'the cursor')
     const cursor = payload && decodeCursor(payload)
-    if (cursor && isValidCursor(cursor)) {
-      this.#stored = { ...this.#stored, cursor }
-      const { staleEnd: _, ...bounds } = cursor
-      return this.#staged?.batch.cursor ?? bounds
-    }
+    if (cursor && isValidCursor(cursor)) return cursor
     throw new CorruptionError(
       { log: this.name, actualBytes: payload?.length },
       payload === undefined ? 'the cursor is missing' : 'the cursor is invalid',
@@ -159,9 +232,15 @@ export class LmdbBackend implements LogBackend {
   meta(key: string): Uint8Array | undefined {
     const staged = this.#staged?.batch.meta.get(key)
     if (staged === undefined && this.#staged?.batch.meta.has(key)) return undefined
-    const payload = this.#load(metaKey(key), undefined, `metadata "${key}"`, staged)
-    if (payload === undefined) this.#assertKeysIntact()
-    return payload
+    const frame = staged ?? this.#deps.database.peek(metaKey(key))
+    if (staged === undefined && (frame && storedChecksum(frame)) !== this.#metaChecksums.get(key))
+      throw new CorruptionError(
+        { log: this.name },
+        `metadata "${key}" is missing or has an unexpected checksum`,
+      )
+    if (frame !== undefined) return this.#load(metaKey(key), undefined, `metadata "${key}"`, frame)
+    this.#assertKeysIntact()
+    return undefined
   }
 
   /**
@@ -177,9 +256,7 @@ export class LmdbBackend implements LogBackend {
 
   /** Ignores staged commits, because only read-only views list their keys. */
   metaKeys(): string[] {
-    return this.#deps.database
-      .keys(metaKeyRange, noLimit)
-      .map((key) => Buffer.from(key.subarray(1)).toString())
+    return this.#deps.database.keys(metaKeyRange, noLimit, metaNameOf)
   }
 
   storedIndexes(from: number, to: number, limit: number): number[] {
@@ -232,6 +309,12 @@ export class LmdbBackend implements LogBackend {
     }
   }
 
+  /** Describes the transaction that deletes the whole log. */
+  removal(): Transaction {
+    const bytes = bytesPerBatch + bytesToFree(this.#deps.database.sizeBytes())
+    return { log: this.name, operation: 'remove', bytes, isSmall: true, sites: this.#sites }
+  }
+
   canDefer(meta: LogWrites['meta']): boolean {
     return isSmallChange(meta, 1)
   }
@@ -258,9 +341,7 @@ export class LmdbBackend implements LogBackend {
     }
     for (const key of this.#deps.database.keys(metaKeyRange, noLimit)) {
       if (!isMetaKey(key)) findings.push(malformed(key))
-      const detail = describeReadError(() =>
-        this.#load(key, undefined, `metadata "${Buffer.from(key.subarray(1)).toString()}"`),
-      )
+      const detail = describeReadError(() => this.#load(key, undefined, `metadata "${metaNameOf(key)}"`))
       if (detail !== undefined) findings.push({ kind: 'corrupt', index: undefined, detail })
     }
     for (const key of this.#deps.database.keys({ from: entryKeyRange.to, to: everyKey.to }, noLimit)) {
@@ -315,8 +396,12 @@ export class LmdbBackend implements LogBackend {
 
   /** Estimates the file space for adding `writes` to `batch`. */
   #bytesToAdd(batch: Batch, writes: LogWrites): number {
-    const stale = this.#staleWithin(writes.cursor, Math.min(batch.cursor.end, writes.truncateFrom))
-    return stale.reduce((sum, index) => sum + bytesToFree(this.#sizeOf(index)), batch.bytesToAdd(writes))
+    try {
+      const stale = this.#staleWithin(writes.cursor, Math.min(batch.cursor.end, writes.truncateFrom))
+      return stale.reduce((sum, index) => sum + bytesToFree(this.#sizeOf(index)), batch.bytesToAdd(writes))
+    } catch (error) {
+      throw toReadError(this.name, error)
+    }
   }
 
   #sizeOf(index: number): number {
@@ -333,7 +418,7 @@ export class LmdbBackend implements LogBackend {
       },
       committed: () => {
         hitSite(this.#deps.failpoints, this.#sites.after)
-        this.#stored = stored
+        this.#committed(batch, stored)
         this.#staged = undefined
       },
     }
@@ -344,22 +429,28 @@ export class LmdbBackend implements LogBackend {
     this.#deps.environment.writeSync(transaction, () => {
       stored = this.#write(batch, limit)
     })
+    this.#committed(batch, stored)
+  }
+
+  #committed(batch: Batch, stored: Stored): void {
     this.#stored = stored
+    for (const [name, frame] of batch.meta) {
+      if (frame === undefined) this.#metaChecksums.delete(name)
+      else this.#metaChecksums.set(name, storedChecksum(frame))
+    }
   }
 
   /** Writes `batch` inside a transaction, and deletes some of the stale and the trimmed entries. */
   #write(batch: Batch, limit: RemovalLimit): Stored {
-    const { database } = this.#deps
+    const { environment, database, databaseName } = this.#deps
     const { first, end } = batch.cursor
     const { staleEnd } = this.#stored.cursor
     for (const index of this.#staleWithin(batch.cursor, batch.keptEnd)) database.remove(entryKey(index))
     const hasStale = this.#indexesOnDisk(end, staleEnd, 1).length > 0
-    const cursor = { ...batch.cursor, staleEnd: hasStale ? staleEnd : end }
-    this.#putCursor(cursor)
-    for (const [name, frame] of batch.meta) {
-      if (frame === undefined) database.remove(metaKey(name))
-      else database.put(metaKey(name), frame)
-    }
+    const metaChecksum = this.#writeMeta(batch)
+    const stamp = environment.stamps.set(databaseName)
+    const cursor = { ...batch.cursor, staleEnd: hasStale ? staleEnd : end, stamp, metaChecksum }
+    database.put(cursorKey, encodeFrame(cursorKey, encodeCursor(cursor)))
     const key = entryKey(0)
     for (const [index, frame] of batch.entries) {
       if (index < first || database.insert(writeEntryKey(key, index), frame, !hasStale)) continue
@@ -368,7 +459,19 @@ export class LmdbBackend implements LogBackend {
     }
     const removed = { entries: limit.entries + batch.entries.size, bytes: limit.bytes + batch.entryBytes }
     this.#remove(end, cursor.staleEnd, removed)
-    return { cursor, storedFrom: this.#remove(this.#stored.storedFrom, first, removed) }
+    return { cursor, metaChecksum, storedFrom: this.#remove(this.#stored.storedFrom, first, removed) }
+  }
+
+  /** Returns the new checksum of all metadata. */
+  #writeMeta(batch: Batch): number {
+    const { database } = this.#deps
+    let checksum = this.#stored.metaChecksum
+    for (const [name, frame] of batch.meta) {
+      checksum = xor(xor(checksum, this.#metaChecksums.get(name)), frame && storedChecksum(frame))
+      if (frame === undefined) database.remove(metaKey(name))
+      else database.put(metaKey(name), frame)
+    }
+    return checksum
   }
 
   /** Deletes entries in `[from, to)` until it reaches `limit`. Returns the index at which to resume. */
@@ -383,17 +486,13 @@ export class LmdbBackend implements LogBackend {
     return indexes.length < limit.entries ? to : (indexes.at(-1) ?? 0) + 1
   }
 
-  #putCursor(cursor: StoredCursor): void {
-    this.#deps.database.put(cursorKey, encodeFrame(cursorKey, encodeCursor(cursor)))
-  }
-
   #load(
     key: Uint8Array,
     index: number | undefined,
     description: string,
-    staged?: Uint8Array,
+    frame?: Uint8Array,
   ): Uint8Array | undefined {
-    const stored = staged ?? this.#deps.database.peek(key)
+    const stored = frame ?? this.#deps.database.peek(key)
     if (stored === undefined) return undefined
     const storedBytes = stored.length
     const { payload, error } = decodeFrame(key, stored)
@@ -419,6 +518,17 @@ export class LmdbBackend implements LogBackend {
       `entry key ${Buffer.from(key).toString('hex')} is malformed: expected 9 bytes that encode an index below 2^53, found ${key.length} bytes`,
     )
   }
+}
+
+/** Recognizes a log without a stamp by its cursor key or an entry key, so that a damaged one is still found. */
+export function isLog(database: LmdbDatabase | undefined): boolean {
+  const [first] = database?.keys(entryKeyRange, 1) ?? []
+  return database?.peek(cursorKey) !== undefined || (first !== undefined && indexOfKey(first) !== undefined)
+}
+
+/** Adds a checksum to the checksum of a set, or removes it. */
+function xor(combined: number, checksum = 0): number {
+  return (combined ^ checksum) >>> 0
 }
 
 function malformed(key: Uint8Array): AuditFinding {

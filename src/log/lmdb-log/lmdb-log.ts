@@ -2,15 +2,20 @@
 import {
   checkStoreOptions,
   InvalidArgumentError,
-  LogNotFoundError,
+  reportFailure,
   reportOpenFailure,
   resolveFailpoints,
 } from '../../base/index.ts'
 import { freeBytesReader } from '../../files/index.ts'
-import { LmdbEnvironment, type LmdbEnvironmentOptions } from '../../lmdb/index.ts'
+import {
+  LmdbEnvironment,
+  type LmdbEnvironmentOptions,
+  type LmdbView,
+  toCorruptionError,
+} from '../../lmdb/index.ts'
 import type { LogStore } from '../log-store.ts'
 import { StoredLog, type StoredLogOptions } from '../stored-log.ts'
-import { LmdbBackend } from './lmdb-backend.ts'
+import { isLog, LmdbBackend } from './lmdb-backend.ts'
 
 /** Options of {@link openLmdbLogIn}. */
 export interface LmdbLogInOptions extends StoredLogOptions {
@@ -63,6 +68,7 @@ export function openLmdbLog(directory: string, options: LmdbLogOptions = {}): Lo
  *
  * @throws {LogNotFoundError} If the log does not exist and `create` is not set.
  * @throws {LogLockedError} If the log is already open.
+ * @throws {InvalidArgumentError} If the name is invalid, or 1,024 logs and databases are already open.
  * @throws {CorruptionError | FormatVersionError | WriteFailedError} See {@link openLmdbLog}.
  */
 export function openLmdbLogIn(
@@ -71,12 +77,7 @@ export function openLmdbLogIn(
   options: LmdbLogInOptions = {},
 ): LogStore {
   checkStoreOptions(options, ['create', 'failpoints', 'observer'])
-  if (!(environment instanceof LmdbEnvironment)) {
-    throw new InvalidArgumentError(
-      'environment',
-      'Invalid environment: expected an instance returned by LmdbEnvironment.open',
-    )
-  }
+  checkEnvironment(environment)
   try {
     return openIn(environment, name, options, () => undefined, performance.now())
   } catch (error) {
@@ -85,43 +86,95 @@ export function openLmdbLogIn(
   }
 }
 
+/**
+ * Returns the names of the logs in an environment, sorted, whether they are open or not.
+ *
+ * @throws {CorruptionError} If the list of databases is corrupt.
+ */
+export function listLmdbLogs(environment: LmdbEnvironment): string[] {
+  checkEnvironment(environment)
+  return findLogs(environment)
+}
+
+/**
+ * Deletes the closed log `name` with all its entries and metadata, in one transaction that is durable on return.
+ * The other logs can reuse its space. Snapshots are stored elsewhere, so delete them yourself.
+ *
+ * **The vote is deleted too.** Remove a log only once this node has left its group for good.
+ *
+ * @throws {LogNotFoundError} If the log does not exist.
+ * @throws {LogLockedError} If the log is open.
+ * @throws {InvalidArgumentError} If `name` is a database of the application, or 1,024 others are open.
+ * @throws {CorruptionError} If the log is outdated or lost, because its pages may then belong to other logs.
+ * @throws {WriteFailedError} If the write fails. Unless it is in doubt, the log is unchanged.
+ */
+export function removeLmdbLog(
+  environment: LmdbEnvironment,
+  name: string,
+  options: StoredLogOptions = {},
+): void {
+  checkStoreOptions(options, ['failpoints', 'observer'])
+  checkEnvironment(environment)
+  let backend: LmdbBackend | undefined
+  try {
+    backend = openBackend(environment, name, { name, failpoints: options.failpoints })
+    environment.dropDatabase(backend.removal(), name)
+  } catch (error) {
+    throw reportFailure(options.observer, { log: name, store: 'log', operation: 'remove', error })
+  } finally {
+    backend?.end()
+  }
+}
+
+/** Separates the logs from the application's own databases. A log that is lost or damaged is still found. */
+export function findLogs(environment: LmdbEnvironment | LmdbView): string[] {
+  try {
+    const databases = environment.databaseNames()
+    const logs = new Set(environment.stamps.names())
+    for (const name of databases) if (!logs.has(name) && environment.examine(name, isLog)) logs.add(name)
+    return [...logs].sort()
+  } catch (error) {
+    throw toCorruptionError(environment.directory, error)
+  }
+}
+
+function checkEnvironment(environment: unknown): void {
+  if (environment instanceof LmdbEnvironment) return
+  throw new InvalidArgumentError(
+    'environment',
+    'Invalid environment: expected an instance returned by LmdbEnvironment.open',
+  )
+}
+
 function openIn(
   environment: LmdbEnvironment,
   databaseName: string,
-  { name = databaseName, create = false, ...options }: Pick<LmdbLogOptions, 'name'> & LmdbLogInOptions,
+  options: Pick<LmdbLogOptions, 'name'> & LmdbLogInOptions,
   onClose: () => void,
   startedAt: number,
 ): LogStore {
   const failpoints = resolveFailpoints(options.failpoints)
-  const database = environment.openDatabase(databaseName, { create })
-  if (database === undefined) throw notFound(environment, databaseName)
+  const backend = openBackend(environment, databaseName, options, onClose)
+  return new StoredLog(backend, { ...options, failpoints }, startedAt, freeBytesReader(environment.directory))
+}
+
+/** Opens the backend, which owns the database until it ends. */
+function openBackend(
+  environment: LmdbEnvironment,
+  databaseName: string,
+  { name = databaseName, create = false, ...options }: Pick<LmdbLogOptions, 'name'> & LmdbLogInOptions,
+  onClose?: () => void,
+): LmdbBackend {
+  const failpoints = resolveFailpoints(options.failpoints)
   const unclaim = environment.claim(databaseName)
   const release = (): void => {
     unclaim()
-    onClose()
+    onClose?.()
   }
-  const backend = new LmdbBackend({ name, environment, database, failpoints, release })
   try {
-    if (backend.isUninitialized) {
-      // The database is new, or a crash interrupted its initialization.
-      if (!create) throw notFound(environment, databaseName)
-      backend.initialize()
-    }
-    return new StoredLog(
-      backend,
-      { ...options, failpoints },
-      startedAt,
-      freeBytesReader(environment.directory),
-    )
+    return LmdbBackend.open(environment, databaseName, { name, create, failpoints, release })
   } catch (error) {
-    backend.end()
+    unclaim()
     throw error
   }
-}
-
-function notFound(environment: LmdbEnvironment, name: string): LogNotFoundError {
-  return new LogNotFoundError(
-    name,
-    `Log "${name}" not found in ${environment.directory}. Check the name, or pass \`create: true\` on the first start`,
-  )
 }

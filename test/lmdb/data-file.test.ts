@@ -1,0 +1,83 @@
+/** Holdfast resizes and copies a file that LMDB owns, and must not depend on what it expects LMDB to do. */
+import { readFileSync, statSync, truncateSync } from 'node:fs'
+import { join } from 'node:path'
+import { expect, test, vi } from 'vitest'
+import { CorruptionError, type LogOp } from '../../src/api/holdfast.ts'
+import { LmdbEnvironment, openLmdbLog, openLmdbLogIn } from '../../src/api/lmdb.ts'
+import { verifyStores } from '../../src/cli/check-stores.ts'
+import { Path } from '../../src/files/index.ts'
+import { readMetaPages } from '../../src/lmdb/data-file.ts'
+import { LmdbView } from '../../src/lmdb/index.ts'
+import { openNamed, openRoot } from '../../src/lmdb/native.ts'
+import { Preallocator } from '../../src/lmdb/preallocator.ts'
+import { fastDirectory } from '../temporary-directory.ts'
+
+const create = { create: true }
+const append = (bytes: number): LogOp[] => [{ kind: 'append', entries: [new Uint8Array(bytes).fill(1)] }]
+
+test('preallocation keeps the pages with which LMDB has extended the file', () => {
+  const directory = fastDirectory()
+  const [root, file] = [openRoot(directory), join(directory, 'data.mdb')]
+  const preallocator = new Preallocator(file, root)
+  preallocator.allocate(0)
+  root.putSync(Buffer.from('key'), Buffer.alloc(3_000_000, 1))
+  const written = readFileSync(file)
+  preallocator.allocate(0)
+  preallocator.close()
+  void root.close()
+  expect(statSync(file).size).toBeGreaterThan(written.length)
+  expect(readFileSync(file).subarray(0, written.length).equals(written)).toBe(true)
+})
+
+test('a file may end before its last page if only free pages are missing, but not a used one', () => {
+  const directory = fastDirectory()
+  const file = join(directory, 'data.mdb')
+  {
+    using log = openLmdbLog(directory, create)
+    // A tree with branch pages and large values.
+    for (let count = 0; count < 10; count++) log.writeSync([...append(1500), ...append(20_000)])
+  }
+  // Like a transaction that outgrows its estimate, and frees its last pages again.
+  const root = openRoot(directory)
+  const database = openNamed(root, 'other', true)
+  const [kept, freed] = [Buffer.from('kept'), Buffer.from('freed')]
+  root.transactionSync(() => {
+    database?.putSync(kept, Buffer.alloc(3_000_000, 1))
+    database?.putSync(freed, Buffer.alloc(3_000_000, 1))
+    database?.removeSync(freed)
+  })
+  void root.close()
+  const { pageCount, pageSize } = readMetaPages(new Path(file))
+  const { size } = statSync(file)
+  expect(size).toBeLessThan(pageCount * pageSize)
+  LmdbView.open(directory).close()
+  {
+    using log = openLmdbLog(directory)
+    expect(log.read(0, 20)).toHaveLength(20)
+  }
+  truncateSync(file, size - 1_000_000)
+  expect(() => openLmdbLog(directory)).toThrow(CorruptionError)
+})
+
+test('no page is reused while a tool has pinned the file, even if the next transaction creates a log', () => {
+  using environment = LmdbEnvironment.open(fastDirectory(), create)
+  using log = openLmdbLogIn(environment, 'log', create)
+  log.writeSync(append(1))
+  new Path(join(environment.directory, 'data.mdb')).withFile('read', (file) => {
+    expect(file.tryLock('shared')).toBe(true)
+    openLmdbLogIn(environment, 'new', create).close()
+    const { usedBytes } = environment.stats()
+    for (let count = 0; count < 100; count++) log.writeSync(append(1))
+    expect(environment.stats().usedBytes - usedBytes).toBeGreaterThan(100 * 4096)
+  })
+})
+
+test('verify copies the file once, for more logs than an owner can have open', async () => {
+  using environment = LmdbEnvironment.open(fastDirectory(), create)
+  for (let group = 0; group < 1100; group++) openLmdbLogIn(environment, `${group}`, create).close()
+  using open = vi.spyOn(LmdbView, 'open')
+  using close = vi.spyOn(LmdbView.prototype, 'close')
+  const checks = await verifyStores(new Path(environment.directory))
+  expect(checks.filter(({ errors }) => errors.length === 0)).toHaveLength(1100)
+  expect([open.mock.calls.length, close.mock.calls.length]).toEqual([1, 1])
+})

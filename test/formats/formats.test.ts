@@ -14,9 +14,11 @@ import { decodeControl } from '../../src/cluster/paxos/control.ts'
 import { decodePacket } from '../../src/cluster/paxos/packet.ts'
 import { readFrames } from '../../src/cluster/tcp/frames.ts'
 import { readHello, readReply } from '../../src/cluster/tcp/handshake.ts'
+import { LmdbEnvironment } from '../../src/lmdb/index.ts'
 import { openLog } from '../../src/log/index.ts'
-import { openLmdbLog } from '../../src/log/lmdb-log/index.ts'
+import { listLmdbLogs, openLmdbLog, removeLmdbLog } from '../../src/log/lmdb-log/index.ts'
 import { MemoryNetwork } from '../../src/network/index.ts'
+import { RaftStorage } from '../../src/raft/index.ts'
 import { decodeEnvelope } from '../../src/replica/envelope.ts'
 import { engineTest, paxosTest } from '../cluster/engines/engine-test.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
@@ -74,6 +76,41 @@ async function expectRecordedKeys(
   ])
   expect(entries[0]?.expireAt).toBeGreaterThanOrEqual(7_200_000)
 }
+
+// The first fixture lacks these stores.
+describe.each(readdirSync(fixtures).filter((name) => name !== '0.1.0.json.gz'))('%s', (fixture) => {
+  test('keeps truncated entries of the LMDB log hidden, also after it is written and reopened', () => {
+    const directory = extract(fixture, 'truncated-lmdb-log')
+    for (const expected of [
+      [0, 1],
+      [0, 1, 255],
+    ]) {
+      using log = openLmdbLog(directory)
+      expect(Array.from(log.entries(), ({ value }) => value[0])).toEqual(expected)
+      expect(log.audit()).toEqual([])
+      log.writeSync([{ kind: 'append', entries: [Buffer.of(255)] }])
+    }
+  })
+
+  test('lists and removes the LMDB log', () => {
+    using environment = LmdbEnvironment.open(extract(fixture, 'truncated-lmdb-log'))
+    expect(listLmdbLogs(environment)).toEqual(['log'])
+    removeLmdbLog(environment, 'log')
+    expect(listLmdbLogs(environment)).toEqual([])
+  })
+
+  test('reads each kind of Raft entry', () => {
+    using storage = RaftStorage.open(extract(fixture, 'entry-kinds'))
+    expect(
+      storage.log.entries(1, 5).map(({ kind, data }) => [kind, data && String(Buffer.from(data))]),
+    ).toEqual([
+      ['command', 'data'],
+      ['noop', 'data'],
+      ['config', 'data'],
+      ['noop', undefined],
+    ])
+  })
+})
 
 describe.each(readdirSync(fixtures))('%s', (fixture) => {
   test.each([

@@ -8,6 +8,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { gzipSync } from 'node:zlib'
 import { openLog } from '../../dist/src/api/holdfast.js'
+import { RaftStorage } from '../../dist/src/api/raft.js'
 import { MemoryNetwork } from '../../dist/src/api/simulation.js'
 import { encodeMessage } from '../../dist/src/cluster/context/message.js'
 import { encodePeerReport, reportVersions } from '../../dist/src/cluster/context/peer-report.js'
@@ -30,6 +31,28 @@ function recordLog(log) {
     { kind: 'setMeta', key: 'large', value: Buffer.alloc(5000, 'large') },
   ])
   log.close()
+}
+
+/** A long truncation leaves stale entries, whose end the cursor records. */
+function recordTruncatedLog(log) {
+  log.writeSync([{ kind: 'append', entries: Array.from({ length: 100 }, (_, index) => Buffer.of(index)) }])
+  log.writeSync([{ kind: 'replaceSuffix', from: 2, entries: [] }])
+  log.close()
+}
+
+function recordEntryKinds(storage) {
+  const data = Buffer.from('data')
+  const entries = [
+    { kind: 'command', data },
+    { kind: 'noop', data },
+    { kind: 'config', data },
+    { kind: 'noop' },
+  ]
+  storage.saveSync({
+    hardState: { currentTerm: 1, votedFor: 1 },
+    entries: entries.map((entry, at) => ({ ...entry, index: at + 1, term: 1 })),
+  })
+  storage.close()
 }
 
 async function recordKeyValue(backend) {
@@ -152,6 +175,8 @@ process.chdir(root)
 try {
   recordLog(openLog('log', { create: true, segmentBytes: 4096 }))
   recordLog(openLmdbLog('lmdb-log', { create: true }))
+  recordTruncatedLog(openLmdbLog('truncated-lmdb-log', { create: true }))
+  recordEntryKinds(RaftStorage.open('entry-kinds', { create: true }))
   await recordKeyValue('file')
   await recordKeyValue('lmdb')
   await recordPaxos()

@@ -18,12 +18,10 @@ export function applyEdits(edits: readonly SourceEdit[]): Map<string, string> {
   return sources
 }
 
-/** Runs a script on the built package, with `edits` applied in memory. Returns all its output. */
-export async function runWithEdits(
-  script: string,
-  args: readonly string[],
-  edits: readonly SourceEdit[] = [],
-): Promise<string> {
+/** Returns the options and the environment with which Node applies `edits` to the built package, in memory. */
+export async function nodeWithEdits(
+  edits: readonly SourceEdit[],
+): Promise<{ options: string[]; env: NodeJS.ProcessEnv }> {
   // Load the compiler late, because vitest.config.ts imports this module.
   const { default: typescript } = await import('typescript')
   const compilerOptions = {
@@ -36,8 +34,19 @@ export async function runWithEdits(
     typescript.transpileModule(source, { compilerOptions }).outputText,
   ])
   const env = { ...process.env, HOLDFAST_MODULES: JSON.stringify(modules) }
-  const command = ['--import', './test/replace-modules.mjs', script, ...args]
+  return { options: ['--import', './test/replace-modules.mjs'], env }
+}
+
+/** Runs a script on the built package, with `edits` applied. Returns all its output. */
+export async function runWithEdits(
+  script: string,
+  args: readonly string[],
+  edits: readonly SourceEdit[] = [],
+): Promise<string> {
+  const { options, env } = await nodeWithEdits(edits)
   return await new Promise((resolve) =>
-    execFile(process.execPath, command, { env }, (_, stdout, stderr) => resolve(stdout + stderr)),
+    execFile(process.execPath, [...options, script, ...args], { env }, (_, stdout, stderr) =>
+      resolve(stdout + stderr),
+    ),
   )
 }

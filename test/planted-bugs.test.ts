@@ -2,6 +2,7 @@
 import { expect, test } from 'vitest'
 import { clusterBugs } from './cluster/simulation/planted-bugs.ts'
 import { plantedBugs as conformanceBugs } from './conformance/planted-bugs.ts'
+import { wrongEstimates, zerosOverPages } from './large/planted-bugs.ts'
 import { plantedBugs as modelBugs } from './model/planted-bugs.ts'
 import { applyEdits, type SourceEdit } from './mutation.ts'
 
@@ -11,6 +12,8 @@ const mutations: { name: string; edits: readonly SourceEdit[] }[] = [
     Object.entries(bugs).map(([name, edit]) => ({ name, edits: [edit] })),
   ),
   ...Object.entries(clusterBugs).map(([name, { edits }]) => ({ name, edits })),
+  ...Object.entries(wrongEstimates).map(([name, edit]) => ({ name, edits: [edit] })),
+  { name: 'zeros over pages', edits: zerosOverPages },
 ]
 
 test.each(mutations)('the mutation $name matches its file', ({ edits }) => {

@@ -1,0 +1,42 @@
+import { test } from 'vitest'
+import { canFillDisk, type LargeRunOptions, runLarge } from './large-run.ts'
+import { keyWorkload, logWorkload } from './workloads.ts'
+
+const logStates = ['append', 'replace', 'trim', 'vote']
+const fullDiskStates = canFillDisk ? ['vote on a full disk', 'trim on a full disk'] : []
+
+/** `scale` multiplies the data of the logs. */
+export function largeRuns(scale: number) {
+  return {
+    '1,000 logs in one LMDB environment': {
+      kind: 'LMDB logs',
+      workload: (draw) =>
+        logWorkload(draw, { logs: 1000, longestLog: 100_000, maxOtherLog: 700 * scale, canRetire: true }),
+      states: [...logStates, ...fullDiskStates, 'retire', 'a tree of 3 levels', 'a tree of 4 levels'],
+    },
+    '100 journals in one process': {
+      kind: 'journals',
+      workload: (draw) =>
+        logWorkload(draw, { logs: 100, longestLog: 30_000, maxOtherLog: 1500 * scale, canRetire: false }),
+      states: [...logStates, ...fullDiskStates],
+    },
+    'a million keys on files': {
+      kind: 'file state',
+      workload: (draw) => keyWorkload(draw, 1_000_000),
+      states: ['put', 'delete'],
+    },
+    'a million keys on LMDB': {
+      kind: 'LMDB state',
+      workload: (draw) => keyWorkload(draw, 1_000_000),
+      states: ['put', 'delete'],
+    },
+  } satisfies Record<string, LargeRunOptions>
+}
+
+/** Defines a test for each kind of store, with `scale` times the data and the faults. */
+export function defineLargeRuns(scale: number): void {
+  test.each(Object.entries(largeRuns(scale)))('%s keep every acknowledged write', (_, options) =>
+    runLarge({ ...options, passes: scale }),
+  )
+  if (!canFillDisk) test.skip('the runs also fill the disk (needs permission to mount)')
+}

@@ -1,0 +1,3 @@
+import { defineLargeRuns } from './large-runs.ts'
+
+defineLargeRuns(3)

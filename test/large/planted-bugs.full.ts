@@ -1,0 +1,36 @@
+import { describe, expect, test } from 'vitest'
+import { canFillDisk, runLarge } from './large-run.ts'
+import { largeRuns } from './large-runs.ts'
+import { wrongEstimates, zerosOverPages } from './planted-bugs.ts'
+import { keyWorkload, logWorkload } from './workloads.ts'
+
+test('the large run finds zeros that are written over committed pages', async () => {
+  const options = largeRuns(1)['1,000 logs in one LMDB environment']
+  await expect(runLarge({ ...options, edits: zerosOverPages })).rejects.toThrow(/SIG|corrupt|lost an ack/i)
+})
+
+describe.skipIf(!canFillDisk)('a wrong estimate loses nothing (needs permission to mount)', () => {
+  // These make LMDB itself meet the full disk. The others may still be covered by the reserve.
+  const statesOf = (bug: string) => (/nothing|values|every page/.test(bug) ? ['a write in doubt'] : [])
+
+  test.each(Object.entries(wrongEstimates))('in logs, if %s', (bug, edit) =>
+    runLarge({
+      kind: 'LMDB logs',
+      workload: (draw) =>
+        logWorkload(draw, { logs: 200, longestLog: 5000, maxOtherLog: 700, canRetire: true }),
+      states: statesOf(bug),
+      edits: [edit],
+    }),
+  )
+
+  test.each(['nothing is preallocated', 'values take no space'] as const)(
+    'in a key-value store, if %s',
+    (bug) =>
+      runLarge({
+        kind: 'LMDB state',
+        workload: (draw) => keyWorkload(draw, 100_000),
+        states: statesOf(bug),
+        edits: [wrongEstimates[bug]],
+      }),
+  )
+})

@@ -1,0 +1,212 @@
+/** The process that owns the stores of a large run. It answers each request with messages, and then `done`. */
+import assert from 'node:assert/strict'
+import { readdirSync, writeSync } from 'node:fs'
+import { join } from 'node:path'
+import { createInterface } from 'node:readline'
+import {
+  HoldfastError,
+  LogNotFoundError,
+  type LogOp,
+  type LogStore,
+  openLog,
+  WriteFailedError,
+} from 'holdfast'
+import { FileStateMachine, LmdbStateMachine } from 'holdfast/kv'
+import { LmdbEnvironment, listLmdbLogs, openLmdbLogIn, removeLmdbLog } from 'holdfast/lmdb'
+import { open } from 'lmdb'
+import { bytesOf, keyOf, keysAfter, keysOf, logAfter, type StoreKind, type Write } from './expected.ts'
+
+/** The writes of a store, of which the first `acknowledged` must have survived. */
+export interface History {
+  readonly writes: Write[]
+  acknowledged: number
+}
+
+export type Request =
+  | { readonly kind: 'recover'; readonly histories: readonly (readonly [name: string, History])[] }
+  | { readonly kind: 'write'; readonly writes: readonly (readonly [name: string, Write])[] }
+  | { readonly kind: 'close' }
+
+/** A write that is `visible` has been applied, and a later durable one includes it. */
+export type Outcome = 'durable' | 'visible' | 'rejected' | 'failed'
+
+export type Message =
+  | { readonly kind: 'recovered'; readonly name: string; readonly writes: number }
+  | { readonly kind: 'written'; readonly name: string; readonly outcome: Outcome; readonly error?: string }
+  | { readonly kind: 'tree'; readonly levels: number }
+  | { readonly kind: 'done' }
+
+interface Stores {
+  /** Opens and checks a store. Returns how many of its writes it holds. */
+  recover(name: string, history: History): number | Promise<number>
+  write(name: string, write: Write): Promise<Outcome>
+  close(): void | Promise<void>
+}
+
+const [storeKind, directory, mode] = process.argv.slice(2) as [StoreKind, string, string]
+const create = mode === 'create'
+/** Blocks, so that a kill cannot lose an acknowledgement. */
+const send = (message: Message): void => void writeSync(3, `${JSON.stringify(message)}\n`)
+
+function opsOf(name: string, { kind, from, count, generation }: Write): LogOp[] {
+  if (kind === 'trim') return [{ kind, upTo: from }]
+  if (kind === 'vote') return [{ kind: 'setMeta', key: 'vote', value: bytesOf(name, -1, generation) }]
+  const entries = Array.from({ length: count }, (_, at) => bytesOf(name, from + at, generation))
+  return [kind === 'append' ? { kind, entries } : { kind: 'replaceSuffix', from, entries }]
+}
+
+/** Describes how `log` differs from the result of `writes`, if it does. */
+function findDifference(
+  name: string,
+  log: LogStore | undefined,
+  writes: readonly Write[],
+): string | undefined {
+  const state = logAfter(writes)
+  const expected = state ? `entries ${state.first} to ${state.next}` : 'no log'
+  const found = log ? `entries ${log.firstIndex} to ${log.nextIndex}` : 'no log'
+  if (found !== expected) return `expected ${expected}, found ${found}`
+  if (log === undefined || state === undefined) return undefined
+  const vote = state.vote === undefined ? Buffer.of() : bytesOf(name, -1, state.vote)
+  if (!vote.equals(log.getMeta('vote') ?? Buffer.of())) return 'the vote differs'
+  let end = state.next
+  for (const { from, generation } of state.sources) {
+    for (let index = Math.max(from, state.first); index < end; index++)
+      if (!bytesOf(name, index, generation).equals(log.get(index) ?? Buffer.of()))
+        return `entry ${index} differs`
+    end = Math.min(end, from)
+  }
+  return undefined
+}
+
+function openLogs(environment?: LmdbEnvironment): Stores {
+  const logs = new Map<string, LogStore>()
+  const openOne = (name: string, options: { readonly create: boolean }): void => {
+    logs.set(
+      name,
+      environment ? openLmdbLogIn(environment, name, options) : openLog(join(directory, name), options),
+    )
+  }
+  const listed = environment && listLmdbLogs(environment)
+  return {
+    recover(name, { writes, acknowledged }) {
+      try {
+        openOne(name, { create: false })
+      } catch (error) {
+        if (!(error instanceof LogNotFoundError)) throw error
+      }
+      if (listed) assert.equal(listed.includes(name), logs.has(name), `${name} is listed if it exists`)
+      for (let count = writes.length; ; count--) {
+        const difference = findDifference(name, logs.get(name), writes.slice(0, count))
+        if (difference === undefined) return count
+        assert(count > acknowledged, `${name} lost an acknowledged write: ${difference}`)
+      }
+    },
+    async write(name, write) {
+      const log = logs.get(name)
+      if (log === undefined) openOne(name, { create: true })
+      else if (write.kind === 'retire' && environment) {
+        log.close()
+        try {
+          removeLmdbLog(environment, name)
+          logs.delete(name)
+        } catch (error) {
+          if (!environment.isPoisoned) openOne(name, { create: false })
+          throw error
+        }
+      } else await log[write.isBlocking ? 'writeSync' : 'write'](opsOf(name, write))
+      return 'durable'
+    },
+    close() {
+      for (const log of logs.values()) log.close()
+      environment?.close()
+    },
+  }
+}
+
+async function openState(store: FileStateMachine | LmdbStateMachine): Promise<Stores> {
+  await store.start()
+  return {
+    recover(name, { writes, acknowledged }) {
+      const count = store.applied().index
+      assert(count >= acknowledged, `${name} has ${count} of ${acknowledged} acknowledged writes`)
+      const generations = keysAfter(writes.slice(0, count))
+      let number = -1
+      const nextKey = (): number => {
+        do number++
+        while (generations[number] === 0)
+        return number
+      }
+      for (let gte: Uint8Array | undefined = keyOf(0); gte !== undefined; ) {
+        const { items, next } = store.scan({ gte, limit: 1000 })
+        for (const [key, { value }] of items)
+          if (!keyOf(nextKey()).equals(key) || !bytesOf(name, number, generations[number] ?? 0).equals(value))
+            assert.fail(`${name} lost an acknowledged write: key ${number} differs`)
+        gte = next
+      }
+      assert.equal(nextKey(), generations.length, `${name} lost its last keys`)
+      return count
+    },
+    async write(name, write) {
+      await store.execute(
+        keysOf(write).map((number) =>
+          write.kind === 'put'
+            ? { kind: 'put', key: keyOf(number), value: bytesOf(name, number, write.generation) }
+            : { kind: 'delete', key: keyOf(number) },
+        ),
+      )
+      if (!write.isBlocking) return 'visible'
+      return await store.flush().then(
+        () => 'durable',
+        (error) => (isRejection(error) ? 'visible' : Promise.reject(error)),
+      )
+    },
+    close: () => store.close(),
+  }
+}
+
+function isRejection(error: unknown): boolean {
+  return error instanceof WriteFailedError && error.reason === 'no_space' && !error.inDoubt
+}
+
+async function write(name: string, write: Write): Promise<void> {
+  try {
+    send({ kind: 'written', name, outcome: await stores.write(name, write) })
+  } catch (error) {
+    if (!(error instanceof HoldfastError) || error.reason === 'corrupt') throw error
+    send({ kind: 'written', name, outcome: isRejection(error) ? 'rejected' : 'failed', error: String(error) })
+  }
+}
+
+/** Asks LMDB itself for the depth of each tree. */
+async function reportTrees(): Promise<void> {
+  for (const file of readdirSync(directory, { recursive: true, encoding: 'utf8' })) {
+    if (!file.endsWith('data.mdb')) continue
+    const root = open({ path: join(directory, file, '..'), noSubdir: false, readOnly: true, maxDbs: 2000 })
+    for (const name of [...root.getKeys()].filter((key) => typeof key === 'string')) {
+      const { treeDepth } = root.openDB({ name }).getStats() as { readonly treeDepth: number }
+      send({ kind: 'tree', levels: treeDepth })
+    }
+    await root.close()
+  }
+}
+
+const openers = {
+  'LMDB logs': () => openLogs(LmdbEnvironment.open(directory, { create })),
+  journals: () => openLogs(),
+  'file state': () => openState(new FileStateMachine(directory, { create })),
+  'LMDB state': () => openState(new LmdbStateMachine(directory, { create })),
+}
+const stores = await openers[storeKind]()
+
+for await (const line of createInterface({ input: process.stdin })) {
+  const request = JSON.parse(line) as Request
+  if (request.kind === 'recover')
+    for (const [name, history] of request.histories)
+      send({ kind: 'recovered', name, writes: await stores.recover(name, history) })
+  else if (request.kind === 'write') await Promise.all(request.writes.map((pair) => write(...pair)))
+  else {
+    await stores.close()
+    await reportTrees()
+  }
+  send({ kind: 'done' })
+}

@@ -1,0 +1,30 @@
+/** Runs a TypeScript program in a child process, on the built package. */
+import { type ChildProcess, spawn } from 'node:child_process'
+import { symlinkSync, writeFileSync } from 'node:fs'
+import { basename, join } from 'node:path'
+import { newProject, read, root, toJavaScript } from './document-examples.ts'
+import { nodeWithEdits, type SourceEdit } from './mutation.ts'
+
+export interface Program {
+  /** Descriptors 0 to 3 are pipes. The last one is free of whatever a native library prints. */
+  spawn(args: readonly string[]): ChildProcess
+}
+
+/** Compiles the files of one directory, the first of which is the program. `edits` change Holdfast's source. */
+export async function compileProgram(
+  files: readonly [string, ...string[]],
+  edits: readonly SourceEdit[] = [],
+): Promise<Program> {
+  const project = newProject()
+  symlinkSync(join(root, 'node_modules/lmdb'), join(project, 'node_modules/lmdb'))
+  const compiled = (file: string): string => join(project, `${basename(file, '.ts')}.js`)
+  for (const file of files) writeFileSync(compiled(file), toJavaScript(read(file)))
+  const { options, env } = await nodeWithEdits(edits)
+  return {
+    spawn: (args) =>
+      spawn(process.execPath, [...options, compiled(files[0]), ...args], {
+        env,
+        stdio: Array(4).fill('pipe'),
+      }),
+  }
+}

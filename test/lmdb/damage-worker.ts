@@ -1,0 +1,60 @@
+/** Opens damaged copies of an environment, and reports what each one shows. LMDB may crash this process. */
+import { cpSync, readFileSync, rmSync, writeFileSync, writeSync } from 'node:fs'
+import { join } from 'node:path'
+import { text } from 'node:stream/consumers'
+import { CorruptionError, type LogStore, WriteFailedError } from 'holdfast'
+import { LmdbEnvironment, openLmdbLogIn } from 'holdfast/lmdb'
+
+/** Flips one bit, or replaces the content of a page with that of another. */
+export type Damage =
+  | { readonly bit: number }
+  | { readonly from: number; readonly to: number; readonly bytes: number }
+
+export interface Job {
+  readonly original: string
+  readonly scratch: string
+  readonly names: readonly string[]
+  readonly damages: readonly Damage[]
+}
+
+const { original, scratch, names, damages } = JSON.parse(await text(process.stdin)) as Job
+const intact = readFileSync(join(original, 'data.mdb'))
+
+function describe(log: LogStore): string {
+  const values = [log.getMeta('vote'), log.getMeta('absent'), ...log.read(log.firstIndex, log.nextIndex)]
+  return `${log.firstIndex} to ${log.nextIndex}: ${values.map((value) => value && Buffer.from(value))}`
+}
+
+/** Reads each log before and after a write, because a damaged free list shows only once a page is reused. */
+function observe(damage?: Damage): string {
+  const file = Buffer.from(intact)
+  if (damage && 'bit' in damage)
+    file[damage.bit >> 3] = (file[damage.bit >> 3] ?? 0) ^ (1 << (damage.bit & 7))
+  // The first eight bytes of a page are its own number.
+  else if (damage) intact.copy(file, damage.to + 8, damage.from + 8, damage.from + damage.bytes)
+  rmSync(join(scratch, 'data.mdb'), { force: true })
+  writeFileSync(join(scratch, 'data.mdb'), file)
+  cpSync(join(original, 'holdfast.lock'), join(scratch, 'holdfast.lock'))
+  // With `create`, a log that seems to be missing would start again without its vote.
+  using environment = LmdbEnvironment.open(scratch, { create: true })
+  const logs = names.map((name) => openLmdbLogIn(environment, name, { create: true }))
+  const seen = logs.map(describe)
+  const isIntact = expected === undefined || expected.startsWith(seen.join('\n'))
+  for (const log of isIntact ? logs : []) log.writeSync([{ kind: 'append', entries: [Buffer.from('next')] }])
+  return [...seen, ...(isIntact ? logs.map(describe) : [])].join('\n')
+}
+
+let expected: string | undefined
+expected = observe()
+for (const damage of damages) {
+  let outcome: string
+  try {
+    const found = observe(damage)
+    outcome = found === expected ? 'harmless' : `wrong: ${found}`
+  } catch (error) {
+    // A damaged page number can make the kernel refuse a write.
+    const isRefusal = error instanceof CorruptionError || error instanceof WriteFailedError
+    outcome = isRefusal ? 'refused' : `wrong error: ${error}`
+  }
+  writeSync(3, `${JSON.stringify(outcome)}\n`)
+}

@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { setImmediate as yieldToEventLoop } from 'node:timers/promises'
 import { bytesCodec } from '../../dist/src/api/holdfast.js'
-import { openLmdbLog } from '../../dist/src/api/lmdb.js'
+import { LmdbEnvironment, openLmdbLog, openLmdbLogIn } from '../../dist/src/api/lmdb.js'
 import { PaxosStorage } from '../../dist/src/api/paxos.js'
 import { RaftStorage, SnapshotStore } from '../../dist/src/api/raft.js'
 import { openFloor } from './floor.mjs'
@@ -16,7 +16,7 @@ const payload = randomBytes(4 * 2 ** 20)
 function onRaft(storage, method) {
   let applied = { index: 0, term: 0 }
   storage.attachStateMachine({ durableApplied: () => applied })
-  storage.saveSync({ hardState: { currentTerm: 1e6, votedFor: 1 } })
+  if (storage.hardState === undefined) storage.saveSync({ hardState: { currentTerm: 1e6, votedFor: 1 } })
   return {
     save(after, count, data, term) {
       const entries = []
@@ -96,6 +96,55 @@ const commands = {
   },
 }
 
+let environment
+let groupLogs
+let groupLast
+
+function openGroup(name, create) {
+  if (kind !== 'LMDB') return RaftStorage.open(join(directory, name), { create })
+  const snapshots = SnapshotStore.open(join(directory, 'snapshots', name))
+  return new RaftStorage({ log: openLmdbLogIn(environment, name, { create }), snapshots })
+}
+
+const groupCommands = {
+  open({ groups, entries }) {
+    const create = entries === 0
+    if (kind === 'LMDB') environment = LmdbEnvironment.open(join(directory, 'logs'), { create })
+    groupLogs = Array.from({ length: groups }, (_, group) => {
+      const storage = openGroup(`group-${group}`, create)
+      assert.equal(storage.durable.index, entries)
+      return onRaft(storage, 'save')
+    })
+    groupLast = entries
+  },
+  close() {
+    for (const log of groupLogs) log.close()
+    environment?.close()
+  },
+  async save({ entries, data }) {
+    // Otherwise the end of one turn and the start of the next would count as one stall.
+    await yieldToEventLoop()
+    await Promise.all(groupLogs.map((log) => log.save(groupLast, entries, data, 1)))
+    groupLast += entries
+  },
+}
+
+/** Starts a 1 ms timer. The returned function stops it, and returns its longest interval in ms. */
+function watchStalls() {
+  let [longestMs, tickedAt] = [0, performance.now()]
+  const tick = () => {
+    const now = performance.now()
+    longestMs = Math.max(longestMs, now - tickedAt)
+    tickedAt = now
+  }
+  const timer = setInterval(tick, 1)
+  return () => {
+    clearInterval(timer)
+    tick()
+    return longestMs
+  }
+}
+
 async function repeat(command, request) {
   const times = []
   let now = performance.now()
@@ -113,9 +162,12 @@ async function repeat(command, request) {
 
 for await (const line of createInterface({ input: process.stdin })) {
   const [name, ...numbers] = line.split(' ')
-  const [ms, calls, entries, bytes, writers, purgeBytes] = numbers.map(Number)
-  const request = { ms, calls, entries, data: payload.subarray(0, bytes), purgeBytes }
+  const [ms, calls, entries, bytes, writers, purgeBytes, groups] = numbers.map(Number)
+  const request = { ms, calls, entries, data: payload.subarray(0, bytes), purgeBytes, groups }
+  const command = (groups > 0 ? groupCommands : commands)[name]
+  const stopWatching = groups > 0 ? watchStalls() : undefined
   const startedAt = performance.now()
-  const times = await Promise.all(Array.from({ length: writers }, () => repeat(commands[name], request)))
-  process.stdout.write(`${JSON.stringify({ ms: performance.now() - startedAt, times: times.flat() })}\n`)
+  const times = await Promise.all(Array.from({ length: writers }, () => repeat(command, request)))
+  const reply = { ms: performance.now() - startedAt, stallMs: stopWatching?.(), times: times.flat() }
+  process.stdout.write(`${JSON.stringify(reply)}\n`)
 }

@@ -1,13 +1,17 @@
 // Compares Holdfast's logs with those of Go and Rust libraries. Each store runs in a worker process, which reads
 // one request per line:
 //
-//     open|close|save|replace|scan|get MS CALLS ENTRIES BYTES WRITERS PURGE_BYTES
+//     open|close|save|replace|scan|get MS CALLS ENTRIES BYTES WRITERS PURGE_BYTES GROUPS
 //
 // Each of its writers repeats the command until either limit, MS or CALLS, is reached. The reply is one line of
 // JSON, `{ ms, times }`, with the elapsed milliseconds in total and for each call.
+//
+// Unless GROUPS is 0, `open`, `save` and `close` apply to that many logs. `open` creates them if ENTRIES is
+// 0, and otherwise checks that each has that many entries. One call of `save` saves to all of them
+// concurrently. A Node worker adds `stallMs` to its reply, the longest stall of its event loop.
 import { execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdirSync, rmSync } from 'node:fs'
+import { mkdirSync, readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -51,6 +55,19 @@ export const stores = {
   'raft-boltdb': { program: go },
   'raft-engine': { program: rust },
 }
+
+/** The stores that run many groups, with their headings. */
+export const groupStores = {
+  LMDB: 'Holdfast, one LMDB environment',
+  save: 'Holdfast, a journal per group',
+  'raft-engine': 'raft-engine, one engine',
+  'raft-boltdb': 'raft-boltdb, a file per group',
+  'raft-wal': 'raft-wal, a directory per group',
+}
+const groupCounts = [100, 1000]
+const fillGroups = { calls: 10, entries: 100 }
+/** A journal needs the most. It keeps six open, and opens others briefly. */
+const descriptorsPerGroup = 8
 
 const chartHeadings = {
   save: 'Holdfast (async)',
@@ -126,12 +143,22 @@ class Worker {
 
   async run(
     command,
-    { ms = unlimited, calls = 1, entries = 1, bytes = 256, writers = 1, purgeBytes = 0 } = {},
+    { ms = unlimited, calls = 1, entries = 1, bytes = 256, writers = 1, purgeBytes = 0, groups = 0 } = {},
   ) {
-    this.#child.stdin.write(`${[command, ms, calls, entries, bytes, writers, purgeBytes].join(' ')}\n`)
+    this.#child.stdin.write(
+      `${[command, ms, calls, entries, bytes, writers, purgeBytes, groups].join(' ')}\n`,
+    )
     const { value } = await this.#replies.next()
     if (value === undefined) throw new Error(`${this.name} ended during "${command}"`)
-    return JSON.parse(value)
+    const reply = JSON.parse(value)
+    // Sample it now, because a store may release memory while the others run.
+    return groups > 0 ? { ...reply, memoryMebibytes: this.#anonymousMebibytes() } : reply
+  }
+
+  /** Resident memory without the pages of mapped files, which only Linux reports. */
+  #anonymousMebibytes() {
+    if (process.platform !== 'linux') return undefined
+    return readFileSync(`/proc/${this.#child.pid}/status`, 'utf8').match(/^RssAnon:\s*(\d+)/m)[1] / 1024
   }
 
   async end() {
@@ -207,4 +234,60 @@ export async function benchLogs(root, { storeNames, workloadNames, turnSeconds, 
   for (const worker of all) await worker.end()
   print(`\nEach store had a turn to warm up, and then ${rounds} turns of up to ${turnSeconds} s.`)
   return drawChart(chartHeadings, chartRows, setup)
+}
+
+/** Node and Go raise their soft limit to the hard limit. */
+function checkDescriptorLimit(needed) {
+  const limit = Number(execFileSync('sh', ['-c', 'ulimit -Hn'], { encoding: 'utf8' }))
+  if (limit < needed)
+    throw new Error(
+      `Many groups need ${needed} file descriptors, but the limit is ${limit}: raise "ulimit -Hn"`,
+    )
+}
+
+/** Fills new logs in one process, and reopens them in another. */
+async function openFilledGroups(name, directory, groups) {
+  mkdirSync(directory)
+  const filler = new Worker(name, directory)
+  await filler.run('open', { groups, entries: 0 })
+  await filler.run('save', { groups, ...fillGroups })
+  await filler.run('close', { groups })
+  await filler.end()
+  execFileSync('sync')
+  const worker = new Worker(name, directory)
+  const { ms } = await worker.run('open', { groups, entries: fillGroups.calls * fillGroups.entries })
+  return { worker, openMs: ms }
+}
+
+/** Prints a Markdown table. Rounds have no time limit, so that all stores end with logs of equal length. */
+export async function benchGroups(root, { storeNames, saves, print }) {
+  if (!(saves > 0)) throw new Error(`Invalid --saves ${saves}: expected a positive number`)
+  checkDescriptorLimit(descriptorsPerGroup * Math.max(...groupCounts))
+  const printRow = (cells) => print(`| ${cells.join(' | ')} |`)
+  const headings = ['Groups', 'Store', 'µs per save', 'Longest stall ms', 'Open ms', 'Anonymous RSS MiB']
+  printRow(headings)
+  printRow(headings.map(() => '---'))
+  for (const groups of groupCounts) {
+    const opened = []
+    for (const name of Object.keys(groupStores).filter((name) => storeNames.includes(name)))
+      opened.push(await openFilledGroups(name, join(root, `groups-${name}`), groups))
+    const workers = opened.map(({ worker }) => worker)
+    const turns = await measure(workers, 'save', { groups, entries: 10, calls: Math.ceil(saves / groups) })
+    for (const { worker, openMs } of opened) {
+      const replies = turns.get(worker.name)
+      const stalls = replies.flatMap(({ stallMs }) => stallMs ?? [])
+      const figures = [
+        meanMicroseconds(replies) / groups,
+        stalls.length > 0 ? Math.max(...stalls) : undefined,
+        openMs,
+        replies.at(-1).memoryMebibytes,
+      ]
+      const cells = figures.map((figure) => (figure === undefined ? '' : formatFigure(figure)))
+      printRow([formatFigure(groups), groupStores[worker.name], ...cells])
+      await worker.run('close', { groups })
+      await worker.end()
+      rmSync(worker.directory, { recursive: true, maxRetries: 5 })
+    }
+  }
+  print(`\nEach store had a round to warm up, and then ${rounds} rounds of ${formatFigure(saves)} saves.`)
 }

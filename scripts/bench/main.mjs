@@ -7,7 +7,7 @@ import { parseArgs } from 'node:util'
 import { benchCatchUp } from './catch-up.mjs'
 import { benchCluster, libraries, loads } from './cluster.mjs'
 import { benchFootprint } from './footprint.mjs'
-import { benchLogs, stores, workloads } from './logs.mjs'
+import { benchGroups, benchLogs, groupStores, stores, workloads } from './logs.mjs'
 import { publish } from './publish.mjs'
 
 const parts = {
@@ -19,6 +19,7 @@ const parts = {
       setup,
       print,
     }),
+  groups: () => benchGroups(root, { storeNames: options.store, saves: Number(options.saves), print }),
   footprint: () => benchFootprint(root, { print }),
   cluster: () =>
     benchCluster(root, {
@@ -36,6 +37,7 @@ const { values: options } = parseArgs({
     store: { type: 'string', multiple: true, default: Object.keys(stores) },
     workload: { type: 'string', multiple: true, default: Object.keys(workloads) },
     turn: { type: 'string', default: '0.7' },
+    saves: { type: 'string', default: '5000' },
     mebibytes: { type: 'string', default: '1024' },
     part: { type: 'string', multiple: true, default: Object.keys(parts) },
     load: { type: 'string', multiple: true, default: Object.keys(loads) },
@@ -50,8 +52,10 @@ if (options.help) {
   --directory DIR      a directory on the disk to measure (default: the temporary directory)
   --part NAME          ${Object.keys(parts).join(', ')}; repeatable (default: all)
   --store NAME         logs: ${Object.keys(stores).join(', ')}; repeatable
+                       groups: ${Object.keys(groupStores).join(', ')}
   --workload NAME      logs: ${Object.keys(workloads).join(', ')}; repeatable
   --turn N             logs: seconds for each turn of a store (default 0.7)
+  --saves N            groups: saves of all groups together in each round (default 5,000)
   --load NAME          cluster: ${Object.keys(loads).join(', ')}; repeatable
   --library NAME       cluster: ${Object.keys(libraries).join(', ')}; repeatable
   --warm-up N          cluster: seconds of load before the steady rounds (default 15)

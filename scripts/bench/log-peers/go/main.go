@@ -38,7 +38,7 @@ func must[T any](value T, err error) T {
 var payload = make([]byte, 1<<20)
 
 type request struct {
-	ms, calls, entries, bytes, writers, purgeBytes uint64
+	ms, calls, entries, bytes, writers, purgeBytes, groups uint64
 }
 
 // Exactly one of store and etcd is set.
@@ -50,11 +50,11 @@ type log struct {
 	last, term, purgeIndex, unpurgedBytes uint64
 }
 
-func open(kind, directory string) *log {
+func open(kind, directory string, segmentBytes int) *log {
 	l := &log{directory: directory, term: 1}
 	switch kind {
 	case "raft-wal":
-		store := must(raftwal.Open(directory))
+		store := must(raftwal.Open(directory, raftwal.WithSegmentSize(segmentBytes)))
 		l.store, l.close = store, store.Close
 	case "raft-boltdb":
 		options := &bbolt.Options{FreelistType: bbolt.FreelistMapType}
@@ -162,6 +162,35 @@ func (l *log) replace(r request) {
 	l.save(1, r)
 }
 
+// raft-wal preallocates each segment, so its default of 64 MiB would take 62.5 GiB for 1,000 groups.
+const groupSegmentBytes = 4 << 20
+
+// Runs a command on every log, with a goroutine for each, and waits for all of them.
+func runOnGroups(logs []*log, command string, r request) {
+	var groups sync.WaitGroup
+	for group := range logs {
+		groups.Add(1)
+		go func() {
+			defer groups.Done()
+			switch command {
+			case "open":
+				directory := filepath.Join(os.Args[2], fmt.Sprint("group-", group))
+				check(os.MkdirAll(directory, 0o700))
+				l := open(os.Args[1], directory, groupSegmentBytes)
+				if l.last = must(l.store.LastIndex()); l.last != r.entries {
+					panic(fmt.Sprintf("expected %d entries, found %d", r.entries, l.last))
+				}
+				logs[group] = l
+			case "save":
+				logs[group].save(r.entries, r)
+			case "close":
+				check(logs[group].close())
+			}
+		}()
+	}
+	groups.Wait()
+}
+
 func since(t time.Time) float64 { return float64(time.Since(t)) / 1e6 }
 
 func repeat(r request, call func()) (times []float64) {
@@ -176,13 +205,14 @@ func repeat(r request, call func()) (times []float64) {
 func main() {
 	rand.Read(payload)
 	var l *log
+	var groupLogs []*log
 	random, position := uint64(1), uint64(0)
 	for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
 		command, numbers, _ := strings.Cut(lines.Text(), " ")
 		var r request
-		must(fmt.Sscan(numbers, &r.ms, &r.calls, &r.entries, &r.bytes, &r.writers, &r.purgeBytes))
+		must(fmt.Sscan(numbers, &r.ms, &r.calls, &r.entries, &r.bytes, &r.writers, &r.purgeBytes, &r.groups))
 		call := map[string]func(){
-			"open":    func() { l = open(os.Args[1], os.Args[2]) },
+			"open":    func() { l = open(os.Args[1], os.Args[2], raftwal.DefaultSegmentSize) },
 			"close":   func() { check(l.close()) },
 			"save":    func() { l.save(r.entries, r) },
 			"replace": func() { l.replace(r) },
@@ -195,6 +225,12 @@ func main() {
 				l.read(1+random%l.last, r)
 			},
 		}[command]
+		if r.groups > 0 {
+			if command == "open" {
+				groupLogs = make([]*log, r.groups)
+			}
+			call = func() { runOnGroups(groupLogs, command, r) }
+		}
 		var times []float64
 		began := time.Now()
 		if r.writers > 1 {

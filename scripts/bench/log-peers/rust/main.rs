@@ -21,6 +21,7 @@ struct Request<'a> {
     data: &'a [u8],
     writers: u64,
     purge_bytes: u64,
+    groups: u64,
 }
 
 struct Log {
@@ -31,7 +32,7 @@ struct Log {
 }
 
 impl Log {
-    fn open() -> Log {
+    fn open(request: &Request) -> Log {
         // The other stores do not compress either. The sizes let it recycle files in a log this short.
         let config = Config {
             dir: std::env::args().nth(2).unwrap(),
@@ -40,9 +41,13 @@ impl Log {
             purge_threshold: ReadableSize::mb(160),
             ..Default::default()
         };
+        let engine = Engine::open(config).unwrap();
+        for group in GROUP..GROUP + request.groups {
+            assert_eq!(engine.last_index(group).unwrap_or(0), request.entries);
+        }
         Log {
-            engine: Engine::open(config).unwrap(),
-            last: 0,
+            last: engine.last_index(GROUP).unwrap_or(0),
+            engine,
             purge_index: 0,
             unpurged_bytes: 0,
         }
@@ -58,9 +63,12 @@ impl Log {
             value: [&index.to_le_bytes(), &1u64.to_le_bytes(), request.data].concat(),
             ..Default::default()
         };
-        let entries: Vec<_> = (self.last + 1..=self.last + count).map(entry).collect();
+        // Each group is a region, and all of them share one synced batch.
         let mut batch = LogBatch::default();
-        batch.add_entries::<Entries>(GROUP, &entries).unwrap();
+        for group in GROUP..GROUP + request.groups.max(1) {
+            let entries: Vec<_> = (self.last + 1..=self.last + count).map(entry).collect();
+            batch.add_entries::<Entries>(group, &entries).unwrap();
+        }
         self.engine.write(&mut batch, true).unwrap();
         self.last += count;
         self.unpurged_bytes += count * request.data.len() as u64;
@@ -136,10 +144,11 @@ fn main() {
             data: &payload[..number() as usize],
             writers: number(),
             purge_bytes: number(),
+            groups: number(),
         };
         let began = Instant::now();
         let times = match (command, &mut opened) {
-            ("open", _) => repeat(request, || opened = Some(Log::open())),
+            ("open", _) => repeat(request, || opened = Some(Log::open(request))),
             ("close", _) => repeat(request, || opened = None),
             ("save", Some(log)) if request.writers > 1 => log.save_concurrently(request),
             ("save", Some(log)) => repeat(request, || log.save(request.entries, request)),

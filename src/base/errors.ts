@@ -342,7 +342,7 @@ export class WriteFailedError extends HoldfastError {
     const causeMessage = messageOf(context.cause)
     const outcome = context.inDoubt
       ? 'the write may or may not be on disk, so the store is poisoned. Close and reopen it, then check its contents'
-      : `nothing was written${remedies[context.reason] ?? ' and the store remains usable'}`
+      : `this write had no effect${remedies[context.reason] ?? ' and the store remains usable'}`
     const action = context.operation === 'open' ? 'open log' : `${context.operation} on log`
     super(`Cannot ${action} "${context.log}" (${context.reason}: ${causeMessage}): ${outcome}`, {
       cause: context.cause,

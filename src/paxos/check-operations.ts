@@ -8,7 +8,7 @@
  * 4. A decided entry is never replaced.
  * 5. A decided stop sign stays the end of the log, unless the same write promises a round of a later configuration.
  * 6. The compacted index never decreases. It passes the decided index only together with a snapshot.
- * 7. Only compacted entries are trimmed, and their snapshot is replaced only together with the compacted index.
+ * 7. Only decided or compacted entries are trimmed. See snapshot-pairing.ts for how their snapshot is replaced.
  */
 import { InvalidArgumentError } from '../base/index.ts'
 import { type Ballot, compareBallots, formatBallot } from './ballot.ts'
@@ -129,27 +129,19 @@ function checkDecided(stored: StoredPaxos, ops: Ops, decidedIdx: number, nextInd
 function checkCompaction(stored: StoredPaxos, ops: Ops, compactedIdx: number, decidedIdx: number): void {
   const { log } = stored
   for (const op of ops)
-    if (op.kind === 'trim' && op.upTo > compactedIdx)
+    if (op.kind === 'trim' && op.upTo > Math.max(compactedIdx, decidedIdx))
       throw new InvalidArgumentError(
         'upTo',
-        `Cannot trim log "${log}" up to index ${op.upTo}: its compacted index is ${compactedIdx}. ` +
-          'Set the compacted index first, or in the same writeAtomically() call',
+        `Cannot trim log "${log}" up to index ${op.upTo}: its decided index is ${decidedIdx}, and its compacted index ${compactedIdx}. ` +
+          "Trim only decided entries, or store a leader's snapshot in the same writeAtomically() call",
       )
-  const snapshotOp = ops.findLast((op) => op.kind === 'setSnapshot')
-  const storesSnapshot = snapshotOp?.snapshot !== undefined
+  const storesSnapshot = ops.findLast((op) => op.kind === 'setSnapshot')?.snapshot !== undefined
   if (storesSnapshot && ops.some((op) => op.kind === 'setCompactedIdx')) return
   if (compactedIdx > Math.max(stored.compactedIdx, decidedIdx))
     throw new InvalidArgumentError(
       'index',
       `Cannot compact log "${log}" up to index ${compactedIdx}: its decided index is ${decidedIdx}. ` +
         "Compact only decided entries, or store a leader's snapshot in the same writeAtomically() call",
-    )
-  // A snapshot is opaque, so only its index shows that it is not an older one.
-  if (snapshotOp !== undefined && compactedIdx > 0 && stored.hasSnapshot())
-    throw new InvalidArgumentError(
-      'snapshot',
-      `Cannot ${storesSnapshot ? 'replace' : 'clear'} the snapshot of log "${log}": it stands for the entries before index ${compactedIdx}. ` +
-        'Store a newer snapshot and its compacted index in one writeAtomically() call',
     )
 }
 

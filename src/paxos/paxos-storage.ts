@@ -8,6 +8,8 @@ import { join } from 'node:path'
 import { type FailpointRegistry, paxosAtomicWriteName, paxosOperationNames } from '../../failpoints/index.ts'
 import type { StoreObserver } from '../base/index.ts'
 import {
+  CompactedError,
+  checkBoolean,
   checkDirectory,
   checkFields,
   checkIndex,
@@ -34,6 +36,7 @@ import { describeTermlessLog, SnapshotStore } from '../snapshots/index.ts'
 import { type Ballot, decodeBallot, encodeBallot } from './ballot.ts'
 import { checkOperations, type StoredPaxos } from './check-operations.ts'
 import { isDeferred, mayInstallSnapshot, opFields, type PaxosOp } from './operations.ts'
+import { type PairedWrite, SnapshotPairing } from './snapshot-pairing.ts'
 import { decodeStopSign, encodeStopSign, type StopSign } from './stop-sign.ts'
 
 /** The codecs and instrumentation of {@link PaxosStorage}. */
@@ -42,6 +45,11 @@ export interface PaxosStorageOptions<T, S> {
   readonly entryCodec?: Codec<T> | undefined
   /** Codec for snapshots. Once one is stored, a codec with another name is refused. Default: CBOR. */
   readonly snapshotCodec?: Codec<S> | undefined
+  /**
+   * Whether to refuse calls that would lose decided data or break a promise. If false, the storage records whatever
+   * it is told, and `getSuffix` skips trimmed entries, as in tsoracle-paxos-toolkit. Default: true.
+   */
+  readonly strict?: boolean | undefined
   readonly failpoints?: FailpointRegistry | undefined
   /** Observer for writes that fail before reaching the log store, which reports all other writes itself. */
   readonly observer?: StoreObserver | undefined
@@ -68,7 +76,7 @@ export const paxosMetaKeys = {
  *
  * Writes marked as deferred are visible immediately and durable after the next commit or flush. A failed
  * write changes nothing, unless its error is marked `inDoubt`. Methods may throw:
- * - `InvalidArgumentError` if a write violates Paxos: it lowers the promise, decided index or compacted index,
+ * - `InvalidArgumentError` if a write violates Paxos, unless `strict` is false: it lowers the promise, decided index or compacted index,
  *   accepts in another round than the promised one, decides what was not accepted, replaces what is decided, or
  *   gives up entries that are neither decided nor covered by a snapshot.
  * - `ClosedError` after `close()`.
@@ -82,9 +90,11 @@ export class PaxosStorage<T, S = unknown> {
   readonly #engineLog: EngineLog
   readonly #entryCodec: StoredCodec<T>
   readonly #snapshotCodec: StoredCodec<S>
+  /** Present only in strict mode. */
+  readonly #pairing: SnapshotPairing | undefined
   #snapshots: SnapshotStore | undefined
   /** The running `batch()` callback, with the error of its first failed write. */
-  #batch: { failure?: { readonly error: unknown } } | undefined
+  #batch: { hasWritten?: true; failure?: { readonly error: unknown } } | undefined
   /** Whether a snapshot may still be deferred. An engine acknowledges it like entries. */
   #hasDeferredSnapshot = false
 
@@ -95,18 +105,21 @@ export class PaxosStorage<T, S = unknown> {
    *   option is unknown or invalid.
    */
   constructor(log: LogStore, options: PaxosStorageOptions<T, S> = {}) {
-    checkStoreOptions(options, ['entryCodec', 'snapshotCodec', 'failpoints', 'observer'])
+    checkStoreOptions(options, ['entryCodec', 'snapshotCodec', 'strict', 'failpoints', 'observer'])
     const {
       entryCodec = createTransientCborCodec<T>(),
       snapshotCodec = createTransientCborCodec<S>(),
+      strict = true,
       failpoints,
       observer,
     } = options
+    checkBoolean('strict', strict)
     this.#log = log
     this.#engineLog = new EngineLog(log, { failpoints, observer, sites: paxosEngineSites })
     assertOwnLog(log, 'Paxos')
     this.#entryCodec = new StoredCodec(log, paxosMetaKeys.entryCodec, 'entryCodec', entryCodec)
     this.#snapshotCodec = new StoredCodec(log, paxosMetaKeys.snapshotCodec, 'snapshotCodec', snapshotCodec)
+    this.#pairing = strict ? new SnapshotPairing(log) : undefined
   }
 
   /**
@@ -120,14 +133,15 @@ export class PaxosStorage<T, S = unknown> {
     options: OpenPaxosStorageOptions<T, S> = {},
   ): PaxosStorage<T, S> {
     checkDirectory(directory)
-    checkStoreOptions(options, [...openLogOptionNames, 'entryCodec', 'snapshotCodec'])
-    const { entryCodec, snapshotCodec, ...logOptions } = options
+    checkStoreOptions(options, [...openLogOptionNames, 'entryCodec', 'snapshotCodec', 'strict'])
+    const { entryCodec, snapshotCodec, strict = true, ...logOptions } = options
+    checkBoolean('strict', strict)
     if (entryCodec !== undefined) checkCodec('entryCodec', entryCodec)
     if (snapshotCodec !== undefined) checkCodec('snapshotCodec', snapshotCodec)
     const { name = 'log', failpoints, observer, fileSystem } = options
     const log = openLog(directory, logOptions)
     try {
-      const storage = new PaxosStorage(log, { entryCodec, snapshotCodec, failpoints, observer })
+      const storage = new PaxosStorage(log, { entryCodec, snapshotCodec, strict, failpoints, observer })
       storage.#snapshots = SnapshotStore.open(join(directory, 'snapshots'), {
         name,
         failpoints,
@@ -229,10 +243,22 @@ export class PaxosStorage<T, S = unknown> {
     return this.#log.read(from, to).map((bytes, offset) => this.#decodeEntry(from + offset, bytes))
   }
 
-  /** Returns all retained entries at or above `from`. */
+  /**
+   * Returns the entries from index `from` to the end of the log.
+   *
+   * @throws {CompactedError} If some of them are trimmed, or only a snapshot has them. An engine would send the
+   *   others under the wrong indexes. If `strict` is false, they are returned instead.
+   */
   getSuffix(from: number): T[] {
     this.#engineLog.assertReadable(from)
-    return Array.from(this.#log.entries(from), ({ index, value }) => this.#decodeEntry(index, value))
+    const entries = Array.from(this.#log.entries(from), ({ index, value }) => this.#decodeEntry(index, value))
+    const { name, firstIndex, compactedIndex, nextIndex } = this.#log
+    if (this.#pairing === undefined || from + entries.length >= nextIndex) return entries
+    throw new CompactedError(
+      { index: from, firstIndex, compactedIndex },
+      `Cannot read the suffix from index ${from} of log "${name}": entries before index ${Math.max(firstIndex, compactedIndex)} are missing. ` +
+        'Send a snapshot instead, or trim only what every node has decided',
+    )
   }
 
   /**
@@ -243,10 +269,7 @@ export class PaxosStorage<T, S = unknown> {
     return this.#log.nextIndex - this.#log.compactedIndex
   }
 
-  /**
-   * Removes the entries below `upTo`. Deferred. Set the compacted index to `upTo` first, or in the same
-   * {@link writeAtomically} call.
-   */
+  /** Removes the entries below `upTo`, which must be decided or compacted. Deferred. */
   trim(upTo: number): void {
     this.#writeOne({ kind: 'trim', upTo })
   }
@@ -265,8 +288,9 @@ export class PaxosStorage<T, S = unknown> {
   }
 
   /**
-   * Stores the snapshot of the entries below the compacted index. `undefined` clears it. Deferred. Once a snapshot
-   * stands for compacted entries, only a {@link writeAtomically} call that sets the compacted index can replace it.
+   * Stores the snapshot of the entries below the compacted index. `undefined` clears it. Deferred. If the stored one
+   * stands for compacted entries, a new one takes effect only with its index: at once if the compaction has
+   * moved since, and otherwise with the next `setCompactedIdx` or `trim`. Until then, a crash or `close()` drops it.
    */
   setSnapshot(snapshot: S | undefined): void {
     this.#writeOne({ kind: 'setSnapshot', snapshot })
@@ -384,27 +408,35 @@ export class PaxosStorage<T, S = unknown> {
     const batch = this.#batch
     const durability = ops.every(isDeferred) ? 'deferred' : batch === undefined ? 'blocking' : 'background'
     try {
-      const logOps = this.#toLogOps(operation, ops)
+      const { logOps, accepted } = this.#prepare(operation, ops)
       const parts =
         operation === paxosAtomicWriteName
           ? [...new Set(ops.map(({ kind }) => paxosOperationNames[kind]))]
           : undefined
       this.#engineLog.write(operation, durability, logOps, parts)
-      this.#hasDeferredSnapshot ||= durability === 'deferred' && mayInstallSnapshot(ops)
+      accepted()
+      if (batch !== undefined) batch.hasWritten = true
+      this.#hasDeferredSnapshot ||=
+        durability === 'deferred' && (mayInstallSnapshot(ops) || logOps.some(setsSnapshot))
     } catch (error) {
+      if (batch?.hasWritten && error instanceof WriteFailedError && !error.inDoubt)
+        error.message += '. The earlier writes of this batch are kept'
       // The engine may swallow the error, or wrap it in one of its own.
       if (batch !== undefined) batch.failure ??= { error }
       throw error
     }
   }
 
-  #toLogOps(operation: string, ops: readonly PaxosOp<T, S>[]): LogOp[] {
+  #prepare(operation: string, ops: readonly PaxosOp<T, S>[]): PairedWrite {
     try {
-      const translated = ops.flatMap((op) => this.#translate(op))
+      const translated = ops.map((op) => this.#translate(op))
       for (const op of ops) checkFields('ops', op, opFields[op.kind])
-      checkOperations(this.#stored(), ops)
-      return translated
+      if (this.#pairing === undefined) return { logOps: translated.flat(), accepted: () => undefined }
+      const stored = this.#stored()
+      checkOperations(stored, ops)
+      return this.#pairing.pair(stored, ops, translated)
     } catch (error) {
+      if (error instanceof InvalidArgumentError) this.#pairing?.refused(ops)
       throw this.#engineLog.reportRejection(operation, error)
     }
   }
@@ -504,6 +536,10 @@ export class PaxosStorage<T, S = unknown> {
 
 function setMeta(key: string, value: Uint8Array | undefined): LogOp {
   return value === undefined ? { kind: 'deleteMeta', key } : { kind: 'setMeta', key, value }
+}
+
+function setsSnapshot(op: LogOp): boolean {
+  return op.kind === 'setMeta' && op.key === paxosMetaKeys.snapshot
 }
 
 function encodeIndex(index: number): Uint8Array {

@@ -1,9 +1,11 @@
-import { expect, test } from 'vitest'
+import { describe, expect, test } from 'vitest'
 import { FailpointRegistry } from '../../failpoints/index.ts'
 import { type Ballot, compareBallots, type PaxosOp, PaxosStorage, zeroBallot } from '../../src/api/paxos.ts'
-import { InvalidArgumentError } from '../../src/base/index.ts'
-import { type LogStore, MemoryLog } from '../../src/log/index.ts'
+import { CompactedError, InvalidArgumentError } from '../../src/base/index.ts'
+import { type LogStore, MemoryLog, openLog } from '../../src/log/index.ts'
+import { openLmdbLog } from '../../src/log/lmdb-log/index.ts'
 import { MemoryNode } from '../raft/fixtures.ts'
+import { fastDirectory } from '../temporary-directory.ts'
 
 const round = (n: number): Ballot => ({ configId: 1, n, priority: 0, pid: 1 })
 const stopsign = { nextConfig: { configurationId: 2, nodes: [1, 2] } }
@@ -101,7 +103,7 @@ test.each<[string, before: Op[], refused: Op[], RegExp]>([
     [{ kind: 'setCompactedIdx', index: 4 }],
     /decided index is 3/,
   ],
-  ['trimming past the compacted index', snapshotAt(2), [{ kind: 'trim', upTo: 3 }], /compacted index is 2/],
+  ['trimming undecided entries', snapshotAt(2), [{ kind: 'trim', upTo: 4 }], /decided index is 3/],
   [
     'accepting below the promise',
     [{ kind: 'setPromise', ballot: round(4) }],
@@ -124,7 +126,12 @@ test.each<[string, before: Op[], refused: Op[], RegExp]>([
 ])('refuses %s', (_, before, refused, message) => {
   const storage = storageWith()
   storage.writeAtomically(before)
-  const read = () => [storage.nextIndex, storage.getSnapshot(), storage.getSuffix(0), storage.getStopsign()]
+  const read = () => [
+    storage.nextIndex,
+    storage.getSnapshot(),
+    [...storage.logStore.entries()],
+    storage.getStopsign(),
+  ]
   const expected = read()
   expect(() => storage.writeAtomically(refused)).toThrow(message)
   expect(read()).toEqual(expected)
@@ -146,6 +153,67 @@ test('accepts what OmniPaxos writes after a decided stop sign: a synchronization
   ])
   storage.writeAtomically(snapshotAt(5).reverse())
   expect([storage.nextIndex, storage.getLogLen(), storage.getDecidedIdx()]).toEqual([5, 0, 6])
+})
+
+test('getSuffix() returns no entry in place of one that is trimmed, or was never stored', () => {
+  const storage = storageWith()
+  storage.trim(3)
+  expect(() => storage.getSuffix(2)).toThrow(CompactedError)
+  expect(storage.getSuffix(3)).toEqual(['d', 'e'])
+  storage.writeAtomically([...snapshotAt(8).slice(0, 2), { kind: 'appendEntry', entry: 'i' }])
+  expect(() => storage.getSuffix(3)).toThrow(CompactedError)
+  expect([8, 9, 10].map((from) => storage.getSuffix(from))).toEqual([['i'], [], []])
+})
+
+describe.each([openLog, openLmdbLog])('without strict, on %o', (open) => {
+  type Storage = PaxosStorage<number>
+  const compact = (index: number): PaxosOp<number, unknown>[] => [
+    { kind: 'trim', upTo: index },
+    { kind: 'setCompactedIdx', index },
+  ]
+  const four = { kind: 'appendEntries', entries: [0, 1, 2, 3] } as const
+
+  test.each<[string, PaxosOp<number, unknown>[], (storage: Storage) => unknown, unknown]>([
+    [
+      'a round without a promise',
+      [{ kind: 'setAcceptedRound', ballot: round(7) }],
+      (s) => s.getAcceptedRound(),
+      round(7),
+    ],
+    [
+      'a lower promise',
+      [2, 1].map((n) => ({ kind: 'setPromise', ballot: round(n) })),
+      (s) => s.getPromise(),
+      round(1),
+    ],
+    ['a decided index past the end', [{ kind: 'setDecidedIdx', index: 42 }], (s) => s.getDecidedIdx(), 42],
+    [
+      'a compacted index past the end',
+      [four, { kind: 'setCompactedIdx', index: 10 }, four],
+      (s) => s.getEntries(10, 12),
+      [0, 1],
+    ],
+    [
+      'a trim of undecided entries',
+      [four, ...compact(2)],
+      (s) => [s.getLogLen(), s.getSuffix(0)],
+      [2, [2, 3]],
+    ],
+    ['an append after a full trim', [four, ...compact(4), four], (s) => s.getEntries(4, 5), [0]],
+    [
+      'any snapshot',
+      [four, { kind: 'setSnapshot', snapshot: 3 }, ...compact(3), { kind: 'setSnapshot', snapshot: 1 }],
+      (s) => s.getSnapshot(),
+      1,
+    ],
+  ])('records %s', (_, ops, read, expected) => {
+    const directory = fastDirectory()
+    for (const create of [true, false]) {
+      using storage: Storage = new PaxosStorage(open(directory, { create }), { strict: false })
+      for (const op of create ? ops : []) storage.writeAtomically([op])
+      expect(read(storage)).toEqual(expected)
+    }
+  })
 })
 
 test('ballots sort by configuration first, after the zero ballot', () => {
@@ -210,6 +278,7 @@ test('batch() stops at the first failed write and rejects with its error', async
     }
   })
   await expect(batched).rejects.toMatchObject({ code: 'HOLDFAST_WRITE_FAILED', reason: 'read_only' })
+  await expect(batched).rejects.toThrow(/this write had no effect.* earlier writes of this batch are kept/)
   expect(entries).toEqual(['f'])
   expect(storage.getSuffix(5)).toEqual(['f'])
 })

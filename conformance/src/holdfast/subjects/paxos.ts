@@ -24,6 +24,7 @@ import {
   applyOps,
   emptyModelLog,
   type ModelLog,
+  modelFirstIndex,
   modelNextIndex,
   movesAppend,
   type Op,
@@ -73,7 +74,7 @@ function nextWrites(log: ModelLog, draw: Draw, stepId: number): Write[] {
     case 'compact':
       return [{ kind: 'setCompactedIdx', index: around(log.floor, decided) }]
     case 'trim':
-      return [{ kind: 'trim', upTo: around(log.floor, log.floor) }]
+      return [{ kind: 'trim', upTo: around(log.floor, decided) }]
     case 'install':
       return snapshotAt(around(log.floor, next + 2), valueName(draw, stepId, 8))
     case 'snapshot':
@@ -83,6 +84,29 @@ function nextWrites(log: ModelLog, draw: Draw, stepId: number): Write[] {
       return [{ kind: 'setStopsign', stopsign: draw.below(3) === 2 ? undefined : { nextConfig } }]
     }
   }
+}
+
+const isCompacted = (log: ModelLog): boolean => log.floor > 0 || modelFirstIndex(log) > 0
+
+function movesCompaction(log: ModelLog, writes: readonly Write[]): boolean {
+  return writes.some(
+    (write) =>
+      write.kind === 'setCompactedIdx' ||
+      (write.kind === 'trim' && write.upTo > modelFirstIndex(log) && write.upTo >= log.floor),
+  )
+}
+
+/**
+ * Adds the index to a snapshot that replaces a needed one. The storage would otherwise hold it in memory until a
+ * later call, which is not a state of the log. `test/model/paxos-compaction.model.ts` covers those orders.
+ */
+function withIndex(log: ModelLog, writes: readonly Write[]): readonly Write[] {
+  const isHeld =
+    writes.findLast((write) => write.kind === 'setSnapshot')?.snapshot !== undefined &&
+    'snapshot' in log.meta &&
+    (isCompacted(log) || movesCompaction(log, writes)) &&
+    !writes.some(({ kind }) => kind === 'setCompactedIdx')
+  return isHeld ? [...writes, { kind: 'setCompactedIdx', index: log.floor }] : writes
 }
 
 const snapshotAt = (index: number, snapshot: string): Write[] => [
@@ -103,7 +127,7 @@ function keepsInvariants(before: ModelLog, writes: readonly Write[], after: Mode
   let { floor } = before
   for (const write of writes) {
     if (write.kind === 'appendOnPrefix' && write.from < Math.min(decided, next)) return false
-    if (write.kind === 'trim' && write.upTo > after.floor) return false
+    if (write.kind === 'trim' && write.upTo > Math.max(after.floor, decidedOf(after))) return false
     if (write.kind !== 'setCompactedIdx') continue
     if (write.index < floor) return false
     floor = write.index
@@ -119,7 +143,7 @@ function keepsInvariants(before: ModelLog, writes: readonly Write[], after: Mode
     !has('setSnapshot') ||
       (hasSnapshot && has('setCompactedIdx')) ||
       before.meta['snapshot'] === undefined ||
-      after.floor === 0,
+      !(isCompacted(before) || movesCompaction(before, writes)),
   ].every(Boolean)
 }
 
@@ -185,7 +209,7 @@ export const paxosModel: Model<ModelLog, Call> = {
       flush: 1,
     })
     if (kind === 'one') {
-      const ops = nextWrites(log, draw, stepId)
+      const ops = withIndex(log, nextWrites(log, draw, stepId))
       return ops.length === 1 ? (ops[0] as Write) : { kind: 'writeAtomically', ops }
     }
     if (kind === 'flush') return { kind }
@@ -200,15 +224,18 @@ export const paxosModel: Model<ModelLog, Call> = {
       ops.push(...nextWrites(typeof after === 'string' ? log : after, draw, stepId * 10 + remaining))
     }
     // Avoid invalid batches, because an engine is discarded once a call in its batch is rejected.
-    if (kind === 'batch' && typeof applyEach(log, ops) === 'string') return { kind: 'writeAtomically', ops }
-    return { kind, ops }
+    if (kind === 'batch' && typeof applyEach(log, ops) !== 'string') return { kind, ops }
+    return { kind: 'writeAtomically', ops: withIndex(log, ops) }
   },
   apply(log, call): Transition<ModelLog> {
     const read = (returned: unknown) => ({ state: log, result: { returned }, isDurable: false })
     if (call.kind === 'flush') return { ...read(undefined), isDurable: true }
     if (call.kind === 'getEntries') return read(readLog(log, call.from, call.to))
-    if (call.kind === 'getSuffix')
-      return read(log.entries.filter(({ index }) => index >= call.from).map(({ value }) => value))
+    if (call.kind === 'getSuffix') {
+      const suffix = log.entries.filter(({ index }) => index >= call.from).map(({ value }) => value)
+      if (call.from + suffix.length >= modelNextIndex(log)) return read(suffix)
+      return { state: log, result: { threw: 'CompactedError' }, isDurable: false }
+    }
     const writes = 'ops' in call ? call.ops : [call]
     const state = call.kind === 'batch' ? applyEach(log, writes) : applyWrites(log, writes)
     // A write that the log rejects may also break an invariant, which is checked first.

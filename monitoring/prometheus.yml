@@ -7,7 +7,8 @@ rule_files:
   - storage.rules.yml
   - cluster.rules.yml # Needed only for holdfast/cluster.
 scrape_configs:
-  # List the address at which each process serves its metrics. Use one job per cluster.
+  # List the address at which each process serves its metrics. Use one job per cluster, and start its
+  # name with "holdfast", so that a process that never came up raises an alert too.
   - job_name: holdfast
     static_configs:
       - targets: ["10.0.0.1:9464", "10.0.0.2:9464", "10.0.0.3:9464"]

@@ -61,16 +61,17 @@ groups:
           description: A commit has taken over 10 seconds, or no committed entry has been applied for 5 minutes.
           runbook_url: docs/metrics.md#holdfaststalled
 
+      # A target that never came up has no series of ours, so only the name of its job identifies it.
       - alert: HoldfastUnreachable
         expr: |
-          up == 0 and on (job, instance) max_over_time(holdfast_start_time_seconds[1d])
+          (up{job=~"holdfast.*"} == 0 or (up == 0 and on (job, instance) max_over_time(holdfast_start_time_seconds[1d])))
           unless on (job, instance) ALERTS{alertname="HoldfastStoreFailing"}
         for: 1m
         labels:
           severity: critical
         annotations:
           summary: The Holdfast process on {{ $labels.instance }} is not responding
-          description: The process has exited, or its event loop is blocked on disk I/O.
+          description: The process has not started or has exited, or its event loop is blocked on disk I/O.
           runbook_url: docs/metrics.md#holdfastunreachable
 
       - alert: HoldfastRestarting

@@ -246,6 +246,17 @@ tests:
             value: 1
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 25h
+  - name: fires for a target of a holdfast job that never came up
+    interval: 1m
+    input_series:
+      - series: 'up{job="holdfast-orders", instance="a:1"}'
+        values: 0x1500
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 25h
+        exp_samples:
+          - labels: '{alertname="HoldfastUnreachable"}'
+            value: 1
   - name: fires for repeated restarts but not for a single one
     interval: 1m
     input_series:

@@ -2,6 +2,7 @@
  * Events that stores report. Metrics are built on {@link StoreObserver}, so that stores do not depend on a
  * metrics library.
  */
+import { hostname } from 'node:os'
 import { isThenable } from './arguments.ts'
 import {
   ClosedError,
@@ -74,6 +75,8 @@ export interface StateStats {
   readonly quotaBytes: number
   /** The total size of the state machine's files. */
   readonly sizeBytes: number
+  /** The space that is available on their file system, if known. */
+  readonly filesystemAvailBytes?: number | undefined
   readonly hasFailed: boolean
 }
 
@@ -134,7 +137,7 @@ export const proposalOutcomes = ['applied', 'not_committed', 'unknown'] as const
 export type ProposalOutcome = (typeof proposalOutcomes)[number]
 
 /** The kinds of store that report when they open and close. */
-export type StoreKind = 'log' | 'state' | 'replica' | 'member'
+export type StoreKind = 'log' | 'environment' | 'state' | 'replica' | 'member'
 
 /** A store that has opened, and a function that reads its statistics. */
 interface Opened<Store extends StoreKind, Stats> {
@@ -155,6 +158,7 @@ interface Recovered {
 /** A store has been opened and recovered. */
 export type OpenEvent =
   | (Opened<'log', LogStats> & Recovered)
+  | Opened<'environment', Pick<LogStats, 'isPoisoned'>>
   | (Opened<'state', StateStats> & Recovered)
   | Opened<'replica', ReplicaStats>
   | Opened<'member', MemberStats>
@@ -243,7 +247,7 @@ export interface StoreObserver {
   onOperation?(event: OperationEvent): void
   /**
    * Called once per failure, by the lowest store that detects it. Not called if the caller aborts, or if a
-   * call is refused because the store is locked, closed or already poisoned.
+   * call is refused because the store is closed or already poisoned.
    */
   onFailure?(event: FailureEvent): void
 }
@@ -303,8 +307,11 @@ export function reportOpenFailure(
   context: Pick<CloseEvent, 'log' | 'store' | 'readFreeBytes'>,
   error: unknown,
 ): unknown {
-  if (error instanceof LogLockedError || isStoreClosed(error)) return error
+  if (isStoreClosed(error)) return error
   reportFailure(observer, { log: context.log, store: context.store, operation: 'open', error })
+  // If this process is the owner, the store is in service, and no later open would clear its failed state.
+  const owner = error instanceof LogLockedError ? error.owner : undefined
+  if (owner?.pid === process.pid && owner.host === hostname()) return error
   notify(() => observer?.onClose?.({ ...context, hasFailed: true, wasOpening: true }))
   return error
 }

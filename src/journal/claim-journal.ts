@@ -88,7 +88,7 @@ export function assertJournalExists(
     if (found === kind) return
     throw new LogNotFoundError(
       log,
-      `No ${kind} "${log}" found in ${directory}: the directory holds a ${found}. Check the path`,
+      `No ${kind} found in ${directory}: the directory holds a ${found}. Check the path`,
     )
   }
   const isLmdb = directory.join('data.mdb').exists()
@@ -102,7 +102,7 @@ export function assertJournalExists(
   const advice = isLmdb
     ? 'the directory holds an LMDB file. Open it with `openLmdbLog` from `holdfast/lmdb`'
     : 'check that the volume is mounted. On the first start, create the store with `holdfast init` or `create: true`'
-  throw new LogNotFoundError(log, `No log "${log}" found in ${directory}: ${advice}`)
+  throw new LogNotFoundError(log, `No log found in ${directory}: ${advice}`)
 }
 
 /**

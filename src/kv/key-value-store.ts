@@ -1,6 +1,7 @@
 /** The API shared by both backends. A mutex serializes writes, and reads are synchronous. */
 import { createHash } from 'node:crypto'
 import {
+  type CloseEvent,
   CorruptionError,
   checkBoolean,
   checkOptions,
@@ -14,6 +15,7 @@ import {
   WriteFailedError,
 } from '../base/index.ts'
 import type { Codec } from '../codec/index.ts'
+import { freeBytesReader } from '../files/index.ts'
 import type { MachineDisk, MachineOwner, MachineSnapshot, StateMachine } from '../replica/index.ts'
 import type { BackendRecovery, StateBackend, StateBuilder, StateReader } from './backend.ts'
 import { type BatchCommand, checkCommandList, checkPosition } from './commands/check-batch.ts'
@@ -153,7 +155,7 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
   open(): Promise<RecoveryInfo> {
     if (this.state === 'closed') return Promise.reject(this.#lifecycle.unavailableError('open'))
     this.#opening ??= this.#open().catch((error: unknown) => {
-      throw reportOpenFailure(this.#settings.observer, { log: this.name, store: 'state' }, error)
+      throw reportOpenFailure(this.#settings.observer, this.#eventContext, error)
     })
     return this.#opening
   }
@@ -499,8 +501,13 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
     await this.#backend.close()
   }
 
+  get #eventContext(): Omit<CloseEvent, 'hasFailed'> {
+    const { absolute, fileSystem } = this.#backend.directory
+    return { log: this.name, store: 'state', readFreeBytes: freeBytesReader(absolute, fileSystem) }
+  }
+
   #markClosed(): void {
-    const { state, name: log } = this
+    const { state } = this
     const { hasFailed } = this.#writer
     this.#lifecycle.transitionTo('closed')
     this.#releaseHolds.abort()
@@ -509,7 +516,7 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
     this.#watchers.invalidate()
     for (const pin of this.#pins) pin.release()
     if (state !== 'created' && state !== 'closed')
-      notify(() => this.#settings.observer.onClose?.({ log, store: 'state', hasFailed }))
+      notify(() => this.#settings.observer.onClose?.({ ...this.#eventContext, hasFailed }))
   }
 
   #pinImage(encode: typeof encodeState): StateSnapshot {
@@ -599,6 +606,7 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
       usedBytes: bytes,
       quotaBytes: applied.quotaBytes,
       sizeBytes: this.#backend.sizeBytes(),
+      filesystemAvailBytes: this.#eventContext.readFreeBytes?.(),
       hasFailed: this.#writer.hasFailed,
     }
   }

@@ -32,8 +32,6 @@ export interface StateOnDisk {
   close(): void
 }
 
-const log = 'state'
-
 /**
  * Loads the `FileStateMachine` state in `directory` into memory.
  *
@@ -41,6 +39,7 @@ const log = 'state'
  * @throws {FormatVersionError} If a file has an unsupported format version.
  */
 export async function openFileState(directory: Path): Promise<StateOnDisk> {
+  const log = directory.absolute
   const { journal, pins } = readConsistentView(directory, (pins) => {
     const journal = findJournal(directory, { log, kind: 'state machine' })
     const { checkpoint, from } = latestRecoveryPoint(log, journal)
@@ -74,6 +73,7 @@ export async function salvageFileState(directory: Path): Promise<StateOnDisk> {
  */
 export function openLmdbState(directory: string): StateOnDisk {
   const view = LmdbView.open(directory)
+  const log = view.directory
   try {
     const tables = new LmdbTables(
       log,
@@ -99,6 +99,7 @@ export function openLmdbState(directory: string): StateOnDisk {
 }
 
 function createRecoveryContext(directory: Path) {
+  const log = directory.absolute
   return { directory, log, checkpoints: new CheckpointFiles(directory, log, undefined) }
 }
 

@@ -19,14 +19,26 @@ import {
   hitSite,
   InvalidArgumentError,
   LogLockedError,
+  notify,
   PoisonedError,
   reasonOf,
+  reportFailure,
+  reportOpenFailure,
+  type StoreObserver,
   TimeSlice,
   WriteFailedError,
   WriteGuard,
   withOpenErrors,
 } from '../base/index.ts'
-import { bestEffort, OwnerLock, Path, readLockFile, thisProcess, tryLockIfSupported } from '../files/index.ts'
+import {
+  bestEffort,
+  freeBytesReader,
+  OwnerLock,
+  Path,
+  readLockFile,
+  thisProcess,
+  tryLockIfSupported,
+} from '../files/index.ts'
 import { LmdbDatabase } from './database.ts'
 import { toCorruptionError } from './lmdb-errors.ts'
 import {
@@ -51,6 +63,8 @@ export interface LmdbEnvironmentOptions {
    * exclusive access. Default: false.
    */
   readonly allowUnlocked?: boolean | undefined
+  /** The receiver of the failures of `open`, `openDatabase` and `transact`. Each log has its own. Default: none. */
+  readonly observer?: StoreObserver | undefined
 }
 
 /** Describes a write transaction, for error reports and space accounting. */
@@ -111,6 +125,7 @@ export class LmdbEnvironment {
   readonly stamps: Stamps
   readonly #root: NativeRoot
   readonly #lock: OwnerLock
+  readonly #observer: StoreObserver | undefined
   readonly #dataFile: string
   /** Device and inode of the opened data file, used to detect its replacement. */
   readonly #identity: Stats
@@ -155,17 +170,29 @@ export class LmdbEnvironment {
    * @throws {FeatureDisabledError} If the host lacks owner locks (see `allowUnlocked`) or an lmdb binary.
    */
   static open(directory: string, options: LmdbEnvironmentOptions = {}): LmdbEnvironment {
-    checkStoreOptions(options, ['create', 'allowUnlocked'])
-    const { create = false, allowUnlocked = false } = options
+    checkStoreOptions(options, ['create', 'allowUnlocked', 'observer'])
+    const { observer } = options
     checkDirectory(directory)
     // Resolve the path now, because the working directory may change.
     const path = resolve(directory)
+    const context = { log: path, store: 'environment' } as const
+    try {
+      const environment = LmdbEnvironment.#open(path, options)
+      notify(() => observer?.onOpen?.({ ...context, stats: () => ({ isPoisoned: environment.isPoisoned }) }))
+      return environment
+    } catch (error) {
+      throw reportOpenFailure(observer, { ...context, readFreeBytes: freeBytesReader(path) }, error)
+    }
+  }
+
+  static #open(path: string, options: LmdbEnvironmentOptions): LmdbEnvironment {
+    const { create = false, allowUnlocked = false, observer } = options
     return withOpenErrors(path, () => {
       prepareDirectory(path, create)
       const lock = OwnerLock.acquire(new Path(path), { allowUnlocked })
       try {
         prepareDataFile(path, create, lock)
-        return new LmdbEnvironment(path, lock)
+        return new LmdbEnvironment(path, lock, observer)
       } catch (error) {
         lock.release()
         throw toCorruptionError(path, error)
@@ -173,7 +200,8 @@ export class LmdbEnvironment {
     })
   }
 
-  private constructor(directory: string, lock: OwnerLock) {
+  private constructor(directory: string, lock: OwnerLock, observer: StoreObserver | undefined) {
+    this.#observer = observer
     this.directory = directory
     this.#lock = lock
     this.#guard = new WriteGuard({ location: `in ${directory}`, activity: 'transactions' })
@@ -227,9 +255,12 @@ export class LmdbEnvironment {
       )
     let opened = openNamed(this.#root, name)
     if (opened === undefined && options.create) {
-      this.writeSync({ log: name, operation: 'create', bytes: bytesToWrite(0) }, () => {
-        opened = openNamed(this.#root, name, true)
-      })
+      this.#writeAndReport(
+        { log: `${this.directory}#${name}`, operation: 'create', bytes: bytesToWrite(0) },
+        () => {
+          opened = openNamed(this.#root, name, true)
+        },
+      )
     }
     if (opened === undefined) return undefined
     const beforeWrite = (bytes: number): void => {
@@ -312,12 +343,23 @@ export class LmdbEnvironment {
    *   environment is poisoned. Otherwise nothing was written.
    */
   transact(work: () => void): void {
-    this.writeSync({ log: this.directory, operation: 'transact' }, () => {
+    this.#writeAndReport({ log: this.directory, operation: 'transact' }, () => {
       this.#writtenBytes = 0
       work()
       // LMDB keeps the pages in memory until the commit.
       this.#preallocator.require(this.#writtenBytes, false)
     })
+  }
+
+  /** Like {@link writeSync}, for a write that no log reports. */
+  #writeAndReport(transaction: Transaction, work: () => void): void {
+    try {
+      this.writeSync(transaction, work)
+    } catch (error) {
+      if (!(error instanceof WriteFailedError)) throw error
+      const { operation } = transaction
+      throw reportFailure(this.#observer, { log: this.directory, store: 'environment', operation, error })
+    }
   }
 
   /**
@@ -527,6 +569,9 @@ export class LmdbEnvironment {
     this.#isClosed = true
     if (!this.isPoisoned) this.#lock.recordDurableEndSync([this.#lastTransactionId, 0])
     if (this.#pins === 0) this.#releaseResources()
+    const { directory: log, isPoisoned: hasFailed } = this
+    const readFreeBytes = freeBytesReader(log)
+    notify(() => this.#observer?.onClose?.({ log, store: 'environment', hasFailed, readFreeBytes }))
   }
 
   /** Releases the resource at the end of a `using` block. */

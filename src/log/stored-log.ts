@@ -366,6 +366,9 @@ export class StoredLog implements LogStore {
     this.#isClosed = true
     try {
       this.#backend.end(mode)
+    } catch (error) {
+      this.#reporter.poisoned({ operation: 'close', durability: 'blocking', startedAt: performance.now() }, error)
+      throw error
     } finally {
       this.#reporter.ended(this.#backend.isPoisoned, this.#readFreeBytes)
     }

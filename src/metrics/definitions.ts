@@ -102,7 +102,7 @@ export const metricDefinitions: readonly MetricDefinition[] = [
   }),
   {
     ...gauge('filesystem_avail_bytes', 'min'),
-    help: "Bytes available to this process on the log's file system. Also measured while the log is closed after a failure.",
+    help: "Bytes available to this process on the store's file system. Also measured while the store is closed after a failure.",
     collect: collectPerLog(({ freeBytes }) => freeBytes),
   },
   logGauge({

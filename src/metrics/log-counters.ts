@@ -52,6 +52,7 @@ export interface FailureCounter {
 
 export interface LogStores {
   readonly log: StoreTracker<LogStats>
+  readonly environment: StoreTracker<Pick<LogStats, 'isPoisoned'>>
   readonly state: StoreTracker<StateStats>
   readonly replica: StoreTracker<ReplicaStats>
   readonly member: StoreTracker<MemberStats>
@@ -69,6 +70,7 @@ export class LogCounters {
   readonly log: string
   readonly stores: LogStores = {
     log: new StoreTracker(({ isPoisoned }) => isPoisoned),
+    environment: new StoreTracker(({ isPoisoned }) => isPoisoned),
     state: new StoreTracker(({ hasFailed }) => hasFailed),
     replica: new StoreTracker(({ hasFailed }) => hasFailed),
     // A member reports that it has closed when it fails, so an open member serves unless it is being repaired.
@@ -120,10 +122,11 @@ export class LogCounters {
     return Math.max(this.#longestCommit.seconds, ...waits)
   }
 
-  /** The least free space among the logs that are open, or closed after a failure. */
+  /** The least free space among the stores that are open, or closed after a failure. */
   get freeBytes(): number | undefined {
     const known = [
       ...this.stores.log.readings.map(({ stats }) => stats?.filesystemAvailBytes),
+      ...this.stores.state.readings.map(({ stats }) => stats?.filesystemAvailBytes),
       ...Array.from(this.#freeBytesReaders.values(), (read) => read?.()),
     ].filter((bytes) => bytes !== undefined)
     return known.length === 0 ? undefined : Math.min(...known)
@@ -138,7 +141,7 @@ export class LogCounters {
   recordOpen(event: OpenEvent): void {
     const tracker = this.stores[event.store] as StoreTracker<unknown>
     tracker.opened(event)
-    if (event.store === 'log') this.#freeBytesReaders.delete(event.log)
+    if (event.store !== 'replica' && event.store !== 'member') this.#freeBytesReaders.delete(event.log)
     if (!('discardedTail' in event) || event.discardedTail === undefined) return
     this.discardedTails += 1
     this.discardedTailBytes += event.discardedTail.bytes

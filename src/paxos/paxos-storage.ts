@@ -57,7 +57,7 @@ export interface PaxosStorageOptions<T, S> {
 
 /** Options for {@link PaxosStorage.open}. */
 export interface OpenPaxosStorageOptions<T, S> extends PaxosStorageOptions<T, S>, StoreOptions {
-  /** Log name used in errors and metrics. Default: `log`. */
+  /** Log name used in errors and metrics. Default: the absolute directory. */
   readonly name?: string | undefined
 }
 
@@ -138,8 +138,9 @@ export class PaxosStorage<T, S = unknown> {
     checkBoolean('strict', strict)
     if (entryCodec !== undefined) checkCodec('entryCodec', entryCodec)
     if (snapshotCodec !== undefined) checkCodec('snapshotCodec', snapshotCodec)
-    const { name = 'log', failpoints, observer, fileSystem } = options
+    const { failpoints, observer, fileSystem } = options
     const log = openLog(directory, logOptions)
+    const { name } = log
     try {
       const storage = new PaxosStorage(log, { entryCodec, snapshotCodec, strict, failpoints, observer })
       storage.#snapshots = SnapshotStore.open(join(directory, 'snapshots'), {

@@ -49,7 +49,7 @@ import { assertRaftStateIntact, classifySnapshot, toRecoveryLog } from './recove
 
 /** Options of {@link RaftStorage.open}. */
 export interface RaftStorageOptions<T> extends RaftLogOptions<T>, StoreOptions {
-  /** Log name used in errors and metrics. Default: `log`. */
+  /** Log name used in errors and metrics. Default: the absolute directory. */
   readonly name?: string | undefined
 }
 
@@ -138,10 +138,10 @@ export class RaftStorage<T = Uint8Array> {
     checkStoreOptions(options, [...openLogOptionNames, 'codec'])
     const { codec, ...logOptions } = options
     if (codec !== undefined) checkCodec('codec', codec)
-    const { name = 'log', failpoints, observer, fileSystem } = options
-    const shared = { name, failpoints, observer, fileSystem }
+    const { failpoints, observer, fileSystem } = options
     // Open the log first, because its lock also protects the snapshots.
     const log = openLog(directory, logOptions)
+    const shared = { name: log.name, failpoints, observer, fileSystem }
     try {
       return new RaftStorage(
         { log, snapshots: SnapshotStore.open(join(directory, 'snapshots'), shared) },
@@ -149,7 +149,7 @@ export class RaftStorage<T = Uint8Array> {
       )
     } catch (error) {
       // Report before closing, so that the observer knows that the log closes after a failure.
-      reportOpenFailure(observer, { log: name, store: 'log' }, error)
+      reportOpenFailure(observer, { log: log.name, store: 'log' }, error)
       log.simulateCrash()
       throw error
     }

@@ -40,7 +40,7 @@ import { SnapshotWriter } from './snapshot-writer.ts'
 
 /** Options of {@link SnapshotStore}. */
 export interface SnapshotStoreOptions extends FileSystemOptions {
-  /** Name of the associated log, used in errors, events and metrics. Default: `log`. */
+  /** Name of the associated log, used in errors, events and metrics. Default: the absolute directory. */
   readonly name?: string | undefined
   readonly observer?: StoreObserver | undefined
   readonly failpoints?: FailpointRegistry | undefined
@@ -82,6 +82,8 @@ export interface SnapshotLog {
   flush(): Promise<void>
 }
 
+const optionNames = ['name', 'observer', 'failpoints', 'fileSystem']
+
 const noLog: SnapshotLog = {
   isCompatible: () => true,
   needsSnapshot: () => false,
@@ -114,7 +116,7 @@ export class SnapshotStore {
   /** @internal */
   protected constructor(openBackend: (name: string) => DirectoryBackend, options: SnapshotStoreOptions)
   protected constructor(openBackend: (name: string) => DirectoryBackend, options: SnapshotStoreOptions) {
-    checkStoreOptions(options, ['name', 'observer', 'failpoints', 'fileSystem'])
+    checkStoreOptions(options, optionNames)
     const { name = 'log', observer = silentObserver } = options
     const failpoints = resolveFailpoints(options.failpoints)
     this.#context = new SnapshotContext(name, failpoints, observer)
@@ -135,10 +137,7 @@ export class SnapshotStore {
    */
   static open(directory: string, options: SnapshotStoreOptions = {}): SnapshotStore {
     checkDirectory(directory)
-    return new SnapshotStore(
-      (name) => new DirectoryBackend(new Path(directory, options.fileSystem), name).prepare(),
-      options,
-    )
+    return SnapshotStore.#at(directory, options, (backend) => backend.prepare())
   }
 
   /**
@@ -148,10 +147,18 @@ export class SnapshotStore {
    */
   static view(directory: string, options: SnapshotStoreOptions = {}): SnapshotStore {
     checkDirectory(directory)
-    return new SnapshotStore(
-      (name) => new DirectoryBackend(new Path(directory, options.fileSystem), name),
-      options,
-    )
+    return SnapshotStore.#at(directory, options, (backend) => backend)
+  }
+
+  static #at(
+    directory: string,
+    options: SnapshotStoreOptions,
+    prepare: (backend: DirectoryBackend) => DirectoryBackend,
+  ): SnapshotStore {
+    checkStoreOptions(options, optionNames)
+    const path = new Path(directory, options.fileSystem)
+    const { name = path.absolute } = options
+    return new SnapshotStore(() => prepare(new DirectoryBackend(path, name)), { ...options, name })
   }
 
   /**

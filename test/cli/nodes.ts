@@ -44,7 +44,7 @@ export async function startNode({
   observer,
   snapshotAfterBytes,
 }: NodeOptions = {}): Promise<NodeFixture> {
-  const storage = RaftStorage.open(directory, { create: true, observer })
+  const storage = RaftStorage.open(directory, { create: true, name: 'log', observer })
   storage.saveSync({ hardState })
   const machine = new Machine(state, { name: storage.name, observer })
   const replica = await Replica.open({

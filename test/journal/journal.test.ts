@@ -104,9 +104,7 @@ describe('creation', () => {
     await machine.open()
     await machine.close()
     for (const create of [true, false])
-      expect(() => open(state, create)).toThrow(
-        /No log "log" found in .*: the directory holds a state machine/,
-      )
+      expect(() => open(state, create)).toThrow(/No log found in .*: the directory holds a state machine/)
   })
 })
 

@@ -53,7 +53,7 @@ async function create({ logs, commits, ending }: Subject): Promise<Pick<Job, 'or
   if (ending === 'close') environment.close()
   cpSync(directory, original, { recursive: true })
   truncateSync(join(original, 'data.mdb'), usedBytes)
-  return { original, names: written.map(({ name }) => name) }
+  return { original, names: written.map(({ name }) => name.replace(/.*#/, '')) }
 }
 
 /** @param select Returns the damages to try, each on a copy of `file`. */

@@ -4,6 +4,7 @@ import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { RaftStorage } from '../../src/raft/index.ts'
 import { newProject } from '../document-examples.ts'
+import { freeAddress } from '../free-ports.ts'
 import { canMount, fillUp, mountTmpfs } from '../tmpfs.ts'
 import { queriesOf, queryOf, storagePanels } from './dashboard.ts'
 import { startNode } from './embedder.ts'
@@ -60,6 +61,29 @@ test('an embedder that can neither write nor reopen shows why, and raises one cr
   const { pid, query } = await startHealthyNode(newProject())
   limitFileSize(pid)
   await expectVisibleFailure(query)
+})
+
+test('a store that another process has locked raises a critical alert until it is released', async () => {
+  const project = newProject()
+  const owner = RaftStorage.open(join(project, 'node-1'), { create: true })
+  const query = await startPrometheus([(await startNode(project)).target])
+  await soon(async () =>
+    expect(await query('ALERTS{alertstate="firing"}')).toMatchObject([
+      { labels: { alertname: 'HoldfastStoreFailing' } },
+    ]),
+  )
+  expect(await shown(query, 'Failing stores')).toBe(1)
+  owner.close()
+  await soon(async () => expect(await shown(query, 'Failing stores')).toBe(0))
+})
+
+test('a target that never came up raises a critical alert', async () => {
+  const query = await startPrometheus([await freeAddress()])
+  await soon(async () =>
+    expect(await query('ALERTS{alertstate="firing"}')).toMatchObject([
+      { labels: { alertname: 'HoldfastUnreachable' } },
+    ]),
+  )
 })
 
 test.skipIf(!canMount())(

@@ -62,12 +62,12 @@ describe.each<[string, (directory: string, options: ReturnType<typeof createFixt
     expect([await failed(), await failures()]).toStrictEqual([1, ['1 open io']])
   })
 
-  test('is not reported when a second open finds the log locked', async () => {
+  test('is counted, but leaves the log in service, when its own process opens it again', async () => {
     const { common, failed, failures } = createFixture()
     const directory = temporaryDirectory()
     using _log = open(directory, common)
     expect(() => open(directory, common)).toThrow()
-    expect([await failed(), await failures()]).toStrictEqual([0, []])
+    expect([await failed(), await failures()]).toStrictEqual([0, ['1 open locked']])
   })
 })
 

@@ -18,7 +18,7 @@ function createFixture(perLog = true) {
   const failpoints = new FailpointRegistry()
   const observer = createMetrics({ registry, perLog })
   const freeBytes = () => valueIn(registry, `filesystem_avail_bytes{log="${perLog ? 'log' : '_all'}"}`)
-  return { failpoints, observer, options: { observer, failpoints, create: true }, freeBytes }
+  return { failpoints, observer, options: { name: 'log', observer, failpoints, create: true }, freeBytes }
 }
 
 const appendOne = [{ kind: 'append', entries: [new Uint8Array(1)] }] as const

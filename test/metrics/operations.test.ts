@@ -170,7 +170,7 @@ describe.each([
 
   async function openNode() {
     const fixture = createFixture()
-    const storage = RaftStorage.open(temporaryDirectory(), { create: true, ...fixture.options })
+    const storage = RaftStorage.open(temporaryDirectory(), { name: 'log', create: true, ...fixture.options })
     const machine = new Machine(temporaryDirectory(), { name: 'log', create: true, ...fixture.options })
     onTestFinished(() => machine.close().finally(() => storage.close()))
     const openReplica = () =>

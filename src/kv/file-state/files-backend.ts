@@ -82,11 +82,11 @@ export class FilesBackend implements StateBackend {
    * @throws {InvalidArgumentError} If an option is out of range.
    */
   constructor(directory: string, options: FilesBackendOptions = {}) {
-    const { name = 'state', segmentBytes } = options
+    const { name, segmentBytes } = options
     checkDirectory(directory)
     checkSegmentBytes(segmentBytes)
-    this.name = name
     this.directory = new Path(directory, options.fileSystem)
+    this.name = name ?? this.directory.absolute
     this.#options = options
   }
 

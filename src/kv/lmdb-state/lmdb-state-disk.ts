@@ -140,7 +140,7 @@ export class LmdbStateDisk implements StateDisk {
     if (existsSync(directory) && listGenerations(directory).length > 0) return
     throw new LogNotFoundError(
       name,
-      `State machine "${name}" not found in ${directory}. Check that the volume is mounted, or pass \`create: true\` on the first start`,
+      `No state machine found in ${directory}. Check that the volume is mounted, or pass \`create: true\` on the first start`,
     )
   }
 

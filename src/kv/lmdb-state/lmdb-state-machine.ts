@@ -1,4 +1,5 @@
-import { checkStoreOptions, resolveFailpoints } from '../../base/index.ts'
+import { resolve } from 'node:path'
+import { checkDirectory, checkStoreOptions, resolveFailpoints } from '../../base/index.ts'
 import { KeyValueStore } from '../key-value-store.ts'
 import { type StateMachineOptions, stateMachineOptionNames } from '../store/options.ts'
 import { BufferedBackend } from './buffered-backend.ts'
@@ -23,7 +24,8 @@ export class LmdbStateMachine extends KeyValueStore {
    */
   constructor(directory: string, options: StateMachineOptions = {}) {
     checkStoreOptions(options, stateMachineOptionNames)
-    const { name = 'state', allowUnlocked = false } = options
+    checkDirectory(directory)
+    const { name = resolve(directory), allowUnlocked = false } = options
     const failpoints = resolveFailpoints(options.failpoints)
     const diskOptions = { name, directory, failpoints, allowUnlocked }
     super(() => new BufferedBackend(new LmdbStateDisk(diskOptions)), options)

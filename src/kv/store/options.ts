@@ -10,7 +10,7 @@ import {
 
 /** Options that both key-value backends accept. */
 export interface StateMachineOptions {
-  /** Name used in errors, events and metrics. Default: `state`. */
+  /** Name used in errors, events and metrics. Default: the absolute directory. */
   readonly name?: string | undefined
   /**
    * Whether to create the state if it does not exist. Default: true under a replica, which rebuilds a missing

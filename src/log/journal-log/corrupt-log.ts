@@ -20,8 +20,6 @@ import { emptyLogSummary, encodeLogSummary, LogContent } from './log-content.ts'
 import type { LogView } from './log-view.ts'
 import { ValueFiles } from './value-files.ts'
 
-const log = 'log'
-
 /** The log's state just before the first lost commit that follows the last intact segment summary. */
 interface LastCertainState {
   /** The index at which the log may be discontinuous, because the lost commit may have replaced entries. */
@@ -54,6 +52,7 @@ export interface LogCut {
  * @throws {CorruptionError} If the journal cannot be identified.
  */
 export function openCorruptLog(directory: Path): CorruptLog {
+  const log = directory.absolute
   const { content, segments, lostCommits, lastCertain } = replaySalvaged(directory)
   const total = (field: keyof SealedSegment): number =>
     [...segments.values()].reduce((sum, segment) => sum + segment[field], 0)
@@ -67,6 +66,7 @@ export function openCorruptLog(directory: Path): CorruptLog {
 }
 
 function replaySalvaged(directory: Path) {
+  const log = directory.absolute
   const segments = new Map<number, SealedSegment>()
   let journalId: Buffer = Buffer.alloc(0)
   const readSegment: ReadSegment = (sequence, from, to) =>

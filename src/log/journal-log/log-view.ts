@@ -24,7 +24,7 @@ export interface LogView extends LogStore {
 
 /** Options of {@link openLogView}. */
 export interface LogViewOptions extends FileSystemOptions {
-  /** The log's name in errors. Default: `log`. */
+  /** The log's name in errors. Default: the absolute directory. */
   readonly name?: string | undefined
 }
 
@@ -41,9 +41,10 @@ export interface LogViewOptions extends FileSystemOptions {
  */
 export function openLogView(directory: string, options: LogViewOptions = {}): LogView {
   checkStoreOptions(options, ['name', 'fileSystem'])
-  const { name = 'log', fileSystem } = options
   checkDirectory(directory)
-  return new StoredLog(readConsistentView(new Path(directory, fileSystem), (pins) => pinLog(pins, name)))
+  const path = new Path(directory, options.fileSystem)
+  const { name = path.absolute } = options
+  return new StoredLog(readConsistentView(path, (pins) => pinLog(pins, name)))
 }
 
 function pinLog(pins: PinnedFiles, log: string): ContentBackend {

@@ -23,7 +23,7 @@ import { ValueFiles } from './value-files.ts'
 
 /** Options of {@link openLog}. */
 export interface OpenLogOptions extends StoredLogOptions, StoreOptions {
-  /** The log's name in errors and metrics. It is not stored. Default: `log`. */
+  /** The log's name in errors and metrics. It is not stored. Default: the absolute directory. */
   readonly name?: string | undefined
   /**
    * Whether to open the log although a segment before the last is missing, in order to trim past it. Only its
@@ -57,9 +57,9 @@ export const openLogOptionNames: readonly (keyof OpenLogOptions)[] = [
  */
 export function openLog(directory: string, options: OpenLogOptions = {}): LogStore {
   checkStoreOptions(options, openLogOptionNames)
-  const { name = 'log', segmentBytes } = options
   const failpoints = resolveFailpoints(options.failpoints)
   checkDirectory(directory)
+  const { name = new Path(directory, options.fileSystem).absolute, segmentBytes } = options
   checkSegmentBytes(segmentBytes)
   const readFreeBytes = freeBytesReader(directory, options.fileSystem)
   const startedAt = performance.now()

@@ -145,7 +145,7 @@ export class LmdbBackend implements LogBackend {
         )
       if (isNew && !create)
         throw new LogNotFoundError(
-          databaseName,
+          name,
           `Log "${databaseName}" not found in ${environment.directory}. Check the name, or pass \`create: true\` on the first start`,
         )
       if (isNew) database = environment.openDatabase(databaseName, { create })
@@ -518,6 +518,11 @@ export class LmdbBackend implements LogBackend {
       `entry key ${Buffer.from(key).toString('hex')} is malformed: expected 9 bytes that encode an index below 2^53, found ${key.length} bytes`,
     )
   }
+}
+
+/** Returns the name for errors and metrics, which tells logs of the same name in two environments apart. */
+export function nameIn({ directory }: LmdbEnvironment | LmdbView, name: string): string {
+  return `${directory}#${String(name)}`
 }
 
 /** Recognizes a log without a stamp by its cursor key or an entry key, so that a damaged one is still found. */

@@ -2,7 +2,7 @@
 import type { LmdbView } from '../../lmdb/index.ts'
 import type { LogStore } from '../log-store.ts'
 import { StoredLog } from '../stored-log.ts'
-import { LmdbBackend } from './lmdb-backend.ts'
+import { LmdbBackend, nameIn } from './lmdb-backend.ts'
 
 /** A read-only log that can also list its metadata keys. */
 export interface LmdbLogView extends LogStore {
@@ -18,5 +18,7 @@ export interface LmdbLogView extends LogStore {
  * @throws {FormatVersionError} If a newer version wrote the log.
  */
 export function openLmdbLogView(view: LmdbView, name: string): LmdbLogView {
-  return new StoredLog(LmdbBackend.open(view, name, { name, create: false, release: () => undefined }))
+  return new StoredLog(
+    LmdbBackend.open(view, name, { name: nameIn(view, name), create: false, release: () => undefined }),
+  )
 }

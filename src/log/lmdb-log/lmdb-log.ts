@@ -1,5 +1,7 @@
 /** A durable log on LMDB. */
+import { resolve } from 'node:path'
 import {
+  checkDirectory,
   checkStoreOptions,
   InvalidArgumentError,
   reportFailure,
@@ -15,7 +17,7 @@ import {
 } from '../../lmdb/index.ts'
 import type { LogStore } from '../log-store.ts'
 import { StoredLog, type StoredLogOptions } from '../stored-log.ts'
-import { isLog, LmdbBackend } from './lmdb-backend.ts'
+import { isLog, LmdbBackend, nameIn } from './lmdb-backend.ts'
 
 /** Options of {@link openLmdbLogIn}. */
 export interface LmdbLogInOptions extends StoredLogOptions {
@@ -25,7 +27,7 @@ export interface LmdbLogInOptions extends StoredLogOptions {
 
 /** Options of {@link openLmdbLog}. */
 export interface LmdbLogOptions extends StoredLogOptions, LmdbEnvironmentOptions {
-  /** Name of the log in errors and metrics. It does not affect the stored data. Default: `log`. */
+  /** Name of the log in errors and metrics. It does not affect the stored data. Default: the absolute directory. */
   readonly name?: string | undefined
 }
 
@@ -44,27 +46,24 @@ export interface LmdbLogOptions extends StoredLogOptions, LmdbEnvironmentOptions
  */
 export function openLmdbLog(directory: string, options: LmdbLogOptions = {}): LogStore {
   checkStoreOptions(options, ['name', 'create', 'allowUnlocked', 'failpoints', 'observer'])
-  const { create, allowUnlocked } = options
+  checkDirectory(directory)
+  const { name = resolve(directory), create, allowUnlocked } = options
   const startedAt = performance.now()
   let environment: LmdbEnvironment | undefined
   try {
     const opened = LmdbEnvironment.open(directory, { create, allowUnlocked })
     environment = opened
-    return openIn(opened, 'log', options, () => opened.close(), startedAt)
+    return openIn(opened, 'log', { ...options, name }, () => opened.close(), startedAt)
   } catch (error) {
     environment?.close()
     const readFreeBytes = freeBytesReader(directory)
-    throw reportOpenFailure(
-      options.observer,
-      { log: options.name ?? 'log', store: 'log', readFreeBytes },
-      error,
-    )
+    throw reportOpenFailure(options.observer, { log: name, store: 'log', readFreeBytes }, error)
   }
 }
 
 /**
  * Opens the log `name` in an environment that several logs may share. The caller owns the environment and
- * must close it after closing the logs.
+ * must close it after closing the logs. In errors and metrics, the log is called `DIRECTORY#name`.
  *
  * @throws {LogNotFoundError} If the log does not exist and `create` is not set.
  * @throws {LogLockedError} If the log is already open.
@@ -78,11 +77,12 @@ export function openLmdbLogIn(
 ): LogStore {
   checkStoreOptions(options, ['create', 'failpoints', 'observer'])
   checkEnvironment(environment)
+  const log = nameIn(environment, name)
   try {
-    return openIn(environment, name, options, () => undefined, performance.now())
+    return openIn(environment, name, { ...options, name: log }, () => undefined, performance.now())
   } catch (error) {
     const readFreeBytes = freeBytesReader(environment.directory)
-    throw reportOpenFailure(options.observer, { log: name, store: 'log', readFreeBytes }, error)
+    throw reportOpenFailure(options.observer, { log, store: 'log', readFreeBytes }, error)
   }
 }
 
@@ -115,12 +115,13 @@ export function removeLmdbLog(
 ): void {
   checkStoreOptions(options, ['failpoints', 'observer'])
   checkEnvironment(environment)
+  const log = nameIn(environment, name)
   let backend: LmdbBackend | undefined
   try {
-    backend = openBackend(environment, name, { name, failpoints: options.failpoints })
+    backend = openBackend(environment, name, { name: log, failpoints: options.failpoints })
     environment.dropDatabase(backend.removal(), name)
   } catch (error) {
-    throw reportFailure(options.observer, { log: name, store: 'log', operation: 'remove', error })
+    throw reportFailure(options.observer, { log, store: 'log', operation: 'remove', error })
   } finally {
     backend?.end()
   }
@@ -146,10 +147,12 @@ function checkEnvironment(environment: unknown): void {
   )
 }
 
+type NamedOptions = LmdbLogInOptions & { readonly name: string }
+
 function openIn(
   environment: LmdbEnvironment,
   databaseName: string,
-  options: Pick<LmdbLogOptions, 'name'> & LmdbLogInOptions,
+  options: NamedOptions,
   onClose: () => void,
   startedAt: number,
 ): LogStore {
@@ -162,7 +165,7 @@ function openIn(
 function openBackend(
   environment: LmdbEnvironment,
   databaseName: string,
-  { name = databaseName, create = false, ...options }: Pick<LmdbLogOptions, 'name'> & LmdbLogInOptions,
+  { name, create = false, ...options }: NamedOptions,
   onClose?: () => void,
 ): LmdbBackend {
   const failpoints = resolveFailpoints(options.failpoints)

@@ -21,14 +21,18 @@ type FrameResult =
   | { readonly payload: Uint8Array; readonly error?: undefined }
   | { readonly payload?: undefined; readonly error: FrameError }
 
-/** Frames `payload` for storage under `key`. The bytes are copied. */
-export function encodeFrame(key: Uint8Array, payload: Uint8Array): Uint8Array {
+/**
+ * Frames `payload` for storage under `key`. The bytes are copied.
+ *
+ * @param salt A u32 that is XORed into the checksum, to tell apart stores that have the same keys.
+ */
+export function encodeFrame(key: Uint8Array, payload: Uint8Array, salt = 0): Uint8Array {
   // Use the Buffer pool, because frames are short-lived. Every byte is overwritten below.
   const frame = Buffer.allocUnsafe(frameOverheadBytes + payload.length)
   frame[0] = frameVersion
   frame.set(payload, frameOverheadBytes)
   // Checksum the copy, because another thread may be modifying `payload`.
-  writeU32(frame, 1, checksum(frameVersion, key, frame.subarray(frameOverheadBytes)))
+  writeU32(frame, 1, (checksum(frameVersion, key, frame.subarray(frameOverheadBytes)) ^ salt) >>> 0)
   return frame
 }
 
@@ -52,10 +56,10 @@ export function encodeFrameInPlace(
 }
 
 /** Validates a frame stored under `key` and returns a copy of its payload, or an error. Never throws. */
-export function decodeFrame(key: Uint8Array, frame: Uint8Array): FrameResult {
+export function decodeFrame(key: Uint8Array, frame: Uint8Array, salt = 0): FrameResult {
   return frame.length < frameOverheadBytes
     ? truncated(frame)
-    : checkFrame(key, frame, new Uint8Array(frame.subarray(frameOverheadBytes)))
+    : checkFrame(key, frame, new Uint8Array(frame.subarray(frameOverheadBytes)), salt)
 }
 
 /**
@@ -76,9 +80,9 @@ function truncated({ length }: Uint8Array): FrameResult {
   return { error: { kind: 'truncated', expectedBytes: frameOverheadBytes, actualBytes: length } }
 }
 
-function checkFrame(key: Uint8Array, frame: Uint8Array, payload: Uint8Array): FrameResult {
+function checkFrame(key: Uint8Array, frame: Uint8Array, payload: Uint8Array, salt = 0): FrameResult {
   const version = frame[0] ?? 0
-  const stored = readU32(frame, 1)
+  const stored = (readU32(frame, 1) ^ salt) >>> 0
   const computed = checksum(frameVersion, key, payload)
   if (computed !== stored) {
     return version === frameVersion

@@ -23,7 +23,7 @@ export interface LmdbEntry {
 interface DatabaseAccess {
   /** The read transaction for all reads. Default: read the latest data. */
   readonly asOf?: NativeTransaction
-  /** Called before each write with the size of its value. Throws to reject it. Default: reject all writes. */
+  /** Called before each write with the size of what it adds. Throws to reject it. Default: reject all writes. */
   readonly beforeWrite?: (bytes: number) => void
 }
 
@@ -64,7 +64,7 @@ export class LmdbDatabase {
 
   /** Sets `key` in the current write transaction. */
   put(key: Uint8Array, value: Uint8Array): void {
-    this.#beforeWrite(value.length)
+    this.#beforeWrite(key.length + value.length)
     if (!this.#database.putSync(key, value))
       throw new CorruptionError({ log: this.#name }, 'LMDB found no place in its tree for a key')
   }
@@ -76,7 +76,7 @@ export class LmdbDatabase {
    * @internal
    */
   insert(key: Uint8Array, value: Uint8Array, isLast = true): boolean {
-    this.#beforeWrite(value.length)
+    this.#beforeWrite(key.length + value.length)
     return this.#database.putSync(key, value, isLast ? appendOptions : insertOptions)
   }
 

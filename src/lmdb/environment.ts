@@ -49,7 +49,7 @@ import {
   openNamed,
   openRoot,
 } from './native.ts'
-import { bytesToWrite, Preallocator } from './preallocator.ts'
+import { bytesToInsert, bytesToWrite, Preallocator, type SpaceEstimate } from './preallocator.ts'
 import { checkDatabaseName, dataFilePath, prepareDataFile, prepareDirectory } from './prepare-files.ts'
 import { Stamps } from './stamps.ts'
 import { type EnvironmentStats, readEnvironmentStats } from './stats.ts'
@@ -68,17 +68,10 @@ export interface LmdbEnvironmentOptions {
 }
 
 /** Describes a write transaction, for error reports and space accounting. */
-export interface Transaction {
+export interface Transaction extends SpaceEstimate {
   /** Name of the log or store, used in errors. */
   readonly log: string
   readonly operation: string
-  /** An estimate of the file space that it needs. Default: none, so that a full disk does not reject it. */
-  readonly bytes?: number
-  /**
-   * Whether the transaction adds almost no data. Small transactions may use the reserve that keeps votes and
-   * deletions possible on a full disk. Default: false.
-   */
-  readonly isSmall?: boolean
   readonly sites?: TransactionSites
 }
 
@@ -137,8 +130,8 @@ export class LmdbEnvironment {
   readonly #staged = new Set<StagedChanges>()
   /** The file space that is allocated for them. No other transaction precedes theirs, so none can take it. */
   #stagedBytes = 0
-  /** The estimated space for the writes of the current transaction, for one that cannot tell in advance. */
-  #writtenBytes = 0
+  /** The writes of the current transaction, for one that cannot estimate its space in advance. */
+  #written = { keys: 0, bytes: 0 }
   /** ID of this owner's last commit, used to detect other writers. */
   #lastTransactionId: number
   /** The first in-doubt failure. Once set, calls are rejected until the environment is reopened. */
@@ -256,7 +249,7 @@ export class LmdbEnvironment {
     let opened = openNamed(this.#root, name)
     if (opened === undefined && options.create) {
       this.#writeAndReport(
-        { log: `${this.directory}#${name}`, operation: 'create', bytes: bytesToWrite(0) },
+        { log: `${this.directory}#${name}`, operation: 'create', bytes: bytesToWrite(0), contiguousBytes: 0 },
         () => {
           opened = openNamed(this.#root, name, true)
         },
@@ -265,7 +258,8 @@ export class LmdbEnvironment {
     if (opened === undefined) return undefined
     const beforeWrite = (bytes: number): void => {
       assert(this.#guard.isInside, 'database writes must run inside LmdbEnvironment.transact')
-      this.#writtenBytes += bytesToWrite(bytes)
+      this.#written.keys += 1
+      this.#written.bytes += bytesToInsert(bytes)
     }
     const database = new LmdbDatabase(opened, { beforeWrite })
     this.#databases.set(name, database)
@@ -344,10 +338,12 @@ export class LmdbEnvironment {
    */
   transact(work: () => void): void {
     this.#writeAndReport({ log: this.directory, operation: 'transact' }, () => {
-      this.#writtenBytes = 0
+      this.#written = { keys: 0, bytes: 0 }
       work()
       // LMDB keeps the pages in memory until the commit.
-      this.#preallocator.require(this.#writtenBytes, false)
+      this.#preallocator.require({
+        bytes: this.#preallocator.bytesToCopy(this.#written.keys) + this.#written.bytes,
+      })
     })
   }
 
@@ -367,7 +363,7 @@ export class LmdbEnvironment {
    * @internal
    */
   writeSync(transaction: Transaction, work: () => void): void {
-    const { log, operation, bytes, isSmall = false, sites } = transaction
+    const { log, operation, bytes, sites } = transaction
     this.assertUsable(log, operation)
     this.flushSync(transaction)
     let isCommitted = false
@@ -375,7 +371,7 @@ export class LmdbEnvironment {
     try {
       hit(sites, 'before')
       this.#commit(() => {
-        if (bytes !== undefined) this.#preallocator.require(bytes, isSmall)
+        if (bytes !== undefined) this.#preallocator.require(transaction)
         work()
         hit(sites, 'inside')
       })
@@ -454,8 +450,8 @@ export class LmdbEnvironment {
   #commit(work: () => void): void {
     this.#prepare()
     this.#root.transactionSync(() => {
-      this.stamps.advance()
       work()
+      this.stamps.advance()
     })
     this.#recordCommit()
   }
@@ -499,7 +495,7 @@ export class LmdbEnvironment {
       // Extend the file in steps, so that writing the zeros does not block the event loop for long.
       for (let step = stepBytes; step < bytes && this.#preallocator.allocate(step); step += stepBytes)
         if (slice.isOver) await slice.next()
-      this.#preallocator.require(bytes, false)
+      this.#preallocator.require({ bytes })
       const writeHold = holdAt?.('write')
       if (writeHold !== undefined) await writeHold.then(() => this.assertUsable(log, operation))
       committed = this.#root.batch(() => {

@@ -13,5 +13,5 @@ export {
   type TransactionSites,
 } from './environment.ts'
 export { toCorruptionError } from './lmdb-errors.ts'
-export { bytesToFree, bytesToInsert, bytesToWrite, NoSpaceError } from './preallocator.ts'
+export { bytesToFree, bytesToInsert, bytesToWrite, NoSpaceError, type SpaceEstimate } from './preallocator.ts'
 export { LmdbView } from './view.ts'

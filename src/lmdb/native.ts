@@ -87,6 +87,8 @@ const binary = { encoding: 'binary', keyEncoding: 'binary', cache: false } as co
 /** Options that submit each batch as a unit, instead of after a tick or a number of writes. */
 const explicitBatching = { eventTurnBatching: false, batchStartThreshold: 2 ** 31 } as const
 
+/** lmdb-js checks its cached free list in every commit, in quadratic time. Its default allows for seconds. */
+const maxCachedFreeRanges = 2000
 /** Initial map size. lmdb-js enlarges the map automatically. */
 const mapBytes = 2 ** 34
 /** Maximum number of open named databases per environment. */
@@ -116,6 +118,7 @@ export function openRoot(directory: string, readOnly = false): NativeRoot {
     noSubdir: false,
     overlappingSync: false,
     maxDbs: (readOnly ? maxDatabasesOfView : maxDatabases) + internalHandles,
+    maxFreeSpaceToRetain: maxCachedFreeRanges,
     ...explicitBatching,
   }
   return load().open({ ...binary, ...options, mapSize: mapBytes, readOnly })

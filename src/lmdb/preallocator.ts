@@ -38,6 +38,18 @@ export function bytesToFree(bytes: number): number {
   return 16 + bytes / 256
 }
 
+export interface SpaceEstimate {
+  /** The file space that a transaction needs. Default: none, so that a full disk does not reject it. */
+  readonly bytes?: number
+  /** The part of it that needs adjacent pages, as a value larger than a page does. Default: all. */
+  readonly contiguousBytes?: number
+  /**
+   * Whether the transaction adds almost no data. Small transactions may use the reserve that keeps votes and
+   * deletions possible on a full disk. Default: false.
+   */
+  readonly isSmall?: boolean
+}
+
 /** A transaction was rejected because it might need more space than is available. Nothing was written. */
 export class NoSpaceError extends Error {
   readonly code = 'ENOSPC'
@@ -78,15 +90,23 @@ export class Preallocator {
    *
    * @throws {NoSpaceError} If there is still no room.
    */
-  require(bytes: number, isSmall: boolean): void {
+  require({ bytes = 0, contiguousBytes = bytes, isSmall = false }: SpaceEstimate): void {
     if (this.allocate(bytes)) return
-    // Recently freed pages cannot be reused yet, and scattered ones cannot hold a large value. So only half of
-    // them count, and only in place of the reserve.
-    const freeBytes = Math.min(unusedBytes(this.#root) / 2, reserveBytes - minReserveBytes)
-    if (this.#spareBytes() + freeBytes - bytes >= (isSmall ? minReserveBytes : reserveBytes)) return
+    // Recently freed pages cannot be reused yet, so only half of all count. They may be scattered, and so hold
+    // nothing contiguous. The limit keeps the transaction within the file even if none can be reused.
+    const freeBytes = unusedBytes(this.#root) / 2
+    const newBytes = Math.max(contiguousBytes, bytes - Math.min(freeBytes, minReserveBytes))
+    const spareBytes = this.#spareBytes()
+    const fitsAtEnd = newBytes === 0 || spareBytes - newBytes >= (isSmall ? 0 : minReserveBytes)
+    if (fitsAtEnd && spareBytes + freeBytes - bytes >= (isSmall ? minReserveBytes : reserveBytes)) return
     throw new NoSpaceError(
       `ENOSPC: cannot reserve ${Math.ceil(bytes)} bytes in the data file because the disk is full`,
     )
+  }
+
+  /** Estimates the space for `keys` writes at any places, which cannot copy more pages than exist. */
+  bytesToCopy(keys: number): number {
+    return Math.min(keys * bytesPerKey, this.#usedBytes())
   }
 
   close(): void {
@@ -95,6 +115,10 @@ export class Preallocator {
 
   /** Returns the size of the file beyond LMDB's last page. */
   #spareBytes(): number {
-    return fstatSync(this.#descriptor).size - (this.#root.env.info().lastPageNumber + 1) * this.#pageBytes
+    return fstatSync(this.#descriptor).size - this.#usedBytes()
+  }
+
+  #usedBytes(): number {
+    return (this.#root.env.info().lastPageNumber + 1) * this.#pageBytes
   }
 }

@@ -2,7 +2,7 @@
  * Detects outdated pages. LMDB leaves the previous copies of a page in the file, and their values have valid
  * checksums. So a damaged page number could bring back an earlier state of a log, with an earlier vote.
  *
- * Each transaction therefore has a stamp, which counts up, and writes it into trees that must agree:
+ * Each commit of a log therefore has a stamp, which counts up, and is written into trees that must agree:
  *
  *     meta page ──> root database ──> marker            the last stamp
  *                                 ──> a log             its cursor has the stamp of its last commit
@@ -38,17 +38,21 @@ export class Stamps {
     this.#current = found ?? 0
   }
 
-  /** Gives the current transaction a new stamp. */
+  /** The last stamp that was issued. */
+  get last(): number {
+    return this.#current
+  }
+
+  /** Gives the current transaction a stamp of its own, after all others in it. */
   advance(): void {
     this.#database ??= this.#open(true)
-    this.#current += 1
     writeMarker(this.#root, this.set(stampsName))
   }
 
-  /** Records that the current transaction changes the database `name`, and returns its stamp. */
+  /** Records that the current transaction changes the database `name`, and returns its new stamp. */
   set(name: string): number {
     const [key, payload] = [Buffer.from(name), new Uint8Array(8)]
-    writeU64(payload, 0, this.#current)
+    writeU64(payload, 0, ++this.#current)
     this.#database?.put(key, encodeFrame(key, payload))
     return this.#current
   }

@@ -2,12 +2,14 @@
  * Key layout of a log in an ordered key-value store. Each key starts with a one-byte tag. Entries have the
  * highest tag, so that an append always inserts at the end of the key space.
  *
- *     01                    the cursor: first, denseFrom, end, floor, staleEnd and stamp as u64, metaChecksum as u32
+ *     01                    the cursor: first, denseFrom, end, floor, staleEnd and stamp as u64,
+ *                           then salt, metaChecksum and lastChecksum as u32
  *     02 name (UTF-8)       metadata
  *     03 index (u64)        an entry
  *
  * The cursors of earlier versions end after floor, or after staleEnd.
- * Every value is framed (codec/frame.ts) with a checksum that also covers its key.
+ * Every value is framed (codec/frame.ts) with a checksum that also covers its key. That of metadata and
+ * entries includes the salt.
  */
 import { readU32, readU64, writeU32, writeU64 } from '../codec/index.ts'
 import type { Cursor } from './cursor.ts'
@@ -19,7 +21,7 @@ interface Range {
 }
 
 const entryKeyBytes = 9
-const cursorBytes = 52
+const cursorBytes = 60
 const earlierCursorBytes = [32, 40]
 
 export const cursorKey: Uint8Array = Uint8Array.of(tags.cursor)
@@ -60,10 +62,20 @@ export function isMetaKey(key: Uint8Array): boolean {
 export interface StoredCursor extends Cursor {
   /** Entries that are stored in `[end, staleEnd)` have been truncated, and await deletion. */
   readonly staleEnd: number
-  /** The stamp of the transaction that wrote the cursor. See lmdb/stamps.ts. */
-  readonly stamp?: number
-  /** The XOR of the checksums of all metadata, which reveals a key that is hidden or outdated. */
-  readonly metaChecksum?: number
+  /** Missing in a cursor of an earlier version. */
+  readonly seal?: Seal
+}
+
+/** What reveals a page that is outdated, or belongs to another log, although its values are intact. */
+export interface Seal {
+  /** The stamp of the commit that wrote the cursor. See lmdb/stamps.ts. */
+  readonly stamp: number
+  /** Unique in the environment, except that it is 0 in all logs that an earlier version created. */
+  readonly salt: number
+  /** The XOR of the checksums of all metadata. */
+  readonly metaChecksum: number
+  /** The checksum of the last entry, or 0. */
+  readonly lastChecksum: number
 }
 
 export function encodeCursor(cursor: Required<StoredCursor>): Uint8Array {
@@ -73,8 +85,10 @@ export function encodeCursor(cursor: Required<StoredCursor>): Uint8Array {
   writeU64(bytes, 16, cursor.end)
   writeU64(bytes, 24, cursor.floor)
   writeU64(bytes, 32, cursor.staleEnd)
-  writeU64(bytes, 40, cursor.stamp)
-  writeU32(bytes, 48, cursor.metaChecksum)
+  writeU64(bytes, 40, cursor.seal.stamp)
+  writeU32(bytes, 48, cursor.seal.salt)
+  writeU32(bytes, 52, cursor.seal.metaChecksum)
+  writeU32(bytes, 56, cursor.seal.lastChecksum)
   return bytes
 }
 
@@ -88,6 +102,13 @@ export function decodeCursor(bytes: Uint8Array): StoredCursor | undefined {
     end,
     floor: readU64(bytes, 24),
     staleEnd: bytes.length > 32 ? readU64(bytes, 32) : end,
-    ...(bytes.length === cursorBytes && { stamp: readU64(bytes, 40), metaChecksum: readU32(bytes, 48) }),
+    ...(bytes.length === cursorBytes && {
+      seal: {
+        stamp: readU64(bytes, 40),
+        salt: readU32(bytes, 48),
+        metaChecksum: readU32(bytes, 52),
+        lastChecksum: readU32(bytes, 56),
+      },
+    }),
   }
 }

@@ -367,7 +367,10 @@ export class StoredLog implements LogStore {
     try {
       this.#backend.end(mode)
     } catch (error) {
-      this.#reporter.poisoned({ operation: 'close', durability: 'blocking', startedAt: performance.now() }, error)
+      this.#reporter.poisoned(
+        { operation: 'close', durability: 'blocking', startedAt: performance.now() },
+        error,
+      )
       throw error
     } finally {
       this.#reporter.ended(this.#backend.isPoisoned, this.#readFreeBytes)

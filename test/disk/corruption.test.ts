@@ -84,7 +84,7 @@ describe('bit flips', () => {
       using log = openLmdbLog(directory)
       const error = errorOf(() => log.get(1))
       expect(error).toBeInstanceOf(CorruptionError)
-      expect(error).toMatchObject({ log: 'log', index: 1, actualBytes: needle.length + 5 })
+      expect(error).toMatchObject({ log: directory, index: 1, actualBytes: needle.length + 5 })
       expect(error.message).toContain('entry 1')
       expect(() => log.read(0, 3)).toThrow(CorruptionError)
       expect(() => [...log.entries()]).toThrow(CorruptionError)
@@ -134,7 +134,7 @@ describe('bit flips', () => {
     })
     expect(errorOf(() => openLmdbLog(directory))).toMatchObject({
       code: 'HOLDFAST_CORRUPTION',
-      actualBytes: 57,
+      actualBytes: 65,
     })
   })
 })
@@ -330,7 +330,7 @@ describe('logs in a shared environment', () => {
     using environment = LmdbEnvironment.open(temporaryDirectory(), { create: true })
     const openError = (): Error => errorOf(() => openLmdbLogIn(environment, 'absent'))
     expect(openError()).toBeInstanceOf(LogNotFoundError)
-    expect(openError()).toMatchObject({ log: 'absent' })
+    expect(openError()).toMatchObject({ log: `${environment.directory}#absent` })
   })
 
   test.each([[''], ['a b'], ['ü'], [7], ['x'.repeat(201)]])('rejects the name %j', (name) => {

@@ -20,9 +20,9 @@ function u64(value: number): Buffer {
 }
 
 /** Returns a key and its framed value, both in hexadecimal. */
-function record(key: Buffer, payload: Uint8Array): readonly [string, string] {
+function record(key: Buffer, payload: Uint8Array, salt = 0): readonly [string, string] {
   const version = Buffer.of(1)
-  const checksum = u32(crc32(Buffer.concat([version, key, payload])))
+  const checksum = u32((crc32(Buffer.concat([version, key, payload])) ^ salt) >>> 0)
   return [key.toString('hex'), Buffer.concat([version, checksum, payload]).toString('hex')]
 }
 
@@ -56,17 +56,19 @@ test('stores the same records regardless of how entries are batched', () => {
     log.writeSync([{ kind: 'setMeta', key: 'námē', value: Buffer.from('value') }])
     log.writeSync([{ kind: 'append', entries: entries.slice(12) }])
   }
-  const meta = record(Buffer.concat([Buffer.of(2), name]), Buffer.from('value'))
-  const metaChecksum = Buffer.from(meta[1], 'hex').subarray(1, 5)
-  // Opening took one transaction, and creating the log took two.
-  const stamp = u64(7)
-  const end = u64(entries.length)
-  expect(recordsIn(directory, '~stamps')).toEqual(
-    ['log', '~stamps'].map((key) => record(Buffer.from(key), stamp)),
-  )
+  // Opening took one stamp, creating the database another, and each of the five commits two.
+  const [salt, stamp] = [2, 11]
+  const meta = record(Buffer.concat([Buffer.of(2), name]), Buffer.from('value'), salt)
+  const stored = entries.map((entry, index) => record(Buffer.concat([Buffer.of(3), u64(index)]), entry, salt))
+  const checksums = [meta, stored.at(-1)].map((pair) => Buffer.from(pair?.[1] ?? '', 'hex').subarray(1, 5))
+  const bounds = [0, 0, entries.length, 0, entries.length].map(u64)
+  expect(recordsIn(directory, '~stamps')).toEqual([
+    record(Buffer.from('log'), u64(stamp)),
+    record(Buffer.from('~stamps'), u64(stamp + 1)),
+  ])
   expect(recordsIn(directory, 'log')).toEqual([
-    record(Buffer.of(1), Buffer.concat([u64(0), u64(0), end, u64(0), end, stamp, metaChecksum])),
+    record(Buffer.of(1), Buffer.concat([...bounds, u64(stamp), u32(salt), ...checksums])),
     meta,
-    ...entries.map((entry, index) => record(Buffer.concat([Buffer.of(3), u64(index)]), entry)),
+    ...stored,
   ])
 })

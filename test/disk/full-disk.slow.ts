@@ -120,6 +120,23 @@ describe.skipIf(!canMount())(
       for (let count = 0; count < 100; count++) await b.write([append(20, 1000)])
     })
 
+    test('small appends and removals work once large values have used up the end of the file', async () => {
+      const { environment, open, a, b } = openLogs(24)
+      // Interleaved, so that removing one log leaves no two free pages side by side.
+      const appendToBoth = () => Promise.allSettled([a, b].map((log) => log.write([append(1, 3000)])))
+      while ((await appendToBoth()).some(({ status }) => status === 'fulfilled'));
+      a.close()
+      removeLmdbLog(environment, 'a')
+      const fillEnd = () => {
+        for (;;) b.writeSync([append(1, 20_000)])
+      }
+      expect(errorOf(fillEnd)).toMatchObject({ reason: 'no_space', inDoubt: false })
+      b.close()
+      removeLmdbLog(environment, 'b')
+      const log = open('c')
+      for (let count = 0; count < 100; count++) await log.write([append(20, 256)])
+    })
+
     test.each([truncate, { kind: 'trim', upTo: 1e6 } as const])(
       '$kind frees space for the other log',
       async (op) => {

@@ -92,6 +92,14 @@ describe.each(readdirSync(fixtures).filter((name) => name !== '0.1.0.json.gz'))(
     }
   })
 
+  test('notices a damaged name of the LMDB log, once it has been opened', () => {
+    const directory = extract(fixture, 'truncated-lmdb-log')
+    openLmdbLog(directory).close()
+    const file = join(directory, 'data.mdb')
+    writeFileSync(file, readFileSync(file, 'latin1').replaceAll('log\0', 'lof\0'), 'latin1')
+    expect(() => openLmdbLog(directory, { create: true })).toThrow('its database is missing')
+  })
+
   test('lists and removes the LMDB log', () => {
     using environment = LmdbEnvironment.open(extract(fixture, 'truncated-lmdb-log'))
     expect(listLmdbLogs(environment)).toEqual(['log'])

@@ -13,11 +13,7 @@ export const wrongEstimates = {
     'this.#stagedBytes + bytes',
     'bytes',
   ],
-  'every page is free': [
-    preallocator,
-    'Math.min(unusedBytes(this.#root) / 2, reserveBytes - minReserveBytes)',
-    '2 ** 40',
-  ],
+  'every page is free': [preallocator, 'if (fitsAtEnd && spareBytes + freeBytes', 'if (2 ** 40'],
   'the file seems twice as large': [
     preallocator,
     'fstatSync(this.#descriptor).size',

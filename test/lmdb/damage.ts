@@ -14,7 +14,7 @@ import type { Damage, Job } from './damage-worker.ts'
 export interface Subject {
   /** The number of logs. Only the first and the last are written again, and checked. */
   readonly logs: number
-  /** The commits of those two. */
+  /** The commits of those two. Each log also puts its name into every value. */
   readonly commits: readonly (readonly LogOp[])[]
   readonly ending: 'close' | 'kill'
 }
@@ -41,6 +41,12 @@ export const subjects = {
   },
 } satisfies Record<string, Subject>
 
+function personalize(op: LogOp, name: string): LogOp {
+  const mark = (value: Uint8Array) => Buffer.concat([value, Buffer.from(name.slice(-3))])
+  if (op.kind === 'setMeta') return { ...op, value: mark(op.value) }
+  return 'entries' in op ? { ...op, entries: op.entries.map(mark) } : op
+}
+
 async function create({ logs, commits, ending }: Subject): Promise<Pick<Job, 'original' | 'names'>> {
   const [directory, original] = [fastDirectory(), fastDirectory()]
   using environment = LmdbEnvironment.open(directory, { create: true })
@@ -48,7 +54,8 @@ async function create({ logs, commits, ending }: Subject): Promise<Pick<Job, 'or
     openLmdbLogIn(environment, `group-${100 + at}`, { create: true }),
   )
   const written = all.filter((_, at) => at === 0 || at === logs - 1)
-  for (const ops of commits) await Promise.all(written.map((log) => log.write(ops)))
+  for (const ops of commits)
+    await Promise.all(written.map((log) => log.write(ops.map((op) => personalize(op, log.name)))))
   const { usedBytes } = environment.stats()
   if (ending === 'close') environment.close()
   cpSync(directory, original, { recursive: true })

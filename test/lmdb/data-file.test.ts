@@ -2,8 +2,9 @@
 import { readFileSync, statSync, truncateSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test, vi } from 'vitest'
-import { CorruptionError, type LogOp } from '../../src/api/holdfast.ts'
-import { LmdbEnvironment, openLmdbLog, openLmdbLogIn } from '../../src/api/lmdb.ts'
+import { CorruptionError, type LogOp, openLog } from '../../src/api/holdfast.ts'
+import { FileStateMachine } from '../../src/api/kv.ts'
+import { LmdbEnvironment, openLmdbLog, openLmdbLogIn, removeLmdbLog } from '../../src/api/lmdb.ts'
 import { verifyStores } from '../../src/cli/check-stores.ts'
 import { Path } from '../../src/files/index.ts'
 import { readMetaPages } from '../../src/lmdb/data-file.ts'
@@ -70,6 +71,27 @@ test('no page is reused while a tool has pinned the file, even if the next trans
     for (let count = 0; count < 100; count++) log.writeSync(append(1))
     expect(environment.stats().usedBytes - usedBytes).toBeGreaterThan(100 * 4096)
   })
+})
+
+test('many small writes of the application grow the file by little more than their size', () => {
+  using environment = LmdbEnvironment.open(fastDirectory(), create)
+  const database = environment.openDatabase('application', create)
+  environment.transact(() => {
+    for (let key = 0; key < 20_000; key++) database?.put(Buffer.from(`${key}`), new Uint8Array(8))
+  })
+  expect(environment.stats().sizeBytes).toBeLessThan(10_000_000)
+})
+
+test('verify accepts a log that is removed while it opens the other stores', async () => {
+  const root = fastDirectory()
+  await using state = new FileStateMachine(join(root, 'node/state'), create)
+  await state.start()
+  openLog(join(root, 'node'), create).close()
+  using environment = LmdbEnvironment.open(join(root, 'groups'), create)
+  openLmdbLogIn(environment, 'retired', create).close()
+  const checks = verifyStores(new Path(root))
+  removeLmdbLog(environment, 'retired')
+  expect((await checks).map(({ log, errors }) => [log, errors])).toContainEqual(['retired', []])
 })
 
 test('verify copies the file once, for more logs than an owner can have open', async () => {

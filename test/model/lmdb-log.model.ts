@@ -82,7 +82,8 @@ test('a rejected write leaves its group intact, and a failed group is reported o
   using environment = openEnvironment()
   const failpoints = new FailpointRegistry()
   const failures: string[] = []
-  const onFailure = ({ log, batch, reason }: FailureEvent) => failures.push(`${log} ${batch} ${reason}`)
+  const onFailure = ({ log, batch, reason }: FailureEvent) =>
+    failures.push(`${log.at(-1)} ${batch} ${reason}`)
   const options = { create: true, failpoints, observer: { onFailure } }
   const [a, b] = [openLmdbLogIn(environment, 'a', options), openLmdbLogIn(environment, 'b', options)]
   const writeToAll = () =>

@@ -11,6 +11,7 @@
  * node writes a control record during the capture, the record comes from the first view.
  */
 
+import { dirname } from 'node:path'
 import { type Path, PinLostError, readLockFile } from '../../files/index.ts'
 import { InconclusiveError } from '../errors.ts'
 import { asUnreadable } from './bad-sectors.ts'
@@ -106,7 +107,13 @@ async function captureOnce(
   const states = await open(locations.filter(({ role }) => role === 'state'))
   // Search again, because the node may have taken its first snapshot since.
   const companions = [...(log === undefined ? await open(findSnapshotStores(root)) : []), ...states]
-  const after = companions.length === 0 ? before : await open(logLocations, secondViews)
+  // Only a log with companions needs a second view. One of many in an environment may be gone by now.
+  const owners = new Set(companions.map(({ location }) => dirname(location.relativePath)))
+  const after: OpenStore[] = []
+  for (const first of before)
+    after.push(
+      ...(owners.has(first.location.relativePath) ? await open([first.location], secondViews) : [first]),
+    )
   const nodes = findNodes([...after, ...companions]).map((node) => {
     const earlier = before.find(({ location }) => location === node.location)?.store
     return earlier instanceof LogOnDisk ? reconcile(node, earlier) : node

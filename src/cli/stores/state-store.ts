@@ -15,7 +15,7 @@ export async function openStateInFiles(directory: Path): Promise<Store> {
     if (!isIntegrityError(error)) throw error
     const state = await salvageFileState(directory)
     const extent = new CorruptionError(
-      { log: 'state' },
+      { log: directory.absolute },
       `changes after index ${state.applied.index} are lost, unless the log still has them`,
     )
     return { ...toStore(state, 'state machine on files'), openErrors: [error, extent] }

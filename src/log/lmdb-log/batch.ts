@@ -9,6 +9,8 @@ import { entryKey, metaKey, writeEntryKey } from '../records.ts'
  * to four levels, and may split or merge pages along both.
  */
 export const bytesPerBatch: number = 4 * bytesToWrite(0)
+/** A larger value takes several adjacent pages. */
+const maxBytesInPage = 4000
 
 /** The net effect of the commits that share a transaction. Values are framed, and thereby copied. */
 export class Batch {
@@ -22,8 +24,11 @@ export class Batch {
   /** See `LogBackend.undurableFrom`. */
   undurableFrom: number = Number.POSITIVE_INFINITY
 
+  readonly #salt: number
+
   /** @param stored The cursor before the first commit. */
-  constructor(stored: Cursor) {
+  constructor(stored: Cursor, salt: number) {
+    this.#salt = salt
     this.cursor = stored
     this.keptEnd = stored.end
   }
@@ -35,8 +40,9 @@ export class Batch {
     const key = entryKey(0)
     for (const { from, entries } of runs)
       for (const [offset, entry] of entries.entries())
-        this.entries.set(from + offset, encodeFrame(writeEntryKey(key, from + offset), entry))
-    for (const [name, value] of meta) this.meta.set(name, value && encodeFrame(metaKey(name), value))
+        this.entries.set(from + offset, encodeFrame(writeEntryKey(key, from + offset), entry, this.#salt))
+    for (const [name, value] of meta)
+      this.meta.set(name, value && encodeFrame(metaKey(name), value, this.#salt))
     this.keptEnd = Math.min(this.keptEnd, truncateFrom)
     this.undurableFrom = Math.min(this.undurableFrom, firstChangedIndex(this.cursor, writes))
     this.cursor = cursor
@@ -50,10 +56,15 @@ export class Batch {
   }
 
   /** Estimates the file space for adding `writes`. */
-  bytesToAdd({ runs, meta }: LogWrites): number {
+  estimate({ runs, meta }: LogWrites): { bytes: number; contiguousBytes: number } {
     let bytes = this.undurableFrom === Number.POSITIVE_INFINITY ? bytesPerBatch : 0
-    for (const { entries } of runs) for (const entry of entries) bytes += bytesToInsert(entry.length)
-    for (const value of meta.values()) bytes += bytesToWrite(value?.length ?? 0)
-    return bytes
+    let contiguousBytes = 0
+    const add = (length: number, needed: number): void => {
+      bytes += needed
+      if (length > maxBytesInPage) contiguousBytes += needed
+    }
+    for (const { entries } of runs) for (const { length } of entries) add(length, bytesToInsert(length))
+    for (const value of meta.values()) add(value?.length ?? 0, bytesToWrite(value?.length ?? 0))
+    return { bytes, contiguousBytes }
   }
 }

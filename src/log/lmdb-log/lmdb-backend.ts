@@ -25,15 +25,17 @@ import {
   decodeFrame,
   encodeFrame,
   formatFrameError,
+  frameOverheadBytes,
   frameVersion,
   storedChecksum,
 } from '../../codec/index.ts'
 import {
   bytesToFree,
   type LmdbDatabase,
-  type LmdbEnvironment,
+  LmdbEnvironment,
   type LmdbView,
   NoSpaceError,
+  type SpaceEstimate,
   type StagedChanges,
   type Transaction,
   type TransactionSites,
@@ -116,6 +118,7 @@ export class LmdbBackend implements LogBackend {
   #stored: Stored = { cursor: { ...emptyCursor, staleEnd: 0 }, metaChecksum: 0, storedFrom: 0 }
   /** The checksum of each stored metadata value, so that a page that is damaged later cannot hide or revert it. */
   readonly #metaChecksums = new Map<string, number>()
+  #salt = 0
   #staged: Staged | undefined
   #isReleased = false
   #areKeysAudited = false
@@ -153,6 +156,9 @@ export class LmdbBackend implements LogBackend {
       const backend = new LmdbBackend({ ...options, environment, database, databaseName })
       if (isNew) backend.#initialize()
       else backend.#recover(stamp)
+      // Seal a log of an earlier version now, because an idle one might not be written for a long time.
+      if (!isNew && stamp === undefined && environment instanceof LmdbEnvironment)
+        backend.#commit({ log: name, operation: 'open' }, backend.#newBatch(), removedPerCommit)
       openLogs.set(environment, (openLogs.get(environment) ?? new Set()).add(backend))
       return backend
     } catch (error) {
@@ -172,16 +178,19 @@ export class LmdbBackend implements LogBackend {
   }
 
   #initialize(): void {
-    const transaction = { log: this.name, operation: 'create', bytes: bytesPerBatch }
-    this.#commit(transaction, new Batch(emptyCursor), removedPerCommit)
+    const transaction = { log: this.name, operation: 'create', bytes: bytesPerBatch, contiguousBytes: 0 }
+    this.#salt = this.#deps.environment.stamps.last >>> 0
+    this.#commit(transaction, this.#newBatch(), removedPerCommit)
   }
 
   #recover(stamp: number | undefined): void {
     const cursor = this.#readCursor()
-    if (cursor.stamp !== stamp) {
-      const detail = `the cursor has stamp ${cursor.stamp ?? 'none'}, but that of the last commit is ${stamp ?? 'missing'}`
+    const { seal } = cursor
+    if (seal?.stamp !== stamp) {
+      const detail = `the cursor has stamp ${seal?.stamp ?? 'none'}, but that of the last commit is ${stamp ?? 'missing'}`
       throw new CorruptionError({ log: this.name }, detail)
     }
+    this.#salt = seal?.salt ?? 0
     const { database } = this.#deps
     let metaChecksum = 0
     for (const key of database.keys(metaKeyRange, noLimit)) {
@@ -189,10 +198,26 @@ export class LmdbBackend implements LogBackend {
       this.#metaChecksums.set(metaNameOf(key), checksum)
       metaChecksum = xor(metaChecksum, checksum)
     }
-    // If a damaged key or value explains the difference, reading it fails, and the rest stays readable.
-    if (metaChecksum !== (cursor.metaChecksum ?? metaChecksum) && this.auditKeys().length === 0)
-      throw new CorruptionError({ log: this.name }, 'a metadata key is missing or outdated')
     this.#stored = { cursor, metaChecksum, storedFrom: 0 }
+    if (seal === undefined) return
+    // If a damaged key or value explains a difference, reading it fails, and the rest stays readable.
+    if (metaChecksum !== seal.metaChecksum && this.auditKeys().length === 0)
+      throw new CorruptionError({ log: this.name }, 'a metadata key is missing or outdated')
+    const index = cursor.end - 1
+    if (this.#lastChecksum(cursor) === seal.lastChecksum) return
+    const frame = database.peek(entryKey(index))
+    if (frame !== undefined && decodeFrame(entryKey(index), frame, this.#salt).error === undefined)
+      throw new CorruptionError({ log: this.name, index }, `entry ${index} is an outdated version`)
+  }
+
+  /** Returns the checksum that the last entry has in the current transaction, or 0. */
+  #lastChecksum({ first, end }: Cursor): number {
+    const frame = first < end ? this.#deps.database.peek(entryKey(end - 1)) : undefined
+    return frame === undefined ? 0 : storedChecksum(frame)
+  }
+
+  #newBatch(): Batch {
+    return new Batch(this.#stored.cursor, this.#salt)
   }
 
   get isPoisoned(): boolean {
@@ -283,7 +308,7 @@ export class LmdbBackend implements LogBackend {
     const transaction = { log: this.name, operation, sites: this.#sites }
     if (durability === 'background') {
       const staged = this.#staged ?? this.#createStaged()
-      if (environment.stage({ ...transaction, bytes: this.#bytesToAdd(staged.batch, writes) }, staged)) {
+      if (environment.stage({ ...transaction, ...this.#estimate(staged.batch, writes) }, staged)) {
         staged.batch.add(writes)
         this.#staged = staged
         return
@@ -291,28 +316,28 @@ export class LmdbBackend implements LogBackend {
     }
     // In a transaction of its own, the commit can be rejected without affecting those that are visible.
     environment.flushSync(transaction)
-    const batch = new Batch(this.#stored.cursor)
-    const bytes = this.#bytesToAdd(batch, writes)
+    const batch = this.#newBatch()
     const isSmall = writes.runs.length === 0 && isSmallChange(writes.meta, 2)
+    const alone = { ...transaction, ...this.#estimate(batch, writes), isSmall }
     batch.add(writes)
     try {
-      this.#commit({ ...transaction, bytes, isSmall }, batch, removedPerCommit)
+      this.#commit(alone, batch, removedPerCommit)
     } catch (error) {
       const isFull = error instanceof WriteFailedError && error.cause instanceof NoSpaceError
       const collectable = [...(openLogs.get(environment) ?? [])].filter((log) => log.#hasGarbage)
       if (!isFull || collectable.length === 0) throw error
-      const collection = { ...transaction, bytes: bytesPerBatch, isSmall: true }
+      const collection = { ...transaction, ...estimateFreeing(removedWhenFull.bytes) }
       // Commit twice, because LMDB reuses a page only two commits after freeing it.
       for (const log of [...collectable, ...collectable])
-        log.#commit(collection, new Batch(log.#stored.cursor), removedWhenFull)
-      this.#commit({ ...transaction, bytes, isSmall }, batch, removedPerCommit)
+        log.#commit(collection, log.#newBatch(), removedWhenFull)
+      this.#commit(alone, batch, removedPerCommit)
     }
   }
 
   /** Describes the transaction that deletes the whole log. */
   removal(): Transaction {
-    const bytes = bytesPerBatch + bytesToFree(this.#deps.database.sizeBytes())
-    return { log: this.name, operation: 'remove', bytes, isSmall: true, sites: this.#sites }
+    const estimate = estimateFreeing(this.#deps.database.sizeBytes())
+    return { log: this.name, operation: 'remove', sites: this.#sites, ...estimate }
   }
 
   canDefer(meta: LogWrites['meta']): boolean {
@@ -395,10 +420,16 @@ export class LmdbBackend implements LogBackend {
   }
 
   /** Estimates the file space for adding `writes` to `batch`. */
-  #bytesToAdd(batch: Batch, writes: LogWrites): number {
+  #estimate(batch: Batch, writes: LogWrites): SpaceEstimate {
     try {
       const stale = this.#staleWithin(writes.cursor, Math.min(batch.cursor.end, writes.truncateFrom))
-      return stale.reduce((sum, index) => sum + bytesToFree(this.#sizeOf(index)), batch.bytesToAdd(writes))
+      const freeListBytes = stale.reduce((sum, index) => sum + bytesToFree(this.#sizeOf(index)), 0)
+      const { bytes, contiguousBytes } = batch.estimate(writes)
+      // A short free list fits in one page.
+      return {
+        bytes: bytes + freeListBytes,
+        contiguousBytes: contiguousBytes + (freeListBytes > 4096 ? freeListBytes : 0),
+      }
     } catch (error) {
       throw toReadError(this.name, error)
     }
@@ -409,7 +440,7 @@ export class LmdbBackend implements LogBackend {
   }
 
   #createStaged(): Staged {
-    const batch = new Batch(this.#stored.cursor)
+    const batch = this.#newBatch()
     let stored = this.#stored
     return {
       batch,
@@ -448,15 +479,16 @@ export class LmdbBackend implements LogBackend {
     for (const index of this.#staleWithin(batch.cursor, batch.keptEnd)) database.remove(entryKey(index))
     const hasStale = this.#indexesOnDisk(end, staleEnd, 1).length > 0
     const metaChecksum = this.#writeMeta(batch)
-    const stamp = environment.stamps.set(databaseName)
-    const cursor = { ...batch.cursor, staleEnd: hasStale ? staleEnd : end, stamp, metaChecksum }
-    database.put(cursorKey, encodeFrame(cursorKey, encodeCursor(cursor)))
     const key = entryKey(0)
     for (const [index, frame] of batch.entries) {
       if (index < first || database.insert(writeEntryKey(key, index), frame, !hasStale)) continue
       const description = `cannot append entry ${index} because an equal or greater key exists`
       throw new CorruptionError({ log: this.name, index }, description)
     }
+    const stamp = environment.stamps.set(databaseName)
+    const seal = { stamp, salt: this.#salt, metaChecksum, lastChecksum: this.#lastChecksum(batch.cursor) }
+    const cursor = { ...batch.cursor, staleEnd: hasStale ? staleEnd : end, seal }
+    database.put(cursorKey, encodeFrame(cursorKey, encodeCursor(cursor)))
     const removed = { entries: limit.entries + batch.entries.size, bytes: limit.bytes + batch.entryBytes }
     this.#remove(end, cursor.staleEnd, removed)
     return { cursor, metaChecksum, storedFrom: this.#remove(this.#stored.storedFrom, first, removed) }
@@ -479,11 +511,17 @@ export class LmdbBackend implements LogBackend {
     const indexes = this.#indexesOnDisk(from, to, limit.entries)
     let bytes = 0
     for (const index of indexes) {
-      if (bytes >= limit.bytes) return index
-      bytes += this.#sizeOf(index)
+      const size = this.#sizeOf(index)
+      if (bytes >= limit.bytes || (size > limit.bytes && !this.#hasSpare(bytesToFree(size)))) return index
+      bytes += size
       this.#deps.database.remove(entryKey(index))
     }
     return indexes.length < limit.entries ? to : (indexes.at(-1) ?? 0) + 1
+  }
+
+  #hasSpare(bytes: number): boolean {
+    const { sizeBytes, usedBytes } = this.#deps.environment.stats()
+    return sizeBytes - usedBytes >= bytes
   }
 
   #load(
@@ -495,7 +533,7 @@ export class LmdbBackend implements LogBackend {
     const stored = frame ?? this.#deps.database.peek(key)
     if (stored === undefined) return undefined
     const storedBytes = stored.length
-    const { payload, error } = decodeFrame(key, stored)
+    const { payload, error } = decodeFrame(key, stored, key === cursorKey ? 0 : this.#salt)
     if (error === undefined) return payload
     if (error.kind === 'version')
       throw new FormatVersionError(this.name, error.found, frameVersion, description)
@@ -520,15 +558,24 @@ export class LmdbBackend implements LogBackend {
   }
 }
 
+/** Estimates a transaction that only deletes `bytes` of a log. The free list records them in one value. */
+function estimateFreeing(bytes: number): SpaceEstimate {
+  const contiguousBytes = bytesToFree(bytes)
+  return { bytes: bytesPerBatch + contiguousBytes, contiguousBytes, isSmall: true }
+}
+
 /** Returns the name for errors and metrics, which tells logs of the same name in two environments apart. */
 export function nameIn({ directory }: LmdbEnvironment | LmdbView, name: string): string {
   return `${directory}#${String(name)}`
 }
 
-/** Recognizes a log without a stamp by its cursor key or an entry key, so that a damaged one is still found. */
+/** Recognizes a log without a stamp. Its cursor and the records after it each suffice, in case one is damaged. */
 export function isLog(database: LmdbDatabase | undefined): boolean {
-  const [first] = database?.keys(entryKeyRange, 1) ?? []
-  return database?.peek(cursorKey) !== undefined || (first !== undefined && indexOfKey(first) !== undefined)
+  const cursor = database?.peek(cursorKey)
+  if (cursor !== undefined && decodeCursor(cursor.subarray(frameOverheadBytes)) !== undefined) return true
+  const isFramed = (key: Uint8Array): boolean =>
+    decodeFrame(key, database?.peek(key) ?? Uint8Array.of()).error === undefined
+  return database?.keys({ from: cursorKey, to: entryKeyRange.to }, 2).some(isFramed) ?? false
 }
 
 /** Adds a checksum to the checksum of a set, or removes it. */

@@ -1,5 +1,5 @@
 /** Cooperative time slicing, so that long computations do not block the event loop. */
-import { setImmediate } from 'node:timers/promises'
+import { nextTurn } from './next-turn.ts'
 
 /** The time to run before yielding. */
 const sliceMs = 1
@@ -25,7 +25,7 @@ export class TimeSlice {
 
   /** Yields to the event loop, then starts a new slice. */
   async next(): Promise<void> {
-    await setImmediate()
+    await nextTurn()
     this.#startedAt = performance.now()
   }
 }

@@ -1,5 +1,5 @@
 /** Simulated time and concurrency: timers, and the interleaving of asynchronous calls. */
-import { setImmediate as nextTick } from 'node:timers/promises'
+import { nextTurn } from '../base/index.ts'
 import type { Clock } from '../files/index.ts'
 import type { RandomBelow } from './survivors.ts'
 
@@ -83,15 +83,15 @@ export class Scheduler implements Clock {
   }
 
   async idle(): Promise<void> {
-    // Wait for two quiet ticks, because a completion may schedule its follow-up call with setImmediate.
+    // Wait for two quiet ticks, because a completion may schedule its follow-up call for the next one.
     for (let quietTicks = 0; quietTicks < 2; quietTicks = this.#isScheduled ? 0 : quietTicks + 1)
-      await nextTick()
+      await nextTurn()
   }
 
   #schedule(): void {
     if (this.#isScheduled || [...this.#tasks].every(({ isHung }) => isHung)) return
     this.#isScheduled = true
-    setImmediate(() => {
+    void nextTurn().then(() => {
       this.#isScheduled = false
       this.#advanceTasks()
       this.#schedule()

@@ -13,7 +13,7 @@
 import assert from 'node:assert/strict'
 import { MessageChannel, type MessagePort } from 'node:worker_threads'
 import { cannotHoldError, type FailpointRegistry } from '../../failpoints/index.ts'
-import { type Durability, hitSite, holdAtSite, InvalidArgumentError } from '../base/index.ts'
+import { type Durability, hitSite, holdAtSite, InvalidArgumentError, nextTurn } from '../base/index.ts'
 import {
   bestEffort,
   type Clock,
@@ -414,7 +414,7 @@ export class Journal {
     if (this.longestWaitMs > this.#lastWriteMs) void this.#writeBatches()
     else if (!this.#isScheduled) {
       this.#isScheduled = true
-      setImmediate(() => {
+      void nextTurn().then(() => {
         this.#isScheduled = false
         void this.#writeBatches()
       })
@@ -714,7 +714,7 @@ export class Journal {
     while ((this.#open[1]?.durableEnd ?? 0) > 0) this.#seal(this.#open.shift() as OpenSegment)
     const maxSpares = this.#idleChecks > idleChecksForSpares ? 0 : Math.max(minSpareLimit, this.#sealed.size)
     // One deletion per tick, so that a large purge does not block the event loop.
-    if (this.#allocator.collect(maxSpares)) setImmediate(() => this.#cleanUp())
+    if (this.#allocator.collect(maxSpares)) void nextTurn().then(() => this.#cleanUp())
     else this.#allocator.prepare()
     if (this.#allocator.hasSpares) this.#scheduleIdleCheck()
   }

@@ -1,7 +1,6 @@
 /** The single queue through which batches, restores, control records and reads reach the state machine. */
 import assert from 'node:assert/strict'
-import { setImmediate } from 'node:timers/promises'
-import { notify, reportFailure, SnapshotError } from '../base/index.ts'
+import { nextTurn, notify, reportFailure, SnapshotError } from '../base/index.ts'
 import type { SnapshotInfo } from '../snapshots/index.ts'
 import { Checksums, type StateChecksum } from './checksums.ts'
 import { CommandCopier } from './command-copier.ts'
@@ -149,8 +148,7 @@ export class ApplyLoop {
         if (this.#prepared) await this.#applyNext()
         else if (this.#tasks.length > 0) await this.#tasks.shift()?.run()
         else if (index >= this.#committedIndex) break
-        else if (runtime.now() >= sliceEnd)
-          sliceEnd = await setImmediate().then(() => runtime.now() + sliceMs)
+        else if (runtime.now() >= sliceEnd) sliceEnd = await nextTurn().then(() => runtime.now() + sliceMs)
         else if (index < log.purgeBoundary.index) await this.#restore()
         // Rule R1: the machine must not get ahead of the log that survives a power failure.
         else if (index >= log.durableIndex) await log.flush(0)

@@ -6,12 +6,12 @@
  * Recovery always ends on a batch boundary, at or after the last durable batch.
  */
 
-import { setImmediate } from 'node:timers/promises'
 import type { FailpointRegistry } from '../../../failpoints/index.ts'
 import {
   ClosedError,
   checkDirectory,
   IdentityMismatchError,
+  nextTurn,
   notify,
   type StoreObserver,
   toRecoverableError,
@@ -173,7 +173,7 @@ export class FilesBackend implements StateBackend {
     )
     if (this.#journal.end.sequence !== sequence) return this.#onSegmentFilled()
     // Yield to the event loop, so that a caller writing in a tight loop cannot starve the checkpoint.
-    if (this.#checkpointing !== undefined) return setImmediate()
+    if (this.#checkpointing !== undefined) return nextTurn()
   }
 
   /** Removes expired rows without journaling. Recovery may restore them, but they will still be expired. */

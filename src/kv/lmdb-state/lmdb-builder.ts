@@ -1,6 +1,11 @@
 /** Populates a new generation and activates it. */
-import { setImmediate as nextTick } from 'node:timers/promises'
-import { classifyWriteFailure, hitFailpoint, InjectedFailure, WriteFailedError } from '../../base/index.ts'
+import {
+  classifyWriteFailure,
+  hitFailpoint,
+  InjectedFailure,
+  nextTurn,
+  WriteFailedError,
+} from '../../base/index.ts'
 import type { DiskBuilder } from '../backend.ts'
 import type { AppliedState, Row } from '../commands/values.ts'
 import { discardPreparedCurrent, prepareCurrent, renameCurrent, syncCurrent } from './current-file.ts'
@@ -29,7 +34,7 @@ export class LmdbBuilder implements DiskBuilder {
     for (let from = 0; from < rows.length; from += rowsPerTransaction) {
       this.#hitFailpoint('state.lmdb.build.rows')
       this.#generation.append(rows.slice(from, from + rowsPerTransaction))
-      await nextTick()
+      await nextTurn()
     }
   }
 

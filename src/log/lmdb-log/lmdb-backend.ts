@@ -8,7 +8,6 @@
  *     storedFrom        first            end         staleEnd
  *         |   trimmed     |     live      |   stale     |
  */
-import { setImmediate } from 'node:timers/promises'
 import type { FailpointRegistry } from '../../../failpoints/index.ts'
 import {
   ClosedError,
@@ -18,6 +17,7 @@ import {
   hitSite,
   InvalidArgumentError,
   LogNotFoundError,
+  nextTurn,
   toReadError,
   WriteFailedError,
 } from '../../base/index.ts'
@@ -351,7 +351,7 @@ export class LmdbBackend implements LogBackend {
   async flush(operation: string): Promise<void> {
     const staged = this.#staged
     if (staged === undefined) return
-    staged.turnEnded ??= setImmediate()
+    staged.turnEnded ??= nextTurn()
     await staged.turnEnded
     if (this.#staged !== staged) return
     if (!this.#isReleased) return this.flushSync(operation)

@@ -1,15 +1,21 @@
-/** The content of `holdfast.lock`: one line of JSON, followed by a line with its CRC-32. */
+/**
+ * The content of `holdfast.lock`. Each of its two sectors holds one line of JSON, and a line with its CRC-32.
+ *
+ * The first sector is written only by blocking calls, under the lock. The second holds the {@link Progress},
+ * which is written asynchronously. Closing cannot wait for that write, so it may arrive under a later owner.
+ * It is harmless then: it counts only for the store that it names, and only where it is ahead of the first.
+ */
 import { crc32 } from 'node:zlib'
 import type { LockOwner } from '../base/index.ts'
 import { hasCode, type OpenFile } from './file-system.ts'
 import type { Path } from './path.ts'
-import { readFullySync, writeFullySync } from './read-write.ts'
+import { readFullySync, writeFully, writeFullySync } from './read-write.ts'
 
 export const lockFileName = 'holdfast.lock'
 /** The file that describes a backup, in its top directory. */
 export const manifestName = 'holdfast.manifest'
-/** Exactly one sector, so that an update is atomic and needs no free space. */
-const lockFileBytes = 512
+/** A record fills exactly one sector, so that an update is atomic and needs no free space. */
+const sectorBytes = 512
 
 /** A segment number and an offset; for LMDB, a transaction id and 0. */
 export type DurableEnd = readonly [number, number]
@@ -33,6 +39,8 @@ export interface LockContent {
   readonly backup?: string | undefined
 }
 
+type Progress = Pick<LockContent, 'store' | 'durableEnd' | 'flushedAtMs'>
+
 /** Reads the lock file without locking it. A missing or corrupt file has no content. */
 export function readLockFile(directory: Path): LockContent {
   try {
@@ -44,17 +52,42 @@ export function readLockFile(directory: Path): LockContent {
 }
 
 export function readLockContent(file: OpenFile): LockContent {
-  const [json = '', checksum = ''] = readFullySync(file, Buffer.alloc(lockFileBytes), 0)
-    .toString()
-    .split('\n')
-  return json !== '' && checksum.trim() === String(crc32(json)) ? (JSON.parse(json) as LockContent) : {}
+  const bytes = readFullySync(file, Buffer.alloc(2 * sectorBytes), 0)
+  const content = decodeSector(bytes.subarray(0, sectorBytes))
+  const { store, durableEnd, flushedAtMs = 0 }: Progress = decodeSector(bytes.subarray(sectorBytes))
+  if (store === undefined || store !== content.store || durableEnd === undefined) return content
+  const [sequence, offset] = content.durableEnd ?? [0, 0]
+  const isAhead = (durableEnd[0] - sequence || durableEnd[1] - offset) > 0
+  return {
+    ...content,
+    ...(isAhead && { durableEnd }),
+    flushedAtMs: Math.max(flushedAtMs, content.flushedAtMs ?? 0),
+  }
 }
 
 export function writeLockContent(file: OpenFile, content: LockContent): void {
+  writeFullySync(file, encodeSector(content), 0)
+}
+
+export function writeProgress(file: OpenFile, { store, durableEnd, flushedAtMs }: Progress): Promise<void> {
+  return writeFully(file, [encodeSector({ store, durableEnd, flushedAtMs })], sectorBytes)
+}
+
+/** Allocates the second sector, so that {@link writeProgress} works on a full disk. */
+export function clearProgress(file: OpenFile): void {
+  writeFullySync(file, encodeSector({}), sectorBytes)
+}
+
+function decodeSector(bytes: Buffer): LockContent {
+  const [json = '', checksum = ''] = bytes.toString().split('\n')
+  return json !== '' && checksum.trim() === String(crc32(json)) ? (JSON.parse(json) as LockContent) : {}
+}
+
+function encodeSector(content: LockContent): Buffer {
   const json = JSON.stringify(content)
-  const bytes = Buffer.alloc(lockFileBytes, ' ')
+  const bytes = Buffer.alloc(sectorBytes, ' ')
   bytes.write(`${json}\n${crc32(json)}\n`)
-  writeFullySync(file, bytes, 0)
+  return bytes
 }
 
 /** Marks `directory` as a backup, which can be inspected but not opened. The caller flushes the directory. */

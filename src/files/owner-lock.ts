@@ -9,6 +9,7 @@ import { InvalidArgumentError, type LockOwner, LogLockedError, WriteFailedError 
 import { flushFilesSync, flushParentsSync } from './copied-files.ts'
 import { bestEffort, hasCode, type OpenFile } from './file-system.ts'
 import {
+  clearProgress,
   type DurableEnd,
   type LockContent,
   lockFileName,
@@ -16,6 +17,7 @@ import {
   readLockContent,
   readLockFile,
   writeLockContent,
+  writeProgress,
 } from './lock-file.ts'
 import type { Path } from './path.ts'
 import { tryLockIfSupported } from './pins.ts'
@@ -108,6 +110,7 @@ export class OwnerLock {
   /** Durably records the store's id. */
   recordStoreId(store: string): void {
     this.#update({ store })
+    bestEffort(() => clearProgress(this.#file))
     this.#file.flushSync()
   }
 
@@ -118,13 +121,20 @@ export class OwnerLock {
   }
 
   /**
-   * Records that the store is durable up to `durableEnd`. Safe to retry, because it rewrites the whole file.
+   * Records that the store is durable up to `durableEnd`. Safe to retry, because it rewrites its whole sector.
+   * The lock may be released meanwhile.
    */
   async recordDurableEnd(durableEnd: DurableEnd): Promise<void> {
-    this.#update({ durableEnd })
-    // Use a second descriptor, so that the lock can be released during the flush.
+    this.#merge({ durableEnd })
+    // Use a second descriptor, because the release closes the first.
     const file = this.#path.open('write')
-    await file.flush().finally(() => file.closeSync())
+    try {
+      this.assertHeld()
+      await writeProgress(file, this.#content)
+      await file.flush()
+    } finally {
+      file.closeSync()
+    }
   }
 
   /** Ignores I/O errors: an outdated record only weakens corruption detection. */
@@ -154,9 +164,13 @@ export class OwnerLock {
   }
 
   #update(fields: LockContent): void {
+    this.#merge(fields)
+    writeLockContent(this.#file, this.#content)
+  }
+
+  #merge(fields: LockContent): void {
     this.#isStoreDurable ||= fields.durableEnd !== undefined
     this.#content = { ...this.#content, ...fields, ...(this.#isStoreDurable && { flushedAtMs: Date.now() }) }
-    writeLockContent(this.#file, this.#content)
   }
 }
 

@@ -5,7 +5,7 @@ import type { Random } from './random.ts'
 export interface FailpointTerm<Action extends FailpointAction = FailpointAction> {
   /** The probability of firing, from 0 to 100. If `undefined`, the term always fires. */
   readonly percent: number | undefined
-  /** The maximum number of firings, from 1 to 2^32 - 1. If `undefined`, there is no limit. */
+  /** The maximum number of firings, from 0 to 2^32 - 1. If `undefined`, there is no limit. */
   readonly count: number | undefined
   readonly action: Action
 }

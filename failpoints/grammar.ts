@@ -54,7 +54,7 @@ interface Digits {
 
 /** The upper limit of counts and seeds. */
 export const UINT32_MAX: number = 2 ** 32 - 1
-const COUNT: IntegerRange = { min: 1, max: UINT32_MAX, description: 'a count' }
+const COUNT: IntegerRange = { min: 0, max: UINT32_MAX, description: 'a count' }
 const SEED: IntegerRange = { min: 0, max: UINT32_MAX, description: 'a seed' }
 /** The limit of about 24 days matches that of Node.js timers. */
 const DURATION_MS: IntegerRange = { min: 0, max: 2 ** 31 - 1, description: 'a time in milliseconds' }

@@ -48,7 +48,7 @@ const percent = fc.oneof(
 const term: fc.Arbitrary<ParsedTerm> = fc.record(
   {
     percent: fc.option(percent, { nil: undefined }),
-    count: fc.option(fc.integer({ min: 1, max: 2 ** 32 - 1 }), { nil: undefined }),
+    count: fc.option(fc.integer({ min: 0, max: 2 ** 32 - 1 }), { nil: undefined }),
     action,
   },
   { noNullPrototype: true },

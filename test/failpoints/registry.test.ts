@@ -378,3 +378,9 @@ describe('seed', () => {
     expect(registry.seed).toBe(seed)
   })
 })
+
+test.each([0, 1, 2])('%i*off->return fires after that many hits', (skipped) => {
+  const registry = new FailpointRegistry()
+  registry.arm('app.site', `${skipped}*off->return`)
+  expect([0, 1, 2].findIndex(() => registry.hit('app.site') !== undefined)).toBe(skipped)
+})

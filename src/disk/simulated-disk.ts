@@ -60,6 +60,8 @@ export class SimulatedDisk implements FileSystem {
   capacityBytes: number
   /** Makes a rename to a new name fail with `ENOSPC` on a full disk, as if its directory had to grow. */
   renameNeedsSpace = false
+  /** A relative path starts at the root, whatever the working directory of the process. */
+  readonly workingDirectory = '/'
   readonly #delayTicks: number
   readonly #kernel: Kernel
   /** The result of `#linkedInodes` for one state. Walking the tree would dominate the cost of `stat`. */
@@ -227,7 +229,7 @@ export class SimulatedDisk implements FileSystem {
     const inode = this.#existing('rename', from)
     const replaced = this.#find('rename', to)
     if (replaced === inode) return
-    if (resolve(to).startsWith(resolve(from) + sep)) throw systemError('EINVAL', 'rename', to)
+    if (resolve('/', to).startsWith(resolve('/', from) + sep)) throw systemError('EINVAL', 'rename', to)
     if (replaced !== undefined) this.#checkRemovable('rename', to, this.#kindOf(inode))
     else if (this.renameNeedsSpace && this.#freeBytes() === 0) throw systemError('ENOSPC', 'rename', to)
     this.#kernel.state = this.#kernel.state.rename(
@@ -304,7 +306,7 @@ export class SimulatedDisk implements FileSystem {
   #link(syscall: string, path: string): Link {
     const name = splitPath(path).at(-1)
     if (name === undefined) throw systemError('EBUSY', syscall, path)
-    return { directory: this.#existing(syscall, resolve(path, '..')), name }
+    return { directory: this.#existing(syscall, resolve('/', path, '..')), name }
   }
 
   #namesIn(inode: Inode, syscall: string, path: string): Directory {
@@ -344,7 +346,7 @@ export class SimulatedDisk implements FileSystem {
 function splitPath(path: string): string[] {
   // Most paths are already resolved, and resolving them again dominates the cost of a call.
   const isResolved = sep === '/' && path.startsWith('/') && !path.includes('/.')
-  return (isResolved ? path : resolve(path)).split(sep).slice(1).filter(Boolean)
+  return (isResolved ? path : resolve('/', path)).split(sep).slice(1).filter(Boolean)
 }
 
 function checkInteger(argument: string, value: number, limit = 2 ** 53): void {

@@ -6,6 +6,8 @@
  */
 export interface FileSystem {
   readonly clock: Clock
+  /** The absolute path against which a store resolves a relative directory. Default: that of the process. */
+  readonly workingDirectory?: string | undefined
   /** Opens a file or directory. The caller must close it. */
   openSync(path: string, mode: OpenMode): OpenFile
   /** Follows symbolic links. Returns `undefined` if the path does not exist. */

@@ -23,7 +23,7 @@ export class Path {
         'fileSystem',
         'Invalid fileSystem: expected nodeFileSystem, a SimulatedDisk or another implementation of FileSystem',
       )
-    this.absolute = resolve(path)
+    this.absolute = resolve(fileSystem.workingDirectory ?? '', path)
     this.fileSystem = fileSystem
   }
 

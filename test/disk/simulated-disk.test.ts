@@ -1,7 +1,7 @@
 import { join } from 'node:path'
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { type FileSystem, InvalidArgumentError, nodeFileSystem } from '../../src/api/holdfast.ts'
+import { type FileSystem, InvalidArgumentError, nodeFileSystem, openLog } from '../../src/api/holdfast.ts'
 import { SimulatedDisk, type SimulatedDiskOptions } from '../../src/disk/index.ts'
 import { createFileSync, flushDirectorySync, Path, readFileSync } from '../../src/files/index.ts'
 import { propertyParameters } from '../property-parameters.ts'
@@ -134,4 +134,13 @@ test('without faults it behaves like the real file system', () => {
     expect(run(new SimulatedDisk(), '/')).toEqual(run(nodeFileSystem, temporaryDirectory()))
   })
   fc.assert(property, propertyParameters(100))
+})
+
+test('a relative path starts at the root of the disk, whatever the working directory', () => {
+  const disk = new SimulatedDisk()
+  disk.mkdirSync('direct')
+  disk.renameSync('direct', 'renamed')
+  expect(() => disk.renameSync('renamed', '/renamed/inner')).toThrow('EINVAL')
+  openLog('log', { fileSystem: disk, create: true }).close()
+  expect(new Path('/', disk).names().sort()).toEqual(['log', 'renamed'])
 })

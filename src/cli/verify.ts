@@ -1,5 +1,6 @@
 /** `holdfast verify`. */
 import { join } from 'node:path'
+import { CorruptionError } from '../base/index.ts'
 import { Path } from '../files/index.ts'
 import { exitCodeForChecks, type StoreCheck, verifyStores } from './check-stores.ts'
 import { autoDecode } from './decoder.ts'
@@ -8,6 +9,8 @@ import { toJson } from './format.ts'
 import type { InspectOptions } from './inspect.ts'
 import { withProgress } from './progress.ts'
 import { writeLines } from './write-lines.ts'
+
+const corruptionAdvice = 'stop writing to this store, and rebuild the node from its peers or a snapshot'
 
 const missingAdvice = {
   log: "the node's log is missing: check that its volume is mounted",
@@ -47,7 +50,8 @@ function render({
     errors.length === 0
       ? `${missing ? '?   ' : 'ok  '} ${name}: ${items} ${unit}, no corruption`
       : `fail ${name}: ${items} readable ${unit}; errors: ${errors.length}`,
-    ...errors.map(({ message }) => `     ${message}`),
+    ...errors.map((error) => `     ${error instanceof CorruptionError ? error.detail : error.message}`),
+    ...(errors.some((error) => error instanceof CorruptionError) ? [`     advice: ${corruptionAdvice}`] : []),
     ...warnings.map((warning) => `     warning: ${warning}`),
     ...(missing ? [`     inconclusive: ${missingAdvice[missing]}`] : []),
     ...(tail

@@ -1,6 +1,6 @@
 /**
  * Compares the declarations of both packages with the report in `test/api`, so that a review shows every
- * change of the public API. The report includes the types that are reachable without being exported.
+ * change of the public API. Fails if a public signature has a type that no entry point exports.
  *
  *     node scripts/api-report.mjs [--update]
  */
@@ -27,6 +27,12 @@ function writeEntryPoint(directory, { name, exports }) {
   return path
 }
 
+/** A constant, whose name starts in lower case, appears only after `typeof`, and TypeScript inlines its type. */
+function messageCallback(message) {
+  if (message.messageId === 'ae-forgotten-export' && /"[a-z]\w*" needs/.test(message.text))
+    message.logLevel = 'none'
+}
+
 function compare(directory) {
   const packageJsonFullPath = join(root, directory, 'package.json')
   const manifest = JSON.parse(readFileSync(packageJsonFullPath, 'utf8'))
@@ -47,7 +53,10 @@ function compare(directory) {
     },
     messages: {
       compilerMessageReporting: { default: { logLevel: 'error' } },
-      extractorMessageReporting: silent,
+      extractorMessageReporting: {
+        ...silent,
+        'ae-forgotten-export': { logLevel: 'error', addToApiReportFile: false },
+      },
       tsdocMessageReporting: silent,
     },
   }
@@ -56,11 +65,14 @@ function compare(directory) {
     configObjectFullPath: undefined,
     packageJsonFullPath,
   })
-  return Extractor.invoke(config, { localBuild: update, printApiReportDiff: !update }).succeeded
+  return Extractor.invoke(config, { localBuild: update, printApiReportDiff: !update, messageCallback })
+    .succeeded
 }
 
 mkdirSync(scratch, { recursive: true })
 if (!['.', 'conformance'].map(compare).every(Boolean)) {
-  process.stderr.write('The public API has changed. If that is intended, run: npm run api -- --update\n')
+  process.stderr.write(
+    'Export each forgotten type, or mark its user @internal. If a change is intended, run: npm run api -- --update\n',
+  )
   process.exitCode = 1
 }

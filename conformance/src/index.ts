@@ -4,6 +4,21 @@
  * @module holdfast-conformance
  */
 
-export { AdapterError, type Definition, defineAdapter } from './adapters/index.ts'
-export type { Adapter } from './core/adapter.ts'
+export {
+  AdapterError,
+  type AdapterRaftEntry,
+  type Ballot,
+  type BaseDefinition,
+  type Definition,
+  defineAdapter,
+  type Fields,
+  type FieldValues,
+  type Method,
+  type Methods,
+  type Optional,
+  type OptionalFields,
+  type Tables,
+  type ValueOptions,
+} from './adapters/index.ts'
+export type { Adapter, Guarantees } from './core/adapter.ts'
 export { type CrashTest, type CrashTestOptions, crashTests } from './run/crash-tests.ts'

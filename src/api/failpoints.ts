@@ -10,9 +10,11 @@ export {
 export {
   type ArmedFailpoint,
   type FailpointCallback,
+  type FailpointEnvironment,
   FailpointError,
   FailpointRegistry,
   type FailpointRegistryOptions,
+  type FailpointReturn,
   type FailpointSite,
   FailpointUsageError,
   failpoints,

@@ -6,7 +6,9 @@ export {
   type LmdbDatabase,
   LmdbEnvironment,
   type LmdbEnvironmentOptions,
+  type LmdbKeyRange,
 } from '../lmdb/index.ts'
+export type { EnvironmentStats } from '../lmdb/stats.ts'
 export {
   type LmdbLogInOptions,
   type LmdbLogOptions,

@@ -11,3 +11,6 @@ export {
   type StopSign,
   zeroBallot,
 } from '../paxos/index.ts'
+export type { PaxosCommitOp, PaxosDeferredOp } from '../paxos/operations.ts'
+export type { PaxosStorageOptions } from '../paxos/paxos-storage.ts'
+export type { ClusterConfig, FlexibleQuorum } from '../paxos/stop-sign.ts'

@@ -5,20 +5,31 @@
  * @module holdfast/replica
  */
 export {
+  type AppendEntry,
+  type Awaitable,
   type CommittedCommand,
   encodeRevisionJump,
   type Machine,
   type MachineDisk,
+  type MachineOwner,
   type MachineSnapshot,
+  type MachineTraits,
+  type MembershipReducer,
   type Position,
   type ProposeOptions,
   paxosLog,
   Replica,
+  type ReplicaEntry,
   type ReplicaListener,
   type ReplicaLog,
+  type ReplicaMembership,
   type ReplicaOptions,
+  type ReplicaRuntime,
+  type ReplicaTuning,
   raftLog,
   type SimpleMachine,
+  type StateChecksum,
   type StateMachine,
+  type StoredPosition,
 } from '../replica/index.ts'
 export type { IncomingSnapshot, OutgoingSnapshot } from '../snapshots/index.ts'

@@ -140,7 +140,7 @@ export type ProposalOutcome = (typeof proposalOutcomes)[number]
 export type StoreKind = 'log' | 'environment' | 'state' | 'replica' | 'member'
 
 /** A store that has opened, and a function that reads its statistics. */
-interface Opened<Store extends StoreKind, Stats> {
+export interface Opened<Store extends StoreKind, Stats> {
   /** The name of the store. A replica or member has the name of its log. */
   readonly log: string
   readonly store: Store
@@ -149,7 +149,7 @@ interface Opened<Store extends StoreKind, Stats> {
 }
 
 /** What the recovery of a store took and found. */
-interface Recovered {
+export interface Recovered {
   /** The time taken to open the store, including recovery. */
   readonly durationMs: number
   readonly discardedTail?: DiscardedTail | undefined
@@ -176,7 +176,7 @@ export interface CloseEvent {
 }
 
 /** An operation that has succeeded. */
-interface Completed<Kind extends string> {
+export interface Completed<Kind extends string> {
   readonly log: string
   readonly kind: Kind
   /** The time from the call until the operation completed. */

@@ -1,12 +1,13 @@
 /** Key-value state machines with TTLs, on files or LMDB. See `docs/state-machines.md`. */
 
+export type { BackendRecovery } from './backend.ts'
 export { findLimitViolation } from './commands/apply.ts'
 export type { BatchCommand } from './commands/check-batch.ts'
 export { type Command, decodeCommand, encodeCommand } from './commands/command.ts'
-export { resultCodes } from './commands/effects.ts'
+export { type ResultCode, resultCodes } from './commands/effects.ts'
 export { maxKeyBytes, maxTtlMs } from './commands/limits.ts'
 export type { ApplyResult } from './commands/plan-batch.ts'
-export { keyToString, type Row, type StatePosition } from './commands/values.ts'
+export { type AppliedState, keyToString, type Row, type StatePosition } from './commands/values.ts'
 export * from './errors.ts'
 export { FileStateMachine, type FileStateMachineOptions } from './file-state/file-state-machine.ts'
 export type { KeyValueStore } from './key-value-store.ts'
@@ -21,3 +22,13 @@ export {
   type WatchOptions,
 } from './store/watchers.ts'
 export type * from './types.ts'
+export type {
+  DigestOptions,
+  ExpiryView,
+  GetMultiResult,
+  RecoveryInfo,
+  ScanResult,
+  StateMachineState,
+  StateSize,
+  StateSnapshot,
+} from './types.ts'

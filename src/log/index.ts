@@ -2,17 +2,24 @@ export { maxLogValueBytes } from './check-arguments.ts'
 export { assertOwnLog, EngineLog } from './engine-log.ts'
 export { type CorruptLog, type LogCut, openCorruptLog } from './journal-log/corrupt-log.ts'
 export { LostEntriesError } from './journal-log/entry-index.ts'
-export { type LogView, openLogView } from './journal-log/log-view.ts'
+export { type LogView, type LogViewOptions, openLogView } from './journal-log/log-view.ts'
 export { journalLogSites, type OpenLogOptions, openLog, openLogOptionNames } from './journal-log/open-log.ts'
 export type {
+  AppendOp,
   AuditFinding,
+  CompactOp,
   DeferrableOp,
+  DeleteMetaOp,
   LabeledLog,
   LogEntry,
   LogOp,
   LogStats,
   LogStore,
+  ReadLimit,
+  ReplaceSuffixOp,
   SetMetaOp,
+  TrimOp,
 } from './log-store.ts'
-export { MemoryLog } from './memory-log.ts'
+export { MemoryLog, type MemoryLogOptions } from './memory-log.ts'
 export { checkCodec, readCodecName, StoredCodec } from './stored-codec.ts'
+export type { StoredLog, StoredLogOptions } from './stored-log.ts'

@@ -3,10 +3,14 @@
 export { asDEngineStorage, type DEngineStorage } from './as-d-engine-storage.ts'
 export {
   asEtcdRaftStorage,
+  type EtcdHardState,
+  type EtcdInitialState,
   type EtcdRaftStorage,
+  type EtcdRaftStorageOptions,
+  type EtcdSnapshot,
 } from './as-etcd-raft-storage.ts'
 export type { RaftLogOptions } from './core.ts'
-export type { EntryKind } from './entry.ts'
+export type { EntryHeader, EntryKind } from './entry.ts'
 export {
   decodeEntryHeader,
   entryData,
@@ -14,16 +18,17 @@ export {
   isBareNoop,
   type RaftEntry,
 } from './entry.ts'
-export type { LogMatch, RaftLog } from './raft-log.ts'
+export type { LogMatch, RaftLog, ReadEntriesOptions } from './raft-log.ts'
 export { committedIndex, type RaftState } from './raft-state.ts'
 export {
   type DurableState,
   type RaftRecovery,
   type RaftSave,
   RaftStorage,
+  type RaftStorageDeps,
   type RaftStorageOptions,
 } from './raft-storage.ts'
-export type { HardState, ServerId } from './records.ts'
+export type { HardState, HardStateInput, ServerId, Vote } from './records.ts'
 export {
   decodeNumber,
   decodeRaftLogMetadata,

@@ -8,6 +8,8 @@ export {
   ControlState,
   controlRecordKey,
   decodeControlRecord,
+  type MembershipReducer,
+  type ReplicaMembership,
 } from './control-state.ts'
 export { decodeEnvelope, encodeRevisionJump, minRevisionJump } from './envelope.ts'
 export {
@@ -22,7 +24,7 @@ export {
 } from './errors.ts'
 export { idempotencyWindow } from './idempotency.ts'
 export { type LeaderTask, LeaderTasks } from './leader-tasks.ts'
-
+export type { AppendEntry } from './leadership.ts'
 export {
   type ReplicaListener,
   type ReplicaOptions,

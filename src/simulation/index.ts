@@ -3,6 +3,7 @@
 export type { EngineContext, EngineNode, EngineReport, EngineStatus } from './engine/engine.ts'
 export {
   type EngineFault,
+  type EngineOptions,
   type PaxosEngineOptions,
   type RaftEngineOptions,
   simulateEngine,

@@ -19,6 +19,8 @@ export {
 } from './snapshot-info.ts'
 export type { SnapshotReader } from './snapshot-reader.ts'
 export {
+  type CreateSnapshotOptions,
+  type LatestSnapshot,
   MemorySnapshotStore,
   type ReadSnapshotOptions,
   SnapshotStore,

@@ -64,7 +64,7 @@ export class SnapshotWriter extends Writable {
     return this.#deps.id
   }
 
-  /** @hidden */
+  /** @internal */
   override write(chunk: unknown, encoding?: BufferEncoding | WriteCallback, done?: WriteCallback): boolean {
     return super.write(copyChunk(chunk), encoding as BufferEncoding, done)
   }

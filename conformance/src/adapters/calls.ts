@@ -21,7 +21,7 @@ export interface Fields {
   server: number | null
 }
 
-interface Ballot {
+export interface Ballot {
   readonly configId: number
   readonly n: number
   readonly priority: number
@@ -46,17 +46,17 @@ export interface CallTable {
   }
 }
 
-type OptionalFields<F> = { [N in keyof F]: F[N] extends `${string}?` ? N : never }[keyof F]
+export type OptionalFields<F> = { [N in keyof F]: F[N] extends `${string}?` ? N : never }[keyof F]
 export type FieldValues<F> = {
   readonly [N in Exclude<keyof F, OptionalFields<F>>]: F[N] extends keyof Fields ? Fields[F[N]] : never
 } & {
   readonly [N in OptionalFields<F>]?: F[N] extends keyof Fields ? Fields[F[N]] : never
 }
-type Method<H, C> = (
+export type Method<H, C> = (
   storage: H,
   args: C extends { readonly params: infer F } ? FieldValues<F> : unknown,
 ) => Awaitable<C extends { readonly returns: infer F } ? FieldValues<F> : unknown>
-type Optional<T> = { [N in keyof T]: T[N] extends { readonly isOptional: true } ? N : never }[keyof T]
+export type Optional<T> = { [N in keyof T]: T[N] extends { readonly isOptional: true } ? N : never }[keyof T]
 
 /** The adapter methods for call table `T`. `H` is the handle returned by `open`. */
 export type Methods<T, H> = { readonly [N in Exclude<keyof T, Optional<T>>]: Method<H, T[N]> } & {

@@ -13,7 +13,7 @@ import { type paxosCalls, paxosKind } from './paxos.ts'
 import { type raftCalls, raftKind } from './raft.ts'
 import { decodeReply, drawValue, encodeParams, type ValueOptions } from './values.ts'
 
-interface Tables {
+export interface Tables {
   log: typeof logCalls
   'key-value': typeof keyValueCalls
   raft: typeof raftCalls
@@ -28,7 +28,7 @@ export const storageKinds: Readonly<Record<keyof Tables, StorageKind<any, any>>>
   paxos: paxosKind,
 }
 
-interface BaseDefinition<H> extends Guarantees, ValueOptions {
+export interface BaseDefinition<H> extends Guarantees, ValueOptions {
   /** The store's name in reports. */
   readonly name: string
   /**

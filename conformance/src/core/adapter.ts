@@ -33,7 +33,10 @@ export interface Guarantees {
 export interface Adapter extends Guarantees {
   /** The store's name in reports. */
   readonly name: string
-  /** One subject for each storage interface that the store implements. */
+  /**
+   * One subject for each storage interface that the store implements.
+   * @internal
+   */
   readonly subjects: Readonly<Partial<Record<Kind, AnySubject>>>
   /**
    * Whether the data outlives the process. `false` skips fault modes that use child processes. Default:

@@ -41,6 +41,7 @@ export class SimulationError extends HoldfastError {
   readonly reason = 'other'
   readonly seed: number
 
+  /** @internal */
   constructor(seed: number, { message, trace, cause }: ScheduleViolation) {
     super(
       `Simulation failed with seed ${seed}: ${message}\n${trace && `Trace:\n${trace}\n`}` +

@@ -10,6 +10,9 @@ import { raftSubject } from './raft.ts'
 import { stateMachineSubject } from './state-machine.ts'
 import type { CreateStateMachine } from './state-machine-driver.ts'
 
+export type { Environment } from '../../core/subject.ts'
+export type { CreateStateMachine, OpenLog }
+
 /**
  * Creates an adapter that tests a `LogStore` directly and as the backend of Paxos and Raft storage. Sets
  * `syncsOnOpen` and `detectsCorruption`.

@@ -51,6 +51,13 @@ test('the manifest and the types pass their linters', () => {
   expectSuccess('attw', tarball('holdfast'), '--profile', 'esm-only')
 })
 
+test.each(packages)('%s has no script that npm would warn about on installation', (name) => {
+  const { scripts = {} } = JSON.parse(readFileSync(join(installed(name), 'package.json'), 'utf8'))
+  expect(['preinstall', 'install', 'postinstall', 'prepare'].filter((script) => script in scripts)).toEqual(
+    [],
+  )
+})
+
 test.each([
   ['nodenext', 'nodenext'],
   ['bundler', 'esnext'],

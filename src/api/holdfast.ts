@@ -57,6 +57,10 @@ export {
   nodeFileSystem,
   type OpenFile,
   type OpenMode,
+  readFully,
+  readFullySync,
+  writeFully,
+  writeFullySync,
 } from '../files/index.ts'
 export type { StoreOptions } from '../journal/index.ts'
 // The errors of higher layers come from their own files, so that a program that needs only a log loads no

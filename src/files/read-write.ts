@@ -13,6 +13,7 @@ export async function readFully(file: OpenFile, buffer: Uint8Array, position: nu
   return buffer.subarray(0, filled)
 }
 
+/** Blocking form of {@link readFully}. */
 export function readFullySync(file: OpenFile, buffer: Buffer, position: number): Buffer {
   let filled = 0
   while (filled < buffer.length) {
@@ -23,7 +24,7 @@ export function readFullySync(file: OpenFile, buffer: Buffer, position: number):
   return buffer.subarray(0, filled)
 }
 
-/** The chunks must not change until the promise settles. */
+/** Writes all of `chunks`, and continues after a short write. They must not change until the promise settles. */
 export async function writeFully(
   file: OpenFile,
   chunks: readonly Uint8Array[],
@@ -37,6 +38,7 @@ export async function writeFully(
   }
 }
 
+/** Blocking form of {@link writeFully}. */
 export function writeFullySync(file: OpenFile, bytes: Uint8Array, position: number): void {
   let written = file.writeSync(bytes, position)
   while (written < bytes.length) written += file.writeSync(bytes.subarray(written), position + written)

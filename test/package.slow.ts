@@ -1,6 +1,7 @@
 /** Packs a release once, and checks its tarballs. */
 import { execFileSync, spawnSync } from 'node:child_process'
 import {
+  cpSync,
   existsSync,
   mkdirSync,
   mkdtempSync,
@@ -77,6 +78,31 @@ test.each([
   writeFileSync(join(project, 'consumer.mts'), imports.join('\n'))
   writeFileSync(join(project, 'tsconfig.json'), JSON.stringify({ compilerOptions, files: ['consumer.mts'] }))
   expectSuccess('tsc', '--noEmit')
+})
+
+test('the crash-test tutorial fails, passes after its fix, and finds the bugs of its last step', () => {
+  const directory = join(project, 'crash-test')
+  cpSync(join(installed('holdfast'), 'examples/crash-test'), directory, { recursive: true })
+  writeFileSync(join(directory, 'package.json'), '{ "type": "module" }')
+  const runWith = (store: string) => {
+    writeFileSync(join(directory, 'store.ts'), store)
+    expectSuccess('tsc', '-p', directory)
+    return spawnSync(process.execPath, ['dist/main.js'], { cwd: directory, encoding: 'utf8' })
+  }
+  const original = readFileSync(join(directory, 'store.ts'), 'utf8')
+  expect(runWith(original).stderr).toMatch(/Counterexample: .*"put".*"power failure"/)
+
+  const tutorial = readFileSync(join(directory, 'README.md'), 'utf8')
+  const [, context = '', added = ''] = /^```diff\n (.*\n)\+(.*\n)```$/m.exec(tutorial) ?? []
+  const fixed = original.replace(context, context + added)
+  expect(runWith(fixed)).toMatchObject({ status: 0, stderr: '' })
+
+  for (const [correct, wrong] of [
+    ['await file.flush()', ''],
+    ['await file.truncate(0)', ''],
+    ['writeFully(file, ', 'file.write('],
+  ] as const)
+    expect(runWith(fixed.replace(correct, wrong)).stderr, correct).toContain('Counterexample')
 })
 
 /** Returns the GitHub anchors of a page's headings. */

@@ -1,0 +1,45 @@
+/** Runs random histories on the store and on a model of it, and compares the two after each step. */
+import assert from 'node:assert/strict'
+import fc from 'fast-check'
+import { SimulatedDisk } from 'holdfast/disk'
+import { FailpointError, failpoints } from 'holdfast/failpoints'
+import { FileStore } from './store.ts'
+
+const keys = ['a', 'b']
+const steps = fc.array(
+  fc.oneof(
+    fc.record({
+      kind: fc.constantFrom('put', 'failed put'),
+      key: fc.constantFrom(...keys),
+      value: fc.string(),
+    }),
+    fc.record({ kind: fc.constant('power failure') }),
+  ),
+)
+
+await fc.assert(
+  fc.asyncProperty(steps, fc.noShrink(fc.nat()), async (history, seed) => {
+    /** The values that the store has acknowledged. */
+    const model = new Map<string, string>()
+    let disk = new SimulatedDisk({ seed })
+    let store = new FileStore(disk, '/')
+
+    for (const step of history) {
+      // A read or write may transfer fewer bytes than requested.
+      disk.onCall = () => ({ kind: 'short' })
+      if (step.kind === 'put') {
+        await store.put(step.key, step.value)
+        model.set(step.key, step.value)
+      } else if (step.kind === 'failed put') {
+        failpoints.arm('store.before_rename', '1*throw')
+        await assert.rejects(store.put(step.key, step.value), FailpointError)
+      } else {
+        disk = disk.crash()
+        store = new FileStore(disk, '/')
+      }
+      for (const key of keys) assert.equal(await store.get(key), model.get(key))
+    }
+  }),
+  { numRuns: 500 },
+)
+process.stdout.write('The store passed 500 histories.\n')

@@ -50,6 +50,7 @@ export interface StoredLogOptions {
 const noMeta: PendingChanges['meta'] = new Map()
 const flushLabel: WriteLabel = { operation: 'flush', parts: [] }
 
+/** The implementation of {@link LogStore} that all backends share. */
 export class StoredLog implements LogStore {
   readonly #backend: LogBackend
   readonly #failpoints: FailpointRegistry | undefined

@@ -5,8 +5,10 @@
 import type { LogId } from '../../base/index.ts'
 import type { RaftEntry, RaftSave } from '../../raft/index.ts'
 
+/** The roles of a member in its engine. */
 export const roles = ['follower', 'candidate', 'leader', 'precandidate'] as const
 
+/** The role of a member in its engine. */
 export type Role = (typeof roles)[number]
 
 /** Effects of a membership change, in the order of etcd's `ConfChangeType`. */

@@ -3,12 +3,12 @@
  * @module holdfast/lmdb
  */
 export {
+  type EnvironmentStats,
   type LmdbDatabase,
   LmdbEnvironment,
   type LmdbEnvironmentOptions,
   type LmdbKeyRange,
 } from '../lmdb/index.ts'
-export type { EnvironmentStats } from '../lmdb/stats.ts'
 export {
   type LmdbLogInOptions,
   type LmdbLogOptions,

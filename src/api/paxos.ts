@@ -4,13 +4,15 @@
  */
 export {
   type Ballot,
+  type ClusterConfig,
   compareBallots,
+  type FlexibleQuorum,
   type OpenPaxosStorageOptions,
+  type PaxosCommitOp,
+  type PaxosDeferredOp,
   type PaxosOp,
   PaxosStorage,
+  type PaxosStorageOptions,
   type StopSign,
   zeroBallot,
 } from '../paxos/index.ts'
-export type { PaxosCommitOp, PaxosDeferredOp } from '../paxos/operations.ts'
-export type { PaxosStorageOptions } from '../paxos/paxos-storage.ts'
-export type { ClusterConfig, FlexibleQuorum } from '../paxos/stop-sign.ts'

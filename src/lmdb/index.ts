@@ -14,4 +14,5 @@ export {
 } from './environment.ts'
 export { toCorruptionError } from './lmdb-errors.ts'
 export { bytesToFree, bytesToInsert, bytesToWrite, NoSpaceError, type SpaceEstimate } from './preallocator.ts'
+export type { EnvironmentStats } from './stats.ts'
 export { LmdbView } from './view.ts'

@@ -2,10 +2,11 @@
 
 export type { Ballot } from './ballot.ts'
 export { checkBallot, compareBallots, formatBallot, zeroBallot } from './ballot.ts'
-export type { PaxosOp } from './operations.ts'
+export type { PaxosCommitOp, PaxosDeferredOp, PaxosOp } from './operations.ts'
 export {
   type OpenPaxosStorageOptions,
   PaxosStorage,
+  type PaxosStorageOptions,
   paxosMetaKeys,
 } from './paxos-storage.ts'
-export { encodeStopSign, type StopSign } from './stop-sign.ts'
+export { type ClusterConfig, encodeStopSign, type FlexibleQuorum, type StopSign } from './stop-sign.ts'

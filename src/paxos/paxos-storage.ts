@@ -8,6 +8,7 @@ import { join } from 'node:path'
 import { type FailpointRegistry, paxosAtomicWriteName, paxosOperationNames } from '../../failpoints/index.ts'
 import type { StoreObserver } from '../base/index.ts'
 import {
+  ClosedError,
   CompactedError,
   checkBoolean,
   checkDirectory,
@@ -17,6 +18,7 @@ import {
   formatValue,
   InvalidArgumentError,
   isThenable,
+  PoisonedError,
   paxosEngineSites,
   reportOpenFailure,
   WriteFailedError,
@@ -289,9 +291,8 @@ export class PaxosStorage<T, S = unknown> {
   }
 
   /**
-   * Stores the snapshot of the entries below the compacted index. `undefined` clears it. Deferred. If the stored one
-   * stands for compacted entries, a new one takes effect only with its index: at once if the compaction has
-   * moved since, and otherwise with the next `setCompactedIdx` or `trim`. Until then, a crash or `close()` drops it.
+   * Stores the snapshot of the entries below the compacted index. `undefined` clears it. Deferred. If the next call
+   * is a `setCompactedIdx` that is refused as too low, the snapshot is discarded as an older one.
    */
   setSnapshot(snapshot: S | undefined): void {
     this.#writeOne({ kind: 'setSnapshot', snapshot })
@@ -299,6 +300,8 @@ export class PaxosStorage<T, S = unknown> {
 
   /** Returns the stored snapshot, if any. */
   getSnapshot(): S | undefined {
+    const held = this.#pairing?.held.find(setsSnapshot)
+    if (held !== undefined) return this.#snapshotCodec.decode(new Uint8Array(held.value))
     return this.#readMeta(paxosMetaKeys.snapshot, (bytes) => this.#snapshotCodec.decode(bytes))
   }
 
@@ -364,12 +367,14 @@ export class PaxosStorage<T, S = unknown> {
   }
 
   /** Resolves when all earlier writes are durable, including deferred ones. */
-  flush(): Promise<void> {
-    return this.#log.flush()
+  async flush(): Promise<void> {
+    this.#writeHeldSnapshot()
+    await this.#log.flush()
   }
 
   /** Flushes like {@link flush}, but blocks until the writes are durable. */
   flushSync(): void {
+    this.#writeHeldSnapshot()
     this.#log.flushSync()
   }
 
@@ -377,6 +382,10 @@ export class PaxosStorage<T, S = unknown> {
   close(): void {
     try {
       this.#snapshots?.close()
+      this.#writeHeldSnapshot()
+    } catch (error) {
+      // Like the log, close without an error if it has failed or is closed already.
+      if (!(error instanceof PoisonedError || error instanceof ClosedError)) throw error
     } finally {
       this.#log.close()
     }
@@ -385,6 +394,11 @@ export class PaxosStorage<T, S = unknown> {
   /** Releases the resource at the end of a `using` block. */
   [Symbol.dispose](): void {
     this.close()
+  }
+
+  /** Passes a snapshot that awaits its index to the log, as a deferred write. */
+  #writeHeldSnapshot(): void {
+    if (this.#pairing?.held.length) this.#write(paxosOperationNames.setSnapshot, [])
   }
 
   #writeOne(op: PaxosOp<T, S>): number {
@@ -396,6 +410,7 @@ export class PaxosStorage<T, S = unknown> {
   async #finishBatch(failure: { readonly error: unknown } | undefined): Promise<void> {
     try {
       const label = { operation: 'batch', parts: [] }
+      this.#writeHeldSnapshot()
       if (this.#hasDeferredSnapshot) this.#log.stage([], label)
       this.#hasDeferredSnapshot = false
       if (this.#log.hasPendingWrites) await this.#log.flush(label)
@@ -437,7 +452,7 @@ export class PaxosStorage<T, S = unknown> {
       checkOperations(stored, ops)
       return this.#pairing.pair(stored, ops, translated)
     } catch (error) {
-      if (error instanceof InvalidArgumentError) this.#pairing?.refused(ops)
+      if (error instanceof InvalidArgumentError) this.#pairing?.refused(ops, error)
       throw this.#engineLog.reportRejection(operation, error)
     }
   }
@@ -539,7 +554,7 @@ function setMeta(key: string, value: Uint8Array | undefined): LogOp {
   return value === undefined ? { kind: 'deleteMeta', key } : { kind: 'setMeta', key, value }
 }
 
-function setsSnapshot(op: LogOp): boolean {
+function setsSnapshot(op: LogOp): op is Extract<LogOp, { kind: 'setMeta' }> {
   return op.kind === 'setMeta' && op.key === paxosMetaKeys.snapshot
 }
 

@@ -1,13 +1,14 @@
 /**
- * Pairs a snapshot with its index when an engine stores them in separate calls.
+ * Keeps an older snapshot from replacing the stored one when an engine sets a snapshot and its index in separate
+ * calls. A snapshot is opaque, so only its index can reveal its age. One that precedes its index is therefore
+ * deferred here instead of in the log, where it could not be taken back:
  *
- * A snapshot is opaque, so only its index shows whether it is older than the stored one, which stands for entries
- * that are gone. A snapshot that arrives before its index is therefore held in memory:
+ *     snapshot, index         written with the index
+ *     snapshot, lower index   dropped when the index is refused
+ *     snapshot, other write   written with that write or a flush, like any deferred one
+ *     index, snapshot         written at once, because its index has been accepted
  *
- *     snapshot, index         held, and written together with the index
- *     snapshot, trim, index   held, and written together with the trim, which gives up the entries
- *     snapshot, lower index   held, and dropped when the index is refused
- *     index, snapshot         written at once, because the compaction has moved since the last snapshot
+ * The calls of a correct engine are never refused, so none of its snapshots is dropped.
  */
 import { InvalidArgumentError } from '../base/index.ts'
 import type { LogOp, LogStore } from '../log/index.ts'
@@ -15,6 +16,12 @@ import type { StoredPaxos } from './check-operations.ts'
 import type { PaxosOp } from './operations.ts'
 
 type Ops = readonly PaxosOp<unknown, unknown>[]
+
+/**
+ * Which half of a compaction has arrived without the other. It is `unsure` after an index that followed a snapshot
+ * or moved nothing, because that index could end one compaction or start the next.
+ */
+type State = 'complete' | 'snapshot' | 'index' | 'unsure'
 
 export interface PairedWrite {
   readonly logOps: LogOp[]
@@ -24,14 +31,17 @@ export interface PairedWrite {
 
 export class SnapshotPairing {
   readonly #log: LogStore
-  /** The snapshot that awaits its index. Empty if it is stored already, because it replaced nothing of value. */
-  #held: LogOp[] | undefined
-  /** The position of the compaction to which the last snapshot belongs. */
-  #pairedAt: number
+  #held: readonly LogOp[] = []
+  #state: State = 'complete'
 
   constructor(log: LogStore) {
     this.#log = log
-    this.#pairedAt = this.#position
+    if (log.firstIndex !== log.compactedIndex) this.#state = 'index'
+  }
+
+  /** The operations that store a snapshot which is not in the log yet. */
+  get held(): readonly LogOp[] {
+    return this.#held
   }
 
   /**
@@ -41,45 +51,47 @@ export class SnapshotPairing {
    * @throws {InvalidArgumentError} If they clear a needed snapshot, or replace it with one that cannot be newer.
    */
   pair(stored: StoredPaxos, ops: Ops, translated: readonly LogOp[][]): PairedWrite {
+    const { firstIndex, compactedIndex } = this.#log
+    const position = Math.max(firstIndex, compactedIndex)
     const snapshot = ops.findLast((op) => op.kind === 'setSnapshot')
-    const hasIndex = ops.some(
+    const hasIndex = ops.some(({ kind }) => kind === 'setCompactedIdx')
+    const advances = ops.some(
       (op) =>
-        op.kind === 'setCompactedIdx' ||
-        (op.kind === 'trim' && op.upTo > this.#log.firstIndex && op.upTo >= stored.compactedIdx),
+        (op.kind === 'trim' && op.upTo > position) || (op.kind === 'setCompactedIdx' && op.index > position),
     )
+    const logOps = translated.flat()
     if (snapshot === undefined) {
-      if (hasIndex && this.#held !== undefined) return this.#write([this.#held, ...translated], undefined)
-      return { logOps: translated.flat(), accepted: () => undefined }
+      // The trim of an older snapshot removes nothing, and may precede its index.
+      if (ops.length === 1 && ops[0]?.kind === 'trim' && ops[0].upTo <= firstIndex)
+        return this.#write(logOps, this.#state, this.#held)
+      const opens = advances ? this.#state !== 'snapshot' : this.#state === 'index'
+      const afterIndex = opens ? 'index' : 'unsure'
+      return this.#write([...this.#held, ...logOps], advances || hasIndex ? afterIndex : this.#state)
     }
-    const position = this.#position
-    const isNeeded = (position > 0 || hasIndex) && stored.hasSnapshot()
+    const isNeeded = (position > 0 || advances || hasIndex) && stored.hasSnapshot()
     if (snapshot.snapshot === undefined && isNeeded) throw refusal('clear', stored.log, position)
-    if (hasIndex || position > this.#pairedAt) return this.#write(translated, undefined)
-    const canBeNewer = snapshot.snapshot !== undefined && stored.decidedIdx > position
-    if (!isNeeded) return this.#write(translated, canBeNewer ? [] : undefined)
-    if (!canBeNewer) throw refusal('replace', stored.log, position)
-    const others = translated.filter((_, at) => ops[at]?.kind !== 'setSnapshot')
-    return this.#write(others, translated[ops.lastIndexOf(snapshot)])
+    if (this.#state === 'index' || advances || hasIndex) return this.#write(logOps, 'complete')
+    if (!isNeeded) return this.#write(logOps, 'snapshot')
+    if (this.#state === 'complete' && stored.decidedIdx <= position)
+      throw refusal('replace', stored.log, position)
+    return ops.length === 1 ? this.#write([], 'snapshot', logOps) : this.#write(logOps, 'snapshot')
   }
 
-  /** Drops the held snapshot if the refused write `ops` had its index. */
-  refused(ops: Ops): void {
-    if (ops.some((op) => op?.kind === 'setCompactedIdx')) this.#held = undefined
+  /** Drops the held snapshot if the refused write `ops` had a lower index, and says so in `error`. */
+  refused(ops: Ops, error: InvalidArgumentError): void {
+    const isLower = (op: Ops[number]) => op?.kind === 'setCompactedIdx' && op.index < this.#log.compactedIndex
+    if (this.#held.length === 0 || !ops.some(isLower)) return
+    this.#held = []
+    this.#state = 'unsure'
+    error.message += '. The snapshot of the previous call was discarded'
   }
 
-  /** The index below which entries are compacted or trimmed. */
-  get #position(): number {
-    return Math.max(this.#log.compactedIndex, this.#log.firstIndex)
-  }
-
-  #write(translated: readonly LogOp[][], held: LogOp[] | undefined): PairedWrite {
-    return {
-      logOps: translated.flat(),
-      accepted: () => {
-        this.#held = held
-        this.#pairedAt = this.#position
-      },
+  #write(logOps: LogOp[], state: State, held: readonly LogOp[] = []): PairedWrite {
+    const accepted = (): void => {
+      this.#held = held
+      this.#state = state
     }
+    return { logOps, accepted }
   }
 }
 

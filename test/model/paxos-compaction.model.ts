@@ -1,6 +1,7 @@
 /** An engine may store a snapshot, its index and the trim in separate calls. Checks what docs/paxos.md promises. */
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
+import { SimulatedDisk } from '../../src/api/disk.ts'
 import { InvalidArgumentError, MemoryLog } from '../../src/api/holdfast.ts'
 import { PaxosStorage } from '../../src/api/paxos.ts'
 import { propertyParameters } from '../property-parameters.ts'
@@ -17,12 +18,14 @@ type Call = keyof typeof calls
 
 const order = fc.shuffledSubarray<Call>(['snapshot', 'index', 'trim'], { minLength: 3 })
 const round = fc.record({
-  /** A negative number is a snapshot that is older than the stored one. */
-  advance: fc.integer({ min: -2, max: 3 }).filter((advance) => advance !== 0),
+  /** A negative number is a snapshot that is older than the stored one, and 0 repeats the last round. */
+  advance: fc.integer({ min: -2, max: 3 }),
   /** The decided entries that the snapshot leaves out. */
   margin: fc.nat(2),
-  /** The number of calls after which everything is flushed, and then the power fails. */
+  /** The number of calls after which the power fails. The engine then makes all calls again. */
   crashAfter: fc.constantFrom(1, 2, 3, undefined, undefined, undefined),
+  /** Whether the engine also stores a snapshot without compacting. */
+  hasExtraSnapshot: fc.nat(5).map((draw) => draw === 5),
 })
 
 test('Paxos compaction in separate calls keeps every decided entry, in any order', () => {
@@ -31,52 +34,72 @@ test('Paxos compaction in separate calls keeps every decided entry, in any order
     let log = new MemoryLog()
     let storage: Storage = new PaxosStorage(log)
     let compacted = 0
-    for (const { advance, margin, crashAfter } of history) {
+    const crash = (): void => {
+      log = log.crash()
+      storage = new PaxosStorage(log)
+    }
+    const expectNothingLost = (): void => {
+      const snapshot = storage.getSnapshot() ?? 0
+      expect(storage.getSuffix(snapshot)).toHaveLength(storage.nextIndex - snapshot)
+    }
+    for (const { advance, margin, crashAfter, hasExtraSnapshot } of history) {
       const index = compacted + advance
       if (index < 0) continue
       while (storage.nextIndex < Math.max(index, compacted) + margin) storage.appendEntry(storage.nextIndex)
       storage.setDecidedIdx(storage.nextIndex)
-      const made = names.slice(0, crashAfter)
-      try {
-        for (const name of made) calls[name](storage, index)
-        expect(advance > 0 || !made.includes('index'), 'an older index is refused').toBe(true)
-      } catch (error) {
-        if (advance > 0 || !(error instanceof InvalidArgumentError)) throw error
+      const call = (count?: number): void => {
+        for (const name of names.slice(0, count)) calls[name](storage, index)
       }
-      if (crashAfter !== undefined) {
+      if (advance < 0) {
+        expect(call).toThrow(InvalidArgumentError)
+        expectNothingLost()
+        continue
+      }
+      if (advance > 0 && hasExtraSnapshot) {
+        storage.setSnapshot(index)
         storage.flushSync()
-        log = log.crash()
-        storage = new PaxosStorage(log)
       }
-      const hasOnlyTrimmed = advance > 0 && made.includes('trim') && !made.includes('snapshot')
-      const snapshot = storage.getSnapshot() ?? 0
-      if (!hasOnlyTrimmed) expect(storage.getSuffix(snapshot)).toHaveLength(storage.nextIndex - snapshot)
-      if (advance < 0) expect(snapshot).toBe(compacted)
-      else {
-        if (made.length < names.length)
-          storage.writeAtomically([
-            { kind: 'setSnapshot', snapshot: index },
-            { kind: 'setCompactedIdx', index },
-            { kind: 'trim', upTo: index },
-          ])
-        compacted = index
+      if (advance > 0 && crashAfter !== undefined) {
+        call(crashAfter)
+        storage.flushSync()
+        crash()
+        const made = names.slice(0, crashAfter)
+        if (made.includes('snapshot')) expect(storage.getSnapshot()).toBe(index)
+        if (made.includes('snapshot') || !made.includes('trim')) expectNothingLost()
       }
-      expect([storage.getSnapshot() ?? 0, storage.getCompactedIdx(), log.firstIndex]).toEqual(
-        Array(3).fill(compacted),
-      )
+      try {
+        call()
+      } catch (error) {
+        // A snapshot is refused if no entry has been decided since the same one was stored.
+        expect([storage.getSnapshot(), margin], String(error)).toEqual([index, 0])
+        storage.setCompactedIdx(index)
+      }
+      compacted = index
+      if (crashAfter !== undefined || hasExtraSnapshot) storage.flushSync()
+      if (crashAfter !== undefined) crash()
+      expect([storage.getSnapshot(), storage.getCompactedIdx(), log.firstIndex]).toEqual([
+        index,
+        index,
+        index,
+      ])
     }
   })
-  fc.assert(property, propertyParameters(60))
+  fc.assert(property, propertyParameters(100))
 })
 
-test('a batch is durable with the snapshot that an earlier call has left for it', async () => {
-  const log = new MemoryLog()
-  const storage: Storage = new PaxosStorage(log)
+test.each<[string, (storage: Storage) => unknown]>([
+  ['flush', (storage) => storage.flush()],
+  ['batch', (storage) => storage.batch(() => undefined)],
+  ['a durable write', (storage) => storage.appendEntry(2)],
+  ['close', (storage) => storage.close()],
+])('%s makes a snapshot durable that awaits its index', async (_, finish) => {
+  const disk = new SimulatedDisk()
+  const storage: Storage = PaxosStorage.open('node', { create: true, fileSystem: disk })
   storage.appendEntries([0, 1])
   storage.setDecidedIdx(2)
-  for (const index of [1, 2]) {
-    await storage.batch(() => storage.setSnapshot(index))
-    await storage.batch(() => storage.setCompactedIdx(index))
-  }
-  expect(new PaxosStorage(log.crash()).getSnapshot()).toBe(2)
+  for (const call of Object.values(calls)) call(storage, 1)
+  storage.setSnapshot(2)
+  expect(storage.getSnapshot()).toBe(2)
+  await finish(storage)
+  expect(PaxosStorage.open('node', { fileSystem: disk.crash() }).getSnapshot()).toBe(2)
 })

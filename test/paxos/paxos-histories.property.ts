@@ -69,6 +69,8 @@ function toOperations(storage: PaxosStorage<string, string>, { kind, back, entri
 function startEngine(storage: PaxosStorage<string, string>): void {
   const [promise, round] = [storage.getPromise(), storage.getAcceptedRound()]
   if (round !== undefined) expect(promise?.n).toBeGreaterThanOrEqual(round.n)
+  // As docs/paxos.md says, finish a compaction that a crash has interrupted after its trim.
+  storage.setCompactedIdx(Math.max(storage.getCompactedIdx(), storage.logStore.firstIndex))
   const floor = storage.getCompactedIdx()
   const entries = storage.getEntries(floor, floor + storage.getLogLen())
   expect(entries).toHaveLength(storage.getLogLen())

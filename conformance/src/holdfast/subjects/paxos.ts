@@ -92,13 +92,13 @@ function movesCompaction(log: ModelLog, writes: readonly Write[]): boolean {
   return writes.some(
     (write) =>
       write.kind === 'setCompactedIdx' ||
-      (write.kind === 'trim' && write.upTo > modelFirstIndex(log) && write.upTo >= log.floor),
+      (write.kind === 'trim' && write.upTo > Math.max(modelFirstIndex(log), log.floor)),
   )
 }
 
 /**
- * Adds the index to a snapshot that replaces a needed one. The storage would otherwise hold it in memory until a
- * later call, which is not a state of the log. `test/model/paxos-compaction.model.ts` covers those orders.
+ * Adds the index to a snapshot that replaces a needed one. Whether the storage accepts it alone depends on
+ * earlier calls, and not only on the state of the log. `test/model/paxos-compaction.model.ts` covers those orders.
  */
 function withIndex(log: ModelLog, writes: readonly Write[]): readonly Write[] {
   const isHeld =

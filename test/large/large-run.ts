@@ -117,7 +117,6 @@ class LargeRun {
       () => this.#kill(this.#next()),
       () => this.#runTool('inspect'),
       () => this.#runTool('verify'),
-      ...(kind.startsWith('LMDB') ? [() => this.#pin()] : []),
       ...(canFillDisk ? [() => this.#fillDisk()] : []),
     ]
     for (let pass = 0; pass < passes || this.#unreached.size > 0; pass++) {
@@ -126,6 +125,8 @@ class LargeRun {
         for (let count = 0; count < 8; count++) await this.#write(this.#next())
         await remaining.splice(this.#draw.below(remaining.length), 1)[0]?.()
       }
+      // Last, because it leaves more free pages than the other faults could use up quickly.
+      if (kind.startsWith('LMDB')) await this.#pin()
       await this.#close()
     }
   }
@@ -236,7 +237,7 @@ class LargeRun {
     )
     try {
       assert(file.tryLock('shared'))
-      for (let grown = 0, count = 0; grown < 10 && count < 200; count++) {
+      for (let grown = 0, count = 0; grown < 10 && count < 100; count++) {
         const { size } = file.statSync()
         await this.#write(this.#next({ isWide: true }))
         if (file.statSync().size > size && ++grown === 10) this.#unreached.delete('a pinned file that grows')
@@ -250,8 +251,12 @@ class LargeRun {
     this.#filler = fillUp(this.#volume)
     // The stores may have much free space of their own, which appends must use up first.
     let outcomes: Outcome[] = []
-    for (let count = 0; count < 30 && !outcomes.includes('failed') && !outcomes.includes('rejected'); count++)
-      outcomes = await this.#write(this.#next({ kind: 'append' }))
+    for (
+      let count = 0;
+      count < 200 && !outcomes.includes('failed') && !outcomes.includes('rejected');
+      count++
+    )
+      outcomes = await this.#write(this.#next({ kind: 'append', isHeavy: count % 4 > 0 }))
     for (const kind of ['vote', 'trim', 'append', 'vote', ...Array(8)]) {
       if (outcomes.includes('failed')) break
       outcomes = await this.#write(this.#next({ kind }))

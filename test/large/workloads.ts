@@ -11,6 +11,8 @@ export interface Shape {
   readonly kind?: 'append' | 'vote' | 'trim' | undefined
   /** Whether every log makes a small write, as after a heartbeat. */
   readonly isWide?: boolean
+  /** Whether the round has as many large values as it may. */
+  readonly isHeavy?: boolean
 }
 
 export interface Workload {
@@ -33,7 +35,8 @@ function magnitude(draw: Draw, max: number): number {
 }
 
 const countThatFits = (bytes: number, size: SizeClass): number => Math.ceil(bytes / sizeClasses[size][1])
-const drawSize = (draw: Draw): SizeClass => draw.pick([0, 1, 1, 2, 3, 4])
+const drawSize = (draw: Draw, { isWide, isHeavy }: Shape): SizeClass =>
+  isHeavy ? 4 : draw.pick(isWide ? [0, 1] : [0, 1, 1, 2, 3, 4])
 
 export interface LogScale {
   readonly logs: number
@@ -70,10 +73,9 @@ export function logWorkload(draw: Draw, { logs, longestLog, maxOtherLog, canReti
     },
     next(histories, shape) {
       const states = existing(histories)
-      const size = shape.isWide ? draw.pick<SizeClass>([0, 1]) : drawSize(draw)
-      const active = shape.isWide
-        ? states.length
-        : magnitude(draw, Math.min(states.length, countThatFits(maxRoundBytes, size)))
+      const size = drawSize(draw, shape)
+      const maxActive = Math.min(states.length, countThatFits(maxRoundBytes, size))
+      const active = shape.isWide || shape.isHeavy ? maxActive : magnitude(draw, maxActive)
       const maxCount = magnitude(draw, Math.min(20_000 / active, countThatFits(maxRoundBytes / active, size)))
       const drawKind = () =>
         draw.weighted({ append: 8, replace: 3, trim: 3, vote: 3, retire: canRetire ? 1 : 0 })
@@ -113,8 +115,8 @@ export function keyWorkload(draw: Draw, keys: number): Workload {
       grown += fields.count
       return [['state', createWrite('put', draw.pick([0, 0, 1]), fields)]]
     },
-    next(_, { kind }) {
-      const size = drawSize(draw)
+    next(_, { kind, isHeavy = false }) {
+      const size = drawSize(draw, { isHeavy })
       const fields = {
         from: draw.below(keys),
         count: magnitude(draw, Math.min(5000, countThatFits(maxRoundBytes, size))),

@@ -158,7 +158,7 @@ export interface Recovered {
 /** A store has been opened and recovered. */
 export type OpenEvent =
   | (Opened<'log', LogStats> & Recovered)
-  | Opened<'environment', Pick<LogStats, 'isPoisoned'>>
+  | Opened<'environment', Pick<LogStats, 'isPoisoned' | 'filesystemAvailBytes'>>
   | (Opened<'state', StateStats> & Recovered)
   | Opened<'replica', ReplicaStats>
   | Opened<'member', MemberStats>

@@ -22,13 +22,3 @@ export {
   type WatchOptions,
 } from './store/watchers.ts'
 export type * from './types.ts'
-export type {
-  DigestOptions,
-  ExpiryView,
-  GetMultiResult,
-  RecoveryInfo,
-  ScanResult,
-  StateMachineState,
-  StateSize,
-  StateSnapshot,
-} from './types.ts'

@@ -171,7 +171,8 @@ export class LmdbEnvironment {
     const context = { log: path, store: 'environment' } as const
     try {
       const environment = LmdbEnvironment.#open(path, options)
-      notify(() => observer?.onOpen?.({ ...context, stats: () => ({ isPoisoned: environment.isPoisoned }) }))
+      const stats = () => ({ ...environment.stats(), isPoisoned: environment.isPoisoned })
+      notify(() => observer?.onOpen?.({ ...context, stats }))
       return environment
     } catch (error) {
       throw reportOpenFailure(observer, { ...context, readFreeBytes: freeBytesReader(path) }, error)

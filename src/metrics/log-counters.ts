@@ -52,7 +52,7 @@ export interface FailureCounter {
 
 export interface LogStores {
   readonly log: StoreTracker<LogStats>
-  readonly environment: StoreTracker<Pick<LogStats, 'isPoisoned'>>
+  readonly environment: StoreTracker<Pick<LogStats, 'isPoisoned' | 'filesystemAvailBytes'>>
   readonly state: StoreTracker<StateStats>
   readonly replica: StoreTracker<ReplicaStats>
   readonly member: StoreTracker<MemberStats>
@@ -124,9 +124,11 @@ export class LogCounters {
 
   /** The least free space among the stores that are open, or closed after a failure. */
   get freeBytes(): number | undefined {
+    const { log, environment, state } = this.stores
     const known = [
-      ...this.stores.log.readings.map(({ stats }) => stats?.filesystemAvailBytes),
-      ...this.stores.state.readings.map(({ stats }) => stats?.filesystemAvailBytes),
+      ...[log, environment, state].flatMap(({ readings }) =>
+        readings.map(({ stats }) => stats?.filesystemAvailBytes),
+      ),
       ...Array.from(this.#freeBytesReaders.values(), (read) => read?.()),
     ].filter((bytes) => bytes !== undefined)
     return known.length === 0 ? undefined : Math.min(...known)

@@ -205,6 +205,17 @@ test.each([FileStateMachine, LmdbStateMachine])(
   },
 )
 
+test('an LMDB environment exports its free space', async () => {
+  const registry = new Registry()
+  using environment = LmdbEnvironment.open(fastDirectory(), {
+    create: true,
+    observer: createMetrics({ registry }),
+  })
+  expect(
+    (await scrape(registry)).get(`filesystem_avail_bytes{log="${environment.directory}"}`),
+  ).toBeGreaterThan(0)
+})
+
 test.each(Object.entries(stores))('%s: the errors of two stores name their directories', async (_, open) => {
   const failpoints = new FailpointRegistry()
   for (const directory of [fastDirectory(), fastDirectory()]) {

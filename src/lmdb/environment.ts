@@ -93,6 +93,7 @@ export interface StagedChanges {
 
 /** Bounds the estimated file space of a group commit, and with it the memory. Enough for 1,000 small saves. */
 const maxStagedBytes = 64 * 1024 * 1024
+/** How far a background transaction extends the file between two turns of the event loop. */
 const stepBytes = 1024 * 1024
 
 /** A put, or a deletion if `value` is `undefined`. */

@@ -35,8 +35,11 @@ export function largeRuns(scale: number) {
 
 /** Defines a test for each kind of store, with `scale` times the data and the faults. */
 export function defineLargeRuns(scale: number): void {
-  test.each(Object.entries(largeRuns(scale)))('%s keep every acknowledged write', (_, options) =>
-    runLarge({ ...options, passes: scale }),
+  test.each(Object.entries(largeRuns(scale)))(
+    '%s keep every acknowledged write',
+    (_, options) => runLarge({ ...options, passes: scale }),
+    // Generous, because it only detects hangs and the machine may be busy.
+    scale * 20 * 60_000,
   )
   if (!canFillDisk) test.skip('the runs also fill the disk (needs permission to mount)')
 }

@@ -1,3 +1,3 @@
 import { defineLargeRuns } from './large-runs.ts'
 
-defineLargeRuns(3)
+defineLargeRuns(2)

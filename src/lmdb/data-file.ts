@@ -104,7 +104,8 @@ function tryReadMetaPages(file: Path): DataFile | undefined {
   // Commits alternate between the two pages, so their IDs must be consecutive. A corrupt ID could make LMDB
   // silently roll back the last commit.
   if (a + b > 0 && Math.abs(a - b) !== 1) return undefined
-  const newer = a > b ? first : second
+  // Both IDs are 0 until the first commit. If its meta page write fails, LMDB restores the ID but not the roots.
+  const newer = a >= b ? first : second
   return {
     pageSize,
     pageCount: readU64(newer, meta.lastPage) + 1,

@@ -1,5 +1,5 @@
 /** Holdfast resizes and copies a file that LMDB owns, and must not depend on what it expects LMDB to do. */
-import { readFileSync, statSync, truncateSync } from 'node:fs'
+import { readFileSync, statSync, truncateSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test, vi } from 'vitest'
 import { CorruptionError, type LogOp, openLog } from '../../src/api/holdfast.ts'
@@ -12,6 +12,7 @@ import { LmdbView } from '../../src/lmdb/index.ts'
 import { openNamed, openRoot } from '../../src/lmdb/native.ts'
 import { Preallocator } from '../../src/lmdb/preallocator.ts'
 import { fastDirectory } from '../temporary-directory.ts'
+import { pageSizeOf } from './page-size.ts'
 
 const create = { create: true }
 const append = (bytes: number): LogOp[] => [{ kind: 'append', entries: [new Uint8Array(bytes).fill(1)] }]
@@ -58,6 +59,19 @@ test('a file may end before its last page if only free pages are missing, but no
   }
   truncateSync(file, size - 1_000_000)
   expect(() => openLmdbLog(directory)).toThrow(CorruptionError)
+})
+
+test('opens after the meta page write of its first commit has failed', () => {
+  const directory = fastDirectory()
+  const [root, file] = [openRoot(directory), join(directory, 'data.mdb')]
+  root.putSync(Buffer.from('key'), Buffer.from('value'))
+  void root.close()
+  // LMDB then writes back the last page and the transaction ID, and leaves the new roots.
+  const bytes = readFileSync(file)
+  bytes.copy(bytes, pageSizeOf(bytes) + 144, 144, 160)
+  writeFileSync(file, bytes)
+  using log = openLmdbLog(directory, create)
+  expect(log.nextIndex).toBe(0)
 })
 
 test('no page is reused while a tool has pinned the file, even if the next transaction creates a log', () => {

@@ -318,7 +318,12 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
   /** Flushes and captures the state. Batches can be applied while the image is read. */
   snapshot(): Promise<StateSnapshot> {
     return this.#whenDurable('create a snapshot', () => {
-      this.#writer.hitFailpoint('state.snapshot.begin', 'create a snapshot')
+      try {
+        this.#writer.hitFailpoint('state.snapshot.begin', 'create a snapshot')
+      } catch (error) {
+        this.#reportFailure('snapshot', error)
+        throw error
+      }
       return this.#pinImage(encodeState)
     })
   }

@@ -3,7 +3,7 @@
  * process: the real member, journal and snapshot store on the host's simulated disk.
  */
 
-import { FormatVersionError, findStorageFailure, messageOf } from '../../base/index.ts'
+import { FormatVersionError, findStorageFailure, LogLockedError, messageOf } from '../../base/index.ts'
 import type { DiskCall, DiskFault } from '../../disk/index.ts'
 import type { Transport } from '../../network/index.ts'
 import {
@@ -381,10 +381,12 @@ class MemberProcess implements HostProcess {
     const { id, world, volume } = this.#host
     this.#hasFailed = true
     this.monitor = new LeaderMonitor(world, id)
+    // After a disk error, a write that still hangs keeps the lock, so the next attempt to reopen can fail too.
+    const isDiskFailure = findStorageFailure(error) !== undefined || error instanceof LogLockedError
     if (error instanceof StateDivergedError) {
       if (!this.#mayDiverge)
         world.history.fail(`the checksum of member ${id} differs from the majority's. ${checksumAdvice}`)
-    } else if (!(findStorageFailure(error) ? this.hasSeenDiskError : volume.hasRotted))
+    } else if (!(isDiskFailure ? this.hasSeenDiskError : volume.hasRotted))
       world.history.fail(`member ${id} failed on a healthy disk: ${messageOf(error)}`)
   }
 

@@ -10,12 +10,12 @@ import {
   openLogView,
   ReadFailedError,
 } from '../src/api/holdfast.ts'
-import { SimulatedDisk } from '../src/disk/index.ts'
-import { LmdbEnvironment } from '../src/lmdb/index.ts'
-import { maxLogValueBytes } from '../src/log/index.ts'
-import { openLmdbLog } from '../src/log/lmdb-log/index.ts'
-import { PaxosStorage } from '../src/paxos/index.ts'
-import { RaftStorage } from '../src/raft/index.ts'
+import { SimulatedDisk } from '../src/base/disk/index.ts'
+import { LmdbEnvironment } from '../src/storage/lmdb/index.ts'
+import { maxLogValueBytes } from '../src/storage/log/index.ts'
+import { openLmdbLog } from '../src/storage/log/lmdb-log/index.ts'
+import { PaxosStorage } from '../src/storage/paxos/index.ts'
+import { RaftStorage } from '../src/storage/raft/index.ts'
 import { MemoryNode } from './raft/fixtures.ts'
 
 /** Passes a value that the types forbid, as a JavaScript caller can. */

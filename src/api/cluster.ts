@@ -52,5 +52,5 @@ export type {
   TransportMember,
   TransportReceiver,
 } from '../network/index.ts'
-export type { LeaderTask } from '../replica/index.ts'
 export type { SimulatedFault } from '../simulation/index.ts'
+export type { LeaderTask } from '../state/replica/index.ts'

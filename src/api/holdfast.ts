@@ -2,6 +2,24 @@
  * The write-ahead log, and what all entry points share: errors, observer events, codecs and the file system.
  * @module holdfast
  */
+
+export { bytesCodec, type Codec, createCborCodec } from '../base/codec/index.ts'
+export {
+  type Clock,
+  type DirectoryEntry,
+  type DiskSpace,
+  type FileStats,
+  type FileSystem,
+  type FileSystemOptions,
+  type LockMode,
+  nodeFileSystem,
+  type OpenFile,
+  type OpenMode,
+  readFully,
+  readFullySync,
+  writeFully,
+  writeFullySync,
+} from '../base/files/index.ts'
 export {
   ClosedError,
   type CloseEvent,
@@ -45,30 +63,23 @@ export {
   type WriteEvent,
   WriteFailedError,
 } from '../base/index.ts'
-export { bytesCodec, type Codec, createCborCodec } from '../codec/index.ts'
-export {
-  type Clock,
-  type DirectoryEntry,
-  type DiskSpace,
-  type FileStats,
-  type FileSystem,
-  type FileSystemOptions,
-  type LockMode,
-  nodeFileSystem,
-  type OpenFile,
-  type OpenMode,
-  readFully,
-  readFullySync,
-  writeFully,
-  writeFullySync,
-} from '../files/index.ts'
-export type { StoreOptions } from '../journal/index.ts'
 // The errors of higher layers come from their own files, so that a program that needs only a log loads no
 // more.
 export {
   NotServingError,
   QuotaExceededError,
-} from '../kv/errors.ts'
+} from '../state/kv/errors.ts'
+export {
+  MachineFailedError,
+  MachineSnapshotError,
+  MachineVersionError,
+  NoQuorumError,
+  NotCommittedError,
+  OutcomeUnknownError,
+  OverloadedError,
+  ResultLostError,
+} from '../state/replica/errors.ts'
+export type { StoreOptions } from '../storage/journal/index.ts'
 export {
   type AppendOp,
   type AuditFinding,
@@ -92,14 +103,4 @@ export {
   type StoredLog,
   type StoredLogOptions,
   type TrimOp,
-} from '../log/index.ts'
-export {
-  MachineFailedError,
-  MachineSnapshotError,
-  MachineVersionError,
-  NoQuorumError,
-  NotCommittedError,
-  OutcomeUnknownError,
-  OverloadedError,
-  ResultLostError,
-} from '../replica/errors.ts'
+} from '../storage/log/index.ts'

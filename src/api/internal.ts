@@ -19,5 +19,5 @@ export {
   type Survival,
   type Survivors,
   sectorBytes,
-} from '../disk/index.ts'
-export type { Awaitable } from '../replica/index.ts'
+} from '../base/disk/index.ts'
+export type { Awaitable } from '../state/replica/index.ts'

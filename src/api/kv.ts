@@ -30,4 +30,4 @@ export {
   type StateView,
   type WatchEvent,
   type WatchOptions,
-} from '../kv/index.ts'
+} from '../state/kv/index.ts'

@@ -8,7 +8,7 @@ export {
   LmdbEnvironment,
   type LmdbEnvironmentOptions,
   type LmdbKeyRange,
-} from '../lmdb/index.ts'
+} from '../storage/lmdb/index.ts'
 export {
   type LmdbLogInOptions,
   type LmdbLogOptions,
@@ -16,4 +16,4 @@ export {
   openLmdbLog,
   openLmdbLogIn,
   removeLmdbLog,
-} from '../log/lmdb-log/index.ts'
+} from '../storage/log/lmdb-log/index.ts'

@@ -15,4 +15,4 @@ export {
   type PaxosStorageOptions,
   type StopSign,
   zeroBallot,
-} from '../paxos/index.ts'
+} from '../storage/paxos/index.ts'

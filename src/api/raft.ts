@@ -29,7 +29,7 @@ export {
   type ReadEntriesOptions,
   type ServerId,
   type Vote,
-} from '../raft/index.ts'
+} from '../storage/raft/index.ts'
 export {
   type CreateSnapshotOptions,
   type LatestSnapshot,
@@ -43,4 +43,4 @@ export {
   type SnapshotStoreOptions,
   type SnapshotWriter,
   type UnusableSnapshot,
-} from '../snapshots/index.ts'
+} from '../storage/snapshots/index.ts'

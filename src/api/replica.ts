@@ -31,5 +31,5 @@ export {
   type StateChecksum,
   type StateMachine,
   type StoredPosition,
-} from '../replica/index.ts'
-export type { IncomingSnapshot, OutgoingSnapshot } from '../snapshots/index.ts'
+} from '../state/replica/index.ts'
+export type { IncomingSnapshot, OutgoingSnapshot } from '../storage/snapshots/index.ts'

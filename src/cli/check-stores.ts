@@ -1,5 +1,12 @@
+import {
+  bestEffort,
+  DirectReads,
+  findOwner,
+  manifestName,
+  type Path,
+  readLockFile,
+} from '../base/files/index.ts'
 import type { DiscardedTail } from '../base/index.ts'
-import { bestEffort, DirectReads, findOwner, manifestName, type Path, readLockFile } from '../files/index.ts'
 import { verifyBackupManifest } from './backup/manifest.ts'
 import { type ExitCode, exitCodes } from './exit-codes.ts'
 import { noProgress, type Progress } from './progress.ts'

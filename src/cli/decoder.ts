@@ -1,9 +1,9 @@
 /** Decodes entries, memberships and values for display, with a user's module or by guessing the format. */
 import { resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
+import { createCborCodec } from '../base/codec/index.ts'
 import { messageOf } from '../base/index.ts'
-import { createCborCodec } from '../codec/index.ts'
-import { decodeCommand } from '../kv/index.ts'
+import { decodeCommand } from '../state/kv/index.ts'
 import { CliUsageError } from './errors.ts'
 import type { ReportFields } from './stores/store.ts'
 

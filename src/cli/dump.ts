@@ -1,6 +1,6 @@
 /** `holdfast dump`: prints the contents of a store, one item per line. */
 
-import { Path } from '../files/index.ts'
+import { Path } from '../base/files/index.ts'
 import { loadDecoder } from './decoder.ts'
 import { CliUsageError } from './errors.ts'
 import { type ExitCode, exitCodes } from './exit-codes.ts'

@@ -3,9 +3,9 @@
  * missing volume causes an error instead of an empty store.
  */
 import { statfsSync } from 'node:fs'
+import { Path } from '../base/files/index.ts'
 import { LogNotFoundError } from '../base/index.ts'
-import { Path } from '../files/index.ts'
-import { openLog } from '../log/index.ts'
+import { openLog } from '../storage/log/index.ts'
 import { CliUsageError } from './errors.ts'
 import { type ExitCode, exitCodes } from './exit-codes.ts'
 import { writeLines } from './write-lines.ts'

@@ -1,7 +1,7 @@
 /** `holdfast inspect`: summarizes the stores in a directory, even while their owner is running. */
 import { join } from 'node:path'
+import { findOwner, Path, readLockFile } from '../base/files/index.ts'
 import { formatLockOwner, type LockOwner } from '../base/index.ts'
-import { findOwner, Path, readLockFile } from '../files/index.ts'
 import { loadDecoder } from './decoder.ts'
 import { type ExitCode, exitCodes } from './exit-codes.ts'
 import { formatFields, toJson } from './format.ts'

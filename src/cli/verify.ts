@@ -1,7 +1,7 @@
 /** `holdfast verify`. */
 import { join } from 'node:path'
+import { Path } from '../base/files/index.ts'
 import { CorruptionError } from '../base/index.ts'
-import { Path } from '../files/index.ts'
 import { exitCodeForChecks, type StoreCheck, verifyStores } from './check-stores.ts'
 import { autoDecode } from './decoder.ts'
 import type { ExitCode } from './exit-codes.ts'

@@ -1,5 +1,5 @@
 /** Interface for message and snapshot delivery between cluster members. */
-import type { IncomingSnapshot } from '../snapshots/index.ts'
+import type { IncomingSnapshot } from '../storage/snapshots/index.ts'
 
 /**
  * Best-effort delivery. The engine tolerates lost, duplicated, delayed and reordered messages.

@@ -2,8 +2,8 @@
 import { readdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { openLog } from '../../src/log/index.ts'
-import { openLmdbLog } from '../../src/log/lmdb-log/index.ts'
+import { openLog } from '../../src/storage/log/index.ts'
+import { openLmdbLog } from '../../src/storage/log/lmdb-log/index.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
 import { run } from './command.ts'
 

@@ -9,9 +9,9 @@ import {
   FileStateMachine,
   type KeyValueStore,
   type LmdbStateMachine,
-} from '../../src/kv/index.ts'
-import { type HardState, RaftStorage } from '../../src/raft/index.ts'
-import { Replica, raftLog } from '../../src/replica/index.ts'
+} from '../../src/state/kv/index.ts'
+import { Replica, raftLog } from '../../src/state/replica/index.ts'
+import { type HardState, RaftStorage } from '../../src/storage/raft/index.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
 import { replicaEntry } from './replica-entry.ts'
 

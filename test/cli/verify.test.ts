@@ -1,7 +1,7 @@
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { openLog } from '../../src/log/index.ts'
+import { openLog } from '../../src/storage/log/index.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
 import { run } from './command.ts'
 

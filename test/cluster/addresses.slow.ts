@@ -1,6 +1,6 @@
 /** Members that change their addresses, and processes that only claim an id. */
 import { expect } from 'vitest'
-import type { SimulatedDisk } from '../../src/disk/index.ts'
+import type { SimulatedDisk } from '../../src/base/disk/index.ts'
 import { forEachProtocol } from './engines/engine-test.ts'
 import { Puts } from './puts.ts'
 import { TestCluster } from './test-cluster.ts'

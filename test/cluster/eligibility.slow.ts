@@ -1,9 +1,9 @@
 /** What a member does when peers report that its store is stale, or that it was removed. */
 import { expect } from 'vitest'
+import { SimulatedDisk } from '../../src/base/disk/index.ts'
 import type { Protocol } from '../../src/base/index.ts'
 import { MemberRemovedError } from '../../src/cluster/index.ts'
-import { SimulatedDisk } from '../../src/disk/index.ts'
-import { NotCommittedError } from '../../src/replica/index.ts'
+import { NotCommittedError } from '../../src/state/replica/index.ts'
 import { forEachProtocol } from './engines/engine-test.ts'
 import { Puts } from './puts.ts'
 import { addressesOf, caught, TestCluster } from './test-cluster.ts'

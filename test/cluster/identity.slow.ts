@@ -1,9 +1,9 @@
 /** Bootstrap, and the detection of foreign, emptied and rolled-back stores. */
 import { expect } from 'vitest'
+import { SimulatedDisk } from '../../src/base/disk/index.ts'
 import { IdentityMismatchError } from '../../src/base/index.ts'
 import { StaleStoreError } from '../../src/cluster/index.ts'
-import { SimulatedDisk } from '../../src/disk/index.ts'
-import { NotCommittedError } from '../../src/replica/index.ts'
+import { NotCommittedError } from '../../src/state/replica/index.ts'
 import { bothEnginesTest, forEachProtocol } from './engines/engine-test.ts'
 import { addressesOf, caught, TestCluster } from './test-cluster.ts'
 

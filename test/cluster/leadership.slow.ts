@@ -2,8 +2,8 @@
 import { expect, vi } from 'vitest'
 import { InvalidArgumentError } from '../../src/base/index.ts'
 import { MemberTimeoutError } from '../../src/cluster/index.ts'
-import { NoQuorumError, OverloadedError } from '../../src/replica/index.ts'
 import { stepsPerTick } from '../../src/simulation/hosts/timeline.ts'
+import { NoQuorumError, OverloadedError } from '../../src/state/replica/index.ts'
 import { forEachProtocol } from './engines/engine-test.ts'
 import { caught, TestCluster } from './test-cluster.ts'
 

@@ -1,9 +1,9 @@
 import { expect, test, vi } from 'vitest'
 import { failpoints } from '../../failpoints/index.ts'
 import { LogWriter } from '../../src/cluster/raft/log-writer.ts'
-import { MemoryLog } from '../../src/log/index.ts'
-import { type RaftSave, RaftStorage } from '../../src/raft/index.ts'
-import { MemorySnapshotStore } from '../../src/snapshots/index.ts'
+import { MemoryLog } from '../../src/storage/log/index.ts'
+import { type RaftSave, RaftStorage } from '../../src/storage/raft/index.ts'
+import { MemorySnapshotStore } from '../../src/storage/snapshots/index.ts'
 
 /** A log writer whose fake clock makes every write appear to take `latencyMs`. */
 class WriterFixture {

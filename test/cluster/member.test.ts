@@ -1,4 +1,5 @@
 import { expect, vi } from 'vitest'
+import { SimulatedDisk } from '../../src/base/disk/index.ts'
 import {
   ClosedError,
   HoldfastError,
@@ -8,15 +9,14 @@ import {
 import { identityCodec, identityKey } from '../../src/cluster/context/identity.ts'
 import { startEtcdRaft } from '../../src/cluster/engines/index.ts'
 import type { RaftStore } from '../../src/cluster/raft/store.ts'
-import { SimulatedDisk } from '../../src/disk/index.ts'
-import { decodeEnvelope, encodeEnvelope } from '../../src/replica/envelope.ts'
+import { decodeEnvelope, encodeEnvelope } from '../../src/state/replica/envelope.ts'
 import {
   MachineFailedError,
   NoQuorumError,
   NotCommittedError,
   OutcomeUnknownError,
   ResultLostError,
-} from '../../src/replica/index.ts'
+} from '../../src/state/replica/index.ts'
 import { ListMachine } from '../replica/test-replica.ts'
 import { engineTest, forEachProtocol } from './engines/engine-test.ts'
 import type { Put } from './puts.ts'

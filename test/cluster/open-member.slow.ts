@@ -5,6 +5,7 @@ import { join, resolve } from 'node:path'
 import { Registry } from 'prom-client'
 import { expect, onTestFinished } from 'vitest'
 import { FailpointRegistry } from '../../failpoints/index.ts'
+import { bytesCodec } from '../../src/base/codec/index.ts'
 import {
   ClosedError,
   IdentityMismatchError,
@@ -20,13 +21,12 @@ import {
   openKeyValue,
   openMember,
 } from '../../src/cluster/index.ts'
-import { bytesCodec } from '../../src/codec/index.ts'
-import { openLog } from '../../src/log/index.ts'
 import { createMetrics } from '../../src/metrics/index.ts'
 import { MemoryNetwork } from '../../src/network/index.ts'
-import { PaxosStorage } from '../../src/paxos/index.ts'
-import { RaftStorage } from '../../src/raft/index.ts'
-import { NoQuorumError } from '../../src/replica/index.ts'
+import { NoQuorumError } from '../../src/state/replica/index.ts'
+import { openLog } from '../../src/storage/log/index.ts'
+import { PaxosStorage } from '../../src/storage/paxos/index.ts'
+import { RaftStorage } from '../../src/storage/raft/index.ts'
 import { freeAddress } from '../free-ports.ts'
 import { failuresIn, valueIn } from '../metrics/scrape.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'

@@ -1,4 +1,4 @@
-import type { Position, SimpleMachine } from '../../src/replica/index.ts'
+import type { Position, SimpleMachine } from '../../src/state/replica/index.ts'
 
 export interface Put {
   readonly key: string

@@ -1,10 +1,10 @@
 /** Damage stays on one member, which repairs it from a peer if its vote and the end of its log are intact. */
 import { Registry } from 'prom-client'
 import { expect } from 'vitest'
+import type { SimulatedDisk } from '../../src/base/disk/index.ts'
+import { Path, removeTree } from '../../src/base/files/index.ts'
 import type { Protocol } from '../../src/base/index.ts'
 import { MemberDamagedError, MemberFailedError } from '../../src/cluster/index.ts'
-import type { SimulatedDisk } from '../../src/disk/index.ts'
-import { Path, removeTree } from '../../src/files/index.ts'
 import { createMetrics } from '../../src/metrics/index.ts'
 import { forEachProtocol } from './engines/engine-test.ts'
 import { caught, TestCluster } from './test-cluster.ts'

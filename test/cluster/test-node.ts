@@ -1,6 +1,7 @@
 /** A simulated host whose member a test starts, configures and tampers with. */
 import assert from 'node:assert/strict'
 import { FailpointRegistry } from '../../failpoints/index.ts'
+import type { SimulatedDisk } from '../../src/base/disk/index.ts'
 import { resolveProtocol } from '../../src/base/index.ts'
 import { decodeMessage, encodeMessage, type ReceivedMessage } from '../../src/cluster/context/message.ts'
 import { EtcdRaftFactory } from '../../src/cluster/engines/index.ts'
@@ -10,12 +11,11 @@ import type { RunningMember } from '../../src/cluster/member/running-member.ts'
 import { type MemberSettings, startMember } from '../../src/cluster/member/start-member.ts'
 import type { Supervisor } from '../../src/cluster/member/supervisor.ts'
 import type { MemberStore } from '../../src/cluster/replication/driver-setup.ts'
-import type { SimulatedDisk } from '../../src/disk/index.ts'
 import type { Transport } from '../../src/network/index.ts'
-import { type Machine, toStateMachine } from '../../src/replica/index.ts'
 import { type Environment, Host, type HostProcess } from '../../src/simulation/hosts/host.ts'
 import { forever } from '../../src/simulation/hosts/simulated-cluster.ts'
 import { stepMs, tickMs } from '../../src/simulation/hosts/timeline.ts'
+import { type Machine, toStateMachine } from '../../src/state/replica/index.ts'
 import type { Put, Puts } from './puts.ts'
 
 export type NodeSettings = Partial<

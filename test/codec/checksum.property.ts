@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { crc32 as zlibCrc32 } from 'node:zlib'
 import fc from 'fast-check'
 import { test } from 'vitest'
-import { crc32 } from '../../src/codec/checksum.ts'
+import { crc32 } from '../../src/base/codec/checksum.ts'
 import { propertyParameters } from '../property-parameters.ts'
 
 const bytes = fc.oneof(fc.uint8Array({ maxLength: 40 }), fc.uint8Array({ maxLength: 300 }))

@@ -3,7 +3,7 @@ import { createContext } from 'node:vm'
 import { MessageChannel, moveMessagePortToContext, receiveMessageOnPort } from 'node:worker_threads'
 import fc from 'fast-check'
 import { onTestFinished, test } from 'vitest'
-import { createCborCodec } from '../../src/codec/index.ts'
+import { createCborCodec } from '../../src/base/codec/index.ts'
 import { propertyParameters } from '../property-parameters.ts'
 
 const codec = createCborCodec<unknown>()

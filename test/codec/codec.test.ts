@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { Encoder, Tag } from 'cbor-x'
 import { describe, test } from 'vitest'
-import { bytesCodec, createCborCodec } from '../../src/codec/index.ts'
+import { bytesCodec, createCborCodec } from '../../src/base/codec/index.ts'
 
 const codec = createCborCodec<unknown>()
 

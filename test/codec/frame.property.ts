@@ -1,7 +1,12 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import { test } from 'vitest'
-import { decodeFrame, decodeFrameInPlace, encodeFrame, frameOverheadBytes } from '../../src/codec/index.ts'
+import {
+  decodeFrame,
+  decodeFrameInPlace,
+  encodeFrame,
+  frameOverheadBytes,
+} from '../../src/base/codec/index.ts'
 import { propertyParameters } from '../property-parameters.ts'
 
 const key = fc.uint8Array({ minLength: 1, maxLength: 40 })

@@ -7,7 +7,7 @@ import {
   formatFrameError,
   frameOverheadBytes,
   frameVersion,
-} from '../../src/codec/index.ts'
+} from '../../src/base/codec/index.ts'
 
 const key = Uint8Array.of(3, 0, 0, 0, 0, 0, 0, 0, 9)
 const payload = Uint8Array.of(1, 2, 250, 0)

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import { test } from 'vitest'
-import { readU32, readU64, writeU32, writeU64 } from '../../src/codec/index.ts'
+import { readU32, readU64, writeU32, writeU64 } from '../../src/base/codec/index.ts'
 import { propertyParameters } from '../property-parameters.ts'
 
 const edges = [0, 1, 255, 256, 2 ** 31, 2 ** 32 - 1, 2 ** 32, 2 ** 32 + 1, 2 ** 52, Number.MAX_SAFE_INTEGER]

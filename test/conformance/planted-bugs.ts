@@ -5,73 +5,81 @@ type Bugs = Readonly<Record<string, SourceEdit>>
 
 const log: Bugs = {
   'trim removes one entry too many': [
-    'log/cursor.ts',
+    'storage/log/cursor.ts',
     'Math.min(upTo, cursor.end)',
     'Math.min(upTo + 1, cursor.end)',
   ],
   'a compaction floor beyond the end does not move the next index': [
-    'log/cursor.ts',
+    'storage/log/cursor.ts',
     'return Math.max(cursor.end, cursor.floor)',
     'return cursor.end',
   ],
   'the compaction floor cannot be lowered': [
-    'log/cursor.ts',
+    'storage/log/cursor.ts',
     'floor: Math.max(0, index)',
     'floor: Math.max(cursor.floor, index)',
   ],
   'appending to an emptied log does not move firstIndex to the compaction floor': [
-    'log/cursor.ts',
+    'storage/log/cursor.ts',
     'const isEmpty = cursor.first === cursor.end',
     'const isEmpty = cursor.end === 0',
   ],
   'compacted entries can be replaced': [
-    'log/cursor.ts',
+    'storage/log/cursor.ts',
     'from < first || from < cursor.floor',
     'from < first',
   ],
   'a gap of one entry is accepted': [
-    'log/cursor.ts',
+    'storage/log/cursor.ts',
     'from > next && count > 0',
     'from > next + 1 && count > 0',
   ],
   'truncation misses entries appended in the same batch': [
-    'log/plan.ts',
+    'storage/log/plan.ts',
     'runs = cutRuns(runs, op.from)',
     '',
   ],
-  'metadata is not deleted': ['log/plan.ts', 'setMeta(op.key, undefined)', 'changedMeta?.delete(op.key)'],
+  'metadata is not deleted': [
+    'storage/log/plan.ts',
+    'setMeta(op.key, undefined)',
+    'changedMeta?.delete(op.key)',
+  ],
   "deferred metadata aliases the caller's buffer": [
-    'log/stored-log.ts',
+    'storage/log/stored-log.ts',
     'value: new Uint8Array(op.value)',
     'value: op.value',
   ],
   'a read beyond the end returns a partial result': [
-    'log/visible-entries.ts',
+    'storage/log/visible-entries.ts',
     'from < first || to > end ||',
     'from < first ||',
   ],
   'maxBytes excludes an entry that fits exactly': [
-    'log/visible-entries.ts',
+    'storage/log/visible-entries.ts',
     'bytes > maxBytes &&',
     'bytes >= maxBytes &&',
   ],
-  'a read skips over a gap': ['log/visible-entries.ts', 'while (expected < sparseTo)', 'while (false)'],
+  'a read skips over a gap': [
+    'storage/log/visible-entries.ts',
+    'while (expected < sparseTo)',
+    'while (false)',
+  ],
 }
 
 /** Bugs specific to the file-based log. */
 const files: Bugs = {
   'stored indexes are truncated to 32 bits': [
-    'log/journal-log/entry-records.ts',
+    'storage/log/journal-log/entry-records.ts',
     'bytes.readUInt32LE(at) + bytes.readUInt32LE(at + 4) * 2 ** 32',
     'bytes.readUInt32LE(at)',
   ],
   'lookups use only the first sparse index entry': [
-    'log/journal-log/entry-index.ts',
+    'storage/log/journal-log/entry-index.ts',
     '[lower, this.#entries[upper]]',
     '[this.#entries[0], this.#entries[1]]',
   ],
   'truncation across segments affects only the last segment': [
-    'log/journal-log/entry-index.ts',
+    'storage/log/journal-log/entry-index.ts',
     'last.to = Math.min(last.to, to)',
     'last.to = removed.length === 0 ? Math.min(last.to, to) : last.to',
   ],
@@ -79,27 +87,27 @@ const files: Bugs = {
 
 const paxos: Bugs = {
   'a promise is stored as an accepted round': [
-    'paxos/paxos-storage.ts',
+    'storage/paxos/paxos-storage.ts',
     '[setMeta(paxosMetaKeys.promise, encodeBallot(op.ballot))]',
     '[setMeta(paxosMetaKeys.acceptedRound, encodeBallot(op.ballot))]',
   ],
   'the log length is measured from firstIndex instead of the compaction floor': [
-    'paxos/paxos-storage.ts',
+    'storage/paxos/paxos-storage.ts',
     'this.#log.nextIndex - this.#log.compactedIndex',
     'this.#log.nextIndex - this.#log.firstIndex',
   ],
   'a snapshot is never cleared': [
-    'paxos/paxos-storage.ts',
+    'storage/paxos/paxos-storage.ts',
     "value === undefined ? { kind: 'deleteMeta', key }",
     "value === undefined ? { kind: 'compact', index: 0 }",
   ],
   'a ballot is read without its configuration': [
-    'paxos/ballot.ts',
+    'storage/paxos/ballot.ts',
     'const [configId = 0, n = 0,',
     'const configId = 0; const [, n = 0,',
   ],
   'a promise is deferred until the next write': [
-    'paxos/paxos-storage.ts',
+    'storage/paxos/paxos-storage.ts',
     'ops.every(isDeferred)',
     "ops.every((op) => isDeferred(op) || op.kind === 'setPromise')",
   ],
@@ -107,110 +115,114 @@ const paxos: Bugs = {
 
 const raft: Bugs = {
   'entries with conflicting terms are treated as duplicates': [
-    'raft/raft-state.ts',
+    'storage/raft/raft-state.ts',
     'index > state.lastIndex || termAt(state, index) !== term',
     'index > state.lastIndex',
   ],
   'conflicting entries survive a snapshot install': [
-    'raft/raft-state.ts',
+    'storage/raft/raft-state.ts',
     'discardsLog: true',
     'discardsLog: false',
   ],
   'the terms of a truncated suffix stay cached': [
-    'raft/raft-state.ts',
+    'storage/raft/raft-state.ts',
     'terms.filter(({ index }) => index < from)',
     'terms',
   ],
   'a vote is deferred until the next write': [
-    'raft/core.ts',
+    'storage/raft/core.ts',
     '(operation, durability, ops, parts)',
     "(operation, operation === 'save' && !changed.suffix ? 'deferred' : durability, ops, parts)",
   ],
   'hard state is dropped when saved with entries': [
-    'raft/raft-storage.ts',
+    'storage/raft/raft-storage.ts',
     'hardState === undefined ? before : withVote(before, hardState)',
     'before',
   ],
   'a second vote in the same term is accepted': [
-    'raft/raft-state.ts',
+    'storage/raft/raft-state.ts',
     'if (hardState !== undefined) checkNoRegression',
     'if (false) checkNoRegression',
   ],
 }
 
 const stateMachine: Bugs = {
-  'the clock moves backwards': ['kv/commands/plan-batch.ts', 'if (time <= this.#time)', 'if (time === 0)'],
+  'the clock moves backwards': [
+    'state/kv/commands/plan-batch.ts',
+    'if (time <= this.#time)',
+    'if (time === 0)',
+  ],
   'a command sees a key that has expired': [
-    'kv/commands/apply.ts',
+    'state/kv/commands/apply.ts',
     'isVisible(row, state.time) ? row',
     'true ? row',
   ],
   'overwriting a key resets its createRevision': [
-    'kv/commands/apply.ts',
+    'state/kv/commands/apply.ts',
     'previous?.createRevision ?? revision',
     'revision',
   ],
   'a delete ignores its expected value': [
-    'kv/commands/apply.ts',
+    'state/kv/commands/apply.ts',
     'if (!isExpected(',
     "if (command.kind !== 'delete' && !isExpected(",
   ],
   'a command sees the state before its batch': [
-    'kv/commands/plan-batch.ts',
+    'state/kv/commands/plan-batch.ts',
     'changed === undefined ? this.#stored',
     'true ? this.#stored',
   ],
   'a rewritten key is reported as expired': [
-    'kv/commands/plan-batch.ts',
+    'state/kv/commands/plan-batch.ts',
     '!this.#rows.has(keyToString(key))',
     'true',
   ],
   'a missing revision is accepted': [
-    'kv/commands/check-batch.ts',
+    'state/kv/commands/check-batch.ts',
     'revision !== expected',
     'revision < expected',
   ],
   'keys that have expired are counted': [
-    'kv/store/stored-expiries.ts',
+    'state/kv/store/stored-expiries.ts',
     'keys: keys - expired.length',
     'keys',
   ],
   'a scan modifies its prefix': [
-    'kv/store/reads.ts',
+    'state/kv/store/reads.ts',
     'new Uint8Array(prefix.subarray(0, end + 1))',
     'prefix.slice(0, end + 1)',
   ],
   'a stale TTL expires a key rewritten without one': [
-    'kv/file-state/memory-state.ts',
+    'state/kv/file-state/memory-state.ts',
     'this.#removeExpiry(row.key, text)',
     '',
   ],
   'a TTL renewal is lost in a crash': [
-    'kv/file-state/memory-state.ts',
+    'state/kv/file-state/memory-state.ts',
     '{ ...row, expireAt: effect.expireAt }',
     'row',
   ],
   'a read view sees later writes': [
-    'kv/file-state/memory-state.ts',
+    'state/kv/file-state/memory-state.ts',
     '[this.#rows.copy(), this.#expiryIndex.copy()]',
     '[this.#rows, this.#expiryIndex]',
   ],
   'the rows of a checkpoint are lost': [
-    'kv/file-state/checkpoint-files.ts',
+    'state/kv/file-state/checkpoint-files.ts',
     'state.putAll(rows)',
     'undefined',
   ],
   'a truncated snapshot is accepted': [
-    'kv/key-value-store.ts',
+    'state/kv/key-value-store.ts',
     'readState(backend.name, data, builder)',
     'readState(backend.name, data, builder).catch(() => at)',
   ],
   'a restore drops the rolling checksum': [
-    'kv/key-value-store.ts',
+    'state/kv/key-value-store.ts',
     'builder.finish(applied)',
     'builder.finish({ ...applied, rollingChecksum: 0 })',
   ],
-  'snapshots omit TTLs': ['kv/commands/row-codec.ts', 'row.expireAt ?? 0', '0'],
+  'snapshots omit TTLs': ['state/kv/commands/row-codec.ts', 'row.expireAt ?? 0', '0'],
 }
 
 /** `store` names an adapter in conformance/src/holdfast/stores. */

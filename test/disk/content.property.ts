@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import { test } from 'vitest'
-import { Content } from '../../src/disk/index.ts'
-import { SortedMap } from '../../src/disk/sorted-map.ts'
+import { Content } from '../../src/base/disk/index.ts'
+import { SortedMap } from '../../src/base/disk/sorted-map.ts'
 import { propertyParameters } from '../property-parameters.ts'
 
 test('a sorted map behaves like a sorted array', () => {

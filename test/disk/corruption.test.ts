@@ -10,10 +10,10 @@ import {
   LogNotFoundError,
   type LogStore,
 } from '../../src/api/holdfast.ts'
-import { encodeFrame } from '../../src/codec/index.ts'
-import { LmdbEnvironment } from '../../src/lmdb/index.ts'
-import { openLmdbLog, openLmdbLogIn } from '../../src/log/lmdb-log/index.ts'
-import { entryKey } from '../../src/log/records.ts'
+import { encodeFrame } from '../../src/base/codec/index.ts'
+import { LmdbEnvironment } from '../../src/storage/lmdb/index.ts'
+import { openLmdbLog, openLmdbLogIn } from '../../src/storage/log/lmdb-log/index.ts'
+import { entryKey } from '../../src/storage/log/records.ts'
 import { pageSizeOf } from '../lmdb/page-size.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
 import { errorOf } from '../thrown-by.ts'

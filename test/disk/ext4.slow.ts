@@ -5,7 +5,7 @@ import { posix } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { expect, test } from 'vitest'
 import { type Source, seeded } from '../../conformance/src/core/draw.ts'
-import { sectorBytes } from '../../src/disk/disk-change.ts'
+import { sectorBytes } from '../../src/base/disk/disk-change.ts'
 import {
   Content,
   Directory,
@@ -15,7 +15,7 @@ import {
   type Link,
   rootInode,
   type Survivors,
-} from '../../src/disk/index.ts'
+} from '../../src/base/disk/index.ts'
 import { propertyParameters } from '../property-parameters.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
 import { canMount } from '../tmpfs.ts'

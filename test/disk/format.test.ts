@@ -2,7 +2,7 @@
 import { crc32 } from 'node:zlib'
 import { open } from 'lmdb'
 import { expect, test } from 'vitest'
-import { openLmdbLog } from '../../src/log/lmdb-log/index.ts'
+import { openLmdbLog } from '../../src/storage/log/lmdb-log/index.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
 
 const binary = { encoding: 'binary', keyEncoding: 'binary', cache: false } as const

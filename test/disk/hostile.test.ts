@@ -14,11 +14,11 @@ import {
   PoisonedError,
   WriteFailedError,
 } from '../../src/api/holdfast.ts'
-import { LmdbEnvironment, LmdbView } from '../../src/lmdb/index.ts'
-import { openNamed, openRoot } from '../../src/lmdb/native.ts'
-import { maxLogValueBytes } from '../../src/log/index.ts'
-import { openLmdbLog, openLmdbLogIn } from '../../src/log/lmdb-log/index.ts'
-import { PaxosStorage, type StopSign } from '../../src/paxos/index.ts'
+import { LmdbEnvironment, LmdbView } from '../../src/storage/lmdb/index.ts'
+import { openNamed, openRoot } from '../../src/storage/lmdb/native.ts'
+import { maxLogValueBytes } from '../../src/storage/log/index.ts'
+import { openLmdbLog, openLmdbLogIn } from '../../src/storage/log/lmdb-log/index.ts'
+import { PaxosStorage, type StopSign } from '../../src/storage/paxos/index.ts'
 import { captureWarnings } from '../captured.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
 

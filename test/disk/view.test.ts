@@ -2,8 +2,8 @@ import { readdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { LogNotFoundError, WriteFailedError } from '../../src/api/holdfast.ts'
-import { LmdbView } from '../../src/lmdb/index.ts'
-import { openLmdbLog, openLmdbLogView } from '../../src/log/lmdb-log/index.ts'
+import { LmdbView } from '../../src/storage/lmdb/index.ts'
+import { openLmdbLog, openLmdbLogView } from '../../src/storage/log/lmdb-log/index.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text)

@@ -1,7 +1,7 @@
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { FailpointRegistry } from '../../failpoints/index.ts'
 import { openLog } from '../../src/api/holdfast.ts'
-import { SimulatedDisk } from '../../src/disk/index.ts'
+import { SimulatedDisk } from '../../src/base/disk/index.ts'
 import { forEachProtocol } from '../cluster/engines/engine-test.ts'
 import { TestCluster } from '../cluster/test-cluster.ts'
 

@@ -10,8 +10,8 @@ import {
 } from 'node:fs'
 import { dirname, join, relative } from 'node:path'
 import { beforeEach, expect, test } from 'vitest'
+import * as files from '../../src/base/files/index.ts'
 import { InvalidArgumentError } from '../../src/base/index.ts'
-import * as files from '../../src/files/index.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
 import { thrownBy } from '../thrown-by.ts'
 

@@ -8,7 +8,7 @@
  */
 import { spawn } from 'node:child_process'
 import { writeSync } from 'node:fs'
-import { OwnerLock, Path } from '../../dist/src/files/index.js'
+import { OwnerLock, Path } from '../../dist/src/base/files/index.js'
 
 const [directory, withChild] = process.argv.slice(2)
 try {

@@ -1,7 +1,7 @@
 import { existsSync, linkSync, mkdirSync, readdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { type OpenFile, openPinned, Path, removeFile, unlinkFile } from '../../src/files/index.ts'
+import { type OpenFile, openPinned, Path, removeFile, unlinkFile } from '../../src/base/files/index.ts'
 import { openFiles } from '../open-files.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
 

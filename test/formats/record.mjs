@@ -17,8 +17,8 @@ import { openKeyValue, openMember } from '../../dist/src/cluster/index.js'
 import { encodeControl } from '../../dist/src/cluster/paxos/control.js'
 import { encodePacket } from '../../dist/src/cluster/paxos/packet.js'
 import { encodeHandshake } from '../../dist/src/cluster/tcp/handshake.js'
-import { openLmdbLog } from '../../dist/src/log/lmdb-log/index.js'
-import { encodeEnvelope, stampEnvelope } from '../../dist/src/replica/envelope.js'
+import { encodeEnvelope, stampEnvelope } from '../../dist/src/state/replica/envelope.js'
+import { openLmdbLog } from '../../dist/src/storage/log/lmdb-log/index.js'
 
 function recordLog(log) {
   for (let index = 0; index < 100; index++) {

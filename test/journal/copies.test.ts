@@ -2,8 +2,8 @@ import { cpSync, mkdirSync, readdirSync, readFileSync, statSync, truncateSync, w
 import { basename, join } from 'node:path'
 import { expect, test, vi } from 'vitest'
 import { openLog } from '../../src/api/holdfast.ts'
-import { decorate, nodeFileSystem } from '../../src/files/index.ts'
-import { openLmdbLog } from '../../src/log/lmdb-log/index.ts'
+import { decorate, nodeFileSystem } from '../../src/base/files/index.ts'
+import { openLmdbLog } from '../../src/storage/log/lmdb-log/index.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
 
 /** Turns the zeros at the end of each file into a hole. */

@@ -2,10 +2,10 @@
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { SimulatedDisk } from '../../src/disk/index.ts'
-import { Path } from '../../src/files/index.ts'
-import { listSegments, segmentName } from '../../src/journal/index.ts'
-import { type LogStore, openLog } from '../../src/log/index.ts'
+import { SimulatedDisk } from '../../src/base/disk/index.ts'
+import { Path } from '../../src/base/files/index.ts'
+import { listSegments, segmentName } from '../../src/storage/journal/index.ts'
+import { type LogStore, openLog } from '../../src/storage/log/index.ts'
 
 const kibibyte = 1024
 const mebibyte = 1024 * kibibyte

@@ -17,6 +17,7 @@ import {
 import { join } from 'node:path'
 import { crc32 } from 'node:zlib'
 import { describe, expect, onTestFinished, test } from 'vitest'
+import { Path } from '../../src/base/files/index.ts'
 import {
   CorruptionError,
   FormatVersionError,
@@ -25,10 +26,9 @@ import {
   PoisonedError,
   WriteFailedError,
 } from '../../src/base/index.ts'
-import { Path } from '../../src/files/index.ts'
-import { listSegments, segmentName } from '../../src/journal/index.ts'
-import { FileStateMachine } from '../../src/kv/index.ts'
-import { type LogStore, openLog, openLogView } from '../../src/log/index.ts'
+import { FileStateMachine } from '../../src/state/kv/index.ts'
+import { listSegments, segmentName } from '../../src/storage/journal/index.ts'
+import { type LogStore, openLog, openLogView } from '../../src/storage/log/index.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
 
 const segmentBytes = 4096

@@ -3,7 +3,7 @@ import { type SpawnSyncReturns, spawnSync } from 'node:child_process'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { describe, expect, test } from 'vitest'
-import { openLog } from '../../src/log/index.ts'
+import { openLog } from '../../src/storage/log/index.ts'
 import { isStraceMissing, readCalls, strace } from '../disk/strace.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
 

@@ -1,13 +1,13 @@
 import { Registry } from 'prom-client'
 import { expect, test, vi } from 'vitest'
 import { CorruptionError, type LogOp, openLog, WriteFailedError } from '../../src/api/holdfast.ts'
+import { SimulatedDisk } from '../../src/base/disk/index.ts'
+import { Path } from '../../src/base/files/index.ts'
 import { PurgeRefusedError } from '../../src/base/index.ts'
 import { verifyStores } from '../../src/cli/check-stores.ts'
-import { SimulatedDisk } from '../../src/disk/index.ts'
-import { Path } from '../../src/files/index.ts'
-import type { SetMetaOp } from '../../src/log/index.ts'
 import { createMetrics } from '../../src/metrics/index.ts'
-import { RaftStorage } from '../../src/raft/index.ts'
+import type { SetMetaOp } from '../../src/storage/log/index.ts'
+import { RaftStorage } from '../../src/storage/raft/index.ts'
 import { nodeWith, publish } from '../raft/fixtures.ts'
 
 const options = { create: true, segmentBytes: 4096 }

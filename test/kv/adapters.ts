@@ -5,7 +5,7 @@ import {
   type KeyValueStore,
   LmdbStateMachine,
   type StateMachineOptions,
-} from '../../src/kv/index.ts'
+} from '../../src/state/kv/index.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
 
 export interface StateMachineAdapter {

@@ -1,6 +1,6 @@
 /** Tests writing the rows of a batch to LMDB. */
 import { expect, onTestFinished, test } from 'vitest'
-import { type Command, LmdbStateMachine } from '../../src/kv/index.ts'
+import { type Command, LmdbStateMachine } from '../../src/state/kv/index.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
 
 function putCommand(key: string, value: Uint8Array): Command {

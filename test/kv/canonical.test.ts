@@ -1,8 +1,8 @@
 /** Tests the canonical stream, including invalid streams made of individually valid blocks. */
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { initialAppliedState, keyToString, type Row } from '../../src/kv/commands/values.ts'
-import { readState } from '../../src/kv/snapshot/decode-state.ts'
-import { encodeState } from '../../src/kv/snapshot/encode-state.ts'
+import { initialAppliedState, keyToString, type Row } from '../../src/state/kv/commands/values.ts'
+import { readState } from '../../src/state/kv/snapshot/decode-state.ts'
+import { encodeState } from '../../src/state/kv/snapshot/encode-state.ts'
 import { MemoryReader } from './memory-state-disk.ts'
 
 function createState(names: readonly string[], valueBytes: number): MemoryReader {

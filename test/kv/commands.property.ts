@@ -2,7 +2,7 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { InvalidArgumentError } from '../../src/base/index.ts'
-import { type Command, decodeCommand, encodeCommand } from '../../src/kv/index.ts'
+import { type Command, decodeCommand, encodeCommand } from '../../src/state/kv/index.ts'
 import { propertyParameters } from '../property-parameters.ts'
 import { fileAdapter, lmdbAdapter, startStore } from './adapters.ts'
 import { computeDigest } from './expectations.ts'

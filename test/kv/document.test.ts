@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import { exportSnapshot } from '../../conformance/src/holdfast/subjects/state-machine-driver.ts'
-import { type Command, encodeCommand, resultCodes } from '../../src/kv/index.ts'
+import { type Command, encodeCommand, resultCodes } from '../../src/state/kv/index.ts'
 import { fileAdapter, startStore } from './adapters.ts'
 import { bytes, put } from './file-state/fixtures.ts'
 

@@ -7,7 +7,7 @@ import {
   readModelView,
 } from '../../conformance/src/holdfast/subjects/state-machine-entries.ts'
 import type { ModelView } from '../../conformance/src/holdfast/subjects/state-machine-model.ts'
-import type { ApplyResult, KeyValueStore } from '../../src/kv/index.ts'
+import type { ApplyResult, KeyValueStore } from '../../src/state/kv/index.ts'
 
 /** Applies `steps` as one batch starting at the next index. */
 export function applySteps(

@@ -2,13 +2,18 @@
 import fc from 'fast-check'
 import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { FailpointRegistry } from '../../failpoints/index.ts'
-import { SimulatedDisk } from '../../src/disk/index.ts'
-import * as values from '../../src/kv/commands/values.ts'
-import { FilesBackend } from '../../src/kv/file-state/files-backend.ts'
-import { type Command, FileStateMachine, type KeyValueStore, LmdbStateMachine } from '../../src/kv/index.ts'
-import { BufferedBackend } from '../../src/kv/lmdb-state/buffered-backend.ts'
-import { ExpiryWindow } from '../../src/kv/lmdb-state/expiry-window.ts'
-import { LmdbTables } from '../../src/kv/lmdb-state/tables.ts'
+import { SimulatedDisk } from '../../src/base/disk/index.ts'
+import * as values from '../../src/state/kv/commands/values.ts'
+import { FilesBackend } from '../../src/state/kv/file-state/files-backend.ts'
+import {
+  type Command,
+  FileStateMachine,
+  type KeyValueStore,
+  LmdbStateMachine,
+} from '../../src/state/kv/index.ts'
+import { BufferedBackend } from '../../src/state/kv/lmdb-state/buffered-backend.ts'
+import { ExpiryWindow } from '../../src/state/kv/lmdb-state/expiry-window.ts'
+import { LmdbTables } from '../../src/state/kv/lmdb-state/tables.ts'
 import { propertyParameters } from '../property-parameters.ts'
 import { fastDirectory } from '../temporary-directory.ts'
 import { backends, lmdbAdapter, startStore } from './adapters.ts'

@@ -1,10 +1,10 @@
 /** Tests zero-copy row iteration on each backend that supports it. */
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
-import type { PinnedState } from '../../src/kv/backend.ts'
-import { initialAppliedState, type Row } from '../../src/kv/commands/values.ts'
-import { MemoryState } from '../../src/kv/file-state/memory-state.ts'
-import { LmdbStateDisk } from '../../src/kv/lmdb-state/lmdb-state-disk.ts'
+import type { PinnedState } from '../../src/state/kv/backend.ts'
+import { initialAppliedState, type Row } from '../../src/state/kv/commands/values.ts'
+import { MemoryState } from '../../src/state/kv/file-state/memory-state.ts'
+import { LmdbStateDisk } from '../../src/state/kv/lmdb-state/lmdb-state-disk.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
 
 /** Rows with values from empty to larger than LMDB's reusable read buffer. */

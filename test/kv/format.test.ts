@@ -3,7 +3,7 @@ import { crc32 } from 'node:zlib'
 import { expect, test } from 'vitest'
 import { exportSnapshot } from '../../conformance/src/holdfast/subjects/state-machine-driver.ts'
 import { applyModelEntries, bytes } from '../../conformance/src/holdfast/subjects/state-machine-entries.ts'
-import { encodeCommand } from '../../src/kv/index.ts'
+import { encodeCommand } from '../../src/state/kv/index.ts'
 import { lmdbAdapter, startStore } from './adapters.ts'
 
 const u8 = (value: number): Buffer => Buffer.from([value])

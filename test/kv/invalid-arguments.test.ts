@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { InvalidArgumentError } from '../../src/base/index.ts'
-import { type Command, encodeCommand, type KeyValueStore } from '../../src/kv/index.ts'
+import { type Command, encodeCommand, type KeyValueStore } from '../../src/state/kv/index.ts'
 import { oddValues } from '../odd-values.ts'
 import { backends, fileAdapter, startStore } from './adapters.ts'
 

@@ -5,11 +5,16 @@ import { dirname, join } from 'node:path'
 import { buffer } from 'node:stream/consumers'
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
+import { frameOverheadBytes } from '../../src/base/codec/index.ts'
 import { CorruptionError } from '../../src/base/index.ts'
-import { frameOverheadBytes } from '../../src/codec/index.ts'
-import { encodeExpiryKey } from '../../src/kv/commands/expiry-key.ts'
-import { minPackedBytes } from '../../src/kv/commands/packed-row.ts'
-import { type Command, type KeyValueStore, LmdbStateMachine, openLmdbState } from '../../src/kv/index.ts'
+import { encodeExpiryKey } from '../../src/state/kv/commands/expiry-key.ts'
+import { minPackedBytes } from '../../src/state/kv/commands/packed-row.ts'
+import {
+  type Command,
+  type KeyValueStore,
+  LmdbStateMachine,
+  openLmdbState,
+} from '../../src/state/kv/index.ts'
 import { assertReaching, propertyParameters } from '../property-parameters.ts'
 import { fastDirectory } from '../temporary-directory.ts'
 

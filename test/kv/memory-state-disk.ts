@@ -1,6 +1,6 @@
 /** An in-memory `StateDisk` that lets tests delay or fail each write. */
 import { strict as assert } from 'node:assert'
-import { Path } from '../../src/files/index.ts'
+import { Path } from '../../src/base/files/index.ts'
 import type {
   BackendRecovery,
   DiskBuilder,
@@ -10,9 +10,9 @@ import type {
   RowLimit,
   RowRange,
   StateDisk,
-} from '../../src/kv/backend.ts'
-import { unpackRow } from '../../src/kv/commands/packed-row.ts'
-import { RowCounter } from '../../src/kv/commands/row-counter.ts'
+} from '../../src/state/kv/backend.ts'
+import { unpackRow } from '../../src/state/kv/commands/packed-row.ts'
+import { RowCounter } from '../../src/state/kv/commands/row-counter.ts'
 import {
   type AppliedState,
   compareExpiries,
@@ -24,7 +24,7 @@ import {
   type Row,
   type StoredCounts,
   stringToKey,
-} from '../../src/kv/commands/values.ts'
+} from '../../src/state/kv/commands/values.ts'
 
 /** Data that survives a simulated crash. */
 export interface DiskContents {

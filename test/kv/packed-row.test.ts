@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
-import { packedValueLength, packRow, unpackRow } from '../../src/kv/commands/packed-row.ts'
-import type { Row } from '../../src/kv/commands/values.ts'
+import { packedValueLength, packRow, unpackRow } from '../../src/state/kv/commands/packed-row.ts'
+import type { Row } from '../../src/state/kv/commands/values.ts'
 
 /** Returns `length` bytes that cycle through all 256 values. */
 function bytes(length: number): Uint8Array {

@@ -1,6 +1,6 @@
 import { expect, test, vi } from 'vitest'
-import { MemoryState } from '../../src/kv/file-state/memory-state.ts'
-import { scanState } from '../../src/kv/store/reads.ts'
+import { MemoryState } from '../../src/state/kv/file-state/memory-state.ts'
+import { scanState } from '../../src/state/kv/store/reads.ts'
 
 const mebibyte = 2 ** 20
 

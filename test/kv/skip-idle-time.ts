@@ -1,6 +1,6 @@
 import { clearInterval, setInterval } from 'node:timers'
 import { onTestFinished, vi } from 'vitest'
-import { LmdbEnvironment } from '../../src/lmdb/index.ts'
+import { LmdbEnvironment } from '../../src/storage/lmdb/index.ts'
 
 const stepMs = 25
 

@@ -1,4 +1,4 @@
-import type { KeyValueEntry, WatchEvent } from '../../src/kv/index.ts'
+import type { KeyValueEntry, WatchEvent } from '../../src/state/kv/index.ts'
 
 const formatEntry = ({ key, value }: KeyValueEntry): string => `${key}=${value}`
 

@@ -12,7 +12,7 @@ import {
 } from '../../conformance/src/holdfast/subjects/state-machine-entries.ts'
 import { FailpointRegistry, SeededRandom } from '../../failpoints/index.ts'
 import { PoisonedError } from '../../src/base/index.ts'
-import type { WatchEvent } from '../../src/kv/index.ts'
+import type { WatchEvent } from '../../src/state/kv/index.ts'
 import { propertyParameters } from '../property-parameters.ts'
 import { backends, fileAdapter, startStore } from './adapters.ts'
 import { applySteps, transfer } from './expectations.ts'

@@ -1,15 +1,15 @@
 /** Bugs in the space accounting of LMDB. Each may cost an error on a full disk, but never data. */
 import type { SourceEdit } from '../mutation.ts'
 
-const preallocator = 'lmdb/preallocator.ts'
+const preallocator = 'storage/lmdb/preallocator.ts'
 
 export const wrongEstimates = {
   'nothing is preallocated': [preallocator, 'return missingBytes <= 0', 'return true'],
-  'copied pages take no space': ['log/lmdb-log/batch.ts', '4 * bytesToWrite(0)', '0'],
+  'copied pages take no space': ['storage/log/lmdb-log/batch.ts', '4 * bytesToWrite(0)', '0'],
   'entries take no space': [preallocator, 'Math.min(4 * (bytes + 64), bytesToWrite(bytes))', '0'],
   'values take no space': [preallocator, 'return bytesPerKey + bytes', 'return 0'],
   'a group needs only the space of its last commit': [
-    'lmdb/environment.ts',
+    'storage/lmdb/environment.ts',
     'this.#stagedBytes + bytes',
     'bytes',
   ],
@@ -23,7 +23,7 @@ export const wrongEstimates = {
 
 /** The loss that this accounting once caused: a low estimate, and zeros at the end that the file had before. */
 export const zerosOverPages: readonly SourceEdit[] = [
-  ['log/lmdb-log/batch.ts', '4 * bytesToWrite(0)', 'bytesToWrite(0)'],
+  ['storage/log/lmdb-log/batch.ts', '4 * bytesToWrite(0)', 'bytesToWrite(0)'],
   [preallocator, 'constants.O_WRONLY | constants.O_APPEND', 'constants.O_WRONLY'],
   [preallocator, 'fstatSync(this.#descriptor).size', '(this.size ??= fstatSync(this.#descriptor).size)'],
   [

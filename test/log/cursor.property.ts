@@ -2,8 +2,8 @@ import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import { test } from 'vitest'
 import { CompactedError, LogGapError } from '../../src/base/index.ts'
-import type { Cursor } from '../../src/log/cursor.ts'
-import * as cursors from '../../src/log/cursor.ts'
+import type { Cursor } from '../../src/storage/log/cursor.ts'
+import * as cursors from '../../src/storage/log/cursor.ts'
 import { propertyParameters } from '../property-parameters.ts'
 
 type Move =

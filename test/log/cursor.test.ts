@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { describe, test } from 'vitest'
 import { CompactedError, LogGapError } from '../../src/base/index.ts'
-import * as cursors from '../../src/log/cursor.ts'
+import * as cursors from '../../src/storage/log/cursor.ts'
 import { thrownBy } from '../thrown-by.ts'
 
 describe('isValidCursor()', () => {

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { describe, onTestFinished, test } from 'vitest'
 import { InvalidArgumentError } from '../../src/base/index.ts'
-import { type LogStore, MemoryLog } from '../../src/log/index.ts'
-import { openLmdbLog } from '../../src/log/lmdb-log/index.ts'
+import { type LogStore, MemoryLog } from '../../src/storage/log/index.ts'
+import { openLmdbLog } from '../../src/storage/log/lmdb-log/index.ts'
 import { fastDirectory } from '../temporary-directory.ts'
 
 const last = Number.MAX_SAFE_INTEGER

@@ -9,9 +9,9 @@ import {
 import { describe, expect, test, vi } from 'vitest'
 import { failpoints } from '../../failpoints/index.ts'
 import { InvalidArgumentError } from '../../src/base/index.ts'
-import { MemoryLog } from '../../src/log/index.ts'
 import { metricDefinitions } from '../../src/metrics/definitions.ts'
 import { createMetrics, type MetricsRegistry } from '../../src/metrics/index.ts'
+import { MemoryLog } from '../../src/storage/log/index.ts'
 import { openEvent, writeEvent } from './events.ts'
 import { scrape, valueIn } from './scrape.ts'
 

@@ -2,7 +2,7 @@
 import { mkdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { RaftStorage } from '../../src/raft/index.ts'
+import { RaftStorage } from '../../src/storage/raft/index.ts'
 import { newProject } from '../document-examples.ts'
 import { freeAddress } from '../free-ports.ts'
 import { canMount, fillUp, mountTmpfs } from '../tmpfs.ts'

@@ -1,8 +1,8 @@
 /** Tests the values and the number of series that healthy stores export. */
 import { Registry } from 'prom-client'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
-import { MemoryLog, openLog } from '../../src/log/index.ts'
 import { createMetrics } from '../../src/metrics/index.ts'
+import { MemoryLog, openLog } from '../../src/storage/log/index.ts'
 import { startNode } from '../cli/nodes.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
 import { openEvent, writeEvent } from './events.ts'

@@ -2,9 +2,9 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { seeded } from '../../conformance/src/core/draw.ts'
+import { SimulatedDisk } from '../../src/base/disk/index.ts'
+import { Path, readFileSync, writeFullySync } from '../../src/base/files/index.ts'
 import { verifyStores } from '../../src/cli/check-stores.ts'
-import { SimulatedDisk } from '../../src/disk/index.ts'
-import { Path, readFileSync, writeFullySync } from '../../src/files/index.ts'
 import { propertyParameters } from '../property-parameters.ts'
 import { actions, type NodeShape, nodeShape, TestedNode } from './tested-node.ts'
 

@@ -3,7 +3,7 @@ import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { FailpointRegistry } from '../../failpoints/index.ts'
 import { type FailureEvent, reportFailure } from '../../src/base/index.ts'
-import { MemoryLog } from '../../src/log/index.ts'
+import { MemoryLog } from '../../src/storage/log/index.ts'
 import { propertyParameters } from '../property-parameters.ts'
 
 const step = fc.record({

@@ -10,18 +10,18 @@ import {
   openLog,
   WriteFailedError,
 } from '../../src/api/holdfast.ts'
-import { SimulatedDisk } from '../../src/disk/index.ts'
-import { Path } from '../../src/files/index.ts'
+import { SimulatedDisk } from '../../src/base/disk/index.ts'
+import { Path } from '../../src/base/files/index.ts'
 import {
   type JournalRecord,
   listSegments,
   recordHeaderBytes,
   salvageJournal,
   segmentName,
-} from '../../src/journal/index.ts'
-import { loadSegment } from '../../src/journal/read-segment.ts'
-import type { SetMetaOp } from '../../src/log/index.ts'
-import { openCorruptLog } from '../../src/log/index.ts'
+} from '../../src/storage/journal/index.ts'
+import { loadSegment } from '../../src/storage/journal/read-segment.ts'
+import type { SetMetaOp } from '../../src/storage/log/index.ts'
+import { openCorruptLog } from '../../src/storage/log/index.ts'
 import { assertReaching, propertyParameters } from '../property-parameters.ts'
 import { thrownBy } from '../thrown-by.ts'
 

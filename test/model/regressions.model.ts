@@ -5,7 +5,7 @@ import { attempt } from '../../conformance/src/core/run.ts'
 import type { AnySubject } from '../../conformance/src/core/subject.ts'
 import log from '../../conformance/src/holdfast/stores/log.ts'
 import { FailpointRegistry } from '../../failpoints/index.ts'
-import { SimulatedDisk } from '../../src/disk/index.ts'
+import { SimulatedDisk } from '../../src/base/disk/index.ts'
 import { snapshotSubject } from './snapshot-subject.ts'
 
 type HistoryEvent =

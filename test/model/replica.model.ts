@@ -5,7 +5,7 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { createRandom } from '../../failpoints/index.ts'
-import { SimulatedDisk } from '../../src/disk/index.ts'
+import { SimulatedDisk } from '../../src/base/disk/index.ts'
 import { assertReaching, propertyParameters } from '../property-parameters.ts'
 import { ListMachine, openLeader, openTestReplica, type TestReplica } from '../replica/test-replica.ts'
 

@@ -4,11 +4,11 @@
  */
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
+import { SimulatedDisk } from '../../src/base/disk/index.ts'
+import { createFileSync, flushDirectorySync, Path } from '../../src/base/files/index.ts'
 import { InvalidArgumentError, type LogId, PurgeRefusedError, SnapshotError } from '../../src/base/index.ts'
-import { SimulatedDisk } from '../../src/disk/index.ts'
-import { createFileSync, flushDirectorySync, Path } from '../../src/files/index.ts'
-import { RaftStorage } from '../../src/raft/index.ts'
-import { parseSnapshotId } from '../../src/snapshots/index.ts'
+import { RaftStorage } from '../../src/storage/raft/index.ts'
+import { parseSnapshotId } from '../../src/storage/snapshots/index.ts'
 import { propertyParameters } from '../property-parameters.ts'
 
 const step = fc.constantFrom(

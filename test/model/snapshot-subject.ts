@@ -5,8 +5,8 @@
 import assert from 'node:assert/strict'
 import type { Subject } from '../../conformance/src/core/subject.ts'
 import { identifyValue, valueName, valueToBytes } from '../../conformance/src/core/values.ts'
-import { Path } from '../../src/files/index.ts'
-import { parseSnapshotId, type SnapshotInfo, SnapshotStore } from '../../src/snapshots/index.ts'
+import { Path } from '../../src/base/files/index.ts'
+import { parseSnapshotId, type SnapshotInfo, SnapshotStore } from '../../src/storage/snapshots/index.ts'
 
 interface Snapshot {
   readonly index: number

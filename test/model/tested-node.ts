@@ -3,10 +3,8 @@ import { text } from 'node:stream/consumers'
 import fc from 'fast-check'
 import { expect } from 'vitest'
 import { bytesCodec, type FileSystem, type LogStore, openLog } from '../../src/api/holdfast.ts'
-import { type Command, decodeCommand, encodeCommand, FileStateMachine } from '../../src/kv/index.ts'
-import { PaxosStorage } from '../../src/paxos/index.ts'
-import { RaftStorage } from '../../src/raft/index.ts'
-import { stampEnvelope } from '../../src/replica/envelope.ts'
+import { type Command, decodeCommand, encodeCommand, FileStateMachine } from '../../src/state/kv/index.ts'
+import { stampEnvelope } from '../../src/state/replica/envelope.ts'
 import {
   controlRecordKey,
   decodeControlRecord,
@@ -16,8 +14,10 @@ import {
   raftLog,
   replicaStoreIdKey,
   type StateMachine,
-} from '../../src/replica/index.ts'
-import { SnapshotStore } from '../../src/snapshots/index.ts'
+} from '../../src/state/replica/index.ts'
+import { PaxosStorage } from '../../src/storage/paxos/index.ts'
+import { RaftStorage } from '../../src/storage/raft/index.ts'
+import { SnapshotStore } from '../../src/storage/snapshots/index.ts'
 import { replicaEntry } from '../cli/replica-entry.ts'
 
 export const nodeShape = fc.record({

@@ -3,10 +3,7 @@ import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { type Source, seeded } from '../../conformance/src/core/draw.ts'
 import { HoldfastError, openLogView } from '../../src/api/holdfast.ts'
-import { createBackup, restoreBackup, salvageStores } from '../../src/cli/backup/copy-stores.ts'
-import { exitCodeForChecks, verifyStores } from '../../src/cli/check-stores.ts'
-import { exitCodeForError, exitCodes } from '../../src/cli/exit-codes.ts'
-import { SimulatedDisk } from '../../src/disk/index.ts'
+import { SimulatedDisk } from '../../src/base/disk/index.ts'
 import {
   createFileSync,
   decorate,
@@ -15,7 +12,10 @@ import {
   Path,
   readFileSync,
   removeTree,
-} from '../../src/files/index.ts'
+} from '../../src/base/files/index.ts'
+import { createBackup, restoreBackup, salvageStores } from '../../src/cli/backup/copy-stores.ts'
+import { exitCodeForChecks, verifyStores } from '../../src/cli/check-stores.ts'
+import { exitCodeForError, exitCodes } from '../../src/cli/exit-codes.ts'
 import { assertReaching, propertyParameters } from '../property-parameters.ts'
 import { type Action, actions, type NodeShape, nodeShape, TestedNode } from './tested-node.ts'
 

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { InvalidArgumentError } from '../../src/base/index.ts'
-import { MemoryLog } from '../../src/log/index.ts'
-import { PaxosStorage } from '../../src/paxos/index.ts'
+import { MemoryLog } from '../../src/storage/log/index.ts'
+import { PaxosStorage } from '../../src/storage/paxos/index.ts'
 import { oddValues } from '../odd-values.ts'
 
 const calls: Readonly<Record<string, (paxos: PaxosStorage<unknown>, invalid: never) => unknown>> = {

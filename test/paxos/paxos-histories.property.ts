@@ -3,8 +3,8 @@ import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { HoldfastError } from '../../src/base/index.ts'
-import { MemoryLog } from '../../src/log/index.ts'
-import { type Ballot, type PaxosOp, PaxosStorage } from '../../src/paxos/index.ts'
+import { MemoryLog } from '../../src/storage/log/index.ts'
+import { type Ballot, type PaxosOp, PaxosStorage } from '../../src/storage/paxos/index.ts'
 import { propertyParameters } from '../property-parameters.ts'
 
 type Op = PaxosOp<string, string>

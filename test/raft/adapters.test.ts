@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest'
 import { CompactedError, InvalidArgumentError, LogGapError, UnavailableError } from '../../src/base/index.ts'
-import { asDEngineStorage, asEtcdRaftStorage, entryOverheadBytes } from '../../src/raft/index.ts'
+import { asDEngineStorage, asEtcdRaftStorage, entryOverheadBytes } from '../../src/storage/raft/index.ts'
 import { commands, MemoryNode, nodeWith, publish } from './fixtures.ts'
 
 describe('asEtcdRaftStorage()', () => {

@@ -1,11 +1,16 @@
 import { describe, expect, test } from 'vitest'
-import { decodeEntryHeader, encodeEntry, entryData, entryOverheadBytes } from '../../src/raft/entry.ts'
+import {
+  decodeEntryHeader,
+  encodeEntry,
+  entryData,
+  entryOverheadBytes,
+} from '../../src/storage/raft/entry.ts'
 import {
   decodeRaftLogMetadata,
   decodeVote,
   encodeRaftLogMetadata,
   encodeVote,
-} from '../../src/raft/records.ts'
+} from '../../src/storage/raft/records.ts'
 
 const data = new TextEncoder().encode('abc')
 

@@ -1,7 +1,11 @@
 /** Fixtures for the Raft storage tests. */
-import { MemoryLog } from '../../src/log/index.ts'
-import { type RaftEntry, type RaftLogOptions, RaftStorage } from '../../src/raft/index.ts'
-import { MemorySnapshotStore, type SnapshotInfo, type SnapshotMeta } from '../../src/snapshots/index.ts'
+import { MemoryLog } from '../../src/storage/log/index.ts'
+import { type RaftEntry, type RaftLogOptions, RaftStorage } from '../../src/storage/raft/index.ts'
+import {
+  MemorySnapshotStore,
+  type SnapshotInfo,
+  type SnapshotMeta,
+} from '../../src/storage/snapshots/index.ts'
 
 /** In-memory Raft storage. `crash()` simulates a power failure and returns the reopened store. */
 export class MemoryNode extends RaftStorage {

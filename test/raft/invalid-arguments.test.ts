@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest'
 import { InvalidArgumentError } from '../../src/base/index.ts'
-import { MemoryLog } from '../../src/log/index.ts'
-import { RaftStorage } from '../../src/raft/index.ts'
-import { SnapshotStore } from '../../src/snapshots/index.ts'
+import { MemoryLog } from '../../src/storage/log/index.ts'
+import { RaftStorage } from '../../src/storage/raft/index.ts'
+import { SnapshotStore } from '../../src/storage/snapshots/index.ts'
 import { oddValues } from '../odd-values.ts'
 import { nodeWith } from './fixtures.ts'
 

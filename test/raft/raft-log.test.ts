@@ -8,9 +8,9 @@ import {
   LogGapError,
   UnavailableError,
 } from '../../src/base/index.ts'
-import { MemoryLog } from '../../src/log/index.ts'
-import { encodeEntry } from '../../src/raft/entry.ts'
-import type { HardState, RaftLog, RaftStorage } from '../../src/raft/index.ts'
+import { MemoryLog } from '../../src/storage/log/index.ts'
+import { encodeEntry } from '../../src/storage/raft/entry.ts'
+import type { HardState, RaftLog, RaftStorage } from '../../src/storage/raft/index.ts'
 import { commands, MemoryNode, nodeWith, publish } from './fixtures.ts'
 
 const readTerms = ({ log }: RaftStorage): number[] =>

@@ -2,6 +2,7 @@ import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { FailpointRegistry } from '../../failpoints/index.ts'
+import { SimulatedDisk } from '../../src/base/disk/index.ts'
 import {
   ClosedError,
   CompactedError,
@@ -14,10 +15,9 @@ import {
   UnavailableError,
   WriteFailedError,
 } from '../../src/base/index.ts'
-import { SimulatedDisk } from '../../src/disk/index.ts'
-import { MemoryLog, openLog } from '../../src/log/index.ts'
-import { RaftStorage, type RaftStorageOptions } from '../../src/raft/index.ts'
-import { MemorySnapshotStore } from '../../src/snapshots/index.ts'
+import { MemoryLog, openLog } from '../../src/storage/log/index.ts'
+import { RaftStorage, type RaftStorageOptions } from '../../src/storage/raft/index.ts'
+import { MemorySnapshotStore } from '../../src/storage/snapshots/index.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
 import { commands, MemoryNode, nodeWith, publish } from './fixtures.ts'
 

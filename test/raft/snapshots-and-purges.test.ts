@@ -1,10 +1,10 @@
 import { existsSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
+import { SimulatedDisk } from '../../src/base/disk/index.ts'
 import { InvalidArgumentError, PurgeRefusedError } from '../../src/base/index.ts'
-import { SimulatedDisk } from '../../src/disk/index.ts'
-import { PaxosStorage } from '../../src/paxos/index.ts'
-import { asEtcdRaftStorage, RaftStorage } from '../../src/raft/index.ts'
+import { PaxosStorage } from '../../src/storage/paxos/index.ts'
+import { asEtcdRaftStorage, RaftStorage } from '../../src/storage/raft/index.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
 
 async function appendAndSnapshot(storage: RaftStorage) {

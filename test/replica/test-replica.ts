@@ -2,9 +2,8 @@
 import { json } from 'node:stream/consumers'
 import { setImmediate } from 'node:timers/promises'
 import { createRandom, FailpointRegistry } from '../../failpoints/index.ts'
-import { SimulatedDisk } from '../../src/disk/index.ts'
-import { createFileSync, flushDirectorySync, Path, readFileSync } from '../../src/files/index.ts'
-import { type RaftEntry, RaftStorage } from '../../src/raft/index.ts'
+import { SimulatedDisk } from '../../src/base/disk/index.ts'
+import { createFileSync, flushDirectorySync, Path, readFileSync } from '../../src/base/files/index.ts'
 import {
   type CommittedCommand,
   type MachineDisk,
@@ -14,8 +13,9 @@ import {
   raftLog,
   type StateMachine,
   type StoredPosition,
-} from '../../src/replica/index.ts'
-import type { OutgoingSnapshot } from '../../src/snapshots/index.ts'
+} from '../../src/state/replica/index.ts'
+import { type RaftEntry, RaftStorage } from '../../src/storage/raft/index.ts'
+import type { OutgoingSnapshot } from '../../src/storage/snapshots/index.ts'
 
 /**
  * Records every command with its position, and returns its revision. With a disk, it is an on-disk machine.

@@ -2,10 +2,10 @@
 import { AssertionError } from 'node:assert'
 import { describe, expect, test } from 'vitest'
 import { createCborCodec, InvalidArgumentError, LogNotFoundError } from '../../src/api/holdfast.ts'
-import { SimulatedDisk } from '../../src/disk/index.ts'
-import { PaxosStorage } from '../../src/paxos/index.ts'
-import { RaftStorage } from '../../src/raft/index.ts'
+import { SimulatedDisk } from '../../src/base/disk/index.ts'
 import { assertDurable, type PaxosClaim, type RaftClaim } from '../../src/simulation/index.ts'
+import { PaxosStorage } from '../../src/storage/paxos/index.ts'
+import { RaftStorage } from '../../src/storage/raft/index.ts'
 
 function createDisk() {
   const disk = new SimulatedDisk()

@@ -2,13 +2,13 @@
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import typescript from 'typescript'
-import * as ballots from '../../src/paxos/ballot.ts'
 import {
   type EngineFault,
   type EngineReport,
   type SeedOptions,
   simulateEngine,
 } from '../../src/simulation/index.ts'
+import * as ballots from '../../src/storage/paxos/ballot.ts'
 
 type Edit = readonly [find: string, replace: string]
 

@@ -2,9 +2,10 @@
  * A minimal Sequence Paxos for the tests of `simulateEngine`. Every message carries the whole
  * log. It uses the global timers and `Math.random`, and leaves failed writes to the handler of unhandled rejections.
  */
-import { compareBallots, zeroBallot } from '../../src/paxos/ballot.ts'
-import type { Ballot, PaxosOp, PaxosStorage } from '../../src/paxos/index.ts'
+
 import type { EngineContext, EngineNode, PaxosEngineOptions } from '../../src/simulation/index.ts'
+import { compareBallots, zeroBallot } from '../../src/storage/paxos/ballot.ts'
+import type { Ballot, PaxosOp, PaxosStorage } from '../../src/storage/paxos/index.ts'
 
 type Promised = { kind: 'promise'; ballot: Ballot; round: Ballot; log: string[] }
 type Message =

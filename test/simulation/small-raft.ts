@@ -1,7 +1,7 @@
 /** A minimal Raft without snapshots for the tests of `simulateEngine`. It runs on `clock`. */
 import type { LogId, WriteFailedError } from '../../src/base/index.ts'
-import type { RaftEntry, RaftStorage } from '../../src/raft/index.ts'
 import type { EngineContext, EngineNode, RaftEngineOptions } from '../../src/simulation/index.ts'
+import type { RaftEntry, RaftStorage } from '../../src/storage/raft/index.ts'
 
 type Append = { kind: 'append'; previous: LogId; entries: RaftEntry[]; commit: number }
 export type RaftMessage = { term: number } & (

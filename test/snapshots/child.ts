@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { spawn, spawnSync } from 'node:child_process'
 import { readdirSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
-import { SnapshotStore } from '../../src/snapshots/index.ts'
+import { SnapshotStore } from '../../src/storage/snapshots/index.ts'
 import { readAll } from './fixtures.ts'
 
 /** A JSON line printed by a child program. */

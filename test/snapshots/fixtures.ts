@@ -9,7 +9,7 @@ import {
   type SnapshotMeta,
   SnapshotStore,
   type SnapshotStoreOptions,
-} from '../../src/snapshots/index.ts'
+} from '../../src/storage/snapshots/index.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
 
 /** Opens a store, by default in a temporary directory, and closes it when the test finishes. */

@@ -1,8 +1,8 @@
 import { buffer } from 'node:stream/consumers'
 import { expect, test } from 'vitest'
+import { SimulatedDisk } from '../../src/base/disk/index.ts'
 import { InvalidArgumentError, ReadFailedError } from '../../src/base/index.ts'
-import { SimulatedDisk } from '../../src/disk/index.ts'
-import { MemorySnapshotStore, SnapshotStore } from '../../src/snapshots/index.ts'
+import { MemorySnapshotStore, SnapshotStore } from '../../src/storage/snapshots/index.ts'
 import { writeSnapshot } from './fixtures.ts'
 
 type Call = (store: SnapshotStore, id: string) => unknown

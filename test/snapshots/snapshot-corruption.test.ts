@@ -12,9 +12,9 @@ import {
 } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
+import { encodeFrame } from '../../src/base/codec/index.ts'
 import { FormatVersionError, SnapshotError } from '../../src/base/index.ts'
-import { encodeFrame } from '../../src/codec/index.ts'
-import type { SnapshotInfo, SnapshotStore } from '../../src/snapshots/index.ts'
+import type { SnapshotInfo, SnapshotStore } from '../../src/storage/snapshots/index.ts'
 import { createFixture, createPattern, readAll, snapshotFilePath, writeSnapshot } from './fixtures.ts'
 
 const chunkBytes = 256 * 1024

@@ -1,7 +1,7 @@
 import { truncateSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
-import { SnapshotStore } from '../../src/snapshots/index.ts'
+import { SnapshotStore } from '../../src/storage/snapshots/index.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
 
 async function storeWith(data: string) {

@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import fc from 'fast-check'
 import { test } from 'vitest'
 import { FailpointRegistry } from '../../failpoints/index.ts'
-import { SnapshotStore, type SnapshotWriter } from '../../src/snapshots/index.ts'
+import { SnapshotStore, type SnapshotWriter } from '../../src/storage/snapshots/index.ts'
 import { propertyParameters } from '../property-parameters.ts'
 import { readAll } from './fixtures.ts'
 

@@ -1,5 +1,5 @@
 /** `holdfast backup`, `salvage` and `restore`. */
-import { Path } from '../../files/index.ts'
+import { Path } from '../../base/files/index.ts'
 import { parseTimeoutMs } from '../cluster/members.ts'
 import { CliUsageError } from '../errors.ts'
 import { type ExitCode, exitCodes } from '../exit-codes.ts'

@@ -10,7 +10,7 @@ import {
   manifestName,
   markBackup,
   type Path,
-} from '../../files/index.ts'
+} from '../../base/files/index.ts'
 import { checkStores, describeCachedReads } from '../check-stores.ts'
 import { type Confirmations, confirmPositions, findStaleness } from '../cluster/stale-backup.ts'
 import { CliUsageError, InconclusiveError } from '../errors.ts'

@@ -1,6 +1,5 @@
 /** A backup's manifest: one line of JSON that lists every file, then a line with the SHA-256 of the first. */
 import { createHash } from 'node:crypto'
-import { FormatVersionError, HoldfastError } from '../../base/index.ts'
 import {
   createFileSync,
   flushDirectorySync,
@@ -9,7 +8,8 @@ import {
   type Path,
   readFileSync,
   readFullySync,
-} from '../../files/index.ts'
+} from '../../base/files/index.ts'
+import { FormatVersionError, HoldfastError } from '../../base/index.ts'
 import type { Progress } from '../progress.ts'
 import type { Gap } from '../stores/log-store.ts'
 import { type Alias, isStoreEntry } from '../stores/walk-tree.ts'

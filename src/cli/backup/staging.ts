@@ -8,7 +8,7 @@ import {
   markBackup,
   Path,
   removeTree,
-} from '../../files/index.ts'
+} from '../../base/files/index.ts'
 import { CliUsageError } from '../errors.ts'
 import { stagingInfix } from '../stores/walk-tree.ts'
 

@@ -1,6 +1,6 @@
 /** `holdfast reinstate`: removes the marks with which a member has taken its own store out of service. */
 import { identityCodec, identityKey, listMarks, readIdentity, withoutMarks } from '../../cluster/index.ts'
-import { openLog } from '../../log/index.ts'
+import { openLog } from '../../storage/log/index.ts'
 import { CliUsageError } from '../errors.ts'
 import { type ExitCode, exitCodes } from '../exit-codes.ts'
 import { writeLines } from '../write-lines.ts'

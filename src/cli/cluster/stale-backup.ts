@@ -4,6 +4,8 @@
  * A running member performs a linearizable read before the copy begins, and then reports its applied index. It
  * applies only entries that are durable and committed, so a log that reaches that index has them all.
  */
+
+import type { Path } from '../../base/files/index.ts'
 import { messageOf } from '../../base/index.ts'
 import {
   askMember,
@@ -15,8 +17,7 @@ import {
   membershipCodec,
   reduceMembership,
 } from '../../cluster/index.ts'
-import type { Path } from '../../files/index.ts'
-import { ControlState, decodeControlRecord } from '../../replica/index.ts'
+import { ControlState, decodeControlRecord } from '../../state/replica/index.ts'
 import { scanEntries } from '../stores/entries.ts'
 import { findStores } from '../stores/find-stores.ts'
 import { withLmdbViews } from '../stores/lmdb-views.ts'

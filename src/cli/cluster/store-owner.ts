@@ -1,7 +1,7 @@
 /** What the commands that read and copy any store need to know about a cluster member's. */
 import type { Protocol } from '../../base/index.ts'
 import { identityCodec, identityKey, reduceMembership } from '../../cluster/index.ts'
-import type { LogView } from '../../log/index.ts'
+import type { LogView } from '../../storage/log/index.ts'
 import { readMeta } from '../stores/store.ts'
 
 export interface StoreOwner {

@@ -1,7 +1,7 @@
 import { constants } from 'node:os'
+import { SimulatedDisk } from '../../base/disk/index.ts'
+import { decorate, hasCode, type OpenFile, Path } from '../../base/files/index.ts'
 import { CorruptionError, messageOf } from '../../base/index.ts'
-import { SimulatedDisk } from '../../disk/index.ts'
-import { decorate, hasCode, type OpenFile, Path } from '../../files/index.ts'
 
 const pageBytes = 4096
 /** `EUCLEAN`, for which Node has no name. */

@@ -12,7 +12,7 @@
  */
 
 import { dirname } from 'node:path'
-import { type Path, PinLostError, readLockFile } from '../../files/index.ts'
+import { type Path, PinLostError, readLockFile } from '../../base/files/index.ts'
 import { InconclusiveError } from '../errors.ts'
 import { asUnreadable } from './bad-sectors.ts'
 import type { CutRequest } from './engines.ts'

@@ -1,11 +1,12 @@
 /** Interprets a log's metadata and entries for the engine that wrote them. Works on corrupt logs too. */
 
+import { createCborCodec } from '../../base/codec/index.ts'
 import type { LogId } from '../../base/index.ts'
 import { CorruptionError } from '../../base/index.ts'
-import { createCborCodec } from '../../codec/index.ts'
-import type { CorruptLog, LogCut, LogEntry, LogView } from '../../log/index.ts'
-import { readCodecName } from '../../log/index.ts'
-import { PaxosStorage, paxosMetaKeys as paxosKeys } from '../../paxos/index.ts'
+import type { ReplicaEntry } from '../../state/replica/index.ts'
+import type { CorruptLog, LogCut, LogEntry, LogView } from '../../storage/log/index.ts'
+import { readCodecName } from '../../storage/log/index.ts'
+import { PaxosStorage, paxosMetaKeys as paxosKeys } from '../../storage/paxos/index.ts'
 import {
   committedIndex,
   decodeEntryHeader,
@@ -20,9 +21,8 @@ import {
   noLogId,
   type RaftState,
   raftMetaKeys,
-} from '../../raft/index.ts'
-import type { ReplicaEntry } from '../../replica/index.ts'
-import { describeTermlessLog, type LogTermView } from '../../snapshots/index.ts'
+} from '../../storage/raft/index.ts'
+import { describeTermlessLog, type LogTermView } from '../../storage/snapshots/index.ts'
 import { readOwner, type StoreOwner } from '../cluster/store-owner.ts'
 import {
   decodeReplicaEntry,

@@ -1,6 +1,6 @@
 import { CorruptionError } from '../../base/index.ts'
-import type { LogEntry, LogView } from '../../log/index.ts'
-import { LostEntriesError } from '../../log/index.ts'
+import type { LogEntry, LogView } from '../../storage/log/index.ts'
+import { LostEntriesError } from '../../storage/log/index.ts'
 import type { EngineAdapter } from './engines.ts'
 import type { IndexRange } from './store.ts'
 

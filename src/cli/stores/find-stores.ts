@@ -1,12 +1,12 @@
 /** Discovers stores by their files. */
 
 import { join } from 'node:path'
+import { hasStoreId, lockFileName, type Path, parseNumberedNames } from '../../base/files/index.ts'
 import { CorruptionError } from '../../base/index.ts'
-import { hasStoreId, lockFileName, type Path, parseNumberedNames } from '../../files/index.ts'
-import { identifyJournal } from '../../journal/index.ts'
-import { generationName, listGenerations, readCurrent } from '../../kv/index.ts'
-import { findLogs } from '../../log/lmdb-log/index.ts'
-import { parseSnapshotId } from '../../snapshots/index.ts'
+import { generationName, listGenerations, readCurrent } from '../../state/kv/index.ts'
+import { identifyJournal } from '../../storage/journal/index.ts'
+import { findLogs } from '../../storage/log/lmdb-log/index.ts'
+import { parseSnapshotId } from '../../storage/snapshots/index.ts'
 import { CliUsageError, InconclusiveError } from '../errors.ts'
 import type { LmdbViews } from './lmdb-views.ts'
 import { openFileLog, openLogInLmdb } from './log-store.ts'

@@ -1,5 +1,5 @@
-import type { Path } from '../../files/index.ts'
-import { LmdbView } from '../../lmdb/index.ts'
+import type { Path } from '../../base/files/index.ts'
+import { LmdbView } from '../../storage/lmdb/index.ts'
 
 /** One view of each LMDB environment, for all its logs to share, because a view copies the whole data file. */
 export class LmdbViews {

@@ -1,9 +1,9 @@
 /** Adapts a journal or LMDB log to the {@link Store} interface. */
 
 import assert from 'node:assert/strict'
+import type { Path } from '../../base/files/index.ts'
 import { CorruptionError } from '../../base/index.ts'
-import type { Path } from '../../files/index.ts'
-import { LmdbEnvironment, type LmdbView } from '../../lmdb/index.ts'
+import { LmdbEnvironment, type LmdbView } from '../../storage/lmdb/index.ts'
 import {
   type CorruptLog,
   type LogCut,
@@ -13,8 +13,8 @@ import {
   openCorruptLog,
   openLog,
   openLogView,
-} from '../../log/index.ts'
-import { openLmdbLogIn, openLmdbLogView } from '../../log/lmdb-log/index.ts'
+} from '../../storage/log/index.ts'
+import { openLmdbLogIn, openLmdbLogView } from '../../storage/log/lmdb-log/index.ts'
 import type { Progress } from '../progress.ts'
 import { type CutRequest, detectEngine, type EngineAdapter } from './engines.ts'
 import { scanEntries } from './entries.ts'

@@ -1,5 +1,5 @@
 /** Plans how to truncate a corrupt log so that its node can start again. */
-import { type ControlRecord, ControlState, decodeControlRecord } from '../../replica/index.ts'
+import { type ControlRecord, ControlState, decodeControlRecord } from '../../state/replica/index.ts'
 import type { CutRequest, LogPositions } from './engines.ts'
 import { scanEntries } from './entries.ts'
 import type { Gap } from './log-store.ts'

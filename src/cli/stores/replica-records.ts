@@ -1,5 +1,5 @@
 /** Interprets the entries, metadata and control records that a `Replica` stores in a Raft or Paxos log. */
-import type { LogView } from '../../log/index.ts'
+
 import {
   type ControlRecord,
   controlRecordKey,
@@ -8,7 +8,8 @@ import {
   decodeEnvelope,
   replicaCompactionKey,
   replicaStoreIdKey,
-} from '../../replica/index.ts'
+} from '../../state/replica/index.ts'
+import type { LogView } from '../../storage/log/index.ts'
 import type { Item, ReportFields } from './store.ts'
 import { readMeta } from './store.ts'
 

@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto'
+import { hasCode, makeDirectoryDurable, type Path } from '../../base/files/index.ts'
 import { SnapshotError } from '../../base/index.ts'
-import { hasCode, makeDirectoryDurable, type Path } from '../../files/index.ts'
-import { decodeControlRecord } from '../../replica/index.ts'
+import { decodeControlRecord } from '../../state/replica/index.ts'
 import {
   listSnapshotDirectories,
   type SnapshotFile,
@@ -9,7 +9,7 @@ import {
   SnapshotStore,
   StagedDirectory,
   stripStateSuffix,
-} from '../../snapshots/index.ts'
+} from '../../storage/snapshots/index.ts'
 import type { Progress } from '../progress.ts'
 import { summarizeControl } from './replica-records.ts'
 import {

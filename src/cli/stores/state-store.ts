@@ -1,9 +1,9 @@
 /** Adapts a file or LMDB state machine to the {@link Store} interface. */
 
+import type { Path } from '../../base/files/index.ts'
 import { CorruptionError } from '../../base/index.ts'
-import type { Path } from '../../files/index.ts'
-import type { Row, StateOnDisk } from '../../kv/index.ts'
-import { openFileState, openLmdbState, salvageFileState } from '../../kv/index.ts'
+import type { Row, StateOnDisk } from '../../state/kv/index.ts'
+import { openFileState, openLmdbState, salvageFileState } from '../../state/kv/index.ts'
 import { type IntegrityError, isIntegrityError, type Store } from './store.ts'
 
 const rowsPerStep = 1000

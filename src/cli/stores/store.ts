@@ -1,8 +1,8 @@
+import type { Path } from '../../base/files/index.ts'
 import type { LogId } from '../../base/index.ts'
 import { CorruptionError, type DiscardedTail, HoldfastError, ReplicaMismatchError } from '../../base/index.ts'
-import type { Path } from '../../files/index.ts'
-import type { LogView } from '../../log/index.ts'
-import type { SnapshotInfo } from '../../snapshots/index.ts'
+import type { LogView } from '../../storage/log/index.ts'
+import type { SnapshotInfo } from '../../storage/snapshots/index.ts'
 import type { Progress } from '../progress.ts'
 
 /** The position of an on-disk state machine. */

@@ -1,8 +1,14 @@
 /** Lists the directories that may hold stores, at any depth and through symbolic links. */
 import { join } from 'node:path'
-import { type DirectoryEntry, hasCode, lockFileName, manifestName, type Path } from '../../files/index.ts'
-import { isTemporaryName } from '../../journal/index.ts'
-import { parseSnapshotId, stripStateSuffix } from '../../snapshots/index.ts'
+import {
+  type DirectoryEntry,
+  hasCode,
+  lockFileName,
+  manifestName,
+  type Path,
+} from '../../base/files/index.ts'
+import { isTemporaryName } from '../../storage/journal/index.ts'
+import { parseSnapshotId, stripStateSuffix } from '../../storage/snapshots/index.ts'
 
 export const stagingInfix = '.unfinished-'
 

@@ -4,10 +4,10 @@
  */
 
 import type { LogId, Protocol } from '../../base/index.ts'
-import type { StoreOptions } from '../../journal/index.ts'
-import type { LogStore } from '../../log/index.ts'
-import type { ReplicaLog } from '../../replica/index.ts'
-import type { IncomingSnapshot, SnapshotStore } from '../../snapshots/index.ts'
+import type { ReplicaLog } from '../../state/replica/index.ts'
+import type { StoreOptions } from '../../storage/journal/index.ts'
+import type { LogStore } from '../../storage/log/index.ts'
+import type { IncomingSnapshot, SnapshotStore } from '../../storage/snapshots/index.ts'
 import type { MemberTuning } from './member-tuning.ts'
 import type { ClusterMembership } from './membership.ts'
 import type { ReceivedMessage } from './message.ts'

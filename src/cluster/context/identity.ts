@@ -1,10 +1,10 @@
 /** Binds a store to one member of one cluster. The identity is written to the log metadata on first open. */
 
+import { type Codec, createCborCodec } from '../../base/codec/index.ts'
 import type { Protocol } from '../../base/index.ts'
 import { FormatVersionError, IdentityMismatchError, InvalidArgumentError } from '../../base/index.ts'
-import { type Codec, createCborCodec } from '../../codec/index.ts'
-import type { LogStore } from '../../log/index.ts'
-import { encodeRevisionJump, type MachineTraits, type ReplicaRuntime } from '../../replica/index.ts'
+import { encodeRevisionJump, type MachineTraits, type ReplicaRuntime } from '../../state/replica/index.ts'
+import type { LogStore } from '../../storage/log/index.ts'
 import type { ProtocolStore } from './driver.ts'
 import { MemberRemovedError, StaleStoreError } from './errors.ts'
 import type { Clock } from './member-tuning.ts'

@@ -1,7 +1,7 @@
 /** The resources and state that the parts of a running member share. */
 import type { LogId } from '../../base/index.ts'
 import type { Transport } from '../../network/index.ts'
-import type { Replica, ReplicaRuntime } from '../../replica/index.ts'
+import type { Replica, ReplicaRuntime } from '../../state/replica/index.ts'
 import type { Role } from '../engines/index.ts'
 import type { Driver, ProtocolStore } from './driver.ts'
 import type { MemberEvent } from './events.ts'

@@ -9,7 +9,7 @@ import {
   resolveProtocol,
 } from '../../base/index.ts'
 import type { Transport } from '../../network/index.ts'
-import { type ReplicaTuning, replicaTuningNames, resolveReplicaTuning } from '../../replica/index.ts'
+import { type ReplicaTuning, replicaTuningNames, resolveReplicaTuning } from '../../state/replica/index.ts'
 import type { MemberEvent } from './events.ts'
 
 /** Interval of ticks, and of the leader's heartbeats. */

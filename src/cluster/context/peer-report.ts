@@ -5,7 +5,7 @@
  */
 
 import type { Protocol } from '../../base/index.ts'
-import type { StateChecksum } from '../../replica/index.ts'
+import type { StateChecksum } from '../../state/replica/index.ts'
 import type { Clock } from './member-tuning.ts'
 
 /** The newest and oldest versions of the member protocol that this release supports. */

@@ -3,7 +3,7 @@
  * of work, and the caller persists state, sends messages, applies entries and drives the clock.
  */
 import type { LogId } from '../../base/index.ts'
-import type { RaftEntry, RaftSave } from '../../raft/index.ts'
+import type { RaftEntry, RaftSave } from '../../storage/raft/index.ts'
 
 /** The roles of a member in its engine. */
 export const roles = ['follower', 'candidate', 'leader', 'precandidate'] as const

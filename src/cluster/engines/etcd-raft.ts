@@ -7,9 +7,9 @@
 
 import assert from 'node:assert/strict'
 import { randomFillSync } from 'node:crypto'
+import { encodeFields, FieldReader } from '../../base/codec/index.ts'
 import { CompactedError, type LogId, UnavailableError } from '../../base/index.ts'
-import { encodeFields, FieldReader } from '../../codec/index.ts'
-import type { EtcdRaftStorage, RaftEntry } from '../../raft/index.ts'
+import type { EtcdRaftStorage, RaftEntry } from '../../storage/raft/index.ts'
 import type { EngineEntry } from './engine.ts'
 import {
   type ConsensusEngine,

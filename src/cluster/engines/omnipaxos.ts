@@ -5,8 +5,8 @@
  * then the entries that it lists.
  */
 import assert from 'node:assert/strict'
-import { readU32, writeU32 } from '../../codec/index.ts'
-import type { PaxosStorage, StopSign } from '../../paxos/index.ts'
+import { readU32, writeU32 } from '../../base/codec/index.ts'
+import type { PaxosStorage, StopSign } from '../../storage/paxos/index.ts'
 import { EngineFailedError } from './errors.ts'
 import { type CreateInstance, loadEngine } from './load-engine.ts'
 import { type EngineMemory, stopSignCodec, storageImports } from './omnipaxos-storage.ts'

@@ -1,5 +1,5 @@
 /** Tells a waiter when its key is first in a lock's queue. A member's waiters share it, so each costs O(1). */
-import { type KeyValueEntry, keyToString, type WatchEvent } from '../../kv/index.ts'
+import { type KeyValueEntry, keyToString, type WatchEvent } from '../../state/kv/index.ts'
 
 export class LockWatch {
   /** The `createRevision` of each key, in ascending order. */

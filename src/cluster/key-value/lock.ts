@@ -22,8 +22,8 @@ import {
   maxKeyBytes,
   type WatchEvent,
   type WatchOptions,
-} from '../../kv/index.ts'
-import { OutcomeUnknownError } from '../../replica/index.ts'
+} from '../../state/kv/index.ts'
+import { OutcomeUnknownError } from '../../state/replica/index.ts'
 import { LockLostError, MemberTimeoutError } from '../context/errors.ts'
 import { abortable, checkCallOptions } from '../context/waits.ts'
 import { LockWatch } from './lock-watch.ts'

@@ -27,8 +27,8 @@ import {
   toKeyValueEntry,
   type WatchEvent,
   type WatchOptions,
-} from '../../kv/index.ts'
-import { maxCommandBytes, type ProposeOptions } from '../../replica/index.ts'
+} from '../../state/kv/index.ts'
+import { maxCommandBytes, type ProposeOptions } from '../../state/replica/index.ts'
 import { warnOfProblem } from '../context/events.ts'
 import { resolveMemberLimits } from '../context/member-tuning.ts'
 import type { CallOptions } from '../context/waits.ts'

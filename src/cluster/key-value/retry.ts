@@ -6,7 +6,7 @@ import {
   OutcomeUnknownError,
   OverloadedError,
   ResultLostError,
-} from '../../replica/index.ts'
+} from '../../state/replica/index.ts'
 import { MemberFailedError, StateDivergedError } from '../context/errors.ts'
 import { abortable } from '../context/waits.ts'
 

@@ -9,8 +9,13 @@ import {
   messageOf,
 } from '../../base/index.ts'
 import type { Transport } from '../../network/index.ts'
-import type { LeaderTask } from '../../replica/index.ts'
-import { type Machine, type ProposeOptions, systemRuntime, toStateMachine } from '../../replica/index.ts'
+import type { LeaderTask } from '../../state/replica/index.ts'
+import {
+  type Machine,
+  type ProposeOptions,
+  systemRuntime,
+  toStateMachine,
+} from '../../state/replica/index.ts'
 import { warnOfProblem } from '../context/events.ts'
 import {
   checkMemberAddress,

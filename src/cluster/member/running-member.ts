@@ -6,12 +6,12 @@
  * arrives in one event loop iteration is processed together and shares one flush (group commit).
  */
 import assert from 'node:assert/strict'
+import { FieldReader } from '../../base/codec/index.ts'
 import { ClosedError, notify, reportFailure } from '../../base/index.ts'
-import { FieldReader } from '../../codec/index.ts'
 import type { Transport, TransportReceiver } from '../../network/index.ts'
-import type { ProposeOptions, ReplicaRuntime } from '../../replica/index.ts'
-import { type LeaderTask, LeaderTasks } from '../../replica/index.ts'
-import type { IncomingSnapshot } from '../../snapshots/index.ts'
+import type { ProposeOptions, ReplicaRuntime } from '../../state/replica/index.ts'
+import { type LeaderTask, LeaderTasks } from '../../state/replica/index.ts'
+import type { IncomingSnapshot } from '../../storage/snapshots/index.ts'
 import type { Driver, ProtocolStore } from '../context/driver.ts'
 import { type MemberFailedError, MemberRemovedError } from '../context/errors.ts'
 import type { MemberEvent } from '../context/events.ts'

@@ -1,7 +1,12 @@
 /** Recovers a member from its store, then starts its engine and transport. Repeats that after a failure. */
 
 import { reportOpenFailure } from '../../base/index.ts'
-import { Replica, resolveReplicaTuning, type StateMachine, storedMembership } from '../../replica/index.ts'
+import {
+  Replica,
+  resolveReplicaTuning,
+  type StateMachine,
+  storedMembership,
+} from '../../state/replica/index.ts'
 import { MemberDamagedError, StaleStoreError } from '../context/errors.ts'
 import { findDamage } from '../context/failures.ts'
 import { claimStore, type StoredIdentity } from '../context/identity.ts'

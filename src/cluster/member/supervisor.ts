@@ -25,7 +25,7 @@ import {
   messageOf,
   notify,
 } from '../../base/index.ts'
-import type { LeaderTask } from '../../replica/index.ts'
+import type { LeaderTask } from '../../state/replica/index.ts'
 import {
   MemberFailedError,
   MemberRemovedError,

@@ -18,8 +18,8 @@
  *    The ballot of the copy's source satisfies this, so the member promises it.
  */
 import assert from 'node:assert/strict'
-import { createCborCodec } from '../../codec/index.ts'
-import { type Ballot, type PaxosOp, type PaxosStorage, zeroBallot } from '../../paxos/index.ts'
+import { createCborCodec } from '../../base/codec/index.ts'
+import { type Ballot, type PaxosOp, type PaxosStorage, zeroBallot } from '../../storage/paxos/index.ts'
 
 type Operation = PaxosOp<Uint8Array, unknown>
 

@@ -6,7 +6,7 @@
  * source holds nothing for it. If the source has trimmed the entries, it sends a snapshot instead.
  */
 import type { LogId } from '../../base/index.ts'
-import type { IncomingSnapshot } from '../../snapshots/index.ts'
+import type { IncomingSnapshot } from '../../storage/snapshots/index.ts'
 import type { MemberContext } from '../context/member-context.ts'
 import type { MemberParts } from '../replication/driver-setup.ts'
 import { type Control, decodeControl, encodeControl, type LogPosition } from './control.ts'

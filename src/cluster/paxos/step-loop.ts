@@ -12,7 +12,7 @@
  */
 import assert from 'node:assert/strict'
 import type { LogId } from '../../base/index.ts'
-import type { IncomingSnapshot } from '../../snapshots/index.ts'
+import type { IncomingSnapshot } from '../../storage/snapshots/index.ts'
 import type { Backlog, Driver } from '../context/driver.ts'
 import type { LeaderView, MemberContext } from '../context/member-context.ts'
 import { isVoter, memberChangeCodec } from '../context/membership.ts'

@@ -4,7 +4,7 @@
  * A majority does not prove which state is correct, because its members may have loaded the same faulty snapshot.
  * So the result is never stored, and never causes a repair.
  */
-import type { StateChecksum } from '../../replica/index.ts'
+import type { StateChecksum } from '../../state/replica/index.ts'
 import { StateDivergedError } from '../context/errors.ts'
 import type { MemberContext } from '../context/member-context.ts'
 import { hasQuorum, votersOf } from '../context/membership.ts'

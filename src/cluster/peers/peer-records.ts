@@ -1,6 +1,7 @@
 /** Records each peer's progress, in order to detect a store that was emptied or rolled back. */
+
+import { createCborCodec } from '../../base/codec/index.ts'
 import { WriteFailedError } from '../../base/index.ts'
-import { createCborCodec } from '../../codec/index.ts'
 import { peerRecordsKey } from '../context/identity.ts'
 import type { PeerContext } from '../context/member-context.ts'
 import type { MemberRun, PeerRecord, PeerReport } from '../context/peer-report.ts'

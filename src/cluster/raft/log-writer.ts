@@ -6,8 +6,8 @@
  * disk does not block the event loop. So is a write that a failpoint may hold.
  */
 import type { FailpointRegistry } from '../../../failpoints/index.ts'
-import { journalLogSites } from '../../log/index.ts'
-import type { RaftSave, RaftStorage } from '../../raft/index.ts'
+import { journalLogSites } from '../../storage/log/index.ts'
+import type { RaftSave, RaftStorage } from '../../storage/raft/index.ts'
 
 const maxSyncWriteBytes = 256 * 1024
 const slowWriteMs = 2

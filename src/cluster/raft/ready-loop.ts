@@ -6,7 +6,7 @@
  */
 import assert from 'node:assert/strict'
 import type { LogId } from '../../base/index.ts'
-import type { IncomingSnapshot, OutgoingSnapshot } from '../../snapshots/index.ts'
+import type { IncomingSnapshot, OutgoingSnapshot } from '../../storage/snapshots/index.ts'
 import type { Backlog, Driver } from '../context/driver.ts'
 import type { MemberContext } from '../context/member-context.ts'
 import { type ClusterMembership, hasSoleVoter, isVoter } from '../context/membership.ts'

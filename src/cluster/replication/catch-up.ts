@@ -1,6 +1,6 @@
 /** Brings lagging followers up to date: sends snapshots, and keeps the log that follows them. */
-import { encodeFields } from '../../codec/index.ts'
-import type { OutgoingSnapshot } from '../../snapshots/index.ts'
+import { encodeFields } from '../../base/codec/index.ts'
+import type { OutgoingSnapshot } from '../../storage/snapshots/index.ts'
 import type { MemberContext } from '../context/member-context.ts'
 import type { Peers } from '../peers/peers.ts'
 

@@ -1,4 +1,4 @@
-import type { Replica, ReplicaRuntime } from '../../replica/index.ts'
+import type { Replica, ReplicaRuntime } from '../../state/replica/index.ts'
 import type { Driver, ProtocolStore } from '../context/driver.ts'
 import type { MemberContext } from '../context/member-context.ts'
 import type { MemberTuning } from '../context/member-tuning.ts'

@@ -3,9 +3,10 @@
  *
  * @see Ongaro 2014, section 3.10
  */
+
+import { encodeFields, FieldReader } from '../../base/codec/index.ts'
 import { InvalidArgumentError } from '../../base/index.ts'
-import { encodeFields, FieldReader } from '../../codec/index.ts'
-import type { LeaderTasks } from '../../replica/index.ts'
+import type { LeaderTasks } from '../../state/replica/index.ts'
 import type { MemberContext } from '../context/member-context.ts'
 import { tickMs } from '../context/member-tuning.ts'
 import { hasQuorum, hasSoleVoter, isVoter, votersOf } from '../context/membership.ts'

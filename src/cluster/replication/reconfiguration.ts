@@ -1,6 +1,6 @@
 /** Carries out membership changes safely, and promotes learners that have caught up. */
 import { InvalidArgumentError } from '../../base/index.ts'
-import { ResultLostError } from '../../replica/index.ts'
+import { ResultLostError } from '../../state/replica/index.ts'
 import { QuorumLossError } from '../context/errors.ts'
 import type { MemberContext } from '../context/member-context.ts'
 import { checkMemberAddress, checkMemberCount, checkMemberId } from '../context/member-tuning.ts'

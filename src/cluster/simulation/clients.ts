@@ -1,13 +1,13 @@
 /** The clients of a simulated cluster. They record every response in the history. */
 import { ClosedError, messageOf } from '../../base/index.ts'
+import type { ClientRequest } from '../../simulation/index.ts'
 import {
   NoQuorumError,
   NotCommittedError,
   OutcomeUnknownError,
   OverloadedError,
   ResultLostError,
-} from '../../replica/index.ts'
-import type { ClientRequest } from '../../simulation/index.ts'
+} from '../../state/replica/index.ts'
 import { MemberFailedError } from '../context/errors.ts'
 import type { MemberHost } from './member-host.ts'
 import { findLeader, type MemberWorld } from './member-host.ts'

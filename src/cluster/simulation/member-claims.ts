@@ -1,7 +1,6 @@
 /** Decodes what the messages of a member's engine claim, and checks that against its disk as they are sent. */
 import assert from 'node:assert/strict'
 import type { Protocol } from '../../base/index.ts'
-import type { Ballot } from '../../paxos/index.ts'
 import {
   DurableStore,
   formatBreach,
@@ -10,6 +9,7 @@ import {
   stateOf,
   storeDirectory,
 } from '../../simulation/index.ts'
+import type { Ballot } from '../../storage/paxos/index.ts'
 import type { ProtocolStore } from '../context/driver.ts'
 import { decodeMessage } from '../context/message.ts'
 import { decodeRaftMessage, raftMessageTypes } from '../engines/index.ts'

@@ -3,8 +3,8 @@
  * process: the real member, journal and snapshot store on the host's simulated disk.
  */
 
+import type { DiskCall, DiskFault } from '../../base/disk/index.ts'
 import { FormatVersionError, findStorageFailure, LogLockedError, messageOf } from '../../base/index.ts'
-import type { DiskCall, DiskFault } from '../../disk/index.ts'
 import type { Transport } from '../../network/index.ts'
 import {
   Host,

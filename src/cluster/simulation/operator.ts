@@ -1,9 +1,9 @@
 /** The operator of a simulated cluster, who changes its membership and sometimes makes mistakes. */
 import { InvalidArgumentError } from '../../base/index.ts'
 import { MemoryNetwork } from '../../network/index.ts'
-import { OutcomeUnknownError } from '../../replica/index.ts'
 import type { OperatorAction } from '../../simulation/index.ts'
 import { Volume } from '../../simulation/index.ts'
+import { OutcomeUnknownError } from '../../state/replica/index.ts'
 import { MemberTimeoutError, QuorumLossError } from '../context/errors.ts'
 import type { MemberStatus } from '../member/member-status.ts'
 import { isUnavailable } from './clients.ts'

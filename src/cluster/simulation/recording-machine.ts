@@ -1,14 +1,14 @@
 /** Wraps the application's state machine to record every call and vary its timing. */
 import assert from 'node:assert/strict'
 import { WriteFailedError } from '../../base/index.ts'
+import { epochMs, wrongClockMs } from '../../simulation/index.ts'
 import type {
   CommittedCommand,
   MachineDisk,
   MachineSnapshot,
   Position,
   StateMachine,
-} from '../../replica/index.ts'
-import { epochMs, wrongClockMs } from '../../simulation/index.ts'
+} from '../../state/replica/index.ts'
 import { toLeaves } from './difference.ts'
 import type { History, NumberedCommand } from './history.ts'
 import { splitChunks } from './split-chunks.ts'

@@ -3,7 +3,6 @@ import { randomInt } from 'node:crypto'
 import { createRandom } from '../../../failpoints/index.ts'
 import type { Protocol } from '../../base/index.ts'
 import { checkFunction, checkIndex, checkOptions, checkPositive, resolveProtocol } from '../../base/index.ts'
-import type { Machine } from '../../replica/index.ts'
 import type { FaultSchedule } from '../../simulation/index.ts'
 import {
   addReport,
@@ -16,6 +15,7 @@ import {
   SimulationError,
   seedOptionNames,
 } from '../../simulation/index.ts'
+import type { Machine } from '../../state/replica/index.ts'
 import { isStateFrozen } from './reference.ts'
 import { runSchedule } from './simulator.ts'
 import type { Application, MachineContext } from './tested-machine.ts'

@@ -1,16 +1,16 @@
 /** One instance of the application's state machine, with its own wall clock. */
 import { isUint8Array } from 'node:util/types'
+import { type Codec, createCborCodec } from '../../base/codec/index.ts'
+import { type FileSystem, makeDirectoryDurable, Path } from '../../base/files/index.ts'
 import { isThenable } from '../../base/index.ts'
-import { type Codec, createCborCodec } from '../../codec/index.ts'
-import { type FileSystem, makeDirectoryDurable, Path } from '../../files/index.ts'
+import { createDate } from '../../simulation/index.ts'
 import {
   type CommittedCommand,
   type Machine,
   type Position,
   type StateMachine,
   toStateMachine,
-} from '../../replica/index.ts'
-import { createDate } from '../../simulation/index.ts'
+} from '../../state/replica/index.ts'
 import { type Leaves, toLeaves } from './difference.ts'
 import type { NumberedCommand } from './history.ts'
 

@@ -7,7 +7,7 @@ import {
   frameOverheadBytes,
   readU32,
   writeU32,
-} from '../../codec/index.ts'
+} from '../../base/codec/index.ts'
 
 const lengthBytes = 4
 const noKey = new Uint8Array()

@@ -2,7 +2,7 @@
 import { inspect } from 'node:util'
 import { deserialize } from 'node:v8'
 import { formatValue } from '../../base/index.ts'
-import { formatBallot } from '../../paxos/index.ts'
+import { formatBallot } from '../../storage/paxos/index.ts'
 import { type Claim, commandsIn, compareTerms, formatClaim, type Term } from '../hosts/claims.ts'
 import { formatStep, type Timeline } from '../hosts/timeline.ts'
 

@@ -15,8 +15,8 @@ import {
   reasonOf,
 } from '../../base/index.ts'
 import type { Transport } from '../../network/index.ts'
-import { checkBallot, PaxosStorage } from '../../paxos/index.ts'
-import { RaftStorage } from '../../raft/index.ts'
+import { checkBallot, PaxosStorage } from '../../storage/paxos/index.ts'
+import { RaftStorage } from '../../storage/raft/index.ts'
 import {
   type Claim,
   checkClaim,

@@ -1,6 +1,6 @@
 /** The interface between a user's consensus engine and the simulation. */
-import type { Clock, FileSystem } from '../../files/index.ts'
-import type { Ballot } from '../../paxos/index.ts'
+import type { Clock, FileSystem } from '../../base/files/index.ts'
+import type { Ballot } from '../../storage/paxos/index.ts'
 
 /** Everything that one run of a node may use. The functions work without `this`. */
 export interface EngineContext<Storage, Message> {

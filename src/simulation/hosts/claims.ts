@@ -7,6 +7,8 @@
 import { AssertionError } from 'node:assert'
 import { join } from 'node:path'
 import { inspect } from 'node:util'
+import { bytesCodec } from '../../base/codec/index.ts'
+import { SimulatedDisk } from '../../base/disk/index.ts'
 import {
   ClosedError,
   CorruptionError,
@@ -18,9 +20,7 @@ import {
   PoisonedError,
   type Protocol,
 } from '../../base/index.ts'
-import { bytesCodec } from '../../codec/index.ts'
-import { SimulatedDisk } from '../../disk/index.ts'
-import { type LogStore, openLogView, readCodecName } from '../../log/index.ts'
+import { type LogStore, openLogView, readCodecName } from '../../storage/log/index.ts'
 import {
   type Ballot,
   checkBallot,
@@ -29,9 +29,9 @@ import {
   PaxosStorage,
   paxosMetaKeys,
   zeroBallot,
-} from '../../paxos/index.ts'
-import { RaftStorage, raftMetaKeys, type ServerId } from '../../raft/index.ts'
-import { SnapshotStore } from '../../snapshots/index.ts'
+} from '../../storage/paxos/index.ts'
+import { RaftStorage, raftMetaKeys, type ServerId } from '../../storage/raft/index.ts'
+import { SnapshotStore } from '../../storage/snapshots/index.ts'
 
 /**
  * What a Raft message tells its recipient about the sender's durable state. If a later term is durable, the

@@ -7,7 +7,7 @@ import { AsyncLocalStorage } from 'node:async_hooks'
 import { syncBuiltinESMExports } from 'node:module'
 import timers, { type TimerOptions } from 'node:timers'
 import timerPromises from 'node:timers/promises'
-import type { Clock } from '../../files/index.ts'
+import type { Clock } from '../../base/files/index.ts'
 
 export interface ProcessGlobals {
   /** Its callbacks must run through {@link call}. */

@@ -1,10 +1,10 @@
 /** A member's disk, together with the simulator's knowledge of its contents. */
 import { isDeepStrictEqual } from 'node:util'
 import type { SeededRandom } from '../../../failpoints/index.ts'
+import { SimulatedDisk } from '../../base/disk/index.ts'
+import { Path, readFileSync } from '../../base/files/index.ts'
 import { HoldfastError } from '../../base/index.ts'
-import { SimulatedDisk } from '../../disk/index.ts'
-import { Path, readFileSync } from '../../files/index.ts'
-import { findJournal } from '../../journal/index.ts'
+import { findJournal } from '../../storage/journal/index.ts'
 
 export const storeDirectory = '/store'
 

@@ -8,10 +8,10 @@ import {
   loadOmniPaxos,
   type OmniPaxos,
 } from '../../../src/cluster/engines/index.ts'
-import { MemoryLog } from '../../../src/log/index.ts'
-import { PaxosStorage } from '../../../src/paxos/index.ts'
-import { asEtcdRaftStorage, RaftStorage } from '../../../src/raft/index.ts'
-import { MemorySnapshotStore } from '../../../src/snapshots/index.ts'
+import { MemoryLog } from '../../../src/storage/log/index.ts'
+import { PaxosStorage } from '../../../src/storage/paxos/index.ts'
+import { asEtcdRaftStorage, RaftStorage } from '../../../src/storage/raft/index.ts'
+import { MemorySnapshotStore } from '../../../src/storage/snapshots/index.ts'
 
 export interface SentMessage {
   readonly from: number

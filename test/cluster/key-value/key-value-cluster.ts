@@ -2,8 +2,8 @@
 import { join } from 'node:path'
 import { onTestFinished, vi } from 'vitest'
 import { type KeyValue, type KeyValueOptions, openKeyValue } from '../../../src/cluster/index.ts'
-import { openLog } from '../../../src/log/index.ts'
 import { MemoryNetwork } from '../../../src/network/index.ts'
+import { openLog } from '../../../src/storage/log/index.ts'
 import { skipIdleTime } from '../../kv/skip-idle-time.ts'
 import { temporaryDirectory } from '../../temporary-directory.ts'
 

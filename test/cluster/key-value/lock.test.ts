@@ -9,7 +9,7 @@ import {
   type LockOptions,
   MemberTimeoutError,
 } from '../../../src/cluster/index.ts'
-import { type KeyValueStore, QuotaExceededError } from '../../../src/kv/index.ts'
+import { type KeyValueStore, QuotaExceededError } from '../../../src/state/kv/index.ts'
 import { forEachProtocol, engineTest as test } from '../engines/engine-test.ts'
 import { advanceWallClock, createCluster, startThree } from './key-value-cluster.ts'
 

@@ -22,19 +22,19 @@ const notDurable = /before (they were|that .* was) durable/
 
 export const clusterBugs: Readonly<Record<string, ClusterBug>> = {
   'R2: a control record is written before the machine is synced': {
-    edits: [['replica/compactor.ts', syncMachine, `${writeRecord}; ${syncMachine}`]],
+    edits: [['state/replica/compactor.ts', syncMachine, `${writeRecord}; ${syncMachine}`]],
     violation: /on a healthy disk: .*older than the last control record/,
     search: { machine: 'disk', members: 2, faults: ['crash in control record'], seed: 20 },
   },
   "R3: the log is purged to the machine's durable index, without a control record": {
-    edits: [['replica/compactor.ts', writeRecord, '']],
+    edits: [['state/replica/compactor.ts', writeRecord, '']],
     violation: /on a healthy disk: .*no local snapshot covers the gap/,
     search: { machine: 'disk', faults: ['crash'] },
   },
   'a reopened log trusts a second fsync after a failed one': {
     edits: [
       [
-        'journal/journal.ts',
+        'storage/journal/journal.ts',
         'rewrite(sequence, segment, durableBefore, tornEnd)',
         "if (tornEnd > end) rewrite(sequence, segment, end, tornEnd); directory.join(segmentName(sequence)).withFile('write', (file) => file.flushSync())",
       ],
@@ -49,7 +49,7 @@ export const clusterBugs: Readonly<Record<string, ClusterBug>> = {
   },
   'R4: a snapshot is restored before the log has recorded it durably': {
     edits: [
-      ['replica/apply-loop.ts', 'await log.flush(index)', ''],
+      ['state/replica/apply-loop.ts', 'await log.flush(index)', ''],
       [
         'cluster/raft/ready-loop.ts',
         'if (committed > 0) {',
@@ -87,12 +87,12 @@ export const clusterBugs: Readonly<Record<string, ClusterBug>> = {
     search: { members: 3, faults: ['membership', 'slow machine'] },
   },
   'retransmitted entries are not deduplicated': {
-    edits: [['replica/control-state.ts', "status === 'new'", 'true']],
+    edits: [['state/replica/control-state.ts', "status === 'new'", 'true']],
     violation: /applied command \d+ twice/,
     search: { members: 3, faults: ['partition', 'slow machine', 'restart'], seed: 3 },
   },
   'idempotency keys are lost in a restart': {
-    edits: [['replica/control-state.ts', 'record?.keys ?? ', '']],
+    edits: [['state/replica/control-state.ts', 'record?.keys ?? ', '']],
     violation: /twice|diverged/,
     search: { faults: ['crash', 'partition'], seed: 20 },
   },
@@ -108,7 +108,7 @@ export const clusterBugs: Readonly<Record<string, ClusterBug>> = {
     search: { members: 3, faults: ['partition'] },
   },
   'a Paxos promise is not flushed': {
-    edits: [['paxos/operations.ts', "['setDecidedIdx',", "['setPromise', 'setDecidedIdx',"]],
+    edits: [['storage/paxos/operations.ts', "['setDecidedIdx',", "['setPromise', 'setDecidedIdx',"]],
     violation: /before that promise was durable/,
     search: { protocol: 'paxos', members: 3, faults: [] },
   },
@@ -168,7 +168,7 @@ export const clusterBugs: Readonly<Record<string, ClusterBug>> = {
     search: { members: 3, faults: ['wrong removal'] },
   },
   'a save that throws stops every member': {
-    edits: [['replica/compactor.ts', 'error instanceof MachineSnapshotError', 'false']],
+    edits: [['state/replica/compactor.ts', 'error instanceof MachineSnapshotError', 'false']],
     violation: /stopped: Cannot take a snapshot/,
     search: { members: 3, faults: ['failing snapshot'] },
   },
@@ -193,7 +193,7 @@ export const clusterBugs: Readonly<Record<string, ClusterBug>> = {
     search: { members: 3, faults: [] },
   },
   'a corrupt snapshot is sent forever': {
-    edits: [['replica/compactor.ts', '!this.#settings.snapshots.isKnownCorrupt(id)', 'true']],
+    edits: [['state/replica/compactor.ts', '!this.#settings.snapshots.isKnownCorrupt(id)', 'true']],
     violation: /same corrupt snapshot/,
     search: { members: 3, faults: ['corrupt snapshot'], seed: 170 },
   },
@@ -218,7 +218,7 @@ export const clusterBugs: Readonly<Record<string, ClusterBug>> = {
     search: { members: 1, faults: ['blackout', 'slow disk'], seed: 2 },
   },
   'retries multiply the log': {
-    edits: [['replica/leadership.ts', 'this.#inFlight.has(key) ||', '']],
+    edits: [['state/replica/leadership.ts', 'this.#inFlight.has(key) ||', '']],
     violation: /same proposals twice/,
     search: { members: 1, faults: ['overload', 'slow machine'] },
   },
@@ -228,7 +228,7 @@ export const clusterBugs: Readonly<Record<string, ClusterBug>> = {
     search: { members: 2, faults: ['slow links'] },
   },
   'a removal is forgotten in a restart': {
-    edits: [['replica/apply-loop.ts', 'await log.flush(through.index)', ';']],
+    edits: [['state/replica/apply-loop.ts', 'await log.flush(through.index)', ';']],
     violation: /did not recover/,
     search: { members: 2, faults: ['membership'], seed: 10 },
   },

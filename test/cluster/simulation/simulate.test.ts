@@ -4,8 +4,8 @@ import { promisify } from 'node:util'
 import { gunzip, gzip } from 'node:zlib'
 import { expect, test } from 'vitest'
 import { type SimulateOptions, simulate } from '../../../src/cluster/index.ts'
-import { type Command, FileStateMachine } from '../../../src/kv/index.ts'
-import type { SimpleMachine, StateMachine } from '../../../src/replica/index.ts'
+import { type Command, FileStateMachine } from '../../../src/state/kv/index.ts'
+import type { SimpleMachine, StateMachine } from '../../../src/state/replica/index.ts'
 import { engineTest, forEachProtocol } from '../engines/engine-test.ts'
 
 interface Words extends SimpleMachine<string, unknown> {

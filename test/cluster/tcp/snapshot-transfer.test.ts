@@ -1,5 +1,5 @@
 import { expect, test, vi } from 'vitest'
-import type { IncomingSnapshot } from '../../../src/snapshots/index.ts'
+import type { IncomingSnapshot } from '../../../src/storage/snapshots/index.ts'
 import { freeAddress } from '../../free-ports.ts'
 import { eventually, expectToReach, recordedWarnings, startMember, type TestMember } from './transports.ts'
 

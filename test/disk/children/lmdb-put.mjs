@@ -1,6 +1,6 @@
 /** Prints the value of a key and then overwrites it, in an LMDB with Holdfast's settings or the defaults. */
 import { open } from 'lmdb'
-import { openRoot } from '../../../dist/src/lmdb/native.js'
+import { openRoot } from '../../../dist/src/storage/lmdb/native.js'
 
 const [settings, path, ...values] = process.argv.slice(2)
 const root = settings === 'holdfast' ? openRoot(path) : open({ path, noSubdir: false, encoding: 'binary' })

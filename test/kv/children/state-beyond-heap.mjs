@@ -1,7 +1,7 @@
 // Fills an LMDB store beyond the heap limit and transfers it to a second store. Prints whether the digests
 // match, the number of keys received, and the peak size of the heap and buffers during the transfer.
 import { join } from 'node:path'
-import { LmdbStateMachine } from '../../../dist/src/kv/index.js'
+import { LmdbStateMachine } from '../../../dist/src/state/kv/index.js'
 
 const [directory, ...numbers] = process.argv.slice(2)
 const [keys, valueBytes] = numbers.map(Number)

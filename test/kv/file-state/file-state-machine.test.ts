@@ -1,12 +1,12 @@
 import { expect, onTestFinished, test } from 'vitest'
-import { Path } from '../../../src/files/index.ts'
+import { Path } from '../../../src/base/files/index.ts'
 import {
   type Command,
   FileStateMachine,
   type KeyValueStore,
   LmdbStateMachine,
   salvageFileState,
-} from '../../../src/kv/index.ts'
+} from '../../../src/state/kv/index.ts'
 import { temporaryDirectory } from '../../temporary-directory.ts'
 import { transfer } from '../expectations.ts'
 import { bytes, nextBatch, put } from './fixtures.ts'

@@ -12,10 +12,10 @@ import {
   reasonOf,
   WriteFailedError,
 } from '../../../src/base/index.ts'
-import type { PinnedState } from '../../../src/kv/backend.ts'
-import type { FilesBackend } from '../../../src/kv/file-state/files-backend.ts'
-import { decodeRecoveryPoint, fileStateVersion } from '../../../src/kv/file-state/recovery-point.ts'
-import { encodeState } from '../../../src/kv/snapshot/encode-state.ts'
+import type { PinnedState } from '../../../src/state/kv/backend.ts'
+import type { FilesBackend } from '../../../src/state/kv/file-state/files-backend.ts'
+import { decodeRecoveryPoint, fileStateVersion } from '../../../src/state/kv/file-state/recovery-point.ts'
+import { encodeState } from '../../../src/state/kv/snapshot/encode-state.ts'
 import { fastDirectory } from '../../temporary-directory.ts'
 import { applyCommands, bytes, eventually, filesIn, openBackend, put, serializeState } from './fixtures.ts'
 

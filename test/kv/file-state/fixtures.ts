@@ -3,13 +3,13 @@
 import { readdirSync } from 'node:fs'
 import { onTestFinished, vi } from 'vitest'
 import { FailpointRegistry } from '../../../failpoints/index.ts'
-import type { BackendRecovery, RecoverOptions, StateReader } from '../../../src/kv/backend.ts'
-import type { Command } from '../../../src/kv/commands/command.ts'
-import { encodeEffect } from '../../../src/kv/commands/effects.ts'
-import { planBatch } from '../../../src/kv/commands/plan-batch.ts'
-import { encodeApplied, isVisible, type StatePosition } from '../../../src/kv/commands/values.ts'
-import { FilesBackend, type FilesBackendOptions } from '../../../src/kv/file-state/files-backend.ts'
-import type { BatchCommand } from '../../../src/kv/index.ts'
+import type { BackendRecovery, RecoverOptions, StateReader } from '../../../src/state/kv/backend.ts'
+import type { Command } from '../../../src/state/kv/commands/command.ts'
+import { encodeEffect } from '../../../src/state/kv/commands/effects.ts'
+import { planBatch } from '../../../src/state/kv/commands/plan-batch.ts'
+import { encodeApplied, isVisible, type StatePosition } from '../../../src/state/kv/commands/values.ts'
+import { FilesBackend, type FilesBackendOptions } from '../../../src/state/kv/file-state/files-backend.ts'
+import type { BatchCommand } from '../../../src/state/kv/index.ts'
 
 interface OpenedBackend {
   readonly backend: FilesBackend

@@ -1,9 +1,9 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { crc32 } from '../../../src/codec/index.ts'
-import { type Row, stringToKey } from '../../../src/kv/commands/values.ts'
-import { overheadBytes, pageBytes } from '../../../src/kv/file-state/row-page.ts'
-import { RowTree, type TreeRange } from '../../../src/kv/file-state/row-tree.ts'
+import { crc32 } from '../../../src/base/codec/index.ts'
+import { type Row, stringToKey } from '../../../src/state/kv/commands/values.ts'
+import { overheadBytes, pageBytes } from '../../../src/state/kv/file-state/row-page.ts'
+import { RowTree, type TreeRange } from '../../../src/state/kv/file-state/row-tree.ts'
 import { propertyParameters } from '../../property-parameters.ts'
 
 /** A small key space, so that keys collide. Some keys are prefixes of others. */

@@ -2,7 +2,7 @@
 // Usage: big-snapshot.mjs <directory> <mebibytes>
 import { Readable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
-import { SnapshotStore } from '../../../dist/src/snapshots/index.js'
+import { SnapshotStore } from '../../../dist/src/storage/snapshots/index.js'
 
 const [directory, mebibytes] = process.argv.slice(2)
 const chunk = Buffer.alloc(256 * 1024)

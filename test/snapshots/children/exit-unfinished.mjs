@@ -1,6 +1,6 @@
 // Calls process.exit() while a snapshot is being written.
 // Usage: exit-unfinished.mjs <directory>
-import { SnapshotStore } from '../../../dist/src/snapshots/index.js'
+import { SnapshotStore } from '../../../dist/src/storage/snapshots/index.js'
 
 const store = SnapshotStore.open(process.argv[2])
 const writer = store.create({ index: 1, term: 1 })

@@ -3,7 +3,7 @@
 // Usage: open-unwritable.mjs <directory> [new subdirectory]
 import { chmodSync } from 'node:fs'
 import { join } from 'node:path'
-import { SnapshotStore } from '../../../dist/src/snapshots/index.js'
+import { SnapshotStore } from '../../../dist/src/storage/snapshots/index.js'
 
 const [directory, inside = ''] = process.argv.slice(2)
 chmodSync(directory, 0o555)

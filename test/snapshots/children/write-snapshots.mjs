@@ -3,7 +3,7 @@
 // Usage: write-snapshots.mjs <directory> <count> <bytes>
 import { writeSync } from 'node:fs'
 import { failpoints } from '../../../dist/failpoints/index.js'
-import { SnapshotStore } from '../../../dist/src/snapshots/index.js'
+import { SnapshotStore } from '../../../dist/src/storage/snapshots/index.js'
 
 const [directory, count, bytes] = process.argv.slice(2)
 const send = (line) => writeSync(1, `${JSON.stringify(line)}\n`)

@@ -1,0 +1,63 @@
+/**
+ * Validates a batch before any of it is applied. Client mistakes such as an oversized key are not rejected
+ * here: the command is already committed, so it produces a result code instead.
+ */
+import { checkIndex, checkObject, formatValue, InvalidArgumentError } from '../../../base/index.ts'
+import { minRevisionJump } from '../../replica/index.ts'
+import { type Command, checkCommand } from './command.ts'
+import { positionFields, type StatePosition } from './values.ts'
+
+/** A command and its position. The store never modifies it, and reads it until `applyBatch` settles. */
+export interface BatchCommand extends StatePosition {
+  readonly command: Command
+}
+
+/** Checks that revisions continue from `applied`, and that indexes and terms are in order. */
+export function checkBatch(
+  commands: readonly BatchCommand[],
+  through: StatePosition,
+  applied: StatePosition,
+): void {
+  checkCommandList(commands)
+  checkPosition('through', through)
+  let previous = { ...applied, index: applied.index + 1 }
+  for (const next of commands) {
+    checkPosition('commands', next)
+    checkCommand(next.command)
+    checkFollows('commands', previous, next, previous.revision + 1)
+    previous = next
+  }
+  checkFollows('through', previous, through, previous.revision)
+}
+
+export function checkCommandList(commands: unknown): void {
+  if (!Array.isArray(commands))
+    throw new InvalidArgumentError(
+      'commands',
+      `Invalid commands: expected an array, got ${formatValue(commands)}`,
+    )
+}
+
+export function checkPosition(argument: string, position: StatePosition): void {
+  checkObject(argument, position, '{ index, term, time, revision }')
+  for (const field of positionFields) checkIndex(field, position[field])
+}
+
+function checkFollows(
+  argument: string,
+  previous: StatePosition,
+  { index, term, revision }: StatePosition,
+  expected: number,
+): void {
+  if (index < previous.index) throw outOfOrder(argument, index, `expected index ${previous.index} or later`)
+  if (term < previous.term)
+    throw outOfOrder(argument, index, `it has term ${term}, expected ${previous.term} or later`)
+  // A restore from backup skips revisions. A smaller gap means that commands are missing.
+  if (revision !== expected && revision < expected + minRevisionJump)
+    throw outOfOrder(argument, index, `it has revision ${revision}, expected ${expected}`)
+}
+
+function outOfOrder(argument: string, index: number, detail: string): InvalidArgumentError {
+  const message = `Cannot apply entry ${index}: ${detail}. Nothing was applied. Resume from applied()`
+  return new InvalidArgumentError(argument, message)
+}

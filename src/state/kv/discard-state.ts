@@ -1,0 +1,87 @@
+/**
+ * Deletes a state of either backend without reading it.
+ *
+ * The commit point is a mark in the lock file, which is one preallocated sector, so it needs no free space. The
+ * mark stays until the next open, which first deletes whatever a crash has left.
+ */
+
+import {
+  flushDirectorySync,
+  makeDirectoryDurable,
+  OwnerLock,
+  type Path,
+  readLockFile,
+} from '../../base/files/index.ts'
+import { IdentityMismatchError, withOpenErrors } from '../../base/index.ts'
+import { identifyJournal, isTemporaryName } from '../../storage/journal/index.ts'
+import { removeAllGenerations } from './lmdb-state/current-file.ts'
+
+interface DiscardOptions {
+  /** The store's name in errors. */
+  readonly name: string
+  readonly directory: Path
+  readonly allowUnlocked: boolean
+}
+
+const fileStatePattern = /^(segment|reserve|checkpoint)-\d{10}$/
+
+/**
+ * Discards the state atomically and durably.
+ *
+ * @throws {LogLockedError} If the state is open.
+ * @throws {IdentityMismatchError} If the directory holds a log. Nothing is deleted.
+ * @throws {WriteFailedError} If a write fails. The next open finds either the whole state or none.
+ */
+export function discardState(options: DiscardOptions): void {
+  withOpenErrors(options.name, () => {
+    makeDirectoryDurable(options.directory)
+    withLock(options, (lock) => {
+      assertNoLog(options)
+      deleteFiles(options.directory, lock)
+    })
+  })
+}
+
+/** Completes a discard, so that a new state can be created. Returns false if there was none. */
+export function completeDiscard(options: DiscardOptions): boolean {
+  const { name, directory } = options
+  const isMarked = (): boolean => readLockFile(directory).isDiscarded === true
+  return withOpenErrors(name, () => {
+    if (!isMarked()) return false
+    withLock(options, (lock) => {
+      // Another owner may have created a state before the lock was taken.
+      if (!isMarked()) return
+      deleteFiles(directory, lock)
+      lock.recordDiscarded(undefined)
+    })
+    return true
+  })
+}
+
+/** A log on a wrong volume opens like a corrupt state, and its files have the same names. */
+function assertNoLog({ name, directory }: DiscardOptions): void {
+  if (identifyJournal(directory)?.kind !== 'log') return
+  throw new IdentityMismatchError(
+    `state machine "${name}"`,
+    `${directory.absolute} holds a log. Use this node's own state directory`,
+  )
+}
+
+function deleteFiles(directory: Path, lock: OwnerLock): void {
+  // A mark that is visible may not be durable, so it is always written again. The lock file may be new.
+  lock.recordDiscarded(true)
+  flushDirectorySync(directory)
+  for (const name of directory.names())
+    if (fileStatePattern.test(name) || isTemporaryName(name)) directory.join(name).unlink()
+  removeAllGenerations(directory)
+  flushDirectorySync(directory)
+}
+
+function withLock({ directory, allowUnlocked }: DiscardOptions, work: (lock: OwnerLock) => void): void {
+  const lock = OwnerLock.acquire(directory, { allowUnlocked })
+  try {
+    work(lock)
+  } finally {
+    lock.release()
+  }
+}

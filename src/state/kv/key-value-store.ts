@@ -1,0 +1,676 @@
+/** The API shared by both backends. A mutex serializes writes, and reads are synchronous. */
+import { createHash } from 'node:crypto'
+import type { Codec } from '../../base/codec/index.ts'
+import { freeBytesReader } from '../../base/files/index.ts'
+import {
+  type CloseEvent,
+  CorruptionError,
+  checkBoolean,
+  checkOptions,
+  IdentityMismatchError,
+  messageOf,
+  notify,
+  ReadFailedError,
+  reportOpenFailure,
+  type StateStats,
+  toRecoverableError,
+  WriteFailedError,
+} from '../../base/index.ts'
+import type { MachineDisk, MachineOwner, MachineSnapshot, StateMachine } from '../replica/index.ts'
+import type { BackendRecovery, StateBackend, StateBuilder, StateReader } from './backend.ts'
+import { type BatchCommand, checkCommandList, checkPosition } from './commands/check-batch.ts'
+import { type Command, checkNoTtl, copyCommand, createCommandCodec } from './commands/command.ts'
+import type { ApplyResult } from './commands/plan-batch.ts'
+import {
+  type AppliedState,
+  initialAppliedState,
+  positionFields,
+  type StatePosition,
+} from './commands/values.ts'
+import { completeDiscard, discardState } from './discard-state.ts'
+import { invalidImageError, readState } from './snapshot/decode-state.ts'
+import { encodeBlocks, encodeState } from './snapshot/encode-state.ts'
+import { Lifecycle } from './store/lifecycle.ts'
+import {
+  resolveStateMachineOptions,
+  type StateMachineOptions,
+  type StateMachineSettings,
+} from './store/options.ts'
+import { PinnedView } from './store/pinned-view.ts'
+import { checkLimit, readMany, readValue, scanState } from './store/reads.ts'
+import { StateWriter } from './store/state-writer.ts'
+import { findExpired, StoredExpiries, visibleSize } from './store/stored-expiries.ts'
+import { type WatchEvent, Watchers, type WatchOptions } from './store/watchers.ts'
+import type {
+  DigestOptions,
+  ExpiryView,
+  GetMultiResult,
+  ReadValue,
+  RecoveryInfo,
+  ScanOptions,
+  ScanResult,
+  StateDigest,
+  StateMachineState,
+  StateSize,
+  StateSnapshot,
+  StateView,
+} from './types.ts'
+
+/** Delay before background collection starts or retries. In a busy store, batches usually finish it first. */
+const collectAfterMs = 1000
+/** Pause between two steps of background collection, in which other work runs. */
+const collectPauseMs = 1
+
+/** Runs asynchronous tasks one at a time, in FIFO order. */
+class Mutex {
+  #last: Promise<unknown> = Promise.resolve()
+
+  /** Runs `task` after all earlier tasks have settled. */
+  run<T>(task: () => T | Promise<T>): Promise<T> {
+    const result = this.#last.then(task)
+    this.#last = result.catch(() => undefined)
+    return result
+  }
+
+  /** Resolves when all tasks queued so far have settled. */
+  async idle(): Promise<void> {
+    await this.#last
+  }
+}
+
+/**
+ * A deterministic key-value state machine. Pass it unopened to `openMember` or `Replica.open`, which open and
+ * close it. Without a consensus log, call {@link start} and {@link execute} instead.
+ *
+ * All methods except `open`, `start`, `close` and `simulateCrash` throw `NotServingError` before the store is
+ * open, `PoisonedError` after it has failed, and `ClosedError` after it is closed. Reading keys and
+ * applying commands also require the store to be started.
+ */
+export class KeyValueStore implements StateMachine<Command, ApplyResult> {
+  /** Name used in errors and metrics. */
+  readonly name: string
+  readonly expiries: ExpiryView
+  readonly codec: Codec<Command>
+  /**
+   * Called by the replica. `open` throws `IdentityMismatchError` for a state that another log created.
+   * It also reopens a store that a replica has closed or failed to open. `discard` throws
+   * `LogLockedError` while the store is open.
+   */
+  readonly disk: MachineDisk = {
+    open: async (owner) => {
+      if (this.#owner !== undefined && (this.state === 'closed' || this.state === 'created'))
+        await this.#renew()
+      this.#owner = owner
+      await this.start()
+      // Check again, because the caller may have opened the store already.
+      this.#checkOwner()
+      return this.applied()
+    },
+    flush: () => this.#whenDurable('flush', () => undefined),
+    close: () => this.close(),
+    discard: async () => {
+      await Promise.allSettled([this.#opening, this.#closing])
+      const { name, directory } = this.#backend
+      discardState({ name, directory, allowUnlocked: this.#settings.allowUnlocked })
+      // `open` starts over by itself only if a replica has called it before.
+      if (this.#owner === undefined) await this.#renew()
+    },
+  }
+  readonly #createBackend: () => StateBackend
+  readonly #settings: StateMachineSettings
+  /** Aborted when the current backend starts to close. */
+  #releaseHolds = new AbortController()
+  readonly #mutex = new Mutex()
+  readonly #watchers = new Watchers((error) => this.#reportReadError(error))
+  /** Views and images, which closing releases. */
+  readonly #pins = new Set<{ release(): void }>()
+  #backend: StateBackend
+  #lifecycle: Lifecycle
+  #writer: StateWriter
+  /** The replica that opened this store, if any. */
+  #owner: MachineOwner | undefined
+  #opening: Promise<RecoveryInfo> | undefined
+  #closing: Promise<void> | undefined
+  /** Set from the time that a step of background collection is scheduled until it starts. */
+  #cancelCollection: (() => void) | undefined
+
+  /** @internal */
+  constructor(createBackend: () => StateBackend, options: StateMachineOptions = {}) {
+    const backend = createBackend()
+    this.name = backend.name
+    this.#createBackend = createBackend
+    this.#backend = backend
+    this.#settings = resolveStateMachineOptions(options)
+    this.#lifecycle = new Lifecycle(this.name)
+    this.#writer = new StateWriter(backend, this.#settings, this.#lifecycle, this.#watchers)
+    this.codec = createCommandCodec(this.#settings.isTtlEnabled)
+    this.expiries = new StoredExpiries((query) => this.#read('read the expiry index', query))
+  }
+
+  get state(): StateMachineState {
+    return this.#lifecycle.state
+  }
+
+  /** Recovers the state from disk without starting to serve. Repeated calls return the same result. */
+  open(): Promise<RecoveryInfo> {
+    if (this.state === 'closed') return Promise.reject(this.#lifecycle.unavailableError('open'))
+    this.#opening ??= this.#open().catch((error: unknown) => {
+      throw reportOpenFailure(this.#settings.observer, this.#eventContext, error)
+    })
+    return this.#opening
+  }
+
+  /** Starts or resumes serving, opening the store first if necessary. Idempotent. */
+  async start(): Promise<void> {
+    if (this.state === 'created') await this.open()
+    this.#lifecycle.assertOpen('start')
+    this.#lifecycle.transitionTo('running')
+    this.#scheduleCollection(collectAfterMs)
+  }
+
+  /** Stops serving and flushes. Idempotent. */
+  async stop(): Promise<void> {
+    this.#lifecycle.assertOpen('stop')
+    this.#lifecycle.transitionTo('stopped')
+    await this.flush()
+  }
+
+  /**
+   * Ends all watches, views and snapshots, then flushes and closes the store. Idempotent. A failed flush is
+   * not reported, so call {@link flush} first unless a consensus log holds the commands.
+   */
+  close(): Promise<void> {
+    this.#closing ??= this.#close()
+    return this.#closing
+  }
+
+  /** Closes the store immediately without writing anything, as SIGKILL would. Intended for tests. */
+  simulateCrash(): void {
+    if (this.state === 'closed') return
+    this.#closing ??= Promise.resolve()
+    this.#markClosed()
+    this.#backend.simulateCrash()
+  }
+
+  /** Returns the position of the last applied command, which may not be durable yet. */
+  applied(): AppliedState {
+    this.#lifecycle.assertOpen('read the applied index')
+    return this.#backend.applied
+  }
+
+  /** Returns the rolling checksum of the effects of all commands, which members compare to detect divergence. */
+  checksum(): number {
+    return this.applied().rollingChecksum
+  }
+
+  /** Returns the last applied position that would survive a power failure. */
+  durableApplied(): AppliedState {
+    this.#lifecycle.assertOpen('read the durable index')
+    return this.#backend.durable
+  }
+
+  /**
+   * Applies any number of committed commands atomically, and advances to `through`. Concurrent calls run in
+   * call order. The changes become durable in the background or at the next {@link flush}.
+   *
+   * @param commands Revisions must be consecutive, apart from jumps of `minRevisionJump` or more. Indexes may
+   *   have gaps, and may repeat within the batch. Neither argument is copied, so leave them unchanged until the
+   *   promise settles.
+   * @throws {InvalidArgumentError} If an argument has the wrong type, or the batch does not continue from
+   *   {@link applied}. Nothing is applied.
+   * @throws {CorruptionError} If a stored row is corrupt. Nothing is applied and the store fails.
+   * @throws {WriteFailedError} If `inDoubt` is set, the store fails. Otherwise nothing is applied.
+   */
+  applyBatch(commands: readonly BatchCommand[], through: StatePosition): Promise<readonly ApplyResult[]> {
+    return this.#mutex.run(() => {
+      this.#lifecycle.assertServing('apply')
+      return this.#apply(commands, through)
+    })
+  }
+
+  /**
+   * Like {@link applyBatch}, but assigns the positions itself, for a store without a consensus log. Keys
+   * expire only when a call advances the time, which an empty list also does.
+   *
+   * @param commands They are copied, so the caller may reuse its buffers at once.
+   * @param options `time` is in milliseconds. Default: `Date.now()`.
+   * @throws {IdentityMismatchError} If the state belongs to a replica.
+   */
+  async execute(
+    commands: readonly Command[],
+    options: { readonly time?: number | undefined } = {},
+  ): Promise<readonly ApplyResult[]> {
+    this.#lifecycle.assertServing('execute')
+    checkCommandList(commands)
+    checkOptions(options, ['time'])
+    const copies = Array.from(commands, copyCommand)
+    const { time = Date.now() } = options
+    return await this.#mutex.run(() => {
+      this.#lifecycle.assertServing('execute')
+      if (this.#backend.storeId !== '')
+        throw new IdentityMismatchError(
+          `state machine "${this.name}"`,
+          'it belongs to a replica. Propose the commands instead',
+        )
+      if (!this.#settings.isTtlEnabled) copies.forEach(checkNoTtl)
+      const index = this.#backend.applied.index + 1
+      let { term, revision } = this.#backend.applied
+      const batch = copies.map((command) => ({ index, term, time, revision: ++revision, command }))
+      return this.#apply(batch, { index, term, time, revision })
+    })
+  }
+
+  /** Returns the earliest expiry time of any live key, or `undefined` if none has a TTL. */
+  nextDeadline(): number | undefined {
+    return this.#read('read the expiry index', () => this.#writer.nextDeadline())
+  }
+
+  /**
+   * Returns the value of `key`, or `undefined` if it is missing or expired.
+   *
+   * @throws {CorruptionError} If the stored row is corrupt, or a row that could hide it.
+   */
+  get(key: Uint8Array): ReadValue | undefined {
+    return this.#read('get', (state) => readValue(state, key))
+  }
+
+  /** Reads several keys at the same position. */
+  getMulti(keys: readonly Uint8Array[]): GetMultiResult {
+    return this.#read('get', (state) => readMany(state, keys))
+  }
+
+  /** Returns one page of keys in byte order. */
+  scan(options: ScanOptions): ScanResult {
+    return this.#read('scan', (state) => scanState(state, options))
+  }
+
+  /** Pins the current state for a series of consistent reads. */
+  view(): StateView {
+    const pin = this.#read('create a view', (state) => state.pin())
+    const view = new PinnedView(pin, {
+      onRelease: () => this.#pins.delete(view),
+      onError: (error) => this.#reportReadError(error),
+    })
+    this.#pins.add(view)
+    return view
+  }
+
+  /** Returns the size of the live data, in time proportional to the number of uncollected expired keys. */
+  size(): StateSize {
+    return this.#read('read the size', visibleSize)
+  }
+
+  /**
+   * Yields a `reset` with the contents under `prefix`, and then each change in order, until the store closes.
+   * Another `reset` replaces the changes after a restore, when the consumer falls too far behind, or when
+   * more than 1,000 keys expire in one batch. A touch produces no event.
+   */
+  watch(prefix: Uint8Array, options: WatchOptions = {}): AsyncGenerator<WatchEvent, void, undefined> {
+    this.#lifecycle.assertServing('watch')
+    const state = (): StateReader | undefined => {
+      if (this.state === 'closed') return undefined
+      this.#lifecycle.assertOpen('watch')
+      return this.#backend
+    }
+    return this.#watchers.watch(state, prefix, options)
+  }
+
+  /** Flushes and captures the state. Batches can be applied while the image is read. */
+  snapshot(): Promise<StateSnapshot> {
+    return this.#whenDurable('create a snapshot', () => {
+      try {
+        this.#writer.hitFailpoint('state.snapshot.begin', 'create a snapshot')
+      } catch (error) {
+        this.#reportFailure('snapshot', error)
+        throw error
+      }
+      return this.#pinImage(encodeState)
+    })
+  }
+
+  /**
+   * Atomically and durably replaces the state with a snapshot of either backend. Reads see the old state
+   * until then, and it remains active if the call fails.
+   *
+   * @throws {SnapshotError} `corrupt`, `incomplete`, or `mismatch` if the snapshot was not taken at `at`.
+   * @throws {FormatVersionError} If the snapshot has another format version.
+   * @throws {WriteFailedError} If `inDoubt` is set, the store fails, and either state may survive.
+   */
+  async restore(data: MachineSnapshot['data'], at: StatePosition): Promise<void> {
+    this.#lifecycle.assertOpen('restore')
+    checkPosition('at', at)
+    const position = { index: at.index, term: at.term, time: at.time, revision: at.revision }
+    await this.#exclusive('restore', 'state_restore', async () => {
+      this.#writer.hitFailpoint('state.install.build', 'install')
+      const builder = await buildState(this.#backend, whileOpen(this.#lifecycle, 'restore', data), position)
+      await this.#writer.replace(builder, 'install')
+    })
+  }
+
+  /** Makes all applied batches durable and returns the durable position. */
+  flush(): Promise<AppliedState> {
+    return this.#whenDurable('flush', () => this.#backend.durable)
+  }
+
+  /** Flushes, and writes a full checkpoint if the backend uses them. New batches wait until it completes. */
+  checkpoint(): Promise<AppliedState> {
+    return this.#exclusive('checkpoint', undefined, async () => {
+      await this.#writer.guard(() => this.#backend.checkpoint())
+      return this.#backend.durable
+    })
+  }
+
+  /**
+   * Atomically and durably returns the store to its initial empty state.
+   *
+   * @throws {IdentityMismatchError} If a replica has opened the store.
+   */
+  reset(): Promise<void> {
+    return this.#exclusive('reset', 'state_reset', async () => {
+      if (this.#owner !== undefined)
+        throw new IdentityMismatchError(
+          `state machine "${this.name}"`,
+          'a replica is using it. Propose deletions instead',
+        )
+      await this.#writer.replace(await buildEmptyState(this.#backend), 'reset')
+    })
+  }
+
+  /** Garbage-collects up to `limit` expired keys and returns them in expiry order. Reads are not affected. */
+  collectExpired(limit: number): Promise<Uint8Array[]> {
+    return this.#exclusive('collect', 'state_collect', () => {
+      checkLimit(limit)
+      return this.#writer.collect(limit)
+    })
+  }
+
+  /** Returns checksums for comparing replicas. They depend on neither the backend nor batch boundaries. */
+  async digest(options: DigestOptions = {}): Promise<StateDigest> {
+    checkOptions(options, ['deep'])
+    const { deep = false } = options
+    checkBoolean('deep', deep)
+    const applied = this.applied()
+    if (!deep) return { at: applied, rollingChecksum: applied.rollingChecksum }
+    const { at, data, release } = await this.#whenDurable('compute a digest', () =>
+      this.#pinImage(encodeBlocks),
+    )
+    try {
+      const hash = createHash('sha256')
+      for await (const chunk of data) hash.update(chunk)
+      return { at, rollingChecksum: at.rollingChecksum, sha256: hash.digest('hex') }
+    } finally {
+      release()
+    }
+  }
+
+  /** Calls {@link close}. */
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close()
+  }
+
+  async #apply(commands: readonly BatchCommand[], through: StatePosition): Promise<readonly ApplyResult[]> {
+    const results = await this.#writer.apply(commands, through)
+    this.#scheduleCollection(collectAfterMs)
+    return results
+  }
+
+  /**
+   * One batch can expire every key, and no other may follow to collect them. Each replica collects on its own
+   * timer, which is safe because no result depends on whether an expired row is still stored.
+   */
+  #scheduleCollection(delayMs: number): void {
+    if (this.state !== 'running' || this.#settings.collectPerApply === 0) return
+    if (this.#backend.counts().expiringKeys === 0) return
+    this.#cancelCollection ??= this.#backend.directory.fileSystem.clock.setTimer(delayMs, () => {
+      void this.#mutex.run(() => this.#collectStep())
+    })
+  }
+
+  async #collectStep(): Promise<void> {
+    this.#cancelCollection = undefined
+    if (this.state !== 'running' || this.#writer.hasFailed) return
+    try {
+      if (findExpired(this.#backend, 1).length === 0) return
+      await this.#writer.collect(this.#settings.collectPerApply)
+      this.#scheduleCollection(collectPauseMs)
+    } catch (error) {
+      this.#reportFailure('state_collect', error)
+      if (error instanceof WriteFailedError) this.#scheduleCollection(collectAfterMs)
+    }
+  }
+
+  /** Starts over with a new backend, so that nothing in memory survives a failure. */
+  async #renew(): Promise<void> {
+    await Promise.allSettled([this.#opening, this.#closing])
+    this.#backend = this.#createBackend()
+    this.#lifecycle = new Lifecycle(this.name)
+    this.#writer = new StateWriter(this.#backend, this.#settings, this.#lifecycle, this.#watchers)
+    this.#opening = undefined
+    this.#closing = undefined
+  }
+
+  async #open(): Promise<RecoveryInfo> {
+    const { observer, create = this.#owner !== undefined } = this.#settings
+    const startedAt = performance.now()
+    this.#writer.hitFailpoint('state.open', 'open')
+    const recovery = await this.#recover(create)
+    try {
+      if (this.state === 'closed') throw this.#lifecycle.unavailableError('open')
+      this.#checkOwner()
+    } catch (error) {
+      await this.#backend.close()
+      throw error
+    }
+    this.#lifecycle.transitionTo('stopped')
+    const { applied } = this.#backend
+    const durationMs = performance.now() - startedAt
+    const { discardedTail } = recovery
+    const stats = (): StateStats => this.#reporting(() => this.#stats())
+    notify(() => observer.onOpen?.({ log: this.name, store: 'state', durationMs, discardedTail, stats }))
+    return { ...recovery, applied, durationMs }
+  }
+
+  async #recover(create: boolean): Promise<BackendRecovery> {
+    try {
+      this.#releaseHolds = new AbortController()
+      const { name, directory } = this.#backend
+      const wasDiscarded = completeDiscard({ name, directory, allowUnlocked: this.#settings.allowUnlocked })
+      return await this.#backend.recover({
+        create: create || wasDiscarded,
+        storeId: this.#owner?.storeId ?? '',
+        onFailure: (operation, error) => this.#reportFailure(operation, error),
+        closing: this.#releaseHolds.signal,
+      })
+    } catch (cause) {
+      if (!(cause instanceof CorruptionError)) throw cause
+      // Name the directory, because a member's log has the same name, and files with the same names.
+      const detail = `in the state directory ${this.#backend.directory.absolute}, ${cause.detail}`
+      throw new CorruptionError(cause, detail, { cause })
+    }
+  }
+
+  #checkOwner(): void {
+    const { storeId, directory } = this.#backend
+    if (this.#owner === undefined || this.#owner.storeId === storeId) return
+    const detail =
+      storeId === ''
+        ? 'was created without a replica. Use a new directory, and do not open the machine yourself'
+        : `belongs to another node (store ${storeId}, expected ${this.#owner.storeId}). Use this node's own state directory`
+    throw new IdentityMismatchError(`state machine "${this.name}"`, `${directory.absolute} ${detail}`)
+  }
+
+  async #close(): Promise<void> {
+    await this.#opening?.catch(() => undefined)
+    this.#markClosed()
+    await this.#mutex.idle()
+    await this.#backend.close()
+  }
+
+  get #eventContext(): Omit<CloseEvent, 'hasFailed'> {
+    const { absolute, fileSystem } = this.#backend.directory
+    return { log: this.name, store: 'state', readFreeBytes: freeBytesReader(absolute, fileSystem) }
+  }
+
+  #markClosed(): void {
+    const { state } = this
+    const { hasFailed } = this.#writer
+    this.#lifecycle.transitionTo('closed')
+    this.#releaseHolds.abort()
+    this.#cancelCollection?.()
+    this.#cancelCollection = undefined
+    this.#watchers.invalidate()
+    for (const pin of this.#pins) pin.release()
+    if (state !== 'created' && state !== 'closed')
+      notify(() => this.#settings.observer.onClose?.({ ...this.#eventContext, hasFailed }))
+  }
+
+  #pinImage(encode: typeof encodeState): StateSnapshot {
+    const lifecycle = this.#lifecycle
+    const pin = this.#reporting(() => this.#backend.pin())
+    this.#pins.add(pin)
+    const iterate = (): AsyncIterator<Uint8Array> =>
+      this.#reportingErrors(whileOpen(lifecycle, 'read a snapshot', encode(this.name, pin)))
+    const release = (): void => {
+      this.#pins.delete(pin)
+      pin.release()
+    }
+    return {
+      at: this.#backend.applied,
+      data: { [Symbol.asyncIterator]: iterate },
+      isRepeatable: true,
+      release,
+    }
+  }
+
+  async *#reportingErrors(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array, void, undefined> {
+    try {
+      yield* chunks
+    } catch (error) {
+      this.#reportReadError(error)
+      throw error
+    }
+  }
+
+  /** @param label The operation under which a failure is reported. */
+  #exclusive<T>(operation: string, label: string | undefined, body: () => Promise<T>): Promise<T> {
+    return this.#mutex.run(async () => {
+      this.#lifecycle.assertOpen(operation)
+      try {
+        return await body()
+      } catch (error) {
+        // The backend reports flushes and checkpoints, because it also runs them in the background.
+        if (label !== undefined) this.#reportFailure(label, error)
+        throw error
+      }
+    })
+  }
+
+  #whenDurable<T>(operation: string, body: () => T): Promise<T> {
+    return this.#exclusive(operation, undefined, async () => {
+      await this.#writer.guard(() => this.#backend.flush())
+      // A pin taken after the store was closed would never be released.
+      this.#lifecycle.assertOpen(operation)
+      return body()
+    })
+  }
+
+  #read<T>(operation: string, read: (state: StateBackend) => T): T {
+    this.#lifecycle.assertServing(operation)
+    return this.#reporting(() => read(this.#backend))
+  }
+
+  #reporting<T>(read: () => T): T {
+    try {
+      return read()
+    } catch (error) {
+      this.#reportReadError(error)
+      throw error
+    }
+  }
+
+  /** Ignores the errors that are the caller's fault. */
+  #reportReadError(error: unknown): void {
+    if (error instanceof CorruptionError || error instanceof ReadFailedError)
+      this.#reportFailure('read', error)
+  }
+
+  /** Notifies the observer, and in case of corruption the replica, which may otherwise never learn of it. */
+  #reportFailure(operation: string, error: unknown): void {
+    this.#writer.reportFailure(operation, error)
+    if (error instanceof CorruptionError) notify(() => this.#owner?.onCorrupt?.(error))
+  }
+
+  #stats(): StateStats {
+    const { applied, durable } = this.#backend
+    const { keys, expiringKeys, bytes } = this.#backend.counts()
+    return {
+      appliedIndex: applied.index,
+      durableIndex: durable.index,
+      keys,
+      expiringKeys,
+      usedBytes: bytes,
+      quotaBytes: applied.quotaBytes,
+      sizeBytes: this.#backend.sizeBytes(),
+      filesystemAvailBytes: this.#eventContext.readFreeBytes?.(),
+      hasFailed: this.#writer.hasFailed,
+    }
+  }
+}
+
+/** Passes `chunks` through, so that closing the store interrupts a long transfer with the usual error. */
+async function* whileOpen(
+  lifecycle: Lifecycle,
+  operation: string,
+  chunks: MachineSnapshot['data'],
+): AsyncIterable<Uint8Array> {
+  try {
+    for await (const chunk of chunks) {
+      lifecycle.assertOpen(operation)
+      yield chunk
+    }
+  } catch (error) {
+    lifecycle.assertOpen(operation)
+    throw error
+  }
+}
+
+/**
+ * Builds a state from a canonical stream. The result is complete and durable, but the current state
+ * stays active until the builder is published. See `KeyValueStore.restore` for errors.
+ */
+async function buildState(
+  backend: StateBackend,
+  data: AsyncIterable<Uint8Array>,
+  at: StatePosition,
+): Promise<StateBuilder> {
+  let builder: StateBuilder | undefined
+  try {
+    builder = await backend.build()
+    const applied = await readState(backend.name, data, builder)
+    checkSamePosition(applied, at)
+    await builder.finish(applied)
+    return builder
+  } catch (cause) {
+    await builder?.discard()
+    if (cause instanceof CorruptionError) throw invalidImageError('corrupt', messageOf(cause), { cause })
+    throw toRecoverableError({ log: backend.name, operation: 'restore' }, cause)
+  }
+}
+
+/** Builds a durable empty state, without publishing it. */
+async function buildEmptyState(backend: StateBackend): Promise<StateBuilder> {
+  const builder = await backend.build()
+  try {
+    await builder.finish(initialAppliedState)
+    return builder
+  } catch (error) {
+    await builder.discard()
+    throw error
+  }
+}
+
+function checkSamePosition(found: AppliedState, expected: StatePosition): void {
+  const field = positionFields.find((name) => found[name] !== expected[name])
+  if (field)
+    throw invalidImageError('mismatch', `it has ${field} ${found[field]}, expected ${expected[field]}`)
+}

@@ -1,0 +1,67 @@
+/** Options shared by all key-value store backends. */
+import type { FailpointRegistry } from '../../../../failpoints/index.ts'
+import {
+  checkBoolean,
+  checkIndex,
+  resolveFailpoints,
+  type StoreObserver,
+  silentObserver,
+} from '../../../base/index.ts'
+
+/** Options that both key-value backends accept. */
+export interface StateMachineOptions {
+  /** Name used in errors, events and metrics. Default: the absolute directory. */
+  readonly name?: string | undefined
+  /**
+   * Whether to create the state if it does not exist. Default: true under a replica, which rebuilds a missing
+   * state or refuses to start, and otherwise false.
+   */
+  readonly create?: boolean | undefined
+  /**
+   * Whether to open without an owner lock on hosts that do not support one. The caller must then guarantee
+   * exclusive access. Default: false.
+   */
+  readonly allowUnlocked?: boolean | undefined
+  /**
+   * Whether commands proposed or executed here may set TTLs. Committed commands always take effect, so
+   * members with different settings cannot diverge. Default: true.
+   */
+  readonly isTtlEnabled?: boolean | undefined
+  /**
+   * Number of expired keys to garbage-collect per batch, in addition to one per command, and per step of
+   * background collection. 0 leaves all of them to `collectExpired`. Default: 64.
+   */
+  readonly collectPerApply?: number | undefined
+  readonly failpoints?: FailpointRegistry | undefined
+  readonly observer?: StoreObserver | undefined
+}
+
+export const stateMachineOptionNames = [
+  'name',
+  'create',
+  'allowUnlocked',
+  'isTtlEnabled',
+  'collectPerApply',
+  'failpoints',
+  'observer',
+] as const
+
+/** Validated options with defaults applied. */
+export interface StateMachineSettings {
+  readonly create: boolean | undefined
+  readonly allowUnlocked: boolean
+  readonly isTtlEnabled: boolean
+  readonly collectPerApply: number
+  readonly failpoints: FailpointRegistry
+  readonly observer: StoreObserver
+}
+
+/** @throws {InvalidArgumentError} If an option is out of range. */
+export function resolveStateMachineOptions(options: StateMachineOptions): StateMachineSettings {
+  const { create, isTtlEnabled = true, collectPerApply = 64 } = options
+  const { allowUnlocked = false, observer = silentObserver } = options
+  checkBoolean('isTtlEnabled', isTtlEnabled)
+  checkIndex('collectPerApply', collectPerApply)
+  const failpoints = resolveFailpoints(options.failpoints)
+  return { create, allowUnlocked, isTtlEnabled, collectPerApply, failpoints, observer }
+}

@@ -1,0 +1,115 @@
+/** Point reads and range scans. They skip expired rows and return bytes that the caller owns. */
+import { isUint8Array } from 'node:util/types'
+import { checkBoolean, checkOptions, formatValue, InvalidArgumentError } from '../../../base/index.ts'
+import type { RowRange, StateReader } from '../backend.ts'
+import { maxKeyBytes } from '../commands/limits.ts'
+import { isVisible, keyAfter, type Row } from '../commands/values.ts'
+import type { GetMultiResult, ReadValue, ScanOptions, ScanResult } from '../types.ts'
+
+const defaultPageBytes = 4 * 1024 * 1024
+const rowsPerRead = 1024
+const bytesPerRead = 1024 * 1024
+
+/** @throws {InvalidArgumentError} If `key` is not a Uint8Array. */
+export function checkKey(argument: string, key: unknown): asserts key is Uint8Array {
+  if (isUint8Array(key)) return
+  throw new InvalidArgumentError(argument, `Invalid ${argument} ${formatValue(key)}: expected a Uint8Array`)
+}
+
+/** @throws {InvalidArgumentError} If `limit` is not a positive safe integer. */
+export function checkLimit(limit: unknown, argument = 'limit'): asserts limit is number {
+  if (Number.isSafeInteger(limit) && (limit as number) >= 1) return
+  throw new InvalidArgumentError(
+    argument,
+    `Invalid ${argument} ${formatValue(limit)}: expected a positive integer`,
+  )
+}
+
+export function readValue(state: StateReader, key: Uint8Array): ReadValue | undefined {
+  checkKey('key', key)
+  const row = storedRow(state, key)
+  return row !== undefined && isVisible(row, state.applied.time) ? toReadValue(row) : undefined
+}
+
+/** Returns the stored row, even if it has expired. Keys of invalid length never reach the backend. */
+export function storedRow(state: StateReader, key: Uint8Array): Row | undefined {
+  return key.length === 0 || key.length > maxKeyBytes ? undefined : state.row(key)
+}
+
+export function readMany(state: StateReader, keys: readonly Uint8Array[]): GetMultiResult {
+  if (!Array.isArray(keys)) {
+    throw new InvalidArgumentError(
+      'keys',
+      `Invalid keys ${formatValue(keys)}: expected an array of Uint8Arrays`,
+    )
+  }
+  return { values: Array.from(keys, (key) => readValue(state, key)), at: state.applied }
+}
+
+export function scanState(state: StateReader, options: ScanOptions): ScanResult {
+  checkOptions(options, ['limit', 'maxBytes', 'gte', 'lt', 'prefix', 'reverse'])
+  checkLimit(options.limit)
+  const { limit, maxBytes = defaultPageBytes, reverse = false } = options
+  checkLimit(maxBytes, 'maxBytes')
+  checkBoolean('reverse', reverse)
+  const items: [Uint8Array, ReadValue][] = []
+  let bytes = 0
+  let next: Uint8Array | undefined
+  for (const row of visibleRows(state, { ...toRowRange(options), reverse }, limit + 1)) {
+    bytes += row.key.length + row.value.length
+    if (items.length === limit || (bytes > maxBytes && items.length > 0)) {
+      const last = items.at(-1)?.[0] ?? row.key
+      next = reverse ? last : row.key
+      break
+    }
+    items.push([row.key, toReadValue(row)])
+  }
+  return { items, at: state.applied, ...(next === undefined ? {} : { next: new Uint8Array(next) }) }
+}
+
+/** Yields the unexpired rows in `range`. `expectedRows` limits the first read, to keep short scans cheap. */
+function* visibleRows(
+  state: StateReader,
+  range: RowRange,
+  expectedRows: number,
+): Generator<Row, void, undefined> {
+  const { time } = state.applied
+  let rest: RowRange | undefined = range
+  for (let count = Math.min(expectedRows, rowsPerRead); rest !== undefined; count = rowsPerRead) {
+    const rows: Row[] = state.rows(rest, { rows: count, bytes: bytesPerRead })
+    for (const row of rows) if (isVisible(row, time)) yield row
+    const last = rows.at(-1)
+    rest = last && (range.reverse ? { ...rest, to: last.key } : { ...rest, from: keyAfter(last.key) })
+  }
+}
+
+export function toReadValue({ value, createRevision, modRevision, expireAt }: Row): ReadValue {
+  const read = { value, createRevision, modRevision }
+  return expireAt === undefined ? read : { ...read, expireAt }
+}
+
+function toRowRange({ gte, lt, prefix }: ScanOptions): RowRange {
+  if (gte !== undefined) checkKey('gte', gte)
+  if (lt !== undefined) checkKey('lt', lt)
+  if (prefix === undefined) return { from: gte, to: lt }
+  checkKey('prefix', prefix)
+  return { from: maxKey(gte, prefix), to: minKey(lt, prefixUpperBound(prefix)) }
+}
+
+function maxKey(left: Uint8Array | undefined, right: Uint8Array): Uint8Array {
+  return left === undefined || Buffer.compare(left, right) < 0 ? right : left
+}
+
+function minKey(left: Uint8Array | undefined, right: Uint8Array | undefined): Uint8Array | undefined {
+  if (left === undefined || right === undefined) return left ?? right
+  return Buffer.compare(left, right) < 0 ? left : right
+}
+
+/** Returns the exclusive upper bound of the keys that start with `prefix`, or `undefined` if unbounded. */
+function prefixUpperBound(prefix: Uint8Array): Uint8Array | undefined {
+  const end = prefix.findLastIndex((byte) => byte !== 0xff)
+  if (end === -1) return undefined
+  const after = new Uint8Array(prefix.subarray(0, end + 1))
+  after[end] = (after[end] ?? 0) + 1
+  return after
+}

@@ -1,0 +1,154 @@
+/** The write path of a store. Its caller runs one method at a time. */
+import assert from 'node:assert/strict'
+import {
+  CorruptionError,
+  hitFailpoint,
+  markReported,
+  reasonOf,
+  reportFailure,
+  WriteFailedError,
+} from '../../../base/index.ts'
+import type { StateBackend, StateBuilder } from '../backend.ts'
+import { type BatchCommand, checkBatch } from '../commands/check-batch.ts'
+import { type ApplyResult, type BatchPlan, planBatch } from '../commands/plan-batch.ts'
+import { type ExpiryEntry, keyToString, type StatePosition } from '../commands/values.ts'
+import type { Lifecycle } from './lifecycle.ts'
+import type { StateMachineSettings } from './options.ts'
+import { findExpired } from './stored-expiries.ts'
+import type { Watchers } from './watchers.ts'
+
+const never = Number.POSITIVE_INFINITY
+
+export class StateWriter {
+  readonly #backend: StateBackend
+  readonly #settings: StateMachineSettings
+  readonly #lifecycle: Lifecycle
+  readonly #watchers: Watchers
+  /** The next expiry time, if known. It is cached because a replica asks for it after every batch. */
+  #deadline: number | undefined
+  #isInDoubt = false
+
+  constructor(
+    backend: StateBackend,
+    settings: StateMachineSettings,
+    lifecycle: Lifecycle,
+    watchers: Watchers,
+  ) {
+    this.#backend = backend
+    this.#settings = settings
+    this.#lifecycle = lifecycle
+    this.#watchers = watchers
+  }
+
+  nextDeadline(): number | undefined {
+    const range = { from: this.#backend.applied.time + 1, to: never }
+    this.#deadline ??= this.#backend.expiries(range, 1)[0]?.expireAt ?? never
+    return this.#deadline === never ? undefined : this.#deadline
+  }
+
+  async apply(commands: readonly BatchCommand[], through: StatePosition): Promise<readonly ApplyResult[]> {
+    try {
+      checkBatch(commands, through, this.#backend.applied)
+      const plan = planBatch(this.#backend, commands, through, this.#watchers.isActive)
+      await this.#write(plan)
+      return plan.results
+    } catch (error) {
+      const isCorrupt = error instanceof CorruptionError
+      this.reportFailure(isCorrupt ? 'read' : 'apply', error)
+      if (isCorrupt) this.#fail(error)
+      throw error
+    }
+  }
+
+  async collect(limit: number): Promise<Uint8Array[]> {
+    this.hitFailpoint('state.collect', 'collect')
+    const expired = findExpired(this.#backend, limit)
+    await this.guard(() => this.#backend.collect(expired))
+    return expired.map(({ key }) => key)
+  }
+
+  /** Activates a finished state, or discards it if that fails. */
+  async replace(builder: StateBuilder, operation: 'install' | 'reset'): Promise<void> {
+    try {
+      this.#lifecycle.assertOpen(operation)
+      this.hitFailpoint(`state.${operation}.publish`, operation)
+      await this.guard(() => builder.publish())
+      this.#deadline = undefined
+      this.#watchers.invalidate()
+    } finally {
+      await builder.discard()
+    }
+  }
+
+  /** Runs a backend write. An error fails the store unless it guarantees that nothing was written. */
+  async guard(write: () => void | Promise<void>): Promise<void> {
+    try {
+      await write()
+    } catch (error) {
+      if (!(error instanceof WriteFailedError) || error.inDoubt) this.#fail(error)
+      throw error
+    }
+  }
+
+  hitFailpoint(site: string, operation: string): void {
+    hitFailpoint(this.#settings.failpoints, site, { log: this.#backend.name, operation })
+  }
+
+  /** Notifies the observer. A backend that is in doubt fails every later write, which is no new failure. */
+  reportFailure(operation: string, error: unknown): void {
+    const { observer } = this.#settings
+    const isInDoubt = error instanceof WriteFailedError && error.inDoubt
+    if (isInDoubt && this.#isInDoubt) markReported(observer, error)
+    this.#isInDoubt ||= isInDoubt
+    reportFailure(observer, { log: this.#backend.name, store: 'state', operation, error })
+  }
+
+  /** Whether the store is unusable. After a background failure, it is so before any call has failed. */
+  get hasFailed(): boolean {
+    return this.#isInDoubt || this.#lifecycle.state === 'failed'
+  }
+
+  async #write(plan: BatchPlan): Promise<void> {
+    const collected = this.#findCollectable(plan)
+    this.hitFailpoint('state.apply.before', 'apply')
+    await this.guard(async () => {
+      await this.#backend.stage({ ...plan, collected })
+      assert(this.#backend.applied === plan.after, 'the backend must adopt the written position')
+      this.#hitAfterWrite()
+    })
+    this.#deadline &&= deadlineAfter(plan, this.#deadline)
+    this.#watchers.publish(plan)
+  }
+
+  /** The limit grows with the batch, so that collection keeps up with any rate of expiring writes. */
+  #findCollectable({ after, rows, results }: BatchPlan): ExpiryEntry[] {
+    const { collectPerApply } = this.#settings
+    if (collectPerApply === 0) return []
+    const expired = this.#backend.expiries({ from: 0, to: after.time + 1 }, collectPerApply + results.length)
+    return expired.filter(({ key }) => !rows.has(keyToString(key)))
+  }
+
+  #hitAfterWrite(): void {
+    try {
+      this.hitFailpoint('state.apply.after', 'apply')
+    } catch (cause) {
+      const log = this.#backend.name
+      throw new WriteFailedError({ log, operation: 'apply', reason: reasonOf(cause), inDoubt: true, cause })
+    }
+  }
+
+  #fail(error: unknown): void {
+    this.#lifecycle.fail(error)
+    this.#watchers.invalidate()
+  }
+}
+
+/** Returns the next expiry time after a batch, or `undefined` if it must be looked up again. */
+function deadlineAfter(plan: BatchPlan, deadline: number): number | undefined {
+  let next = deadline
+  for (const { before, after } of plan.rows.values()) {
+    if (before?.expireAt === deadline) return undefined
+    next = Math.min(next, after?.expireAt ?? never)
+  }
+  return next > plan.after.time ? next : undefined
+}

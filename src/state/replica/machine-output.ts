@@ -1,0 +1,79 @@
+/** Validates the values that a state machine returns. */
+import { isUint8Array } from 'node:util/types'
+import { formatValue, isThenable } from '../../base/index.ts'
+import { findFatalCause, isRecoverable, MachineSnapshotError, toMachineFailure } from './errors.ts'
+import type { MachineSnapshot, Position, StateMachine } from './state-machine.ts'
+
+/** Returns the output of `applyBatch`, or throws `TypeError` unless it holds `count` finished results. */
+export function checkBatchResults(results: readonly unknown[], count: number): readonly unknown[] {
+  if (results?.length !== count) throw new TypeError(`applyBatch must return an array of ${count} results`)
+  // Only the proposer would await a promise, so its work would overlap later batches or run on one member.
+  if (results.some(isThenable))
+    throw new TypeError('applyBatch must await each result, but it returned an array with a promise')
+  return results
+}
+
+/** Calls the machine's `snapshot`. Fails like {@link readImage}. */
+export async function takeImage(
+  machine: StateMachine<unknown, unknown>,
+  at: Position,
+): Promise<MachineSnapshot> {
+  try {
+    return await machine.snapshot(at)
+  } catch (error) {
+    throw toSnapshotFailure(at.index, error)
+  }
+}
+
+/**
+ * Yields the data of the output of `snapshot`.
+ *
+ * @throws {MachineSnapshotError} If the machine throws or yields something other than bytes.
+ * @throws {MachineFailedError} If it finds its state to be corrupt, or its disk fails.
+ */
+export async function* readImage(
+  image: MachineSnapshot,
+  index: number,
+): AsyncGenerator<Uint8Array, undefined> {
+  try {
+    const data = Object(image?.data)
+    if (!(Symbol.iterator in data || Symbol.asyncIterator in data))
+      throw new TypeError(
+        'save must return an iterable of Uint8Array chunks, or snapshot must return one as { data }, ' +
+          `but the data is ${formatValue(image?.data)}`,
+      )
+    if (image.isRepeatable && image.blocksApply)
+      throw new TypeError('a snapshot cannot have both isRepeatable and blocksApply')
+    for await (const chunk of data) {
+      if (!isUint8Array(chunk)) throw new TypeError('snapshot data must consist of Uint8Array chunks')
+      yield chunk
+    }
+  } catch (error) {
+    throw toSnapshotFailure(index, error)
+  }
+}
+
+/** Frees the output of `snapshot`. Fails like {@link readImage}. */
+export async function releaseImage(image: MachineSnapshot, index: number): Promise<void> {
+  try {
+    await image?.release?.()
+  } catch (error) {
+    throw toSnapshotFailure(index, error)
+  }
+}
+
+function toSnapshotFailure(index: number, error: unknown): unknown {
+  if (isRecoverable(error)) return error
+  return findFatalCause(error) ? toMachineFailure(index, error) : new MachineSnapshotError(index, error)
+}
+
+/** @throws {MachineFailedError} If `nextDeadline` throws or returns something other than a time. */
+export function readDeadline(machine: StateMachine<unknown, unknown>, index: number): number | undefined {
+  try {
+    const deadline = machine.nextDeadline?.() ?? undefined
+    if (deadline === undefined || (typeof deadline === 'number' && !Number.isNaN(deadline))) return deadline
+    throw new TypeError(`nextDeadline must return a number or undefined, got ${formatValue(deadline)}`)
+  } catch (error) {
+    throw toMachineFailure(index, error)
+  }
+}

@@ -1,0 +1,151 @@
+/**
+ * Locking and creation of journals. Creation is always explicit, so that a missing volume is never mistaken
+ * for an empty store.
+ */
+
+import { randomBytes } from 'node:crypto'
+import {
+  bestEffort,
+  flushDirectorySync,
+  hasStoreId,
+  makeDirectoryDurable,
+  OwnerLock,
+  openAsWriter,
+  type Path,
+} from '../../base/files/index.ts'
+import { CorruptionError, LogNotFoundError } from '../../base/index.ts'
+import { flushStore } from './copied-store.ts'
+import { encodeSegmentSummary, listSegments } from './find-journal.ts'
+import { recordBytes, recordHeaderBytes, sealRecord, wrapSegment } from './record.ts'
+import { defaultReserveBytes, Reserve } from './reserve.ts'
+import { identifyJournal } from './salvage.ts'
+import { allocateFileSync, isTemporaryName } from './segment-file.ts'
+import {
+  encodeSegmentHeader,
+  type JournalKind,
+  journalIdBytes,
+  type SegmentHeader,
+  segmentHeaderBytes,
+  segmentName,
+  segmentSeed,
+} from './segment-header.ts'
+import { defaultSegmentBytes } from './segment-size.ts'
+
+interface ClaimOptions {
+  /** The store's name in errors. */
+  readonly log: string
+  readonly kind: JournalKind
+  /** Whether to create the journal if it does not exist. */
+  readonly create: boolean
+  readonly allowUnlocked?: boolean | undefined
+  readonly segmentBytes: number | undefined
+  /** Returns the body of the segment summary for an empty store. */
+  readonly segmentSummary: () => Uint8Array
+}
+
+/**
+ * Locks the directory, deletes leftover temporary files, flushes the rest, and creates the journal if requested. The caller
+ * releases the returned lock. See {@link OwnerLock.acquire} for locking errors.
+ *
+ * @throws {LogNotFoundError} If there is no journal and `create` is false.
+ * @throws {CorruptionError} If a journal was created here but all its segments are missing.
+ */
+export function claimJournal(directory: Path, options: ClaimOptions): OwnerLock {
+  const { create, allowUnlocked } = options
+  if (create) makeDirectoryDurable(directory)
+  else assertJournalExists(directory, options)
+  const lock = OwnerLock.acquire(directory, { allowUnlocked })
+  try {
+    assertNoWriter(directory)
+    for (const name of directory.names().filter(isTemporaryName))
+      bestEffort(() => directory.join(name).unlink())
+    flushStore(lock)
+    if (create) {
+      assertJournalExists(directory, options, create)
+      if (listSegments(directory).length === 0) createFirstSegment(directory, options)
+    }
+    return lock
+  } catch (error) {
+    lock.release()
+    throw error
+  }
+}
+
+/**
+ * Checks that `directory` holds a journal of the given kind.
+ *
+ * @param allowMissing Also accept a directory that has never held a store.
+ * @throws {LogNotFoundError} If there is no journal, or the directory holds another kind of store.
+ * @throws {CorruptionError} If a journal was created here but all its segments are missing.
+ */
+export function assertJournalExists(
+  directory: Path,
+  { log, kind }: Pick<ClaimOptions, 'log' | 'kind'>,
+  allowMissing = false,
+): void {
+  if (listSegments(directory).length > 0) {
+    const found = identifyJournal(directory)?.kind ?? kind
+    if (found === kind) return
+    throw new LogNotFoundError(
+      log,
+      `No ${kind} found in ${directory}: the directory holds a ${found}. Check the path`,
+    )
+  }
+  const isLmdb = directory.join('data.mdb').exists()
+  if (!isLmdb && hasStoreId(directory)) {
+    throw new CorruptionError(
+      { log },
+      `a store was created in ${directory}, but all of its segments are missing`,
+    )
+  }
+  if (allowMissing && !isLmdb) return
+  const advice = isLmdb
+    ? 'the directory holds an LMDB file. Open it with `openLmdbLog` from `holdfast/lmdb`'
+    : 'check that the volume is mounted. On the first start, create the store with `holdfast init` or `create: true`'
+  throw new LogNotFoundError(log, `No log found in ${directory}: ${advice}`)
+}
+
+/**
+ * Finds an owner whose lock file was deleted or replaced. It locks each segment before it unlocks the previous
+ * one, so a search in the same order cannot miss it.
+ * @throws {LogLockedError} If there is one.
+ */
+function assertNoWriter(directory: Path): void {
+  for (let checked = 0; ; ) {
+    const sequences = listSegments(directory).filter((sequence) => sequence > checked)
+    if (sequences.length === 0) return
+    for (const sequence of sequences) {
+      // A segment that cannot be opened has just been removed, or recovery will report it.
+      bestEffort(() => openAsWriter(directory.join(segmentName(sequence)), 'write').closeSync())
+      checked = sequence
+    }
+  }
+}
+
+function createFirstSegment(directory: Path, { kind, segmentBytes, segmentSummary }: ClaimOptions): void {
+  // The reserve comes first, so that no journal ever exists without one.
+  const reserve = new Reserve(directory, defaultReserveBytes(directory, segmentBytes))
+  reserve.replenish()
+  const fileBytes = segmentBytes ?? defaultSegmentBytes(directory, 1)
+  const identity = { journalId: randomBytes(journalIdBytes), sequence: 1 }
+  const body = encodeSegmentSummary({ sealed: new Map(), body: segmentSummary() })
+  createSegment(directory, { ...identity, kind, fileBytes, reserveBytes: reserve.fileBytes }, body)
+}
+
+/** Creates a segment atomically: the file is renamed into place once its content is durable. */
+function createSegment(directory: Path, header: SegmentHeader, body: Uint8Array): void {
+  const used = segmentHeaderBytes + recordBytes(body.length)
+  const fileBytes = Math.max(header.fileBytes, 2 * used)
+  const segment = wrapSegment(Buffer.alloc(used), segmentSeed(header))
+  encodeSegmentHeader(segment.bytes, { ...header, fileBytes })
+  segment.bytes.set(body, segmentHeaderBytes + recordHeaderBytes)
+  sealRecord(segment, {
+    offset: segmentHeaderBytes,
+    bodyBytes: body.length,
+    durableBefore: 0,
+    role: 'last',
+    startsCommit: true,
+  })
+  allocateFileSync(directory.join(segmentName(header.sequence)), fileBytes, segment.bytes)
+  flushDirectorySync(directory)
+}

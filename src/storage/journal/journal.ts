@@ -1,0 +1,837 @@
+/**
+ * A write-ahead log of commits in preallocated segment files. A commit costs one durable write.
+ *
+ * Invariants:
+ * - Segments are written in order, so a crash can tear only the end of the journal.
+ * - Each segment starts with a summary of the older ones, so recovery replays only the last.
+ * - A segment is deleted or recycled only after the commit that made it obsolete is durable.
+ * - After a failed flush, nothing more is written or acknowledged.
+ *
+ * Assumes that a completed `O_DSYNC` write is durable, and that a torn write changes no byte outside its
+ * range, and none that already has the value being written.
+ */
+import assert from 'node:assert/strict'
+import { MessageChannel, type MessagePort } from 'node:worker_threads'
+import { cannotHoldError, type FailpointRegistry } from '../../../failpoints/index.ts'
+import {
+  bestEffort,
+  type Clock,
+  flushDirectorySync,
+  type OwnerLock,
+  type Path,
+  writeFullySync,
+} from '../../base/files/index.ts'
+import { type Durability, hitSite, holdAtSite, InvalidArgumentError, nextTurn } from '../../base/index.ts'
+import { claimPreallocatedFiles } from './copied-store.ts'
+import { DurableEndRecorder } from './durable-end.ts'
+import { encodeSegmentSummary, type FoundJournal, type SealedSegment } from './find-journal.ts'
+import { readSegmentRange } from './read-segment.ts'
+import {
+  eraseRecords,
+  type RecordRole,
+  recordBytes,
+  recordHeaderBytes,
+  type SegmentBytes,
+  sealRecord,
+  wrapSegment,
+} from './record.ts'
+import { defaultReserveBytes, type WritePriority } from './reserve.ts'
+import { SegmentAllocator, type SegmentRequest, tryTo } from './segment-allocator.ts'
+import { roundUpToPage, SegmentFile } from './segment-file.ts'
+import {
+  encodeIdentity,
+  encodeSegmentHeader,
+  type JournalKind,
+  segmentCorruption,
+  segmentHeaderBytes,
+  segmentName,
+  segmentSeed,
+} from './segment-header.ts'
+import {
+  defaultSegmentBytes,
+  maxCommitBytes,
+  maxReserveBytes,
+  segmentBytesForCommits,
+} from './segment-size.ts'
+
+let closedPort: MessagePort | undefined
+
+/**
+ * Returns the memory of `buffer` to the system, and leaves every view of it empty. Dropping the references
+ * would not do, because an idle process may never collect its garbage.
+ *
+ * @param buffer A buffer with memory of its own, as from `Buffer.allocUnsafeSlow`.
+ */
+function freeBuffer(buffer: Buffer | undefined): void {
+  if (buffer === undefined || buffer.length === 0) return
+  // `ArrayBuffer#transfer` needs Node 21. A closed port takes over what is sent to it, and discards it.
+  if (closedPort === undefined) {
+    closedPort = new MessageChannel().port1
+    closedPort.close()
+  }
+  closedPort.postMessage(undefined, [buffer.buffer as ArrayBuffer])
+}
+
+/** The commits that share one flush (group commit). */
+class Batch {
+  /** Callbacks to run once the batch is durable. */
+  readonly onDurable: (() => void)[] = []
+  /** See `Journal.trackIndex`. */
+  lowestPendingIndex: number = Number.POSITIVE_INFINITY
+  /** The time of the first call to {@link wait}, until the batch is durable. */
+  awaitedSinceMs: number | undefined
+  #written: Promise<void> | undefined
+  #resolve: (() => void) | undefined
+  #reject: ((cause: unknown) => void) | undefined
+
+  /** Creates the promise lazily, so that a failure without waiters is not an unhandled rejection. */
+  wait(nowMs: number): Promise<void> {
+    this.awaitedSinceMs ??= nowMs
+    this.#written ??= new Promise((resolve, reject) => {
+      this.#resolve = resolve
+      this.#reject = reject
+    })
+    return this.#written
+  }
+
+  /** Idempotent. */
+  succeed(): void {
+    this.awaitedSinceMs = undefined
+    this.lowestPendingIndex = Number.POSITIVE_INFINITY
+    this.#resolve?.()
+    if (this.onDurable.length > 0) for (const callback of this.onDurable.splice(0)) callback()
+  }
+
+  fail(cause: unknown): void {
+    this.#reject?.(cause)
+  }
+}
+
+/** The names of the failpoints, which differ for each kind of store. */
+type JournalSites = Readonly<Record<'write' | 'flush' | 'nextSegment' | 'removeSegment', string>>
+
+interface JournalOptions {
+  readonly directory: Path
+  /** The store's name in errors. */
+  readonly log: string
+  readonly kind: JournalKind
+  /** Released when the journal is closed. */
+  readonly lock: OwnerLock
+  /** The segments that hold live records. Other sealed segments are deleted. */
+  readonly needed: ReadonlySet<number>
+  /** Whether a needed segment may be missing. Reading it then throws `CorruptionError`. Default: false. */
+  readonly allowMissingSegments?: boolean | undefined
+  readonly segmentBytes: number | undefined
+  /** Returns the store's summary of all earlier records, for the start of a new segment. */
+  readonly segmentSummary: () => Uint8Array
+  /** Called before an idle journal frees its buffers. The store must let go of the results of `read`. */
+  readonly onIdle?: () => void
+  readonly failpoints: FailpointRegistry | undefined
+  readonly sites: JournalSites
+}
+
+/** I/O that must complete before the records that follow it are written. */
+interface Prerequisite {
+  /** The disk space that it needs. */
+  readonly bytes: number
+  run(): Promise<void>
+  /** Completes the work, whether or not {@link run} is in progress. */
+  runSync(): void
+}
+
+interface SpaceRequest {
+  /** The total size of the commit's records. See {@link recordBytes}. */
+  readonly bytes: number
+  readonly priority: WritePriority
+  /** The minimum {@link Journal.reserveBytes} required after this commit. Default: 0. */
+  readonly reserveBytes?: number
+  /**
+   * Determines how the commit gets the new files that it needs:
+   * - `blocking` (the default): at once, so that a failure rejects the commit and leaves the journal usable.
+   * - `background`: during the next flush, off the event loop. A failure then poisons the journal, so the
+   *   journal allocates at once instead whenever the disk may be too full.
+   */
+  readonly durability?: Durability
+}
+
+/** The tail, or an earlier segment that is not sealed yet. */
+interface OpenSegment {
+  readonly sequence: number
+  /** Absent until the file has been allocated. */
+  file: SegmentFile | undefined
+  readonly fileBytes: number
+  /** In-memory copy of the file, valid in `[imageFrom, end)`. Empty while the journal is idle. */
+  image: SegmentBytes
+  imageFrom: number
+  end: number
+  durableEnd: number
+  isObsolete?: true
+}
+
+/**
+ * Interval between checks that the segment file still exists. Checking on every commit costs 10%, because an
+ * fstat makes Linux persist the timestamps with the next write.
+ */
+const linkCheckIntervalMs = 100
+
+/** Space kept in every segment for the close marker and the seal. */
+const trailerBytes = 2 * recordHeaderBytes
+
+/** The limit on spare segments, unless the journal has more live ones. */
+const minSpareLimit = 32
+
+/** A journal frees its buffers after one such interval without a commit. */
+const idleCheckMs = 2000
+/** Spare segments cost more to replace than buffers, so they outlast this many intervals. */
+const idleChecksForSpares = 15
+
+export class Journal {
+  readonly #options: JournalOptions
+  readonly #clock: Clock
+  readonly #journalId: Buffer
+  readonly #allocator: SegmentAllocator
+  readonly #durableEnd: DurableEndRecorder
+  /** The live segments before the tail. */
+  readonly #sealed = new Map<number, SealedSegment>()
+  /** The sealed segments that had no file when the journal was opened. */
+  readonly #missing: readonly number[]
+  /** The segments with open files, in order, ending with the tail. */
+  readonly #open: OpenSegment[]
+  #tail: OpenSegment
+  #summaryBytes: number
+  /** The largest commit that has started a segment since the journal was opened. */
+  #largestCommitBytes = 0
+  /** Reused for the next image, because allocating megabytes triggers garbage collection pauses. */
+  #spareBuffer: Buffer | undefined
+  readonly #prerequisites: Prerequisite[] = []
+  #waiting = new Batch()
+  #inFlight: Batch | undefined
+  /** Whether a failpoint holds the batch in flight, which then has no I/O in progress. */
+  #isHeld = false
+  readonly #closing = new AbortController()
+  #lastWriteMs = Number.POSITIVE_INFINITY
+  #isScheduled = false
+  #linksCheckedAtMs = Number.NEGATIVE_INFINITY
+  /** The number of idle checks since the last record was added. */
+  #idleChecks = 0
+  #cancelIdleCheck: (() => void) | undefined
+  #hasCloseMarker: boolean
+  #isInCommit = false
+  #isEnded = false
+  #hasClosedFiles = false
+  #failure: { readonly cause: unknown } | undefined
+
+  /**
+   * Resumes the journal at the end of `found`, all of which is durable on return.
+   * @throws {CorruptionError} If a needed segment is missing.
+   */
+  constructor(found: FoundJournal, options: JournalOptions) {
+    const { directory, log, kind, lock, needed, segmentBytes } = options
+    const { segment: image, sequence, end, older, journalId } = found
+    for (const [number, sealed] of found.segmentSummary.sealed)
+      if (needed.has(number)) this.#sealed.set(number, sealed)
+    this.#missing = [...needed].filter((number) => number !== sequence && !older.includes(number))
+    const [missing] = this.#missing
+    if (missing !== undefined && !options.allowMissingSegments)
+      throw segmentCorruption(log, missing, 'is missing')
+    stabilizeTail(directory, found)
+    this.#options = options
+    this.#clock = directory.fileSystem.clock
+    this.#journalId = journalId
+    this.#summaryBytes = found.segmentSummary.end
+    this.#hasCloseMarker = found.durableBefore + recordHeaderBytes === end
+    const file = new SegmentFile(directory.join(segmentName(sequence)))
+    this.#tail = { sequence, file, fileBytes: image.bytes.length, image, imageFrom: 0, end, durableEnd: end }
+    this.#open = [this.#tail]
+    try {
+      this.#allocator = new SegmentAllocator({
+        directory,
+        sequence,
+        reserveBytes: found.reserveBytes ?? defaultReserveBytes(directory, segmentBytes),
+        // Grow with the summary, or a large one would leave room for only one commit per segment.
+        fileBytes: () =>
+          Math.max(
+            segmentBytes ??
+              Math.max(
+                defaultSegmentBytes(directory, this.sequence + 1, this.usedBytes),
+                segmentBytesForCommits(directory, this.#largestCommitBytes),
+              ),
+            roundUpToPage(3 * this.#summaryBytes),
+          ),
+        obsolete: older.filter((number) => !needed.has(number)),
+        failpoints: options.failpoints,
+        removeSite: options.sites.removeSegment,
+        onFailure: (cause) => this.fail(cause),
+      })
+      if (lock.store === undefined) {
+        // The id can also be missing from a store with data, which must open even on a full disk.
+        bestEffort(() => this.#allocator.prepareSync())
+        bestEffort(() => lock.recordStoreId(encodeIdentity({ kind, journalId })))
+      }
+    } catch (error) {
+      file.close()
+      throw error
+    }
+    this.#durableEnd = new DurableEndRecorder(lock, this.#clock)
+    this.#durableEnd.advance(sequence, end)
+    this.#scheduleIdleCheck()
+    this.#cleanUp()
+  }
+
+  /** The failure that poisoned the journal, if any. */
+  get failure(): { readonly cause: unknown } | undefined {
+    return this.#failure
+  }
+
+  /** The number of the tail segment. */
+  get sequence(): number {
+    return this.#tail.sequence
+  }
+
+  get isDurable(): boolean {
+    return this.#tail.durableEnd === this.#tail.end
+  }
+
+  get usedBytes(): number {
+    return this.#segments.reduce((sum, { end }) => sum + end, 0)
+  }
+
+  /** Total size of all files, including preallocated and spare ones. */
+  get fileBytes(): number {
+    return this.#segments.reduce((sum, { fileBytes }) => sum + fileBytes, this.#allocator.totalBytes)
+  }
+
+  /** The space available for a summary and a commit on a full disk. */
+  get reserveBytes(): number {
+    return this.#allocator.reserve.fileBytes
+  }
+
+  /**
+   * Ensures that a commit fits into the tail, rotating if necessary.
+   * @throws {InvalidArgumentError} If recovery could not read the resulting segment.
+   * @throws A system error. The journal is unchanged, unless {@link failure} is set.
+   */
+  reserveSpace({ bytes, priority, reserveBytes = 0, durability = 'blocking' }: SpaceRequest): void {
+    this.#checkSize(bytes, reserveBytes)
+    const { reserve } = this.#allocator
+    if (!reserve.admits(priority) || reserve.fileBytes < reserveBytes)
+      this.#growReserve(reserveBytes, durability)
+    if (this.#tail.fileBytes - this.#tail.end < bytes + trailerBytes)
+      this.#rotate(bytes, priority, durability)
+    if (this.#failure !== undefined) throw this.#failure.cause
+  }
+
+  /** Returns whether `bytes` more can be allocated later with little risk that the disk is full by then. */
+  hasAmpleSpace(bytes: number): boolean {
+    let promised = bytes
+    for (const prerequisite of this.#prerequisites) promised += prerequisite.bytes
+    for (const { file, fileBytes } of this.#open) if (file === undefined) promised += fileBytes
+    return this.#allocator.hasAmpleSpace(promised)
+  }
+
+  /** Makes the next flush run `prerequisite` before it writes the records added from now on. */
+  require(prerequisite: Prerequisite): void {
+    this.#prerequisites.push(prerequisite)
+  }
+
+  /**
+   * Completes the background allocations. Call it before a blocking one, which could take their space. Their
+   * commits are already visible and cannot be rejected, so a failure poisons the journal.
+   */
+  allocatePendingSync(): void {
+    try {
+      for (const prerequisite of this.#prerequisites.splice(0)) prerequisite.runSync()
+      for (const segment of this.#open) this.#fileOf(segment)
+    } catch (cause) {
+      this.fail(cause)
+      throw cause
+    }
+  }
+
+  /**
+   * Appends a record and returns its offset. `fill` must write the body into `image` at offset `at`. The
+   * record is durable after the next flush.
+   */
+  add(bodyBytes: number, role: RecordRole, fill: (image: SegmentBytes, at: number) => void): number {
+    const { end: offset, durableEnd, fileBytes } = this.#tail
+    const image = writableImage(this.#tail)
+    assert(!this.#isEnded, 'the journal is open')
+    assert(offset + recordBytes(bodyBytes) + recordHeaderBytes <= fileBytes, 'the record and a seal fit')
+    fill(image, offset + recordHeaderBytes)
+    const startsCommit = !this.#isInCommit
+    this.#tail.end = sealRecord(image, { offset, bodyBytes, durableBefore: durableEnd, role, startsCommit })
+    this.#isInCommit = role === 'part'
+    this.#hasCloseMarker = false
+    this.#idleChecks = 0
+    this.#scheduleIdleCheck()
+    return offset
+  }
+
+  /**
+   * Call it before a commit that ends in {@link flushSync}, where the same error would poison the journal.
+   * @throws {FailpointUsageError} If a failpoint could pause that flush.
+   */
+  assertCanBlock(): void {
+    const { failpoints, sites } = this.#options
+    if (failpoints === undefined || failpoints.armedCount === 0 || this.#closing.signal.aborted) return
+    for (const site of [sites.write, sites.flush])
+      if (failpoints.mayPerform(site, 'pause')) throw cannotHoldError(site, 'call')
+  }
+
+  /** Releases a write that a failpoint holds, and lets no later one be held. */
+  releaseHolds(): void {
+    this.#closing.abort()
+  }
+
+  /** Makes all records durable. It cannot wait for a write in flight, so it writes those same bytes again. */
+  flushSync(): void {
+    if (this.#failure !== undefined) throw this.#failure.cause
+    try {
+      this.#checkLinks()
+      this.allocatePendingSync()
+      this.#hitBlocking(this.#options.sites.write)
+      for (const segment of this.#open) {
+        const { image, durableEnd, end } = segment
+        if (durableEnd < end) this.#fileOf(segment).writeSync(image.bytes, durableEnd, end)
+        if (segment === this.#tail) this.#hitBlocking(this.#options.sites.flush)
+        this.#markDurable(segment, end)
+      }
+    } catch (cause) {
+      this.fail(cause)
+      throw cause
+    }
+    this.#inFlight?.succeed()
+    this.#acknowledge(this.#takeWaiting())
+  }
+
+  /** Resolves when all records added so far are durable. Concurrent callers share one write. */
+  flush(): Promise<void> {
+    if (this.isDurable) return Promise.resolve()
+    if (this.#failure !== undefined) return Promise.reject(this.#failure.cause)
+    const written = this.#waiting.wait(this.#clock.now())
+    if (this.#inFlight !== undefined) return written
+    // Collect the commits of this tick, unless that takes longer than a write.
+    if (this.longestWaitMs > this.#lastWriteMs) void this.#writeBatches()
+    else if (!this.#isScheduled) {
+      this.#isScheduled = true
+      void nextTurn().then(() => {
+        this.#isScheduled = false
+        void this.#writeBatches()
+      })
+    }
+    return written
+  }
+
+  /** Resolves when the background allocation of the next segment has finished. */
+  nextReady(): Promise<void> {
+    return this.#allocator.prepared()
+  }
+
+  /** Disposes of a sealed segment once the current commit is durable. Ignores the tail. */
+  free(sequence: number): void {
+    if (this.#sealed.delete(sequence) && !this.#missing.includes(sequence))
+      this.whenDurable(() => this.#retire(sequence))
+  }
+
+  /** Age of the oldest pending {@link flush}, or 0. */
+  get longestWaitMs(): number {
+    const awaitedSinceMs = this.#inFlight?.awaitedSinceMs ?? this.#waiting.awaitedSinceMs
+    return awaitedSinceMs === undefined ? 0 : this.#clock.now() - awaitedSinceMs
+  }
+
+  /** Associates a log index with the current commit until it is durable. */
+  trackIndex(index: number): void {
+    if (index < this.#waiting.lowestPendingIndex) this.#waiting.lowestPendingIndex = index
+  }
+
+  /** The lowest tracked index among the commits that are not durable yet, or `Infinity`. */
+  get lowestPendingIndex(): number {
+    return Math.min(
+      this.#waiting.lowestPendingIndex,
+      this.#inFlight?.lowestPendingIndex ?? Number.POSITIVE_INFINITY,
+    )
+  }
+
+  whenDurable(callback: () => void): void {
+    this.#waiting.onDurable.push(callback)
+  }
+
+  /**
+   * Returns at least `[from, to)` of a segment, unless it ends earlier. Valid until the next rotation, or until
+   * the journal is idle.
+   */
+  read(sequence: number, from: number, to: number): SegmentBytes {
+    const { directory, log } = this.#options
+    if (this.#missing.includes(sequence)) throw segmentCorruption(log, sequence, 'is missing')
+    const open = this.#open.find((segment) => segment.sequence === sequence)
+    if (open !== undefined && from >= open.imageFrom) return open.image
+    const storedTo = Math.min(to, open?.imageFrom ?? to)
+    const stored = readSegmentRange(directory, { journalId: this.#journalId, sequence, from, to: storedTo })
+    if (open === undefined || storedTo === to) return stored
+    // The records that were added after an idle period may not be in the file yet.
+    const recent = open.image.bytes.subarray(storedTo, Math.min(to, open.end))
+    return wrapSegment(Buffer.concat([stored.bytes, recent]), stored.seed, from)
+  }
+
+  /** Returns the offset after the last commit of a live segment. */
+  endOf(sequence: number): number {
+    const segment = sequence === this.#tail.sequence ? this.#tail : this.#sealed.get(sequence)
+    assert(segment !== undefined, 'the segment is live')
+    return segment.end
+  }
+
+  /** Flushes, then appends an empty record that proves to recovery that all earlier ones were durable. */
+  close(): void {
+    this.releaseHolds()
+    try {
+      if (!this.isDurable) this.flushSync()
+      if (!this.#hasCloseMarker) {
+        this.add(0, 'last', () => undefined)
+        this.flushSync()
+      }
+      this.#options.lock.recordDurableEndSync([this.#tail.sequence, this.#tail.end])
+      this.#allocator.giveUpSpares()
+      this.#allocator.reclaim()
+    } finally {
+      this.#end()
+    }
+  }
+
+  /** Closes the files as SIGKILL would. */
+  simulateCrash(): void {
+    this.releaseHolds()
+    if (this.#isHeld) this.fail(new Error('the journal was closed while a failpoint held its write'))
+    // A write in flight cannot be cancelled. Complete it, so that it cannot overwrite the next owner's
+    // records.
+    else if (this.#inFlight !== undefined && !this.#isEnded)
+      tryTo(
+        () => this.flushSync(),
+        (bug) => this.fail(bug),
+      )
+    this.#end()
+  }
+
+  /** Poisons the journal and rejects all pending flushes. */
+  fail(cause: unknown): void {
+    this.#failure ??= { cause }
+    this.#allocator.giveUpSpares()
+    this.#inFlight?.fail(cause)
+    this.#takeWaiting().fail(cause)
+  }
+
+  get #segments(): readonly SealedSegment[] {
+    return [...this.#sealed.values(), this.#tail]
+  }
+
+  get #isWritable(): boolean {
+    return !this.#isEnded && this.#failure === undefined
+  }
+
+  #checkSize(bytes: number, reserveBytes: number): void {
+    const { log } = this.#options
+    if (bytes > maxCommitBytes)
+      throw new InvalidArgumentError(
+        'ops',
+        `Cannot write ${bytes} bytes to "${log}" in one commit: expected at most ${maxCommitBytes}. Split the commit`,
+      )
+    if (reserveBytes > maxReserveBytes)
+      throw new InvalidArgumentError(
+        'ops',
+        `Cannot write to "${log}": its metadata and list of segments would exceed ${maxReserveBytes / 2} bytes. ` +
+          'Delete metadata keys, or trim the log',
+      )
+  }
+
+  #growReserve(minBytes: number, durability: Durability): void {
+    const { reserve } = this.#allocator
+    const bytes = reserve.bytesToEnlarge(minBytes)
+    if (durability === 'background' && this.hasAmpleSpace(bytes)) {
+      this.require({
+        bytes,
+        run: () => reserve.enlarge(minBytes, () => this.#isWritable),
+        runSync: () => reserve.replenish(minBytes),
+      })
+      return
+    }
+    this.allocatePendingSync()
+    this.#allocator.reclaim()
+    reserve.replenish(minBytes)
+  }
+
+  /** Returns the file and size of the next segment. In the background, the next flush opens the file. */
+  #nextFile(request: SegmentRequest, durability: Durability): Pick<OpenSegment, 'file' | 'fileBytes'> {
+    const allocator = this.#allocator
+    const fileBytes = allocator.plannedBytes(request.preferredBytes)
+    const isReady = this.#tail.file !== undefined && allocator.isReady(fileBytes)
+    if (durability === 'background' && isReady) return allocator.take(request)
+    // A failure in the background cannot fall back to the reserve, so a vote needs more evidence than statfs.
+    const isSafe = request.priority !== 'essential' || allocator.isLikelyAvailable(fileBytes)
+    if (durability === 'background' && isSafe && this.hasAmpleSpace(fileBytes))
+      return { file: undefined, fileBytes }
+    this.allocatePendingSync()
+    return allocator.take(request)
+  }
+
+  #fileOf(segment: OpenSegment): SegmentFile {
+    segment.file ??= this.#allocator.takeExactly(segment.sequence, segment.fileBytes)
+    return segment.file
+  }
+
+  #rotate(bytes: number, priority: WritePriority, durability: Durability): void {
+    hitSite(this.#options.failpoints, this.#options.sites.nextSegment)
+    // Without a reserve file, recovery learns the reserve's size from the tail's header.
+    if (this.#allocator.reserve.isAlmostEmpty && this.#tail.durableEnd === 0) {
+      this.assertCanBlock()
+      this.flushSync()
+    }
+    const previous = { end: this.#tail.end, fileBytes: this.#tail.fileBytes }
+    const sealed = new Map([...this.#sealed, [this.sequence, previous]])
+    const segmentSummary = encodeSegmentSummary({ sealed, body: this.#options.segmentSummary() })
+    this.#summaryBytes = segmentHeaderBytes + recordBytes(segmentSummary.length)
+    const minBytes = this.#summaryBytes + bytes + trailerBytes
+    const preferredBytes = Math.max(minBytes, 2 * this.#summaryBytes)
+    const { file, fileBytes } = this.#nextFile({ minBytes, preferredBytes, priority }, durability)
+    assert(fileBytes >= minBytes, 'the new segment holds the summary and the commit')
+    this.#largestCommitBytes = Math.max(this.#largestCommitBytes, bytes)
+    const header = {
+      kind: this.#options.kind,
+      journalId: this.#journalId,
+      sequence: this.sequence + 1,
+      reserveBytes: this.reserveBytes,
+      fileBytes,
+    }
+    const buffer =
+      this.#spareBuffer?.length === fileBytes ? this.#spareBuffer : Buffer.allocUnsafeSlow(fileBytes)
+    this.#spareBuffer = undefined
+    encodeSegmentHeader(buffer, header)
+    this.#sealed.set(this.sequence, previous)
+    const image = wrapSegment(buffer, segmentSeed(header))
+    const { sequence } = header
+    this.#tail = { sequence, file, fileBytes, image, imageFrom: 0, end: segmentHeaderBytes, durableEnd: 0 }
+    this.#open.push(this.#tail)
+    this.add(segmentSummary.length, 'last', (_, at) => buffer.set(segmentSummary, at))
+    if (file !== undefined) this.#allocator.prepare()
+  }
+
+  async #writeBatches(): Promise<void> {
+    if (this.#inFlight !== undefined || this.#isEnded) return
+    while (this.#waiting.awaitedSinceMs !== undefined && !this.isDurable && this.#isWritable) {
+      const batch = this.#takeWaiting()
+      const ranges = this.#open.map((segment) => ({ segment, to: segment.end }))
+      const last = this.#tail
+      this.#inFlight = batch
+      const startedAtMs = this.#clock.now()
+      try {
+        this.#checkLinks()
+        if (this.#prerequisites.length > 0) await this.#runPrerequisites()
+        const writeHold = this.#holdAt(this.#options.sites.write)
+        if (writeHold !== undefined) await writeHold
+        for (const { segment, to } of ranges) {
+          if (segment.file === undefined && this.#isWritable) await this.#allocate(segment)
+          if (segment.durableEnd < to && this.#isWritable)
+            await this.#fileOf(segment).write(segment.image.bytes, segment.durableEnd, to)
+          const flushHold = segment === last ? this.#holdAt(this.#options.sites.flush) : undefined
+          if (flushHold !== undefined) await flushHold
+          if (!this.#isWritable) break
+          this.#markDurable(segment, to)
+        }
+      } catch (cause) {
+        this.fail(cause)
+      }
+      this.#inFlight = undefined
+      this.#lastWriteMs = this.#clock.now() - startedAtMs
+      if (this.#isWritable) this.#acknowledge(batch)
+    }
+    if (this.#isEnded) this.#closeFiles()
+    // If no records were added during the last write, that write also satisfies the waiting flushes.
+    else if (this.isDurable && this.#isWritable) this.#acknowledge(this.#takeWaiting())
+  }
+
+  #hitBlocking(site: string): void {
+    const { signal } = this.#closing
+    // While closing, an injected error still counts, but the aborted signal skips a hold.
+    if (signal.aborted) void holdAtSite(this.#options.failpoints, site, signal)
+    else hitSite(this.#options.failpoints, site)
+  }
+
+  #holdAt(site: string): Promise<void> | undefined {
+    if (!this.#isWritable) return undefined
+    const hold = holdAtSite(this.#options.failpoints, site, this.#closing.signal)
+    if (hold === undefined) return undefined
+    this.#isHeld = true
+    return hold.then(() => {
+      this.#isHeld = false
+    })
+  }
+
+  /** Each stays in the list until it is complete, so that {@link allocatePendingSync} can take it over. */
+  async #runPrerequisites(): Promise<void> {
+    for (const prerequisite of [...this.#prerequisites]) {
+      if (this.#prerequisites[0] !== prerequisite || !this.#isWritable) return
+      await prerequisite.run()
+      if (this.#prerequisites[0] === prerequisite) this.#prerequisites.shift()
+    }
+  }
+
+  async #allocate(segment: OpenSegment): Promise<void> {
+    await this.#allocator.makeReady(segment.sequence, segment.fileBytes)
+    if (!this.#isWritable) return
+    this.#fileOf(segment)
+    if (segment === this.#tail) this.#allocator.prepare()
+  }
+
+  #markDurable(segment: OpenSegment, end: number): void {
+    if (end <= segment.durableEnd) return
+    const oldest = this.#open.find((open) => open.durableEnd < open.end)
+    assert(segment === oldest && end <= segment.end, 'records become durable in order')
+    segment.durableEnd = end
+    this.#durableEnd.advance(segment.sequence, end)
+  }
+
+  #checkLinks(): void {
+    const nowMs = this.#clock.now()
+    if (nowMs - this.#linksCheckedAtMs < linkCheckIntervalMs) return
+    this.#linksCheckedAtMs = nowMs
+    for (const { file } of this.#open) file?.assertLinked()
+    this.#options.lock.assertHeld()
+  }
+
+  #takeWaiting(): Batch {
+    const batch = this.#waiting
+    this.#waiting = new Batch()
+    return batch
+  }
+
+  #acknowledge(batch: Batch): void {
+    assert(this.#failure === undefined, 'nothing is acknowledged after a failed flush')
+    batch.succeed()
+    this.#cleanUp()
+  }
+
+  /** Seals finished segments and disposes of obsolete ones, but never while a write is in flight. */
+  #cleanUp(): void {
+    if (this.#inFlight !== undefined || !this.#isWritable) return
+    while ((this.#open[1]?.durableEnd ?? 0) > 0) this.#seal(this.#open.shift() as OpenSegment)
+    const maxSpares = this.#idleChecks > idleChecksForSpares ? 0 : Math.max(minSpareLimit, this.#sealed.size)
+    // One deletion per tick, so that a large purge does not block the event loop.
+    if (this.#allocator.collect(maxSpares)) void nextTurn().then(() => this.#cleanUp())
+    else this.#allocator.prepare()
+    if (this.#allocator.hasSpares) this.#scheduleIdleCheck()
+  }
+
+  /** Hands an obsolete segment to the allocator, or leaves that to {@link #seal} if its file is still open. */
+  #retire(sequence: number): void {
+    assert(sequence < this.sequence && !this.#sealed.has(sequence), 'only obsolete segments are deleted')
+    const open = this.#open.find((segment) => segment.sequence === sequence)
+    if (open === undefined) this.#allocator.retire(sequence)
+    else open.isObsolete = true
+  }
+
+  #scheduleIdleCheck(): void {
+    this.#cancelIdleCheck ??= this.#clock.setTimer(idleCheckMs, () => this.#checkIdleness())
+  }
+
+  /** Gives back the memory and the disk space that only a busy journal needs. */
+  #checkIdleness(): void {
+    this.#cancelIdleCheck = undefined
+    if (!this.#isWritable) return
+    this.#idleChecks += 1
+    // The first check after a commit ends the interval in which it was made.
+    const isIdle = this.#idleChecks > 1 && this.isDurable && this.#open.length === 1 && !this.#inFlight
+    if (isIdle) this.#freeBuffers()
+    if (this.#idleChecks > idleChecksForSpares || !this.#allocator.canAffordSpares()) {
+      this.#allocator.giveUpSpares()
+      this.#cleanUp()
+    }
+    if (!isIdle || this.#allocator.hasSpares) this.#scheduleIdleCheck()
+  }
+
+  #freeBuffers(): void {
+    const tail = this.#tail
+    this.#options.onIdle?.()
+    freeBuffer(tail.image.bytes)
+    freeBuffer(this.#spareBuffer)
+    tail.image = wrapSegment(Buffer.alloc(0), tail.image.seed)
+    tail.imageFrom = tail.end
+    this.#spareBuffer = undefined
+  }
+
+  /**
+   * Records that a durable successor exists, so that recovery notices its loss. The seal need not be durable.
+   */
+  #seal(segment: OpenSegment): void {
+    const { file, end: offset, durableEnd } = segment
+    const image = writableImage(segment)
+    assert(file !== undefined && durableEnd === offset, 'a segment is durable before it is sealed')
+    const end = sealRecord(image, {
+      offset,
+      bodyBytes: 0,
+      durableBefore: offset,
+      role: 'seal',
+      startsCommit: false,
+    })
+    file.close()
+    tryTo(
+      () =>
+        file.path.withFile('write', (buffered) =>
+          writeFullySync(buffered, image.bytes.subarray(offset, end), offset),
+        ),
+      (bug) => this.fail(bug),
+    )
+    this.#spareBuffer = image.bytes
+    if (segment.isObsolete) this.#allocator.retire(segment.sequence)
+  }
+
+  #end(): void {
+    if (this.#isEnded) return
+    this.#isEnded = true
+    this.#allocator.close()
+    this.#durableEnd.stop()
+    this.#cancelIdleCheck?.()
+    this.#takeWaiting().fail(new Error('the journal was closed without a flush'))
+    if (this.#inFlight === undefined || this.#isHeld) this.#closeFiles()
+    // After a failure the write in flight may change the file, so the lock is kept until it completes.
+    else if (this.#failure === undefined) {
+      for (const { file } of this.#open) file?.pin()
+      this.#options.lock.release()
+    }
+  }
+
+  #closeFiles(): void {
+    if (this.#hasClosedFiles) return
+    this.#hasClosedFiles = true
+    for (const { file } of this.#open) file?.close()
+    this.#options.lock.release()
+  }
+}
+
+/** Allocates the image again after an idle period. The part before `imageFrom` is never touched. */
+function writableImage(segment: OpenSegment): SegmentBytes {
+  const { image, fileBytes } = segment
+  if (image.bytes.length === 0) segment.image = wrapSegment(Buffer.allocUnsafeSlow(fileBytes), image.seed)
+  return segment.image
+}
+
+/**
+ * Makes the recovered journal durable and erases torn records. Otherwise, a later commit could end exactly
+ * where a discarded record starts, and the next recovery would accept that record.
+ *
+ * Recovery reads through the page cache. After a failed flush that cache holds clean pages that are not on
+ * disk, so the last commit must be written again: an fsync would not be enough.
+ */
+function stabilizeTail(directory: Path, found: FoundJournal): void {
+  const { journalId, sequence, segment, durableBefore, end, tornEnd, nextTornEnd } = found
+  const rewrite = (number: number, { bytes }: SegmentBytes, from: number, to: number): void =>
+    directory
+      .join(segmentName(number))
+      .withFile('write-durable', (file) => writeFullySync(file, bytes.subarray(from, to), from))
+  flushDirectorySync(directory)
+  if (tornEnd > end) eraseRecords(segment, end, tornEnd)
+  rewrite(sequence, segment, durableBefore, tornEnd)
+  if (nextTornEnd > 0) {
+    const next = wrapSegment(Buffer.alloc(nextTornEnd), segmentSeed({ journalId, sequence: sequence + 1 }))
+    eraseRecords(next, 0, nextTornEnd)
+    rewrite(sequence + 1, next, 0, nextTornEnd)
+  }
+  claimPreallocatedFiles(directory, found)
+}

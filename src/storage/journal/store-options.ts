@@ -1,0 +1,34 @@
+/** Options shared by all journal-backed stores. */
+
+import type { FileSystemOptions } from '../../base/files/index.ts'
+import { formatValue, InvalidArgumentError } from '../../base/index.ts'
+import { maxSegmentBytes } from './segment-size.ts'
+
+export interface StoreOptions extends FileSystemOptions {
+  /** Whether to create the store if it is missing. Set it only on a node's first start. Default: false. */
+  readonly create?: boolean | undefined
+  /**
+   * Size of new segment files in bytes: a multiple of 8, from 4,096 to 1 GiB. By default, sizes double from
+   * 64 KiB to 4 MiB. That limit is lower on a disk below 64 MiB, and higher in a store above 4 GiB. After a
+   * commit of 1 MiB or more, it is up to 32 MiB.
+   */
+  readonly segmentBytes?: number | undefined
+  /**
+   * Whether to open the store even if the host or file system does not support locks. The caller must then
+   * ensure that the directory has a single owner. Default: false.
+   */
+  readonly allowUnlocked?: boolean | undefined
+}
+
+const minSegmentBytes = 4096
+
+/** @throws {InvalidArgumentError} If the option is set and out of range. */
+export function checkSegmentBytes(segmentBytes: unknown): void {
+  const bytes = Number.isSafeInteger(segmentBytes) ? (segmentBytes as number) : 0
+  const isValid = bytes >= minSegmentBytes && bytes <= maxSegmentBytes && bytes % 8 === 0
+  if (segmentBytes === undefined || isValid) return
+  throw new InvalidArgumentError(
+    'segmentBytes',
+    `Invalid segmentBytes ${formatValue(segmentBytes)}: expected a multiple of 8 from ${minSegmentBytes} to ${maxSegmentBytes}`,
+  )
+}

@@ -1,0 +1,175 @@
+/**
+ * Validates a data file before LMDB maps it. LMDB opens a truncated file without error, and the first access
+ * past its end kills the process with SIGBUS. LMDB has no page checksums, so Holdfast checksums each value.
+ *
+ * The offsets match lmdb 3.5.9 on 64-bit little-endian machines (`MDB_page` and `MDB_meta` in mdb.c).
+ */
+
+import { type OpenFile, type Path, readFullySync } from '../../base/files/index.ts'
+import { CorruptionError, FormatVersionError } from '../../base/index.ts'
+
+const minPageSize = 512
+const maxPageSize = 65_536
+const magicWord = 0xbeefc0de
+const formatVersion = 2
+
+/** Offsets in any page, in a meta page, in a node of a tree, and in the record that describes a tree. */
+const page = { transaction: 8, flags: 18, nodeTableBytes: 20, nodeTable: 24 } as const
+const meta = {
+  magic: 24,
+  version: 28,
+  pageSize: 48,
+  freeTree: 48,
+  mainTree: 96,
+  lastPage: 144,
+  id: 152,
+} as const
+const node = { flags: 4, keyBytes: 6, key: 8 } as const
+const tree = { branchPages: 8, leafPages: 16, overflowPages: 24, root: 40, bytes: 48 } as const
+const flags = { branchPage: 1, overflowNode: 1, treeNode: 2 } as const
+/** The root of an empty tree. */
+const noPage = 2 ** 64
+
+/** The two meta pages of a data file, and the fields of the newer one. */
+export interface DataFile {
+  readonly pageSize: number
+  /** Number of pages up to and including the last one in use. */
+  readonly pageCount: number
+  /** ID of the last committed transaction. */
+  readonly transaction: number
+  /** The root pages of the free list, and of the root database. */
+  readonly roots: readonly [free: number, main: number]
+  readonly metaPages: Uint8Array
+}
+
+/**
+ * Validates a data file that nobody is writing. File system errors propagate unchanged.
+ *
+ * @param log The name in errors.
+ * @throws {CorruptionError} If the file is truncated, overwritten or not an LMDB file. It is unsafe to map.
+ * @throws {FormatVersionError} If the LMDB format version is unsupported.
+ */
+export function checkDataFile(path: Path, log: string = path.absolute): DataFile {
+  const dataFile = readMetaPages(path)
+  const { pageCount, pageSize, transaction, roots } = dataFile
+  path.withFile('read', (file) => {
+    const [actualBytes, expectedBytes] = [file.statSync().size, pageCount * pageSize]
+    if (actualBytes < expectedBytes && !hasEveryUsedPage(file, dataFile)) {
+      const detail = `the data file is truncated: expected at least ${expectedBytes} bytes, found ${actualBytes}`
+      throw new CorruptionError({ log, actualBytes, expectedBytes }, detail)
+    }
+    const [, main] = roots
+    if (main === noPage) return
+    // Every commit writes a new root page. Earlier ones stay in the file, and a damaged meta page can select one.
+    const writer = main < pageCount ? readU64(readPage(file, main, pageSize), page.transaction) : undefined
+    if (writer !== transaction)
+      throw new CorruptionError({ log }, `the root page ${main} is not that of transaction ${transaction}`)
+  })
+  return dataFile
+}
+
+/** Reads and validates only the meta pages, which is possible beside an owner. Throws like {@link checkDataFile}. */
+export function readMetaPages(path: Path): DataFile {
+  const dataFile = tryReadMetaPages(path) ?? tryReadMetaPages(path)
+  if (dataFile !== undefined) return dataFile
+  throw new CorruptionError(
+    { log: path.absolute },
+    'the meta pages of the data file have inconsistent transaction IDs',
+  )
+}
+
+/**
+ * Returns `undefined` if the two meta pages are inconsistent. The caller should retry, because a running
+ * owner may have rewritten them during the read.
+ */
+function tryReadMetaPages(file: Path): DataFile | undefined {
+  const path = file.absolute
+  const { header, actualBytes } = readHeader(file)
+  const pageSize = header.readUInt32LE(meta.pageSize)
+  const [first, second] = [header, header.subarray(pageSize)]
+  if (
+    pageSize < minPageSize ||
+    pageSize > maxPageSize ||
+    [first, second].some((bytes) => bytes.readUInt32LE(meta.magic) !== magicWord)
+  )
+    throw new CorruptionError(
+      { log: path, actualBytes },
+      'the data file is not an LMDB file or was overwritten',
+    )
+  const version = first.readUInt16LE(meta.version)
+  if (version !== second.readUInt16LE(meta.version) || pageSize !== second.readUInt32LE(meta.pageSize))
+    throw new CorruptionError({ log: path }, 'the meta pages of the data file have different formats')
+  if (version !== formatVersion)
+    throw new FormatVersionError(path, version, formatVersion, 'the LMDB data file')
+  const [a, b] = [readU64(first, meta.id), readU64(second, meta.id)]
+  // Commits alternate between the two pages, so their IDs must be consecutive. A corrupt ID could make LMDB
+  // silently roll back the last commit.
+  if (a + b > 0 && Math.abs(a - b) !== 1) return undefined
+  // Both IDs are 0 until the first commit. If its meta page write fails, LMDB restores the ID but not the roots.
+  const newer = a >= b ? first : second
+  return {
+    pageSize,
+    pageCount: readU64(newer, meta.lastPage) + 1,
+    transaction: Math.max(a, b),
+    roots: [readU64(newer, meta.freeTree + tree.root), readU64(newer, meta.mainTree + tree.root)],
+    metaPages: header.subarray(0, 2 * pageSize),
+  }
+}
+
+/**
+ * Walks every tree of a file that ends before its last page. That can be healthy: if a transaction outgrows the
+ * preallocated space and then frees its last pages again, LMDB never writes them.
+ */
+function hasEveryUsedPage(file: OpenFile, { pageSize, roots }: DataFile): boolean {
+  const filePages = Math.floor(file.statSync().size / pageSize)
+  const pending = [...roots]
+  for (let visited = 0, number = pending.pop(); number !== undefined; number = pending.pop()) {
+    if (number === noPage) continue
+    // A damaged tree can have a cycle.
+    if (number >= filePages || ++visited > filePages) return false
+    const bytes = readPage(file, number, pageSize)
+    for (let slot = 0; slot < bytes.readUInt16LE(page.nodeTableBytes); slot += 2) {
+      const at = page.nodeTable + bytes.readUInt16LE(page.nodeTable + slot)
+      const nodeFlags = bytes.readUInt16LE(at + node.flags)
+      const value = at + node.key + bytes.readUInt16LE(at + node.keyBytes)
+      if (bytes.readUInt16LE(page.flags) & flags.branchPage) pending.push(bytes.readUIntLE(at, 6))
+      else if (nodeFlags & flags.treeNode) pending.push(readU64(bytes, value + tree.root))
+      // A large value is stored as its first page, a transaction ID and its number of pages.
+      else if (
+        nodeFlags & flags.overflowNode &&
+        readU64(bytes, value) + readU64(bytes, value + 16) > filePages
+      )
+        return false
+    }
+  }
+  return true
+}
+
+/** Returns the pages of the database that a value of the root database describes, or 0 for any other value. */
+export function countPagesOfRecord(value: Uint8Array): number {
+  if (value.length !== tree.bytes) return 0
+  const record = Buffer.from(value)
+  return (
+    readU64(record, tree.branchPages) + readU64(record, tree.leafPages) + readU64(record, tree.overflowPages)
+  )
+}
+
+/** Pads the page with zeros, so that no offset in a damaged page is out of bounds. */
+function readPage(file: OpenFile, number: number, pageSize: number): Buffer {
+  const bytes = Buffer.alloc(3 * maxPageSize)
+  readFullySync(file, bytes.subarray(0, pageSize), number * pageSize)
+  return bytes
+}
+
+/** Reads enough bytes for two meta pages of the maximum size, padding a shorter file with zeros. */
+function readHeader(path: Path): { readonly header: Buffer; readonly actualBytes: number } {
+  return path.withFile('read', (file) => {
+    const header = Buffer.alloc(2 * maxPageSize)
+    readFullySync(file, header, 0)
+    return { header, actualBytes: file.statSync().size }
+  })
+}
+
+function readU64(bytes: Buffer, offset: number): number {
+  return Number(bytes.readBigUInt64LE(offset))
+}

@@ -1,0 +1,205 @@
+/**
+ * A named LMDB database with binary keys, sorted bytewise, and binary values. Writes are allowed only within
+ * a transaction of its {@link LmdbEnvironment}.
+ */
+import { AssertionError } from 'node:assert/strict'
+import { ClosedError, CorruptionError } from '../../base/index.ts'
+import type { NativeDatabase, NativeTransaction, NativeTree } from './native.ts'
+
+/** A half-open range of keys. */
+export interface LmdbKeyRange {
+  /** Inclusive. */
+  readonly from: Uint8Array
+  /** Exclusive. */
+  readonly to: Uint8Array
+}
+
+/** A copy of a key and its value. */
+export interface LmdbEntry {
+  readonly key: Uint8Array
+  readonly value: Uint8Array
+}
+
+interface DatabaseAccess {
+  /** The read transaction for all reads. Default: read the latest data. */
+  readonly asOf?: NativeTransaction
+  /** Called before each write with the size of what it adds. Throws to reject it. Default: reject all writes. */
+  readonly beforeWrite?: (bytes: number) => void
+}
+
+const insertOptions = { noOverwrite: true } as const
+const appendOptions = { append: true } as const
+
+/** A named database of an environment, with keys in byte order. Write to it only inside `transact`. */
+export class LmdbDatabase {
+  #handle: NativeDatabase | undefined
+  readonly #name: string
+  readonly #readOptions: { readonly transaction?: NativeTransaction }
+  readonly #beforeWrite: (bytes: number) => void
+
+  /** @internal */
+  constructor(database: NativeDatabase, { asOf, beforeWrite = rejectWrite }: DatabaseAccess = {}) {
+    this.#handle = database
+    this.#name = database.name ?? ''
+    this.#readOptions = asOf ? { transaction: asOf } : {}
+    this.#beforeWrite = beforeWrite
+  }
+
+  /**
+   * Returns the value of `key` without copying it. The result is valid until the next call into LMDB.
+   * @internal
+   */
+  peek(key: Uint8Array): Uint8Array | undefined {
+    // lmdb-js returns one large shared Buffer with an overridden `length`, which Node 24 and native code
+    // ignore.
+    const shared = this.#database.getBinaryFast(key, this.#readOptions)
+    return shared?.subarray(0, shared.length)
+  }
+
+  /** Returns a copy of the value of `key`, or `undefined` if the key does not exist. */
+  get(key: Uint8Array): Uint8Array | undefined {
+    const value = this.peek(key)
+    return value && new Uint8Array(value)
+  }
+
+  /** Sets `key` in the current write transaction. */
+  put(key: Uint8Array, value: Uint8Array): void {
+    this.#beforeWrite(key.length + value.length)
+    if (!this.#database.putSync(key, value))
+      throw new CorruptionError({ log: this.#name }, 'LMDB found no place in its tree for a key')
+  }
+
+  /**
+   * Adds one of a series of adjacent keys. Returns false and writes nothing if it exists.
+   *
+   * @param isLast Whether it must sort after all existing keys, which saves the search of the tree.
+   * @internal
+   */
+  insert(key: Uint8Array, value: Uint8Array, isLast = true): boolean {
+    this.#beforeWrite(key.length + value.length)
+    return this.#database.putSync(key, value, isLast ? appendOptions : insertOptions)
+  }
+
+  /**
+   * Queues a put or delete for {@link LmdbEnvironment.write}, which reports any failure.
+   * @internal
+   */
+  queueWrite(key: Uint8Array, value: Uint8Array | undefined): void {
+    void (value === undefined ? this.#database.remove(key) : this.#database.put(key, value))
+  }
+
+  /** Deletes a key and returns whether it existed. */
+  remove(key: Uint8Array): boolean {
+    this.#beforeWrite(0)
+    return this.#database.removeSync(key)
+  }
+
+  /** Returns the first `limit` keys of `range` in ascending order, copied or mapped through `decode`. */
+  keys(range: LmdbKeyRange, limit: number): Uint8Array[]
+  keys<T>(range: LmdbKeyRange, limit: number, decode: (key: Uint8Array) => T): T[]
+  keys(range: LmdbKeyRange, limit: number, decode: (key: Uint8Array) => unknown = copyKey): unknown[] {
+    if (limit === 0) return []
+    const bound = limit > 0xffff_ffff ? {} : { limit }
+    const keys = this.#database.getKeys({ start: range.from, end: range.to, ...bound, ...this.#readOptions })
+    return Array.from(keys, (key) => decode(key))
+  }
+
+  /** Yields copies of the keys in descending order. Finish or close the iterator in the same tick. */
+  *keysDescending(range: LmdbKeyRange): Generator<Uint8Array, void, undefined> {
+    // Without an explicit `end`, lmdb-js skips keys whose first byte is less than 5.
+    const bounds = { start: range.to, end: range.from, inclusiveEnd: true, reverse: true }
+    for (const key of this.#database.getKeys({ ...bounds, ...this.#readOptions })) {
+      if (Buffer.compare(key, range.to) < 0) yield copyKey(key)
+    }
+  }
+
+  /**
+   * Searches for the place of `start`, and yields the entries from there to the end, or in reverse those before
+   * it. They are yielded as stored, without comparing keys, so that a damaged key cannot hide its entry.
+   * @internal
+   */
+  entriesFrom(start: Uint8Array, reverse: boolean): Iterable<LmdbEntry> {
+    // Skip only the entry that the search finds. `exclusiveStart` would also skip one that it failed to find.
+    const offset = reverse && this.peek(start) !== undefined ? 1 : 0
+    // An explicit `end` keeps lmdb-js from skipping keys whose first byte is less than 5.
+    const bounds = { start, end: undefined, reverse, offset }
+    return closingOnError(this.#database.getRange({ ...bounds, ...this.#readOptions }))
+  }
+
+  /**
+   * Calls `visit` for each key of `range` in ascending order until it returns false. The value is valid
+   * only during the callback. It is `undefined` if a scanned key cannot be looked up.
+   *
+   * @returns A copy of the key at which `visit` returned false, or `undefined` at the end of the range.
+   */
+  forEach(
+    range: LmdbKeyRange,
+    visit: (key: Uint8Array, value: Uint8Array | undefined) => boolean,
+  ): Uint8Array | undefined {
+    const keys = this.#database.getKeys({ start: range.from, end: range.to, ...this.#readOptions })
+    for (const key of closingOnError(keys)) {
+      if (!visit(key, this.peek(key))) return copyKey(key)
+    }
+    return undefined
+  }
+
+  /** Returns the number of keys. */
+  count(): number {
+    return this.#database.getStats().entryCount
+  }
+
+  /**
+   * Returns the size of the database's pages.
+   * @internal
+   */
+  sizeBytes(): number {
+    const stats = this.#database.getStats()
+    return countPages(stats) * stats.pageSize
+  }
+
+  /**
+   * Deletes the database in the current transaction, and closes it.
+   * @internal
+   */
+  drop(): void {
+    this.#database.dropSync()
+    this.#handle = undefined
+  }
+
+  /**
+   * Frees the handle. Idempotent.
+   * @internal
+   */
+  close(): void {
+    void this.#handle?.close()
+    this.#handle = undefined
+  }
+
+  /** LMDB gives a freed handle to the next database, so a stale one would access that database. */
+  get #database(): NativeDatabase {
+    if (this.#handle === undefined) throw new ClosedError('store', this.#name)
+    return this.#handle
+  }
+}
+
+/** lmdb-js leaves a cursor open if moving it fails, which would keep its read transaction from ending. */
+function* closingOnError<T>(cursor: Iterable<T>): Generator<T, void, undefined> {
+  const iterator = cursor[Symbol.iterator]()
+  try {
+    for (let step = iterator.next(); step.done !== true; step = iterator.next()) yield step.value
+  } finally {
+    iterator.return?.()
+  }
+}
+
+export function countPages(tree: NativeTree): number {
+  return tree.treeBranchPageCount + tree.treeLeafPageCount + tree.overflowPages
+}
+
+function copyKey(key: Uint8Array): Uint8Array {
+  return new Uint8Array(key)
+}
+
+function rejectWrite(): never {
+  throw new AssertionError({ message: 'database writes must run inside LmdbEnvironment.transact' })
+}

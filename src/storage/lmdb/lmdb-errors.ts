@@ -1,0 +1,11 @@
+/** Recognizes the errors with which LMDB reports damage to its own page structure. */
+import { CorruptionError, classifyWriteFailure, messageOf, WriteFailedError } from '../../base/index.ts'
+
+/** Converts an LMDB error that means a corrupt data file, and returns other errors unchanged. */
+export function toCorruptionError(log: string, error: unknown): unknown {
+  const cause = error instanceof WriteFailedError ? error.cause : error
+  // lmdb-js reports an impossible length of a key or value without a code.
+  const hasInvalidLength = /^Invalid (key size|typed array length)/.test(messageOf(cause))
+  if (classifyWriteFailure(cause)?.reason !== 'corrupt' && !hasInvalidLength) return error
+  return new CorruptionError({ log }, `LMDB found an invalid page (${messageOf(cause)})`, { cause })
+}

@@ -1,0 +1,168 @@
+/**
+ * A read-only, point-in-time view of an environment, for tools. It copies the data file to the system's
+ * temporary directory, which must have enough space. A view therefore needs neither the owner lock nor write
+ * access, and never blocks the owner. The copy bypasses the page cache, so it shows what the device holds.
+ *
+ * LMDB's own reader table (`lock.mdb`) is unsuitable: it needs write access, and it identifies readers by
+ * PID, which is ambiguous across containers.
+ */
+
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join, resolve } from 'node:path'
+import { isDeepStrictEqual } from 'node:util'
+import {
+  DirectReads,
+  findOwner,
+  Path,
+  readFullySync,
+  readLockFile,
+  tryLockIfSupported,
+  writeFullySync,
+} from '../../base/files/index.ts'
+import {
+  ClosedError,
+  checkDirectory,
+  LogLockedError,
+  LogNotFoundError,
+  WriteFailedError,
+  withOpenErrors,
+} from '../../base/index.ts'
+import { checkDataFile, readMetaPages } from './data-file.ts'
+import { LmdbDatabase } from './database.ts'
+import type { Transaction } from './environment.ts'
+import { toCorruptionError } from './lmdb-errors.ts'
+import { listDatabaseNames, type NativeRoot, openNamed, openRoot } from './native.ts'
+import { dataFilePath, hasDataFile } from './prepare-files.ts'
+import { Stamps } from './stamps.ts'
+import { type EnvironmentStats, readEnvironmentStats } from './stats.ts'
+
+/** Number of attempts to obtain a consistent copy while the owner is writing. */
+const maxCopyAttempts = 20
+const copyChunkBytes = 1024 * 1024
+
+/** A read-only copy of an environment in the temporary directory. It never blocks the owner. */
+export class LmdbView {
+  readonly directory: string
+  readonly isPoisoned = false
+  readonly stamps: Stamps
+  readonly #root: NativeRoot
+  #isClosed = false
+
+  /**
+   * Copies the data file in `directory` and opens the copy.
+   *
+   * @throws {LogNotFoundError} If the directory has no Holdfast data file.
+   * @throws {LogLockedError} If the owner's writes invalidated every copy attempt.
+   * @throws {CorruptionError} If the data file is truncated or overwritten.
+   * @throws {FormatVersionError} If a newer version wrote the data file.
+   * @throws {WriteFailedError} If there is no space for the copy.
+   */
+  static open(directory: string): LmdbView {
+    checkDirectory(directory)
+    return withOpenErrors(directory, () => new LmdbView(resolve(directory)))
+  }
+
+  private constructor(directory: string) {
+    if (!hasDataFile(directory))
+      throw new LogNotFoundError(directory, `No log found in ${directory}. Check the path`)
+    this.directory = directory
+    const lock = readLockFile(new Path(directory))
+    this.#root = openCopy(directory)
+    try {
+      this.stamps = new Stamps(directory, this.#root, lock)
+    } catch (error) {
+      this.close()
+      throw toCorruptionError(directory, error)
+    }
+  }
+
+  /** Returns the names of all databases, sorted. */
+  databaseNames(): string[] {
+    return listDatabaseNames(this.#root)
+  }
+
+  /** Opens a named database, or returns `undefined` if it does not exist. */
+  openDatabase(name: string): LmdbDatabase | undefined {
+    const opened = openNamed(this.#root, name)
+    return opened && new LmdbDatabase(opened)
+  }
+
+  examine<T>(name: string, read: (database: LmdbDatabase | undefined) => T): T {
+    return read(this.openDatabase(name))
+  }
+
+  /** Throws `ClosedError` if the view is closed. */
+  assertUsable(log: string, operation: string): void {
+    if (this.#isClosed) throw new ClosedError('store', log, { operation })
+  }
+
+  /** @throws {WriteFailedError} Always, with reason `read_only`. */
+  writeSync({ log, operation }: Transaction): never {
+    const cause = new Error('the view is read-only')
+    throw new WriteFailedError({ log, operation, cause, reason: 'read_only', inDoubt: false })
+  }
+
+  stage(transaction: Transaction): never {
+    return this.writeSync(transaction)
+  }
+
+  unstage(): void {}
+
+  flushSync(): void {}
+
+  /** Returns the resource usage of the copied environment. */
+  stats(): EnvironmentStats {
+    return readEnvironmentStats(this.directory, this.#root, 0)
+  }
+
+  /** Closes the view and frees its copy. Idempotent. */
+  close(): void {
+    if (this.#isClosed) return
+    this.#isClosed = true
+    void this.#root.close()
+  }
+
+  [Symbol.dispose](): void {
+    this.close()
+  }
+}
+
+/** Opens a temporary copy and unlinks it, so that its space is freed when it is closed. */
+function openCopy(directory: string): NativeRoot {
+  const copyDirectory = mkdtempSync(join(tmpdir(), 'holdfast-'))
+  const [original, copy] = [dataFilePath(directory), dataFilePath(copyDirectory)]
+  try {
+    for (let attempt = 0; attempt < maxCopyAttempts; attempt++) {
+      if (!copyDataFile(original, copy)) continue
+      checkDataFile(new Path(copy), original)
+      return openRoot(copyDirectory, true)
+    }
+    throw new LogLockedError(directory, findOwner(new Path(directory)))
+  } finally {
+    rmSync(copyDirectory, { recursive: true })
+  }
+}
+
+/**
+ * Returns false if pages may have been reused during the copy. LMDB reuses a page two commits after freeing
+ * it, but an owner that sees the pin suspends reuse from its next transaction on.
+ */
+function copyDataFile(from: string, to: string): boolean {
+  const source = new DirectReads().of(new Path(from))
+  return source.withFile('read', (file) => {
+    const isPinned = tryLockIfSupported(file, 'shared') === true
+    const before = readLockFile(source.parent)
+    const { metaPages, transaction, pageCount, pageSize } = readMetaPages(source)
+    const size = Math.min(file.statSync().size, pageCount * pageSize)
+    const chunk = Buffer.allocUnsafeSlow(copyChunkBytes)
+    new Path(to).withFile('create', (copy) => {
+      for (let at = 0; at < size; at += chunk.length) writeFullySync(copy, readFullySync(file, chunk, at), at)
+      writeFullySync(copy, metaPages, 0)
+    })
+    const after = readLockFile(source.parent)
+    const isSameOwner = before.owner !== undefined && isDeepStrictEqual(before.owner, after.owner)
+    const isHonoured = isSameOwner && before.ignoredPins === after.ignoredPins
+    return (isPinned && isHonoured) || readMetaPages(source).transaction <= transaction + 1
+  })
+}

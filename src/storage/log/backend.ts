@@ -1,0 +1,102 @@
+/** Interface between `StoredLog` and its storage engine, which is a journal or LMDB. */
+import type { DiscardedTail, Durability } from '../../base/index.ts'
+import { type Cursor, nextIndex } from './cursor.ts'
+import type { AuditFinding, LogStats } from './log-store.ts'
+
+/** One atomic commit, with the cursor that results from it. */
+export interface LogWrites {
+  readonly cursor: Cursor
+  /** The index from which stored entries are deleted before `runs` are written. */
+  readonly truncateFrom: number
+  /** Entries to add, in ascending order and above all remaining entries. */
+  readonly runs: readonly EntryRun[]
+  /** Metadata changes. `undefined` deletes a key. */
+  readonly meta: ReadonlyMap<string, Uint8Array | undefined>
+}
+
+/** Returns the lowest index that a crash can remove or change until `writes`, which follow `before`, are durable. */
+export function firstChangedIndex(before: Cursor, { truncateFrom, runs }: LogWrites): number {
+  return Math.min(nextIndex(before), truncateFrom, runs[0]?.from ?? truncateFrom)
+}
+
+/** Consecutive entries starting at index `from`. */
+export interface EntryRun {
+  readonly from: number
+  readonly entries: readonly Uint8Array[]
+  /** Total size of the entries. */
+  readonly bytes: number
+}
+
+/** Backend statistics. Backends without asynchronous flushes omit `longestWaitMs`. */
+export type BackendStats = Pick<
+  LogStats,
+  'sizeBytes' | 'usedBytes' | 'mapSizeBytes' | 'filesystemAvailBytes' | 'openReadTransactions'
+> &
+  Partial<Pick<LogStats, 'longestWaitMs'>>
+
+export interface LogBackend {
+  /** The log's name, for errors. */
+  readonly name: string
+  readonly isPoisoned: boolean
+  /** The lowest index that a crash could remove or change, or `Infinity` if all commits are durable. */
+  readonly undurableFrom: number
+  readonly discardedTail?: DiscardedTail | undefined
+
+  /** Returns whether `meta` is certain to fit into a later commit, even if the disk is full by then. */
+  canDefer(meta: LogWrites['meta']): boolean
+
+  /** Throws `ClosedError` if the backend is closed, or `PoisonedError` if it is poisoned. */
+  assertUsable(operation: string): void
+
+  /** @throws {CorruptionError} If the stored cursor is corrupt. */
+  loadCursor(): Cursor
+
+  /** Returns a checksum-verified copy of the entry at `index`, if any. */
+  entry(index: number): Uint8Array | undefined
+
+  /**
+   * Returns the first `limit` indexes in `[from, to)` that have an entry, in ascending order.
+   * @throws {CorruptionError} If a stored key is malformed.
+   */
+  storedIndexes(from: number, to: number, limit: number): number[]
+
+  /** Returns the highest index that has an entry, if any. */
+  lastStoredIndex(): number | undefined
+
+  /** Returns a copy of the metadata value, if any. */
+  meta(key: string): Uint8Array | undefined
+
+  /** Returns all metadata keys, sorted. */
+  metaKeys(): string[]
+
+  /**
+   * Stages a commit. It is readable on return, and durable after the next flush, along with all earlier
+   * commits.
+   * @throws {WriteFailedError} If the write fails. With `inDoubt` the log is poisoned; otherwise it is
+   *   unchanged.
+   */
+  stage(writes: LogWrites, operation: string, durability: Durability): void
+
+  /**
+   * Makes all commits durable.
+   * @throws {WriteFailedError} If the flush fails. The commits are then in doubt and the log is poisoned.
+   */
+  flushSync(operation: string): void
+
+  /** Flushes like {@link flushSync}, but concurrent callers share one flush (group commit). */
+  flush(operation: string): Promise<void>
+
+  /** Releases a flush that a failpoint holds, and lets no later one be held. */
+  releaseHolds?(): void
+
+  /** Returns the audit findings that have no entry index, such as malformed keys. */
+  auditKeys(): AuditFinding[]
+
+  stats(): BackendStats
+
+  /**
+   * Closes the files and releases the lock. `close` records a clean shutdown, while `simulateCrash` leaves
+   * the files as SIGKILL would. Idempotent.
+   */
+  end(mode: 'close' | 'simulateCrash'): void
+}

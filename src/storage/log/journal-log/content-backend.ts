@@ -1,0 +1,107 @@
+/** The read-only backend of a journal-backed log. Views use it directly, and `JournalBackend` adds writes. */
+
+import { knownFreeBytes, type Path } from '../../../base/files/index.ts'
+import type { DiscardedTail, Durability } from '../../../base/index.ts'
+import { ClosedError, WriteFailedError } from '../../../base/index.ts'
+import type { BackendStats, LogBackend, LogWrites } from '../backend.ts'
+import type { Cursor } from '../cursor.ts'
+import type { AuditFinding } from '../log-store.ts'
+import type { LogContent } from './log-content.ts'
+import type { ValueFiles } from './value-files.ts'
+
+export interface ContentBackendDeps {
+  readonly name: string
+  readonly directory: Path
+  readonly content: LogContent
+  readonly values: ValueFiles
+  readonly discardedTail?: DiscardedTail | undefined
+  /** Called when the backend is closed. */
+  readonly release?: () => void
+  readonly sizes: () => { readonly fileBytes: number; readonly usedBytes: number }
+}
+
+export class ContentBackend implements LogBackend {
+  readonly name: string
+  readonly #deps: ContentBackendDeps
+  protected isEnded = false
+
+  constructor(deps: ContentBackendDeps) {
+    this.name = deps.name
+    this.#deps = deps
+  }
+
+  get isPoisoned(): boolean {
+    return false
+  }
+
+  get undurableFrom(): number {
+    return Number.POSITIVE_INFINITY
+  }
+
+  get discardedTail(): DiscardedTail | undefined {
+    return this.#deps.discardedTail
+  }
+
+  canDefer(_meta: LogWrites['meta']): boolean {
+    return false
+  }
+
+  assertUsable(operation: string): void {
+    if (this.isEnded) throw new ClosedError('store', this.name, { operation })
+  }
+
+  loadCursor(): Cursor {
+    return this.#deps.content.cursor
+  }
+
+  entry(index: number): Uint8Array | undefined {
+    return this.#deps.content.entry(index)
+  }
+
+  storedIndexes(from: number, to: number, limit: number): number[] {
+    return this.#deps.content.entries.indexesIn(from, to, limit)
+  }
+
+  lastStoredIndex(): number | undefined {
+    const last = this.#deps.content.entries.ranges.at(-1)
+    return last && last.to - 1
+  }
+
+  meta(key: string): Uint8Array | undefined {
+    const value = this.#deps.content.meta.get(key)
+    return value && this.#deps.values.read(key, value)
+  }
+
+  metaKeys(): string[] {
+    return [...this.#deps.content.meta.keys()].sort((a, b) => Buffer.compare(Buffer.from(a), Buffer.from(b)))
+  }
+
+  stage(_writes: LogWrites, operation: string, _durability: Durability): void {
+    const cause = new Error('this is a read-only view of the log')
+    throw new WriteFailedError({ log: this.name, operation, cause, reason: 'read_only', inDoubt: false })
+  }
+
+  flushSync(_operation: string): void {}
+
+  async flush(_operation: string): Promise<void> {}
+
+  auditKeys(): AuditFinding[] {
+    return []
+  }
+
+  stats(): BackendStats {
+    const { fileBytes, usedBytes } = this.#deps.sizes()
+    return {
+      sizeBytes: fileBytes,
+      usedBytes,
+      mapSizeBytes: undefined,
+      filesystemAvailBytes: knownFreeBytes(this.#deps.directory),
+      openReadTransactions: undefined,
+    }
+  }
+
+  end(_mode: 'close' | 'simulateCrash'): void {
+    this.isEnded = true
+    this.#deps.release?.()
+  }
+}

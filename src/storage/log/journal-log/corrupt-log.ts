@@ -1,0 +1,178 @@
+/** Reads a log that recovery rejects. */
+
+import type { Path } from '../../../base/files/index.ts'
+import { CorruptionError } from '../../../base/index.ts'
+import {
+  type Commit,
+  type JournalRecord,
+  readSegmentRange,
+  type SealedSegment,
+  salvageJournal,
+  segmentCorruption,
+} from '../../journal/index.ts'
+import { afterAppend, type Cursor, nextIndex } from '../cursor.ts'
+import { StoredLog } from '../stored-log.ts'
+import { decodeChange, isFile, type MetaValue } from './change.ts'
+import { ContentBackend } from './content-backend.ts'
+import { type EntryRange, lostSequence } from './entry-index.ts'
+import type { ReadSegment } from './entry-reader.ts'
+import { readPart } from './entry-records.ts'
+import { emptyLogSummary, encodeLogSummary, LogContent } from './log-content.ts'
+import type { LogView } from './log-view.ts'
+import { ValueFiles } from './value-files.ts'
+
+/** The log's state just before the first lost commit that follows the last intact segment summary. */
+interface LastCertainState {
+  /** The index at which the log may be discontinuous, because the lost commit may have replaced entries. */
+  readonly nextIndex: number
+  readonly meta: ReadonlyMap<string, Uint8Array>
+}
+
+export interface CorruptLog {
+  /** A view with the original bounds, as far as known. Reading a lost entry throws `CorruptionError`. */
+  readonly view: LogView
+  /** The regions that held commits with unknown effects. */
+  readonly lostCommits: readonly CorruptionError[]
+  readonly lastCertain: LastCertainState | undefined
+}
+
+/** The part of a log to keep, and the metadata changes that go with it. */
+export interface LogCut {
+  readonly from: number
+  readonly to: number
+  readonly compactedIndex: number
+  /** `undefined` deletes a key. */
+  readonly meta: ReadonlyMap<string, Uint8Array | undefined>
+}
+
+/**
+ * Opens a view of every whole, intact commit, including those after corrupt ones. Changes nothing.
+ *
+ * An intact segment summary stands for all commits before it, so it also vouches for the intact records of
+ * one that was damaged later.
+ * @throws {CorruptionError} If the journal cannot be identified.
+ */
+export function openCorruptLog(directory: Path): CorruptLog {
+  const log = directory.absolute
+  const { content, segments, lostCommits, lastCertain } = replaySalvaged(directory)
+  const total = (field: keyof SealedSegment): number =>
+    [...segments.values()].reduce((sum, segment) => sum + segment[field], 0)
+  const sizes = () => ({ fileBytes: total('fileBytes'), usedBytes: total('end') })
+  const values = new ValueFiles(directory, log)
+  return {
+    view: new StoredLog(new ContentBackend({ name: log, directory, content, values, sizes })),
+    lostCommits,
+    lastCertain,
+  }
+}
+
+function replaySalvaged(directory: Path) {
+  const log = directory.absolute
+  const segments = new Map<number, SealedSegment>()
+  let journalId: Buffer = Buffer.alloc(0)
+  const readSegment: ReadSegment = (sequence, from, to) =>
+    readSegmentRange(directory, { journalId, sequence, from, to })
+  let content = new LogContent(log, readSegment, emptyLogSummary)
+  let isEndLost = true
+  let lostCommits: CorruptionError[] = []
+  let lastCertain: LastCertainState | undefined
+  const currentState = (): LastCertainState => ({
+    nextIndex: nextIndex(content.cursor),
+    meta: inlineValues(content.meta),
+  })
+  for (const found of salvageJournal(directory, { log, kind: 'log' })) {
+    const { sequence, end, fileBytes, segmentSummary, commits, gaps } = found
+    journalId = found.journalId
+    isEndLost = found.isContinued
+    segments.set(sequence, { end, fileBytes })
+    if (segmentSummary !== undefined) {
+      content = new LogContent(log, readSegment, segmentSummary.body)
+      lostCommits = []
+      lastCertain = undefined
+    }
+    for (const { from, to } of gaps) {
+      const problem = `has lost the commits in bytes ${from} to ${to - 1}, with any votes, metadata and truncations in them`
+      lostCommits.push(segmentCorruption(log, sequence, problem, from))
+    }
+    let previousEnd = 0
+    for (const commit of commits) {
+      const { offset } = commit.records[0] as JournalRecord
+      if (offset > (gaps[0]?.from ?? end)) lastCertain ??= currentState()
+      // A gap may hold intact records of a damaged commit, which no range may include.
+      if (offset > previousEnd) content.entries.endRange()
+      previousEnd = commit.last.end
+      const truncatedFrom = replay(content, sequence, commit)
+      if (lastCertain && truncatedFrom < lastCertain.nextIndex)
+        lastCertain = { ...lastCertain, nextIndex: truncatedFrom }
+    }
+    if (gaps.length > 0) lastCertain ??= currentState()
+  }
+  if (lastCertain !== undefined)
+    lostCommits.push(
+      new CorruptionError(
+        { log },
+        `from entry ${lastCertain.nextIndex} on the log may be discontinuous, and earlier uncommitted entries may be stale`,
+      ),
+    )
+  if (isEndLost)
+    lostCommits.push(
+      new CorruptionError(
+        { log },
+        `the last commits are lost, with any votes in them and everything from entry ${nextIndex(content.cursor)} on`,
+      ),
+    )
+  const ranges = content.entries.ranges.map((range) => ({
+    ...range,
+    sequence: segments.has(range.sequence) ? range.sequence : lostSequence,
+  }))
+  const body = encodeLogSummary(content.cursor, content.meta, withLostRanges(ranges, content.cursor))
+  return { content: new LogContent(log, readSegment, body), segments, lostCommits, lastCertain }
+}
+
+/**
+ * Applies a commit whose predecessors may be lost. Returns the index from which it supersedes earlier
+ * entries.
+ */
+function replay(content: LogContent, sequence: number, { records }: Commit): number {
+  const { change: encoded, from } = readPart((records[0] as JournalRecord).body)
+  const count = records.reduce((sum, { body }) => sum + readPart(body).count, 0)
+  const change = encoded && decodeChange(encoded)
+  const cursor = change?.cursor ?? afterAppendAt(content.cursor, from, count)
+  const truncateFrom = Math.min(change?.truncateFrom ?? cursor.end, count > 0 ? from : cursor.end)
+  content.change({ cursor, truncateFrom, meta: change?.meta ?? new Map() })
+  for (const { offset, body } of records) {
+    const part = readPart(body)
+    content.addEntries(sequence, offset, body.length, part.from, part.count)
+  }
+  return truncateFrom
+}
+
+/** Like `afterAppend`, but lost commits may have moved the end of the log to `from`. */
+function afterAppendAt(cursor: Cursor, from: number, count: number): Cursor {
+  if (from === nextIndex(cursor)) return afterAppend(cursor, count)
+  return {
+    ...cursor,
+    first: Math.min(cursor.first, from),
+    denseFrom: Math.min(cursor.denseFrom, from),
+    end: from + count,
+  }
+}
+
+/** Adds a placeholder for each run of entries that is within the log's bounds but has no record. */
+function withLostRanges(ranges: readonly EntryRange[], { denseFrom, end }: Cursor): EntryRange[] {
+  const all: EntryRange[] = []
+  const fillUpTo = (to: number): void => {
+    const from = Math.max(denseFrom, all.at(-1)?.to ?? 0)
+    if (from < to) all.push({ sequence: lostSequence, from, to, startOffset: 0, endOffset: 0 })
+  }
+  for (const range of ranges) {
+    fillUpTo(range.from)
+    all.push(range)
+  }
+  fillUpTo(end)
+  return all
+}
+
+function inlineValues(meta: ReadonlyMap<string, MetaValue>): Map<string, Uint8Array> {
+  return new Map([...meta].flatMap(([key, value]) => (isFile(value) ? [] : [[key, value] as const])))
+}

@@ -1,0 +1,83 @@
+import { type FileSystemOptions, Path, type PinnedFiles } from '../../../base/files/index.ts'
+import { CorruptionError, checkDirectory, checkStoreOptions } from '../../../base/index.ts'
+import {
+  assertJournalExists,
+  findJournal,
+  readConsistentView,
+  readSegmentRange,
+  segmentCorruption,
+  segmentName,
+} from '../../journal/index.ts'
+import type { LogStore } from '../log-store.ts'
+import { StoredLog } from '../stored-log.ts'
+import { isFile } from './change.ts'
+import { ContentBackend } from './content-backend.ts'
+import type { ReadSegment } from './entry-reader.ts'
+import { recoverLogContent } from './log-content.ts'
+import { ValueFiles, valueFileName } from './value-files.ts'
+
+/** A read-only, point-in-time view of a log. */
+export interface LogView extends LogStore {
+  /** Returns all metadata keys, sorted. */
+  metaKeys(): string[]
+}
+
+/** Options of {@link openLogView}. */
+export interface LogViewOptions extends FileSystemOptions {
+  /** The log's name in errors. Default: the absolute directory. */
+  readonly name?: string | undefined
+}
+
+/**
+ * Opens a point-in-time view of the log in `directory`. It needs only read access and never blocks the owner.
+ * Writes throw `WriteFailedError` with reason `read_only`.
+ *
+ * Close the view promptly: it keeps the space of trimmed segments in use. It holds one descriptor per segment,
+ * up to half of the spare ones. If the owner removes a segment beyond that, reading it throws
+ * `ReadFailedError`: open a new view.
+ * @throws {LogNotFoundError} If the directory has no log.
+ * @throws {CorruptionError} If the last segment is corrupt, or a file is missing.
+ * @throws {FormatVersionError} If the log has another format version.
+ */
+export function openLogView(directory: string, options: LogViewOptions = {}): LogView {
+  checkStoreOptions(options, ['name', 'fileSystem'])
+  checkDirectory(directory)
+  const path = new Path(directory, options.fileSystem)
+  const { name = path.absolute } = options
+  return new StoredLog(readConsistentView(path, (pins) => pinLog(pins, name)))
+}
+
+function pinLog(pins: PinnedFiles, log: string): ContentBackend {
+  const { directory } = pins
+  assertJournalExists(directory, { log, kind: 'log' })
+  const found = findJournal(directory, { log, kind: 'log' })
+  const { journalId, sequence: tail, segment, end, segmentSummary, discardedTail } = found
+  const readSegment: ReadSegment = (sequence, from, to) =>
+    sequence === tail ? segment : readSegmentRange(directory, { journalId, sequence, from, to })
+  const content = recoverLogContent(log, readSegment, found)
+  const needed = [...content.entries.sequences].filter((sequence) => sequence !== tail)
+  // Pins are limited. Any commit can replace a value file, whereas a purge starts with the oldest segments.
+  // A value without a pin is read now: it would be gone after every pass over a long log, however often retried.
+  const values = new ValueFiles(directory, log)
+  for (const value of [...content.meta.values()].filter(isFile)) {
+    const file = valueFileName(value.number)
+    if (!pins.pin(file)) throw new CorruptionError({ log, file }, `${file} is missing`)
+    if (!pins.isPinned(file)) values.load(value)
+  }
+  for (const sequence of needed)
+    if (!pins.pin(segmentName(sequence))) throw segmentCorruption(log, sequence, 'is missing')
+  const sealed = needed.flatMap((sequence) => segmentSummary.sealed.get(sequence) ?? [])
+  const sizes = {
+    fileBytes: sealed.reduce((sum, { fileBytes }) => sum + fileBytes, segment.bytes.length),
+    usedBytes: sealed.reduce((sum, file) => sum + file.end, end),
+  }
+  return new ContentBackend({
+    name: log,
+    directory,
+    content,
+    values,
+    discardedTail,
+    sizes: () => sizes,
+    release: () => pins.release(),
+  })
+}

@@ -1,0 +1,42 @@
+import { SimulatedDisk } from '../../base/disk/index.ts'
+import { freeBytesReader } from '../../base/files/index.ts'
+import { checkStoreOptions, resolveFailpoints } from '../../base/index.ts'
+import { openJournalBackend } from './journal-log/open-log.ts'
+import { StoredLog, type StoredLogOptions } from './stored-log.ts'
+
+/** Options of {@link MemoryLog}. */
+export interface MemoryLogOptions extends StoredLogOptions {
+  /** The log's name in errors and metrics. Default: `log`. */
+  readonly name?: string | undefined
+  /** The disk of an earlier `MemoryLog`, to reopen it. Default: a new disk. */
+  readonly disk?: SimulatedDisk | undefined
+}
+
+/** Shorthand for tests: the real log, with small segments, in `/log` on a {@link SimulatedDisk}. */
+export class MemoryLog extends StoredLog {
+  readonly disk: SimulatedDisk
+
+  /** @throws {LogLockedError} If the log on `disk` is open. */
+  constructor(options: MemoryLogOptions = {}) {
+    checkStoreOptions(options, ['name', 'disk', 'failpoints', 'observer'])
+    const { disk = new SimulatedDisk(), name = 'log' } = options
+    const failpoints = resolveFailpoints(options.failpoints)
+    const startedAt = performance.now()
+    super(
+      openJournalBackend('/log', { name, failpoints, fileSystem: disk, create: true, segmentBytes: 65_536 }),
+      { ...options, failpoints },
+      startedAt,
+      freeBytesReader('/log', disk),
+    )
+    this.disk = disk
+  }
+
+  /** Simulates a power failure, closes this log, and returns the recovered one. */
+  crash(options: Omit<MemoryLogOptions, 'disk'> = {}): MemoryLog {
+    const disk = this.disk.crash()
+    // Pending writes must not be acknowledged after the power has failed.
+    this.disk.onCall = () => ({ kind: 'error', code: 'EIO' })
+    this.simulateCrash()
+    return new MemoryLog({ name: this.name, ...options, disk })
+  }
+}

@@ -1,0 +1,93 @@
+/**
+ * A codec whose name is stored with the first value that it encodes. Another codec would misread those
+ * values, or report a healthy log as corrupt.
+ */
+import { types } from 'node:util'
+import type { Codec } from '../../base/codec/index.ts'
+import {
+  checkObject,
+  formatValue,
+  InvalidArgumentError,
+  invalidArgument,
+  messageOf,
+} from '../../base/index.ts'
+import type { LogOp, LogStore } from './log-store.ts'
+
+const defaultName = 'custom'
+const maxNameBytes = 255
+
+export class StoredCodec<T> {
+  readonly #log: LogStore
+  readonly #key: string
+  readonly #codec: Codec<T>
+  readonly #name: string
+  #isRecorded: boolean
+
+  /**
+   * @param key The metadata key of the codec's name.
+   * @param option The name of the option that supplied `codec`, for errors.
+   * @throws {InvalidArgumentError} If `codec` is invalid, or the log was written with another.
+   */
+  constructor(log: LogStore, key: string, option: string, codec: Codec<T>) {
+    checkCodec(option, codec)
+    this.#log = log
+    this.#key = key
+    this.#codec = codec
+    this.#name = codec.name ?? defaultName
+    const recorded = readCodecName(log, key)
+    this.#isRecorded = recorded !== undefined
+    if (recorded === undefined || recorded === this.#name) return
+    throw new InvalidArgumentError(
+      option,
+      `Cannot use the codec "${this.#name}" with log "${log.name}": it was written with the codec ` +
+        `"${recorded}". Pass that codec as the option "${option}"`,
+    )
+  }
+
+  /** Returns the operations that must accompany encoded values: none once the name is stored. */
+  recordingOps(): LogOp[] {
+    this.#isRecorded ||= readCodecName(this.#log, this.#key) !== undefined
+    return this.#isRecorded ? [] : [{ kind: 'setMeta', key: this.#key, value: Buffer.from(this.#name) }]
+  }
+
+  /**
+   * Encodes `value`. The result is valid only until the next call, because a codec may reuse its buffer.
+   * @throws {InvalidArgumentError} If the codec throws or does not return bytes.
+   */
+  encode(value: T, argumentName: () => string): Uint8Array {
+    try {
+      const bytes = this.#codec.encode(value)
+      if (types.isUint8Array(bytes)) return bytes
+      throw new TypeError(`it returned ${formatValue(bytes)} instead of a Uint8Array`)
+    } catch (cause) {
+      const argument = argumentName()
+      throw new InvalidArgumentError(
+        argument,
+        `Cannot store ${argument}: the codec failed to encode ${formatValue(value)} (${messageOf(cause)}); nothing was written`,
+        { cause },
+      )
+    }
+  }
+
+  decode(bytes: Uint8Array): T {
+    return this.#codec.decode(bytes)
+  }
+}
+
+/** Returns the codec name that is stored under `key`, if any. */
+export function readCodecName(log: LogStore, key: string): string | undefined {
+  const bytes = log.getMeta(key)
+  return bytes && Buffer.from(bytes).toString()
+}
+
+/** @throws {InvalidArgumentError} If `codec` does not implement {@link Codec}. */
+export function checkCodec(option: string, codec: unknown): void {
+  const expected = '{ name, encode, decode }'
+  checkObject(option, codec, expected)
+  const { name = defaultName, encode, decode } = codec as Codec<unknown>
+  if (typeof encode !== 'function' || typeof decode !== 'function')
+    throw invalidArgument(option, expected, codec)
+  const bytes = typeof name === 'string' && name.isWellFormed() ? Buffer.byteLength(name) : 0
+  if (bytes < 1 || bytes > maxNameBytes)
+    throw invalidArgument(`${option}.name`, `a string of 1 to ${maxNameBytes} bytes of UTF-8`, name)
+}

@@ -1,0 +1,445 @@
+/**
+ * The {@link LogStore} implementation shared by all backends. Every write passes through `#write`, which
+ * validates it, merges it with the deferred operations, stages it in the backend and notifies the observer.
+ */
+import assert from 'node:assert/strict'
+import type { FailpointRegistry } from '../../../failpoints/index.ts'
+import {
+  ClosedError,
+  type CloseEvent,
+  CorruptionError,
+  checkIndex,
+  checkOptions,
+  type DiscardedTail,
+  type Durability,
+  hitFailpoint,
+  InjectedFailure,
+  type StoreObserver,
+  silentObserver,
+  WriteFailedError,
+  WriteGuard,
+  withOpenErrors,
+} from '../../base/index.ts'
+import { auditLog } from './audit.ts'
+import type { LogBackend } from './backend.ts'
+import { checkDeferrable, checkMaxBytes, checkMetaKey, checkOps } from './check-arguments.ts'
+import type { Cursor } from './cursor.ts'
+import * as cursors from './cursor.ts'
+import { LogReporter, labelOf, type StartedWrite } from './log-reporter.ts'
+import type {
+  AuditFinding,
+  DeferrableOp,
+  LogEntry,
+  LogOp,
+  LogStats,
+  LogStore,
+  ReadLimit,
+  WriteLabel,
+} from './log-store.ts'
+import { type PendingChanges, type PlanCounts, planOps } from './plan.ts'
+import { VisibleEntries } from './visible-entries.ts'
+
+/** Options that every log backend accepts. */
+export interface StoredLogOptions {
+  /** The registry for fault injection. Default: the process-wide registry. */
+  readonly failpoints?: FailpointRegistry | undefined
+  /** The receiver of the log's events, such as the result of `createMetrics`. Default: none. */
+  readonly observer?: StoreObserver | undefined
+}
+
+const noMeta: PendingChanges['meta'] = new Map()
+const flushLabel: WriteLabel = { operation: 'flush', parts: [] }
+
+/** The implementation of {@link LogStore} that all backends share. */
+export class StoredLog implements LogStore {
+  readonly #backend: LogBackend
+  readonly #failpoints: FailpointRegistry | undefined
+  readonly #reporter: LogReporter
+  readonly #readFreeBytes: CloseEvent['readFreeBytes']
+  readonly #entries: VisibleEntries
+  readonly #guard: WriteGuard
+  /** The cursor of the last commit that the backend accepted. */
+  #staged: Cursor
+  /** What readers see: the result of applying the deferred operations to `#staged`. */
+  #visible: PendingChanges
+  #deferredOps = 0
+  /** A monotonic timestamp, because the wall clock can jump. */
+  #oldestDeferredAt: number | undefined
+  #isClosed = false
+
+  /**
+   * Recovers the log from `backend`. Closes the backend if recovery fails.
+   * @param startedAt When the caller began to open the backend, from `performance.now()`.
+   * @internal
+   */
+  constructor(
+    backend: LogBackend,
+    options: StoredLogOptions = {},
+    startedAt: number = performance.now(),
+    readFreeBytes?: CloseEvent['readFreeBytes'],
+  ) {
+    this.#backend = backend
+    this.#readFreeBytes = readFreeBytes
+    this.#guard = new WriteGuard({ location: `on log "${backend.name}"`, activity: 'writes' })
+    this.#failpoints = options.failpoints
+    this.#reporter = new LogReporter(backend.name, options.observer ?? silentObserver)
+    try {
+      hitFailpoint(this.#failpoints, 'log.open', { log: this.name, operation: 'open' })
+      this.#staged = withOpenErrors(this.name, () => recoverCursor(backend))
+    } catch (error) {
+      backend.end('simulateCrash')
+      throw error
+    }
+    this.#visible = { cursor: this.#staged, meta: noMeta }
+    this.#entries = new VisibleEntries(
+      backend,
+      () => this.#visible.cursor,
+      (index, body) => this.#runRead(index, body),
+    )
+    this.#reporter.opened(startedAt, this.discardedTail, () => this.stats())
+  }
+
+  get name(): string {
+    return this.#backend.name
+  }
+
+  get discardedTail(): DiscardedTail | undefined {
+    this.#assertUsable('read the discarded tail')
+    const { discardedTail } = this.#backend
+    return discardedTail && { ...discardedTail }
+  }
+
+  get firstIndex(): number {
+    this.#assertUsable('read the first index')
+    return cursors.firstIndex(this.#visible.cursor)
+  }
+
+  get nextIndex(): number {
+    this.#assertUsable('read the next index')
+    return cursors.nextIndex(this.#visible.cursor)
+  }
+
+  get compactedIndex(): number {
+    this.#assertUsable('read the compacted index')
+    return cursors.compactedIndex(this.#visible.cursor)
+  }
+
+  get durableIndex(): number {
+    this.#assertUsable('read the durable index')
+    // A deferred `compact` can move the end of the log in either direction.
+    const end = Math.min(cursors.nextIndex(this.#visible.cursor), cursors.nextIndex(this.#staged))
+    return Math.min(end, this.#backend.undurableFrom)
+  }
+
+  get hasPendingWrites(): boolean {
+    this.#assertUsable('check for pending writes')
+    return !this.#isDurable
+  }
+
+  async write(ops: readonly LogOp[]): Promise<void> {
+    const label = labelOf('write', ops)
+    this.#write(ops, 'background', label)
+    await this.flush(label)
+  }
+
+  writeSync(ops: readonly LogOp[]): void
+  /** @internal */
+  writeSync(ops: readonly LogOp[], label: WriteLabel): void
+  writeSync(ops: readonly LogOp[], label = labelOf('write', ops)): void {
+    this.#write(ops, 'blocking', label)
+  }
+
+  stage(ops: readonly LogOp[]): void
+  /** @internal */
+  stage(ops: readonly LogOp[], label: WriteLabel): void
+  stage(ops: readonly LogOp[], label = labelOf('write', ops)): void {
+    this.#write(ops, 'background', label)
+  }
+
+  defer(ops: readonly DeferrableOp[]): void
+  /** @internal */
+  defer(ops: readonly DeferrableOp[], label: WriteLabel): void
+  defer(ops: readonly DeferrableOp[], label = labelOf('defer', ops)): void {
+    this.#write(ops, 'deferred', label, 'log.defer')
+  }
+
+  flush(): Promise<void>
+  /** @internal */
+  flush(label: WriteLabel): Promise<void>
+  async flush({ operation } = flushLabel): Promise<void> {
+    this.#assertOpen(operation)
+    this.#guard.assertOutside(operation)
+    const label = { operation, parts: [] }
+    if (this.#deferredOps > 0 || this.#backend.isPoisoned) this.#write([], 'background', label, 'log.flush')
+    this.#reportIfDurable()
+    if (this.#isDurable) return
+    const { stagedCount } = this.#reporter
+    try {
+      await this.#backend.flush(operation)
+    } catch (error) {
+      this.#reporter.poisoned({ ...label, durability: 'background', startedAt: performance.now() }, error)
+      throw error
+    }
+    this.#reporter.flushed(stagedCount)
+  }
+
+  flushSync(): void {
+    this.#write([], 'blocking', flushLabel, this.#deferredOps > 0 ? 'log.flush' : undefined)
+  }
+
+  /** @param site A failpoint to hit once the arguments have been validated. */
+  #write(ops: readonly LogOp[], durability: Durability, label: WriteLabel, site?: string): void {
+    const { operation, parts } = label
+    this.#assertOpen(operation)
+    const write: StartedWrite = { operation, parts, durability, startedAt: performance.now() }
+    let counts: PlanCounts | undefined
+    try {
+      this.#guard.enter(operation)
+      try {
+        this.#backend.assertUsable(operation)
+        checkOps(ops)
+        if (site !== undefined) hitFailpoint(this.#failpoints, site, { log: this.name, operation })
+        counts = durability === 'deferred' ? this.#defer(ops) : this.#stage(ops, operation, durability)
+        if (durability === 'blocking') {
+          if (!this.#isDurable) this.#backend.flushSync(operation)
+          assert(this.#isDurable, 'a blocking write is durable when it returns')
+        }
+      } finally {
+        // Leave before the outcome is reported, because observers may write.
+        this.#guard.leave()
+      }
+    } catch (error) {
+      this.#reportIfDurable()
+      if (this.#backend.isPoisoned) this.#reporter.poisoned(write, error)
+      else this.#reporter.rejected(write, error, this.#deferredOps > 0)
+      throw error
+    }
+    if (durability !== 'deferred') {
+      this.#reporter.staged(write, counts)
+      this.#reportIfDurable()
+    } else if (counts !== undefined) this.#reporter.deferred(write, counts)
+    else {
+      this.#write(ops, 'background', label)
+      // A failed flush is reported to the observer, and poisons the log, so the next call throws.
+      this.flush(label).catch(() => undefined)
+    }
+  }
+
+  /** Makes `ops` visible in memory. Returns `undefined` if they need new disk space, and must be staged. */
+  #defer(ops: readonly LogOp[]): PlanCounts | undefined {
+    checkDeferrable(ops)
+    const { cursor, meta, counts } = planOps(this.#visible, ops.map(copyOp))
+    if (!this.#backend.canDefer(meta)) return undefined
+    this.#visible = { cursor, meta }
+    this.#deferredOps += ops.length
+    if (ops.length > 0) this.#oldestDeferredAt ??= performance.now()
+    return counts
+  }
+
+  /**
+   * Passes the deferred operations and then `ops` to the backend, as one commit. The cached state moves only
+   * once the backend has accepted it, so a rejected write loses nothing. Returns `undefined` for a no-op.
+   */
+  #stage(ops: readonly LogOp[], operation: string, durability: Durability): PlanCounts | undefined {
+    const plan = planOps(this.#visible, ops)
+    const { cursor, runs, meta } = plan
+    assert(cursors.isValidCursor(cursor), 'the bounds of the log are ordered')
+    const hasChanges = runs.length > 0 || meta.size > 0 || !cursors.cursorsEqual(cursor, this.#staged)
+    try {
+      if (hasChanges) this.#backend.stage(plan, operation, durability)
+    } catch (error) {
+      // An earlier trim frees its space once it is durable. So flush what precedes this write, and retry.
+      const followsDeferred = ops.length > 0 && this.#deferredOps > 0
+      if (!isDiskFull(error) || (!followsDeferred && this.#isDurable)) throw error
+      if (followsDeferred) this.#stage([], operation, 'blocking')
+      this.#backend.flushSync(operation)
+      return this.#stage(ops, operation, durability)
+    }
+    this.#staged = cursor
+    this.#visible = { cursor, meta: noMeta }
+    this.#deferredOps = 0
+    this.#oldestDeferredAt = undefined
+    return hasChanges ? plan.counts : undefined
+  }
+
+  get(index: number): Uint8Array | undefined {
+    this.#assertUsable('get an entry')
+    checkIndex('index', index)
+    return this.#entries.get(index)
+  }
+
+  read(from: number, to: number, limit: ReadLimit = {}): Uint8Array[] {
+    this.#assertUsable('read entries')
+    checkIndex('from', from)
+    checkIndex('to', to)
+    checkOptions(limit, ['maxBytes'])
+    const { maxBytes = Number.POSITIVE_INFINITY } = limit
+    checkMaxBytes(maxBytes)
+    return this.#entries.read(from, to, maxBytes)
+  }
+
+  entries(from = 0, to: number = Number.MAX_SAFE_INTEGER): IterableIterator<LogEntry> {
+    this.#assertUsable('iterate over entries')
+    checkIndex('from', from)
+    checkIndex('to', to)
+    return this.#iterate(from, to)
+  }
+
+  *#iterate(from: number, to: number): IterableIterator<LogEntry> {
+    let at = from
+    for (;;) {
+      this.#assertUsable('iterate over entries')
+      // Look up each entry separately, because the caller may write to the log between iterations.
+      const entry = this.#entries.next(at, to)
+      if (entry === undefined) return
+      at = entry.index + 1
+      yield entry
+    }
+  }
+
+  getMeta(key: string): Uint8Array | undefined {
+    this.#assertUsable('read metadata')
+    checkMetaKey(key)
+    const { meta } = this.#visible
+    return this.#runRead(undefined, () =>
+      meta.has(key) ? copyOptionalBytes(meta.get(key)) : this.#backend.meta(key),
+    )
+  }
+
+  /** Returns all metadata keys, sorted, ignoring deferred changes. */
+  metaKeys(): string[] {
+    this.#assertUsable('list the metadata')
+    return this.#backend.metaKeys()
+  }
+
+  stats(): LogStats {
+    this.#assertOpen('read statistics')
+    const { cursor } = this.#visible
+    return {
+      firstIndex: cursors.firstIndex(cursor),
+      nextIndex: cursors.nextIndex(cursor),
+      compactedIndex: cursors.compactedIndex(cursor),
+      entries: this.#entries.count(),
+      deferredOps: this.#deferredOps,
+      oldestDeferredMs: this.#oldestDeferredAt === undefined ? 0 : performance.now() - this.#oldestDeferredAt,
+      longestWaitMs: 0,
+      isPoisoned: this.#backend.isPoisoned,
+      ...this.#backend.stats(),
+    }
+  }
+
+  audit(): readonly AuditFinding[] {
+    this.#assertUsable('audit')
+    return auditLog(this.#backend, this.#staged)
+  }
+
+  close(): void {
+    if (this.#isClosed) return
+    this.#guard.assertOutside('close')
+    this.#backend.releaseHolds?.()
+    const { isPoisoned } = this.#backend
+    try {
+      this.#write([], 'blocking', { operation: 'close', parts: [] }, 'log.close')
+    } catch (error) {
+      // A poisoned log closes without an error. The attempt only reports the writes that it lost.
+      if (!isPoisoned) throw error
+    } finally {
+      this.#end('close')
+    }
+  }
+
+  simulateCrash(): void {
+    if (this.#isClosed) return
+    this.#guard.assertOutside('simulateCrash')
+    this.#end('simulateCrash')
+  }
+
+  /** Releases the resource at the end of a `using` block. */
+  [Symbol.dispose](): void {
+    this.close()
+  }
+
+  get #isDurable(): boolean {
+    return this.#backend.undurableFrom === Number.POSITIVE_INFINITY
+  }
+
+  #end(mode: 'close' | 'simulateCrash'): void {
+    this.#isClosed = true
+    try {
+      this.#backend.end(mode)
+    } catch (error) {
+      this.#reporter.poisoned(
+        { operation: 'close', durability: 'blocking', startedAt: performance.now() },
+        error,
+      )
+      throw error
+    } finally {
+      this.#reporter.ended(this.#backend.isPoisoned, this.#readFreeBytes)
+    }
+  }
+
+  #runRead<T>(index: number | undefined, body: () => T): T {
+    return this.#reporter.read(() => {
+      const injected = this.#failpoints?.hit('log.read')
+      if (injected === undefined) return body()
+      const cause = new InjectedFailure('log.read', injected)
+      throw new CorruptionError({ log: this.name, index }, 'failure injected at failpoint log.read', {
+        cause,
+      })
+    })
+  }
+
+  #reportIfDurable(): void {
+    if (this.#isDurable && !this.#backend.isPoisoned) this.#reporter.flushed()
+  }
+
+  #assertOpen(operation: string): void {
+    if (this.#isClosed) throw new ClosedError('store', this.name, { operation })
+  }
+
+  #assertUsable(operation: string): void {
+    this.#assertOpen(operation)
+    this.#backend.assertUsable(operation)
+  }
+}
+
+/** The log and its caller never share a buffer. */
+function copyOptionalBytes(bytes: Uint8Array | undefined): Uint8Array | undefined {
+  return bytes && new Uint8Array(bytes)
+}
+
+/** Excludes an injected `ENOSPC`, which a retry would hide from the test that armed it. */
+function isDiskFull(error: unknown): boolean {
+  if (!(error instanceof WriteFailedError) || error.cause instanceof InjectedFailure) return false
+  return error.reason === 'no_space' && !error.inDoubt
+}
+
+/** Copies the operation's value, because the caller may reuse its buffer while the operation is deferred. */
+function copyOp(op: LogOp): LogOp {
+  return op.kind === 'setMeta' ? { ...op, value: new Uint8Array(op.value) } : op
+}
+
+/**
+ * Loads the cursor and checks it against the entries at both ends of the log, without scanning the rest.
+ * @throws {CorruptionError} If they disagree.
+ */
+function recoverCursor(backend: LogBackend): Cursor {
+  const cursor = backend.loadCursor()
+  const { denseFrom, end } = cursor
+  const last = backend.lastStoredIndex()
+  if (last !== undefined && last >= end) {
+    throw new CorruptionError(
+      { log: backend.name, index: last },
+      `found entry ${last}, but expected only indexes below ${end}`,
+    )
+  }
+  for (const index of denseFrom < end ? [denseFrom, end - 1] : []) {
+    if (backend.storedIndexes(index, index + 1, 1).length === 0) {
+      throw new CorruptionError(
+        { log: backend.name, index },
+        `entry ${index} is missing between ${denseFrom} and ${end}`,
+      )
+    }
+  }
+  return cursor
+}

@@ -1,0 +1,99 @@
+/** Reads a backend's entries within the bounds of the cursor, so that deferred trims take effect at once. */
+import assert from 'node:assert/strict'
+import { CorruptionError } from '../../base/index.ts'
+import type { LogBackend } from './backend.ts'
+import type { Cursor } from './cursor.ts'
+import type { LogEntry } from './log-store.ts'
+
+/** Number of indexes fetched per backend call when scanning for holes. */
+const holeScanBatchSize = 256
+
+/** Wraps a read that starts at `index` with the read failpoint and error reporting. */
+type ReadWrapper = <T>(index: number, body: () => T) => T
+
+export class VisibleEntries {
+  readonly #backend: LogBackend
+  /** Returns the current cursor. */
+  readonly #cursor: () => Cursor
+  readonly #runRead: ReadWrapper
+
+  constructor(backend: LogBackend, cursor: () => Cursor, runRead: ReadWrapper) {
+    this.#backend = backend
+    this.#cursor = cursor
+    this.#runRead = runRead
+  }
+
+  /** @throws {CorruptionError} If the entry is corrupt, or is missing from the dense range. */
+  get(index: number): Uint8Array | undefined {
+    const { first, denseFrom, end } = this.#cursor()
+    if (index < first || index >= end) return undefined
+    return this.#runRead(index, () => this.#readStored(index, denseFrom))
+  }
+
+  /**
+   * Returns the entries in `[from, to)`, or an empty array if any is absent. Stops at `maxBytes`, but always
+   * includes the first entry.
+   */
+  read(from: number, to: number, maxBytes: number): Uint8Array[] {
+    const { first, denseFrom, end } = this.#cursor()
+    if (from >= to || from < first || to > end || this.#hasHole(from, to)) return []
+    return this.#runRead(from, () => {
+      const values: Uint8Array[] = []
+      let bytes = 0
+      for (let index = from; index < to && bytes <= maxBytes; index++) {
+        const value = this.#readStored(index, denseFrom)
+        assert(value !== undefined, 'an index without a hole has an entry')
+        bytes += value.length
+        if (bytes > maxBytes && values.length > 0) break
+        values.push(value)
+      }
+      return values
+    })
+  }
+
+  /** Returns the first entry in `[from, to)`, if any. */
+  next(from: number, to: number): LogEntry | undefined {
+    const { first, end } = this.#cursor()
+    const [index] = this.#presentIndexes(Math.max(from, first), Math.min(to, end), 1)
+    if (index === undefined) return undefined
+    const value = this.get(index)
+    return value && { index, value }
+  }
+
+  count(): number {
+    const { first, denseFrom, end } = this.#cursor()
+    const sparse =
+      first < denseFrom ? this.#backend.storedIndexes(first, denseFrom, Number.MAX_SAFE_INTEGER) : []
+    return end - denseFrom + sparse.length
+  }
+
+  #readStored(index: number, denseFrom: number): Uint8Array | undefined {
+    const value = this.#backend.entry(index)
+    if (value !== undefined || index < denseFrom) return value
+    const detail = `entry ${index} is missing between ${denseFrom} and ${this.#cursor().end}`
+    throw new CorruptionError({ log: this.#backend.name, index }, detail)
+  }
+
+  /**
+   * Returns the first `limit` indexes in `[from, to)` that have an entry. The range must lie within the log.
+   */
+  #presentIndexes(from: number, to: number, limit: number): number[] {
+    if (from >= to) return []
+    const { denseFrom } = this.#cursor()
+    const indexes = from < denseFrom ? this.#backend.storedIndexes(from, Math.min(to, denseFrom), limit) : []
+    for (let index = Math.max(from, denseFrom); index < to && indexes.length < limit; index++)
+      indexes.push(index)
+    return indexes
+  }
+
+  #hasHole(from: number, to: number): boolean {
+    const sparseTo = Math.min(to, this.#cursor().denseFrom)
+    let expected = from
+    while (expected < sparseTo) {
+      const batch = this.#presentIndexes(expected, sparseTo, holeScanBatchSize)
+      if (batch.length === 0) return true
+      for (const index of batch) if (index !== expected++) return true
+    }
+    return false
+  }
+}

@@ -1,0 +1,575 @@
+/**
+ * Implements the OmniPaxos storage interface on a {@link LogStore}. Indexes are absolute, as in OmniPaxos
+ * 0.2.3 and later.
+ *
+ * @see OmniPaxos, `omnipaxos/src/storage/mod.rs`, trait `Storage`
+ */
+import { join } from 'node:path'
+import {
+  type FailpointRegistry,
+  paxosAtomicWriteName,
+  paxosOperationNames,
+} from '../../../failpoints/index.ts'
+import { type Codec, createTransientCborCodec, readU64, writeU64 } from '../../base/codec/index.ts'
+import type { StoreObserver } from '../../base/index.ts'
+import {
+  ClosedError,
+  CompactedError,
+  checkBoolean,
+  checkDirectory,
+  checkFields,
+  checkIndex,
+  checkStoreOptions,
+  formatValue,
+  InvalidArgumentError,
+  isThenable,
+  PoisonedError,
+  paxosEngineSites,
+  reportOpenFailure,
+  WriteFailedError,
+} from '../../base/index.ts'
+import type { StoreOptions } from '../journal/index.ts'
+import type { LabeledLog, LogOp, LogStore } from '../log/index.ts'
+import {
+  assertOwnLog,
+  checkCodec,
+  EngineLog,
+  openLog,
+  openLogOptionNames,
+  StoredCodec,
+} from '../log/index.ts'
+import { describeTermlessLog, SnapshotStore } from '../snapshots/index.ts'
+import { type Ballot, decodeBallot, encodeBallot } from './ballot.ts'
+import { checkOperations, type StoredPaxos } from './check-operations.ts'
+import { isDeferred, mayInstallSnapshot, opFields, type PaxosOp } from './operations.ts'
+import { type PairedWrite, SnapshotPairing } from './snapshot-pairing.ts'
+import { decodeStopSign, encodeStopSign, type StopSign } from './stop-sign.ts'
+
+/** The codecs and instrumentation of {@link PaxosStorage}. */
+export interface PaxosStorageOptions<T, S> {
+  /** Codec for entries. Once one is stored, a codec with another name is refused. Default: CBOR. */
+  readonly entryCodec?: Codec<T> | undefined
+  /** Codec for snapshots. Once one is stored, a codec with another name is refused. Default: CBOR. */
+  readonly snapshotCodec?: Codec<S> | undefined
+  /**
+   * Whether to refuse calls that would lose decided data or break a promise. If false, the storage records whatever
+   * it is told, and `getSuffix` skips trimmed entries, as in tsoracle-paxos-toolkit. Default: true.
+   */
+  readonly strict?: boolean | undefined
+  readonly failpoints?: FailpointRegistry | undefined
+  /** Observer for writes that fail before reaching the log store, which reports all other writes itself. */
+  readonly observer?: StoreObserver | undefined
+}
+
+/** Options for {@link PaxosStorage.open}. */
+export interface OpenPaxosStorageOptions<T, S> extends PaxosStorageOptions<T, S>, StoreOptions {
+  /** Log name used in errors and metrics. Default: the absolute directory. */
+  readonly name?: string | undefined
+}
+
+export const paxosMetaKeys = {
+  promise: 'paxos.promise',
+  acceptedRound: 'paxos.accepted_round',
+  decidedIdx: 'paxos.decided_idx',
+  snapshot: 'paxos.snapshot',
+  stopsign: 'paxos.stopsign',
+  entryCodec: 'paxos.entry_codec',
+  snapshotCodec: 'paxos.snapshot_codec',
+} as const
+
+/**
+ * The persistent state of an OmniPaxos node: entries of type `T`, a snapshot of type `S`, and ballots.
+ *
+ * Writes marked as deferred are visible immediately and durable after the next commit or flush. A failed
+ * write changes nothing, unless its error is marked `inDoubt`. Methods may throw:
+ * - `InvalidArgumentError` if a write violates Paxos, unless `strict` is false: it lowers the promise, decided index or compacted index,
+ *   accepts in another round than the promised one, decides what was not accepted, replaces what is decided, or
+ *   gives up entries that are neither decided nor covered by a snapshot.
+ * - `ClosedError` after `close()`.
+ * - `WriteFailedError` if a disk write fails.
+ * - `ReadFailedError` if a disk read fails.
+ * - `PoisonedError` after a failed write left the on-disk state unknown.
+ * - `CorruptionError` if stored data fails verification or cannot be decoded.
+ */
+export class PaxosStorage<T, S = unknown> {
+  readonly #log: LabeledLog
+  readonly #engineLog: EngineLog
+  readonly #entryCodec: StoredCodec<T>
+  readonly #snapshotCodec: StoredCodec<S>
+  /** Present only in strict mode. */
+  readonly #pairing: SnapshotPairing | undefined
+  #snapshots: SnapshotStore | undefined
+  /** The running `batch()` callback, with the error of its first failed write. */
+  #batch: { hasWritten?: true; failure?: { readonly error: unknown } } | undefined
+  /** Whether a snapshot may still be deferred. An engine acknowledges it like entries. */
+  #hasDeferredSnapshot = false
+
+  /**
+   * Takes ownership of `log`: `close()` closes it.
+   *
+   * @throws {InvalidArgumentError} If `log` contains data written by another engine or codec, or an
+   *   option is unknown or invalid.
+   */
+  constructor(log: LogStore, options: PaxosStorageOptions<T, S> = {}) {
+    checkStoreOptions(options, ['entryCodec', 'snapshotCodec', 'strict', 'failpoints', 'observer'])
+    const {
+      entryCodec = createTransientCborCodec<T>(),
+      snapshotCodec = createTransientCborCodec<S>(),
+      strict = true,
+      failpoints,
+      observer,
+    } = options
+    checkBoolean('strict', strict)
+    this.#log = log
+    this.#engineLog = new EngineLog(log, { failpoints, observer, sites: paxosEngineSites })
+    assertOwnLog(log, 'Paxos')
+    this.#entryCodec = new StoredCodec(log, paxosMetaKeys.entryCodec, 'entryCodec', entryCodec)
+    this.#snapshotCodec = new StoredCodec(log, paxosMetaKeys.snapshotCodec, 'snapshotCodec', snapshotCodec)
+    this.#pairing = strict ? new SnapshotPairing(log) : undefined
+  }
+
+  /**
+   * Opens the log and the snapshots in `directory`, and holds its lock until `close()`. Create the store with
+   * `holdfast init` or `create: true`.
+   *
+   * @throws Any error from `openLog`, the constructor or `SnapshotStore.open`. Nothing is left open.
+   */
+  static open<T, S = unknown>(
+    directory: string,
+    options: OpenPaxosStorageOptions<T, S> = {},
+  ): PaxosStorage<T, S> {
+    checkDirectory(directory)
+    checkStoreOptions(options, [...openLogOptionNames, 'entryCodec', 'snapshotCodec', 'strict'])
+    const { entryCodec, snapshotCodec, strict = true, ...logOptions } = options
+    checkBoolean('strict', strict)
+    if (entryCodec !== undefined) checkCodec('entryCodec', entryCodec)
+    if (snapshotCodec !== undefined) checkCodec('snapshotCodec', snapshotCodec)
+    const { failpoints, observer, fileSystem } = options
+    const log = openLog(directory, logOptions)
+    const { name } = log
+    try {
+      const storage = new PaxosStorage(log, { entryCodec, snapshotCodec, strict, failpoints, observer })
+      storage.#snapshots = SnapshotStore.open(join(directory, 'snapshots'), {
+        name,
+        failpoints,
+        observer,
+        fileSystem,
+      })
+      storage.#snapshots.attachLog({
+        isCompatible: (snapshot) => describeTermlessLog(log, storage.getDecidedIdx()).contains(snapshot),
+        needsSnapshot: () => log.firstIndex > 0,
+        purgedIndex: () => log.firstIndex,
+        flush: () => log.flush(),
+      })
+      return storage
+    } catch (error) {
+      // Report before closing, so that the observer knows that the log closes after a failure.
+      reportOpenFailure(observer, { log: name, store: 'log' }, error)
+      log.simulateCrash()
+      throw error
+    }
+  }
+
+  /**
+   * The state machine's snapshot files, for `Replica.open`. Unrelated to {@link setSnapshot}.
+   *
+   * @throws {InvalidArgumentError} If this storage was not created by {@link open}.
+   */
+  get snapshots(): SnapshotStore {
+    if (this.#snapshots !== undefined) return this.#snapshots
+    throw new InvalidArgumentError(
+      'log',
+      `Log "${this.#log.name}" has no snapshot store. Use PaxosStorage.open(), or open a SnapshotStore`,
+    )
+  }
+
+  /** Underlying log store. Do not modify its entries or its `paxos.*` metadata directly. */
+  get logStore(): LogStore {
+    return this.#log
+  }
+
+  /** The end of the log: the index of the next entry, `getCompactedIdx() + getLogLen()`. Ignores a stop sign. */
+  get nextIndex(): number {
+    return this.#log.nextIndex
+  }
+
+  /** Appends `entry` and returns the new log length. Durable on return. */
+  appendEntry(entry: T): number {
+    return this.#writeOne({ kind: 'appendEntry', entry })
+  }
+
+  /** Atomically appends `entries` and returns the new log length. Durable on return. */
+  appendEntries(entries: readonly T[]): number {
+    return this.#writeOne({ kind: 'appendEntries', entries })
+  }
+
+  /**
+   * Atomically replaces all entries at or above `from` and returns the new log length. Durable on return.
+   * Does nothing if `entries` is empty and `from` is past the end of the log.
+   *
+   * @throws {CompactedError} If `from` was trimmed or compacted.
+   * @throws {LogGapError} If `entries` is not empty and `from` is past the end of the log.
+   */
+  appendOnPrefix(from: number, entries: readonly T[]): number {
+    return this.#writeOne({ kind: 'appendOnPrefix', from, entries })
+  }
+
+  /** Stores the highest promised round. Durable on return. */
+  setPromise(ballot: Ballot): void {
+    this.#writeOne({ kind: 'setPromise', ballot })
+  }
+
+  /** Returns the highest promised round, or `undefined` if none is stored. */
+  getPromise(): Ballot | undefined {
+    return this.#readMeta(paxosMetaKeys.promise, decodeBallot)
+  }
+
+  /** Stores the round in which entries were last accepted. Durable on return. */
+  setAcceptedRound(ballot: Ballot): void {
+    this.#writeOne({ kind: 'setAcceptedRound', ballot })
+  }
+
+  /** Returns the round in which entries were last accepted, or `undefined` if none is stored. */
+  getAcceptedRound(): Ballot | undefined {
+    return this.#readMeta(paxosMetaKeys.acceptedRound, decodeBallot)
+  }
+
+  /** Stores the index after the last decided entry, which may not decrease. Deferred. */
+  setDecidedIdx(index: number): void {
+    this.#writeOne({ kind: 'setDecidedIdx', index })
+  }
+
+  /** Returns the index after the last decided entry, or 0 if nothing is decided. */
+  getDecidedIdx(): number {
+    return this.#readMeta(paxosMetaKeys.decidedIdx, decodeIndex) ?? 0
+  }
+
+  /** Returns the entries in `[from, to)`, or an empty array if any of them is missing. */
+  getEntries(from: number, to: number): T[] {
+    this.#engineLog.assertReadable(from)
+    return this.#log.read(from, to).map((bytes, offset) => this.#decodeEntry(from + offset, bytes))
+  }
+
+  /**
+   * Returns the entries from index `from` to the end of the log.
+   *
+   * @throws {CompactedError} If some of them are trimmed, or only a snapshot has them. An engine would send the
+   *   others under the wrong indexes. If `strict` is false, they are returned instead.
+   */
+  getSuffix(from: number): T[] {
+    this.#engineLog.assertReadable(from)
+    const entries = Array.from(this.#log.entries(from), ({ index, value }) => this.#decodeEntry(index, value))
+    const { name, firstIndex, compactedIndex, nextIndex } = this.#log
+    if (this.#pairing === undefined || from + entries.length >= nextIndex) return entries
+    throw new CompactedError(
+      { index: from, firstIndex, compactedIndex },
+      `Cannot read the suffix from index ${from} of log "${name}": entries before index ${Math.max(firstIndex, compactedIndex)} are missing. ` +
+        'Send a snapshot instead, or trim only what every node has decided',
+    )
+  }
+
+  /**
+   * Returns the log length, `nextIndex - compactedIndex`. The engine adds the compacted index to it to obtain
+   * its accepted index.
+   */
+  getLogLen(): number {
+    return this.#log.nextIndex - this.#log.compactedIndex
+  }
+
+  /** Removes the entries below `upTo`, which must be decided or compacted. Deferred. */
+  trim(upTo: number): void {
+    this.#writeOne({ kind: 'trim', upTo })
+  }
+
+  /**
+   * Raises the compacted index. Deferred. It may pass the decided index only in a {@link writeAtomically} call
+   * that also stores a snapshot.
+   */
+  setCompactedIdx(index: number): void {
+    this.#writeOne({ kind: 'setCompactedIdx', index })
+  }
+
+  /** Returns the compacted index, or 0 before the first compaction. */
+  getCompactedIdx(): number {
+    return this.#log.compactedIndex
+  }
+
+  /**
+   * Stores the snapshot of the entries below the compacted index. `undefined` clears it. Deferred. If the next call
+   * is a `setCompactedIdx` that is refused as too low, the snapshot is discarded as an older one.
+   */
+  setSnapshot(snapshot: S | undefined): void {
+    this.#writeOne({ kind: 'setSnapshot', snapshot })
+  }
+
+  /** Returns the stored snapshot, if any. */
+  getSnapshot(): S | undefined {
+    const held = this.#pairing?.held.find(setsSnapshot)
+    if (held !== undefined) return this.#snapshotCodec.decode(new Uint8Array(held.value))
+    return this.#readMeta(paxosMetaKeys.snapshot, (bytes) => this.#snapshotCodec.decode(bytes))
+  }
+
+  /**
+   * Stores the stop sign. `undefined` clears it. Durable on return, because the engine counts a stop sign as
+   * an accepted entry.
+   */
+  setStopsign(stopsign: StopSign | undefined): void {
+    this.#writeOne({ kind: 'setStopsign', stopsign })
+  }
+
+  /** Returns the stored stop sign, if any. */
+  getStopsign(): StopSign | undefined {
+    return this.#readMeta(paxosMetaKeys.stopsign, decodeStopSign)
+  }
+
+  /**
+   * Applies `ops` in order as one crash-atomic write. Durable on return unless every operation is deferred.
+   */
+  writeAtomically(ops: readonly PaxosOp<T, S>[]): void {
+    if (!Array.isArray(ops)) {
+      throw new InvalidArgumentError(
+        'ops',
+        `Invalid ops ${formatValue(ops)}: expected an array of operations`,
+      )
+    }
+    // Array.from turns holes into `undefined`, so that they are rejected instead of skipped.
+    this.#write(paxosAtomicWriteName, Array.from(ops))
+  }
+
+  /**
+   * Runs `work` and makes its writes durable with one flush (group commit). Each write is visible
+   * immediately. Hold the engine's outgoing messages until the promise resolves. It also waits for the writes
+   * of earlier batches, which `work` may have read. A snapshot is durable by then too. Deciding entries, or
+   * trimming decided ones, causes no flush by itself.
+   *
+   * @param work Synchronous callback in which the engine handles messages and proposals.
+   * @returns The result of `work`, once the writes are durable.
+   * @throws The error of the first failed write, or else the error thrown by `work`. The writes before it
+   *   are not undone. Discard the engine instance and start a new one from this store.
+   */
+  async batch<R>(work: () => R): Promise<R> {
+    if (typeof work !== 'function') {
+      throw new InvalidArgumentError(
+        'work',
+        `Invalid batch callback ${formatValue(work)}: expected a function`,
+      )
+    }
+    const outer = this.#batch
+    const batch = outer ?? {}
+    this.#batch = batch
+    try {
+      const result = work()
+      if (!isThenable(result)) return result
+      throw new InvalidArgumentError(
+        'work',
+        'Invalid batch callback: it returned a promise, but a batch ends when its callback returns. Use a synchronous function',
+      )
+    } finally {
+      this.#batch = outer
+      await this.#finishBatch(batch.failure)
+    }
+  }
+
+  /** Resolves when all earlier writes are durable, including deferred ones. */
+  async flush(): Promise<void> {
+    this.#writeHeldSnapshot()
+    await this.#log.flush()
+  }
+
+  /** Flushes like {@link flush}, but blocks until the writes are durable. */
+  flushSync(): void {
+    this.#writeHeldSnapshot()
+    this.#log.flushSync()
+  }
+
+  /** Flushes and closes the log and the snapshot store. Idempotent. */
+  close(): void {
+    try {
+      this.#snapshots?.close()
+      this.#writeHeldSnapshot()
+    } catch (error) {
+      // Like the log, close without an error if it has failed or is closed already.
+      if (!(error instanceof PoisonedError || error instanceof ClosedError)) throw error
+    } finally {
+      this.#log.close()
+    }
+  }
+
+  /** Releases the resource at the end of a `using` block. */
+  [Symbol.dispose](): void {
+    this.close()
+  }
+
+  /** Passes a snapshot that awaits its index to the log, as a deferred write. */
+  #writeHeldSnapshot(): void {
+    if (this.#pairing?.held.length) this.#write(paxosOperationNames.setSnapshot, [])
+  }
+
+  #writeOne(op: PaxosOp<T, S>): number {
+    this.#write(paxosOperationNames[op.kind], [op])
+    return this.getLogLen()
+  }
+
+  /** Throws the error of a failed write in place of any error from the engine, because it is the cause. */
+  async #finishBatch(failure: { readonly error: unknown } | undefined): Promise<void> {
+    try {
+      const label = { operation: 'batch', parts: [] }
+      this.#writeHeldSnapshot()
+      if (this.#hasDeferredSnapshot) this.#log.stage([], label)
+      this.#hasDeferredSnapshot = false
+      if (this.#log.hasPendingWrites) await this.#log.flush(label)
+    } catch (error) {
+      if (failure === undefined || error instanceof WriteFailedError) throw error
+    }
+    if (failure !== undefined) throw failure.error
+  }
+
+  #write(operation: string, ops: readonly PaxosOp<T, S>[]): void {
+    const batch = this.#batch
+    const durability = ops.every(isDeferred) ? 'deferred' : batch === undefined ? 'blocking' : 'background'
+    try {
+      const { logOps, accepted } = this.#prepare(operation, ops)
+      const parts =
+        operation === paxosAtomicWriteName
+          ? [...new Set(ops.map(({ kind }) => paxosOperationNames[kind]))]
+          : undefined
+      this.#engineLog.write(operation, durability, logOps, parts)
+      accepted()
+      if (batch !== undefined) batch.hasWritten = true
+      this.#hasDeferredSnapshot ||=
+        durability === 'deferred' && (mayInstallSnapshot(ops) || logOps.some(setsSnapshot))
+    } catch (error) {
+      if (batch?.hasWritten && error instanceof WriteFailedError && !error.inDoubt)
+        error.message += '. The earlier writes of this batch are kept'
+      // The engine may swallow the error, or wrap it in one of its own.
+      if (batch !== undefined) batch.failure ??= { error }
+      throw error
+    }
+  }
+
+  #prepare(operation: string, ops: readonly PaxosOp<T, S>[]): PairedWrite {
+    try {
+      const translated = ops.map((op) => this.#translate(op))
+      for (const op of ops) checkFields('ops', op, opFields[op.kind])
+      if (this.#pairing === undefined) return { logOps: translated.flat(), accepted: () => undefined }
+      const stored = this.#stored()
+      checkOperations(stored, ops)
+      return this.#pairing.pair(stored, ops, translated)
+    } catch (error) {
+      if (error instanceof InvalidArgumentError) this.#pairing?.refused(ops, error)
+      throw this.#engineLog.reportRejection(operation, error)
+    }
+  }
+
+  #stored(): StoredPaxos {
+    const log = this.#engineLog
+    return {
+      log: this.#log.name,
+      nextIndex: this.#log.nextIndex,
+      compactedIdx: this.#log.compactedIndex,
+      decidedIdx: log.readMeta(paxosMetaKeys.decidedIdx, decodeIndex) ?? 0,
+      promise: () => log.readMeta(paxosMetaKeys.promise, decodeBallot),
+      encodedStopsign: () => this.#log.getMeta(paxosMetaKeys.stopsign),
+      hasSnapshot: () => this.#log.getMeta(paxosMetaKeys.snapshot) !== undefined,
+    }
+  }
+
+  #translate(op: PaxosOp<T, S>): LogOp[] {
+    switch (op?.kind) {
+      case 'appendEntry':
+        return [
+          { kind: 'append', entries: [this.#encodeEntry(op.entry, 0)] },
+          ...this.#entryCodec.recordingOps(),
+        ]
+      case 'appendEntries':
+        return [{ kind: 'append', entries: this.#encodeEntries(op.entries) }, ...this.#recordEntryCodec(op)]
+      case 'appendOnPrefix':
+        checkIndex('from', op.from)
+        return [
+          { kind: 'replaceSuffix', from: op.from, entries: this.#encodeEntries(op.entries) },
+          ...this.#recordEntryCodec(op),
+        ]
+      case 'setPromise':
+        return [setMeta(paxosMetaKeys.promise, encodeBallot(op.ballot))]
+      case 'setAcceptedRound':
+        return [setMeta(paxosMetaKeys.acceptedRound, encodeBallot(op.ballot))]
+      case 'setStopsign':
+        return [
+          setMeta(
+            paxosMetaKeys.stopsign,
+            op.stopsign === undefined ? undefined : encodeStopSign(op.stopsign),
+          ),
+        ]
+      case 'setDecidedIdx':
+        return [setMeta(paxosMetaKeys.decidedIdx, encodeIndex(op.index))]
+      case 'setCompactedIdx':
+        checkIndex('index', op.index)
+        return [{ kind: 'compact', index: op.index }]
+      case 'trim':
+        checkIndex('upTo', op.upTo)
+        return [{ kind: 'trim', upTo: op.upTo }]
+      case 'setSnapshot':
+        if (op.snapshot === undefined) return [setMeta(paxosMetaKeys.snapshot, undefined)]
+        return [
+          setMeta(paxosMetaKeys.snapshot, this.#encodeSnapshot(op.snapshot)),
+          ...this.#snapshotCodec.recordingOps(),
+        ]
+      default:
+        throw new InvalidArgumentError(
+          'ops',
+          `Invalid operation kind ${formatValue((op as { kind?: unknown } | undefined)?.kind ?? op)}: expected one of ${Object.keys(paxosOperationNames).join(', ')}`,
+        )
+    }
+  }
+
+  #recordEntryCodec({ entries }: { readonly entries: readonly T[] }): LogOp[] {
+    return entries.length === 0 ? [] : this.#entryCodec.recordingOps()
+  }
+
+  #encodeEntries(entries: readonly T[]): Uint8Array[] {
+    if (!Array.isArray(entries)) {
+      throw new InvalidArgumentError('entries', `Invalid entries ${formatValue(entries)}: expected an array`)
+    }
+    return Array.from(entries, (entry, position) => this.#encodeEntry(entry, position))
+  }
+
+  #encodeEntry(entry: T, position: number): Uint8Array {
+    const bytes = this.#entryCodec.encode(entry, () => `entries[${position}]`)
+    // A codec may reuse its buffer for the next entry. The entry's own bytes last until the log has copied them.
+    return bytes === entry ? bytes : Buffer.from(bytes)
+  }
+
+  #encodeSnapshot(snapshot: S): Uint8Array {
+    return new Uint8Array(this.#snapshotCodec.encode(snapshot, () => 'snapshot'))
+  }
+
+  #decodeEntry(index: number, bytes: Uint8Array): T {
+    const describe = (): string => `entry ${index} (${bytes.length} bytes)`
+    return this.#engineLog.decodeOrThrow({ index }, describe, () => this.#entryCodec.decode(bytes))
+  }
+
+  #readMeta<V>(key: string, decode: (bytes: Uint8Array) => V | undefined): V | undefined {
+    this.#engineLog.assertReadable()
+    return this.#engineLog.readMeta(key, decode)
+  }
+}
+
+function setMeta(key: string, value: Uint8Array | undefined): LogOp {
+  return value === undefined ? { kind: 'deleteMeta', key } : { kind: 'setMeta', key, value }
+}
+
+function setsSnapshot(op: LogOp): op is Extract<LogOp, { kind: 'setMeta' }> {
+  return op.kind === 'setMeta' && op.key === paxosMetaKeys.snapshot
+}
+
+function encodeIndex(index: number): Uint8Array {
+  checkIndex('index', index)
+  const bytes = new Uint8Array(8)
+  writeU64(bytes, 0, index)
+  return bytes
+}
+
+function decodeIndex(bytes: Uint8Array): number | undefined {
+  const index = bytes.length === 8 ? readU64(bytes, 0) : undefined
+  return Number.isSafeInteger(index) ? index : undefined
+}

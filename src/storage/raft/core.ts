@@ -1,0 +1,275 @@
+/** Cached state and write path shared by a node's `RaftLog` and `RaftStorage`. */
+import type { FailpointRegistry } from '../../../failpoints/index.ts'
+import { bytesCodec, type Codec } from '../../base/codec/index.ts'
+import type { Durability, LogId, RaftOperation, StoreObserver } from '../../base/index.ts'
+import {
+  checkStoreOptions,
+  FormatVersionError,
+  InvalidArgumentError,
+  messageOf,
+  PurgeRefusedError,
+  raftEngineSites,
+} from '../../base/index.ts'
+import type { LabeledLog, LogOp, LogStore } from '../log/index.ts'
+import { assertOwnLog, EngineLog, StoredCodec } from '../log/index.ts'
+import { Arena } from './arena.ts'
+import {
+  decodeEntryHeader,
+  type EntryHeader,
+  encodeEntry,
+  entryData,
+  entryFormatVersion,
+  isBareNoop,
+  type RaftEntry,
+} from './entry.ts'
+import { committedIndex, type RaftChange, type RaftState, termAt } from './raft-state.ts'
+import {
+  decodeNumber,
+  decodeRaftLogMetadata,
+  decodeVote,
+  encodeNumber,
+  encodeRaftLogMetadata,
+  encodeVote,
+  type HardState,
+  noLogId,
+  type RaftLogMetadata,
+  raftMetaKeys,
+} from './records.ts'
+
+/** Options of the `RaftStorage` constructor. */
+export interface RaftLogOptions<T> {
+  /**
+   * Codec for entry data. A log with entries refuses a codec with another name. Default: `bytesCodec`, which
+   * stores a `Uint8Array` unchanged.
+   */
+  readonly codec?: Codec<T> | undefined
+  readonly failpoints?: FailpointRegistry | undefined
+  /** Observer for writes that fail before reaching the log store, which reports all other writes itself. */
+  readonly observer?: StoreObserver | undefined
+}
+
+export class RaftCore<T> {
+  readonly log: LabeledLog
+  readonly #engineLog: EngineLog
+  readonly #codec: StoredCodec<T>
+  readonly #coveredIndex: (state: RaftState) => number
+  /** Cached state, loaded on demand. Empty during a write, whose observer may read or write the log. */
+  #state: RaftState | undefined
+  /** Stands in for {@link durable} while the entry at the purge boundary is not durable. */
+  #durableBelowBoundary = noLogId
+  #startedWrites = 0
+  #runningWrites = 0
+
+  /**
+   * @param coveredIndex Returns the highest index that may be purged.
+   * @throws {InvalidArgumentError} If `log` is not a Raft log.
+   * @throws {CorruptionError} If the first index of `log` disagrees with the stored purge boundary.
+   */
+  constructor(log: LogStore, options: RaftLogOptions<T>, coveredIndex: (state: RaftState) => number) {
+    checkStoreOptions(options, ['codec', 'failpoints', 'observer'])
+    const { codec = bytesCodec as Codec<unknown> as Codec<T>, failpoints, observer } = options
+    this.log = log
+    this.#coveredIndex = coveredIndex
+    this.#engineLog = new EngineLog(log, { failpoints, observer, sites: raftEngineSites })
+    this.#assertRaftLog()
+    this.#assertTermIndex()
+    this.#codec = new StoredCodec(log, raftMetaKeys.codec, 'codec', codec)
+  }
+
+  /** Current state. Throws `ClosedError` or `PoisonedError` if the log store is closed or poisoned. */
+  get state(): RaftState {
+    // Read `nextIndex` even on a cache hit, because it throws if the log store is closed or poisoned.
+    const lastIndex = Math.max(0, this.log.nextIndex - 1)
+    const state = this.#state ?? {
+      log: this.log.name,
+      lastIndex,
+      hardState: this.#readHardState(),
+      ...this.#readLogMetadata(),
+    }
+    if (this.#runningWrites === 0) this.#state = state
+    return state
+  }
+
+  get durable(): LogId {
+    return this.#durableThrough(Number.POSITIVE_INFINITY)
+  }
+
+  #durableThrough(maxIndex: number): LogId {
+    const { state } = this
+    const index = Math.min(this.log.durableIndex - 1, maxIndex)
+    return index < state.boundary.index
+      ? { ...this.#durableBelowBoundary }
+      : { index, term: termAt(state, index) }
+  }
+
+  /**
+   * Validates, plans and writes a change. It is visible on return.
+   *
+   * @param change Returns the next state, or throws if the arguments are invalid.
+   */
+  write(
+    operation: RaftOperation,
+    change: (state: RaftState) => RaftChange<T>,
+    durability: Durability = 'blocking',
+  ): void {
+    const arena = Arena.acquire()
+    let changed: RaftChange<T>
+    let ops: LogOp[]
+    let parts: RaftOperation[] | undefined
+    try {
+      const before = this.state
+      changed = change(before)
+      ops = this.#translate(before, changed, arena)
+      if (changed.state.boundary !== before.boundary) {
+        // Of a discarded log, only the committed entries are certain to agree with the snapshot.
+        const kept = changed.discardsLog ? committedIndex(before) : changed.state.boundary.index
+        this.#durableBelowBoundary = this.#durableThrough(kept)
+      }
+      if (operation === 'save') parts = partsOfSave(before, changed)
+    } catch (error) {
+      throw this.#engineLog.reportRejection(operation, error)
+    }
+    const number = ++this.#startedWrites
+    this.#state = undefined
+    this.#runningWrites += 1
+    try {
+      this.#engineLog.write(operation, durability, ops, parts)
+    } finally {
+      this.#runningWrites -= 1
+      arena.release()
+    }
+    if (number === this.#startedWrites && this.#runningWrites === 0) this.#state = changed.state
+  }
+
+  /** Hits the read failpoint. */
+  assertReadable(index?: number): void {
+    this.#engineLog.assertReadable(index)
+  }
+
+  /** Reads the entries in `[low, high)`, up to `maxBytes`. The caller must check that the range exists. */
+  entries(low: number, high: number, maxBytes: number): RaftEntry<T>[] {
+    const { state } = this
+    return this.log.read(low, high, { maxBytes }).map((bytes, offset) => {
+      const index = low + offset
+      const { term, kind, tag } = this.#verifyHeader(state, index, bytes)
+      if (isBareNoop(bytes)) return { index, term, kind: 'noop', ...(tag !== undefined && { tag }) }
+      const data = this.#decode(index, bytes)
+      return tag === undefined ? { index, term, kind, data } : { index, term, kind, tag, data }
+    })
+  }
+
+  #decode(index: number, bytes: Uint8Array): T {
+    try {
+      return this.#codec.decode(entryData(bytes))
+    } catch (cause) {
+      const detail = `entry ${index} (${bytes.length} bytes) cannot be decoded: ${messageOf(cause)}`
+      throw this.#engineLog.reportCorruption({ index }, detail, cause)
+    }
+  }
+
+  #verifyHeader(state: RaftState, index: number, bytes: Uint8Array): EntryHeader {
+    const version = bytes[0] ?? 0
+    if (version > entryFormatVersion)
+      throw new FormatVersionError(this.log.name, version, entryFormatVersion, `entry ${index}`)
+    const header = decodeEntryHeader(bytes)
+    const term = termAt(state, index)
+    if (header?.term === term) return header
+    const detail =
+      header === undefined
+        ? `entry ${index} (${bytes.length} bytes) is not a valid Raft entry`
+        : `entry ${index} has term ${header.term}, expected ${term}`
+    throw this.#engineLog.reportCorruption({ index, actualBytes: bytes.length }, detail)
+  }
+
+  /** Converts a state change to log operations. */
+  #translate(before: RaftState, { state, suffix, discardsLog }: RaftChange<T>, arena: Arena): LogOp[] {
+    const { hardState, boundary, terms } = state
+    if (boundary.index > before.boundary.index) this.#assertCovered(state)
+    const ops: LogOp[] = []
+    if (hardState && !isSameVote(before.hardState, hardState))
+      ops.push({ kind: 'setMeta', key: raftMetaKeys.vote, value: encodeVote(hardState) })
+    if (hardState?.commit !== undefined && hardState.commit !== before.hardState?.commit)
+      ops.push({ kind: 'setMeta', key: raftMetaKeys.commit, value: encodeNumber(hardState.commit) })
+    if (boundary !== before.boundary || terms !== before.terms)
+      ops.push({ kind: 'setMeta', key: raftMetaKeys.logMetadata, value: encodeRaftLogMetadata(state) })
+    // Removing the entry at the boundary too keeps the log's `durableIndex` below it until this write is durable.
+    if (discardsLog) ops.push({ kind: 'replaceSuffix', from: boundary.index, entries: [] })
+    const begin = boundary.index + 1
+    // A new log store starts at index 0 but a Raft log starts at 1, so the first write also trims.
+    if (this.log.compactedIndex !== begin && (ops.length > 0 || suffix !== undefined))
+      ops.push({ kind: 'trim', upTo: begin }, { kind: 'compact', index: begin })
+    if (suffix !== undefined) {
+      const entries = suffix.entries.map((entry, position) => this.#encode(entry, position, arena))
+      ops.push({ kind: 'replaceSuffix', from: suffix.from, entries })
+      if (entries.length > 0) ops.push(...this.#codec.recordingOps())
+    }
+    return ops
+  }
+
+  #assertCovered(state: RaftState): void {
+    const { index } = state.boundary
+    const covered = this.#coveredIndex(state)
+    if (index > covered) throw new PurgeRefusedError(this.log.name, index, covered)
+  }
+
+  #encode(entry: RaftEntry<T>, position: number, arena: Arena): Uint8Array {
+    if (entry.kind === 'noop' && entry.data === undefined) return encodeEntry(entry, undefined, arena)
+    return encodeEntry(
+      entry,
+      this.#codec.encode(entry.data as T, () => `entries[${position}].data`),
+      arena,
+    )
+  }
+
+  #readHardState(): HardState | undefined {
+    const vote = this.#engineLog.readMeta(raftMetaKeys.vote, decodeVote)
+    const commit = this.#engineLog.readMeta(raftMetaKeys.commit, decodeNumber)
+    if (commit === undefined) return vote
+    return { ...(vote ?? { currentTerm: 0, votedFor: undefined }), commit }
+  }
+
+  #readLogMetadata(): RaftLogMetadata {
+    return (
+      this.#engineLog.readMeta(raftMetaKeys.logMetadata, decodeRaftLogMetadata) ?? {
+        boundary: noLogId,
+        terms: [],
+      }
+    )
+  }
+
+  #assertRaftLog(): void {
+    assertOwnLog(this.log, 'Raft')
+    const { name, firstIndex, nextIndex, compactedIndex } = this.log
+    const { boundary } = this.#readLogMetadata()
+    const begin = boundary.index + 1
+    if (compactedIndex === begin && firstIndex === begin) return
+    if (boundary.index === 0 && nextIndex === 0) return
+    const found = `its first index is ${firstIndex} and its compacted index is ${compactedIndex}`
+    if (boundary.index > 0) throw this.#engineLog.reportCorruption({}, `${found}, expected ${begin} for both`)
+    throw new InvalidArgumentError(
+      'log',
+      `Cannot use log "${name}" as a Raft log: ${found}, expected 1 for both. Use a separate log for each engine`,
+    )
+  }
+
+  #assertTermIndex(): void {
+    const { boundary, terms } = this.#readLogMetadata()
+    const index = boundary.index + 1
+    if (terms.length === 0 && index < this.log.nextIndex)
+      throw this.#engineLog.reportCorruption({ index }, `the term index does not cover entry ${index}`)
+  }
+}
+
+/** Returns the operations that a `save` combines. */
+function partsOfSave(before: RaftState, { state, suffix }: RaftChange<unknown>): RaftOperation[] {
+  const parts: RaftOperation[] = []
+  if (!isSameVote(before.hardState, state.hardState) || before.hardState?.commit !== state.hardState?.commit)
+    parts.push('save_hard_state')
+  if (state.boundary.index !== before.boundary.index) parts.push('install_snapshot')
+  if (suffix?.entries.length) parts.push(suffix.from <= before.lastIndex ? 'replace_suffix' : 'append')
+  return parts
+}
+
+function isSameVote(a: HardState | undefined, b: HardState | undefined): boolean {
+  return a?.currentTerm === b?.currentTerm && a?.votedFor === b?.votedFor
+}

@@ -1,0 +1,354 @@
+/**
+ * The persistent state of one Raft node. One directory holds the log and hard state, and its `snapshots`
+ * subdirectory holds the snapshots. The log's lock protects both.
+ */
+
+import { join } from 'node:path'
+import type { LogId } from '../../base/index.ts'
+import {
+  CorruptionError,
+  checkDirectory,
+  checkFields,
+  checkFunction,
+  checkObject,
+  checkStoreOptions,
+  type DiscardedTail,
+  formatValue,
+  ReplicaMismatchError,
+  reportOpenFailure,
+  SnapshotError,
+  type StoreObserver,
+} from '../../base/index.ts'
+import type { StoreOptions } from '../journal/index.ts'
+import { checkCodec, type LogStore, openLog, openLogOptionNames } from '../log/index.ts'
+import {
+  checkMeta,
+  planVerifiedRecovery,
+  type ReadSnapshotOptions,
+  type SnapshotInfo,
+  type SnapshotMeta,
+  SnapshotStore,
+  type SnapshotWriter,
+  type UnusableSnapshot,
+} from '../snapshots/index.ts'
+import { checkEntries, checkHardState, checkLogId } from './check-arguments.ts'
+import { RaftCore, type RaftLogOptions } from './core.ts'
+import type { RaftEntry } from './entry.ts'
+import { RaftLog } from './raft-log.ts'
+import {
+  committedIndex,
+  planAppend,
+  planInstall,
+  type RaftChange,
+  type RaftState,
+  withCommitIndex,
+  withVote,
+} from './raft-state.ts'
+import { type HardState, type HardStateInput, noLogId } from './records.ts'
+import { assertRaftStateIntact, classifySnapshot, toRecoveryLog } from './recovery.ts'
+
+/** Options of {@link RaftStorage.open}. */
+export interface RaftStorageOptions<T> extends RaftLogOptions<T>, StoreOptions {
+  /** Log name used in errors and metrics. Default: the absolute directory. */
+  readonly name?: string | undefined
+}
+
+/** The open stores from which a {@link RaftStorage} is assembled. */
+export interface RaftStorageDeps {
+  readonly log: LogStore
+  readonly snapshots: SnapshotStore
+}
+
+/** Interface for a state machine that persists its own state. */
+export interface DurableState {
+  /** Returns the last applied entry whose effects would survive a power failure. */
+  durableApplied(): LogId
+  /** Returns the membership at that entry, if the state machine stores it. */
+  membership?(): { readonly bytes: Uint8Array } | undefined
+}
+
+/** Recovered state from which an engine starts. */
+export interface RaftRecovery {
+  /**
+   * Saved hard state, or `undefined` if there is none. The commit index is raised to at least the purge
+   * boundary and {@link applied}.
+   */
+  readonly hardState: HardState | undefined
+  readonly lastLogId: LogId
+  readonly purgeBoundary: LogId
+  /** Last entry reflected in the snapshot or state machine. Apply the committed entries after it. */
+  readonly applied: LogId
+  /** Membership at {@link applied}, if the snapshot or state machine recorded one. */
+  readonly membership: Uint8Array | undefined
+  /** Fully verified snapshot to load before applying entries, or `undefined` if none is needed. */
+  readonly snapshot: SnapshotInfo | undefined
+  /** Newer snapshots that were skipped as unusable. They remain on disk for the operator to inspect. */
+  readonly unusable: readonly UnusableSnapshot[]
+  /** The torn write that was discarded when the log was opened, if any. */
+  readonly discardedTail: DiscardedTail | undefined
+}
+
+/** Changes to save atomically. Omitted fields leave the stored values unchanged. */
+export interface RaftSave<T> {
+  readonly hardState?: HardStateInput | undefined
+  /** Index and term of a leader's snapshot, which must be published first. See `RaftLog.installSnapshot`. */
+  readonly snapshot?: LogId | undefined
+  /** Entries to append. See `RaftLog.append`. */
+  readonly entries?: readonly RaftEntry<T>[] | undefined
+}
+
+/** The log, hard state and snapshots of one Raft node, in one locked directory. */
+export class RaftStorage<T = Uint8Array> {
+  readonly log: RaftLog<T>
+  readonly snapshots: SnapshotStore
+  readonly #observer: StoreObserver | undefined
+  readonly #core: RaftCore<T>
+  #stateMachine: DurableState | undefined
+
+  /**
+   * Takes ownership of an open log store and snapshot store, such as a `MemoryLog` and a
+   * `MemorySnapshotStore`. `close()` closes both.
+   *
+   * @throws {InvalidArgumentError} If the log store contains data written by another engine.
+   * @throws {CorruptionError} If its first index disagrees with the stored purge boundary.
+   */
+  constructor(deps: RaftStorageDeps, options: RaftLogOptions<T> = {}) {
+    checkObject('deps', deps, '{ log, snapshots } (use `RaftStorage.open` to open a directory)')
+    checkObject('deps.snapshots', deps.snapshots, 'a `SnapshotStore`')
+    this.#observer = options.observer
+    this.#core = new RaftCore(deps.log, options, (state) => this.#coveredIndex(state))
+    this.log = new RaftLog(this.#core)
+    this.snapshots = deps.snapshots
+    this.snapshots.attachLog({
+      isCompatible: (snapshot) => classifySnapshot(this.#core.state, snapshot) !== 'incompatible',
+      needsSnapshot: () =>
+        this.#core.state.boundary.index > (this.#stateMachine?.durableApplied().index ?? 0),
+      purgedIndex: () => this.#core.state.boundary.index,
+      flush: () => this.logStore.flush(),
+    })
+  }
+
+  /**
+   * Opens the store in `directory` and holds its lock until `close()`.
+   *
+   * @throws Any error from `openLog`, the constructor or {@link SnapshotStore.open}. Nothing is left open.
+   */
+  static open<T = Uint8Array>(directory: string, options: RaftStorageOptions<T> = {}): RaftStorage<T> {
+    checkDirectory(directory)
+    checkStoreOptions(options, [...openLogOptionNames, 'codec'])
+    const { codec, ...logOptions } = options
+    if (codec !== undefined) checkCodec('codec', codec)
+    const { failpoints, observer, fileSystem } = options
+    // Open the log first, because its lock also protects the snapshots.
+    const log = openLog(directory, logOptions)
+    const shared = { name: log.name, failpoints, observer, fileSystem }
+    try {
+      return new RaftStorage(
+        { log, snapshots: SnapshotStore.open(join(directory, 'snapshots'), shared) },
+        { codec, failpoints, observer },
+      )
+    } catch (error) {
+      // Report before closing, so that the observer knows that the log closes after a failure.
+      reportOpenFailure(observer, { log: log.name, store: 'log' }, error)
+      log.simulateCrash()
+      throw error
+    }
+  }
+
+  /** A copy of the saved term, vote and commit index, or `undefined` if none was ever saved. */
+  get hardState(): HardState | undefined {
+    this.#core.assertReadable()
+    const { hardState } = this.#core.state
+    return hardState && { ...hardState }
+  }
+
+  /**
+   * Index and term of an entry up to which the log survives a power failure: the last one, once all saves have
+   * resolved. A node may acknowledge it, or count itself toward its quorum. While a save is in flight, it can lie
+   * below the purge boundary.
+   */
+  get durable(): LogId {
+    return this.#core.durable
+  }
+
+  /** Log name used in errors and metrics. */
+  get name(): string {
+    return this.logStore.name
+  }
+
+  /** Underlying log store. Do not modify its entries or its `raft.*` metadata directly. */
+  get logStore(): LogStore {
+    return this.#core.log
+  }
+
+  /**
+   * Registers a state machine that persists its own state, replacing any previous one. Entries that it has
+   * durably applied can then be purged without a snapshot. Call this before {@link recover}, which otherwise
+   * assumes an in-memory state machine that is restored from a snapshot.
+   */
+  attachStateMachine(stateMachine: DurableState): void {
+    checkFunction('stateMachine.durableApplied', stateMachine?.durableApplied)
+    this.#stateMachine = stateMachine
+  }
+
+  /**
+   * Saves the hard state, the position of a leader's snapshot, and entries in one atomic commit.
+   *
+   * The changes are visible immediately. They and all earlier writes are durable when the promise resolves.
+   * Do not send messages that acknowledge them before then. The flush runs off the event loop and is shared
+   * with concurrent saves (group commit).
+   *
+   * An omitted or lower commit index leaves the saved one unchanged.
+   *
+   * @throws {HardStateRegressionError} If the term decreases, or a vote is changed or withdrawn within a
+   *   term. Continue from {@link hardState}.
+   * @throws {InvalidArgumentError} If the commit index is past the end of the log.
+   * @throws The errors of `log.installSnapshot` and `log.append`.
+   */
+  async save(changes: RaftSave<T>): Promise<void> {
+    this.#core.write('save', (state) => planSave(state, changes), 'background')
+    await this.#core.log.flush({ operation: 'save' })
+  }
+
+  /** Saves like {@link save}, but blocks until the changes are durable. */
+  saveSync(changes: RaftSave<T>): void {
+    this.#core.write('save', (state) => planSave(state, changes))
+  }
+
+  /**
+   * Checks that the log, snapshots and state machine are consistent, completes any snapshot installation
+   * interrupted by a crash, and returns the state to start from.
+   *
+   * Reads the newest usable snapshot, unless an attached state machine can resume from the log alone.
+   *
+   * @throws {ReplicaMismatchError} If they conflict or leave a gap. Nothing is modified.
+   * @throws {CorruptionError} If the log store has lost a vote or committed entries. Rebuild the node.
+   */
+  async recover(options: ReadSnapshotOptions = {}): Promise<RaftRecovery> {
+    try {
+      return await this.#recover(options)
+    } catch (error) {
+      // The node cannot start, although its log has opened.
+      if (error instanceof CorruptionError || error instanceof ReplicaMismatchError)
+        reportOpenFailure(this.#observer, { log: this.name, store: 'log' }, error)
+      throw error
+    }
+  }
+
+  async #recover(options: ReadSnapshotOptions): Promise<RaftRecovery> {
+    assertRaftStateIntact(this.#core.state)
+    const stored = this.#stateMachine?.durableApplied()
+    const log = toRecoveryLog(this.#core.state)
+    const { plan, unusable } = await planVerifiedRecovery(log, this.snapshots, stored, options)
+    const snapshot = plan.kind === 'restore' ? plan.snapshot : undefined
+    const applied = snapshot ?? stored ?? noLogId
+    // A higher commit index alone needs no flush, because the next recovery would raise it again.
+    const durability = plan.needsInstall ? 'blocking' : 'deferred'
+    const change = (state: RaftState): RaftChange<T> => {
+      const { state: installed, discardsLog } = plan.needsInstall ? planInstall(state, applied) : { state }
+      const committed = Math.max(committedIndex(installed), applied.index)
+      return { state: committed === 0 ? installed : withCommitIndex(installed, committed), discardsLog }
+    }
+    this.#core.write('save_hard_state', change, durability)
+    return {
+      hardState: this.hardState,
+      lastLogId: this.log.lastLogId,
+      purgeBoundary: this.log.purgeBoundary,
+      applied: { index: applied.index, term: applied.term },
+      membership: snapshot === undefined ? this.#stateMachine?.membership?.()?.bytes : snapshot.membership,
+      snapshot,
+      unusable: unusable.filter(({ id }) => id > (snapshot?.id ?? '')),
+      discardedTail: this.logStore.discardedTail,
+    }
+  }
+
+  /**
+   * Starts a snapshot of the local state machine. To receive a leader's snapshot, use `snapshots.create`
+   * instead and pass the finished snapshot to {@link save}.
+   *
+   * @param meta Index and term of the last applied entry, and optionally the membership.
+   * @throws {InvalidArgumentError} If `meta` is invalid.
+   * @throws {SnapshotError} With kind `mismatch` if the log has a different term at that index.
+   * @throws {CompactedError} If the index is below the purge boundary.
+   * @throws {UnavailableError} If the index is past the end of the log.
+   * @throws {WriteFailedError} If the snapshot files cannot be created.
+   */
+  createSnapshot(meta: SnapshotMeta): SnapshotWriter {
+    checkMeta(meta)
+    const stored = this.log.term(meta.index)
+    if (stored === meta.term) return this.snapshots.create(meta)
+    throw new SnapshotError(
+      { snapshot: undefined, kind: 'mismatch' },
+      `Cannot create a snapshot of term ${formatValue(meta.term)} at index ${meta.index}: log "${this.name}" has term ` +
+        `${stored} there. Use the index and term of the last applied entry`,
+    )
+  }
+
+  /** Resolves when all earlier writes are durable, including deferred ones. */
+  flush(): Promise<void> {
+    return this.logStore.flush()
+  }
+
+  /** Flushes like {@link flush}, but blocks until the writes are durable. */
+  flushSync(): void {
+    this.logStore.flushSync()
+  }
+
+  /** Flushes the log and closes both stores. Idempotent. */
+  close(): void {
+    try {
+      this.snapshots.close()
+    } finally {
+      this.logStore.close()
+    }
+  }
+
+  /** Closes both stores without flushing. Deferred writes are lost, as they would be after SIGKILL. */
+  simulateCrash(): void {
+    try {
+      this.snapshots.close()
+    } finally {
+      this.logStore.simulateCrash()
+    }
+  }
+
+  /** Releases the resource at the end of a `using` block. */
+  [Symbol.dispose](): void {
+    this.close()
+  }
+
+  /** Returns the highest index that a snapshot or the state machine durably covers, which limits purging. */
+  #coveredIndex(state: RaftState): number {
+    // Ignore snapshots that are not installed yet, because they may still conflict with the log.
+    // `usable()` would judge them by the stored state, but this write may also save a snapshot's term.
+    const newest = this.snapshots
+      .list()
+      .filter(({ id }) => !this.snapshots.isKnownCorrupt(id))
+      .find((snapshot) => classifySnapshot(state, snapshot) === 'matching')
+    return Math.max(newest?.index ?? 0, this.#stateMachine?.durableApplied().index ?? 0)
+  }
+}
+
+const saveFields: readonly (keyof RaftSave<unknown>)[] = ['hardState', 'snapshot', 'entries']
+
+function checkSave(changes: unknown): asserts changes is RaftSave<unknown> {
+  checkFields('changes', changes, saveFields)
+  const { hardState, snapshot, entries } = changes as RaftSave<unknown>
+  if (hardState !== undefined) checkHardState(hardState)
+  if (snapshot !== undefined) checkLogId('snapshot', snapshot)
+  if (entries !== undefined) checkEntries(entries)
+}
+
+/** Applies the vote, snapshot, entries and commit index, in that order. */
+function planSave<T>(before: RaftState, changes: RaftSave<T>): RaftChange<T> {
+  checkSave(changes)
+  const { hardState, snapshot, entries = [] } = changes
+  const voted = hardState === undefined ? before : withVote(before, hardState)
+  const installed: RaftChange<T> = snapshot === undefined ? { state: voted } : planInstall(voted, snapshot)
+  const { state, suffix } = planAppend(installed.state, entries)
+  return {
+    state: hardState?.commit === undefined ? state : withCommitIndex(state, hardState.commit),
+    suffix,
+    discardsLog: installed.discardsLog,
+  }
+}

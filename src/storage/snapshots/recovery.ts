@@ -1,0 +1,174 @@
+/** Decides whether a node can start, and from what. Raft storage, the replica and the CLI all follow this rule. */
+
+import { type LogId, ReplicaMismatchError, SnapshotError } from '../../base/index.ts'
+import { isUnusableSnapshotError, mayBeIntact } from './snapshot-errors.ts'
+import type { SnapshotInfo, UnusableSnapshot } from './snapshot-info.ts'
+import type { ReadSnapshotOptions, SnapshotStore } from './snapshot-store.ts'
+
+/** Read-only view of a log's index range and terms. */
+export interface LogTermView {
+  readonly name: string
+  readonly purgeBoundary: LogId
+  readonly lastIndex: number
+  /** Returns the term at `index`, which must be in `[purgeBoundary.index, lastIndex]`. */
+  term(index: number): number
+  /** Returns whether the log is known to hold the committed entry `id`, or to start right after it. */
+  contains(id: LogId): boolean
+}
+
+/**
+ * Describes the current state of a log whose entries have no terms, such as a Paxos log. A position counts the
+ * entries before it. Only `decidedIndex` proves that entries are final, and trimmed entries were decided too.
+ */
+export function describeTermlessLog(
+  {
+    name,
+    firstIndex,
+    nextIndex,
+  }: { readonly name: string; readonly firstIndex: number; readonly nextIndex: number },
+  decidedIndex: number,
+): LogTermView & { readonly committedIndex: number } {
+  // A decided stop sign lies after the last entry.
+  const committedIndex = Math.max(firstIndex, Math.min(decidedIndex, nextIndex))
+  return {
+    name,
+    purgeBoundary: { index: firstIndex, term: 0 },
+    lastIndex: nextIndex,
+    committedIndex,
+    term: () => 0,
+    contains: ({ index }) => firstIndex <= index && index <= committedIndex,
+  }
+}
+
+/** A log, and the layer that opens it. */
+export type RecoveryLog = { readonly view: LogTermView } & (
+  | {
+      readonly kind: 'storage'
+      /** Returns whether `id` is a leader's snapshot whose installation was interrupted. */
+      canInstall(id: LogId): boolean
+    }
+  | {
+      /** A replica records an installation before it restores the machine, so it has none to complete. */
+      readonly kind: 'replica'
+      /** The position of the control record in the log's metadata, if there is one. */
+      readonly controlRecord: LogId | undefined
+    }
+)
+
+export interface RecoverySnapshots {
+  /** The snapshots that are not known to be corrupt, newest first. */
+  readonly candidates: readonly SnapshotInfo[]
+  /** The others. They cover nothing, and only explain a gap. */
+  readonly unusable?: readonly UnusableSnapshot[]
+}
+
+/** A plan holds only if its `snapshot` is intact. `needsInstall` means that the log must move to that snapshot. */
+export type RecoveryPlan =
+  /** Replace the state with `snapshot`. */
+  | { readonly kind: 'restore'; readonly snapshot: SnapshotInfo; readonly needsInstall: boolean }
+  /** Keep the state. `snapshot` justifies the installation, or holds the control record that a replica needs. */
+  | { readonly kind: 'resume'; readonly snapshot?: SnapshotInfo; readonly needsInstall: boolean }
+
+/**
+ * Chooses how a node starts. Performs no I/O.
+ *
+ * ```text
+ *            purge boundary            last index
+ *   ---------------|=======================|---------------
+ *   state:  behind        within the log         ahead
+ *           restore       resume                 resume only to complete an installation
+ * ```
+ *
+ * An in-memory state machine is restored from the newest snapshot, or else starts before the first entry.
+ *
+ * @param state The last applied entry of an on-disk state machine, or `undefined` for an in-memory one.
+ * @throws {ReplicaMismatchError} If the node cannot start.
+ */
+export function planRecovery(
+  log: RecoveryLog,
+  { candidates, unusable = [] }: RecoverySnapshots,
+  state: LogId | undefined,
+): RecoveryPlan {
+  const { view } = log
+  const boundary = view.purgeBoundary.index
+  const usable = candidates.filter((snapshot) =>
+    log.kind === 'replica'
+      ? snapshot.control !== undefined && view.contains(snapshot)
+      : view.contains(snapshot) || log.canInstall(snapshot),
+  )
+
+  if (state !== undefined && state.index >= boundary) {
+    const source = usable.find(({ index, term }) => index === state.index && term === state.term)
+    if (source && !view.contains(source)) return { kind: 'resume', snapshot: source, needsInstall: true }
+    assertWithinLog(view, state)
+    if (log.kind === 'storage' || canReplay(view, log.controlRecord, state))
+      return { kind: 'resume', needsInstall: false }
+    const snapshot = usable.find((record) => canReplay(view, record, state))
+    if (snapshot) return { kind: 'resume', snapshot, needsInstall: false }
+    if (boundary === 0) return { kind: 'resume', needsInstall: false }
+  }
+
+  const [snapshot] = usable
+  if (snapshot) return { kind: 'restore', snapshot, needsInstall: !view.contains(snapshot) }
+  if (boundary === 0) return { kind: 'resume', needsInstall: false }
+
+  const index = state?.index ?? 0
+  const problem =
+    index < boundary
+      ? `the state machine has applied index ${index}, the log begins after ${boundary}`
+      : `the state at index ${index} is older than the last control record`
+  const reasons = unusable.map(({ id, error }) => `; snapshot ${id} cannot be used: ${error.message}`)
+  const detail = `${problem}, and no local snapshot covers the gap${reasons.join('')}. Restore the missing state or snapshot, or rebuild this node`
+  // The cause tells a member that the gap may close once the disk can be read again.
+  const cause = unusable.find(({ error }) => mayBeIntact(error))?.error
+  throw new ReplicaMismatchError('gap', view.name, index + 1, detail, cause && { cause })
+}
+
+/** Returns whether a replica's control state at `state` follows from the log and the control record at `record`. */
+export function canReplay({ purgeBoundary }: LogTermView, record: LogId | undefined, state: LogId): boolean {
+  return record !== undefined && purgeBoundary.index <= record.index && record.index <= state.index
+}
+
+/**
+ * Calls {@link planRecovery} until the plan needs no snapshot, or one that reads back intact. A state machine
+ * therefore never sees corrupt data.
+ *
+ * @returns The plan, and the snapshots found to be unusable, newest first.
+ */
+export async function planVerifiedRecovery(
+  log: RecoveryLog,
+  store: SnapshotStore,
+  state: LogId | undefined,
+  options?: ReadSnapshotOptions,
+): Promise<{ readonly plan: RecoveryPlan; readonly unusable: readonly UnusableSnapshot[] }> {
+  const unusable = [...store.unusable()]
+  let candidates = store.list()
+  for (;;) {
+    const plan = planRecovery(log, { candidates, unusable }, state)
+    const { snapshot } = plan
+    try {
+      if (snapshot) await store.verify(snapshot.id, options)
+      return { plan, unusable: unusable.sort((a, b) => (a.id < b.id ? 1 : -1)) }
+    } catch (error) {
+      if (snapshot && isUnusableSnapshotError(error)) unusable.push({ id: snapshot.id, error })
+      else if (!(error instanceof SnapshotError && error.kind === 'notFound')) throw error
+      candidates = candidates.filter((candidate) => candidate !== snapshot)
+    }
+  }
+}
+
+function assertWithinLog(log: LogTermView, { index, term }: LogId): void {
+  const { name, lastIndex } = log
+  if (index > lastIndex) {
+    const detail =
+      `the state machine has applied index ${index}, but the log ends at ${lastIndex}. The log has lost committed entries ` +
+      'or belongs to another node. Restore the correct log, or rebuild this node'
+    throw new ReplicaMismatchError('ahead', name, index, detail)
+  }
+  const logTerm = log.term(index)
+  if (logTerm === term) return
+  const detail =
+    `at index ${index} the state machine has term ${term}, but the log has term ${logTerm}. Their histories differ. ` +
+    'Rebuild the one that does not belong to this node'
+  throw new ReplicaMismatchError('term', name, index, detail)
+}

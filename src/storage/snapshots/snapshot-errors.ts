@@ -1,0 +1,55 @@
+/** Creates and classifies snapshot errors. */
+
+import { hasCode } from '../../base/files/index.ts'
+import { FormatVersionError, SnapshotError } from '../../base/index.ts'
+import type { UnusableSnapshot } from './snapshot-info.ts'
+
+/** Creates the error for a snapshot that exists but is corrupt or incomplete. */
+export function unusableSnapshotError(
+  id: string,
+  kind: 'corrupt' | 'incomplete',
+  detail: string,
+  cause?: unknown,
+): SnapshotError {
+  const message = `Cannot use snapshot ${id}: ${detail}. Use an older snapshot or fetch one from a peer, then remove this one`
+  return new SnapshotError({ snapshot: id, kind }, message, cause === undefined ? undefined : { cause })
+}
+
+export function snapshotNotFound(id: string, operation: string): SnapshotError {
+  const message = `Cannot ${operation} snapshot "${id}": not found. Use an ID returned by list()`
+  return new SnapshotError({ snapshot: id, kind: 'notFound' }, message)
+}
+
+export function snapshotsClosed(name: string, operation: string): SnapshotError {
+  const message = `Cannot ${operation}: snapshot store "${name}" is closed. Reopen it first`
+  return new SnapshotError({ snapshot: undefined, kind: 'closed' }, message)
+}
+
+export function snapshotAborted(id: string, cause?: unknown): SnapshotError {
+  const message = `Cannot finish snapshot ${id}: it was aborted and its data was discarded. Create a new snapshot`
+  return new SnapshotError({ snapshot: id, kind: 'closed' }, message, { cause })
+}
+
+/** Returns whether `error` shows that the snapshot itself is unusable, as opposed to inaccessible. */
+export function isUnusableSnapshotError(error: unknown): error is UnusableSnapshot['error'] {
+  if (error instanceof FormatVersionError) return true
+  return error instanceof SnapshotError && (error.kind === 'corrupt' || error.kind === 'incomplete')
+}
+
+/** Returns whether a retry or a newer version of Holdfast might read the snapshot despite `error`. */
+export function mayBeIntact(error: UnusableSnapshot['error']): boolean {
+  return error instanceof FormatVersionError || isDataLoss(error.cause)
+}
+
+export function isNotFound(error: unknown): boolean {
+  return error instanceof SnapshotError && error.kind === 'notFound'
+}
+
+/** Returns whether `error` indicates data loss. Errors such as EMFILE do not imply a bad snapshot. */
+export function isDataLoss(error: unknown): boolean {
+  return hasCode(error, 'EIO')
+}
+
+export function isAbsent(error: unknown): boolean {
+  return hasCode(error, 'ENOENT')
+}

@@ -1,0 +1,527 @@
+/**
+ * Snapshots are immutable and published atomically: each is written to a staging directory, flushed, and then
+ * renamed.
+ *
+ * The store takes no lock. Only one store may write to a directory at a time, which the lock on the node's
+ * log normally ensures. Durability relies on the guarantees of `src/base/files`. Reads are verified by
+ * {@link SnapshotReader}.
+ */
+
+import type { FailpointRegistry } from '../../../failpoints/index.ts'
+import { SimulatedDisk } from '../../base/disk/index.ts'
+import { type FileSystemOptions, Path } from '../../base/files/index.ts'
+import {
+  checkDirectory,
+  checkFunction,
+  checkIndex,
+  checkObject,
+  checkOptions,
+  checkStoreOptions,
+  InvalidArgumentError,
+  invalidArgument,
+  resolveFailpoints,
+  type StoreObserver,
+  silentObserver,
+} from '../../base/index.ts'
+import { DirectoryBackend } from './directory-backend.ts'
+import { SnapshotContext } from './snapshot-context.ts'
+import {
+  isNotFound,
+  isUnusableSnapshotError,
+  mayBeIntact,
+  snapshotNotFound,
+  snapshotsClosed,
+} from './snapshot-errors.ts'
+import { SnapshotFile } from './snapshot-file.ts'
+import { createSnapshotId, parseSnapshotId } from './snapshot-id.ts'
+import { checkMeta, type SnapshotInfo, type SnapshotMeta, type UnusableSnapshot } from './snapshot-info.ts'
+import { createReader, type SnapshotReader } from './snapshot-reader.ts'
+import { SnapshotWriter } from './snapshot-writer.ts'
+
+/** Options of {@link SnapshotStore}. */
+export interface SnapshotStoreOptions extends FileSystemOptions {
+  /** Name of the associated log, used in errors, events and metrics. Default: the absolute directory. */
+  readonly name?: string | undefined
+  readonly observer?: StoreObserver | undefined
+  readonly failpoints?: FailpointRegistry | undefined
+}
+
+/** Options for writing a snapshot. */
+export interface CreateSnapshotOptions {
+  /** The operation named in errors: `create` (default) for local state, `install` for a leader's. */
+  readonly operation?: 'create' | 'install' | undefined
+  /**
+   * Expected SHA-256 in hexadecimal. On a mismatch, `finish` publishes nothing and throws `SnapshotError`.
+   */
+  readonly sha256?: string | undefined
+}
+
+/** Options for reading a snapshot. */
+export interface ReadSnapshotOptions {
+  /** Signal that cancels the read with an `AbortError`. Default: none. */
+  readonly signal?: AbortSignal | undefined
+}
+
+/** Result of `SnapshotStore.latestUsable`. */
+export interface LatestSnapshot {
+  /** Newest snapshot that passed full verification, or `undefined` if there is none. */
+  readonly info: SnapshotInfo | undefined
+  /** Newer snapshots that failed verification, newest first. */
+  readonly unusable: readonly UnusableSnapshot[]
+}
+
+/** Interface for the log to which a store's snapshots belong. See {@link SnapshotStore.attachLog}. */
+export interface SnapshotLog {
+  /** Returns whether the node could recover from `snapshot` together with the current log. */
+  isCompatible(snapshot: SnapshotInfo): boolean
+  /** Returns whether the log has purged entries that only a snapshot covers. */
+  needsSnapshot(): boolean
+  /** Returns the index of the last purged entry. A snapshot below it can never be used again. */
+  purgedIndex(): number
+  /** Makes the state that the other methods report durable. */
+  flush(): Promise<void>
+}
+
+const optionNames = ['name', 'observer', 'failpoints', 'fileSystem']
+
+const noLog: SnapshotLog = {
+  isCompatible: () => true,
+  needsSnapshot: () => false,
+  purgedIndex: () => 0,
+  flush: () => Promise.resolve(),
+}
+
+/**
+ * The snapshots of one node. Arguments are copied, and results belong to the caller. Any method may throw:
+ * - `InvalidArgumentError` if an argument is mistyped or has an unknown field.
+ * - `ReadFailedError` if a read fails for a reason other than corruption.
+ * - `SnapshotError` of kind `closed` after `close()`.
+ */
+export class SnapshotStore {
+  readonly #backend: DirectoryBackend
+  readonly #context: SnapshotContext
+  /** Open writers and readers. */
+  readonly #streams = new Set<SnapshotWriter | SnapshotReader>()
+  /** IDs of snapshots that are being removed, or whose publication is not known to be durable. */
+  readonly #hiddenIds = new Set<string>()
+  /** IDs of snapshots that a read found to be unusable. */
+  readonly #corruptIds = new Set<string>()
+  /** Minimum timestamp of the next ID, so that timestamps increase even if the clock moves backward. */
+  #nextTimestamp: number
+  #log = noLog
+  #isClosed = false
+
+  /** Use {@link SnapshotStore.open} or {@link MemorySnapshotStore}. */
+  protected constructor(openBackend: never, options: never)
+  /** @internal */
+  protected constructor(openBackend: (name: string) => DirectoryBackend, options: SnapshotStoreOptions)
+  protected constructor(openBackend: (name: string) => DirectoryBackend, options: SnapshotStoreOptions) {
+    checkStoreOptions(options, optionNames)
+    const { name = 'log', observer = silentObserver } = options
+    const failpoints = resolveFailpoints(options.failpoints)
+    this.#context = new SnapshotContext(name, failpoints, observer)
+    try {
+      this.#backend = openBackend(name)
+      this.#nextTimestamp = this.#backend.lastTimestamp() + 1
+    } catch (error) {
+      throw this.#context.asWriteFailure('open snapshots', error)
+    }
+  }
+
+  /**
+   * Opens the store, creating `directory` if needed, and cleans up writes and removals interrupted by a
+   * crash. Unrelated files are left untouched. Every snapshot listed afterward is durable.
+   *
+   * @throws {WriteFailedError} If the directory cannot be created, flushed or cleaned up.
+   * @throws {InvalidArgumentError} If `directory` is a file, or an option is invalid or unknown.
+   */
+  static open(directory: string, options: SnapshotStoreOptions = {}): SnapshotStore {
+    checkDirectory(directory)
+    return SnapshotStore.#at(directory, options, (backend) => backend.prepare())
+  }
+
+  /**
+   * Opens `directory` for inspection without creating, deleting or flushing anything. Safe while another
+   * process owns the store. The caller must not write through the returned store.
+   * @internal
+   */
+  static view(directory: string, options: SnapshotStoreOptions = {}): SnapshotStore {
+    checkDirectory(directory)
+    return SnapshotStore.#at(directory, options, (backend) => backend)
+  }
+
+  static #at(
+    directory: string,
+    options: SnapshotStoreOptions,
+    prepare: (backend: DirectoryBackend) => DirectoryBackend,
+  ): SnapshotStore {
+    checkStoreOptions(options, optionNames)
+    const path = new Path(directory, options.fileSystem)
+    const { name = path.absolute } = options
+    return new SnapshotStore(() => prepare(new DirectoryBackend(path, name)), { ...options, name })
+  }
+
+  /**
+   * Makes {@link latestUsable} and {@link retain} consider only snapshots that are compatible with `log`. A
+   * leader's snapshot may be published before the log can accept it, and must not displace an older snapshot
+   * until then. `RaftStorage` and `PaxosStorage` attach their logs automatically.
+   * @internal
+   */
+  attachLog(log: SnapshotLog): void {
+    checkObject('log', log, 'a `SnapshotLog`')
+    for (const method of Object.keys(noLog)) checkFunction(`log.${method}`, Reflect.get(log, method))
+    this.#log = log
+  }
+
+  /**
+   * Starts a snapshot. Write the data to the returned stream, then call its `finish()` method. Multiple
+   * snapshots may be written concurrently.
+   *
+   * @throws {InvalidArgumentError} If a field of `meta` or an option is invalid or unknown.
+   * @throws {WriteFailedError} If the staging files cannot be created.
+   */
+  create(meta: SnapshotMeta, options: CreateSnapshotOptions = {}): SnapshotWriter {
+    this.#assertOpen('create a snapshot')
+    checkMeta(meta)
+    checkCreateOptions(options)
+    const { operation = 'create', sha256 } = options
+    const { index, term, membership, control } = meta
+    const createdAt = Date.now()
+    const timestamp = Math.min(Math.max(createdAt, this.#nextTimestamp), Number.MAX_SAFE_INTEGER)
+    this.#nextTimestamp = timestamp + 1
+    const id = createSnapshotId({ index, term, timestamp })
+    const members = membership && { membership: new Uint8Array(membership) }
+    const record = control?.length ? { control: new Uint8Array(control) } : {}
+    const stage = () => this.#backend.stage({ id, index, term, createdAt, ...members, ...record })
+    try {
+      const deps = { context: this.#context, id, operation, sha256, stage, hiddenIds: this.#hiddenIds }
+      return this.#track(new SnapshotWriter(deps))
+    } catch (error) {
+      const failure = this.#context.asWriteFailure(`${operation} a snapshot`, error)
+      this.#context.reportFailure(failure)
+      throw failure
+    }
+  }
+
+  /**
+   * Lists the snapshots with valid metadata and file sizes, without reading their data. The order is newest
+   * first: by index, then term, then creation time.
+   */
+  list(): readonly SnapshotInfo[] {
+    return this.#inspectAll().flatMap((found) => ('error' in found ? [] : [found]))
+  }
+
+  /** Like {@link list}, without the snapshots known to be corrupt or incompatible with the attached log. */
+  usable(): readonly SnapshotInfo[] {
+    return this.list().filter((snapshot) => this.#isUsable(snapshot))
+  }
+
+  /** Lists the snapshots whose metadata or files are invalid, newest first, without reading their data. */
+  unusable(): readonly UnusableSnapshot[] {
+    return this.#inspectAll().flatMap((found) => ('error' in found ? [found] : []))
+  }
+
+  /**
+   * Returns whether a read has found snapshot `id` to be corrupt since the store was opened.
+   * @internal
+   */
+  isKnownCorrupt(id: string): boolean {
+    checkId(id)
+    return this.#corruptIds.has(id)
+  }
+
+  /**
+   * Opens snapshot `id` as a verifying stream, which stays readable if the snapshot is removed.
+   *
+   * @throws {SnapshotError} With kind `notFound`, `incomplete` or `corrupt`. A data checksum mismatch is
+   *   reported later, by the stream.
+   * @throws {FormatVersionError} If it was written by a newer version of Holdfast.
+   */
+  open(id: string, options: ReadSnapshotOptions = {}): SnapshotReader {
+    this.#assertOpen('open a snapshot')
+    const signal = signalOf(options)
+    signal?.throwIfAborted()
+    const context = this.#context
+    try {
+      const info = this.#inspectToRead(id)
+      const onVerified = (isIntact: boolean): void => {
+        if (isIntact) this.#corruptIds.delete(id)
+        else this.#corruptIds.add(id)
+      }
+      return this.#track(
+        createReader({ context, info, data: this.#backend.openData(id), signal, onVerified }),
+      )
+    } catch (error) {
+      if (isUnusableSnapshotError(error)) {
+        this.#corruptIds.add(id)
+        context.reportFailure(error)
+      }
+      throw error
+    }
+  }
+
+  /**
+   * Opens snapshot `id` for random access. The caller must close the file, which stays readable if the
+   * snapshot is removed or the store is closed.
+   *
+   * @throws {SnapshotError} With kind `notFound`, `incomplete` or `corrupt`. The data is not verified.
+   * @throws {FormatVersionError} If it was written by a newer version of Holdfast.
+   * @internal
+   */
+  openFile(id: string): SnapshotFile {
+    this.#assertOpen('open a snapshot')
+    const info = this.#inspectToRead(id)
+    return new SnapshotFile(this.#context.name, info, this.#backend.openData(id), () =>
+      this.#corruptIds.add(id),
+    )
+  }
+
+  /**
+   * Reads snapshot `id` in full, verifies its checksum, and returns its metadata.
+   *
+   * @throws {SnapshotError} If the snapshot is missing, incomplete or corrupt.
+   * @throws {FormatVersionError} If it was written by a newer version of Holdfast.
+   */
+  async verify(id: string, options: ReadSnapshotOptions = {}): Promise<SnapshotInfo> {
+    const reader = this.open(id, options)
+    for await (const _chunk of reader);
+    return reader.info
+  }
+
+  /**
+   * Verifies snapshots from newest to oldest and returns the first intact one. Skips snapshots that are
+   * incompatible with the attached log.
+   *
+   * @throws {ReadFailedError} If an error such as EMFILE does not indicate a bad snapshot.
+   */
+  async latestUsable(options: ReadSnapshotOptions = {}): Promise<LatestSnapshot> {
+    this.#assertOpen('look for a usable snapshot')
+    const signal = signalOf(options)
+    const unusable: UnusableSnapshot[] = []
+    for (const id of this.#ids()) {
+      try {
+        if (this.#log.isCompatible(this.#backend.inspect(id, 'open')))
+          return { info: await this.verify(id, { signal }), unusable }
+      } catch (error) {
+        if (isUnusableSnapshotError(error)) unusable.push({ id, error })
+        else if (!isNotFound(error)) throw error
+      }
+    }
+    return { info: undefined, unusable }
+  }
+
+  /**
+   * Keeps the newest `count` usable snapshots and removes all older ones, after verifying the newest.
+   * Snapshots that are corrupt or incompatible with the attached log are not counted. They are removed once a
+   * newer snapshot is usable or the log is purged past them. Nothing is removed while the log depends on a
+   * snapshot and none is usable.
+   *
+   * Removal proceeds from the oldest and is durable when the promise resolves. Open readers are unaffected.
+   *
+   * @param count At least 1.
+   * @returns The number of snapshots removed.
+   * @throws {WriteFailedError} If removal fails. Some snapshots may already have been removed.
+   */
+  async retain(count: number): Promise<number> {
+    checkIndex('count', count)
+    if (count === 0) {
+      throw new InvalidArgumentError(
+        'count',
+        'Cannot retain 0 snapshots: count must be at least 1 so that the node can recover. Use remove() to delete the last snapshot',
+      )
+    }
+    // Plan again after each verification, because the log and the snapshots may have changed meanwhile.
+    for (let verified: string | undefined; ; ) {
+      const { obsolete, survivor } = this.#planRetention(count)
+      if (obsolete.length === 0 || (survivor === undefined && this.#log.needsSnapshot())) return 0
+      if (survivor === undefined || survivor === verified) {
+        await this.#remove(obsolete)
+        return obsolete.length
+      }
+      verified = await this.#tryToVerify(survivor)
+    }
+  }
+
+  /**
+   * Removes snapshot `id`, even if it is unusable. If the attached log depends on a snapshot, another one is
+   * verified first. Removal is durable when the promise resolves. Open readers are unaffected.
+   *
+   * @throws {InvalidArgumentError} If it is the last usable snapshot and the attached log depends on it.
+   * @throws {SnapshotError} With kind `notFound` if the snapshot does not exist.
+   * @throws {WriteFailedError} If removal fails.
+   */
+  async remove(id: string): Promise<void> {
+    this.#assertOpen('remove a snapshot')
+    checkId(id)
+    for (let verified: string | undefined; this.#log.needsSnapshot(); ) {
+      const found = this.#inspectAll().find((snapshot) => snapshot.id === id)
+      if (found === undefined || !('error' in found ? mayBeIntact(found.error) : this.#isUsable(found))) break
+      const survivor = this.usable().find((snapshot) => snapshot.id !== id)?.id
+      if (survivor === undefined)
+        throw new InvalidArgumentError(
+          'id',
+          `Cannot remove snapshot ${id}: no other usable snapshot covers the purged entries. Create a newer one first`,
+        )
+      if (survivor === verified) break
+      verified = await this.#tryToVerify(survivor)
+    }
+    await this.#remove([id])
+  }
+
+  /** Closes the store, aborting open writers and failing open readers. Idempotent. */
+  close(): void {
+    if (this.#isClosed) return
+    this.#isClosed = true
+    for (const stream of this.#streams) {
+      // Emit an error only if the stream has a listener, because an unhandled error would crash the process.
+      const hasListener = stream.listenerCount('error') > 0
+      stream.destroy(hasListener ? snapshotsClosed(this.#context.name, 'continue streaming') : undefined)
+    }
+  }
+
+  /** Releases the resource at the end of a `using` block. */
+  [Symbol.dispose](): void {
+    this.close()
+  }
+
+  #assertOpen(operation: string): void {
+    if (this.#isClosed) throw snapshotsClosed(this.#context.name, operation)
+  }
+
+  #isUsable(snapshot: SnapshotInfo): boolean {
+    return !this.#corruptIds.has(snapshot.id) && this.#log.isCompatible(snapshot)
+  }
+
+  #track<T extends SnapshotWriter | SnapshotReader>(stream: T): T {
+    this.#streams.add(stream)
+    stream.once('close', () => this.#streams.delete(stream))
+    return stream
+  }
+
+  /** Returns the visible snapshot IDs, newest first. */
+  #ids(): string[] {
+    return this.#backend.ids().filter((id) => !this.#hiddenIds.has(id))
+  }
+
+  #inspectAll(): (SnapshotInfo | UnusableSnapshot)[] {
+    this.#assertOpen('list snapshots')
+    return this.#ids().flatMap((id): (SnapshotInfo | UnusableSnapshot)[] => {
+      try {
+        return [this.#backend.inspect(id, 'list')]
+      } catch (error) {
+        // When opened with `view()`, the owning process may have removed the snapshot concurrently.
+        if (!this.#backend.ids().includes(id)) return []
+        if (!isUnusableSnapshotError(error)) throw error
+        return [{ id, error }]
+      }
+    })
+  }
+
+  #inspectToRead(id: string): SnapshotInfo {
+    checkId(id)
+    if (this.#hiddenIds.has(id)) throw snapshotNotFound(id, 'open')
+    const info = this.#backend.inspect(id, 'open')
+    this.#context.hitReadFailpoint('snapshot.open', id)
+    return info
+  }
+
+  /** Returns the snapshots to remove, oldest first, and the newest usable one. */
+  #planRetention(count: number): { obsolete: string[]; survivor: string | undefined } {
+    const kept: string[] = []
+    const obsolete: string[] = []
+    for (const found of this.#inspectAll()) {
+      const isPurged = (parseSnapshotId(found.id)?.index ?? 0) < this.#log.purgedIndex()
+      if (isPurged || kept.length === count) obsolete.unshift(found.id)
+      else if (!('error' in found) && this.#isUsable(found)) kept.push(found.id)
+      // Spare the newest ones, because a leader's snapshot is incompatible until its term is saved.
+      else if (kept.length > 0 && !('error' in found && mayBeIntact(found.error))) obsolete.unshift(found.id)
+    }
+    return { obsolete, survivor: kept[0] }
+  }
+
+  /** Returns `id` if the snapshot is intact. Otherwise it no longer counts as usable. */
+  async #tryToVerify(id: string): Promise<string | undefined> {
+    try {
+      return (await this.verify(id)).id
+    } catch (error) {
+      if (isUnusableSnapshotError(error) || isNotFound(error)) return undefined
+      throw error
+    }
+  }
+
+  /** Call it in the same tick as the decision to remove `ids`. */
+  async #remove(ids: readonly string[]): Promise<void> {
+    for (const id of ids) this.#assertExists(id)
+    // Hide them at once, so that neither a purge nor an overlapping removal relies on them.
+    for (const id of ids) this.#hiddenIds.add(id)
+    try {
+      // The decision rests on the visible log. A crash could revert it to a state that needs these snapshots.
+      await this.#log.flush()
+      await this.#backend.remove(ids, () => {
+        // Once the store is closed, the directory may have a new owner.
+        this.#assertOpen('remove a snapshot')
+        this.#context.hitFailpoint('snapshot.remove', 'remove a snapshot')
+      })
+    } catch (error) {
+      const failure = this.#context.asWriteFailure('remove a snapshot', error)
+      this.#context.reportFailure(failure)
+      throw failure
+    } finally {
+      for (const id of ids) this.#hiddenIds.delete(id)
+    }
+  }
+
+  /** Throws if the snapshot does not exist. It may be unusable. */
+  #assertExists(id: string): void {
+    if (this.#hiddenIds.has(id)) throw snapshotNotFound(id, 'remove')
+    try {
+      this.#backend.inspect(id, 'remove')
+    } catch (error) {
+      if (!isUnusableSnapshotError(error)) throw error
+    }
+  }
+}
+
+/** Shorthand for tests: the real snapshot store, in `/snapshots` on a {@link SimulatedDisk}. */
+export class MemorySnapshotStore extends SnapshotStore {
+  readonly #disk: SimulatedDisk
+  readonly #options: SnapshotStoreOptions
+
+  constructor(
+    options: Omit<SnapshotStoreOptions, 'fileSystem'> = {},
+    disk: SimulatedDisk = new SimulatedDisk(),
+  ) {
+    super((name) => new DirectoryBackend(new Path('/snapshots', disk), name).prepare(), options)
+    this.#disk = disk
+    checkOptions(options, ['name', 'observer', 'failpoints'])
+    this.#options = { ...options }
+  }
+
+  /** Simulates a power failure, closes this store, and returns the recovered one. */
+  crash(): MemorySnapshotStore {
+    const disk = this.#disk.crash()
+    this.close()
+    return new MemorySnapshotStore(this.#options, disk)
+  }
+}
+
+function checkCreateOptions(options: CreateSnapshotOptions): void {
+  checkOptions(options, ['operation', 'sha256'])
+  const { operation, sha256 } = options
+  if (operation !== undefined && operation !== 'create' && operation !== 'install')
+    throw invalidArgument('operation', '"create" or "install"', operation)
+  if (sha256 !== undefined && !(typeof sha256 === 'string' && /^[0-9a-f]{64}$/.test(sha256)))
+    throw invalidArgument('sha256', '64 lowercase hexadecimal digits', sha256)
+}
+
+/** Validates `options` and returns its signal. */
+function signalOf(options: ReadSnapshotOptions): AbortSignal | undefined {
+  checkOptions(options, ['signal'])
+  const { signal } = options
+  if (signal === undefined || signal instanceof AbortSignal) return signal
+  throw invalidArgument('signal', 'an `AbortSignal`', signal)
+}
+
+function checkId(id: unknown): void {
+  if (typeof id !== 'string') throw invalidArgument('id', 'the `id` of a snapshot', id)
+}

@@ -1,7 +1,7 @@
 import { resolve } from 'node:path'
 import { defineConfig } from 'vitest/config'
-import { plantBug } from './test/model/planted-bugs.ts'
-import { skipReporter } from './test/skip-reporter.ts'
+import { plantBug } from './test/storage/model/planted-bugs.ts'
+import { skipReporter } from './test/support/skip-reporter.ts'
 
 /** Path of the JSON report from which `.ci/run` counts the tests. */
 const report = process.env['HOLDFAST_TEST_REPORT']
@@ -33,7 +33,7 @@ export default defineConfig({
     maxWorkers: 3,
     // Loading and compiling the sources again for each file would double the CPU time.
     isolate: false,
-    setupFiles: ['test/restore-globals.ts'],
+    setupFiles: ['test/support/restore-globals.ts'],
     // Let Node load the built files untransformed, as it does for users.
     server: { deps: { external: [/\/dist\//] } },
     reporters:

@@ -1,5 +1,5 @@
 /**
- * Compares the declarations of both packages with the report in `test/api`, so that a review shows every
+ * Compares the declarations of both packages with the report in `test/package/api`, so that a review shows every
  * change of the public API. Fails if a public signature has a type that no entry point exports.
  *
  *     node scripts/api-report.mjs [--update]
@@ -47,7 +47,7 @@ function compare(directory) {
     apiReport: {
       enabled: true,
       reportFileName: manifest.name,
-      reportFolder: join(root, 'test/api'),
+      reportFolder: join(root, 'test/package/api'),
       reportTempFolder: scratch,
       includeForgottenExports: true,
     },

@@ -5,7 +5,7 @@ import { chmodSync } from 'node:fs'
 import { text } from 'node:stream/consumers'
 import { fileURLToPath } from 'node:url'
 import { onTestFinished } from 'vitest'
-import { temporaryDirectory } from '../temporary-directory.ts'
+import { temporaryDirectory } from '../support/temporary-directory.ts'
 
 export const main: string = fileURLToPath(new URL('../../dist/src/cli/main.js', import.meta.url))
 

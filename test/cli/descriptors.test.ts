@@ -6,7 +6,7 @@ import { type LogStore, openLog, openLogView, ReadFailedError } from '../../src/
 import { SimulatedDisk } from '../../src/base/disk/index.ts'
 import { decorate, type FileSystem, Path } from '../../src/base/files/index.ts'
 import { createBackup } from '../../src/cli/backup/copy-stores.ts'
-import { temporaryDirectory } from '../temporary-directory.ts'
+import { temporaryDirectory } from '../support/temporary-directory.ts'
 import { main } from './command.ts'
 
 /** Creates a log with one entry per segment. */

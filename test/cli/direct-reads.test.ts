@@ -7,8 +7,8 @@ import { SimulatedDisk } from '../../src/base/disk/index.ts'
 import { DirectReads, decorate, type FileSystem, Path, readFileSync } from '../../src/base/files/index.ts'
 import { createBackup } from '../../src/cli/backup/copy-stores.ts'
 import { verifyStores } from '../../src/cli/check-stores.ts'
-import { propertyParameters } from '../property-parameters.ts'
-import { temporaryDirectory } from '../temporary-directory.ts'
+import { propertyParameters } from '../support/property-parameters.ts'
+import { temporaryDirectory } from '../support/temporary-directory.ts'
 
 function diskWithLog(): SimulatedDisk {
   const disk = new SimulatedDisk({ capacityBytes: 2 ** 24 })

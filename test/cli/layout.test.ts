@@ -8,7 +8,7 @@ import { exitCodeForChecks, verifyStores } from '../../src/cli/check-stores.ts'
 import { CliUsageError } from '../../src/cli/errors.ts'
 import { LmdbEnvironment } from '../../src/storage/lmdb/index.ts'
 import { openLmdbLogIn } from '../../src/storage/log/lmdb-log/index.ts'
-import { temporaryDirectory } from '../temporary-directory.ts'
+import { temporaryDirectory } from '../support/temporary-directory.ts'
 import { stoppedNode } from './nodes.ts'
 
 const newPath = (): Path => new Path(join(temporaryDirectory(), 'copy'))

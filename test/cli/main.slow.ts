@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { openLog } from '../../src/storage/log/index.ts'
 import { openLmdbLog } from '../../src/storage/log/lmdb-log/index.ts'
-import { temporaryDirectory } from '../temporary-directory.ts'
+import { temporaryDirectory } from '../support/temporary-directory.ts'
 import { run } from './command.ts'
 
 test.each([

@@ -7,8 +7,8 @@ import { openMember } from '../../src/cluster/index.ts'
 import { forEachProtocol } from '../cluster/engines/engine-test.ts'
 import { Puts } from '../cluster/puts.ts'
 import { recordedWarnings } from '../cluster/tcp/transports.ts'
-import { freeAddress } from '../free-ports.ts'
-import { temporaryDirectory } from '../temporary-directory.ts'
+import { freeAddress } from '../support/free-ports.ts'
+import { temporaryDirectory } from '../support/temporary-directory.ts'
 import { run } from './command.ts'
 
 async function open(protocol: Protocol, members: Record<number, string>) {

@@ -12,7 +12,7 @@ import {
 } from '../../src/state/kv/index.ts'
 import { Replica, raftLog } from '../../src/state/replica/index.ts'
 import { type HardState, RaftStorage } from '../../src/storage/raft/index.ts'
-import { temporaryDirectory } from '../temporary-directory.ts'
+import { temporaryDirectory } from '../support/temporary-directory.ts'
 import { replicaEntry } from './replica-entry.ts'
 
 export interface NodeFixture {

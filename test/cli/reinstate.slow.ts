@@ -8,7 +8,7 @@ import { MemoryNetwork } from '../../src/network/index.ts'
 import { forEachProtocol } from '../cluster/engines/engine-test.ts'
 import { Puts } from '../cluster/puts.ts'
 import { recordedWarnings } from '../cluster/tcp/transports.ts'
-import { temporaryDirectory } from '../temporary-directory.ts'
+import { temporaryDirectory } from '../support/temporary-directory.ts'
 import { run } from './command.ts'
 
 /** Copies a store, and makes the copy lack an old segment, which its member would fetch from a peer. */

@@ -2,7 +2,7 @@ import { readdirSync, renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { RaftStorage } from '../../src/storage/raft/index.ts'
-import { temporaryDirectory } from '../temporary-directory.ts'
+import { temporaryDirectory } from '../support/temporary-directory.ts'
 import { run } from './command.ts'
 import { corruptText } from './nodes.ts'
 

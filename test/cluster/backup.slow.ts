@@ -7,7 +7,7 @@ import type { Protocol } from '../../src/base/index.ts'
 import { createBackup, restoreBackup } from '../../src/cli/backup/copy-stores.ts'
 import { type KeyValue, openKeyValue, openMember } from '../../src/cluster/index.ts'
 import { MemoryNetwork } from '../../src/network/index.ts'
-import { temporaryDirectory } from '../temporary-directory.ts'
+import { temporaryDirectory } from '../support/temporary-directory.ts'
 import { forEachProtocol } from './engines/engine-test.ts'
 
 const hourMs = 3_600_000

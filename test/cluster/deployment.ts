@@ -6,7 +6,7 @@ import type { Protocol } from '../../src/base/index.ts'
 import type { MemberStatus } from '../../src/cluster/index.ts'
 import type { TlsIdentity } from '../../src/cluster/tcp/index.ts'
 import { run } from '../cli/command.ts'
-import { namedSnippet, newProject } from '../document-examples.ts'
+import { namedSnippet, newProject } from '../support/document-examples.ts'
 import { MemberProcess } from './member-process.ts'
 
 export class Deployment {

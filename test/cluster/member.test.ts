@@ -17,7 +17,7 @@ import {
   OutcomeUnknownError,
   ResultLostError,
 } from '../../src/state/replica/index.ts'
-import { ListMachine } from '../replica/test-replica.ts'
+import { ListMachine } from '../state/replica/test-replica.ts'
 import { engineTest, forEachProtocol } from './engines/engine-test.ts'
 import type { Put } from './puts.ts'
 import { caught, TestCluster } from './test-cluster.ts'

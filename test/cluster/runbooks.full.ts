@@ -6,7 +6,7 @@ import type { Protocol } from '../../src/base/index.ts'
 import { openMember } from '../../src/cluster/index.ts'
 import { MemoryNetwork } from '../../src/network/index.ts'
 import { run } from '../cli/command.ts'
-import { temporaryDirectory } from '../temporary-directory.ts'
+import { temporaryDirectory } from '../support/temporary-directory.ts'
 import { forEachProtocol } from './engines/engine-test.ts'
 import { Puts } from './puts.ts'
 

@@ -4,8 +4,8 @@ import { once } from 'node:events'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, onTestFinished } from 'vitest'
-import { namedSnippet, newProject } from '../document-examples.ts'
-import { freeAddress } from '../free-ports.ts'
+import { namedSnippet, newProject } from '../support/document-examples.ts'
+import { freeAddress } from '../support/free-ports.ts'
 import { engineTest } from './engines/engine-test.ts'
 
 engineTest('the example in docs/cluster/guide.md runs in three processes', async () => {

@@ -1,7 +1,7 @@
 /** Checks the run without an adapter, which `npm start` makes. */
 import { expect, test } from 'vitest'
 import type { TestResult } from '../../conformance/src/report/index.ts'
-import { runWithEdits } from '../mutation.ts'
+import { runWithEdits } from '../support/mutation.ts'
 import { crashTest } from './command.ts'
 
 const stores = ['log', 'file-state-machine', 'lmdb-log', 'lmdb-state-machine']

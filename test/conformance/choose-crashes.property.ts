@@ -14,7 +14,7 @@ import {
 } from '../../conformance/src/faults/crash-states.ts'
 import { FileRoles } from '../../conformance/src/trace/file-roles.ts'
 import type { CrashPoint } from '../../conformance/src/trace/recorder.ts'
-import { propertyParameters } from '../property-parameters.ts'
+import { propertyParameters } from '../support/property-parameters.ts'
 
 type Point = CrashPoint<number>
 

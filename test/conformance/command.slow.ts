@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { commandUrl } from '../../conformance/dist/adapters/index.js'
 import { crashTests } from '../../conformance/dist/index.js'
-import { temporaryDirectory } from '../temporary-directory.ts'
+import { temporaryDirectory } from '../support/temporary-directory.ts'
 import { crashTest, projectPath } from './command.ts'
 import { powerLoss, store } from './python.ts'
 

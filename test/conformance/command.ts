@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import type { TestResult } from '../../conformance/src/report/index.ts'
-import { temporaryDirectory } from '../temporary-directory.ts'
+import { temporaryDirectory } from '../support/temporary-directory.ts'
 
 export const projectPath = (path: string): string => fileURLToPath(new URL(`../../${path}`, import.meta.url))
 

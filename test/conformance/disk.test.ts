@@ -4,8 +4,8 @@ import { expect, test } from 'vitest'
 import { seeded } from '../../conformance/src/core/draw.ts'
 import { saveDisk } from '../../conformance/src/trace/disk-image.ts'
 import { Content, DiskState, partialSurvivors, rootInode } from '../../src/base/disk/index.ts'
-import { temporaryDirectory } from '../temporary-directory.ts'
-import { canMount, mountTmpfs } from '../tmpfs.ts'
+import { temporaryDirectory } from '../support/temporary-directory.ts'
+import { canMount, mountTmpfs } from '../support/tmpfs.ts'
 
 test('a failed fsync does not lose previously synced data', () => {
   const empty = DiskState.empty()

@@ -2,7 +2,7 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { temporaryDirectory } from '../temporary-directory.ts'
+import { temporaryDirectory } from '../support/temporary-directory.ts'
 import { crashTest, projectPath } from './command.ts'
 import { python, store } from './python.ts'
 

@@ -1,6 +1,6 @@
 /** This recipe is among the unit tests, because they run on every supported version of Node. */
 import { expect, test } from 'vitest'
-import { isStraceMissing } from '../disk/strace.ts'
+import { isStraceMissing } from '../support/strace.ts'
 import { runRecipe } from './recipes.ts'
 
 test.skipIf(isStraceMissing).each([

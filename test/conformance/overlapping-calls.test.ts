@@ -5,7 +5,7 @@ import { formatEvents } from '../../conformance/src/core/format-events.ts'
 import { type Event, Oracle } from '../../conformance/src/core/oracle.ts'
 import { Run } from '../../conformance/src/core/run.ts'
 import type { AnySubject } from '../../conformance/src/core/subject.ts'
-import { temporaryDirectory } from '../temporary-directory.ts'
+import { temporaryDirectory } from '../support/temporary-directory.ts'
 
 /** What a store could show, right or wrong, after a call that writes a, b and c. */
 const states = ['', 'a', 'b', 'c', 'ab', 'ac', 'bc', 'abc']

@@ -1,6 +1,6 @@
 /** Checks that the crash tests detect each planted bug within a bounded number of trials. */
 import { describe, expect, test } from 'vitest'
-import { runWithEdits } from '../mutation.ts'
+import { runWithEdits } from '../support/mutation.ts'
 import { plantedBugs } from './planted-bugs.ts'
 
 const script = 'test/conformance/find-violation.mjs'

@@ -1,5 +1,5 @@
 /** One-line mutations of Holdfast. The crash tests must detect all of them. */
-import type { SourceEdit } from '../mutation.ts'
+import type { SourceEdit } from '../support/mutation.ts'
 
 type Bugs = Readonly<Record<string, SourceEdit>>
 

@@ -4,7 +4,7 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSy
 import { basename, join } from 'node:path'
 import { describe, expect, test } from 'vitest'
 import { recordProgram } from '../../conformance/dist/workload/record-program.js'
-import { temporaryDirectory } from '../temporary-directory.ts'
+import { temporaryDirectory } from '../support/temporary-directory.ts'
 import { crashTest, isRunning, projectPath } from './command.ts'
 import { python } from './python.ts'
 

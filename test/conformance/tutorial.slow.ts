@@ -3,7 +3,7 @@ import { spawnSync } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { examples, newProject, read, root, toJavaScript } from '../document-examples.ts'
+import { examples, newProject, read, root, toJavaScript } from '../support/document-examples.ts'
 
 const page = 'docs/conformance.md'
 

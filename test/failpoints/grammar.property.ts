@@ -9,7 +9,7 @@ import {
   parseSeed,
   parseSettings,
 } from '../../failpoints/grammar.ts'
-import { propertyParameters } from '../property-parameters.ts'
+import { propertyParameters } from '../support/property-parameters.ts'
 
 const argument = fc.oneof(
   fc.string({ unit: 'binary' }),

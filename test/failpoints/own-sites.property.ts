@@ -1,7 +1,7 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { builtInSites, FailpointRegistry } from '../../failpoints/index.ts'
-import { propertyParameters } from '../property-parameters.ts'
+import { propertyParameters } from '../support/property-parameters.ts'
 
 const calls = {
   hit: (registry, site) => registry.hit(site),

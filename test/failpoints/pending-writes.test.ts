@@ -4,7 +4,7 @@ import { FailpointRegistry } from '../../failpoints/index.ts'
 import { type LogOp, type LogStore, openLog } from '../../src/api/holdfast.ts'
 import { openLmdbLog } from '../../src/api/lmdb.ts'
 import type { FailureEvent } from '../../src/base/index.ts'
-import { fastDirectory } from '../temporary-directory.ts'
+import { fastDirectory } from '../support/temporary-directory.ts'
 
 /** Too large for the rest of the first segment. */
 const append: LogOp[] = [{ kind: 'append', entries: [new Uint8Array(2 ** 20)] }]

@@ -6,7 +6,7 @@ import {
   FailpointRegistry,
   FailpointUsageError,
 } from '../../failpoints/index.ts'
-import { errorOf } from '../thrown-by.ts'
+import { errorOf } from '../support/thrown-by.ts'
 
 function createRegistry(): FailpointRegistry {
   return new FailpointRegistry({ seed: 1 })

@@ -9,8 +9,8 @@ import { openLmdbLog } from '../../src/storage/log/lmdb-log/index.ts'
 import { PaxosStorage } from '../../src/storage/paxos/index.ts'
 import { RaftStorage } from '../../src/storage/raft/index.ts'
 import { SnapshotStore } from '../../src/storage/snapshots/index.ts'
-import { ListMachine, openLeader, openTestReplica, type TestReplica } from '../replica/test-replica.ts'
-import { temporaryDirectory } from '../temporary-directory.ts'
+import { ListMachine, openLeader, openTestReplica, type TestReplica } from '../state/replica/test-replica.ts'
+import { temporaryDirectory } from '../support/temporary-directory.ts'
 
 /** A kind of store in a new directory. */
 export interface Fixture<S> {

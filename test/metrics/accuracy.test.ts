@@ -11,7 +11,7 @@ import { FileStateMachine, LmdbStateMachine } from '../../src/state/kv/index.ts'
 import { MemoryLog, openLog } from '../../src/storage/log/index.ts'
 import { openLmdbLog } from '../../src/storage/log/lmdb-log/index.ts'
 import { startNode } from '../cli/nodes.ts'
-import { temporaryDirectory } from '../temporary-directory.ts'
+import { temporaryDirectory } from '../support/temporary-directory.ts'
 import { scrape, valueIn } from './scrape.ts'
 
 function createFixture() {

@@ -3,8 +3,8 @@ import { spawnSync } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
-import { read } from '../document-examples.ts'
-import { temporaryDirectory } from '../temporary-directory.ts'
+import { read } from '../support/document-examples.ts'
+import { temporaryDirectory } from '../support/temporary-directory.ts'
 import { panels, queriesOf, queryOf } from './dashboard.ts'
 
 /** Values in promtool's notation, by series. */

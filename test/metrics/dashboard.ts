@@ -1,5 +1,5 @@
 /** The panels of the dashboards in `monitoring/`, with their queries as Grafana sends them by default. */
-import { read } from '../document-examples.ts'
+import { read } from '../support/document-examples.ts'
 
 interface Panel {
   readonly type: string

@@ -3,7 +3,7 @@ import { readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'vitest'
 import { RaftStorage } from '../../src/storage/raft/index.ts'
-import { userProject } from '../document-examples.ts'
+import { userProject } from '../support/document-examples.ts'
 import { startNode } from './embedder.ts'
 
 test.each([

@@ -5,8 +5,8 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, onTestFinished, vi } from 'vitest'
 import { eventually } from '../cluster/tcp/transports.ts'
-import { namedSnippet } from '../document-examples.ts'
-import { freeAddress } from '../free-ports.ts'
+import { namedSnippet } from '../support/document-examples.ts'
+import { freeAddress } from '../support/free-ports.ts'
 
 /** Appends three entries per run, and then waits. */
 const engine = `export async function runEngine(storage) {

@@ -13,8 +13,8 @@ import { createMetrics } from '../../src/api/metrics.ts'
 import { PaxosStorage } from '../../src/api/paxos.ts'
 import { RaftStorage, SnapshotStore } from '../../src/api/raft.ts'
 import { Path } from '../../src/base/files/index.ts'
-import { assertReaching, propertyParameters } from '../property-parameters.ts'
-import { fastDirectory } from '../temporary-directory.ts'
+import { assertReaching, propertyParameters } from '../support/property-parameters.ts'
+import { fastDirectory } from '../support/temporary-directory.ts'
 import { scrape } from './scrape.ts'
 
 interface Options {

@@ -11,7 +11,7 @@ import { type LogStore, MemoryLog, openLog } from '../../src/storage/log/index.t
 import { openLmdbLog } from '../../src/storage/log/lmdb-log/index.ts'
 import { RaftStorage } from '../../src/storage/raft/index.ts'
 import { SnapshotStore } from '../../src/storage/snapshots/index.ts'
-import { temporaryDirectory } from '../temporary-directory.ts'
+import { temporaryDirectory } from '../support/temporary-directory.ts'
 import { openEvent, writeEvent } from './events.ts'
 import { failuresIn, seriesWith, valueIn } from './scrape.ts'
 

@@ -8,7 +8,7 @@ import { expect, vi } from 'vitest'
 import type { Protocol } from '../../src/base/index.ts'
 import { Deployment } from '../cluster/deployment.ts'
 import { Authority } from '../cluster/tcp/certificates.ts'
-import { freeAddress } from '../free-ports.ts'
+import { freeAddress } from '../support/free-ports.ts'
 import { queryOf } from './dashboard.ts'
 import { type Query, startPrometheus } from './prometheus.ts'
 

@@ -1,7 +1,7 @@
 import { mkdirSync, rmSync } from 'node:fs'
 import { describe, expect } from 'vitest'
 import { forEachProtocol } from '../cluster/engines/engine-test.ts'
-import { canMount, fillUp, mountTmpfs } from '../tmpfs.ts'
+import { canMount, fillUp, mountTmpfs } from '../support/tmpfs.ts'
 import { panels, queriesOf } from './dashboard.ts'
 import {
   healthy,

@@ -4,9 +4,9 @@ import { once } from 'node:events'
 import { copyFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { onTestFinished } from 'vitest'
-import { read, root } from '../document-examples.ts'
-import { freeAddress } from '../free-ports.ts'
-import { temporaryDirectory } from '../temporary-directory.ts'
+import { read, root } from '../support/document-examples.ts'
+import { freeAddress } from '../support/free-ports.ts'
+import { temporaryDirectory } from '../support/temporary-directory.ts'
 
 interface Sample {
   readonly labels: Readonly<Record<string, string>>

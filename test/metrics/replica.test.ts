@@ -5,7 +5,7 @@ import { FailpointRegistry } from '../../failpoints/index.ts'
 import { createMetrics } from '../../src/metrics/index.ts'
 import { Replica, raftLog, type StateMachine, systemRuntime } from '../../src/state/replica/index.ts'
 import { RaftStorage } from '../../src/storage/raft/index.ts'
-import { temporaryDirectory } from '../temporary-directory.ts'
+import { temporaryDirectory } from '../support/temporary-directory.ts'
 import { scrape } from './scrape.ts'
 
 const disk = { open: () => ({ index: 0, term: 0, time: 0 }), flush() {}, close() {} }

@@ -4,7 +4,7 @@ import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { createMetrics } from '../../src/metrics/index.ts'
 import { MemoryLog, openLog } from '../../src/storage/log/index.ts'
 import { startNode } from '../cli/nodes.ts'
-import { temporaryDirectory } from '../temporary-directory.ts'
+import { temporaryDirectory } from '../support/temporary-directory.ts'
 import { openEvent, writeEvent } from './events.ts'
 import { scrape, seriesWith, valueIn } from './scrape.ts'
 

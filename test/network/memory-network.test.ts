@@ -5,7 +5,7 @@ import { MemoryNetwork } from '../../src/network/index.ts'
 import { NoQuorumError } from '../../src/state/replica/index.ts'
 import { engineTest } from '../cluster/engines/engine-test.ts'
 import { peersOf } from '../cluster/tcp/transports.ts'
-import { temporaryDirectory } from '../temporary-directory.ts'
+import { temporaryDirectory } from '../support/temporary-directory.ts'
 
 const ids = [1, 2, 3]
 

@@ -1,7 +1,7 @@
 /** Checks that `simulateEngine` finds planted bugs with its default options, and accepts the correct engines. */
 import { expect, test } from 'vitest'
 import { simulateEngine } from '../../src/simulation/index.ts'
-import { propertyParameters } from '../property-parameters.ts'
+import { propertyParameters } from '../support/property-parameters.ts'
 import { blatantBugs, subtleBugs } from './engine-bugs.ts'
 import { smallPaxos } from './small-paxos.ts'
 import { smallRaft } from './small-raft.ts'

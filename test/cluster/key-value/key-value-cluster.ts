@@ -4,8 +4,8 @@ import { onTestFinished, vi } from 'vitest'
 import { type KeyValue, type KeyValueOptions, openKeyValue } from '../../../src/cluster/index.ts'
 import { MemoryNetwork } from '../../../src/network/index.ts'
 import { openLog } from '../../../src/storage/log/index.ts'
-import { skipIdleTime } from '../../kv/skip-idle-time.ts'
-import { temporaryDirectory } from '../../temporary-directory.ts'
+import { skipIdleTime } from '../../state/kv/skip-idle-time.ts'
+import { temporaryDirectory } from '../../support/temporary-directory.ts'
 
 /** Creates the stores of a cluster in which members with odd IDs use LMDB by default. */
 export function createCluster(ids: readonly number[], options: Partial<KeyValueOptions> = {}) {

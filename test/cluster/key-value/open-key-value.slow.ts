@@ -16,7 +16,7 @@ import { ClosedError, InvalidArgumentError } from '../../../src/base/index.ts'
 import type { KeyValue, MemberEvent } from '../../../src/cluster/index.ts'
 import { MemberTimeoutError } from '../../../src/cluster/index.ts'
 import { QuotaExceededError } from '../../../src/state/kv/index.ts'
-import { takeEvents } from '../../kv/watch-events.ts'
+import { takeEvents } from '../../state/kv/watch-events.ts'
 import { forEachProtocol, engineTest as test } from '../engines/engine-test.ts'
 import { advanceWallClock, createCluster, startThree } from './key-value-cluster.ts'
 

@@ -3,7 +3,7 @@ import { expect, test } from 'vitest'
 import { SeededRandom } from '../../../failpoints/index.ts'
 import { SessionLink } from '../../../src/cluster/paxos/link.ts'
 import { decodePacket, encodePacket, type Packet } from '../../../src/cluster/paxos/packet.ts'
-import { propertyParameters } from '../../property-parameters.ts'
+import { propertyParameters } from '../../support/property-parameters.ts'
 
 /** Each message holds the sender's session number, its position in that session, and its length. */
 class Endpoint {

@@ -1,7 +1,7 @@
 /** Bugs in Holdfast's own source that the simulation must find. */
 import type { Protocol } from '../../../src/base/index.ts'
 import type { SimulatedFault } from '../../../src/simulation/index.ts'
-import type { SourceEdit } from '../../mutation.ts'
+import type { SourceEdit } from '../../support/mutation.ts'
 
 interface ClusterBug {
   readonly edits: readonly SourceEdit[]

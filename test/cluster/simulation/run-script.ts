@@ -1,4 +1,4 @@
-import { runWithEdits, type SourceEdit } from '../../mutation.ts'
+import { runWithEdits, type SourceEdit } from '../../support/mutation.ts'
 
 /** Runs `scripts/simulate` on the built package, with `edits` applied in memory. Returns all its output. */
 export const runSimulationScript = (

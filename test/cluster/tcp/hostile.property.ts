@@ -6,8 +6,8 @@ import { onTestFinished, test } from 'vitest'
 import { dial, subscribeToPeer } from '../../../src/cluster/tcp/dial.ts'
 import { FrameParser, readFrames, toFrame, toSharedFrame } from '../../../src/cluster/tcp/frames.ts'
 import { parseReply } from '../../../src/cluster/tcp/handshake.ts'
-import { freeAddress } from '../../free-ports.ts'
-import { propertyParameters } from '../../property-parameters.ts'
+import { freeAddress } from '../../support/free-ports.ts'
+import { propertyParameters } from '../../support/property-parameters.ts'
 import { expectToReach, recordedWarnings, startMember } from './transports.ts'
 
 const maxPayloadBytes = 1000

@@ -1,6 +1,6 @@
 import { expect, test, vi } from 'vitest'
 import type { IncomingSnapshot } from '../../../src/storage/snapshots/index.ts'
-import { freeAddress } from '../../free-ports.ts'
+import { freeAddress } from '../../support/free-ports.ts'
 import { eventually, expectToReach, recordedWarnings, startMember, type TestMember } from './transports.ts'
 
 const chunkBytes = 256 * 1024

@@ -12,7 +12,7 @@ import {
   readReply,
 } from '../../../src/cluster/tcp/handshake.ts'
 import { type TlsIdentity, tcpTransport } from '../../../src/cluster/tcp/index.ts'
-import { freeAddress } from '../../free-ports.ts'
+import { freeAddress } from '../../support/free-ports.ts'
 import { Authority } from './certificates.ts'
 import { isOpensslMissing } from './openssl.ts'
 import {

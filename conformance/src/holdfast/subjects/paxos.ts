@@ -98,7 +98,7 @@ function movesCompaction(log: ModelLog, writes: readonly Write[]): boolean {
 
 /**
  * Adds the index to a snapshot that replaces a needed one. Whether the storage accepts it alone depends on
- * earlier calls, and not only on the state of the log. `test/model/paxos-compaction.model.ts` covers those orders.
+ * earlier calls, and not only on the state of the log. `test/storage/model/paxos-compaction.model.ts` covers those orders.
  */
 function withIndex(log: ModelLog, writes: readonly Write[]): readonly Write[] {
   const isHeld =

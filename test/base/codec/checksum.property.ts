@@ -1,0 +1,42 @@
+import assert from 'node:assert/strict'
+import { crc32 as zlibCrc32 } from 'node:zlib'
+import fc from 'fast-check'
+import { test } from 'vitest'
+import { crc32 } from '../../../src/base/codec/checksum.ts'
+import { propertyParameters } from '../../support/property-parameters.ts'
+
+const bytes = fc.oneof(fc.uint8Array({ maxLength: 40 }), fc.uint8Array({ maxLength: 300 }))
+const seed = fc.nat({ max: 2 ** 32 - 1 })
+
+test('crc32() matches zlib for any non-empty input and seed', () => {
+  fc.assert(
+    fc.property(
+      bytes.filter(({ length }) => length > 0),
+      seed,
+      (input, initial) => {
+        assert.equal(crc32(input, initial), zlibCrc32(input, initial))
+      },
+    ),
+    propertyParameters(3000),
+  )
+})
+
+test('crc32() returns the seed for empty input, even without backing memory', () => {
+  // zlib returns 0 in that case, which would make a stored empty value unreadable.
+  const emptyArrays = [new Uint8Array(0), structuredClone(new Uint8Array(0)), new Uint8Array(3).subarray(3)]
+  fc.assert(
+    fc.property(fc.constantFrom(...emptyArrays), seed, (input, initial) =>
+      assert.equal(crc32(input, initial), initial),
+    ),
+    propertyParameters(200),
+  )
+})
+
+test('incremental and one-shot checksums are equal', () => {
+  fc.assert(
+    fc.property(bytes, bytes, seed, (first, second, initial) => {
+      assert.equal(crc32(second, crc32(first, initial)), crc32(Buffer.concat([first, second]), initial))
+    }),
+    propertyParameters(1000),
+  )
+})

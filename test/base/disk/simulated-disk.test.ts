@@ -1,0 +1,146 @@
+import { join } from 'node:path'
+import fc from 'fast-check'
+import { expect, test } from 'vitest'
+import { type FileSystem, InvalidArgumentError, nodeFileSystem, openLog } from '../../../src/api/holdfast.ts'
+import { SimulatedDisk, type SimulatedDiskOptions } from '../../../src/base/disk/index.ts'
+import { createFileSync, flushDirectorySync, Path, readFileSync } from '../../../src/base/files/index.ts'
+import { propertyParameters } from '../../support/property-parameters.ts'
+import { temporaryDirectory } from '../../support/temporary-directory.ts'
+
+/** Creates the durable file `/f` with two sectors of dots. */
+function setUp(options?: SimulatedDiskOptions) {
+  const disk = new SimulatedDisk(options)
+  createFileSync(new Path('/f', disk), Buffer.alloc(1024, '.'))
+  flushDirectorySync(new Path('/', disk))
+  return { disk, file: disk.openSync('/f', 'write') }
+}
+
+/** Returns the first byte of each sector. */
+const sectors = (disk: SimulatedDisk): string =>
+  String.fromCharCode(...readFileSync(new Path('/f', disk)).filter((_, at) => at % 512 === 0))
+const crashes = (disk: SimulatedDisk, observe = sectors) =>
+  Array.from({ length: 300 }, () => observe(disk.crash()))
+const outcomes = (...args: Parameters<typeof crashes>) => [...new Set(crashes(...args))].sort()
+
+test('unflushed sectors and sizes survive independently, also after a kill', () => {
+  const { disk, file } = setUp()
+  file.writeSync(Buffer.alloc(1024, 'x'), 512)
+  expect(sectors(disk.kill())).toBe('.xx')
+  expect(outcomes(disk.kill())).toEqual(['..', '..\0', '..x', '.x', '.x\0', '.xx'])
+  file.flushSync()
+  expect(outcomes(disk)).toEqual(['.xx'])
+})
+
+test('an unflushed truncation can zero the rest of its block and keep the old size', () => {
+  const { disk, file } = setUp()
+  file.truncateSync(512)
+  expect(outcomes(disk)).toEqual(['.', '.\0', '..'])
+  file.flushSync()
+  expect(outcomes(disk)).toEqual(['.'])
+})
+
+test('directory changes survive independently, and a rename is atomic', () => {
+  const { disk } = setUp()
+  disk.renameSync('/f', '/g')
+  disk.mkdirSync('/h')
+  expect(outcomes(disk, (crashed) => new Path('/', crashed).names().join(''))).toEqual(['f', 'fh', 'g', 'gh'])
+})
+
+test('the seed determines the outcomes', () => {
+  const [first, same, other] = [1, 1, 2].map((seed) => {
+    const { disk, file } = setUp({ seed })
+    file.writeSync(Buffer.alloc(1024, 'x'), 0)
+    return crashes(disk)
+  })
+  expect(same).toEqual(first)
+  expect(other).not.toEqual(first)
+})
+
+test('a failed flush is reported once per open file, and a retry does not write the data', () => {
+  const { disk, file } = setUp()
+  const other = disk.openSync('/f', 'write')
+  file.writeSync(Buffer.from('x'), 0)
+  disk.onCall = () => ({ kind: 'error', code: 'EIO' })
+  expect(() => file.flushSync()).toThrow('EIO')
+  disk.onCall = undefined
+  file.flushSync()
+  expect(() => other.flushSync()).toThrow('EIO')
+  other.flushSync()
+  expect(sectors(disk)).toBe('x.')
+  expect(outcomes(disk)).toContain('..')
+})
+
+test('a full disk allows overwrites, and frees a deleted file when it is closed', () => {
+  const { disk, file } = setUp({ capacityBytes: 1030 })
+  expect(file.writeSync(Buffer.alloc(100), 1024)).toBe(6)
+  expect(() => file.writeSync(Buffer.alloc(1), 1030)).toThrow('ENOSPC')
+  expect(file.writeSync(Buffer.alloc(1030), 0)).toBe(1030)
+  disk.unlinkSync('/f')
+  expect(disk.usedBytes).toBe(1030)
+  file.closeSync()
+  expect(disk.usedBytes).toBe(0)
+})
+
+test('asynchronous calls are reordered, and a hung one waits for resume()', async () => {
+  const { disk, file } = setUp({ delayTicks: 3 })
+  disk.onCall = ({ range }) => (range?.from === 0 ? { kind: 'hang' } : undefined)
+  const order: number[] = []
+  const writes = Array.from({ length: 9 }, (_, at) =>
+    file.write([Buffer.from('x')], at).then(() => order.push(at)),
+  )
+  await disk.idle()
+  expect(order.toSorted()).toEqual([1, 2, 3, 4, 5, 6, 7, 8])
+  expect(order).not.toEqual(order.toSorted())
+  disk.resume()
+  await Promise.all(writes)
+})
+
+test.each([null, { seed: 0.5 }, { capacityBytes: -1 }, { delayTicks: '1' }, { sed: 1 }])(
+  'rejects the options %j',
+  (options) => {
+    expect(() => new SimulatedDisk(options as never)).toThrow(InvalidArgumentError)
+  },
+)
+
+test('without faults it behaves like the real file system', () => {
+  const name = fc.constantFrom('a', 'b', 'a/a', 'a/b', 'b/a')
+  const operations = {
+    mkdir: (path: Path) => path.mkdir(),
+    rmdir: (path: Path) => path.rmdir(),
+    unlink: (path: Path) => path.unlink(),
+    list: (path: Path) => path.names().sort(),
+    read: (path: Path) => path.stat()?.kind === 'file' && readFileSync(path).toString('hex'),
+    create: (path: Path) => createFileSync(path, Buffer.from('new')),
+    write: (path: Path, size: number) =>
+      path.withFile('create', (file) => file.writeSync(Buffer.alloc(size, 1), size)),
+    truncate: (path: Path, size: number) => path.withFile('write', (file) => file.truncateSync(size)),
+    rename: (path: Path, _: number, other: Path) => path.renameTo(other),
+  }
+  const step = fc.tuple(fc.constantFrom(...Object.values(operations)), name, fc.nat(9000), name)
+  const property = fc.property(fc.array(step, { maxLength: 40, size: 'max' }), (steps) => {
+    const run = (fileSystem: FileSystem, root: string) =>
+      steps.map(([operate, path, size, other]) => {
+        try {
+          return operate(
+            new Path(join(root, path), fileSystem),
+            size,
+            new Path(join(root, other), fileSystem),
+          )
+        } catch (error) {
+          // When several errors apply, the choice among them differs between systems.
+          return { isSystemError: 'syscall' in (error as Error) }
+        }
+      })
+    expect(run(new SimulatedDisk(), '/')).toEqual(run(nodeFileSystem, temporaryDirectory()))
+  })
+  fc.assert(property, propertyParameters(100))
+})
+
+test('a relative path starts at the root of the disk, whatever the working directory', () => {
+  const disk = new SimulatedDisk()
+  disk.mkdirSync('direct')
+  disk.renameSync('direct', 'renamed')
+  expect(() => disk.renameSync('renamed', '/renamed/inner')).toThrow('EINVAL')
+  openLog('log', { fileSystem: disk, create: true }).close()
+  expect(new Path('/', disk).names().sort()).toEqual(['log', 'renamed'])
+})

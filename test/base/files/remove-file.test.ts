@@ -1,0 +1,64 @@
+import { existsSync, linkSync, mkdirSync, readdirSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { expect, test } from 'vitest'
+import { type OpenFile, openPinned, Path, removeFile, unlinkFile } from '../../../src/base/files/index.ts'
+import { openFiles } from '../../support/open-files.ts'
+import { temporaryDirectory } from '../../support/temporary-directory.ts'
+
+test('removeFile() unlinks the file before returning', () => {
+  const directory = temporaryDirectory()
+  const path = join(directory, 'file')
+  writeFileSync(path, 'x')
+  removeFile(new Path(path))
+  expect(readdirSync(directory)).toEqual([])
+})
+
+test('removeFile() throws ENOENT for a missing file', () => {
+  expect(() => removeFile(new Path(join(temporaryDirectory(), 'file')))).toThrow(
+    expect.objectContaining({ code: 'ENOENT' }),
+  )
+})
+
+test('removeFile() rejects a directory', () => {
+  const directory = temporaryDirectory()
+  mkdirSync(join(directory, 'file'))
+  expect(() => removeFile(new Path(join(directory, 'file')))).toThrow()
+  expect(readdirSync(directory)).toEqual(['file'])
+})
+
+test.skipIf(!existsSync('/proc/self/fd'))(
+  'unlinkFile() keeps the unlinked file open until the returned function is called',
+  async () => {
+    const path = join(temporaryDirectory(), 'file')
+    writeFileSync(path, 'x')
+    const freeSpace = unlinkFile(new Path(path))
+    expect(existsSync(path)).toBe(false)
+    expect(openFiles()).toContain(`${path} (deleted)`)
+    freeSpace()
+    await expect.poll(openFiles).not.toContain(`${path} (deleted)`)
+  },
+)
+
+test('unlinkFile() throws ENOENT for a missing file', () => {
+  const path = join(temporaryDirectory(), 'file')
+  expect(() => unlinkFile(new Path(path))).toThrow(expect.objectContaining({ code: 'ENOENT' }))
+})
+
+test('unlinkFile() truncates a large file in steps, unless it is pinned or has another hard link', async () => {
+  const bytes = 12 * 1024 * 1024
+  const remove = (use: (path: string) => OpenFile) => {
+    const path = join(temporaryDirectory(), 'file')
+    writeFileSync(path, Buffer.alloc(bytes))
+    const file = use(path)
+    unlinkFile(new Path(path))()
+    return () => file.statSync().size
+  }
+  const read = remove((path) => openPinned(new Path(path)))
+  const linked = remove((path) => {
+    linkSync(path, `${path}-2`)
+    return new Path(path).open('read')
+  })
+  const unread = remove((path) => new Path(path).open('read'))
+  await expect.poll(unread).toBeLessThan(bytes / 2)
+  expect([read(), linked()]).toEqual([bytes, bytes])
+})

@@ -1,0 +1,45 @@
+/** Runs the examples that print a transcript. */
+import { execFile } from 'node:child_process'
+import { existsSync } from 'node:fs'
+import { promisify } from 'node:util'
+import { expect } from 'vitest'
+import { engineTest } from '../../cluster/engines/engine-test.ts'
+import { freePorts } from '../../support/free-ports.ts'
+
+const execute = promisify(execFile)
+
+async function transcript(example: string, signal: AbortSignal): Promise<string[]> {
+  const options = {
+    cwd: `examples/${example}`,
+    env: { ...process.env, PORT: `${await freePorts(4)}` },
+    signal,
+  }
+  return (await execute(process.execPath, ['main.mjs'], options)).stdout.trimEnd().split('\n')
+}
+
+engineTest('the lock example fences off a client whose lease has expired', async ({ signal }) => {
+  expect(await transcript('lock', signal)).toEqual([
+    expect.stringMatching(/^Ada writes with token \d+: accepted$/),
+    "Ada's member stops, and her signal is aborted",
+    expect.stringMatching(/^Grace writes with token \d+: accepted$/),
+    expect.stringMatching(/^Ada writes with token \d+: rejected$/),
+    'Ada learns that she lost the lock',
+  ])
+})
+
+engineTest(
+  'the SQLite example applies a retry once, resumes, and restores a lost database',
+  async ({ signal }) => {
+    if (!existsSync('examples/sqlite/node_modules'))
+      await execute('npm', ['run', 'example:install'], { signal })
+    expect(await transcript('sqlite', signal)).toEqual([
+      'Paid invoice 1 with transfer 3',
+      'A retry on member 2 returns transfer 3',
+      'An overdraft is rolled back: CHECK constraint failed: balance >= 0',
+      expect.stringMatching(/^So is a malformed amount: SQLite3 can only bind/),
+      'Member 3: ada 70, grace 130. Commands applied since its start: 5',
+      'Member 3 after a restart: ada 65, grace 135. Commands applied since its start: 1',
+      'Member 3 after losing its database: ada 65, grace 135. Commands applied since its start: 0',
+    ])
+  },
+)

@@ -1,0 +1,200 @@
+/**
+ * Records the stored and wire formats of the current build in test/package/formats/fixtures/NAME.json.gz.
+ * Usage: npm run build:all && node test/package/formats/record.mjs NAME
+ */
+import { execFileSync } from 'node:child_process'
+import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { gzipSync } from 'node:zlib'
+import { openLog } from '../../../dist/src/api/holdfast.js'
+import { RaftStorage } from '../../../dist/src/api/raft.js'
+import { MemoryNetwork } from '../../../dist/src/api/simulation.js'
+import { encodeMessage } from '../../../dist/src/cluster/context/message.js'
+import { encodePeerReport, reportVersions } from '../../../dist/src/cluster/context/peer-report.js'
+import { encodeRaftMessage, raftMessageTypes } from '../../../dist/src/cluster/engines/raft-message.js'
+import { openKeyValue, openMember } from '../../../dist/src/cluster/index.js'
+import { encodeControl } from '../../../dist/src/cluster/paxos/control.js'
+import { encodePacket } from '../../../dist/src/cluster/paxos/packet.js'
+import { encodeHandshake } from '../../../dist/src/cluster/tcp/handshake.js'
+import { encodeEnvelope, stampEnvelope } from '../../../dist/src/state/replica/envelope.js'
+import { openLmdbLog } from '../../../dist/src/storage/log/lmdb-log/index.js'
+
+function recordLog(log) {
+  for (let index = 0; index < 100; index++) {
+    log.writeSync([{ kind: 'append', entries: [Buffer.alloc(100, index === 50 ? 'stale' : index)] }])
+    if (index === 50) log.writeSync([{ kind: 'replaceSuffix', from: 50, entries: [Buffer.alloc(100, 50)] }])
+  }
+  log.writeSync([
+    { kind: 'trim', upTo: 10 },
+    { kind: 'setMeta', key: 'small', value: Buffer.from('vote') },
+    { kind: 'setMeta', key: 'large', value: Buffer.alloc(5000, 'large') },
+  ])
+  log.close()
+}
+
+/** A long truncation leaves stale entries, whose end the cursor records. */
+function recordTruncatedLog(log) {
+  log.writeSync([{ kind: 'append', entries: Array.from({ length: 100 }, (_, index) => Buffer.of(index)) }])
+  log.writeSync([{ kind: 'replaceSuffix', from: 2, entries: [] }])
+  log.close()
+}
+
+function recordEntryKinds(storage) {
+  const data = Buffer.from('data')
+  const entries = [
+    { kind: 'command', data },
+    { kind: 'noop', data },
+    { kind: 'config', data },
+    { kind: 'noop' },
+  ]
+  storage.saveSync({
+    hardState: { currentTerm: 1, votedFor: 1 },
+    entries: entries.map((entry, at) => ({ ...entry, index: at + 1, term: 1 })),
+  })
+  storage.close()
+}
+
+async function recordKeyValue(backend) {
+  const transport = new MemoryNetwork().transport()
+  const member = { directory: `raft-${backend}`, id: 1, members: { 1: 'a:1' }, create: 'if-cluster-is-new' }
+  const kv = await openKeyValue({ ...member, backend, transport, clock: 'uptime' })
+  await kv.put('in-snapshot', 'a', { idempotencyKey: 'first' })
+  await kv.put('deleted', 'b')
+  await kv.put('expiring', 'c', { ttlMs: 3_600_000 })
+  await kv.member.snapshot()
+  await kv.store.checkpoint()
+  await kv.delete('deleted')
+  await kv.compareAndSwap('in-log', null, 'd')
+  await kv.touch('expiring', 7_200_000)
+  await kv.close()
+}
+
+async function recordPaxos() {
+  const network = new MemoryNetwork()
+  const open = (id) => {
+    const [directory, commands] = [`paxos-${id}`, []]
+    openLog(directory, { create: true }).close()
+    const machine = {
+      apply: (command) => commands.push(command),
+      save: () => [Buffer.from(JSON.stringify(commands))],
+      load: () => Promise.reject(new Error('a new member has no snapshot')),
+    }
+    return openMember({
+      protocol: 'paxos',
+      directory,
+      id,
+      members: { 1: 'a:1', 2: 'b:1' },
+      machine,
+      transport: network.transport(),
+    })
+  }
+  const members = await Promise.all([1, 2].map(open))
+  await members[0].propose('in-snapshot')
+  await members[0].snapshot()
+  await members[0].propose({ in: ['log', 1.5] })
+  await Promise.all(members.map((member) => member.close()))
+}
+
+/** Gives each field a different value, so that a change of their order is noticed. */
+const numbered = (names) => Object.fromEntries(names.split(' ').map((name, at) => [name, at + 1]))
+
+function recordWire() {
+  const payload = Buffer.from('payload')
+  const samples = []
+  const add = (format, value, encode) =>
+    samples.push({ format, value, hex: Buffer.from(encode(value)).toString('hex') })
+  const hello = {
+    cluster: 'c',
+    address: 'a:1',
+    processId: 'p',
+    ...numbered('from to snapshotBytes'),
+  }
+  add('hello', hello, encodeHandshake)
+  add('reply', { processId: 'p', received: 7 }, encodeHandshake)
+  const report = {
+    ...numbered('storageId starts startTerm membershipIndex applied appliedTerm ping pong'),
+    ...reportVersions,
+    protocol: 'paxos',
+    clock: 'wall',
+    wallTime: 11,
+    checksums: [{ index: 12, checksum: '0123456789abcdef' }],
+    isRepairing: false,
+    runIds: [9],
+    startIndexes: [10],
+    addresses: { 2: 'b:1' },
+    clusterId: 'c',
+    isAvailable: true,
+    wantsReply: false,
+    standing: 'voter',
+    record: numbered('storageId starts runId applied ackedTerm ackedIndex'),
+  }
+  add('report', report, encodePeerReport)
+  for (const kind of ['engine', 'proposal', 'report', 'transfer', 'snapshot', 'control', 'repair'])
+    add('message', { kind, runId: 2 ** 40 + 1, body: payload }, encodeMessage)
+  const packet = numbered('configurationId senderEpoch receiverEpoch sequence acknowledged')
+  for (const kind of ['status', 'heartbeat', 'fragment', 'paxos', 'behind'])
+    add('packet', { kind, ...packet, payload }, (value) =>
+      Buffer.concat(encodePacket({ ...value, chunks: [payload] })),
+    )
+  const raft = { ...numbered('logTerm index commit rejectHint context'), term: 9, isRejected: true }
+  const entries = [{ index: 3, term: 8, kind: 'config', data: payload }]
+  const members = { voters: [1, 2], learners: [3] }
+  for (const message of [
+    { type: raftMessageTypes.append, ...raft, entries },
+    { type: raftMessageTypes.snapshot, ...raft, entries: [], members },
+  ])
+    add('raft', message, (value) => Buffer.concat(encodeRaftMessage(value)))
+  const position = { ...numbered('configurationId firstIndex decidedIndex term'), isLeader: true }
+  const ballot = numbered('configId n priority pid')
+  for (const control of [
+    { kind: 'position', position },
+    { kind: 'fetch', from: 7, maxBytes: 1024 },
+    { kind: 'piece', piece: { from: 7, entries: [payload], ballot, endsConfiguration: true }, position },
+    { kind: 'wait' },
+    { kind: 'snapshot', origin: { startIndex: 7, ballot } },
+    { kind: 'campaign', term: 7 },
+  ])
+    add('control', control, encodeControl)
+  const header = numbered(
+    'time minVersion agreedVersion maxVersion member session ackedBelow sequence baseIndex',
+  )
+  const proposals = [{ payload }, { payload, key: '0123456789abcdef' }]
+  add('envelope', { ...header, isConfig: false, proposals }, (envelope) => {
+    const bytes = encodeEnvelope(envelope)
+    stampEnvelope(bytes, envelope)
+    return bytes
+  })
+  writeFileSync('wire.json', JSON.stringify(samples))
+}
+
+const [name] = process.argv.slice(2)
+if (name === undefined) throw new Error('Usage: node test/package/formats/record.mjs NAME')
+const root = mkdtempSync(join(tmpdir(), 'holdfast-formats-'))
+process.chdir(root)
+try {
+  recordLog(openLog('log', { create: true, segmentBytes: 4096 }))
+  recordLog(openLmdbLog('lmdb-log', { create: true }))
+  recordTruncatedLog(openLmdbLog('truncated-lmdb-log', { create: true }))
+  recordEntryKinds(RaftStorage.open('entry-kinds', { create: true }))
+  await recordKeyValue('file')
+  await recordKeyValue('lmdb')
+  await recordPaxos()
+  recordWire()
+  execFileSync(process.execPath, [
+    join(import.meta.dirname, '../../../dist/src/cli/main.js'),
+    'backup',
+    'raft-file',
+    'backup',
+  ])
+  const paths = readdirSync('.', { recursive: true }).filter((path) => !path.endsWith('lock.mdb'))
+  const files = paths
+    .sort()
+    .map((path) => [path, statSync(path).isFile() ? readFileSync(path, 'base64') : null])
+  // Never overwrite a fixture: it represents the data that a released version wrote.
+  writeFileSync(join(import.meta.dirname, `fixtures/${name}.json.gz`), gzipSync(JSON.stringify(files)), {
+    flag: 'wx',
+  })
+} finally {
+  rmSync(root, { recursive: true })
+}

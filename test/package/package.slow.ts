@@ -1,0 +1,140 @@
+/** Packs a release once, and checks its tarballs. */
+import { execFileSync, spawnSync } from 'node:child_process'
+import {
+  cpSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { beforeAll, expect } from 'vitest'
+import { bothEnginesTest as test } from '../cluster/engines/engine-test.ts'
+import { read, root } from '../support/document-examples.ts'
+
+const packages = ['holdfast', 'holdfast-conformance']
+const { version, exports } = JSON.parse(read('package.json'))
+
+/** Holds the tarballs, and has them unpacked in its `node_modules`. */
+let project: string
+const tarball = (name: string): string => `${name}-${version}.tgz`
+const installed = (name: string): string => join(project, 'node_modules', name)
+
+beforeAll(() => {
+  project = mkdtempSync(join(tmpdir(), 'holdfast-test-'))
+  execFileSync(join(root, 'scripts/pack-release.sh'), [`v${version}`, project])
+  for (const name of packages) {
+    mkdirSync(installed(name), { recursive: true })
+    execFileSync('tar', ['xzf', tarball(name), '-C', installed(name), '--strip-components=1'], {
+      cwd: project,
+    })
+  }
+  for (const name of readdirSync(join(root, 'node_modules')))
+    if (!packages.includes(name)) symlinkSync(join(root, 'node_modules', name), installed(name))
+  return () => rmSync(project, { recursive: true })
+}, 600_000)
+
+function expectSuccess(tool: string, ...args: string[]): void {
+  const { status, stdout, stderr } = spawnSync(installed(`.bin/${tool}`), args, {
+    cwd: project,
+    encoding: 'utf8',
+  })
+  expect(status, stdout + stderr).toBe(0)
+}
+
+test('the manifest and the types pass their linters', () => {
+  expectSuccess('publint', 'run', tarball('holdfast'), '--strict')
+  expectSuccess('attw', tarball('holdfast'), '--profile', 'esm-only')
+})
+
+test.each(packages)('%s has no script that npm would warn about on installation', (name) => {
+  const { scripts = {} } = JSON.parse(readFileSync(join(installed(name), 'package.json'), 'utf8'))
+  expect(['preinstall', 'install', 'postinstall', 'prepare'].filter((script) => script in scripts)).toEqual(
+    [],
+  )
+})
+
+test.each([
+  ['nodenext', 'nodenext'],
+  ['bundler', 'esnext'],
+])('the type declarations are self-contained with %s resolution', (moduleResolution, module) => {
+  const imports = Object.keys(exports)
+    .filter((entry) => entry !== './package.json')
+    .map((entry, at) => `export * as entry${at} from '${entry.replace('.', 'holdfast')}'`)
+  const compilerOptions = {
+    module,
+    moduleResolution,
+    strict: true,
+    skipLibCheck: false,
+    target: 'es2022',
+    lib: ['es2023', 'esnext.disposable'],
+    types: ['node'],
+  }
+  writeFileSync(join(project, 'consumer.mts'), imports.join('\n'))
+  writeFileSync(join(project, 'tsconfig.json'), JSON.stringify({ compilerOptions, files: ['consumer.mts'] }))
+  expectSuccess('tsc', '--noEmit')
+})
+
+test('the crash-test tutorial fails, passes after its fix, and finds the bugs of its last step', () => {
+  const directory = join(project, 'crash-test')
+  cpSync(join(installed('holdfast'), 'examples/crash-test'), directory, { recursive: true })
+  writeFileSync(join(directory, 'package.json'), '{ "type": "module" }')
+  const runWith = (store: string) => {
+    writeFileSync(join(directory, 'store.ts'), store)
+    expectSuccess('tsc', '-p', directory)
+    return spawnSync(process.execPath, ['dist/main.js'], { cwd: directory, encoding: 'utf8' })
+  }
+  const original = readFileSync(join(directory, 'store.ts'), 'utf8')
+  expect(runWith(original).stderr).toMatch(/Counterexample: .*"put".*"power failure"/)
+
+  const tutorial = readFileSync(join(directory, 'README.md'), 'utf8')
+  const [, context = '', added = ''] = /^```diff\n (.*\n)\+(.*\n)```$/m.exec(tutorial) ?? []
+  const fixed = original.replace(context, context + added)
+  expect(runWith(fixed)).toMatchObject({ status: 0, stderr: '' })
+
+  for (const [correct, wrong] of [
+    ['await file.flush()', ''],
+    ['await file.truncate(0)', ''],
+    ['writeFully(file, ', 'file.write('],
+  ] as const)
+    expect(runWith(fixed.replace(correct, wrong)).stderr, correct).toContain('Counterexample')
+})
+
+/** Returns the GitHub anchors of a page's headings. */
+function anchorsIn(path: string): string[] {
+  return Array.from(readFileSync(path, 'utf8').matchAll(/^#+ (.*)$/gm), ([, heading = '']) =>
+    heading
+      .toLowerCase()
+      .replace(/[^\w\- ]/g, '')
+      .replaceAll(' ', '-'),
+  )
+}
+
+test.each(packages)('all links work inside the tarball of %s', (name) => {
+  const links = readdirSync(installed(name), { recursive: true, encoding: 'utf8' })
+    .filter((page) => page.endsWith('.md'))
+    .map((page) => join(installed(name), page))
+    .flatMap((page) =>
+      Array.from(
+        readFileSync(page, 'utf8').matchAll(/\]\(([^)#:]*)(?:#([^)]*))?\)/g),
+        ([, file, anchor]) => ({
+          page,
+          target: file ? join(page, '..', file) : page,
+          anchor,
+        }),
+      ),
+    )
+  const broken = links.filter(
+    ({ target, anchor }) =>
+      !target.startsWith(`${installed(name)}/`) ||
+      !existsSync(target) ||
+      (anchor !== undefined && !anchorsIn(target).includes(anchor)),
+  )
+  expect(links.length).toBeGreaterThan(0)
+  expect(broken).toEqual([])
+})

@@ -1,0 +1,24 @@
+/** Detects outdated mutations without running the slow tests that plant them. */
+import { expect, test } from 'vitest'
+import { clusterBugs } from '../cluster/simulation/planted-bugs.ts'
+import { plantedBugs as conformanceBugs } from '../conformance/planted-bugs.ts'
+import { wrongEstimates, zerosOverPages } from '../storage/large/planted-bugs.ts'
+import { plantedBugs as modelBugs } from '../storage/model/planted-bugs.ts'
+import { applyEdits, type SourceEdit } from '../support/mutation.ts'
+
+const mutations: { name: string; edits: readonly SourceEdit[] }[] = [
+  ...Object.entries(modelBugs).map(([name, [, ...edit]]) => ({ name, edits: [edit] })),
+  ...conformanceBugs.flatMap(({ bugs }) =>
+    Object.entries(bugs).map(([name, edit]) => ({ name, edits: [edit] })),
+  ),
+  ...Object.entries(clusterBugs).map(([name, { edits }]) => ({ name, edits })),
+  ...Object.entries(wrongEstimates).map(([name, edit]) => ({ name, edits: [edit] })),
+  { name: 'zeros over pages', edits: zerosOverPages },
+]
+
+test.each(mutations)('the mutation $name matches its file', ({ edits }) => {
+  // A private name that the class does not declare would be a syntax error instead of the intended bug.
+  for (const source of applyEdits(edits).values())
+    for (const [, name] of source.matchAll(/this\.(#\w+)/g))
+      expect(source).toMatch(new RegExp(`(?<!\\.)${name}\\b`))
+})

@@ -1,0 +1,126 @@
+/** An on-disk machine's repeatable image is sent without being written. */
+import { buffer } from 'node:stream/consumers'
+import { expect, test } from 'vitest'
+import { SimulatedDisk } from '../../../src/base/disk/index.ts'
+import { CorruptionError } from '../../../src/base/index.ts'
+import { MachineSnapshotError } from '../../../src/state/replica/index.ts'
+import type { OutgoingSnapshot } from '../../../src/storage/snapshots/index.ts'
+import { ListMachine, openLeader, openTestReplica } from './test-replica.ts'
+
+class RepeatableMachine extends ListMachine {
+  pins = 0
+  /** Called at the start of each pass over an image. */
+  onRead = (bytes: Buffer): Buffer => bytes
+
+  override snapshot() {
+    const bytes = Buffer.from(JSON.stringify(this.list))
+    const read = () => [this.onRead(bytes)].values()
+    this.pins += 1
+    const release = (): void => {
+      this.pins -= 1
+    }
+    return {
+      data: { [Symbol.iterator]: read } as unknown as Buffer<ArrayBuffer>[],
+      isRepeatable: true,
+      release,
+    }
+  }
+}
+
+async function pinned() {
+  const machine = new RepeatableMachine(new SimulatedDisk())
+  const leader = await openLeader({ machine })
+  await leader.run('a')
+  await leader.replica.prepareSnapshot()
+  return { ...leader, machine, outgoing: leader.replica.sendSnapshot() as OutgoingSnapshot }
+}
+
+test('sends a point-in-time image that was never written, and can resume', async () => {
+  const { run, storage, outgoing } = await pinned()
+  await run('b')
+  const follower = await openTestReplica()
+  const whole = await buffer(outgoing.read(0))
+  await follower.replica.receiveSnapshot(outgoing.offer).write(whole.subarray(0, 5))
+  const incoming = follower.replica.receiveSnapshot(outgoing.offer)
+  for await (const chunk of outgoing.read(incoming.offset)) await incoming.write(chunk)
+  await incoming.finish()
+  follower.storage.saveSync({ hardState: { currentTerm: incoming.term, votedFor: 1 } })
+  await follower.replica.install(incoming)
+  expect([incoming.offset, follower.machine.commands, storage.snapshots.list()]).toEqual([5, ['a'], []])
+})
+
+test('keeps an image for a stalled transfer, and releases it three seconds after the last one', async () => {
+  const { replica, advance, machine, outgoing, logDisk } = await pinned()
+  advance(2000)
+  const chunks = outgoing.read(0)[Symbol.asyncIterator]()
+  await chunks.next()
+  advance(20_000)
+  expect((await chunks.next()).done).toBe(true)
+  advance(2000)
+  expect(replica.sendSnapshot()).toBe(outgoing)
+  advance(1000)
+  await logDisk.idle()
+  expect([replica.sendSnapshot(), machine.pins]).toEqual([undefined, 0])
+  await expect(buffer(outgoing.read(0))).rejects.toMatchObject({ kind: 'closed' })
+})
+
+test('a peer that keeps retrying does not keep an image pinned', async () => {
+  const { replica, advance, machine, logDisk } = await pinned()
+  for (let seconds = 0; seconds < 100; seconds += 2) {
+    const outgoing = replica.sendSnapshot()
+    if (outgoing) await buffer(outgoing.read(0))
+    advance(2000)
+  }
+  await logDisk.idle()
+  expect(machine.pins).toBe(0)
+})
+
+test('closing ends a transfer that waits for its peer, and releases the image', async () => {
+  const { replica, machine, outgoing } = await pinned()
+  const chunks = outgoing.read(0)[Symbol.asyncIterator]()
+  await chunks.next()
+  await replica.close()
+  expect(machine.pins).toBe(0)
+  await expect(chunks.next()).rejects.toMatchObject({ kind: 'closed' })
+})
+
+test('withdraws an image that changes between two passes', async () => {
+  const { replica, machine, outgoing, failures } = await pinned()
+  machine.onRead = (bytes) => Buffer.from(bytes).reverse()
+  await expect(buffer(outgoing.read(0))).rejects.toThrow(MachineSnapshotError)
+  expect([replica.sendSnapshot(), failures]).toEqual([undefined, []])
+})
+
+test('corruption stops the sender before it offers anything', async () => {
+  const machine = new RepeatableMachine(new SimulatedDisk())
+  const { replica, run, failures } = await openLeader({ machine })
+  await run('a')
+  const cause = new CorruptionError({ log: 'state' }, 'a row fails its checksum')
+  machine.onRead = () => {
+    throw cause
+  }
+  await expect(replica.prepareSnapshot()).rejects.toMatchObject({ cause })
+  expect([failures.length, machine.pins]).toEqual([1, 0])
+})
+
+test('a restart makes room for a verified snapshot by discarding a state that the log has left behind', async () => {
+  const leader = await pinned()
+  const stateDisk = new SimulatedDisk()
+  const follower = await openTestReplica({ machine: new ListMachine(stateDisk) })
+  await follower.follow(leader)
+  await follower.logDisk.idle()
+  await leader.run('b')
+  const id = await follower.receive(leader)
+  follower.machine.restore = () => Promise.reject(Object.assign(new Error('full'), { code: 'ENOSPC' }))
+  await expect(follower.replica.install(id)).rejects.toThrow('full')
+  const machine = new ListMachine(stateDisk)
+  const discarded: string[][] = []
+  Object.assign(machine.disk ?? {}, {
+    discard() {
+      discarded.push(machine.commands)
+      stateDisk.unlinkSync('/state')
+    },
+  })
+  await openTestReplica({ logDisk: follower.logDisk.crash(), machine })
+  expect([discarded, machine.commands]).toEqual([[['a']], ['a', 'b']])
+})

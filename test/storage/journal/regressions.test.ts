@@ -1,0 +1,147 @@
+import { Registry } from 'prom-client'
+import { expect, test, vi } from 'vitest'
+import { CorruptionError, type LogOp, openLog, WriteFailedError } from '../../../src/api/holdfast.ts'
+import { SimulatedDisk } from '../../../src/base/disk/index.ts'
+import { Path } from '../../../src/base/files/index.ts'
+import { PurgeRefusedError } from '../../../src/base/index.ts'
+import { verifyStores } from '../../../src/cli/check-stores.ts'
+import { createMetrics } from '../../../src/metrics/index.ts'
+import type { SetMetaOp } from '../../../src/storage/log/index.ts'
+import { RaftStorage } from '../../../src/storage/raft/index.ts'
+import { nodeWith, publish } from '../raft/fixtures.ts'
+
+const options = { create: true, segmentBytes: 4096 }
+const open = (fileSystem: SimulatedDisk) => openLog('/log', { ...options, fileSystem })
+const append = (...texts: string[]): LogOp => ({
+  kind: 'append',
+  entries: texts.map((text) => Buffer.from(text)),
+})
+const largeValue = (fill: number): SetMetaOp => ({
+  kind: 'setMeta',
+  key: 'large',
+  value: Buffer.alloc(5000, fill),
+})
+const firstSegment = '/log/segment-0000000001'
+const eio = { kind: 'error', code: 'EIO' } as const
+
+test('a read that continues past a truncation returns the new entry', () => {
+  using log = open(new SimulatedDisk())
+  log.writeSync([append('a', 'old')])
+  log.writeSync([{ kind: 'replaceSuffix', from: 1, entries: [] }])
+  log.get(0)
+  log.writeSync([append('new')])
+  expect(Buffer.from(log.get(1) ?? []).toString()).toBe('new')
+})
+
+test('commit() does not acknowledge data whose writeback error went to a concurrent write()', async () => {
+  for (let seed = 0; seed < 100; seed++) {
+    const disk = new SimulatedDisk({ seed, delayTicks: 1 })
+    const log = open(disk)
+    const written = log.write([append('a')])
+    await new Promise(setImmediate)
+    let flushes = 0
+    disk.onCall = ({ syscall }) => (syscall === 'fsync' && flushes++ === 0 ? eio : undefined)
+    expect(() => log.writeSync([append('b')]), `seed ${seed}`).toThrow(WriteFailedError)
+    await expect(written).rejects.toThrow(WriteFailedError)
+  }
+})
+
+test('a failed recovery keeps the value that an unflushed commit replaced', () => {
+  const disk = new SimulatedDisk()
+  const log = open(disk)
+  log.writeSync([largeValue(1)])
+  disk.onCall = ({ syscall, path }) => (syscall === 'fsync' && path === firstSegment ? eio : undefined)
+  expect(() => log.writeSync([largeValue(2)])).toThrow(WriteFailedError)
+  log.close()
+  // Fail the rewrite of the tail. A failed fsync would stop the open before it has read the journal.
+  disk.onCall = ({ syscall, path }) => (syscall === 'write' && path === firstSegment ? eio : undefined)
+  expect(() => open(disk)).toThrow(WriteFailedError)
+  expect(open(disk.crash({ unsynced: 'lost' })).getMeta('large')).toEqual(new Uint8Array(5000).fill(1))
+})
+
+test('entries that one commit appends and trims do not keep their segment alive', () => {
+  const disk = new SimulatedDisk()
+  using log = open(disk)
+  log.writeSync([append('a'), { kind: 'trim', upTo: 1 }])
+  log.writeSync([append('b'.repeat(5000))])
+  // Until then, it is kept as a spare.
+  log.close()
+  expect(disk.statSync(firstSegment)).toBeUndefined()
+})
+
+test('a full disk accepts a purge that rewrites a large table of terms', () => {
+  const disk = new SimulatedDisk()
+  using raft = RaftStorage.open('/log', { fileSystem: disk, create: true, segmentBytes: 65_536 })
+  raft.attachStateMachine({ durableApplied: () => ({ index: 400, term: 400 }) })
+  const entries = Array.from(
+    { length: 400 },
+    (_, at) => ({ index: at + 1, term: at + 1, kind: 'noop', data: new Uint8Array() }) as const,
+  )
+  raft.saveSync({ hardState: { currentTerm: 400, votedFor: 1 }, entries })
+  disk.capacityBytes = 0
+  raft.log.purge({ index: 10, term: 10 })
+  raft.flushSync()
+  expect(open(disk.crash()).firstIndex).toBe(11)
+})
+
+test('any flipped byte of the last commit is reported as torn at first, and as corrupt after 500 ms', async () => {
+  // Outside Linux, `verify` asks whether the owner's process is alive. In a real crash, it would not be.
+  vi.spyOn(process, 'kill').mockThrow(new Error('ESRCH'))
+  const disk = new SimulatedDisk()
+  const log = open(disk)
+  const offset = log.stats().usedBytes
+  log.writeSync([append('four')])
+  const early = disk.crash()
+  disk.advanceTime(500)
+  await disk.idle()
+  for (let byte = offset; byte < log.stats().usedBytes; byte++) {
+    const [torn, corrupt] = [early.crash(), disk.crash()]
+    for (const crashed of [torn, corrupt]) crashed.flipBit(firstSegment, byte)
+    expect(() => open(corrupt)).toThrow(CorruptionError)
+
+    const discardedTail = { file: 'segment-0000000001', offset, bytes: expect.any(Number) }
+    expect(await verifyStores(new Path('/log', torn))).toMatchObject([{ errors: [], discardedTail }])
+    const registry = new Registry()
+    const raft = RaftStorage.open('/log', {
+      ...options,
+      fileSystem: torn,
+      observer: createMetrics({ registry }),
+    })
+    expect(await raft.recover()).toMatchObject({ discardedTail })
+    expect(await registry.metrics()).toContain('holdfast_discarded_tails_total{log="/log"} 1')
+    expect(open(torn.crash()).discardedTail).toBeUndefined()
+  }
+})
+
+test('a snapshot that is not installed yet does not allow a purge', async () => {
+  using raft = nodeWith([1])
+  await publish(raft, { index: 2, term: 1 })
+  expect(() => raft.log.purge({ index: 1, term: 1 })).toThrow(PurgeRefusedError)
+})
+
+test('a shrunk segment whose size may not be durable is not recycled', () => {
+  const disk = new SimulatedDisk()
+  const open = (fileSystem: SimulatedDisk) =>
+    openLog('/log', { fileSystem, create: true, segmentBytes: 16_384 })
+  const log = open(disk)
+  const oversized = '/log/segment-0000000002'
+  log.writeSync([append('small')])
+  log.writeSync([append('large'.repeat(8000))])
+  const inode = disk.statSync(oversized)?.inode
+  // This commit takes a reserve file. The oversized segment is shrunk to replace it, but that flush fails.
+  disk.capacityBytes = 0
+  log.writeSync([{ kind: 'setMeta', key: 'vote', value: Buffer.alloc(200) }])
+  disk.onCall = ({ syscall, path }) =>
+    syscall === 'fsync' && path === oversized ? { kind: 'error', code: 'EIO' } : undefined
+  log.writeSync([{ kind: 'trim', upTo: 2 }])
+  disk.capacityBytes = Number.POSITIVE_INFINITY
+
+  const crashes: SimulatedDisk[] = []
+  disk.onCall = ({ syscall }) => {
+    if (syscall === 'fsync') crashes.push(...Array.from({ length: 20 }, () => disk.crash()))
+    return undefined
+  }
+  for (let count = 0; count < 20; count++) log.writeSync([append('x'.repeat(1000))])
+  expect(disk.statSync('/log/segment-0000000004')).toMatchObject({ inode: expect.not.toBeOneOf([inode]) })
+  for (const crashed of crashes) open(crashed).close()
+})

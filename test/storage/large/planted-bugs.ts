@@ -1,0 +1,34 @@
+/** Bugs in the space accounting of LMDB. Each may cost an error on a full disk, but never data. */
+import type { SourceEdit } from '../../support/mutation.ts'
+
+const preallocator = 'storage/lmdb/preallocator.ts'
+
+export const wrongEstimates = {
+  'nothing is preallocated': [preallocator, 'return missingBytes <= 0', 'return true'],
+  'copied pages take no space': ['storage/log/lmdb-log/batch.ts', '4 * bytesToWrite(0)', '0'],
+  'entries take no space': [preallocator, 'Math.min(4 * (bytes + 64), bytesToWrite(bytes))', '0'],
+  'values take no space': [preallocator, 'return bytesPerKey + bytes', 'return 0'],
+  'a group needs only the space of its last commit': [
+    'storage/lmdb/environment.ts',
+    'this.#stagedBytes + bytes',
+    'bytes',
+  ],
+  'every page is free': [preallocator, 'if (fitsAtEnd && spareBytes + freeBytes', 'if (2 ** 40'],
+  'the file seems twice as large': [
+    preallocator,
+    'fstatSync(this.#descriptor).size',
+    '2 * fstatSync(this.#descriptor).size',
+  ],
+} as const satisfies Record<string, SourceEdit>
+
+/** The loss that this accounting once caused: a low estimate, and zeros at the end that the file had before. */
+export const zerosOverPages: readonly SourceEdit[] = [
+  ['storage/log/lmdb-log/batch.ts', '4 * bytesToWrite(0)', 'bytesToWrite(0)'],
+  [preallocator, 'constants.O_WRONLY | constants.O_APPEND', 'constants.O_WRONLY'],
+  [preallocator, 'fstatSync(this.#descriptor).size', '(this.size ??= fstatSync(this.#descriptor).size)'],
+  [
+    preallocator,
+    'missingBytes -= writeSync(this.#descriptor, zeros)',
+    '{ const bytes = writeSync(this.#descriptor, zeros, 0, zeros.length, this.size); this.size += bytes; missingBytes -= bytes }',
+  ],
+]

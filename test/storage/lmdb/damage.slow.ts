@@ -1,0 +1,36 @@
+import { test } from 'vitest'
+import { seeded } from '../../../conformance/src/core/draw.ts'
+import type { LogOp } from '../../../src/api/holdfast.ts'
+import { testSeed } from '../../support/property-parameters.ts'
+import { expectNoWrongAnswer, flips, subjects } from './damage.ts'
+import { pageSizeOf } from './page-size.ts'
+
+/** Flips every bit of the meta pages' nonzero bytes, and a random bit of the others. The full tier flips all. */
+test.each(Object.entries(subjects))('no flipped bit rolls back %s', (_, subject) => {
+  const draw = seeded(testSeed)
+  return expectNoWrongAnswer(subject, (file) =>
+    flips(file, (offset) => file[offset] !== 0 && (offset < 2 * pageSizeOf(file) || draw(8) === 0)),
+  )
+})
+
+const entry = (text: string) => Buffer.alloc(1500, text)
+/** The last commit replaces only the last entry. An earlier replaced entry can come back, as docs/log.md says. */
+const longCommits: LogOp[][] = [
+  [{ kind: 'append', entries: [...'abcdef'].map(entry) }],
+  [{ kind: 'replaceSuffix', from: 5, entries: [entry('g')] }],
+]
+
+/** This has the effect of any damaged page number, including those that need more than one flip. */
+test.each([
+  ['with one page', subjects['a closed log'].commits],
+  ['with several pages', longCommits],
+])('no outdated or foreign page changes one of many logs %s', (_, commits) =>
+  expectNoWrongAnswer({ logs: 100, commits, ending: 'close' }, (file) => {
+    const bytes = pageSizeOf(file)
+    const pages = Array.from({ length: file.length / bytes - 2 }, (_, at) => (at + 2) * bytes)
+    const writerOf = (page: number): number => Number(file.readBigUInt64LE(page + 8))
+    const last = Math.max(...pages.map(writerOf))
+    const recent = pages.filter((page) => writerOf(page) >= last - 1)
+    return recent.flatMap((to) => recent.map((from) => ({ from, to, bytes })))
+  }),
+)

@@ -1,0 +1,119 @@
+/** Holdfast resizes and copies a file that LMDB owns, and must not depend on what it expects LMDB to do. */
+import { readFileSync, statSync, truncateSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { expect, test, vi } from 'vitest'
+import { CorruptionError, type LogOp, openLog } from '../../../src/api/holdfast.ts'
+import { FileStateMachine } from '../../../src/api/kv.ts'
+import { LmdbEnvironment, openLmdbLog, openLmdbLogIn, removeLmdbLog } from '../../../src/api/lmdb.ts'
+import { Path } from '../../../src/base/files/index.ts'
+import { verifyStores } from '../../../src/cli/check-stores.ts'
+import { readMetaPages } from '../../../src/storage/lmdb/data-file.ts'
+import { LmdbView } from '../../../src/storage/lmdb/index.ts'
+import { openNamed, openRoot } from '../../../src/storage/lmdb/native.ts'
+import { Preallocator } from '../../../src/storage/lmdb/preallocator.ts'
+import { fastDirectory } from '../../support/temporary-directory.ts'
+import { pageSizeOf } from './page-size.ts'
+
+const create = { create: true }
+const append = (bytes: number): LogOp[] => [{ kind: 'append', entries: [new Uint8Array(bytes).fill(1)] }]
+
+test('preallocation keeps the pages with which LMDB has extended the file', () => {
+  const directory = fastDirectory()
+  const [root, file] = [openRoot(directory), join(directory, 'data.mdb')]
+  const preallocator = new Preallocator(file, root)
+  preallocator.allocate(0)
+  root.putSync(Buffer.from('key'), Buffer.alloc(3_000_000, 1))
+  const written = readFileSync(file)
+  preallocator.allocate(0)
+  preallocator.close()
+  void root.close()
+  expect(statSync(file).size).toBeGreaterThan(written.length)
+  expect(readFileSync(file).subarray(0, written.length).equals(written)).toBe(true)
+})
+
+test('a file may end before its last page if only free pages are missing, but not a used one', () => {
+  const directory = fastDirectory()
+  const file = join(directory, 'data.mdb')
+  {
+    using log = openLmdbLog(directory, create)
+    // A tree with branch pages and large values.
+    for (let count = 0; count < 10; count++) log.writeSync([...append(1500), ...append(20_000)])
+  }
+  // Like a transaction that outgrows its estimate, and frees its last pages again.
+  const root = openRoot(directory)
+  const database = openNamed(root, 'other', true)
+  const [kept, freed] = [Buffer.from('kept'), Buffer.from('freed')]
+  root.transactionSync(() => {
+    database?.putSync(kept, Buffer.alloc(3_000_000, 1))
+    database?.putSync(freed, Buffer.alloc(3_000_000, 1))
+    database?.removeSync(freed)
+  })
+  void root.close()
+  const { pageCount, pageSize } = readMetaPages(new Path(file))
+  const { size } = statSync(file)
+  expect(size).toBeLessThan(pageCount * pageSize)
+  LmdbView.open(directory).close()
+  {
+    using log = openLmdbLog(directory)
+    expect(log.read(0, 20)).toHaveLength(20)
+  }
+  truncateSync(file, size - 1_000_000)
+  expect(() => openLmdbLog(directory)).toThrow(CorruptionError)
+})
+
+test('opens after the meta page write of its first commit has failed', () => {
+  const directory = fastDirectory()
+  const [root, file] = [openRoot(directory), join(directory, 'data.mdb')]
+  root.putSync(Buffer.from('key'), Buffer.from('value'))
+  void root.close()
+  // LMDB then writes back the last page and the transaction ID, and leaves the new roots.
+  const bytes = readFileSync(file)
+  bytes.copy(bytes, pageSizeOf(bytes) + 144, 144, 160)
+  writeFileSync(file, bytes)
+  using log = openLmdbLog(directory, create)
+  expect(log.nextIndex).toBe(0)
+})
+
+test('no page is reused while a tool has pinned the file, even if the next transaction creates a log', () => {
+  using environment = LmdbEnvironment.open(fastDirectory(), create)
+  using log = openLmdbLogIn(environment, 'log', create)
+  log.writeSync(append(1))
+  new Path(join(environment.directory, 'data.mdb')).withFile('read', (file) => {
+    expect(file.tryLock('shared')).toBe(true)
+    openLmdbLogIn(environment, 'new', create).close()
+    const { usedBytes } = environment.stats()
+    for (let count = 0; count < 100; count++) log.writeSync(append(1))
+    expect(environment.stats().usedBytes - usedBytes).toBeGreaterThan(100 * 4096)
+  })
+})
+
+test('many small writes of the application grow the file by little more than their size', () => {
+  using environment = LmdbEnvironment.open(fastDirectory(), create)
+  const database = environment.openDatabase('application', create)
+  environment.transact(() => {
+    for (let key = 0; key < 20_000; key++) database?.put(Buffer.from(`${key}`), new Uint8Array(8))
+  })
+  expect(environment.stats().sizeBytes).toBeLessThan(10_000_000)
+})
+
+test('verify accepts a log that is removed while it opens the other stores', async () => {
+  const root = fastDirectory()
+  await using state = new FileStateMachine(join(root, 'node/state'), create)
+  await state.start()
+  openLog(join(root, 'node'), create).close()
+  using environment = LmdbEnvironment.open(join(root, 'groups'), create)
+  openLmdbLogIn(environment, 'retired', create).close()
+  const checks = verifyStores(new Path(root))
+  removeLmdbLog(environment, 'retired')
+  expect((await checks).map(({ log, errors }) => [log, errors])).toContainEqual(['retired', []])
+})
+
+test('verify copies the file once, for more logs than an owner can have open', async () => {
+  using environment = LmdbEnvironment.open(fastDirectory(), create)
+  for (let group = 0; group < 1100; group++) openLmdbLogIn(environment, `${group}`, create).close()
+  using open = vi.spyOn(LmdbView, 'open')
+  using close = vi.spyOn(LmdbView.prototype, 'close')
+  const checks = await verifyStores(new Path(environment.directory))
+  expect(checks.filter(({ errors }) => errors.length === 0)).toHaveLength(1100)
+  expect([open.mock.calls.length, close.mock.calls.length]).toEqual([1, 1])
+})

@@ -1,0 +1,105 @@
+/** An engine may store a snapshot, its index and the trim in separate calls. Checks what docs/paxos.md promises. */
+import fc from 'fast-check'
+import { expect, test } from 'vitest'
+import { SimulatedDisk } from '../../../src/api/disk.ts'
+import { InvalidArgumentError, MemoryLog } from '../../../src/api/holdfast.ts'
+import { PaxosStorage } from '../../../src/api/paxos.ts'
+import { propertyParameters } from '../../support/property-parameters.ts'
+
+/** Each entry is its own index, and a snapshot is the index up to which it has them. */
+type Storage = PaxosStorage<number, number>
+
+const calls = {
+  snapshot: (storage: Storage, index: number) => storage.setSnapshot(index),
+  index: (storage: Storage, index: number) => storage.setCompactedIdx(index),
+  trim: (storage: Storage, index: number) => storage.trim(index),
+}
+type Call = keyof typeof calls
+
+const order = fc.shuffledSubarray<Call>(['snapshot', 'index', 'trim'], { minLength: 3 })
+const round = fc.record({
+  /** A negative number is a snapshot that is older than the stored one, and 0 repeats the last round. */
+  advance: fc.integer({ min: -2, max: 3 }),
+  /** The decided entries that the snapshot leaves out. */
+  margin: fc.nat(2),
+  /** The number of calls after which the power fails. The engine then makes all calls again. */
+  crashAfter: fc.constantFrom(1, 2, 3, undefined, undefined, undefined),
+  /** Whether the engine also stores a snapshot without compacting. */
+  hasExtraSnapshot: fc.nat(5).map((draw) => draw === 5),
+})
+
+test('Paxos compaction in separate calls keeps every decided entry, in any order', () => {
+  const rounds = fc.array(round, { maxLength: 12, size: 'max' })
+  const property = fc.property(order, rounds, (names, history) => {
+    let log = new MemoryLog()
+    let storage: Storage = new PaxosStorage(log)
+    let compacted = 0
+    const crash = (): void => {
+      log = log.crash()
+      storage = new PaxosStorage(log)
+    }
+    const expectNothingLost = (): void => {
+      const snapshot = storage.getSnapshot() ?? 0
+      expect(storage.getSuffix(snapshot)).toHaveLength(storage.nextIndex - snapshot)
+    }
+    for (const { advance, margin, crashAfter, hasExtraSnapshot } of history) {
+      const index = compacted + advance
+      if (index < 0) continue
+      while (storage.nextIndex < Math.max(index, compacted) + margin) storage.appendEntry(storage.nextIndex)
+      storage.setDecidedIdx(storage.nextIndex)
+      const call = (count?: number): void => {
+        for (const name of names.slice(0, count)) calls[name](storage, index)
+      }
+      if (advance < 0) {
+        expect(call).toThrow(InvalidArgumentError)
+        expectNothingLost()
+        continue
+      }
+      if (advance > 0 && hasExtraSnapshot) {
+        storage.setSnapshot(index)
+        storage.flushSync()
+      }
+      if (advance > 0 && crashAfter !== undefined) {
+        call(crashAfter)
+        storage.flushSync()
+        crash()
+        const made = names.slice(0, crashAfter)
+        if (made.includes('snapshot')) expect(storage.getSnapshot()).toBe(index)
+        if (made.includes('snapshot') || !made.includes('trim')) expectNothingLost()
+      }
+      try {
+        call()
+      } catch (error) {
+        // A snapshot is refused if no entry has been decided since the same one was stored.
+        expect([storage.getSnapshot(), margin], String(error)).toEqual([index, 0])
+        storage.setCompactedIdx(index)
+      }
+      compacted = index
+      if (crashAfter !== undefined || hasExtraSnapshot) storage.flushSync()
+      if (crashAfter !== undefined) crash()
+      expect([storage.getSnapshot(), storage.getCompactedIdx(), log.firstIndex]).toEqual([
+        index,
+        index,
+        index,
+      ])
+    }
+  })
+  fc.assert(property, propertyParameters(100))
+})
+
+test.each<[string, (storage: Storage) => unknown]>([
+  ['flush', (storage) => storage.flush()],
+  ['batch', (storage) => storage.batch(() => undefined)],
+  ['a durable write', (storage) => storage.appendEntry(2)],
+  ['close', (storage) => storage.close()],
+])('%s makes a snapshot durable that awaits its index', async (_, finish) => {
+  const disk = new SimulatedDisk()
+  const storage: Storage = PaxosStorage.open('node', { create: true, fileSystem: disk })
+  storage.appendEntries([0, 1])
+  storage.setDecidedIdx(2)
+  for (const call of Object.values(calls)) call(storage, 1)
+  storage.setSnapshot(2)
+  expect(storage.getSnapshot()).toBe(2)
+  await finish(storage)
+  expect(PaxosStorage.open('node', { fileSystem: disk.crash() }).getSnapshot()).toBe(2)
+})

@@ -1,0 +1,545 @@
+/**
+ * Bugs that the generated tests must find unaided. Plant one with `HOLDFAST_BUG='name' npx vitest run
+ * --project quick test/storage/model`.
+ */
+import assert from 'node:assert/strict'
+import type { Plugin } from 'vitest/config'
+import { applyEdits, type SourceEdit } from '../../support/mutation.ts'
+
+/** `test` is the file and the name of the property that must fail. */
+type Bug = readonly [test: readonly [file: string, name: string], ...SourceEdit]
+
+const log = ['stores', 'the log matches'] as const
+const raft = ['stores', 'the Raft storage matches'] as const
+const eventLoop = ['asynchronous-writes', 'write and defer never flush'] as const
+const readOnlyBatch = ['asynchronous-writes', 'Paxos acknowledges'] as const
+const paxos = ['stores', 'the Paxos storage matches'] as const
+const durable = ['asynchronous-writes', 'durable entry survives'] as const
+const lmdbLog = ['lmdb-log', 'read their staged commits'] as const
+const snapshots = ['stores', 'the snapshot store matches'] as const
+const retention = ['retention', 'removal spares'] as const
+const replica = ['replica', 'a replica recovers'] as const
+const reads = ['journal', 'a read returns'] as const
+const replaced = ['journal', 'corruption in an old segment'] as const
+const wholeCommits = ['journal', 'salvage applies exactly'] as const
+const manyRanges = ['journal', 'replacements that split'] as const
+const fullDisk = ['journal', 'a full disk never blocks'] as const
+const copied = ['copies', 'opening makes'] as const
+const usage = ['journal', 'disk usage'] as const
+const discarded = ['journal', 'a discarded commit'] as const
+const recycled = ['journal', 'a recycled segment'] as const
+const backup = ['tools', 'a backup of busy nodes'] as const
+const interrupted = ['tools', 'is interrupted'] as const
+const opens = ['tools', 'verify passes exactly'] as const
+const manifest = ['tools', 'restore rejects'] as const
+const failures = ['failures', 'a failure is reported once'] as const
+const repair = ['tools', 'salvage accounts'] as const
+
+export const plantedBugs: Readonly<Record<string, Bug>> = {
+  // Each of these reverts the fix of a real bug.
+  'cached hard state returned': [
+    raft,
+    'storage/raft/raft-storage.ts',
+    'hardState && { ...hardState }',
+    'hardState',
+  ],
+  'cached term start returned': [
+    raft,
+    'storage/raft/raft-log.ts',
+    '{ ...firstOfTerm(state, index) }',
+    'firstOfTerm(state, index)',
+  ],
+  'a lost deferred operation is not counted': [
+    failures,
+    'storage/log/log-reporter.ts',
+    '[...carried, ...partsOf(write)]',
+    'partsOf(write)',
+  ],
+  'a refused write is counted': [
+    failures,
+    'storage/log/log-reporter.ts',
+    'if (!wasRefused) held.push',
+    'held.push',
+  ],
+  'each layer counts a failure': [
+    failures,
+    'base/observer.ts',
+    'markReported(observer, error, origin)\n',
+    '\n',
+  ],
+  'older Paxos snapshot accepted': [
+    paxos,
+    'storage/paxos/check-operations.ts',
+    'index >= compactedIdx',
+    'true',
+  ],
+  'round accepted below the promise': [
+    paxos,
+    'storage/paxos/check-operations.ts',
+    "checkKeepsPromise(stored, 'accept', acceptedRound)",
+    '',
+  ],
+  'decided stop sign replaced': [paxos, 'storage/paxos/check-operations.ts', 'decided === undefined', 'true'],
+  'batch leaves a snapshot deferred': [
+    ['asynchronous-writes', 'receives snapshots'],
+    'storage/paxos/paxos-storage.ts',
+    'if (this.#hasDeferredSnapshot)',
+    'if (false)',
+  ],
+  'a deferred compaction counts as durable': [
+    log,
+    'storage/log/stored-log.ts',
+    'cursors.nextIndex(this.#staged)',
+    'Infinity',
+  ],
+  'a staged compaction counts as durable': [durable, 'storage/log/backend.ts', 'nextIndex(before), ', ''],
+  'a conflicting snapshot counts as durable': [
+    durable,
+    'storage/raft/core.ts',
+    'from: boundary.index,',
+    'from: boundary.index + 1,',
+  ],
+  'a discarded entry counts as durable': [
+    durable,
+    'storage/raft/core.ts',
+    'committedIndex(before)',
+    'Infinity',
+  ],
+  'purged prefix not skipped': [raft, 'storage/raft/raft-state.ts', 'skipPurged(state, batch)', 'batch'],
+  'repeated flush does not wait': [
+    readOnlyBatch,
+    'storage/log/stored-log.ts',
+    'if (this.#isDurable) return\n',
+    'if (this.flushedCount === this.#reporter.stagedCount) return\nthis.flushedCount = this.#reporter.stagedCount\n',
+  ],
+  'promised space spent': [
+    ['asynchronous-writes', 'overlapping writes'],
+    'storage/journal/journal.ts',
+    'this.allocatePendingSync()\n    return allocator.take(request)',
+    'for (const segment of this.#open) this.#fileOf(segment)\n    return allocator.take(request)',
+  ],
+  'segment filled on the event loop': [
+    eventLoop,
+    'storage/journal/journal.ts',
+    'isSafe && this.hasAmpleSpace(fileBytes)',
+    'false',
+  ],
+  'reserve enlarged on the event loop': [
+    eventLoop,
+    'storage/journal/journal.ts',
+    'this.hasAmpleSpace(bytes)',
+    'false',
+  ],
+  'value written on the event loop': [
+    eventLoop,
+    'storage/log/journal-log/journal-backend.ts',
+    'journal.hasAmpleSpace(value.length)',
+    'false',
+  ],
+  'background value not flushed': [
+    eventLoop,
+    'storage/log/journal-log/value-files.ts',
+    'await file.flush()',
+    '',
+  ],
+  'stale read cursor': [
+    reads,
+    'storage/log/journal-log/entry-reader.ts',
+    ' || cursor.region.range !== range',
+    '',
+  ],
+  'copied files keep their shared blocks': [
+    fullDisk,
+    'storage/journal/journal.ts',
+    '  claimPreallocatedFiles(directory, found)',
+    '',
+  ],
+  'a copied tail cannot return to the reserve': [
+    fullDisk,
+    'storage/journal/copied-store.ts',
+    'Math.min(end, reserveBytes)',
+    '0',
+  ],
+  'a copied journal is not flushed': [
+    copied,
+    'storage/journal/copied-store.ts',
+    '(segment|reserve|value|checkpoint)',
+    '(reserve)',
+  ],
+  'the name of a copied store is not flushed': [
+    copied,
+    'base/files/copied-files.ts',
+    'ifAccessible(() => flushDirectorySync(path.parent))',
+    '',
+  ],
+  'a scan indexes replaced entries': [
+    reads,
+    'storage/log/journal-log/entry-reader.ts',
+    'const segment = this.#readSegment(sequence, startOffset, endOffset)\n    const sparseIndex = new SparseIndex()\n    let next: number | undefined\n    for (const header of recordHeadersIn(segment, startOffset, endOffset))',
+    'const segment = this.#readSegment(sequence, 128, endOffset)\n    const sparseIndex = new SparseIndex()\n    let next: number | undefined\n    for (const header of recordHeadersIn(segment, 128, endOffset))',
+  ],
+  'a corrupt length hides later records': [
+    replaced,
+    'storage/log/journal-log/entry-reader.ts',
+    ' ?? searchPastCorruption(region, from, index)',
+    '',
+  ],
+  'salvage applies the rest of a commit': [
+    wholeCommits,
+    'storage/journal/salvage.ts',
+    'if (!startsCommit) continue',
+    'if (offset < end) continue',
+  ],
+  'salvage keeps a torn tail': [
+    wholeCommits,
+    'storage/journal/salvage.ts',
+    'if (offset > durableEnd) break',
+    '',
+  ],
+  'salvage reads records of a damaged commit': [
+    wholeCommits,
+    'storage/log/journal-log/corrupt-log.ts',
+    'content.entries.endRange()',
+    '{}',
+  ],
+  'replacements outgrow the reserve': [
+    manyRanges,
+    'storage/log/journal-log/summary-budget.ts',
+    "priority === 'replacement'",
+    'false',
+  ],
+  'shared descriptor': [
+    log,
+    'storage/journal/segment-file.ts',
+    'writeFully(this.#forAsyncWrites',
+    'writeFully(this.#forSyncWrites',
+  ],
+  'durable end not recorded': [
+    log,
+    'storage/journal/journal.ts',
+    'this.#durableEnd.advance(segment.sequence, end)',
+    '',
+  ],
+  'values deleted before the tail is durable': [
+    log,
+    'storage/log/journal-log/open-log.ts',
+    'const journal: Journal =',
+    'values.removeOrphans(content.meta.values()); const journal: Journal =',
+  ],
+  'stray file names parsed': [
+    log,
+    'base/files/numbered-name.ts',
+    'Number.isSafeInteger(number) && number > 0 && name === numberedName(prefix, number)',
+    'name.startsWith(prefix)',
+  ],
+  'stray files deleted': [
+    log,
+    'storage/journal/claim-journal.ts',
+    'filter(isTemporaryName)',
+    "filter((name) => name.startsWith('new-'))",
+  ],
+  'erasure leaves no tag': [
+    discarded,
+    'storage/journal/record.ts',
+    'view.setInt32(last - base + 12, tagOf(segment, last), true)',
+    '',
+  ],
+  'appends use the reserve': [fullDisk, 'storage/journal/journal.ts', '!reserve.admits(priority) ||', ''],
+  'reserve files of unequal size': [
+    fullDisk,
+    'storage/journal/reserve.ts',
+    'path.stat()?.size !== this.#fileBytes',
+    'false',
+  ],
+  'large values deferred': [fullDisk, 'storage/log/stored-log.ts', '!this.#backend.canDefer(meta)', 'false'],
+  'metadata outgrows the reserve': [
+    fullDisk,
+    'storage/journal/journal.ts',
+    '|| reserve.fileBytes < reserveBytes',
+    '',
+  ],
+  'segments ignore the summary size': [
+    usage,
+    'storage/journal/journal.ts',
+    'this.#nextFile({ minBytes, preferredBytes, priority }, durability)',
+    '((this.#summaryBytes = 0), this.#nextFile({ minBytes, preferredBytes: minBytes, priority }, durability))',
+  ],
+  'backup ignores a concurrent purge': [backup, 'cli/stores/capture.ts', 'reconcile(node, earlier)', 'node'],
+  'pinned segments recycled': [
+    backup,
+    'base/files/pins.ts',
+    "tryLockIfSupported(file, 'shared') !== false &&",
+    '',
+  ],
+  'logs paired with the first state': [
+    backup,
+    'cli/stores/nodes.ts',
+    '&& other.relativePath === join(location.relativePath, role)',
+    '',
+  ],
+  'verify ignores the time of a state': [opens, 'cli/stores/nodes.ts', "plan.kind === 'restore'", 'true'],
+  'verify counts a corrupt snapshot': [opens, 'cli/stores/snapshots-store.ts', 'corruptIds.add(id)', ';'],
+  'verify passes a node without its state': [opens, 'cli/check-stores.ts', "check.missing = 'state'", ''],
+  'lost+found searched': [backup, 'cli/stores/walk-tree.ts', "|| entry.name === 'lost+found'", ''],
+  'mount point replaced': [
+    backup,
+    'cli/backup/staging.ts',
+    'if (existing) moveContent',
+    'if (false) moveContent',
+  ],
+  'backup checksums ignored': [manifest, 'cli/backup/manifest.ts', '!== sha256', "=== ''"],
+  'salvage stops at a bad sector': [repair, 'cli/stores/bad-sectors.ts', '!isMediaError(error)', 'true'],
+  'salvage needs a header': [
+    repair,
+    'storage/journal/salvage.ts',
+    'if (recorded !== undefined) return recorded',
+    '',
+  ],
+  'repair needs a term record': [repair, 'cli/stores/engines.ts', '[metadata.boundary, ...', '[...'],
+  'decided index not lowered': [
+    repair,
+    'cli/stores/engines.ts',
+    'meta.set(paxosKeys.decidedIdx, encodeNumber(Math.min(',
+    'void (0, encodeNumber(Math.min(',
+  ],
+
+  'LMDB flush commits nothing': [
+    lmdbLog,
+    'storage/log/lmdb-log/lmdb-backend.ts',
+    'this.#staged !== staged',
+    'true',
+  ],
+  'LMDB keeps truncated entries staged': [
+    lmdbLog,
+    'storage/log/lmdb-log/batch.ts',
+    'truncateFrom < this.cursor.end',
+    'false',
+  ],
+  'LMDB shows stale entries in a hole': [
+    lmdbLog,
+    'storage/log/lmdb-log/lmdb-backend.ts',
+    'batch.keptEnd))',
+    '[...batch.entries.keys()][0] ?? end))',
+  ],
+  'LMDB forgets its stale entries': [lmdbLog, 'storage/log/records.ts', 'bytes.length > 32', 'false'],
+  'synchronous writes not durable': [
+    log,
+    'storage/journal/segment-file.ts',
+    "openAsWriter(path, 'write-durable')",
+    "openAsWriter(path, 'write')",
+  ],
+  'asynchronous writes not durable': [
+    log,
+    'storage/journal/segment-file.ts',
+    "#forAsyncWrites = path.open('write-durable')",
+    "#forAsyncWrites = path.open('write')",
+  ],
+  'allocation not flushed': [log, 'storage/journal/segment-file.ts', 'await file.flush()', '{}'],
+  'segment name not flushed': [
+    log,
+    'storage/journal/segment-allocator.ts',
+    '!this.#next?.isNameDurable',
+    'false',
+  ],
+  'tail not rewritten': [
+    log,
+    'storage/journal/journal.ts',
+    'segment, durableBefore, tornEnd)',
+    'segment, end, tornEnd)',
+  ],
+  'all segments share a seed': [
+    recycled,
+    'storage/journal/segment-header.ts',
+    'return crc32(bytes, crc32(journalId))',
+    'return crc32(journalId)',
+  ],
+  'the read cursor outlives its buffer': [
+    reads,
+    'storage/log/journal-log/open-log.ts',
+    'onIdle: () => content.resetReadCursor(),',
+    '',
+  ],
+  'a freed image is read': [recycled, 'storage/journal/journal.ts', 'tail.imageFrom = tail.end', ''],
+  'unwritten records are read from the file': [
+    recycled,
+    'storage/journal/journal.ts',
+    'Math.min(to, open?.imageFrom ?? to)',
+    'to',
+  ],
+  'torn records not erased': [discarded, 'storage/journal/journal.ts', 'tornEnd > end', 'false'],
+  'torn next segment not erased': [discarded, 'storage/journal/journal.ts', 'nextTornEnd > 0', 'false'],
+  'later records marked durable': [
+    log,
+    'storage/journal/journal.ts',
+    'this.#markDurable(segment, to)',
+    'this.#markDurable(segment, segment.end)',
+  ],
+  'segment deleted early': [
+    log,
+    'storage/journal/journal.ts',
+    'this.whenDurable(() => this.#retire(sequence))',
+    'this.#allocator.retire(sequence), this.#allocator.reclaim()',
+  ],
+  'record marks unflushed data as durable': [
+    discarded,
+    'storage/journal/journal.ts',
+    'durableBefore: durableEnd',
+    'durableBefore: offset',
+  ],
+  'partial commit accepted': [log, 'storage/journal/commits.ts', "if (header.role === 'part') continue", ''],
+  'body checksum ignored': [
+    log,
+    'storage/journal/record.ts',
+    'return checksumOf(segment, body, bodyEnd) ===',
+    'return -1 !==',
+  ],
+  'short synchronous write': [
+    log,
+    'base/files/read-write.ts',
+    'while (written < bytes.length)',
+    'while (false)',
+  ],
+  'short asynchronous write': [log, 'base/files/read-write.ts', 'rest = skip(rest, count)', 'rest = []'],
+  'value file not flushed': [log, 'storage/log/journal-log/value-files.ts', 'file.flushSync()', ''],
+  'snapshots removed before the log is flushed': [
+    retention,
+    'storage/snapshots/snapshot-store.ts',
+    'await this.#log.flush()',
+    '',
+  ],
+  'snapshots below the purge boundary kept': [
+    retention,
+    'storage/snapshots/snapshot-store.ts',
+    'isPurged || ',
+    '',
+  ],
+  'retain trusts the newest snapshot': [
+    retention,
+    'storage/snapshots/snapshot-store.ts',
+    'survivor === undefined || survivor === verified',
+    'true',
+  ],
+  'remove trusts the surviving snapshot': [
+    retention,
+    'storage/snapshots/snapshot-store.ts',
+    'if (survivor === verified) break',
+    'break',
+  ],
+  'overlapping removals rely on each other': [
+    retention,
+    'storage/snapshots/snapshot-store.ts',
+    'for (const id of ids) this.#hiddenIds.add(id)',
+    '',
+  ],
+  'snapshot chunk not copied': [
+    snapshots,
+    'storage/snapshots/snapshot-writer.ts',
+    'super.write(copyChunk(chunk)',
+    'super.write(chunk',
+  ],
+  'last snapshot chunk not copied': [
+    snapshots,
+    'storage/snapshots/snapshot-writer.ts',
+    'super.end(copyChunk(chunk)',
+    'super.end(chunk',
+  ],
+  'snapshot membership not copied': [
+    snapshots,
+    'storage/snapshots/snapshot-store.ts',
+    'new Uint8Array(membership)',
+    'membership',
+  ],
+  'snapshot writer shares its metadata': [
+    snapshots,
+    'storage/snapshots/snapshot-writer.ts',
+    'structuredClone(info)',
+    'info',
+  ],
+  'snapshot reader shares its metadata': [
+    snapshots,
+    'storage/snapshots/snapshot-reader.ts',
+    'structuredClone(info)',
+    'info',
+  ],
+  'snapshot file shares its metadata': [
+    snapshots,
+    'storage/snapshots/snapshot-file.ts',
+    'structuredClone(this.#info)',
+    'this.#info',
+  ],
+  'asynchronous directory flush skipped': [snapshots, 'base/files/flush.ts', 'await directory.flush()', ''],
+  'R1: entries applied before they are durable': [
+    replica,
+    'state/replica/replica-log.ts',
+    'storage.durable.index',
+    'log.lastIndex',
+  ],
+  'R2: control record without a sync': [
+    replica,
+    'state/replica/compactor.ts',
+    'machine.disk?.flush()',
+    'undefined',
+  ],
+  'R3: purge behind the machine without a record': [
+    replica,
+    'state/replica/compactor.ts',
+    'key: controlRecordKey',
+    "key: 'unused'",
+  ],
+  'R4: restore before the log is durable': [
+    replica,
+    'state/replica/apply-loop.ts',
+    'await log.flush(index)',
+    '',
+  ],
+  'value file name not flushed': [
+    log,
+    'storage/log/journal-log/value-files.ts',
+    'flushDirectorySync(this.#directory)',
+    '',
+  ],
+  'value file deleted early': [
+    log,
+    'storage/log/journal-log/journal-backend.ts',
+    'journal.whenDurable(() => values.remove(file))',
+    'values.remove(file)',
+  ],
+  'a replacement extends the truncated range': [
+    log,
+    'storage/log/journal-log/entry-index.ts',
+    'this.endRange()',
+    '{}',
+  ],
+  'backup ignores a concurrent control record': [
+    backup,
+    'storage/snapshots/recovery.ts',
+    '&& record.index <= state.index',
+    '',
+  ],
+  'control record not copied': [
+    backup,
+    'cli/stores/snapshots-store.ts',
+    '(target, file.info)',
+    '(target, { ...file.info, control: undefined })',
+  ],
+  'control record not rebuilt': [repair, 'cli/stores/repair.ts', '{ ...request, controlRecord }', 'request'],
+  'revision not taken from the state': [
+    repair,
+    'cli/stores/repair.ts',
+    'term, time, revision })',
+    'term, time })',
+  ],
+  'backup not flushed': [interrupted, 'cli/backup/staging.ts', 'flushDirectorySync(staging.parent)', ''],
+}
+
+export function plantBug(name: string | undefined): Plugin {
+  return {
+    name: 'plant-bug',
+    enforce: 'pre',
+    transform(_, id) {
+      if (name === undefined) return undefined
+      const [, ...edit] = plantedBugs[name] ?? assert.fail(`Unknown bug "${name}"`)
+      return id.endsWith(`/src/${edit[0]}`) ? applyEdits([edit]).get(edit[0]) : undefined
+    },
+  }
+}

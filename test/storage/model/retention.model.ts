@@ -1,0 +1,166 @@
+/**
+ * A Raft node takes snapshots, purges and removes snapshots while some are corrupted and the power fails. It
+ * must always be able to recover, and obsolete snapshots must not accumulate.
+ */
+import fc from 'fast-check'
+import { expect, test } from 'vitest'
+import { SimulatedDisk } from '../../../src/base/disk/index.ts'
+import { createFileSync, flushDirectorySync, Path } from '../../../src/base/files/index.ts'
+import {
+  InvalidArgumentError,
+  type LogId,
+  PurgeRefusedError,
+  SnapshotError,
+} from '../../../src/base/index.ts'
+import { RaftStorage } from '../../../src/storage/raft/index.ts'
+import { parseSnapshotId } from '../../../src/storage/snapshots/index.ts'
+import { propertyParameters } from '../../support/property-parameters.ts'
+
+const step = fc.constantFrom(
+  ...(['append', 'snapshot', 'snapshot', 'receive', 'purge', 'purge'] as const),
+  ...(['retain', 'retain', 'remove', 'removeAll', 'data', 'metadata'] as const),
+)
+const history = fc.array(fc.tuple(step, fc.nat(5)), { maxLength: 30, size: 'max' })
+
+/** Ignores the refusals that protect the node. */
+function ignoreRefusal(error: unknown): void {
+  const isGone = error instanceof SnapshotError && error.kind === 'notFound'
+  if (!(isGone || error instanceof InvalidArgumentError || error instanceof PurgeRefusedError)) throw error
+}
+
+test('removal spares what recovery needs, and nothing obsolete', async () => {
+  const property = fc.asyncProperty(fc.nat(), fc.boolean(), history, async (seed, isOnDisk, steps) => {
+    const disk = new SimulatedDisk({ seed })
+    const directory = new Path('/node/snapshots', disk)
+    const ids = () => directory.names().filter(parseSnapshotId).sort()
+    const indexOf = (id: string) => parseSnapshotId(id)?.index ?? 0
+    let applied: LogId = { index: 0, term: 0 }
+    const open = (fileSystem: SimulatedDisk, durable: () => LogId) => {
+      const opened = RaftStorage.open('/node', { fileSystem, create: true, segmentBytes: 8192 })
+      if (isOnDisk) opened.attachStateMachine({ durableApplied: durable })
+      return opened
+    }
+    using storage = open(disk, () => applied)
+    const { log, snapshots } = storage
+    const corrupt = new Set<string>()
+    const crashes: (readonly [SimulatedDisk, LogId])[] = []
+    let isLogStalled = false
+    disk.onCall = ({ syscall, path }) => {
+      if (syscall === 'rmdir') crashes.push([disk.crash(), applied])
+      return isLogStalled && !path.startsWith(directory.absolute) ? { kind: 'hang' } : undefined
+    }
+    const term = () => storage.hardState?.currentTerm ?? 1
+    const append = async () => {
+      const id = { index: log.lastIndex + 1, term: term() }
+      const hardState = { currentTerm: id.term, votedFor: 'a', commit: id.index }
+      await storage.save({ hardState, entries: [{ ...id, kind: 'command', data: Buffer.from('x') }] })
+      applied = id
+    }
+    const retain = async (count: number) => {
+      await snapshots.retain(count)
+      const intact = ids().filter((id) => !corrupt.has(id))
+      expect(intact.length).toBeLessThanOrEqual(count)
+      expect(ids().filter((id) => indexOf(id) < log.purgeBoundary.index)).toEqual([])
+    }
+
+    for (const [kind, choice] of steps) {
+      const chosen = ids().at(-1 - (choice % Math.max(1, ids().length)))
+      if (kind === 'append' || kind === 'snapshot') await append()
+      if (kind === 'snapshot') await storage.createSnapshot(applied).end('state').finish()
+      if (kind === 'receive' && !isOnDisk) {
+        // A leader's snapshot is compatible as soon as its term is visible, which is before it is durable.
+        const id = { index: log.lastIndex + 1, term: term() + 1 }
+        const snapshot = await snapshots.create(id).end('state').finish()
+        const hardState = { currentTerm: id.term, votedFor: 'a', commit: id.index }
+        isLogStalled = true
+        const both = Promise.all([storage.save({ hardState, snapshot }), retain(1)])
+        await disk.idle()
+        isLogStalled = false
+        disk.resume()
+        await both
+      }
+      if (kind === 'purge') {
+        // The store cannot know of corruption until it has read the snapshot.
+        const { info } = await snapshots.latestUsable()
+        const upTo = isOnDisk ? applied : (info ?? log.purgeBoundary)
+        log.purge({ index: upTo.index, term: upTo.term })
+      }
+      if (kind === 'retain') await retain(1 + (choice % 3))
+      if (kind === 'remove' && chosen) await snapshots.remove(chosen).catch(ignoreRefusal)
+      if (kind === 'removeAll')
+        await Promise.all(ids().map((id) => snapshots.remove(id).catch(ignoreRefusal)))
+      const hasSpare = ids().some(
+        (id) => id !== chosen && !corrupt.has(id) && indexOf(id) >= log.purgeBoundary.index,
+      )
+      if ((kind === 'data' || kind === 'metadata') && chosen && (isOnDisk || hasSpare)) {
+        corrupt.add(chosen)
+        const file = directory.join(chosen, kind)
+        file.unlink()
+        createFileSync(file, Buffer.from('STATE'))
+        flushDirectorySync(file.parent)
+      }
+    }
+
+    for (const [crashed, durable] of [...crashes, [disk.crash(), applied] as const]) {
+      using recovered = open(crashed, () => durable)
+      await recovered.recover()
+    }
+  })
+  await fc.assert(
+    property,
+    propertyParameters(10, [
+      // Finds 'snapshots removed before the log is flushed'.
+      [
+        0,
+        false,
+        [
+          ['receive', 0],
+          ['receive', 0],
+        ],
+      ],
+      // Finds 'snapshots below the purge boundary kept'.
+      [
+        0,
+        true,
+        [
+          ['snapshot', 0],
+          ['append', 0],
+          ['purge', 0],
+          ['retain', 0],
+        ],
+      ],
+      // Finds 'retain trusts the newest snapshot'.
+      [
+        0,
+        false,
+        [
+          ['receive', 0],
+          ['snapshot', 0],
+          ['data', 0],
+          ['retain', 0],
+        ],
+      ],
+      // Finds 'overlapping removals rely on each other'.
+      [
+        0,
+        false,
+        [
+          ['receive', 0],
+          ['snapshot', 0],
+          ['removeAll', 0],
+        ],
+      ],
+      // Finds 'remove trusts the surviving snapshot'.
+      [
+        0,
+        false,
+        [
+          ['receive', 0],
+          ['snapshot', 0],
+          ['data', 0],
+          ['removeAll', 0],
+        ],
+      ],
+    ]),
+  )
+})

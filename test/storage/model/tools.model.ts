@@ -1,0 +1,386 @@
+/** Backup, restore, verify and salvage, on generated nodes on a simulated disk. */
+import fc from 'fast-check'
+import { expect, test } from 'vitest'
+import { type Source, seeded } from '../../../conformance/src/core/draw.ts'
+import { HoldfastError, openLogView } from '../../../src/api/holdfast.ts'
+import { SimulatedDisk } from '../../../src/base/disk/index.ts'
+import {
+  createFileSync,
+  decorate,
+  type FileSystem,
+  makeDirectoryDurable,
+  Path,
+  readFileSync,
+  removeTree,
+} from '../../../src/base/files/index.ts'
+import { createBackup, restoreBackup, salvageStores } from '../../../src/cli/backup/copy-stores.ts'
+import { exitCodeForChecks, verifyStores } from '../../../src/cli/check-stores.ts'
+import { exitCodeForError, exitCodes } from '../../../src/cli/exit-codes.ts'
+import { assertReaching, propertyParameters } from '../../support/property-parameters.ts'
+import { type Action, actions, type NodeShape, nodeShape, TestedNode } from './tested-node.ts'
+
+const seed = fc.noBias(fc.nat())
+const history = fc.array(fc.constantFrom('append', ...actions), { maxLength: 20, size: 'max' })
+/**
+ * The final actions before corruption is injected. They determine whether the lost entries are covered by the
+ * state, by a control record or not at all.
+ */
+const endings: readonly (readonly Action[])[] = [[], ['apply', 'append'], ['apply', 'append', 'apply']]
+const pick = <T>(items: readonly T[], random: Source): T => items[random(items.length)] as T
+
+/** Reports a small disk, for which the tools choose small segments. */
+function at(fileSystem: FileSystem, path: string): Path {
+  return new Path(
+    path,
+    decorate(fileSystem, { statfsSync: () => ({ totalBytes: 2 ** 20, freeBytes: 2 ** 20 }) }),
+  )
+}
+
+async function buildNode(
+  disk: SimulatedDisk,
+  root: string,
+  shape: NodeShape,
+  steps: readonly Action[],
+  cloneOf?: TestedNode,
+): Promise<TestedNode> {
+  const node = await TestedNode.create(disk, root, shape, cloneOf)
+  for (const action of steps) await node.act(action)
+  return node
+}
+
+const start = async (disk: SimulatedDisk, root: string, shape: NodeShape) =>
+  new TestedNode(disk, root, shape, false).start()
+const verifyErrors = async (root: Path) => (await verifyStores(root)).flatMap(({ errors }) => errors)
+
+function filesIn(directory: Path): Path[] {
+  return directory
+    .entries()
+    .flatMap(({ name, kind }) => (kind === 'file' ? [directory.join(name)] : filesIn(directory.join(name))))
+}
+
+/** A file system on which the nodes make progress whenever the tool performs I/O. */
+function racingWith(nodes: readonly TestedNode[], disk: SimulatedDisk, random: Source): FileSystem {
+  const purges = random(2) === 0
+  let budget = 8
+  let working = Promise.resolve()
+  // A purge would hide a control record that is ahead of the copied state, so some races have none.
+  const round = (): readonly Action[] =>
+    purges ? ['append', pick(actions, random), 'apply', 'purge'] : ['append', 'append', 'append', 'apply']
+  const work = async (): Promise<void> => {
+    if (budget-- <= 0) return
+    for (const node of nodes) for (const action of round()) await node.act(action)
+  }
+  const spareDescriptors = pick([0, 68, Number.POSITIVE_INFINITY], random)
+  return decorate<FileSystem>(disk, {
+    spareDescriptorsSync: () => spareDescriptors,
+    openSync(path, mode) {
+      if (random(12) === 0) pick(nodes, random).actSync(pick(actions, random))
+      const file = disk.openSync(path, mode)
+      return decorate(file, {
+        async read(buffer, position) {
+          working = working.then(work)
+          await working
+          return await file.read(buffer, position)
+        },
+      })
+    },
+  })
+}
+
+/** Replaces the directory `to` with a copy of `from`, if that exists. */
+function replaceTree(from: Path, to: Path): void {
+  if (to.exists()) removeTree(to)
+  if (!from.exists()) return
+  to.mkdir()
+  for (const { name, kind } of from.entries()) {
+    if (kind === 'directory') replaceTree(from.join(name), to.join(name))
+    else createFileSync(to.join(name), readFileSync(from.join(name)))
+  }
+}
+
+/**
+ * `otherTime` takes a store from the same node at another time, `foreign` from an unrelated node, and `clone`
+ * from a node with the same store ID but another history. `flipBit` and `removeFile` corrupt it.
+ */
+const storeFaults = fc.record({
+  snapshots: fc.noBias(
+    fc.constantFrom('none', 'missing', 'otherTime', 'foreign', 'flipBit', 'flipBit', 'removeFile'),
+  ),
+  state: fc.noBias(
+    fc.constantFrom('none', 'missing', 'otherTime', 'otherTime', 'foreign', 'clone', 'flipBit', 'removeFile'),
+  ),
+})
+
+// `verify` also reads data that the node does not need in order to start. If such data is corrupt, the node
+// opens and `verify` fails, but only in the corrupt store: its verdict on the log still agrees with the node.
+test('verify passes exactly when the node opens, unless it finds corrupt data that the node does not need', async () => {
+  const shortHistory = fc.array(fc.constantFrom('append', ...actions), { maxLength: 6, size: 'max' })
+  const property = fc.asyncProperty(
+    seed,
+    nodeShape,
+    fc.tuple(shortHistory, shortHistory),
+    storeFaults,
+    async (seed, shape, [first, second], faults) => {
+      const random = seeded(seed)
+      const live = new SimulatedDisk({ seed })
+      // Random steps rarely leave a log that depends on its state or snapshots.
+      const prelude = pick<readonly Action[]>(
+        [[], ['append', 'snapshot', 'purge'], ['append', 'append', 'append', 'apply', 'purge']],
+        random,
+      )
+      const node = await buildNode(live, '/node', shape, [...prelude, ...first])
+      await live.idle()
+      const earlier = live.kill()
+      for (const action of second) await node.act(action)
+      await live.idle()
+      const [disk, otherTime] = random(4) === 0 ? [earlier, live.kill()] : [live.kill(), earlier]
+
+      const corrupted: string[] = []
+      for (const store of shape.machine === 'keyValue'
+        ? (['snapshots', 'state'] as const)
+        : (['snapshots'] as const)) {
+        const [fault, directory] = [faults[store], at(disk, `/node/${store}`)]
+        if (fault === 'missing' && directory.exists()) removeTree(directory)
+        if (fault === 'otherTime') replaceTree(at(otherTime, directory.absolute), directory)
+        if (fault === 'foreign' || fault === 'clone') {
+          const other = new SimulatedDisk({ seed })
+          const steps = [...prelude, ...pick([first, second], random), 'snapshot'] as const
+          await buildNode(other, '/node', shape, steps, fault === 'clone' ? node : undefined)
+          await other.idle()
+          replaceTree(at(other, directory.absolute), directory)
+        }
+        const files = directory.exists() ? filesIn(directory).filter((file) => file.stat()?.size) : []
+        if ((fault !== 'flipBit' && fault !== 'removeFile') || files.length === 0) continue
+        const victim = pick(files, random)
+        if (fault === 'removeFile') victim.unlink()
+        else disk.flipBit(victim.absolute, random(victim.stat()?.size ?? 0))
+        corrupted.push(store)
+      }
+
+      const checks = await verifyStores(at(disk, '/node'))
+      const error = await start(disk, '/node', shape).then(
+        () => undefined,
+        (error) => (error instanceof HoldfastError ? error : Promise.reject(error)),
+      )
+      const failed = checks.filter((check) => exitCodeForChecks([check]) !== exitCodes.success)
+      const report = `${error ?? 'opens'}\n${failed.flatMap(({ errors, warnings }) => [...errors, ...warnings]).join('\n')}`
+      const failedStores = failed.map(({ directory }) => directory)
+      if (error === undefined) expect(corrupted, report).toEqual(expect.arrayContaining(failedStores))
+      // A corrupt snapshot stops the node only by leaving a gap, which is reported for the log.
+      else
+        expect(
+          failedStores.filter((store) => store !== 'snapshots'),
+          report,
+        ).not.toEqual([])
+    },
+  )
+  await fc.assert(
+    property,
+    propertyParameters(10, [
+      // Finds 'verify ignores the time of a state'.
+      [0, { engine: 'raft', machine: 'keyValue' }, [[], []], { snapshots: 'none', state: 'clone' }],
+      // Finds 'verify counts a corrupt snapshot'.
+      [
+        0,
+        { engine: 'raft', machine: 'database' },
+        [['append', 'apply'], ['purge']],
+        { snapshots: 'flipBit', state: 'none' },
+      ],
+      // Finds 'verify passes a node without its state'.
+      [0, { engine: 'raft', machine: 'database' }, [[], []], { snapshots: 'flipBit', state: 'none' }],
+    ]),
+  )
+})
+
+test('a backup of busy nodes restores everything that was committed before it began', async () => {
+  const groups = fc.array(fc.tuple(nodeShape, history), { minLength: 1, maxLength: 2 })
+  const property = fc.asyncProperty(seed, groups, fc.boolean(), async (seed, groups, hasVolumes) => {
+    let disk = new SimulatedDisk({ seed })
+    const mountVolumes = (): void => {
+      disk.onCall = ({ path }) =>
+        path.endsWith('lost+found') ? { kind: 'error', code: 'EACCES' } : undefined
+    }
+    for (const root of hasVolumes ? ['/node', '/backup', '/new'] : [])
+      makeDirectoryDurable(at(disk, `${root}/lost+found`))
+    mountVolumes()
+    const nodes: TestedNode[] = []
+    // Random steps rarely purge behind a control record without also taking a snapshot.
+    const prelude = pick<readonly Action[]>(
+      [[], ['append', 'append', 'append', 'apply', 'purge']],
+      seeded(seed + 1),
+    )
+    for (const [group, [shape, steps]] of groups.entries())
+      nodes.push(await buildNode(disk, `/node/${group}`, shape, [...prelude, ...steps]))
+    const committed = nodes.map(({ count }) => count)
+    await createBackup(at(racingWith(nodes, disk, seeded(seed)), '/node'), at(disk, '/backup'))
+    const afterBackup = disk.crash()
+    expect(await verifyErrors(at(racingWith(nodes, disk, seeded(~seed)), '/node'))).toEqual([])
+    disk = afterBackup
+    mountVolumes()
+    await restoreBackup(at(disk, '/backup'), at(disk, '/new'))
+    for (const [group, [shape]] of groups.entries())
+      expect(await start(disk.crash(), `/new/${group}`, shape)).toBeGreaterThanOrEqual(
+        committed[group] as number,
+      )
+  })
+  await fc.assert(
+    property,
+    propertyParameters(10, [
+      // Finds 'pinned segments recycled'.
+      [1274800174, [[{ engine: 'raft', machine: 'keyValue' }, ['append', 'append']]], false],
+    ]),
+  )
+})
+
+test('a backup or restore that is interrupted is either complete or unusable', async () => {
+  let completed = 0
+  const property = fc.asyncProperty(
+    seed,
+    nodeShape,
+    history,
+    fc.boolean(),
+    async (seed, shape, steps, targetsExist) => {
+      const disk = new SimulatedDisk({ seed })
+      const random = seeded(seed)
+      const { count } = await buildNode(disk, '/node', shape, steps)
+      for (const target of targetsExist ? ['/backup', '/new'] : []) makeDirectoryDurable(at(disk, target))
+      await disk.idle()
+      const crashes: SimulatedDisk[] = []
+      disk.onCall = ({ syscall }) => {
+        if (random(syscall === 'rename' ? 4 : 200) === 0) crashes.push(disk.crash())
+        return random(2000) === 0 ? { kind: 'error', code: 'EIO' } : undefined
+      }
+      const restore = (on: SimulatedDisk, to: string) => restoreBackup(at(on, '/backup'), at(on, to))
+      const succeeds = (work: Promise<unknown>) =>
+        work.then(
+          () => true,
+          (error) => void expect(exitCodeForError(error), error.stack).not.toBe(exitCodes.internalError),
+        )
+      if (
+        (await succeeds(createBackup(at(disk, '/node'), at(disk, '/backup')))) &&
+        (await succeeds(restore(disk, '/new')))
+      ) {
+        expect(await start(disk.crash(), '/new', shape)).toBe(count)
+        completed += 1
+      }
+      for (const crashed of crashes) {
+        if (await succeeds(restore(crashed, '/other')))
+          expect(await start(crashed, '/other', shape)).toBe(count)
+        await succeeds(start(crashed, '/new', shape).then((found) => expect(found).toBe(count)))
+      }
+    },
+  )
+  await assertReaching(property, propertyParameters(10), () => (completed > 0 ? [] : ['a completed restore']))
+})
+
+test('restore rejects a backup with any missing, truncated or altered file', async () => {
+  const property = fc.asyncProperty(seed, nodeShape, history, async (seed, shape, steps) => {
+    const original = new SimulatedDisk({ seed })
+    const random = seeded(seed)
+    await buildNode(original, '/node', shape, steps)
+    await createBackup(at(original, '/node'), at(original, '/backup'))
+    expect(await verifyErrors(at(original, '/backup'))).toEqual([])
+    for (const corruption of ['remove', 'truncate', 'flip']) {
+      const disk = original.kill()
+      const path = pick(
+        filesIn(at(disk, '/backup')).filter((file) => file.stat()?.size),
+        random,
+      )
+      const offset = random(path.stat()?.size ?? 0)
+      if (corruption === 'remove') path.unlink()
+      else if (corruption === 'flip') disk.flipBit(path.absolute, offset)
+      else path.withFile('write', (file) => file.truncateSync(offset))
+      await expect(restoreBackup(at(disk, '/backup'), at(disk, '/new'))).rejects.toMatchObject({
+        reason: 'corrupt',
+      })
+      expect(await verifyErrors(at(disk, '/backup'))).not.toEqual([])
+      expect(at(disk, '/').names().sort()).toEqual(['backup', 'node'])
+    }
+  })
+  await fc.assert(property, propertyParameters(10))
+})
+
+test('salvage accounts for every entry of a corrupt log, and restore yields a node that starts', async () => {
+  const corruptions = fc.constantFrom(
+    'record',
+    'record',
+    'header',
+    'badSector',
+    'missingFile',
+    'missingTail',
+    'firstEntry',
+  )
+  const property = fc.asyncProperty(
+    seed,
+    nodeShape,
+    history,
+    corruptions,
+    async (seed, shape, steps, corruption) => {
+      const disk = new SimulatedDisk({ seed })
+      const random = seeded(seed)
+      // The final appends span several segments, so that one segment summary remains intact.
+      const node = await buildNode(disk, '/node', shape, [
+        ...steps.filter((step) => step !== 'largeValue'),
+        ...(corruption === 'header' ? [] : (['append', 'append', 'overwrite', 'append'] as const)),
+        ...(corruption === 'firstEntry' ? (['snapshot', 'purge', 'append'] as const) : pick(endings, random)),
+      ])
+      const entries = [...node.log.entries()]
+      await node.close()
+      await disk.idle()
+      const directory = at(disk, '/node')
+      const segments = directory
+        .names()
+        .filter((name) => name.startsWith('segment-'))
+        .sort()
+        .map((name) => directory.join(name))
+      const used = segments.filter(
+        (path) => readFileSync(path).readUInt32LE(32) === Number(path.absolute.slice(-10)),
+      )
+      const victim = pick(used.slice(-2), random)
+      if (corruption === 'record' || corruption === 'header')
+        disk.flipBit(victim.absolute, random(corruption === 'header' ? 64 : 4096))
+      // After a complete purge, the commit of the first entry also holds the only record of its term.
+      for (const path of corruption === 'firstEntry' ? used : []) {
+        const offset = readFileSync(path).indexOf(entries[0]?.value as Uint8Array)
+        if (offset >= 0) disk.flipBit(path.absolute, offset)
+      }
+      if (corruption === 'missingFile') victim.unlink()
+      if (corruption === 'missingTail')
+        for (const path of segments.slice(segments.indexOf(victim))) path.unlink()
+      if (corruption === 'badSector')
+        disk.onCall = ({ syscall, path }) =>
+          syscall === (seed % 2 === 0 ? 'read' : 'open') && path === victim.absolute
+            ? { kind: 'error', code: 'EIO' }
+            : undefined
+
+      const { lost } = await salvageStores(at(disk, '/node'), at(disk, '/salvaged'))
+      const isCorrupt = (await verifyErrors(at(disk, '/node'))).length > 0
+      expect(lost.length > 0).toBe(isCorrupt)
+      const report = lost.join('\n')
+      const ranges = [...report.matchAll(/entr(?:y|ies) (\d+)(?: to (\d+))? (?:is|are) lost/g)].map(
+        ([, from, to = from]) => [Number(from), Number(to)] as const,
+      )
+      using copy = openLogView('/salvaged', { fileSystem: disk })
+      const uncertainFrom = Number(/from entry (\d+) on/.exec(report)?.[1] ?? Number.POSITIVE_INFINITY)
+      for (const { index, value } of entries) {
+        const found = copy.get(index)
+        if (ranges.some(([from, to]) => from <= index && index <= to)) expect(found).toBeUndefined()
+        // The lost commit may have replaced the one uncommitted entry before it.
+        else if (index < uncertainFrom - 1 || corruption === 'header')
+          expect(found && Buffer.compare(found, value), report).toBe(0)
+      }
+
+      await restoreBackup(at(disk, '/salvaged'), at(disk, '/new'))
+      await start(disk.crash(), '/new', shape)
+    },
+  )
+  await fc.assert(
+    property,
+    propertyParameters(10, [
+      // Finds 'repair needs a term record'.
+      [0, { engine: 'raft', machine: 'none' }, [], 'firstEntry'],
+      // Finds 'salvage needs a header'.
+      [1364716040, { engine: 'raft', machine: 'keyValue' }, [], 'header'],
+    ]),
+  )
+})

@@ -1,0 +1,33 @@
+import { expect, test } from 'vitest'
+import { InvalidArgumentError } from '../../../src/base/index.ts'
+import { MemoryLog } from '../../../src/storage/log/index.ts'
+import { PaxosStorage } from '../../../src/storage/paxos/index.ts'
+import { oddValues } from '../../support/odd-values.ts'
+
+const calls: Readonly<Record<string, (paxos: PaxosStorage<unknown>, invalid: never) => unknown>> = {
+  'writeAtomically()': (paxos, invalid) => paxos.writeAtomically(invalid),
+  'writeAtomically([op])': (paxos, invalid) => paxos.writeAtomically([invalid]),
+  'appendEntries()': (paxos, invalid) => paxos.appendEntries(invalid),
+  'appendOnPrefix()': (paxos, invalid) => paxos.appendOnPrefix(invalid, ['b']),
+  'setPromise()': (paxos, invalid) => paxos.setPromise(invalid),
+  'setAcceptedRound()': (paxos, invalid) => paxos.setAcceptedRound(invalid),
+  'setDecidedIdx()': (paxos, invalid) => paxos.setDecidedIdx(invalid),
+  'setCompactedIdx()': (paxos, invalid) => paxos.setCompactedIdx(invalid),
+  'trim()': (paxos, invalid) => paxos.trim(invalid),
+  'setStopsign()': (paxos, invalid) => paxos.setStopsign(invalid ?? null),
+  'getEntries()': (paxos, invalid) => paxos.getEntries(0, invalid),
+  'batch()': (paxos, invalid) => paxos.batch(invalid),
+}
+
+/** Arrays and functions are excluded because they are valid for `appendEntries()` and `batch()`. */
+const invalid = oddValues.filter((value) => !Array.isArray(value) && typeof value !== 'function')
+
+test.each(Object.entries(calls))('%s rejects invalid arguments without changing state', async (_, call) => {
+  const paxos = new PaxosStorage<unknown>(new MemoryLog())
+  paxos.appendEntry('a')
+  for (const value of invalid)
+    await expect((async () => call(paxos, value as never))(), String(value)).rejects.toThrow(
+      InvalidArgumentError,
+    )
+  expect([paxos.getSuffix(0), paxos.getPromise(), paxos.getDecidedIdx()]).toEqual([['a'], undefined, 0])
+})

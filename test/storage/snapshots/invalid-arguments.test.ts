@@ -1,0 +1,79 @@
+import { buffer } from 'node:stream/consumers'
+import { expect, test } from 'vitest'
+import { SimulatedDisk } from '../../../src/base/disk/index.ts'
+import { InvalidArgumentError, ReadFailedError } from '../../../src/base/index.ts'
+import { MemorySnapshotStore, SnapshotStore } from '../../../src/storage/snapshots/index.ts'
+import { writeSnapshot } from './fixtures.ts'
+
+type Call = (store: SnapshotStore, id: string) => unknown
+
+const meta = { index: 1, term: 1 }
+const invalid = (value: unknown) => value as never
+const open = (options: unknown) => () => SnapshotStore.view('/snapshots', invalid(options))
+
+async function read(store: SnapshotStore, id: string, ...range: [number, number, Uint8Array?]) {
+  await using file = store.openFile(id)
+  return await file.read(...range)
+}
+
+test.each<[string, Call]>([
+  ['options', open(null)],
+  ['filesystem', open({ filesystem: new SimulatedDisk() })],
+  ['fileSystem', open({ fileSystem: {} })],
+  ['name', open({ name: 1 })],
+  ['observer', open({ observer: 'log' })],
+  ['failpoints', open({ failpoints: 'snapshot.read=off' })],
+  ['fileSystem', () => new MemorySnapshotStore(invalid({ fileSystem: new SimulatedDisk() }))],
+  ['directory', () => SnapshotStore.view('')],
+  ['log.needsSnapshot', (store) => store.attachLog(invalid({ isCompatible: () => true }))],
+  ['members', (store) => store.create(invalid({ ...meta, members: Uint8Array.of(1) }))],
+  ['sha256', (store) => store.create(invalid({ ...meta, sha256: '0'.repeat(64) }))],
+  ['control', (store) => store.create({ ...meta, control: invalid('a') })],
+  ['sha', (store) => store.create(meta, invalid({ sha: '0'.repeat(64) }))],
+  ['sha256', (store) => store.create(meta, { sha256: 'abc' })],
+  ['operation', (store) => store.create(meta, { operation: invalid('remove') })],
+  ['signal', (store, id) => store.open(id, { signal: invalid(new AbortController()) })],
+  ['abort', (store, id) => store.verify(id, invalid({ abort: true }))],
+  ['abort', () => new MemorySnapshotStore().latestUsable(invalid({ abort: true }))],
+  ['id', (store) => store.open(invalid(undefined))],
+  ['id', (store) => store.openFile(invalid(5))],
+  ['id', (store) => store.remove(invalid(store.list()[0]))],
+  ['id', (store) => store.isKnownCorrupt(invalid(store.list()[0]))],
+  ['position', (store, id) => read(store, id, -1, 1)],
+  ['bytes', (store, id) => read(store, id, 2, 2)],
+  ['buffer', (store, id) => read(store, id, 0, 3, new Uint8Array(2))],
+])('rejects an invalid %s, and changes nothing (%#)', async (argument, call) => {
+  using store = new MemorySnapshotStore()
+  const info = await writeSnapshot(store, {}, 'abc')
+  const calling = (async () => call(store, info.id))()
+  await expect(calling).rejects.toThrow(InvalidArgumentError)
+  await expect(calling).rejects.toMatchObject({ argument })
+  expect(store.usable()).toStrictEqual([info])
+})
+
+test('accepts the metadata of a published snapshot', async () => {
+  using store = new MemorySnapshotStore()
+  const info = await writeSnapshot(store, { membership: Uint8Array.of(1) })
+  expect((await store.create(info).finish()).membership).toStrictEqual(info.membership)
+})
+
+test.each<[string, Call]>([
+  ['list', (store) => store.list()],
+  ['open', (store, id) => buffer(store.open(id))],
+  ['openFile', (store, id) => read(store, id, 0, 3)],
+  ['latestUsable', (store) => store.latestUsable()],
+])('%s() throws ReadFailedError whichever system call is denied', async (_, call) => {
+  const disk = new SimulatedDisk()
+  using store = new MemorySnapshotStore({}, disk)
+  const { id } = await writeSnapshot(store, {}, 'abc')
+  let calls = 0
+  disk.onCall = () => void calls++
+  await call(store, id)
+  expect(calls).toBeGreaterThan(0)
+  for (let failing = 0; failing < calls; failing++) {
+    let count = 0
+    disk.onCall = () => (count++ === failing ? { kind: 'error', code: 'EACCES' } : undefined)
+    await expect((async () => call(store, id))(), `call ${failing}`).rejects.toThrow(ReadFailedError)
+    expect(store.isKnownCorrupt(id)).toBe(false)
+  }
+})

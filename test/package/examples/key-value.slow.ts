@@ -44,7 +44,10 @@ const findLeader = (members: readonly Member[]) =>
 
 engineTest('the key-value server survives a leader crash, catches up, and expires a key', async () => {
   const directory = temporaryDirectory()
-  cpSync('examples/key-value', directory, { recursive: true, filter: (path) => !path.endsWith('data') })
+  cpSync('examples/cluster/key-value', directory, {
+    recursive: true,
+    filter: (path) => !path.endsWith('data'),
+  })
   mkdirSync(join(directory, 'node_modules'))
   symlinkSync(resolve('.'), join(directory, 'node_modules/holdfast'))
   const env = { ...process.env, PORT: `${port}` }

@@ -30,9 +30,9 @@ engineTest('the lock example fences off a client whose lease has expired', async
 engineTest(
   'the SQLite example applies a retry once, resumes, and restores a lost database',
   async ({ signal }) => {
-    if (!existsSync('examples/sqlite/node_modules'))
+    if (!existsSync('examples/cluster/sqlite/node_modules'))
       await execute('npm', ['run', 'example:install'], { signal })
-    expect(await transcript('sqlite', signal)).toEqual([
+    expect(await transcript('cluster/sqlite', signal)).toEqual([
       'Paid invoice 1 with transfer 3',
       'A retry on member 2 returns transfer 3',
       'An overdraft is rolled back: CHECK constraint failed: balance >= 0',

@@ -12,7 +12,7 @@ import { freePorts } from '../../support/free-ports.ts'
 import { propertyParameters } from '../../support/property-parameters.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
 
-const folder = 'examples/timestamp-oracle'
+const folder = 'examples/cluster/timestamp-oracle'
 const eventually = <T>(check: () => T | Promise<T>) => vi.waitFor(check, { timeout: 120_000, interval: 100 })
 
 async function deploy() {

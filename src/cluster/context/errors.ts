@@ -1,11 +1,5 @@
 /** Errors thrown by cluster members, in addition to the errors of the underlying store. */
-import {
-  classifyWriteFailure,
-  type FailureReason,
-  formatValue,
-  HoldfastError,
-  messageOf,
-} from '../../base/index.ts'
+import { classifyWriteFailure, type FailureReason, HoldfastError, messageOf } from '../../base/index.ts'
 
 /**
  * The store was emptied or restored from an older copy, so it lacks votes or entries that the cluster relies
@@ -66,20 +60,6 @@ export class MemberDamagedError extends HoldfastError {
       `Member ${id} cannot repair its store, because ${why}. To replace it, run "holdfast members DIR remove ${id}" ` +
         'on a healthy member, and add a member with a new id and an empty directory. If this is the last copy, ' +
         `use "holdfast salvage". Cause: ${messageOf(cause)}`,
-      { cause },
-    )
-  }
-}
-
-/** A lock may have another holder, because it could not be renewed in time, or its key was changed. */
-export class LockLostError extends HoldfastError {
-  readonly code = 'HOLDFAST_LOCK_LOST'
-  readonly reason = 'other'
-
-  constructor(key: Uint8Array, detail: string, cause?: unknown) {
-    super(
-      `Lost the lock ${formatValue(Buffer.from(key).toString())}: ${detail}. ` +
-        'Stop using what it protects, and acquire it again',
       { cause },
     )
   }

@@ -3,14 +3,14 @@
 import { join } from 'node:path'
 import { isUint8Array } from 'node:util/types'
 import {
-  ClosedError,
+  CorruptionError,
   checkDirectory,
-  checkFunction,
   checkIndex,
   checkObject,
   checkOptions,
   formatValue,
   InvalidArgumentError,
+  PoisonedError,
 } from '../../base/index.ts'
 import {
   type ApplyResult,
@@ -28,14 +28,15 @@ import {
   type WatchEvent,
   type WatchOptions,
 } from '../../state/kv/index.ts'
-import { maxCommandBytes, type ProposeOptions } from '../../state/replica/index.ts'
-import { warnOfProblem } from '../context/events.ts'
-import { resolveMemberLimits } from '../context/member-tuning.ts'
+import {
+  maxCommandBytes,
+  NoQuorumError,
+  OverloadedError,
+  type ProposeOptions,
+} from '../../state/replica/index.ts'
+import { MemberFailedError, StateDivergedError } from '../context/errors.ts'
 import type { CallOptions } from '../context/waits.ts'
 import { type Member, type MemberOptions, openMember } from '../member/open-member.ts'
-import { Lock, type LockOptions, type LockTask } from './lock.ts'
-import type { LockWatch } from './lock-watch.ts'
-import { isTransient, retryMs, sleep, within } from './retry.ts'
 
 /** A key or value. Strings are stored as UTF-8. */
 export type KeyValueData = string | Uint8Array
@@ -133,28 +134,9 @@ export interface KeyValue extends AsyncDisposable {
    * @throws {MemberFailedError} If the member's state has diverged.
    */
   watch(prefix?: KeyValueData, options?: WatchOptions): AsyncGenerator<WatchEvent, void, undefined>
-  /**
-   * Waits for the lock `name`, calls `work`, renews the lock until `work` has settled, and releases it. Calls on
-   * all members get the lock in the order in which their requests were committed. It is not reentrant. A pause
-   * or a clock that jumps can give it to another holder unnoticed, so only the fencing token makes it safe.
-   *
-   * `name` has 1 to 987 nonzero bytes. The lock uses the keys that begin with `name` and a zero byte.
-   *
-   * @returns The result of `work`. If `work` throws, the call rejects with that error.
-   * @throws {LockLostError} If the lock was found lost before `work` had settled, even if `work` succeeded, or
-   *   if writes are too slow for `ttlMs`.
-   * @throws {MemberTimeoutError} If the lock was not acquired within `timeoutMs`.
-   * @throws {ClosedError} If the member stops during the wait.
-   * @throws {MemberFailedError} If the member's state has diverged.
-   * @throws {QuotaExceededError} If the store has no room for the key.
-   */
-  withLock<T>(name: KeyValueData, work: LockTask<T>, options?: LockOptions): Promise<T>
   /** Catches up and hashes the entire state. Members at the same index have equal digests. */
   digest(): Promise<StateDigest>
-  /**
-   * Aborts the signals of all locks, waits up to `timeoutMs` for their work and their release, and closes the
-   * member and the store. Idempotent.
-   */
+  /** Closes the member and the store. Idempotent. */
   close(): Promise<void>
 }
 
@@ -167,10 +149,9 @@ export interface KeyValue extends AsyncDisposable {
  */
 export async function openKeyValue(options: KeyValueOptions): Promise<KeyValue> {
   checkObject('options', options, '{ directory, id, members }')
-  const { backend = 'file', onEvent = warnOfProblem, ...memberOptions } = options
+  const { backend = 'file', ...memberOptions } = options
   const { directory, cluster = 'cluster', id, observer, failpoints, allowUnlocked } = memberOptions
   checkDirectory(directory)
-  checkFunction('onEvent', onEvent)
   if (backend !== 'file' && backend !== 'lmdb')
     throw new InvalidArgumentError(
       'backend',
@@ -181,18 +162,13 @@ export async function openKeyValue(options: KeyValueOptions): Promise<KeyValue> 
   const Store = backend === 'file' ? FileStateMachine : LmdbStateMachine
   const storeOptions = { name: `${cluster}-${id}`, observer, failpoints, allowUnlocked }
   const machine = new Store(join(directory, 'state'), storeOptions)
-  let kv: ReplicatedKeyValue | undefined
-  const member = await openMember({
-    ...memberOptions,
-    machine,
-    onEvent(event) {
-      if (event.kind === 'shutdown') kv?.abandonLocks(event.error)
-      return onEvent(event)
-    },
-  })
-  kv = new ReplicatedKeyValue(member, machine, resolveMemberLimits(options).timeoutMs)
-  return kv
+  return new ReplicatedKeyValue(await openMember({ ...memberOptions, machine }), machine)
 }
+
+const watchRetryMs = 100
+
+/** The member reopens or repairs its store after the last three. If it cannot, the next call says so. */
+const transientErrors = [NoQuorumError, OverloadedError, MemberFailedError, CorruptionError, PoisonedError]
 
 const limits = {
   KEY_EMPTY: ['key', 'at least one byte'],
@@ -205,17 +181,12 @@ class ReplicatedKeyValue implements KeyValue {
   readonly member: Member<Command, ApplyResult>
   readonly store: KeyValueStore
   readonly #closeMember: () => Promise<void>
-  readonly #timeoutMs: number
-  /** The calls of `withLock`, each with a promise that resolves after its release. */
-  readonly #locks = new Map<Lock, Promise<unknown>>()
-  readonly #lockWatches = new Map<string, LockWatch>()
   #closing: Promise<void> | undefined
 
-  constructor(member: Member<Command, ApplyResult>, store: KeyValueStore, timeoutMs: number) {
+  constructor(member: Member<Command, ApplyResult>, store: KeyValueStore) {
     const close = (): Promise<void> => this.close()
     this.#closeMember = member.close
-    this.#timeoutMs = timeoutMs
-    // Closing the member is a planned stop too, so it must release the locks.
+    // Closing the member is a planned stop too, so it must end the watches without an error.
     this.member = Object.assign(member, { close, [Symbol.asyncDispose]: close })
     this.store = store
   }
@@ -276,20 +247,10 @@ class ReplicatedKeyValue implements KeyValue {
       } catch (error) {
         if (this.#closing) return
         if (!isTransient(error)) throw error
-        await sleep(retryMs, signal)
+        await new Promise((resolve) => setTimeout(resolve, watchRetryMs))
+        signal?.throwIfAborted()
       }
     }
-  }
-
-  async withLock<T>(name: KeyValueData, work: LockTask<T>, options: LockOptions = {}): Promise<T> {
-    const lock = new Lock(this, toBytes('name', name), options)
-    if (this.#closing) throw new ClosedError('member', this.member.status.id)
-    const result = lock.run(work, this.#lockWatches)
-    // A caller that has given up or lost the lock does not wait for the release.
-    const released = Promise.allSettled([result]).then(() => lock.release())
-    this.#locks.set(lock, released)
-    void released.then(() => this.#locks.delete(lock))
-    return await result
   }
 
   async digest() {
@@ -298,24 +259,12 @@ class ReplicatedKeyValue implements KeyValue {
   }
 
   close() {
-    this.#closing ??=
-      this.#locks.size > 0 ? this.#releaseLocks().then(this.#closeMember) : this.#closeMember()
+    this.#closing ??= this.#closeMember()
     return this.#closing
   }
 
   [Symbol.asyncDispose]() {
     return this.close()
-  }
-
-  abandonLocks(cause?: unknown): void {
-    for (const lock of this.#locks.keys())
-      lock.abandon(new ClosedError('member', this.member.status.id, { cause }))
-  }
-
-  async #releaseLocks(): Promise<void> {
-    for (const lock of this.#locks.keys()) lock.interrupt(new ClosedError('member', this.member.status.id))
-    await within(this.#timeoutMs, Promise.all(this.#locks.values()))
-    this.abandonLocks()
   }
 
   async #propose(command: Command, { idempotencyKey, signal }: ProposeOptions): Promise<ApplyResult> {
@@ -325,6 +274,11 @@ class ReplicatedKeyValue implements KeyValue {
     if (result.code === 'QUOTA_EXCEEDED') throw new QuotaExceededError()
     return result
   }
+}
+
+function isTransient(error: unknown): boolean {
+  if (error instanceof MemberFailedError && error.cause instanceof StateDivergedError) return false
+  return transientErrors.some((type) => error instanceof type)
 }
 
 function checkLimits(command: Command): void {

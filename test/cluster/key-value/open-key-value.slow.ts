@@ -15,7 +15,7 @@ import { FailpointRegistry } from '../../../failpoints/index.ts'
 import { ClosedError, InvalidArgumentError } from '../../../src/base/index.ts'
 import type { KeyValue, MemberEvent } from '../../../src/cluster/index.ts'
 import { MemberTimeoutError } from '../../../src/cluster/index.ts'
-import { QuotaExceededError } from '../../../src/state/kv/index.ts'
+import { type KeyValueStore, QuotaExceededError } from '../../../src/state/kv/index.ts'
 import { takeEvents } from '../../state/kv/watch-events.ts'
 import { forEachProtocol, engineTest as test } from '../engines/engine-test.ts'
 import { advanceWallClock, createCluster, startThree } from './key-value-cluster.ts'
@@ -225,6 +225,18 @@ forEachProtocol((protocol, test) => {
       expect(readdirSync(join(home, `${3 - id}`, 'snapshots'))).toHaveLength(1)
     },
   )
+})
+
+test('a watch ends when its member diverges, because it will not reopen', async () => {
+  const { follower, other } = await startThree({ onEvent: () => undefined })
+  const watch = follower.watch('unused')
+  await watch.next()
+  const diverged = { cause: { code: 'HOLDFAST_STATE_DIVERGED' } }
+  const ended = expect(watch.next()).rejects.toMatchObject(diverged)
+  vi.spyOn(follower.store as KeyValueStore, 'checksum').mockReturnValue(1)
+  await other.put('k', 'v')
+  await ended
+  await expect(follower.member.ready()).rejects.toMatchObject(diverged)
 })
 
 test('ends a watch on close, and throws if the member stops for another reason', async () => {

@@ -17,16 +17,6 @@ async function transcript(example: string, signal: AbortSignal): Promise<string[
   return (await execute(process.execPath, ['main.mjs'], options)).stdout.trimEnd().split('\n')
 }
 
-engineTest('the lock example fences off a client whose lease has expired', async ({ signal }) => {
-  expect(await transcript('lock', signal)).toEqual([
-    expect.stringMatching(/^Ada writes with token \d+: accepted$/),
-    "Ada's member stops, and her signal is aborted",
-    expect.stringMatching(/^Grace writes with token \d+: accepted$/),
-    expect.stringMatching(/^Ada writes with token \d+: rejected$/),
-    'Ada learns that she lost the lock',
-  ])
-})
-
 engineTest(
   'the SQLite example applies a retry once, resumes, and restores a lost database',
   async ({ signal }) => {

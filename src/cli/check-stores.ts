@@ -1,13 +1,6 @@
-import {
-  bestEffort,
-  DirectReads,
-  findOwner,
-  manifestName,
-  type Path,
-  readLockFile,
-} from '../base/files/index.ts'
+import { bestEffort, DirectReads, findOwner, type Path, readLockFile } from '../base/files/index.ts'
 import type { DiscardedTail } from '../base/index.ts'
-import { verifyBackupManifest } from './backup/manifest.ts'
+import { describeBackup, readBackup } from './cluster/backup-file.ts'
 import { type ExitCode, exitCodes } from './exit-codes.ts'
 import { noProgress, type Progress } from './progress.ts'
 import { BadSectors } from './stores/bad-sectors.ts'
@@ -32,7 +25,7 @@ export interface StoreCheck {
   readonly errors: IntegrityError[]
   /** A torn write that the next recovery will discard. */
   readonly discardedTail?: DiscardedTail | undefined
-  /** Properties that could not be checked, and losses recorded by `salvage`. */
+  /** Properties that could not be checked. */
   readonly warnings: string[]
   /** What the node needs in order to start, but the directory lacks. The result is then inconclusive. */
   missing?: 'log' | 'state' | undefined
@@ -48,29 +41,21 @@ interface VerifyOptions {
 
 const maxErrorsPerStore = 1000
 
-/** Verifies every store in `root`, their consistency, and the manifest if `root` is a backup. */
+/** Verifies every store in the directory `root` and their consistency, or the backup in the file `root`. */
 export async function verifyStores(
   root: Path,
   { progress = noProgress, log, hasExternalState = false }: VerifyOptions = {},
 ): Promise<StoreCheck[]> {
   const direct = new DirectReads()
   const badSectors = new BadSectors(direct.of(root))
-  const checks = await withCapture(badSectors.root, { log, allowsRaces: true }, (capture) =>
-    checkStores(capture, progress),
-  )
-  const isBackup =
-    root.join(manifestName).exists() ||
-    checks.some(({ directory }) => readLockFile(badSectors.root.join(directory)).backup)
-  const manifest = isBackup
-    ? tryRead(() => verifyBackupManifest(findManifest(badSectors.root), progress))
-    : undefined
-  checks[0]?.errors.push(...[manifest].filter(isIntegrityError), ...badSectors.errors())
-  if (manifest && !isIntegrityError(manifest))
-    checks[0]?.warnings.push(...manifest.lost.map((loss) => `salvaged: ${loss}`))
+  const checks =
+    root.stat()?.kind === 'file'
+      ? [checkBackup(badSectors.root, progress)]
+      : await withCapture(badSectors.root, log, (capture) => checkStores(capture, progress))
+  checks[0]?.errors.push(...badSectors.errors())
   const directories = checks.map(({ directory }) => badSectors.root.join(directory))
   checks[0]?.warnings.push(...describeCachedReads(direct, directories, root.absolute))
-  const isStateExternal =
-    hasExternalState || log !== undefined || (!isIntegrityError(manifest) && manifest?.hasExternalState)
+  const isStateExternal = hasExternalState || log !== undefined
   for (const check of checks) if (isStateExternal && check.missing === 'state') check.missing = undefined
   return checks
 }
@@ -94,7 +79,7 @@ export function describeCachedReads(
     : [`direct I/O is not available for ${subject}, so the page cache was checked instead of the device`]
 }
 
-export async function checkStores({ stores, nodes }: Capture, progress: Progress): Promise<StoreCheck[]> {
+async function checkStores({ stores, nodes }: Capture, progress: Progress): Promise<StoreCheck[]> {
   const checks: StoreCheck[] = []
   for (const { location, store } of stores) {
     progress.begin(`Verifying ${location.directory}`, store.workUnits)
@@ -122,10 +107,10 @@ export async function checkStores({ stores, nodes }: Capture, progress: Progress
   // Find the nodes again, now that corrupt snapshots are known: they cover nothing.
   for (const node of findNodes(stores)) {
     const check = checks[stores.findIndex(({ store }) => store === node.log)] as StoreCheck
-    const { isRacing, rebase } = nodes.find(({ log }) => log === node.log) ?? {}
+    const { isRacing } = nodes.find(({ log }) => log === node.log) ?? {}
     if (isRacing)
       check.warnings.push('the log was trimmed during the check, so it was not compared with its state')
-    if (isRacing || rebase || check.errors.length > 0) continue
+    if (isRacing || check.errors.length > 0) continue
     if (needsExternalState(node)) {
       check.missing = 'state'
       check.warnings.push(
@@ -136,9 +121,12 @@ export async function checkStores({ stores, nodes }: Capture, progress: Progress
   return checks
 }
 
-/** Returns the root of the backup that contains `start`, or `start` if there is no manifest. */
-function findManifest(start: Path): Path {
-  for (let directory = start; directory.parent.absolute !== directory.absolute; directory = directory.parent)
-    if (directory.join(manifestName).exists()) return directory
-  return start
+function checkBackup(path: Path, progress: Progress): StoreCheck {
+  const check = { directory: '.', kind: 'backup', unit: 'bytes', items: 0, warnings: [] }
+  const error = tryRead(() => {
+    const backup = readBackup(path, progress)
+    check.kind = describeBackup(backup)
+    for (const chunk of backup.data) check.items += chunk.length
+  })
+  return { ...check, errors: error ? [error] : [] }
 }

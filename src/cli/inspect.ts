@@ -1,6 +1,6 @@
 /** `holdfast inspect`: summarizes the stores in a directory, even while their owner is running. */
 import { join } from 'node:path'
-import { findOwner, Path, readLockFile } from '../base/files/index.ts'
+import { findOwner, Path } from '../base/files/index.ts'
 import { formatLockOwner, type LockOwner } from '../base/index.ts'
 import { loadDecoder } from './decoder.ts'
 import { type ExitCode, exitCodes } from './exit-codes.ts'
@@ -27,7 +27,7 @@ export async function inspect(directory: string, options: InspectOptions): Promi
   const decode = await loadDecoder(options.decode)
   const reports: StoreReport[] = []
   await withLmdbViews(async (views) => {
-    for (const location of findStores(new Path(directory), views, options.log).locations)
+    for (const location of findStores(new Path(directory), views, options.log))
       reports.push(await inspectStore(directory, location, views))
   })
   await writeLines(
@@ -42,8 +42,6 @@ interface StoreReport extends Pick<StoreLocation, 'log'> {
   readonly directory: string
   readonly kind: string
   readonly owner: LockOwner | undefined
-  /** The time of the backup, if the store is part of one. */
-  readonly backup: string | undefined
   readonly summary: ReportFields
 }
 
@@ -56,7 +54,6 @@ async function inspectStore(
     directory: join(root, relativePath),
     log,
     owner: findOwner(directory),
-    backup: readLockFile(directory).backup,
   }
   const store = await tryReadAsync(() => open(views))
   if (isIntegrityError(store)) return { ...location, kind: 'store', summary: { corruption: store } }
@@ -73,9 +70,8 @@ function isCorrupt({ summary }: StoreReport): boolean {
   return Object.values(summary).some(isIntegrityError)
 }
 
-function formatTitle({ directory, log, kind, owner, backup }: StoreReport): string {
+function formatTitle({ directory, log, kind, owner }: StoreReport): string {
   const title = `${directory}${log === undefined ? '' : `, log "${log}"`}: ${kind}`
-  if (backup !== undefined) return `${title}, a backup taken at ${backup}`
   // A snapshot store has no lock of its own: it belongs to the owner of the log.
   if (kind === 'snapshots') return title
   return owner === undefined

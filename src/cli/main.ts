@@ -8,9 +8,8 @@ import { type ExitCode, exitCodeForError, exitCodes } from './exit-codes.ts'
 const { version } = createRequire(import.meta.url)('holdfast/package.json') as { readonly version: string }
 
 const accessHelp = `
-inspect, verify, dump, backup and salvage never write to <dir>. Any user with
-read access can run them, even while the node is running. Only a member's own
-user can have it confirm a backup with a quorum.`
+inspect, verify and dump never write to <dir>. Any user with read access can run
+them, even while the node is running. Run the others as the node's user.`
 
 const exitCodeHelp = `
 Exit codes:
@@ -23,7 +22,6 @@ Exit codes:
 const json = new Option('--json', 'print JSON')
 const log = new Option('--log <name>', 'select one log of an LMDB environment')
 const decode = new Option('--decode <module>', 'decode payloads with: export default (data, item) => ...')
-const externalState = new Option('--external-state', 'the application manages its own state')
 
 const program = new Command('holdfast')
   .description('Manage a log, Raft or Paxos storage, snapshots, a state machine, or a node')
@@ -43,8 +41,8 @@ command('inspect <dir>', "show each store's type, indexes and owning process", l
   async (directory, flags) => finish((await import('./inspect.ts')).inspect(directory, flags)),
 )
 
-command('verify <dir>', 'check that all data is intact, and that the node can start', log, json)
-  .addOption(externalState)
+command('verify <dir>', 'check that a node or a backup is intact, and can start', log, json)
+  .option('--external-state', 'the application manages its own state')
   .action(async (directory, flags) =>
     finish((await import('./verify.ts')).verify(directory, flags, flags.externalState)),
   )
@@ -54,21 +52,17 @@ command('dump <dir>', 'print the contents, one item per line', log, decode, json
   .option('--to <index>', 'stop before this index', parseIndex)
   .action(async (directory, flags) => finish((await import('./dump.ts')).dump(directory, flags)))
 
-command('backup <dir> <to>', 'create a verified backup of a running or stopped node', externalState)
-  .option('--allow-stale', 'accept a cluster member whose position no quorum has confirmed')
-  .option('--timeout <seconds>', 'how long to wait for that quorum (default: 10)')
-  .action(async (from, to, flags) => finish((await import('./backup/backup.ts')).backup(from, to, flags)))
+program.commandsGroup('Commands for a member of the bundled cluster:')
 
-command('restore <backup> <to>', 'create the first node of a new cluster from a backup or salvaged data')
+command('backup <dir> <file>', 'write a fresh, verified snapshot of a running member to a file')
+  .option('--allow-stale', 'ask no quorum, and accept the newest snapshot of a stopped member')
+  .option('--timeout <seconds>', 'how long to wait for the quorum (default: 10)')
+  .action(async (from, to, flags) => finish((await import('./cluster/backup.ts')).backup(from, to, flags)))
+
+command('restore <file> <dir>', 'create the first member of a new cluster from a backup')
   .option('--new-cluster', 'confirm that the old cluster is permanently stopped', false)
   .action(async (from, to, flags) =>
-    finish((await import('./backup/backup.ts')).restore(from, to, flags.newCluster)),
-  )
-
-command('salvage <dir> <to>', 'copy the readable data of a corrupt store, and list the losses')
-  .addOption(externalState)
-  .action(async (from, to, flags) =>
-    finish((await import('./backup/backup.ts')).salvage(from, to, flags.externalState)),
+    finish((await import('./cluster/restore.ts')).restore(from, to, flags.newCluster)),
   )
 
 command('reinstate <dir>', 'show why a stopped member is marked as stale, suspended or removed')

@@ -32,7 +32,7 @@ export function worldReadableDirectory(): string {
   return directory
 }
 
-export function start(args: readonly string[], options: CommandOptions = {}) {
+function start(args: readonly string[], options: CommandOptions = {}) {
   const { nodeFlags = [], tmpDir = temporaryDirectory(), cwd, isNobody = false } = options
   const user = isNobody && process.getuid?.() === 0 ? { uid: 65_534, gid: 65_534 } : {}
   if (isNobody) chmodSync(tmpDir, 0o777)

@@ -5,7 +5,6 @@ import { expect, test } from 'vitest'
 import { CorruptionError, openLog } from '../../src/api/holdfast.ts'
 import { SimulatedDisk } from '../../src/base/disk/index.ts'
 import { DirectReads, decorate, type FileSystem, Path, readFileSync } from '../../src/base/files/index.ts'
-import { createBackup } from '../../src/cli/backup/copy-stores.ts'
 import { verifyStores } from '../../src/cli/check-stores.ts'
 import { propertyParameters } from '../support/property-parameters.ts'
 import { temporaryDirectory } from '../support/temporary-directory.ts'
@@ -18,12 +17,12 @@ function diskWithLog(): SimulatedDisk {
   return disk
 }
 
-/** The device has damaged one entry in the files below `prefix`, and the page cache has not. */
-function withRottenDevice(disk: SimulatedDisk, prefix: string): FileSystem {
+/** The device has damaged one entry, and the page cache has not. */
+function withRottenDevice(disk: SimulatedDisk): FileSystem {
   return decorate<FileSystem>(disk, {
     openSync(path, mode) {
       const file = disk.openSync(path, mode)
-      if (mode !== 'read-direct' || !path.startsWith(prefix)) return file
+      if (mode !== 'read-direct') return file
       return decorate(file, {
         readSync(buffer, position) {
           const count = file.readSync(buffer, position)
@@ -39,18 +38,11 @@ function withRottenDevice(disk: SimulatedDisk, prefix: string): FileSystem {
 test('verify reports damage that the page cache hides', async () => {
   const disk = diskWithLog()
   expect(await verifyStores(new Path('/node', disk))).toMatchObject([{ errors: [], warnings: [] }])
-  const [check] = await verifyStores(new Path('/node', withRottenDevice(disk, '/node')))
+  const [check] = await verifyStores(new Path('/node', withRottenDevice(disk)))
   expect(check?.errors[0]).toBeInstanceOf(CorruptionError)
 })
 
-test.each(['/node', '/backup'])('backup fails on damage in %s that the page cache hides', async (prefix) => {
-  const disk = withRottenDevice(diskWithLog(), prefix)
-  await expect(createBackup(new Path('/node', disk), new Path('/backup', disk))).rejects.toThrow(
-    CorruptionError,
-  )
-})
-
-test.each(['open', 'read'])('verify and backup warn if a direct %s is refused', async (syscall) => {
+test.each(['open', 'read'])('verify warns if a direct %s is refused', async (syscall) => {
   const disk = diskWithLog()
   const refuse = (): never => {
     throw Object.assign(new Error('invalid argument'), { code: 'EINVAL', syscall })
@@ -62,10 +54,8 @@ test.each(['open', 'read'])('verify and backup warn if a direct %s is refused', 
     },
   })
   const node = new Path('/node', refusing)
-  const warning = (subject: string) => expect.stringContaining(`direct I/O is not available for ${subject}`)
-  expect(await verifyStores(node)).toMatchObject([{ items: 3, errors: [], warnings: [warning('/node')] }])
-  const { warnings } = await createBackup(node, new Path('/backup', refusing))
-  expect(warnings).toEqual([warning('/node'), warning('the copy')])
+  const warning = expect.stringContaining('direct I/O is not available for /node')
+  expect(await verifyStores(node)).toMatchObject([{ items: 3, errors: [], warnings: [warning] }])
 })
 
 test('a direct read returns any range of a file that has not been flushed', () => {

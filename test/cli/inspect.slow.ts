@@ -10,6 +10,7 @@ import {
   writeFileSync,
 } from 'node:fs'
 import { join } from 'node:path'
+import { setImmediate } from 'node:timers/promises'
 import { expect, test } from 'vitest'
 import { LmdbStateMachine } from '../../src/state/kv/index.ts'
 import { LmdbEnvironment } from '../../src/storage/lmdb/index.ts'
@@ -222,8 +223,32 @@ testAsNobody(
     const paths = ['none', 'empty', 'file', 'hidden'].map((name) => join(directory, name))
     const results = await Promise.all(paths.map((path) => run(['verify', path], { isNobody: true })))
     chmodSync(hidden, 0o700)
-    expect(results.map(({ code }) => code)).toEqual([2, 2, 2, 3])
+    // An empty file may be a backup that lost its content.
+    expect(results.map(({ code }) => code)).toEqual([2, 2, 1, 3])
     expect(results[1]?.stderr).toContain('No store found in')
     expect(readdirSync(join(directory, 'empty'))).toEqual([])
   },
 )
+
+test('verify succeeds while an LMDB log commits and trims continuously', async () => {
+  const directory = temporaryDirectory()
+  using log = openLmdbLog(directory, { create: true })
+  const entry = (index: number) => Buffer.alloc(20_000, `${index};`)
+  const append = () =>
+    log.writeSync([
+      { kind: 'append', entries: [entry(log.nextIndex)] },
+      { kind: 'trim', upTo: Math.max(0, log.nextIndex - 999) },
+    ])
+  while (log.nextIndex < 1000) append()
+  let isDone = false
+  const result = run(['verify', directory]).finally(() => {
+    isDone = true
+  })
+  for (; !isDone; await setImmediate()) append()
+  expect(await result).toMatchObject({ code: 0, stdout: expect.stringContaining('1000 entries') })
+})
+
+test('verify shows progress on a terminal', async () => {
+  const nodeFlags = ['--import=data:text/javascript,process.stderr.isTTY=true']
+  expect((await run(['verify', await stoppedNode()], { nodeFlags })).stderr).toMatch(/\d+% Verifying/)
+})

@@ -12,7 +12,7 @@ test.each([
   ['--help', /^Usage: holdfast .*Exit codes/s],
   ['--version', /^\d+\.\d+\.\d+\S*\n$/],
   ['help dump', /^Usage: holdfast dump .*--from/s],
-  ...'init inspect verify dump backup restore salvage reinstate status members'
+  ...'init inspect verify dump backup restore reinstate status members'
     .split(' ')
     .map((name): [string, RegExp] => [`${name} --help`, new RegExp(`^Usage: holdfast ${name} `)]),
 ])('"holdfast %s" prints to standard output and exits with 0', async (line, output) => {

@@ -1,10 +1,11 @@
 /** Backs up and restores members on real files and an in-memory network. Only the wall clock is faked. */
-import { cpSync, existsSync, rmSync, symlinkSync } from 'node:fs'
+import { cpSync, existsSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, onTestFinished, vi } from 'vitest'
 import { Path } from '../../src/base/files/index.ts'
 import type { Protocol } from '../../src/base/index.ts'
-import { createBackup, restoreBackup } from '../../src/cli/backup/copy-stores.ts'
+import { createBackup } from '../../src/cli/cluster/backup.ts'
+import { restoreBackup } from '../../src/cli/cluster/restore.ts'
 import { type KeyValue, openKeyValue, openMember } from '../../src/cluster/index.ts'
 import { MemoryNetwork } from '../../src/network/index.ts'
 import { temporaryDirectory } from '../support/temporary-directory.ts'
@@ -28,8 +29,12 @@ function createSite(protocol: Protocol) {
     create: 'if-cluster-is-new' as const,
     timeoutMs,
   })
-  async function open(id: number, founders = [id]): Promise<KeyValue> {
-    const kv = await openKeyValue({ ...optionsOf(id, founders), backend: id % 2 === 1 ? 'lmdb' : 'file' })
+  async function open(id: number, founders = [id], snapshotAfterBytes?: number): Promise<KeyValue> {
+    const kv = await openKeyValue({
+      ...optionsOf(id, founders),
+      snapshotAfterBytes,
+      backend: id % 2 === 1 ? 'lmdb' : 'file',
+    })
     onTestFinished(() => kv.close())
     return kv
   }
@@ -41,7 +46,7 @@ function createSite(protocol: Protocol) {
     ])
     return joined
   }
-  const backUp = (id: number, to: string, options: Parameters<typeof createBackup>[2] = { timeoutMs }) =>
+  const backUp = (id: number, to: string, options: Parameters<typeof createBackup>[2] = { timeout: '100' }) =>
     createBackup(path(id), path(to), options)
   const restore = (from: string, id: number) => restoreBackup(path(from), path(id))
   return { path, optionsOf, open, add, backUp, restore }
@@ -60,7 +65,7 @@ async function takeToken(kv: KeyValue): Promise<number> {
 }
 
 forEachProtocol((protocol, test) => {
-  test('backs up a member only if it is its own quorum, or a quorum has confirmed its position', async () => {
+  test('backs up a member only if a quorum has confirmed its position, or on request', async () => {
     const { path, open, add, backUp, restore } = createSite(protocol)
     const first = await open(1)
     const second = await add(first, 2)
@@ -72,21 +77,41 @@ forEachProtocol((protocol, test) => {
 
     // The member that answers has more than the store next to its socket.
     symlinkSync(path(2).join('admin.sock').absolute, path(4).join('admin.sock').absolute)
-    await expect(backUp(4, 'stale')).rejects.toThrow(/has confirmed index \d+ .* but the store ends/)
-
-    await second.close()
-    await expect(backUp(1, 'stale', { timeoutMs: 100 })).rejects.toThrow(
-      /may lack committed .* --allow-stale/,
+    await expect(backUp(4, 'stale')).rejects.toThrow(
+      /has applied index \d+, but no snapshot there reaches it/,
     )
-    await expect(backUp(2, 'stale')).rejects.toThrow(/it is stopped.* --allow-stale/)
-    expect(existsSync(path('stale').absolute)).toBe(false)
-    const { warnings } = await backUp(2, 'stale', { allowsStale: true })
-    expect(warnings[0]).toContain('may lack committed writes')
 
-    await open(2, [1])
-    await first.member.members.remove(2)
-    await first.close()
-    expect((await backUp(1, 'sole')).warnings.join()).not.toContain('may lack')
+    await first.put('key', 'later')
+    await second.close()
+    await expect(backUp(1, 'stale', { timeout: '0.1' })).rejects.toThrow(/quorum.* --allow-stale/)
+    await expect(backUp(2, 'stale')).rejects.toThrow(/Cannot reach a member.* --allow-stale/)
+    expect(existsSync(path('stale').absolute)).toBe(false)
+    const { warnings } = await backUp(2, 'stopped', { allowStale: true })
+    expect(warnings.join()).toMatch(/may lack committed writes.*lacks the last \d+ entries/)
+    await restore('stopped', 22)
+    expect(`${(await (await open(22)).get('key'))?.value}`).toBe('committed')
+
+    await backUp(1, 'survivor', { allowStale: true })
+    await restore('survivor', 21)
+    expect(`${(await (await open(21)).get('key'))?.value}`).toBe('later')
+  })
+
+  test('backs up a member without a stored snapshot only while it runs, with its idempotency keys', async () => {
+    const { path, open, backUp, restore } = createSite(protocol)
+    const old = await open(1, [1], 1000)
+    await old.put('a', 'first', { idempotencyKey: 'once' })
+    while (path(1).join('snapshots').names().length > 0) await old.put('b', Buffer.alloc(1000))
+    const { sha256 } = await old.digest()
+    await old.close()
+    await expect(backUp(1, 'backup', { allowStale: true })).rejects.toThrow('has no stored snapshot')
+    await open(1)
+    await backUp(1, 'backup')
+    await restore('backup', 12)
+    const kv = await open(12)
+    await expect(kv.put('a', 'again', { idempotencyKey: 'once' })).rejects.toMatchObject({
+      code: 'HOLDFAST_RESULT_LOST',
+    })
+    expect((await kv.digest()).sha256).toBe(sha256)
   })
 
   test('does not take a disputed state for current', async () => {
@@ -100,11 +125,11 @@ forEachProtocol((protocol, test) => {
     await using first = await open(1)
     await using _second = await open(2)
     await vi.waitFor(() => expect(first.status.isStateDisputed).toBe(true), timeoutMs)
-    await expect(backUp(1, 'backup')).rejects.toThrow('its state may be wrong')
+    await expect(backUp(1, 'backup')).rejects.toThrow('may have a wrong state')
   })
 
   test('issues higher revisions after every restore, and keeps the old ones', async () => {
-    const { path, open, add, backUp, restore } = createSite(protocol)
+    const { open, add, backUp, restore } = createSite(protocol)
     const setClock = fakeWallClock()
     let kv = await open(1)
     await kv.put('old', 'a')
@@ -132,8 +157,6 @@ forEachProtocol((protocol, test) => {
     setClock(200 * 366 * 24 * hourMs)
     await expect(open(31)).rejects.toThrow('the system clock')
     setClock(-24 * hourMs)
-    // Without its state, the member replays the old entries and both jumps.
-    rmSync(path(31).join('state').absolute, { recursive: true })
     kv = await open(31)
     tokens.push(await takeToken(kv))
     expect(tokens).toEqual([...new Set(tokens)].filter(Number.isSafeInteger).sort((a, b) => a - b))

@@ -1,16 +1,13 @@
-/** Disaster recovery: bootstraps a new cluster from the backup of one member. */
-import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { readdirSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, onTestFinished } from 'vitest'
-import { bytesCodec } from '../../src/base/codec/index.ts'
 import type { Protocol } from '../../src/base/index.ts'
 import { openKeyValue, openMember } from '../../src/cluster/index.ts'
 import { openLog } from '../../src/storage/log/index.ts'
-import { PaxosStorage } from '../../src/storage/paxos/index.ts'
 import { run } from '../cli/command.ts'
 import { freeAddress } from '../support/free-ports.ts'
 import { temporaryDirectory } from '../support/temporary-directory.ts'
-import { forEachProtocol, paxosTest } from './engines/engine-test.ts'
+import { forEachProtocol } from './engines/engine-test.ts'
 import { KeyValueProcess } from './key-value-process.ts'
 import { type Put, Puts } from './puts.ts'
 import { caught } from './test-cluster.ts'
@@ -59,29 +56,23 @@ async function killBeforeInstall(protocol: Protocol) {
   return { victim, keys }
 }
 
-/** Backs up a stopped member, starts a new cluster from the backup, and returns its keys. */
-async function restoredKeys({ options }: KeyValueProcess): Promise<string[]> {
+/** Returns the path of a new backup. */
+async function backUp({ options }: KeyValueProcess, ...flags: string[]): Promise<string> {
+  const backup = join(temporaryDirectory(), 'backup')
+  const { code, stderr } = await run(['backup', options.directory, backup, '--timeout', '100', ...flags])
+  expect(code, stderr).toBe(0)
+  return backup
+}
+
+/** Starts a new cluster from a backup, and returns its keys. */
+async function restoredKeys({ options }: KeyValueProcess, backup: string): Promise<string[]> {
   const { protocol, backend } = options
-  const home = temporaryDirectory()
-  const [backup, directory] = [join(home, 'backup'), join(home, 'restored')]
-  expect(await run(['backup', options.directory, backup, '--allow-stale'])).toMatchObject({
-    code: 0,
-    stderr: '',
-  })
+  const directory = join(temporaryDirectory(), 'restored')
   expect(await run(['restore', backup, directory, '--new-cluster'])).toMatchObject({ code: 0, stderr: '' })
   const members = { 11: await freeAddress() }
   const kv = await openKeyValue({ protocol, backend, directory, id: 11, members, cluster: 'new', timeoutMs })
   onTestFinished(() => kv.close())
-  return (await kv.scan()).entries.map(({ key }) => `${key}`)
-}
-
-/** Overwrites `text` in the log of `directory`. */
-function corrupt(directory: string, text: string): void {
-  for (const name of readdirSync(directory).filter((name) => name.startsWith('segment-'))) {
-    const bytes = readFileSync(join(directory, name))
-    const offset = bytes.indexOf(text)
-    if (offset >= 0) writeFileSync(join(directory, name), bytes.fill(0xff, offset, offset + text.length))
-  }
+  return (await kv.scan({ limit: 1_000_000, maxBytes: 2 ** 30 })).entries.map(({ key }) => `${key}`)
 }
 
 forEachProtocol((protocol, test) => {
@@ -114,10 +105,16 @@ forEachProtocol((protocol, test) => {
     await old[0]?.member.members.remove(3)
     const backup = join(home, 'backup')
     expect(await run(['backup', join(home, '1'), backup])).toMatchObject({ code: 0, stderr: '' })
-    expect((await run(['inspect', backup])).stdout).toContain(
-      `protocol ${protocol}, clock wall, cluster old, id 1`,
-    )
-    expect((await run(['dump', backup])).stdout).toContain('data {"key":"a","value":"b"}')
+    expect(statSync(backup).mode & 0o777).toBe(0o600)
+    expect((await run(['verify', backup])).stdout).toContain(`backup of ${protocol} cluster "old"`)
+    for (const [message, ...args] of [
+      ['already exists', 'backup', join(home, '1'), backup],
+      ['No cluster member', 'backup', join(home, '12'), join(home, 'other')],
+      ['two leaders', 'restore', backup, join(home, '11')],
+      ['not an empty directory', 'restore', backup, join(home, '12'), '--new-cluster'],
+      ['is a directory', 'restore', join(home, '1'), join(home, '11'), '--new-cluster'],
+    ] as const)
+      expect(await run(args)).toMatchObject({ code: 2, stderr: expect.stringContaining(message) })
     for (const { member } of old) await member.close()
     expect(await run(['restore', backup, join(home, '11'), '--new-cluster'])).toMatchObject({
       code: 0,
@@ -143,65 +140,46 @@ forEachProtocol((protocol, test) => {
     expect(Object.keys(reopened.member.status.members).map(Number)).toEqual([11, 12])
   })
 
-  test('keeps every acknowledged write after all members were killed', async () => {
-    // Both members are needed for a quorum, so each log has every write, but not the decision of the last.
-    const { members, killAll } = await startProcesses(protocol, ['file', 'lmdb'])
-    const keys = await putKeys(members[0] as KeyValueProcess, 12)
+  test('a backup of any member under load has every write that was acknowledged before it began', async () => {
+    const { members, killAll } = await startProcesses(protocol, ['file', 'lmdb', 'file'])
+    const acknowledged = await putKeys(members[0] as KeyValueProcess, 50)
+    let isWriting = true
+    const writers = members.map(async (member) => {
+      for (let count = 0; isWriting; count++) {
+        const key = `${member.options.id}-${count}`
+        if ((await member.request('put', { key, value: key })).code === undefined) acknowledged.push(key)
+      }
+    })
+    const backups = []
+    for (const member of members)
+      backups.push({ member, keys: [...acknowledged], backup: await backUp(member) })
+    isWriting = false
+    await Promise.all(writers)
     await killAll()
-    for (const member of members) expect(await restoredKeys(member)).toEqual(keys)
+    expect(backups.at(-1)?.keys.length).toBeGreaterThan(50)
+    for (const { member, keys, backup } of backups) {
+      const restored = new Set(await restoredKeys(member, backup))
+      expect(keys.filter((key) => !restored.has(key))).toEqual([])
+    }
+  })
+
+  test('a backup that is killed leaves no file that restore accepts', async () => {
+    const { members } = await startProcesses(protocol, ['file'])
+    const [member, home] = [members[0] as KeyValueProcess, temporaryDirectory()]
+    await putKeys(member, 200)
+    const env = { FAILPOINTS: 'snapshot.read=1*off->crash' }
+    expect(await run(['backup', member.options.directory, join(home, 'backup')], { env })).toMatchObject({
+      code: null,
+    })
+    const [left = '', ...others] = readdirSync(home)
+    expect([left, others]).toEqual([expect.stringMatching(/^backup\.unfinished-/), []])
+    expect(await run(['restore', join(home, left), join(home, 'new'), '--new-cluster'])).toMatchObject({
+      code: 1,
+    })
   })
 
   test('keeps the writes in a snapshot that was received but not installed', async () => {
     const { victim, keys } = await killBeforeInstall(protocol)
-    expect(await restoredKeys(victim)).toEqual(keys)
+    expect(await restoredKeys(victim, await backUp(victim, '--allow-stale'))).toEqual(keys)
   })
 })
-
-// Raft needs no such test, because the term of a snapshot shows whether the log matches it.
-paxosTest('paxos: prefers a received snapshot to the undecided entries that it covers', async () => {
-  const { victim, keys } = await killBeforeInstall('paxos')
-  const storage = PaxosStorage.open(victim.options.directory, { entryCodec: bytesCodec })
-  // An isolated leader accepts entries that the others never decide.
-  storage.appendEntries(Array(storage.snapshots.list()[0]?.index).fill(new Uint8Array()))
-  storage.close()
-  expect(await restoredKeys(victim)).toEqual(keys)
-})
-
-// Raft needs no such test, because it records its configurations only in the log.
-paxosTest(
-  'paxos: bootstraps a cluster from a salvaged log that ends before its last membership changes',
-  async () => {
-    const home = temporaryDirectory()
-    const start = async (id: number, members: Record<number, string>, address: string, cluster: string) => {
-      const machine = new Puts()
-      const options = { directory: join(home, `${id}`), id, members, address, cluster, machine }
-      const member = await openMember({
-        ...options,
-        protocol: 'paxos',
-        create: 'if-cluster-is-new',
-        timeoutMs,
-      })
-      onTestFinished(() => member.close())
-      return { member, machine }
-    }
-    const [one, two] = [await freeAddress(), await freeAddress()]
-    const old = await start(1, { 1: one }, one, 'old')
-    await old.member.propose({ key: 'kept', value: 'a' })
-    for (let count = 0; count < 30; count++)
-      await old.member.propose({ key: 'lost', value: `mark-${count}.` })
-    const [, joined] = await Promise.all([old.member.members.add(2, two), start(2, { 1: one }, two, 'old')])
-    for (const { member } of [joined, old]) await member.close()
-    corrupt(join(home, '1'), 'mark-0.')
-    expect(await run(['salvage', join(home, '1'), join(home, 'salvaged')])).toMatchObject({ code: 1 })
-    const restored = await run(['restore', join(home, 'salvaged'), join(home, '11'), '--new-cluster'])
-    expect(restored).toMatchObject({ code: 0, stdout: expect.stringContaining('were not restored') })
-
-    const first = await start(11, { 11: one }, one, 'new')
-    const [, second] = await Promise.all([
-      first.member.members.add(12, two),
-      start(12, { 11: one }, two, 'new'),
-    ])
-    expect(await second.member.propose({ key: 'new', value: 'b' })).toBe(2)
-    expect([...second.machine.values.keys()]).toEqual(['kept', 'new'])
-  },
-)

@@ -104,13 +104,12 @@ forEachProtocol((protocol, test) => {
     await holdfast(0, 'verify', successor.directory)
   })
 
-  test('a snapshot lets salvage keep every write of a sole member that fails verify', async () => {
+  test('a backup keeps every write of a sole member that fails verify', async () => {
     const { copy, open, restoreCopy } = createSite(protocol)
     const sole = await open(1, [1])
     await damageLog(sole)
-    await sole.member.snapshot()
+    await holdfast(0, 'backup', sole.directory, copy)
     await sole.member.close()
-    await holdfast(1, 'salvage', sole.directory, copy)
     expect(await (await restoreCopy()).put()).toBe(11)
   })
 })

@@ -186,14 +186,14 @@ forEachProtocol((protocol, test) => {
     expect(String(error)).toContain(`holdfast members DIR remove ${victim.id}`)
   })
 
-  test('a sole member stops, and changes nothing that salvage may need', async () => {
+  test('a sole member stops, and changes nothing that an operator may need', async () => {
     const cluster = await TestCluster.start(protocol, 1)
     const node = cluster.node(1)
     await cluster.write(1)
     node.powerOff()
     corruptSnapshots(node.disk, 'data')
     const before = node.disk.readdirSync('/node/snapshots')
-    await expect(node.start()).rejects.toThrow(/it has no peer.*holdfast salvage/)
+    await expect(node.start()).rejects.toThrow(/it has no peer.*restore a backup/)
     expect(node.disk.readdirSync('/node/snapshots')).toEqual(before)
   })
 

@@ -326,7 +326,7 @@ export class SimulatedDisk implements FileSystem {
     if (this.#linked?.state !== state) this.#linked = { state, inodes: this.#linkedInodes() }
     const size = state.contentOf(inode)?.size ?? 0
     const links = this.#linked.inodes.filter((linked) => linked === inode).length
-    return { kind: this.#kindOf(inode), size, links, device: 0, inode, permissions: 0o777, userId: 0 }
+    return { kind: this.#kindOf(inode), size, links, device: 0, inode, userId: 0 }
   }
 
   #freeBytes(): number {

@@ -104,7 +104,6 @@ export interface FileStats {
   readonly links: number
   readonly device: number
   readonly inode: number
-  readonly permissions: number
   readonly userId: number
   /** The last change of the content or attributes (ctime) in Unix milliseconds, if the file system knows it. */
   readonly changedAtMs?: number

@@ -15,8 +15,8 @@ export {
   type LockContent,
   lockFileName,
   manifestName,
-  markBackup,
   readLockFile,
+  unfinishedRestoreName,
 } from './lock-file.ts'
 export { makeDirectoryDurable } from './make-directory-durable.ts'
 export { nodeFileSystem } from './node-file-system.ts'

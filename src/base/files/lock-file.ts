@@ -12,7 +12,9 @@ import type { Path } from './path.ts'
 import { readFullySync, writeFully, writeFullySync } from './read-write.ts'
 
 export const lockFileName = 'holdfast.lock'
-/** The file that describes a backup, in its top directory. */
+/** The subdirectory in which `holdfast restore` builds a store. */
+export const unfinishedRestoreName = 'holdfast.restoring'
+/** The file that describes a backup in the earlier format, which is a directory. */
 export const manifestName = 'holdfast.manifest'
 /** A record fills exactly one sector, so that an update is atomic and needs no free space. */
 const sectorBytes = 512
@@ -35,7 +37,7 @@ export interface LockContent {
   readonly flushedAtMs?: number | undefined
   /** Set once the store was given up. Whatever remains of its files must be deleted before a new one is created. */
   readonly isDiscarded?: true | undefined
-  /** Present in a backup: its creation time in ISO 8601. */
+  /** Present in a backup directory: its creation time in ISO 8601. */
   readonly backup?: string | undefined
 }
 
@@ -88,14 +90,6 @@ function encodeSector(content: LockContent): Buffer {
   const bytes = Buffer.alloc(sectorBytes, ' ')
   bytes.write(`${json}\n${crc32(json)}\n`)
   return bytes
-}
-
-/** Marks `directory` as a backup, which can be inspected but not opened. The caller flushes the directory. */
-export function markBackup(directory: Path): void {
-  directory.join(lockFileName).withFile('create', (file) => {
-    writeLockContent(file, { ...readLockContent(file), owner: undefined, backup: new Date().toISOString() })
-    file.flushSync()
-  })
 }
 
 /** Returns whether a store was ever created in `directory`. */

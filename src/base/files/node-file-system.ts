@@ -194,14 +194,13 @@ function kindOf(entry: fs.Stats | fs.Dirent): FileStats['kind'] {
 }
 
 function toFileStats(stats: fs.Stats): FileStats {
-  const { size, nlink, dev, ino, mode } = stats
+  const { size, nlink, dev, ino } = stats
   return {
     kind: kindOf(stats),
     size,
     links: nlink,
     device: dev,
     inode: ino,
-    permissions: mode & 0o777,
     userId: stats.uid,
     changedAtMs: stats.ctimeMs,
   }

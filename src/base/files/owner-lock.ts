@@ -16,6 +16,7 @@ import {
   manifestName,
   readLockContent,
   readLockFile,
+  unfinishedRestoreName,
   writeLockContent,
   writeProgress,
 } from './lock-file.ts'
@@ -53,15 +54,21 @@ export class OwnerLock {
    *
    * @param options `allowUnlocked` proceeds where locks are not supported.
    * @throws {LogLockedError} If the directory has an owner.
-   * @throws {InvalidArgumentError} If the directory is a backup.
+   * @throws {InvalidArgumentError} If the directory is a backup, or holds an unfinished restore.
    * @throws {WriteFailedError} If the lock file is not writable.
    * @throws {FeatureDisabledError} If locks are not supported.
    */
   static acquire(directory: Path, options: { readonly allowUnlocked?: boolean | undefined } = {}): OwnerLock {
     const { allowUnlocked } = options
     const path = directory.join(lockFileName)
+    const names = directory.names()
+    if (names.includes(unfinishedRestoreName))
+      throw new InvalidArgumentError(
+        'directory',
+        `Cannot open ${directory}: "holdfast restore" has not finished. If it was interrupted, empty the directory and repeat it`,
+      )
     // The lock file marks a backup too, but an operator may have deleted it.
-    if (directory.join(manifestName).exists()) throw backupError(directory, readLockFile(directory).backup)
+    if (names.includes(manifestName)) throw backupError(directory, readLockFile(directory).backup)
     const file = openLockFile(path)
     try {
       const isLocked = allowUnlocked ? tryLockIfSupported(file, 'exclusive') : file.tryLock('exclusive')

@@ -52,7 +52,7 @@ export function parseTimeoutMs(text: string): number {
   )
 }
 
-async function ask(directory: string, request: AdminRequest): Promise<MemberStatus> {
+export async function ask(directory: string, request: AdminRequest): Promise<MemberStatus> {
   const { status, error } = await askMember(directory, request).catch((cause) => {
     throw new InconclusiveError(
       `Cannot reach a member in ${directory}: ${messageOf(cause)}. Check that a member is running there, and use its user account`,

@@ -4,7 +4,7 @@ import { createCborCodec } from '../../base/codec/index.ts'
 import type { LogId } from '../../base/index.ts'
 import { CorruptionError } from '../../base/index.ts'
 import type { ReplicaEntry } from '../../state/replica/index.ts'
-import type { CorruptLog, LogCut, LogEntry, LogView } from '../../storage/log/index.ts'
+import type { LogEntry, LogView } from '../../storage/log/index.ts'
 import { readCodecName } from '../../storage/log/index.ts'
 import { PaxosStorage, paxosMetaKeys as paxosKeys } from '../../storage/paxos/index.ts'
 import {
@@ -13,9 +13,6 @@ import {
   decodeNumber,
   decodeRaftLogMetadata,
   decodeVote,
-  encodeNumber,
-  encodeRaftLogMetadata,
-  encodeVote,
   entryData,
   isBareNoop,
   noLogId,
@@ -23,25 +20,9 @@ import {
   raftMetaKeys,
 } from '../../storage/raft/index.ts'
 import { describeTermlessLog, type LogTermView } from '../../storage/snapshots/index.ts'
-import { readOwner, type StoreOwner } from '../cluster/store-owner.ts'
-import {
-  decodeReplicaEntry,
-  type ReplicaRecords,
-  type ReplicaReplacements,
-  readReplicaRecords,
-} from './replica-records.ts'
+import { readOwner } from '../cluster/store-owner.ts'
+import { decodeReplicaEntry, type ReplicaRecords, readReplicaRecords } from './replica-records.ts'
 import { type Item, isIntegrityError, readMeta, tryRead } from './store.ts'
-
-export interface CutRequest extends ReplicaReplacements {
-  readonly from: number
-  readonly to: number
-  /** The state or snapshot that covers everything before `from`, if the log's start moves. */
-  readonly base?: LogId | undefined
-  /** Prepares the log to start a new cluster, in a term above this one. */
-  readonly newClusterAfterTerm?: number | undefined
-  /** An index that a state or snapshot proves to be committed. */
-  readonly minCommitted?: number | undefined
-}
 
 /** A log in a state machine's numbering. */
 export interface LogPositions extends LogTermView {
@@ -62,23 +43,19 @@ export interface EngineAdapter {
   readonly replica?: ReplicaRecords | undefined
   /** Whether the log holds a snapshot of its trimmed entries, as Paxos storage can. */
   readonly hasOwnSnapshot?: boolean
-  /** The cluster member that wrote the log, if one did. */
-  readonly owner?: StoreOwner | undefined
   readonly raft?: RaftState
   /** @throws {CorruptionError} If the entry contradicts the metadata. */
   validate(entry: LogEntry): void
   /** Throws an integrity error if a replica could not decode the entry. */
   item(entry: LogEntry): Item
-  /** Adjusts the metadata to a log that has only the requested range, whose entries are `kept`. */
-  cut(request: CutRequest, kept: Iterable<LogEntry | CorruptionError>): LogCut
 }
 
-export function detectEngine(view: LogView, salvaged: CorruptLog | undefined): EngineAdapter {
+export function detectEngine(view: LogView, isCorrupt: boolean): EngineAdapter {
   // A member that is waiting for its first snapshot has an identity, but no metadata of its engine yet.
   const owner = readOwner(view)
   const uses = (protocol: string): boolean =>
     owner?.protocol === protocol || view.metaKeys().some((key) => key.startsWith(`${protocol}.`))
-  return uses('raft') ? raft(view, salvaged) : uses('paxos') ? paxos(view, salvaged) : plain(view)
+  return uses('raft') ? raft(view, isCorrupt) : uses('paxos') ? paxos(view) : plain(view)
 }
 
 function plain(view: LogView): EngineAdapter {
@@ -93,26 +70,22 @@ function plain(view: LogView): EngineAdapter {
     isDense: false,
     validate() {},
     item: ({ index, value }) => ({ index, data: value }),
-    cut: ({ from, to }) => ({ from, to, compactedIndex: view.compactedIndex, meta: new Map() }),
   }
 }
 
-function raft(view: LogView, salvaged: CorruptLog | undefined): EngineAdapter {
-  const owner = readOwner(view)
+function raft(view: LogView, isCorrupt: boolean): EngineAdapter {
   const metadata = readMeta(view, raftMetaKeys.logMetadata, decodeRaftLogMetadata) ?? {
     boundary: noLogId,
     terms: termsOfEntries(view),
   }
   const vote = readMeta(view, raftMetaKeys.vote, decodeVote) ?? { currentTerm: 0, votedFor: undefined }
-  const commit = readCommitIndex(view, raftMetaKeys.commit, salvaged)
+  const commit = readMeta(view, raftMetaKeys.commit, decodeNumber)
   const term = (index: number): number =>
     (metadata.terms.findLast((first) => first.index <= index) ?? metadata.boundary).term
   const boundaryIndex = Math.max(0, view.compactedIndex - 1)
   const boundary = { index: boundaryIndex, term: term(boundaryIndex) }
   const lastIndex = Math.max(0, view.nextIndex - 1)
-  // In a corrupt log, the commit that recorded the first term after the boundary may be lost.
-  const terms = [metadata.boundary, ...metadata.terms]
-  const state = { log: view.name, hardState: { ...vote, commit }, boundary, terms, lastIndex }
+  const state = { log: view.name, hardState: { ...vote, commit }, boundary, terms: metadata.terms, lastIndex }
   const replica = readReplicaRecords(view)
   const toEntry = ({ index, value }: LogEntry): ReplicaEntry => {
     const { term = 0, kind } = decodeEntryHeader(value) ?? {}
@@ -127,7 +100,6 @@ function raft(view: LogView, salvaged: CorruptLog | undefined): EngineAdapter {
     prefix: 'raft.',
     isDense: true,
     replica,
-    owner,
     raft: state,
     positions: {
       name: view.name,
@@ -150,36 +122,12 @@ function raft(view: LogView, salvaged: CorruptLog | undefined): EngineAdapter {
     validate({ index, value }) {
       const found = decodeEntryHeader(value)?.term
       // In a corrupt log, the commit that recorded a newer term may be lost.
-      if (found === term(index) || (salvaged && found !== undefined && found > term(index))) return
+      if (found === term(index) || (isCorrupt && found !== undefined && found > term(index))) return
       const problem =
         found === undefined ? 'is not a Raft entry' : `has term ${found}, expected ${term(index)}`
       throw new CorruptionError({ log: view.name, index }, `entry ${index} ${problem}`)
     },
     item: (entry) => ({ index: entry.index, ...decodeEntryHeader(entry.value), ...decodeContent(entry) }),
-    cut({ from, to, base = boundary, newClusterAfterTerm }, kept) {
-      const terms: LogId[] = []
-      for (const entry of kept) {
-        const index = entry.index ?? from
-        const previous = terms.at(-1)?.term ?? -1
-        const current = isIntegrityError(entry)
-          ? Math.max(previous, term(index))
-          : (decodeEntryHeader(entry.value)?.term ?? 0)
-        if (current !== previous) terms.push({ index, term: current })
-      }
-      const meta = new Map<string, Uint8Array>([
-        [raftMetaKeys.logMetadata, encodeRaftLogMetadata({ boundary: base, terms })],
-      ])
-      let currentTerm = Math.max(vote.currentTerm, (terms.at(-1) ?? base).term)
-      if (newClusterAfterTerm !== undefined) {
-        currentTerm = Math.max(currentTerm, newClusterAfterTerm) + 1
-        if (owner) meta.set(...owner.restoredIdentity)
-      }
-      if (currentTerm > vote.currentTerm)
-        meta.set(raftMetaKeys.vote, encodeVote({ currentTerm, votedFor: undefined }))
-      if (commit !== undefined)
-        meta.set(raftMetaKeys.commit, encodeNumber(Math.max(base.index, Math.min(commit, to - 1))))
-      return { from, to, compactedIndex: base.index + 1, meta }
-    },
   }
 }
 
@@ -194,7 +142,7 @@ function termsOfEntries(view: LogView): LogId[] {
   return terms
 }
 
-function paxos(view: LogView, salvaged: CorruptLog | undefined): EngineAdapter {
+function paxos(view: LogView): EngineAdapter {
   // The tools never decode with the application's codecs, so they only need to present the stored names.
   const named = (key: string) => ({ ...cbor, name: readCodecName(view, key) })
   const storage = new PaxosStorage(view, {
@@ -204,7 +152,7 @@ function paxos(view: LogView, salvaged: CorruptLog | undefined): EngineAdapter {
   const common = plain(view)
   const owner = readOwner(view)
   const replica = readReplicaRecords(view)
-  const decidedIndex = Math.min(readCommitIndex(view, paxosKeys.decidedIdx, salvaged) ?? 0, view.nextIndex)
+  const decidedIndex = Math.min(readMeta(view, paxosKeys.decidedIdx, decodeNumber) ?? 0, view.nextIndex)
   return {
     ...common,
     ...(replica && {
@@ -214,7 +162,6 @@ function paxos(view: LogView, salvaged: CorruptLog | undefined): EngineAdapter {
     kind: 'Paxos storage',
     prefix: 'paxos.',
     isDense: owner !== undefined,
-    owner,
     hasOwnSnapshot: view.metaKeys().includes(paxosKeys.snapshot),
     positions: {
       ...describeTermlessLog(view, decidedIndex),
@@ -229,32 +176,7 @@ function paxos(view: LogView, salvaged: CorruptLog | undefined): EngineAdapter {
       stopSign: () => storage.getStopsign(),
       snapshotBytes: () => view.getMeta(paxosKeys.snapshot)?.length,
     },
-    cut({ from, to, base = noLogId, minCommitted = base.index, newClusterAfterTerm }) {
-      const compactedIndex = Math.max(view.compactedIndex, base.index)
-      const end = Math.max(to, compactedIndex)
-      const meta = new Map<string, Uint8Array | undefined>()
-      if (end < view.nextIndex || minCommitted > 0 || salvaged)
-        meta.set(paxosKeys.decidedIdx, encodeNumber(Math.min(Math.max(decidedIndex, minCommitted), end)))
-      // A stop sign follows the last entry, so remove it if that entry is removed.
-      if (end < view.nextIndex) meta.set(paxosKeys.stopsign, undefined)
-      if (newClusterAfterTerm !== undefined && owner) {
-        meta.set(...owner.restoredIdentity)
-        // An accepted entry may have been acknowledged, although this store has not recorded its decision.
-        meta.set(paxosKeys.decidedIdx, encodeNumber(end))
-        meta.set(paxosKeys.stopsign, undefined)
-        // The new cluster's first round follows the promise, which a corrupt log may have lost.
-        meta.set(paxosKeys.acceptedRound, undefined)
-      }
-      return { from, to, compactedIndex, meta }
-    },
   }
-}
-
-/** A commit index saved after a lost commit may refer to entries that the lost commit replaced. */
-function readCommitIndex(view: LogView, key: string, salvaged: CorruptLog | undefined): number | undefined {
-  const latest = readMeta(view, key, decodeNumber)
-  if (latest === undefined || salvaged?.lastCertain === undefined) return latest
-  return decodeNumber(salvaged.lastCertain.meta.get(key) ?? encodeNumber(0))
 }
 
 const cbor = createCborCodec<unknown>()

@@ -1,7 +1,13 @@
 /** Discovers stores by their files. */
 
 import { join } from 'node:path'
-import { hasStoreId, lockFileName, type Path, parseNumberedNames } from '../../base/files/index.ts'
+import {
+  hasStoreId,
+  lockFileName,
+  type Path,
+  parseNumberedNames,
+  unfinishedRestoreName,
+} from '../../base/files/index.ts'
 import { CorruptionError } from '../../base/index.ts'
 import { generationName, listGenerations, readCurrent } from '../../state/kv/index.ts'
 import { identifyJournal } from '../../storage/journal/index.ts'
@@ -13,7 +19,7 @@ import { openFileLog, openLogInLmdb } from './log-store.ts'
 import { openSnapshots } from './snapshots-store.ts'
 import { openStateInFiles, openStateInLmdb } from './state-store.ts'
 import { isIntegrityError, type Store, tryRead } from './store.ts'
-import { type Alias, isStagingName, type Listing, stagingInfix, walkTree } from './walk-tree.ts'
+import { type Listing, walkTree } from './walk-tree.ts'
 
 export interface StoreLocation {
   readonly directory: Path
@@ -26,13 +32,6 @@ export interface StoreLocation {
   readonly open: (views: LmdbViews) => Store | Promise<Store>
 }
 
-export interface DiscoveredStores {
-  readonly locations: StoreLocation[]
-  /** Files and LMDB databases that belong to no store. */
-  readonly others: string[]
-  readonly aliases: readonly Alias[]
-}
-
 /**
  * Finds the stores under `root`, without opening them.
  *
@@ -40,28 +39,29 @@ export interface DiscoveredStores {
  * @param log Restricts the result to the LMDB log of this name.
  * @throws {CliUsageError} If there is no store.
  */
-export function findStores(root: Path, views: LmdbViews, log?: string): DiscoveredStores {
+export function findStores(root: Path, views: LmdbViews, log?: string): StoreLocation[] {
   const kind = root.stat()?.kind
   const advice = 'check the path, and that its volume is mounted'
   if (kind === undefined) throw new CliUsageError(`Directory ${root} does not exist: ${advice}`)
   if (kind !== 'directory')
     throw new CliUsageError(`${root} is a file: specify the directory that contains it`)
-  const { listings, aliases, others } = walkTree(root)
-  if (others.some((path) => path.startsWith(stagingInfix) && isStagingName(path)))
+  if (root.join(unfinishedRestoreName).exists())
     throw new InconclusiveError(
-      `${root} holds an unfinished copy. If the command was interrupted, empty the directory and repeat it`,
+      `${root} holds an unfinished restore. If the command was interrupted, empty the directory and repeat it`,
     )
-  const locations: StoreLocation[] = []
-  for (const listing of listings) locations.push(...storesIn(listing, views, others), ...snapshotsIn(listing))
+  const locations = walkTree(root).flatMap((listing) => [
+    ...storesIn(listing, views),
+    ...snapshotsIn(listing),
+  ])
   const selected = locations.filter((location) => log === undefined || location.log === log)
-  if (selected.length > 0) return { locations: selected, others, aliases }
+  if (selected.length > 0) return selected
   throw new CliUsageError(
     `${log === undefined ? 'No store' : `No log ${JSON.stringify(log)}`} found in ${root}: ${advice}`,
   )
 }
 
 export function findSnapshotStores(root: Path): StoreLocation[] {
-  return walkTree(root).listings.flatMap(snapshotsIn)
+  return walkTree(root).flatMap(snapshotsIn)
 }
 
 function snapshotsIn({ directory, relativePath, names }: Listing): StoreLocation[] {
@@ -69,11 +69,7 @@ function snapshotsIn({ directory, relativePath, names }: Listing): StoreLocation
   return [{ directory, relativePath, role: 'snapshots', open: () => openSnapshots(directory) }]
 }
 
-function storesIn(
-  { directory, relativePath, names }: Listing,
-  views: LmdbViews,
-  others: string[],
-): StoreLocation[] {
+function storesIn({ directory, relativePath, names }: Listing, views: LmdbViews): StoreLocation[] {
   const at = { directory, relativePath }
   const has = (pattern: RegExp): boolean => names.some((name) => pattern.test(name))
   if (parseNumberedNames('segment', names).length > 0) {
@@ -93,11 +89,7 @@ function storesIn(
     if (/[\\/]gen-\d{8}$/.test(directory.absolute))
       return [{ ...at, role: 'state', open: () => openStateInLmdb(directory.absolute) }]
     try {
-      const view = views.of(directory)
-      const logs = new Set(findLogs(view))
-      for (const name of view.databaseNames())
-        if (!logs.has(name)) others.push(`${join(relativePath, 'data.mdb')}, database "${name}"`)
-      return Array.from(logs, (log) => ({
+      return findLogs(views.of(directory)).map((log) => ({
         ...at,
         role: 'log',
         log,
@@ -106,7 +98,6 @@ function storesIn(
     } catch (error) {
       if (isIntegrityError(error) || names.includes(lockFileName))
         return [{ ...at, role: 'log', open: () => Promise.reject(error) }]
-      others.push(join(relativePath, 'data.mdb'))
     }
   }
   if (!hasStoreId(directory)) return []

@@ -1,19 +1,17 @@
 /** Finds the state machine and snapshots of each log, and checks that the node can start. */
 
 import { basename, dirname, join, sep } from 'node:path'
-import type { LogId } from '../../base/index.ts'
 import { CorruptionError, ReplicaMismatchError } from '../../base/index.ts'
 import type { ReplicaEntry } from '../../state/replica/index.ts'
 import { decodeControlRecord, replayControlState } from '../../state/replica/index.ts'
 import { assertRaftStateIntact, toRecoveryLog } from '../../storage/raft/index.ts'
 import type { SnapshotInfo } from '../../storage/snapshots/index.ts'
 import { planRecovery } from '../../storage/snapshots/index.ts'
-import { CliUsageError, InconclusiveError } from '../errors.ts'
-import type { CutRequest, LogPositions } from './engines.ts'
+import { CliUsageError } from '../errors.ts'
+import type { LogPositions } from './engines.ts'
 import { scanEntries } from './entries.ts'
 import type { StoreLocation } from './find-stores.ts'
-import { type Gap, LogOnDisk } from './log-store.ts'
-import type { ReplicaRecords } from './replica-records.ts'
+import { LogOnDisk } from './log-store.ts'
 import { type InspectedState, type IntegrityError, isIntegrityError, type Store, tryRead } from './store.ts'
 
 export interface OpenStore {
@@ -64,7 +62,7 @@ function assertLayout({ directory, relativePath, role }: StoreLocation, all: rea
   const parent = dirname(relativePath)
   const logs = all.filter((other) => other.role === 'log').map((log) => log.relativePath)
   const owners = logs.filter((path) => path === parent).length
-  // No log at all is not a matter of layout: the log is lost, and the rest can still be salvaged.
+  // No log at all is not a matter of layout: the log is lost, and the rest can still be checked.
   const isLogLost = !logs.some((path) => parent === '.' || `${path}${sep}`.startsWith(`${parent}${sep}`))
   if (basename(relativePath) === role && (owners === 1 || isLogLost)) return
   const problem = owners > 1 ? `could belong to any of ${owners} logs` : 'is not part of a node'
@@ -80,22 +78,12 @@ export function lacksLog({ relativePath, role }: StoreLocation, stores: readonly
   return role !== 'log' && relativePath !== '.' && !stores.some(isOwner)
 }
 
-/**
- * Returns the error that the node would fail to start with, if any.
- *
- * @param controlRecord Replaces the log's control record.
- */
-export function findInconsistency(
-  node: NodeStores,
-  controlRecord: ReplicaRecords['controlRecord'] = node.log.engine.replica?.controlRecord,
-): IntegrityError | undefined {
-  return tryRead(() => assertRecovers(node, controlRecord)) ?? undefined
+/** Returns the error that the node would fail to start with, if any. */
+export function findInconsistency(node: NodeStores): IntegrityError | undefined {
+  return tryRead(() => assertRecovers(node)) ?? undefined
 }
 
-function assertRecovers(
-  { log, state, snapshots: candidates }: NodeStores,
-  controlRecord: ReplicaRecords['controlRecord'],
-): void {
+function assertRecovers({ log, state, snapshots: candidates }: NodeStores): void {
   const { raft, positions: view, replica, hasOwnSnapshot } = log.engine
   if (view === undefined) return
   if (raft) assertRaftStateIntact(raft)
@@ -107,6 +95,7 @@ function assertRecovers(
     planRecovery(storage, { candidates }, applied)
     return
   }
+  const { controlRecord } = replica
   const plan = planRecovery(
     { kind: 'replica', view, controlRecord: controlRecord?.position },
     { candidates },
@@ -141,7 +130,7 @@ function readEntry({ view, engine }: LogOnDisk, positions: LogPositions, index: 
 }
 
 /** @throws {ReplicaMismatchError} If the state was not created by this log's replica. */
-export function assertOwnState({ view, engine }: LogOnDisk, state: InspectedState | undefined): void {
+function assertOwnState({ view, engine }: LogOnDisk, state: InspectedState | undefined): void {
   const storeId = engine.replica?.storeId ?? ''
   if (state?.storeId === undefined || state.storeId === storeId) return
   const origin = state.storeId ? `belongs to store ${state.storeId}` : 'was created without a replica'
@@ -163,63 +152,8 @@ export function needsExternalState(node: NodeStores): boolean {
   )
 }
 
-/** @throws {InconclusiveError} If the node {@link needsExternalState}. */
-export function assertSelfContained(node: NodeStores): void {
-  if (!needsExternalState(node)) return
-  const advice = node.log.engine.replica
-    ? 'If the machine keeps its own database, take a snapshot with member.snapshot() first. Or stop the node, copy the database yourself, and'
-    : 'If the application manages its own state,'
-  throw new InconclusiveError(
-    `The log in "${node.location.relativePath}" starts at entry ${node.log.view.firstIndex}, and no state machine or ` +
-      `snapshot covers the earlier entries. ${layout}. ${advice} pass --external-state to backup or salvage`,
-  )
-}
-
 /** Describes the state that a node needs if it {@link needsExternalState}. */
 export function describeExternalState({ log: { engine } }: NodeStores): string {
   const from = engine.replica?.controlRecord?.position ?? engine.positions?.purgeBoundary
   return `the node can start only with a state kept elsewhere, whose applied index is from ${from?.index} to ${engine.positions?.lastIndex}`
-}
-
-/** Represents a replica's own database by the last control record, which the database is known to include. */
-export function withExternalState(node: NodeStores): NodeStores {
-  const controlRecord = node.log.engine.replica?.controlRecord
-  return controlRecord && !node.state ? { ...node, state: controlRecord.position } : node
-}
-
-/** Returns the highest position covered by the node's state machine or snapshots. */
-export function coveredPosition({ state, snapshots: [newest] }: NodeStores): LogId | undefined {
-  return newest && newest.index > (state?.index ?? -1) ? newest : state
-}
-
-/**
- * Chooses the contiguous range of the log from which the node can start. If a state or snapshot covers a gap,
- * the range starts after that position, which preserves the entries beyond the gap.
- */
-export function usableRange(node: NodeStores, gaps: readonly Gap[], mustRebase = false): CutRequest {
-  const { view, engine } = node.log
-  const runFrom = (from: number, isCovered: boolean): CutRequest => {
-    const gap = gaps.find(({ to }) => !isCovered || to > from)
-    return { from, to: Math.max(from, gap?.from ?? view.nextIndex) }
-  }
-  const first = Math.min(view.firstIndex, gaps.find(({ from, to }) => from < to)?.from ?? view.firstIndex)
-  const isBelowFloor = (gaps[0]?.from ?? view.compactedIndex) < view.compactedIndex
-  const prefix = isBelowFloor ? runFrom(Math.max(first, view.compactedIndex), true) : runFrom(first, false)
-  const base = coveredPosition(node)
-  if (engine.positions === undefined || base === undefined) return prefix
-  const { indexAfter, term } = engine.positions
-  const from = indexAfter(base)
-  const isMatch = term(base.index) === base.term
-  if (from < prefix.from || (from <= prefix.to && isMatch && !mustRebase)) return prefix
-  // The log restarts after the base, B. Its later entries survive only if they continue the history of B:
-  //
-  //                   B          with B in term 2
-  //     terms   1  2  2  2  3    kept: the log has the same entry at B
-  //             1  1  1  1  3    dropped: it has another, so the rest follows a deposed leader's entry
-  //             1  ?  ?  2  3    kept: the term at B is lost, and the next entry can follow B
-  //             1  ?  ?  1  1    dropped: the term at B is lost, but terms never decrease
-  const isTermUnknown = term(base.index) === 0
-  const isBaseInGap = gaps.some((gap) => gap.from < from && from <= gap.to)
-  const canFollowBase = (isTermUnknown || isBaseInGap) && term(from) >= base.term
-  return isMatch || canFollowBase ? { ...runFrom(from, true), base } : { from, to: from, base }
 }

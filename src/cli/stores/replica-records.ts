@@ -23,14 +23,6 @@ export interface ReplicaRecords {
 
 export const replicaPrefix = 'replica.'
 
-/** Values for a copy of a log, in place of those that it has. */
-export interface ReplicaReplacements {
-  /** A control record that replaces the log's. */
-  readonly controlRecord?: Uint8Array | undefined
-  /** The replica's store ID, in case the log has lost it. */
-  readonly storeId?: string | undefined
-}
-
 /** Returns `undefined` if no replica has opened the log. */
 export function readReplicaRecords(view: LogView): ReplicaRecords | undefined {
   if (!view.metaKeys().some((key) => key.startsWith(replicaPrefix))) return undefined
@@ -81,21 +73,4 @@ export function decodeReplicaEntry(data: Uint8Array, log: string, index: number)
     data: payload,
   }))
   return { kind: 'command', ...header, parts }
-}
-
-/**
- * Returns the metadata changes for a log that is cut after `lastIndex`. A later record must not survive,
- * because recovery would accept it once different entries had reached its index.
- */
-export function cutReplicaRecords(
-  { controlRecord, compactionIndex = 0 }: Partial<ReplicaRecords>,
-  lastIndex: number,
-  { controlRecord: newControlRecord, storeId }: ReplicaReplacements,
-): Map<string, Uint8Array | undefined> {
-  const meta = new Map<string, Uint8Array | undefined>()
-  if (newControlRecord || (controlRecord?.position.index ?? 0) > lastIndex)
-    meta.set(controlRecordKey, newControlRecord)
-  if (compactionIndex > lastIndex) meta.set(replicaCompactionKey, undefined)
-  if (storeId) meta.set(replicaStoreIdKey, Buffer.from(storeId))
-  return meta
 }

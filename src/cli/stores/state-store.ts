@@ -2,11 +2,9 @@
 
 import type { Path } from '../../base/files/index.ts'
 import { CorruptionError } from '../../base/index.ts'
-import type { Row, StateOnDisk } from '../../state/kv/index.ts'
+import type { StateOnDisk } from '../../state/kv/index.ts'
 import { openFileState, openLmdbState, salvageFileState } from '../../state/kv/index.ts'
 import { type IntegrityError, isIntegrityError, type Store } from './store.ts'
-
-const rowsPerStep = 1000
 
 export async function openStateInFiles(directory: Path): Promise<Store> {
   try {
@@ -54,37 +52,6 @@ function toStore(state: StateOnDisk, kind: string): Store {
           const { key, createRevision, modRevision, expireAt, value } = row
           yield { key, createRevision, modRevision, ...(expireAt !== undefined && { expireAt }), data: value }
         }
-      }
-    },
-    async copyTo(to, progress) {
-      // Copy nothing if any row is corrupt, because a state with a missing key would diverge from the other
-      // replicas.
-      for (const row of state.rows())
-        if (row instanceof Error)
-          return [
-            row,
-            new CorruptionError(
-              { log: 'state' },
-              'the entire state is lost, and must be rebuilt from a snapshot and the log',
-            ),
-          ]
-      const target = state.createIn(to)
-      await target.recover({ create: true, storeId })
-      try {
-        const builder = await target.build()
-        let rows = []
-        for (const row of state.rows()) {
-          if (rows.push(row as Row) < rowsPerStep) continue
-          await builder.add(rows)
-          progress.advance(rows.length)
-          rows = []
-        }
-        await builder.add(rows)
-        await builder.finish(applied)
-        await builder.publish()
-        return []
-      } finally {
-        await target.close()
       }
     },
     close: () => state.close(),

@@ -1,6 +1,5 @@
-import type { Path } from '../../base/files/index.ts'
 import type { LogId } from '../../base/index.ts'
-import { CorruptionError, type DiscardedTail, HoldfastError, ReplicaMismatchError } from '../../base/index.ts'
+import { type DiscardedTail, HoldfastError, ReplicaMismatchError } from '../../base/index.ts'
 import type { LogView } from '../../storage/log/index.ts'
 import type { SnapshotInfo } from '../../storage/snapshots/index.ts'
 import type { Progress } from '../progress.ts'
@@ -8,7 +7,6 @@ import type { Progress } from '../progress.ts'
 /** The position of an on-disk state machine. */
 export interface InspectedState extends LogId {
   readonly time: number
-  readonly revision: number
   /** The ID of the replica's log, if the state has recorded one. */
   readonly storeId?: string | undefined
 }
@@ -19,7 +17,7 @@ export interface Store {
   readonly kind: string
   /** A plural noun for its items. */
   readonly unit: string
-  /** The total that `items` and `copyTo` report as progress. */
+  /** The total that `items` reports as progress. */
   readonly workUnits: number
   /** Corruption found while opening. The view then shows the remaining data. */
   readonly openErrors: readonly IntegrityError[]
@@ -35,8 +33,6 @@ export interface Store {
     progress: Progress,
     range?: IndexRange,
   ): AsyncIterable<Item | IntegrityError> | Iterable<Item | IntegrityError>
-  /** Creates a store of the same kind with all readable data. Returns an error for each unreadable part. */
-  copyTo(directory: Path, progress: Progress): Promise<readonly IntegrityError[]>
   close(): void
 }
 
@@ -49,13 +45,8 @@ export function unreadableStore(error: IntegrityError): Store {
     openErrors: [error],
     summary: () => ({}),
     items: () => [],
-    copyTo: async () => [],
     close() {},
   }
-}
-
-export function formatIntegrityError(error: IntegrityError): string {
-  return error instanceof CorruptionError ? error.detail : error.message
 }
 
 export type ReportFields = Readonly<Record<string, unknown>>

@@ -1,16 +1,8 @@
 /** Lists the directories that may hold stores, at any depth and through symbolic links. */
 import { join } from 'node:path'
-import {
-  type DirectoryEntry,
-  hasCode,
-  lockFileName,
-  manifestName,
-  type Path,
-} from '../../base/files/index.ts'
+import { type DirectoryEntry, hasCode, lockFileName, type Path } from '../../base/files/index.ts'
 import { isTemporaryName } from '../../storage/journal/index.ts'
 import { parseSnapshotId, stripStateSuffix } from '../../storage/snapshots/index.ts'
-
-export const stagingInfix = '.unfinished-'
 
 export interface Listing {
   readonly directory: Path
@@ -20,35 +12,18 @@ export interface Listing {
   readonly names: readonly string[]
 }
 
-/** A second name for a directory in the tree. Both paths are relative to the root. */
-export interface Alias {
-  readonly link: string
-  readonly target: string
-}
-
-interface Tree {
-  readonly listings: Listing[]
-  readonly aliases: Alias[]
-  /** Files that belong to no store, and directories that were not searched. */
-  readonly others: string[]
-}
-
-export function walkTree(root: Path): Tree {
-  const tree: Tree = { listings: [], aliases: [], others: [] }
-  const visited = new Map<string, string>()
+export function walkTree(root: Path): Listing[] {
+  const listings: Listing[] = []
+  const visited = new Set<string>()
   const denied: { readonly userId: number; readonly error: unknown }[] = []
   // Links come last, so that a directory with two names is found under its real one.
-  const queues: Record<DirectoryEntry['kind'], string[]> = { directory: ['.'], other: [], file: tree.others }
+  const queues: Record<'directory' | 'other', string[]> = { directory: ['.'], other: [] }
   const next = (): string | undefined => queues.directory.shift() ?? queues.other.shift()
   for (let relativePath = next(); relativePath !== undefined; relativePath = next()) {
     const directory = root.join(relativePath)
     const stats = directory.stat()
     const id = `${stats?.device}:${stats?.inode}`
-    const target = visited.get(id)
-    if (target !== undefined) {
-      tree.aliases.push({ link: relativePath, target })
-      continue
-    }
+    if (visited.has(id)) continue
     let entries: DirectoryEntry[] | undefined
     try {
       if (stats?.kind === 'directory')
@@ -57,15 +32,12 @@ export function walkTree(root: Path): Tree {
       if (stats === undefined || !hasCode(error, 'EACCES')) throw error
       denied.push({ userId: stats.userId, error })
     }
-    if (entries === undefined || (relativePath !== '.' && isCopy(relativePath, entries))) {
-      tree.others.push(relativePath)
-      continue
-    }
-    visited.set(id, relativePath)
+    if (entries === undefined) continue
+    visited.add(id)
     const names = entries.filter(isStoreEntry).map(({ name }) => name)
-    tree.listings.push({ directory, relativePath, names })
+    listings.push({ directory, relativePath, names })
     for (const entry of entries) {
-      if (isStoreEntry(entry) || entry.name === 'lost+found') continue
+      if (entry.kind === 'file' || isStoreEntry(entry) || entry.name === 'lost+found') continue
       const path = join(relativePath, entry.name)
       // These names identify the parts of a node, so they take precedence even as links.
       if (entry.kind === 'other' && names.length > 0 && ['snapshots', 'state'].includes(entry.name))
@@ -75,26 +47,17 @@ export function walkTree(root: Path): Tree {
   }
   // An unreadable directory may hide a store. Ignore it only if its owner owns none of the stores found.
   for (const { userId, error } of denied) {
-    const owners = tree.listings.flatMap(({ directory }) => directory.join(lockFileName).stat()?.userId ?? [])
+    const owners = listings.flatMap(({ directory }) => directory.join(lockFileName).stat()?.userId ?? [])
     if (owners.length === 0 || owners.includes(userId)) throw error
   }
-  return tree
+  return listings
 }
 
 /** Returns whether Holdfast creates directory entries of this name and kind. */
-export function isStoreEntry({ name, kind }: DirectoryEntry): boolean {
+function isStoreEntry({ name, kind }: DirectoryEntry): boolean {
   if (/^(gen-\d{8}|holdfast\.staging)$/.test(name) || parseSnapshotId(stripStateSuffix(name)) !== undefined)
     return true
   const pattern =
-    /^((segment|value|reserve|checkpoint)-\d{10,}|CURRENT(\.new)?|(data|lock)\.mdb|holdfast\.(lock|manifest))$/
+    /^((segment|value|reserve|checkpoint)-\d{10,}|CURRENT(\.new)?|(data|lock)\.mdb|holdfast\.lock)$/
   return kind !== 'directory' && (pattern.test(name) || isTemporaryName(name))
-}
-
-export function isStagingName(name: string): boolean {
-  return /\.unfinished-[\da-f]{8}$/.test(name)
-}
-
-/** Detects a backup, finished or not, inside the node's directory. */
-function isCopy(path: string, entries: readonly DirectoryEntry[]): boolean {
-  return isStagingName(path) || entries.some(({ name }) => name === manifestName)
 }

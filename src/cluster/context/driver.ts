@@ -26,11 +26,13 @@ export interface ProtocolStore {
   readonly term: number
   /** Durably commits the empty first entry of a new cluster. The log must be empty. */
   found(): void
+  /** Makes a restored log continue from the newest snapshot, unless it does already. Durable after the next flush. */
+  adoptSnapshot(): Promise<void>
   /**
-   * Prepares a restored backup to begin a new cluster with everything that it holds. Durably advances the term
-   * and appends `firstEntry`. May be repeated after a crash.
+   * Begins a new cluster with everything that a restored store holds. Durably advances the term and appends
+   * `firstEntry`. May be repeated after a crash.
    */
-  adoptBackup(firstEntry: Uint8Array): Promise<void>
+  beginRestored(firstEntry: Uint8Array): void
   /** Returns what a peer needs, apart from this member's snapshot at `index`, in order to {@link install} it. */
   originOf(index: number): Uint8Array
   /**

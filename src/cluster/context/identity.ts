@@ -125,6 +125,17 @@ export function withoutMarks({ retirement, suspensions, ...identity }: MemberIde
   return identity
 }
 
+/** The member from which a backup was taken. */
+export type BackupOrigin = Pick<MemberIdentity, 'protocol' | 'clock' | 'cluster' | 'id'>
+
+/** Durably makes a store that has received a backup found a new cluster when a member next opens it. */
+export async function markRestored(store: ProtocolStore, origin: BackupOrigin): Promise<void> {
+  await store.adoptSnapshot()
+  const noRuns = { storageId: 0, starts: 0, runIds: [], startIndexes: [] }
+  const value = identityCodec.encode({ ...origin, ...noRuns, formatVersion, isRestored: true })
+  store.logStore.writeSync([{ kind: 'setMeta', key: identityKey, value }])
+}
+
 interface ClaimOptions extends Pick<MemberIdentity, 'cluster' | 'id' | 'clock'> {
   readonly store: ProtocolStore
   readonly machine: Pick<MachineTraits<unknown>, 'minVersion'>
@@ -208,7 +219,9 @@ async function prepareRestored(
       'members',
       `\`members\` must list only member ${id}. Add the others with empty stores once it is running`,
     )
-  await store.adoptBackup(encodeRevisionJump(revisionFloor(runtime.wallTime()), machine.minVersion))
+  // Earlier versions of `holdfast restore` left this to the first start.
+  await store.adoptSnapshot()
+  store.beginRestored(encodeRevisionJump(revisionFloor(runtime.wallTime()), machine.minVersion))
   // The new cluster may reuse the old member ids.
   store.logStore.writeSync([{ kind: 'deleteMeta', key: peerRecordsKey }])
 }

@@ -23,7 +23,7 @@ export function checkCallOptions(options: CallOptions): void {
 }
 
 /** Settles like `promise`, but rejects with the signal's reason as soon as it aborts. */
-export function abortable<T>(promise: Promise<T>, signal: AbortSignal | undefined): Promise<T> {
+function abortable<T>(promise: Promise<T>, signal: AbortSignal | undefined): Promise<T> {
   return new Promise((resolve, reject) => {
     const abort = (): void => reject(signal?.reason)
     if (signal?.aborted) abort()

@@ -20,8 +20,8 @@ const requestTimeoutMs = 5000
 /** The maximum length of a Unix socket path on macOS. Linux allows four bytes more. */
 const maxPathBytes = 103
 
-/** `status` is answered locally, whereas `list` first performs a linearizable read. */
-export type AdminRequest = (MemberChange | { readonly kind: 'status' | 'list' }) & {
+/** `status` and `snapshot` are answered locally, whereas `list` first performs a linearizable read. */
+export type AdminRequest = (MemberChange | { readonly kind: 'status' | 'list' | 'snapshot' }) & {
   readonly timeoutMs: number
 }
 
@@ -87,6 +87,8 @@ async function perform(request: AdminRequest, member: Administered): Promise<voi
       return
     case 'list':
       return await member.call((run) => run.read(() => undefined, options))
+    case 'snapshot':
+      return await member.call((run) => run.takeSnapshot(options))
     case 'add':
     case 'update':
       return await change({ kind: request.kind, id: request.id, address: request.address })

@@ -222,7 +222,7 @@ async function drive<C, R>(member: Supervisor<C, R>, directory: string, stopped:
   if (stopped.aborted) return
   const stopServing = await serveAdminSocket(directory, member).catch((error) =>
     // Some volumes cannot hold sockets, and the member is useful without one.
-    warn(`\`holdfast status\` and \`holdfast members\` cannot reach ${directory}: ${messageOf(error)}`),
+    warn(`\`holdfast status\`, \`members\` and \`backup\` cannot reach ${directory}: ${messageOf(error)}`),
   )
   if (stopped.aborted) stopServing?.()
   else stopped.addEventListener('abort', () => stopServing?.())

@@ -92,7 +92,7 @@ export class DecidedLog {
   /** Begins a cluster: decides the whole log and `entry`, which then precede a new configuration. */
   begin(entry: Uint8Array): void {
     const { nextIndex } = this.storage
-    // A salvaged log may have been cut before the start of its last configurations.
+    // An earlier version of `holdfast restore` may have cut the log before the start of its last configurations.
     this.#starts = this.#starts.filter(({ index }) => index <= nextIndex)
     this.#endConfiguration(nextIndex + 1, [{ kind: 'appendEntry', entry }])
   }

@@ -51,8 +51,7 @@ export class PaxosStore implements MemberStore {
     this.#log.begin(new Uint8Array())
   }
 
-  /** An accepted entry may have been acknowledged, although this store has not recorded its decision. */
-  async adoptBackup(firstEntry: Uint8Array): Promise<void> {
+  async adoptSnapshot(): Promise<void> {
     const log = this.#log
     const [newest] = this.snapshots.list()
     // The snapshot may be a peer's that was not installed yet. The accepted entries below it may then differ
@@ -62,7 +61,10 @@ export class PaxosStore implements MemberStore {
       if (newest.index > log.decidedIndex) log.passStopSign()
       this.#startAtSnapshot(newest.index, { startIndex: log.startIndex, ballot: log.promise })
     }
-    log.begin(firstEntry)
+  }
+
+  beginRestored(firstEntry: Uint8Array): void {
+    this.#log.begin(firstEntry)
   }
 
   originOf(index: number): Uint8Array {

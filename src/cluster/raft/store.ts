@@ -47,15 +47,16 @@ export class RaftStore implements MemberStore {
     })
   }
 
-  /**
-   * Completes an install that was in progress during the backup, since no leader will repeat it. The first
-   * leader commits the rest of the log.
-   */
-  async adoptBackup(firstEntry: Uint8Array): Promise<void> {
+  async adoptSnapshot(): Promise<void> {
     const { log, snapshots } = this.storage
-    const { info } = await snapshots.latestUsable()
-    if (info !== undefined && info.index > log.purgeBoundary.index && log.match(info).kind !== 'same')
-      log.installSnapshot(info)
+    const [newest] = snapshots.list()
+    if (newest === undefined || newest.index <= log.purgeBoundary.index || log.match(newest).kind === 'same')
+      return
+    this.install(await snapshots.verify(newest.id), encodeFields([newest.term]))
+  }
+
+  beginRestored(firstEntry: Uint8Array): void {
+    const { log } = this.storage
     const term = this.term + 1
     this.storage.saveSync({
       hardState: { ...this.storage.hardState, currentTerm: term, votedFor: undefined },

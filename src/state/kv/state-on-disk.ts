@@ -8,15 +8,12 @@ import type { DiscardedTail } from '../../base/index.ts'
 import { CorruptionError } from '../../base/index.ts'
 import { findJournal, readConsistentView, segmentName } from '../../storage/journal/index.ts'
 import { LmdbView, toCorruptionError } from '../../storage/lmdb/index.ts'
-import type { StateBackend } from './backend.ts'
 import type { AppliedState, Row, StoredCounts } from './commands/values.ts'
 import { keyAfter } from './commands/values.ts'
 import { CheckpointFiles, checkpointName } from './file-state/checkpoint-files.ts'
-import { FilesBackend } from './file-state/files-backend.ts'
 import type { MemoryState } from './file-state/memory-state.ts'
 import { recoverCorruptState } from './file-state/recover-corrupt-state.ts'
 import { latestRecoveryPoint, recoverState } from './file-state/recover-state.ts'
-import { LmdbStateDisk } from './lmdb-state/lmdb-state-disk.ts'
 import { stateDatabaseNames } from './lmdb-state/records.ts'
 import { LmdbTables } from './lmdb-state/tables.ts'
 
@@ -27,8 +24,6 @@ export interface StateOnDisk {
   readonly discardedTail?: DiscardedTail | undefined
   /** Yields rows in key order. An unreadable row is yielded as its error. */
   rows(): Iterable<Row | CorruptionError>
-  /** Creates a backend of the same kind in `directory` to receive a copy of the state. */
-  createIn(directory: Path): Pick<StateBackend, 'recover' | 'build' | 'close'>
   close(): void
 }
 
@@ -83,13 +78,6 @@ export function openLmdbState(directory: string): StateOnDisk {
       storeId: tables.storeId(),
       ...tables.applied(),
       rows: () => tables.scanRows(),
-      createIn: (to) =>
-        new LmdbStateDisk({
-          name: log,
-          directory: to.absolute,
-          failpoints: undefined,
-          allowUnlocked: false,
-        }),
       close: () => view.close(),
     }
   } catch (error) {
@@ -109,7 +97,6 @@ function wrapFileState(state: MemoryState, storeId: string): StateOnDisk {
     counts: state.counts,
     storeId,
     rows: () => readRows(state),
-    createIn: (to) => new FilesBackend(to.absolute, { fileSystem: to.fileSystem }),
     close: () => state.release(),
   }
 }

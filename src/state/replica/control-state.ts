@@ -139,11 +139,6 @@ export class ControlState {
     return { envelope, status, position: this.#position, revisions, membership }
   }
 
-  /** Moves past entries that are lost. Only for repair, because their sessions and keys stay unknown. */
-  skipTo(position: Position): void {
-    this.#position = position
-  }
-
   encode(dataVersion: number = this.#position.version): Uint8Array {
     const { position, membership, sessions, logBytes } = this
     const { clusterId } = this.#settings

@@ -5,7 +5,6 @@ export { decodeCompaction, replicaCompactionKey } from './compactor.ts'
 
 export {
   type ControlRecord,
-  ControlState,
   controlRecordKey,
   decodeControlRecord,
   type MembershipReducer,

@@ -1,6 +1,6 @@
 export { maxLogValueBytes } from './check-arguments.ts'
 export { assertOwnLog, EngineLog } from './engine-log.ts'
-export { type CorruptLog, type LogCut, openCorruptLog } from './journal-log/corrupt-log.ts'
+export { openCorruptLog } from './journal-log/corrupt-log.ts'
 export { LostEntriesError } from './journal-log/entry-index.ts'
 export { type LogView, type LogViewOptions, openLogView } from './journal-log/log-view.ts'
 export { journalLogSites, type OpenLogOptions, openLog, openLogOptionNames } from './journal-log/open-log.ts'

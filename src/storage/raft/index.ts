@@ -33,9 +33,6 @@ export {
   decodeNumber,
   decodeRaftLogMetadata,
   decodeVote,
-  encodeNumber,
-  encodeRaftLogMetadata,
-  encodeVote,
   noLogId,
   raftMetaKeys,
 } from './records.ts'

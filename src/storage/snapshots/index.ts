@@ -8,7 +8,6 @@ export {
   planVerifiedRecovery,
   type RecoveryLog,
 } from './recovery.ts'
-export type { SnapshotFile } from './snapshot-file.ts'
 export { createSnapshotId, parseSnapshotId } from './snapshot-id.ts'
 export {
   checkMeta,
@@ -27,5 +26,4 @@ export {
   type SnapshotStoreOptions,
 } from './snapshot-store.ts'
 export type { SnapshotWriter } from './snapshot-writer.ts'
-export { StagedDirectory } from './staged-directory.ts'
 export * from './transfer.ts'

@@ -32,7 +32,6 @@ import {
   snapshotNotFound,
   snapshotsClosed,
 } from './snapshot-errors.ts'
-import { SnapshotFile } from './snapshot-file.ts'
 import { createSnapshotId, parseSnapshotId } from './snapshot-id.ts'
 import { checkMeta, type SnapshotInfo, type SnapshotMeta, type UnusableSnapshot } from './snapshot-info.ts'
 import { createReader, type SnapshotReader } from './snapshot-reader.ts'
@@ -258,22 +257,6 @@ export class SnapshotStore {
       }
       throw error
     }
-  }
-
-  /**
-   * Opens snapshot `id` for random access. The caller must close the file, which stays readable if the
-   * snapshot is removed or the store is closed.
-   *
-   * @throws {SnapshotError} With kind `notFound`, `incomplete` or `corrupt`. The data is not verified.
-   * @throws {FormatVersionError} If it was written by a newer version of Holdfast.
-   * @internal
-   */
-  openFile(id: string): SnapshotFile {
-    this.#assertOpen('open a snapshot')
-    const info = this.#inspectToRead(id)
-    return new SnapshotFile(this.#context.name, info, this.#backend.openData(id), () =>
-      this.#corruptIds.add(id),
-    )
   }
 
   /**

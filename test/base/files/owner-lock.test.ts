@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { findOwner, hasStoreId, markBackup, OwnerLock, Path } from '../../../src/base/files/index.ts'
+import { findOwner, OwnerLock, Path } from '../../../src/base/files/index.ts'
 import { FeatureDisabledError, LogLockedError, WriteFailedError } from '../../../src/base/index.ts'
 import { openFiles } from '../../support/open-files.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
@@ -174,21 +174,6 @@ test.runIf(spawnSync('unshare', [...inContainer, 'true']).status === 0)(
     })
   },
 )
-
-test('acquire() rejects a backup and leaves it unchanged', () => {
-  const directory = temporaryDirectory()
-  const lock = acquire(directory)
-  lock.recordStoreId('a store')
-  lock.release()
-  markBackup(new Path(directory))
-  for (let attempt = 0; attempt < 2; attempt++)
-    expect(acquireError(directory)).toMatchObject({
-      code: 'HOLDFAST_INVALID_ARGUMENT',
-      message: expect.stringContaining('it is a backup, taken at 20'),
-    })
-  expect(findOwner(new Path(directory))).toBeUndefined()
-  expect(hasStoreId(new Path(directory))).toBe(true)
-})
 
 test('acquire() takes over from an owner that was killed', async () => {
   const directory = temporaryDirectory()

@@ -73,8 +73,7 @@ async function skipTo(node: TestNode, index: number): Promise<void> {
   node.powerOff()
   using storage = PaxosStorage.open('/node', { fileSystem: node.disk, entryCodec: bytesCodec })
   const settings = { ...record, name: 'log', initialMembership: undefined, reduceMembership }
-  const control = new ControlState(settings, record)
-  control.skipTo({ ...record.position, index })
+  const control = new ControlState(settings, { ...record, position: { ...record.position, index } })
   const writer = storage.snapshots.create({ index, term: 0, control: control.encode() })
   for (const chunk of node.machine.save()) await writeChunk(writer, chunk)
   await writer.finish()

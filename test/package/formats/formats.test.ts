@@ -6,6 +6,8 @@ import { Readable } from 'node:stream'
 import { json } from 'node:stream/consumers'
 import { gunzipSync } from 'node:zlib'
 import { describe, expect, onTestFinished, test } from 'vitest'
+import { Path } from '../../../src/base/files/index.ts'
+import { restoreBackup } from '../../../src/cli/cluster/restore.ts'
 import { decodeMessage } from '../../../src/cluster/context/message.ts'
 import { decodePeerReport } from '../../../src/cluster/context/peer-report.ts'
 import { decodeRaftMessage } from '../../../src/cluster/engines/index.ts'
@@ -119,6 +121,22 @@ describe.each(readdirSync(fixtures).filter((name) => name !== '0.1.0.json.gz'))(
     ])
   })
 })
+
+test('a backup directory cannot be opened, even without its lock file', () => {
+  const directory = extract('0.1.0.json.gz', 'backup')
+  expect(() => openLog(directory)).toThrow('it is a backup, taken at 20')
+  rmSync(join(directory, 'holdfast.lock'))
+  expect(() => openLog(directory)).toThrow('it is a backup')
+})
+
+test.each(['holdfast.manifest', 'state/segment-0000000001'])(
+  'restore rejects a backup directory with a damaged %s',
+  async (name) => {
+    const backup = new Path(extract('0.1.0.json.gz', 'backup'))
+    backup.join(name).withFile('write', (file) => file.writeSync(Buffer.from('damage'), 100))
+    await expect(restoreBackup(backup, backup.parent.join('new'))).rejects.toThrow('not an intact backup')
+  },
+)
 
 describe.each(readdirSync(fixtures))('%s', (fixture) => {
   test.each([

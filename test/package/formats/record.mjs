@@ -1,15 +1,11 @@
-/**
- * Records the stored and wire formats of the current build in test/package/formats/fixtures/NAME.json.gz.
- * Usage: npm run build:all && node test/package/formats/record.mjs NAME
- */
-import { execFileSync } from 'node:child_process'
-import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { gzipSync } from 'node:zlib'
 import { openLog } from '../../../dist/src/api/holdfast.js'
 import { RaftStorage } from '../../../dist/src/api/raft.js'
 import { MemoryNetwork } from '../../../dist/src/api/simulation.js'
+import { backup } from '../../../dist/src/cli/cluster/backup.js'
 import { encodeMessage } from '../../../dist/src/cluster/context/message.js'
 import { encodePeerReport, reportVersions } from '../../../dist/src/cluster/context/peer-report.js'
 import { encodeRaftMessage, raftMessageTypes } from '../../../dist/src/cluster/engines/raft-message.js'
@@ -68,6 +64,22 @@ async function recordKeyValue(backend) {
   await kv.compareAndSwap('in-log', null, 'd')
   await kv.touch('expiring', 7_200_000)
   await kv.close()
+}
+
+/** Uses a copy, because the recorded member must keep entries after its last snapshot. */
+async function recordBackup() {
+  cpSync('raft-file', 'copy', { recursive: true })
+  const transport = new MemoryNetwork().transport()
+  const kv = await openKeyValue({
+    directory: 'copy',
+    id: 1,
+    members: { 1: 'a:1' },
+    transport,
+    clock: 'uptime',
+  })
+  await backup('copy', 'backup', {})
+  await kv.close()
+  rmSync('copy', { recursive: true })
 }
 
 async function recordPaxos() {
@@ -179,14 +191,9 @@ try {
   recordEntryKinds(RaftStorage.open('entry-kinds', { create: true }))
   await recordKeyValue('file')
   await recordKeyValue('lmdb')
+  await recordBackup()
   await recordPaxos()
   recordWire()
-  execFileSync(process.execPath, [
-    join(import.meta.dirname, '../../../dist/src/cli/main.js'),
-    'backup',
-    'raft-file',
-    'backup',
-  ])
   const paths = readdirSync('.', { recursive: true }).filter((path) => !path.endsWith('lock.mdb'))
   const files = paths
     .sort()

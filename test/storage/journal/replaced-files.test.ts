@@ -5,7 +5,6 @@ import { LogLockedError, openLog, WriteFailedError } from '../../../src/api/hold
 import { decorate, nodeFileSystem } from '../../../src/base/files/index.ts'
 import { openLmdbLog } from '../../../src/storage/log/lmdb-log/index.ts'
 import { RaftStorage } from '../../../src/storage/raft/index.ts'
-import { run } from '../../cli/command.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
 
 function replaceWithCopy(path: string): void {
@@ -76,12 +75,4 @@ test.each<[string, (storage: RaftStorage) => unknown]>([
   await expect(async () => await write(storage)).rejects.toThrow(WriteFailedError)
   storage.simulateCrash()
   expect(listFiles()).toEqual(before)
-})
-
-test('a backup cannot be opened after its lock file is deleted', async () => {
-  const [node, backup] = [temporaryDirectory(), join(temporaryDirectory(), 'backup')]
-  RaftStorage.open(node, { create: true }).close()
-  expect(await run(['backup', node, backup])).toMatchObject({ code: 0 })
-  rmSync(join(backup, 'holdfast.lock'))
-  expect(() => RaftStorage.open(backup)).toThrow('it is a backup')
 })

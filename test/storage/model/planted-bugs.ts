@@ -28,12 +28,12 @@ const copied = ['copies', 'opening makes'] as const
 const usage = ['journal', 'disk usage'] as const
 const discarded = ['journal', 'a discarded commit'] as const
 const recycled = ['journal', 'a recycled segment'] as const
-const backup = ['tools', 'a backup of busy nodes'] as const
-const interrupted = ['tools', 'is interrupted'] as const
+const busy = ['tools', 'verify passes on busy nodes'] as const
+const interrupted = ['backup', 'is interrupted'] as const
 const opens = ['tools', 'verify passes exactly'] as const
-const manifest = ['tools', 'restore rejects'] as const
+const damagedBackup = ['backup', 'reject a backup'] as const
 const failures = ['failures', 'a failure is reported once'] as const
-const repair = ['tools', 'salvage accounts'] as const
+const gaps = ['tools', 'dump prints'] as const
 
 export const plantedBugs: Readonly<Record<string, Bug>> = {
   // Each of these reverts the fix of a real bug.
@@ -264,15 +264,15 @@ export const plantedBugs: Readonly<Record<string, Bug>> = {
     'this.#nextFile({ minBytes, preferredBytes, priority }, durability)',
     '((this.#summaryBytes = 0), this.#nextFile({ minBytes, preferredBytes: minBytes, priority }, durability))',
   ],
-  'backup ignores a concurrent purge': [backup, 'cli/stores/capture.ts', 'reconcile(node, earlier)', 'node'],
+  'verify ignores a concurrent purge': [busy, 'cli/stores/capture.ts', 'isOvertaken(node, earlier)', 'false'],
   'pinned segments recycled': [
-    backup,
+    busy,
     'base/files/pins.ts',
     "tryLockIfSupported(file, 'shared') !== false &&",
     '',
   ],
   'logs paired with the first state': [
-    backup,
+    busy,
     'cli/stores/nodes.ts',
     '&& other.relativePath === join(location.relativePath, role)',
     '',
@@ -280,27 +280,14 @@ export const plantedBugs: Readonly<Record<string, Bug>> = {
   'verify ignores the time of a state': [opens, 'cli/stores/nodes.ts', "plan.kind === 'restore'", 'true'],
   'verify counts a corrupt snapshot': [opens, 'cli/stores/snapshots-store.ts', 'corruptIds.add(id)', ';'],
   'verify passes a node without its state': [opens, 'cli/check-stores.ts', "check.missing = 'state'", ''],
-  'lost+found searched': [backup, 'cli/stores/walk-tree.ts', "|| entry.name === 'lost+found'", ''],
-  'mount point replaced': [
-    backup,
-    'cli/backup/staging.ts',
-    'if (existing) moveContent',
-    'if (false) moveContent',
-  ],
-  'backup checksums ignored': [manifest, 'cli/backup/manifest.ts', '!== sha256', "=== ''"],
-  'salvage stops at a bad sector': [repair, 'cli/stores/bad-sectors.ts', '!isMediaError(error)', 'true'],
+  'lost+found searched': [busy, 'cli/stores/walk-tree.ts', "|| entry.name === 'lost+found'", ''],
+  'backup checksums ignored': [damagedBackup, 'cli/cluster/backup-file.ts', '!== sha256', "=== ''"],
+  'dump stops at a bad sector': [gaps, 'cli/stores/bad-sectors.ts', '!isMediaError(error)', 'true'],
   'salvage needs a header': [
-    repair,
+    gaps,
     'storage/journal/salvage.ts',
     'if (recorded !== undefined) return recorded',
     '',
-  ],
-  'repair needs a term record': [repair, 'cli/stores/engines.ts', '[metadata.boundary, ...', '[...'],
-  'decided index not lowered': [
-    repair,
-    'cli/stores/engines.ts',
-    'meta.set(paxosKeys.decidedIdx, encodeNumber(Math.min(',
-    'void (0, encodeNumber(Math.min(',
   ],
 
   'LMDB flush commits nothing': [
@@ -461,12 +448,6 @@ export const plantedBugs: Readonly<Record<string, Bug>> = {
     'structuredClone(info)',
     'info',
   ],
-  'snapshot file shares its metadata': [
-    snapshots,
-    'storage/snapshots/snapshot-file.ts',
-    'structuredClone(this.#info)',
-    'this.#info',
-  ],
   'asynchronous directory flush skipped': [snapshots, 'base/files/flush.ts', 'await directory.flush()', ''],
   'R1: entries applied before they are durable': [
     replica,
@@ -510,26 +491,31 @@ export const plantedBugs: Readonly<Record<string, Bug>> = {
     'this.endRange()',
     '{}',
   ],
-  'backup ignores a concurrent control record': [
-    backup,
+  'verify ignores a concurrent control record': [
+    busy,
     'storage/snapshots/recovery.ts',
     '&& record.index <= state.index',
     '',
   ],
-  'control record not copied': [
-    backup,
-    'cli/stores/snapshots-store.ts',
-    '(target, file.info)',
-    '(target, { ...file.info, control: undefined })',
+  'backup not flushed': [interrupted, 'cli/cluster/backup-file.ts', 'await file.seal()', ''],
+  'name of a backup not flushed': [
+    interrupted,
+    'cli/cluster/backup-file.ts',
+    'flushDirectorySync(path.parent)',
+    '',
   ],
-  'control record not rebuilt': [repair, 'cli/stores/repair.ts', '{ ...request, controlRecord }', 'request'],
-  'revision not taken from the state': [
-    repair,
-    'cli/stores/repair.ts',
-    'term, time, revision })',
-    'term, time })',
+  'end of a restore not flushed': [
+    interrupted,
+    'cli/cluster/restore.ts',
+    'flushDirectorySync(target)\n  return',
+    'return',
   ],
-  'backup not flushed': [interrupted, 'cli/backup/staging.ts', 'flushDirectorySync(staging.parent)', ''],
+  'unfinished restore opened': [
+    interrupted,
+    'base/files/owner-lock.ts',
+    'names.includes(unfinishedRestoreName)',
+    'false',
+  ],
 }
 
 export function plantBug(name: string | undefined): Plugin {

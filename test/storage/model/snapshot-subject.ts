@@ -3,6 +3,7 @@
  * call, and every returned value after use.
  */
 import assert from 'node:assert/strict'
+import { buffer } from 'node:stream/consumers'
 import type { Subject } from '../../../conformance/src/core/subject.ts'
 import { identifyValue, valueName, valueToBytes } from '../../../conformance/src/core/values.ts'
 import { Path } from '../../../src/base/files/index.ts'
@@ -14,11 +15,9 @@ interface Snapshot {
 }
 
 type Call =
-  | ({ readonly kind: 'create' | 'abort' | 'remove' | 'readWhileRemoving' | 'readPart' } & Snapshot)
+  | ({ readonly kind: 'create' | 'abort' | 'remove' | 'readWhileRemoving' } & Snapshot)
   | { readonly kind: 'retain'; readonly count: number }
   | { readonly kind: 'latestUsable' }
-
-const secondHalf = (bytes: Uint8Array): string => Buffer.from(bytes.subarray(bytes.length >> 1)).toString()
 
 /** Overwrites the bytes and fields of `value`, recursively. */
 function overwrite(value: unknown): void {
@@ -71,7 +70,6 @@ export const snapshotSubject: Subject<readonly Snapshot[], Call> = {
       abort: 1,
       remove: 1,
       readWhileRemoving: 1,
-      readPart: 2,
       retain: 2,
       latestUsable: 1,
     })
@@ -94,8 +92,6 @@ export const snapshotSubject: Subject<readonly Snapshot[], Call> = {
         return result(snapshots.slice(0, call.count), Math.max(0, snapshots.length - call.count))
       case 'latestUsable':
         return result(snapshots, snapshots[0]?.index)
-      case 'readPart':
-        return result(snapshots, secondHalf(valueToBytes(call.value)))
       case 'abort':
         return result(snapshots)
       default:
@@ -173,10 +169,7 @@ async function perform(store: SnapshotStore, directory: Path, call: Call): Promi
       .map(consume)
       .find(({ index }) => index === call.index)?.id ?? ''
   if (call.kind === 'remove') return await store.remove(id)
-  await using file = store.openFile(id)
-  assert.deepEqual(consume(file.info), consume(file.info))
-  if (call.kind === 'readPart')
-    return lend(await file.read(half, bytes.length - half), (part) => Buffer.from(part).toString())
+  const reader = store.open(id)
   await store.remove(id)
-  return lend(await file.read(0, bytes.length), identifyValue)
+  return identifyValue(await buffer(reader))
 }

@@ -1,4 +1,4 @@
-/** Test nodes of every kind, for the backup and repair tools. Each log entry puts two new keys. */
+/** Test nodes of every kind, for `verify` and `dump`. Each log entry puts two new keys. */
 import { text } from 'node:stream/consumers'
 import fc from 'fast-check'
 import { expect } from 'vitest'
@@ -23,7 +23,7 @@ import { replicaEntry } from '../../cli/replica-entry.ts'
 export const nodeShape = fc.record({
   engine: fc.constantFrom('raft', 'paxos'),
   /**
-   * `none` uses the storage without a replica. `database` is an on-disk machine that the tools cannot copy.
+   * `none` uses the storage without a replica. `database` is an on-disk machine that the tools cannot read.
    */
   machine: fc.noBias(fc.constantFrom('keyValue', 'keyValue', 'memory', 'database', 'none')),
 })
@@ -127,7 +127,7 @@ export class TestedNode {
     const [storage, replica, index] = [this.#storage, this.#replica, this.count]
     replica?.committed(index)
     await replica?.read(index, () => undefined)
-    // Only the key-value store can be purged without a snapshot and still be backed up.
+    // Only the key-value store can be purged without a snapshot and still start.
     if (action === 'apply' && this.#machine instanceof FileStateMachine) {
       await this.#machine.checkpoint()
       return

@@ -1,8 +1,8 @@
-/** Backup, restore, verify and salvage, on generated nodes on a simulated disk. */
+/** `verify` and `dump`, on generated nodes on a simulated disk. */
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { type Source, seeded } from '../../../conformance/src/core/draw.ts'
-import { HoldfastError, openLogView } from '../../../src/api/holdfast.ts'
+import { HoldfastError } from '../../../src/api/holdfast.ts'
 import { SimulatedDisk } from '../../../src/base/disk/index.ts'
 import {
   createFileSync,
@@ -13,28 +13,17 @@ import {
   readFileSync,
   removeTree,
 } from '../../../src/base/files/index.ts'
-import { createBackup, restoreBackup, salvageStores } from '../../../src/cli/backup/copy-stores.ts'
 import { exitCodeForChecks, verifyStores } from '../../../src/cli/check-stores.ts'
-import { exitCodeForError, exitCodes } from '../../../src/cli/exit-codes.ts'
-import { assertReaching, propertyParameters } from '../../support/property-parameters.ts'
+import { readItems } from '../../../src/cli/dump.ts'
+import { exitCodes } from '../../../src/cli/exit-codes.ts'
+import { isIntegrityError } from '../../../src/cli/stores/store.ts'
+import { propertyParameters } from '../../support/property-parameters.ts'
 import { type Action, actions, type NodeShape, nodeShape, TestedNode } from './tested-node.ts'
 
 const seed = fc.noBias(fc.nat())
 const history = fc.array(fc.constantFrom('append', ...actions), { maxLength: 20, size: 'max' })
-/**
- * The final actions before corruption is injected. They determine whether the lost entries are covered by the
- * state, by a control record or not at all.
- */
-const endings: readonly (readonly Action[])[] = [[], ['apply', 'append'], ['apply', 'append', 'apply']]
 const pick = <T>(items: readonly T[], random: Source): T => items[random(items.length)] as T
-
-/** Reports a small disk, for which the tools choose small segments. */
-function at(fileSystem: FileSystem, path: string): Path {
-  return new Path(
-    path,
-    decorate(fileSystem, { statfsSync: () => ({ totalBytes: 2 ** 20, freeBytes: 2 ** 20 }) }),
-  )
-}
+const at = (fileSystem: FileSystem, path: string): Path => new Path(path, fileSystem)
 
 async function buildNode(
   disk: SimulatedDisk,
@@ -52,6 +41,19 @@ const start = async (disk: SimulatedDisk, root: string, shape: NodeShape) =>
   new TestedNode(disk, root, shape, false).start()
 const verifyErrors = async (root: Path) => (await verifyStores(root)).flatMap(({ errors }) => errors)
 
+/** Returns the content that `dump` has for each index, and its report of the gaps. */
+async function dump(root: Path) {
+  const dumped = { entries: new Map<number, string>(), report: '' }
+  for await (const item of readItems(root)) {
+    if (isIntegrityError(item)) dumped.report += `${item.message}\n`
+    else {
+      const index = Number(item['index'])
+      dumped.entries.set(index, `${dumped.entries.get(index) ?? ''} ${item['term']} ${item.data?.join()}`)
+    }
+  }
+  return dumped
+}
+
 function filesIn(directory: Path): Path[] {
   return directory
     .entries()
@@ -63,7 +65,7 @@ function racingWith(nodes: readonly TestedNode[], disk: SimulatedDisk, random: S
   const purges = random(2) === 0
   let budget = 8
   let working = Promise.resolve()
-  // A purge would hide a control record that is ahead of the copied state, so some races have none.
+  // A purge would hide a control record that is ahead of the captured state, so some races have none.
   const round = (): readonly Action[] =>
     purges ? ['append', pick(actions, random), 'apply', 'purge'] : ['append', 'append', 'append', 'apply']
   const work = async (): Promise<void> => {
@@ -192,17 +194,12 @@ test('verify passes exactly when the node opens, unless it finds corrupt data th
   )
 })
 
-test('a backup of busy nodes restores everything that was committed before it began', async () => {
+test('verify passes on busy nodes', async () => {
   const groups = fc.array(fc.tuple(nodeShape, history), { minLength: 1, maxLength: 2 })
   const property = fc.asyncProperty(seed, groups, fc.boolean(), async (seed, groups, hasVolumes) => {
-    let disk = new SimulatedDisk({ seed })
-    const mountVolumes = (): void => {
-      disk.onCall = ({ path }) =>
-        path.endsWith('lost+found') ? { kind: 'error', code: 'EACCES' } : undefined
-    }
-    for (const root of hasVolumes ? ['/node', '/backup', '/new'] : [])
-      makeDirectoryDurable(at(disk, `${root}/lost+found`))
-    mountVolumes()
+    const disk = new SimulatedDisk({ seed })
+    if (hasVolumes) makeDirectoryDurable(at(disk, '/node/lost+found'))
+    disk.onCall = ({ path }) => (path.endsWith('lost+found') ? { kind: 'error', code: 'EACCES' } : undefined)
     const nodes: TestedNode[] = []
     // Random steps rarely purge behind a control record without also taking a snapshot.
     const prelude = pick<readonly Action[]>(
@@ -211,17 +208,8 @@ test('a backup of busy nodes restores everything that was committed before it be
     )
     for (const [group, [shape, steps]] of groups.entries())
       nodes.push(await buildNode(disk, `/node/${group}`, shape, [...prelude, ...steps]))
-    const committed = nodes.map(({ count }) => count)
-    await createBackup(at(racingWith(nodes, disk, seeded(seed)), '/node'), at(disk, '/backup'))
-    const afterBackup = disk.crash()
-    expect(await verifyErrors(at(racingWith(nodes, disk, seeded(~seed)), '/node'))).toEqual([])
-    disk = afterBackup
-    mountVolumes()
-    await restoreBackup(at(disk, '/backup'), at(disk, '/new'))
-    for (const [group, [shape]] of groups.entries())
-      expect(await start(disk.crash(), `/new/${group}`, shape)).toBeGreaterThanOrEqual(
-        committed[group] as number,
-      )
+    const checks = await verifyStores(at(racingWith(nodes, disk, seeded(seed)), '/node'))
+    expect(checks.flatMap(({ errors, missing }) => missing ?? errors.map(String))).toEqual([])
   })
   await fc.assert(
     property,
@@ -232,75 +220,7 @@ test('a backup of busy nodes restores everything that was committed before it be
   )
 })
 
-test('a backup or restore that is interrupted is either complete or unusable', async () => {
-  let completed = 0
-  const property = fc.asyncProperty(
-    seed,
-    nodeShape,
-    history,
-    fc.boolean(),
-    async (seed, shape, steps, targetsExist) => {
-      const disk = new SimulatedDisk({ seed })
-      const random = seeded(seed)
-      const { count } = await buildNode(disk, '/node', shape, steps)
-      for (const target of targetsExist ? ['/backup', '/new'] : []) makeDirectoryDurable(at(disk, target))
-      await disk.idle()
-      const crashes: SimulatedDisk[] = []
-      disk.onCall = ({ syscall }) => {
-        if (random(syscall === 'rename' ? 4 : 200) === 0) crashes.push(disk.crash())
-        return random(2000) === 0 ? { kind: 'error', code: 'EIO' } : undefined
-      }
-      const restore = (on: SimulatedDisk, to: string) => restoreBackup(at(on, '/backup'), at(on, to))
-      const succeeds = (work: Promise<unknown>) =>
-        work.then(
-          () => true,
-          (error) => void expect(exitCodeForError(error), error.stack).not.toBe(exitCodes.internalError),
-        )
-      if (
-        (await succeeds(createBackup(at(disk, '/node'), at(disk, '/backup')))) &&
-        (await succeeds(restore(disk, '/new')))
-      ) {
-        expect(await start(disk.crash(), '/new', shape)).toBe(count)
-        completed += 1
-      }
-      for (const crashed of crashes) {
-        if (await succeeds(restore(crashed, '/other')))
-          expect(await start(crashed, '/other', shape)).toBe(count)
-        await succeeds(start(crashed, '/new', shape).then((found) => expect(found).toBe(count)))
-      }
-    },
-  )
-  await assertReaching(property, propertyParameters(10), () => (completed > 0 ? [] : ['a completed restore']))
-})
-
-test('restore rejects a backup with any missing, truncated or altered file', async () => {
-  const property = fc.asyncProperty(seed, nodeShape, history, async (seed, shape, steps) => {
-    const original = new SimulatedDisk({ seed })
-    const random = seeded(seed)
-    await buildNode(original, '/node', shape, steps)
-    await createBackup(at(original, '/node'), at(original, '/backup'))
-    expect(await verifyErrors(at(original, '/backup'))).toEqual([])
-    for (const corruption of ['remove', 'truncate', 'flip']) {
-      const disk = original.kill()
-      const path = pick(
-        filesIn(at(disk, '/backup')).filter((file) => file.stat()?.size),
-        random,
-      )
-      const offset = random(path.stat()?.size ?? 0)
-      if (corruption === 'remove') path.unlink()
-      else if (corruption === 'flip') disk.flipBit(path.absolute, offset)
-      else path.withFile('write', (file) => file.truncateSync(offset))
-      await expect(restoreBackup(at(disk, '/backup'), at(disk, '/new'))).rejects.toMatchObject({
-        reason: 'corrupt',
-      })
-      expect(await verifyErrors(at(disk, '/backup'))).not.toEqual([])
-      expect(at(disk, '/').names().sort()).toEqual(['backup', 'node'])
-    }
-  })
-  await fc.assert(property, propertyParameters(10))
-})
-
-test('salvage accounts for every entry of a corrupt log, and restore yields a node that starts', async () => {
+test('dump prints every entry of a corrupt log, or names its gap', async () => {
   const corruptions = fc.constantFrom(
     'record',
     'record',
@@ -322,12 +242,14 @@ test('salvage accounts for every entry of a corrupt log, and restore yields a no
       const node = await buildNode(disk, '/node', shape, [
         ...steps.filter((step) => step !== 'largeValue'),
         ...(corruption === 'header' ? [] : (['append', 'append', 'overwrite', 'append'] as const)),
-        ...(corruption === 'firstEntry' ? (['snapshot', 'purge', 'append'] as const) : pick(endings, random)),
+        ...(corruption === 'firstEntry' ? (['snapshot', 'purge', 'append'] as const) : []),
       ])
       const entries = [...node.log.entries()]
       await node.close()
       await disk.idle()
       const directory = at(disk, '/node')
+      const intact = await dump(directory)
+      expect([...intact.entries.keys()]).toEqual(entries.map(({ index }) => index))
       const segments = directory
         .names()
         .filter((name) => name.startsWith('segment-'))
@@ -353,32 +275,23 @@ test('salvage accounts for every entry of a corrupt log, and restore yields a no
             ? { kind: 'error', code: 'EIO' }
             : undefined
 
-      const { lost } = await salvageStores(at(disk, '/node'), at(disk, '/salvaged'))
-      const isCorrupt = (await verifyErrors(at(disk, '/node'))).length > 0
-      expect(lost.length > 0).toBe(isCorrupt)
-      const report = lost.join('\n')
+      const { entries: printed, report } = await dump(directory)
+      expect(report !== '').toBe((await verifyErrors(directory)).length > 0)
       const ranges = [...report.matchAll(/entr(?:y|ies) (\d+)(?: to (\d+))? (?:is|are) lost/g)].map(
         ([, from, to = from]) => [Number(from), Number(to)] as const,
       )
-      using copy = openLogView('/salvaged', { fileSystem: disk })
       const uncertainFrom = Number(/from entry (\d+) on/.exec(report)?.[1] ?? Number.POSITIVE_INFINITY)
-      for (const { index, value } of entries) {
-        const found = copy.get(index)
+      for (const [index, parts] of intact.entries) {
+        const found = printed.get(index)
         if (ranges.some(([from, to]) => from <= index && index <= to)) expect(found).toBeUndefined()
         // The lost commit may have replaced the one uncommitted entry before it.
-        else if (index < uncertainFrom - 1 || corruption === 'header')
-          expect(found && Buffer.compare(found, value), report).toBe(0)
+        else if (index < uncertainFrom - 1 || corruption === 'header') expect(found, report).toBe(parts)
       }
-
-      await restoreBackup(at(disk, '/salvaged'), at(disk, '/new'))
-      await start(disk.crash(), '/new', shape)
     },
   )
   await fc.assert(
     property,
     propertyParameters(10, [
-      // Finds 'repair needs a term record'.
-      [0, { engine: 'raft', machine: 'none' }, [], 'firstEntry'],
       // Finds 'salvage needs a header'.
       [1364716040, { engine: 'raft', machine: 'keyValue' }, [], 'header'],
     ]),

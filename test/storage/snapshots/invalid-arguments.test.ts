@@ -11,11 +11,6 @@ const meta = { index: 1, term: 1 }
 const invalid = (value: unknown) => value as never
 const open = (options: unknown) => () => SnapshotStore.view('/snapshots', invalid(options))
 
-async function read(store: SnapshotStore, id: string, ...range: [number, number, Uint8Array?]) {
-  await using file = store.openFile(id)
-  return await file.read(...range)
-}
-
 test.each<[string, Call]>([
   ['options', open(null)],
   ['filesystem', open({ filesystem: new SimulatedDisk() })],
@@ -36,12 +31,8 @@ test.each<[string, Call]>([
   ['abort', (store, id) => store.verify(id, invalid({ abort: true }))],
   ['abort', () => new MemorySnapshotStore().latestUsable(invalid({ abort: true }))],
   ['id', (store) => store.open(invalid(undefined))],
-  ['id', (store) => store.openFile(invalid(5))],
   ['id', (store) => store.remove(invalid(store.list()[0]))],
   ['id', (store) => store.isKnownCorrupt(invalid(store.list()[0]))],
-  ['position', (store, id) => read(store, id, -1, 1)],
-  ['bytes', (store, id) => read(store, id, 2, 2)],
-  ['buffer', (store, id) => read(store, id, 0, 3, new Uint8Array(2))],
 ])('rejects an invalid %s, and changes nothing (%#)', async (argument, call) => {
   using store = new MemorySnapshotStore()
   const info = await writeSnapshot(store, {}, 'abc')
@@ -60,7 +51,6 @@ test('accepts the metadata of a published snapshot', async () => {
 test.each<[string, Call]>([
   ['list', (store) => store.list()],
   ['open', (store, id) => buffer(store.open(id))],
-  ['openFile', (store, id) => read(store, id, 0, 3)],
   ['latestUsable', (store) => store.latestUsable()],
 ])('%s() throws ReadFailedError whichever system call is denied', async (_, call) => {
   const disk = new SimulatedDisk()

@@ -12,7 +12,7 @@ import {
 } from '../../journal/index.ts'
 import { afterAppend, type Cursor, nextIndex } from '../cursor.ts'
 import { StoredLog } from '../stored-log.ts'
-import { decodeChange, isFile, type MetaValue } from './change.ts'
+import { decodeChange } from './change.ts'
 import { ContentBackend } from './content-backend.ts'
 import { type EntryRange, lostSequence } from './entry-index.ts'
 import type { ReadSegment } from './entry-reader.ts'
@@ -21,28 +21,11 @@ import { emptyLogSummary, encodeLogSummary, LogContent } from './log-content.ts'
 import type { LogView } from './log-view.ts'
 import { ValueFiles } from './value-files.ts'
 
-/** The log's state just before the first lost commit that follows the last intact segment summary. */
-interface LastCertainState {
-  /** The index at which the log may be discontinuous, because the lost commit may have replaced entries. */
-  readonly nextIndex: number
-  readonly meta: ReadonlyMap<string, Uint8Array>
-}
-
 export interface CorruptLog {
   /** A view with the original bounds, as far as known. Reading a lost entry throws `CorruptionError`. */
   readonly view: LogView
   /** The regions that held commits with unknown effects. */
   readonly lostCommits: readonly CorruptionError[]
-  readonly lastCertain: LastCertainState | undefined
-}
-
-/** The part of a log to keep, and the metadata changes that go with it. */
-export interface LogCut {
-  readonly from: number
-  readonly to: number
-  readonly compactedIndex: number
-  /** `undefined` deletes a key. */
-  readonly meta: ReadonlyMap<string, Uint8Array | undefined>
 }
 
 /**
@@ -54,7 +37,7 @@ export interface LogCut {
  */
 export function openCorruptLog(directory: Path): CorruptLog {
   const log = directory.absolute
-  const { content, segments, lostCommits, lastCertain } = replaySalvaged(directory)
+  const { content, segments, lostCommits } = replaySalvaged(directory)
   const total = (field: keyof SealedSegment): number =>
     [...segments.values()].reduce((sum, segment) => sum + segment[field], 0)
   const sizes = () => ({ fileBytes: total('fileBytes'), usedBytes: total('end') })
@@ -62,7 +45,6 @@ export function openCorruptLog(directory: Path): CorruptLog {
   return {
     view: new StoredLog(new ContentBackend({ name: log, directory, content, values, sizes })),
     lostCommits,
-    lastCertain,
   }
 }
 
@@ -75,11 +57,8 @@ function replaySalvaged(directory: Path) {
   let content = new LogContent(log, readSegment, emptyLogSummary)
   let isEndLost = true
   let lostCommits: CorruptionError[] = []
-  let lastCertain: LastCertainState | undefined
-  const currentState = (): LastCertainState => ({
-    nextIndex: nextIndex(content.cursor),
-    meta: inlineValues(content.meta),
-  })
+  // The index at which the log may be discontinuous, because a lost commit may have replaced entries.
+  let uncertainFrom: number | undefined
   for (const found of salvageJournal(directory, { log, kind: 'log' })) {
     const { sequence, end, fileBytes, segmentSummary, commits, gaps } = found
     journalId = found.journalId
@@ -88,7 +67,7 @@ function replaySalvaged(directory: Path) {
     if (segmentSummary !== undefined) {
       content = new LogContent(log, readSegment, segmentSummary.body)
       lostCommits = []
-      lastCertain = undefined
+      uncertainFrom = undefined
     }
     for (const { from, to } of gaps) {
       const problem = `has lost the commits in bytes ${from} to ${to - 1}, with any votes, metadata and truncations in them`
@@ -97,21 +76,20 @@ function replaySalvaged(directory: Path) {
     let previousEnd = 0
     for (const commit of commits) {
       const { offset } = commit.records[0] as JournalRecord
-      if (offset > (gaps[0]?.from ?? end)) lastCertain ??= currentState()
+      if (offset > (gaps[0]?.from ?? end)) uncertainFrom ??= nextIndex(content.cursor)
       // A gap may hold intact records of a damaged commit, which no range may include.
       if (offset > previousEnd) content.entries.endRange()
       previousEnd = commit.last.end
       const truncatedFrom = replay(content, sequence, commit)
-      if (lastCertain && truncatedFrom < lastCertain.nextIndex)
-        lastCertain = { ...lastCertain, nextIndex: truncatedFrom }
+      if (uncertainFrom !== undefined) uncertainFrom = Math.min(uncertainFrom, truncatedFrom)
     }
-    if (gaps.length > 0) lastCertain ??= currentState()
+    if (gaps.length > 0) uncertainFrom ??= nextIndex(content.cursor)
   }
-  if (lastCertain !== undefined)
+  if (uncertainFrom !== undefined)
     lostCommits.push(
       new CorruptionError(
         { log },
-        `from entry ${lastCertain.nextIndex} on the log may be discontinuous, and earlier uncommitted entries may be stale`,
+        `from entry ${uncertainFrom} on the log may be discontinuous, and earlier uncommitted entries may be stale`,
       ),
     )
   if (isEndLost)
@@ -126,7 +104,7 @@ function replaySalvaged(directory: Path) {
     sequence: segments.has(range.sequence) ? range.sequence : lostSequence,
   }))
   const body = encodeLogSummary(content.cursor, content.meta, withLostRanges(ranges, content.cursor))
-  return { content: new LogContent(log, readSegment, body), segments, lostCommits, lastCertain }
+  return { content: new LogContent(log, readSegment, body), segments, lostCommits }
 }
 
 /**
@@ -171,8 +149,4 @@ function withLostRanges(ranges: readonly EntryRange[], { denseFrom, end }: Curso
   }
   fillUpTo(end)
   return all
-}
-
-function inlineValues(meta: ReadonlyMap<string, MetaValue>): Map<string, Uint8Array> {
-  return new Map([...meta].flatMap(([key, value]) => (isFile(value) ? [] : [[key, value] as const])))
 }

@@ -11,23 +11,17 @@
  * range, and none that already has the value being written.
  */
 import assert from 'node:assert/strict'
-import { MessageChannel, type MessagePort } from 'node:worker_threads'
-import { cannotHoldError, type FailpointRegistry } from '../../../failpoints/index.ts'
-import {
-  bestEffort,
-  type Clock,
-  flushDirectorySync,
-  type OwnerLock,
-  type Path,
-  writeFullySync,
-} from '../../base/files/index.ts'
-import { type Durability, hitSite, holdAtSite, InvalidArgumentError, nextTurn } from '../../base/index.ts'
-import { claimPreallocatedFiles } from './copied-store.ts'
+import type { FailpointRegistry } from '../../../failpoints/index.ts'
+import { bestEffort, type Clock, type OwnerLock, type Path, writeFullySync } from '../../base/files/index.ts'
+import { type Durability, hitSite, nextTurn } from '../../base/index.ts'
+import { CommitGroup } from './commit-group.ts'
 import { DurableEndRecorder } from './durable-end.ts'
 import { encodeSegmentSummary, type FoundJournal, type SealedSegment } from './find-journal.ts'
+import { IdleTimer } from './idle-timer.ts'
+import { JournalFailpoints, type JournalSites } from './journal-failpoints.ts'
+import { freeBuffer, freeImage, type OpenSegment, writableImage } from './open-segment.ts'
 import { readSegmentRange } from './read-segment.ts'
 import {
-  eraseRecords,
   type RecordRole,
   recordBytes,
   recordHeaderBytes,
@@ -47,68 +41,8 @@ import {
   segmentName,
   segmentSeed,
 } from './segment-header.ts'
-import {
-  defaultSegmentBytes,
-  maxCommitBytes,
-  maxReserveBytes,
-  segmentBytesForCommits,
-} from './segment-size.ts'
-
-let closedPort: MessagePort | undefined
-
-/**
- * Returns the memory of `buffer` to the system, and leaves every view of it empty. Dropping the references
- * would not do, because an idle process may never collect its garbage.
- *
- * @param buffer A buffer with memory of its own, as from `Buffer.allocUnsafeSlow`.
- */
-function freeBuffer(buffer: Buffer | undefined): void {
-  if (buffer === undefined || buffer.length === 0) return
-  // `ArrayBuffer#transfer` needs Node 21. A closed port takes over what is sent to it, and discards it.
-  if (closedPort === undefined) {
-    closedPort = new MessageChannel().port1
-    closedPort.close()
-  }
-  closedPort.postMessage(undefined, [buffer.buffer as ArrayBuffer])
-}
-
-/** The commits that share one flush (group commit). */
-class Batch {
-  /** Callbacks to run once the batch is durable. */
-  readonly onDurable: (() => void)[] = []
-  /** See `Journal.trackIndex`. */
-  lowestPendingIndex: number = Number.POSITIVE_INFINITY
-  /** The time of the first call to {@link wait}, until the batch is durable. */
-  awaitedSinceMs: number | undefined
-  #written: Promise<void> | undefined
-  #resolve: (() => void) | undefined
-  #reject: ((cause: unknown) => void) | undefined
-
-  /** Creates the promise lazily, so that a failure without waiters is not an unhandled rejection. */
-  wait(nowMs: number): Promise<void> {
-    this.awaitedSinceMs ??= nowMs
-    this.#written ??= new Promise((resolve, reject) => {
-      this.#resolve = resolve
-      this.#reject = reject
-    })
-    return this.#written
-  }
-
-  /** Idempotent. */
-  succeed(): void {
-    this.awaitedSinceMs = undefined
-    this.lowestPendingIndex = Number.POSITIVE_INFINITY
-    this.#resolve?.()
-    if (this.onDurable.length > 0) for (const callback of this.onDurable.splice(0)) callback()
-  }
-
-  fail(cause: unknown): void {
-    this.#reject?.(cause)
-  }
-}
-
-/** The names of the failpoints, which differ for each kind of store. */
-type JournalSites = Readonly<Record<'write' | 'flush' | 'nextSegment' | 'removeSegment', string>>
+import { checkCommitSize, defaultSegmentBytes, segmentBytesForCommits } from './segment-size.ts'
+import { stabilizeTail } from './stabilize-tail.ts'
 
 interface JournalOptions {
   readonly directory: Path
@@ -154,20 +88,6 @@ interface SpaceRequest {
   readonly durability?: Durability
 }
 
-/** The tail, or an earlier segment that is not sealed yet. */
-interface OpenSegment {
-  readonly sequence: number
-  /** Absent until the file has been allocated. */
-  file: SegmentFile | undefined
-  readonly fileBytes: number
-  /** In-memory copy of the file, valid in `[imageFrom, end)`. Empty while the journal is idle. */
-  image: SegmentBytes
-  imageFrom: number
-  end: number
-  durableEnd: number
-  isObsolete?: true
-}
-
 /**
  * Interval between checks that the segment file still exists. Checking on every commit costs 10%, because an
  * fstat makes Linux persist the timestamps with the next write.
@@ -180,14 +100,11 @@ const trailerBytes = 2 * recordHeaderBytes
 /** The limit on spare segments, unless the journal has more live ones. */
 const minSpareLimit = 32
 
-/** A journal frees its buffers after one such interval without a commit. */
-const idleCheckMs = 2000
-/** Spare segments cost more to replace than buffers, so they outlast this many intervals. */
-const idleChecksForSpares = 15
-
 export class Journal {
+  readonly failpoints: JournalFailpoints
   readonly #options: JournalOptions
   readonly #clock: Clock
+  readonly #idleTimer: IdleTimer
   readonly #journalId: Buffer
   readonly #allocator: SegmentAllocator
   readonly #durableEnd: DurableEndRecorder
@@ -204,17 +121,11 @@ export class Journal {
   /** Reused for the next image, because allocating megabytes triggers garbage collection pauses. */
   #spareBuffer: Buffer | undefined
   readonly #prerequisites: Prerequisite[] = []
-  #waiting = new Batch()
-  #inFlight: Batch | undefined
-  /** Whether a failpoint holds the batch in flight, which then has no I/O in progress. */
-  #isHeld = false
-  readonly #closing = new AbortController()
+  #waiting = new CommitGroup()
+  #inFlight: CommitGroup | undefined
   #lastWriteMs = Number.POSITIVE_INFINITY
   #isScheduled = false
   #linksCheckedAtMs = Number.NEGATIVE_INFINITY
-  /** The number of idle checks since the last record was added. */
-  #idleChecks = 0
-  #cancelIdleCheck: (() => void) | undefined
   #hasCloseMarker: boolean
   #isInCommit = false
   #isEnded = false
@@ -237,6 +148,8 @@ export class Journal {
     stabilizeTail(directory, found)
     this.#options = options
     this.#clock = directory.fileSystem.clock
+    this.failpoints = new JournalFailpoints(options.failpoints, options.sites)
+    this.#idleTimer = new IdleTimer(this.#clock, () => this.#shrinkIfIdle())
     this.#journalId = journalId
     this.#summaryBytes = found.segmentSummary.end
     this.#hasCloseMarker = found.durableBefore + recordHeaderBytes === end
@@ -274,7 +187,7 @@ export class Journal {
     }
     this.#durableEnd = new DurableEndRecorder(lock, this.#clock)
     this.#durableEnd.advance(sequence, end)
-    this.#scheduleIdleCheck()
+    this.#idleTimer.schedule()
     this.#cleanUp()
   }
 
@@ -312,7 +225,7 @@ export class Journal {
    * @throws A system error. The journal is unchanged, unless {@link failure} is set.
    */
   reserveSpace({ bytes, priority, reserveBytes = 0, durability = 'blocking' }: SpaceRequest): void {
-    this.#checkSize(bytes, reserveBytes)
+    checkCommitSize(this.#options.log, bytes, reserveBytes)
     const { reserve } = this.#allocator
     if (!reserve.admits(priority) || reserve.fileBytes < reserveBytes)
       this.#growReserve(reserveBytes, durability)
@@ -362,25 +275,8 @@ export class Journal {
     this.#tail.end = sealRecord(image, { offset, bodyBytes, durableBefore: durableEnd, role, startsCommit })
     this.#isInCommit = role === 'part'
     this.#hasCloseMarker = false
-    this.#idleChecks = 0
-    this.#scheduleIdleCheck()
+    this.#idleTimer.reset()
     return offset
-  }
-
-  /**
-   * Call it before a commit that ends in {@link flushSync}, where the same error would poison the journal.
-   * @throws {FailpointUsageError} If a failpoint could pause that flush.
-   */
-  assertCanBlock(): void {
-    const { failpoints, sites } = this.#options
-    if (failpoints === undefined || failpoints.armedCount === 0 || this.#closing.signal.aborted) return
-    for (const site of [sites.write, sites.flush])
-      if (failpoints.mayPerform(site, 'pause')) throw cannotHoldError(site, 'call')
-  }
-
-  /** Releases a write that a failpoint holds, and lets no later one be held. */
-  releaseHolds(): void {
-    this.#closing.abort()
   }
 
   /** Makes all records durable. It cannot wait for a write in flight, so it writes those same bytes again. */
@@ -389,11 +285,11 @@ export class Journal {
     try {
       this.#checkLinks()
       this.allocatePendingSync()
-      this.#hitBlocking(this.#options.sites.write)
+      this.failpoints.hitSync('write')
       for (const segment of this.#open) {
         const { image, durableEnd, end } = segment
         if (durableEnd < end) this.#fileOf(segment).writeSync(image.bytes, durableEnd, end)
-        if (segment === this.#tail) this.#hitBlocking(this.#options.sites.flush)
+        if (segment === this.#tail) this.failpoints.hitSync('flush')
         this.#markDurable(segment, end)
       }
     } catch (cause) {
@@ -411,12 +307,12 @@ export class Journal {
     const written = this.#waiting.wait(this.#clock.now())
     if (this.#inFlight !== undefined) return written
     // Collect the commits of this tick, unless that takes longer than a write.
-    if (this.longestWaitMs > this.#lastWriteMs) void this.#writeBatches()
+    if (this.longestWaitMs > this.#lastWriteMs) void this.#writeGroups()
     else if (!this.#isScheduled) {
       this.#isScheduled = true
       void nextTurn().then(() => {
         this.#isScheduled = false
-        void this.#writeBatches()
+        void this.#writeGroups()
       })
     }
     return written
@@ -482,7 +378,7 @@ export class Journal {
 
   /** Flushes, then appends an empty record that proves to recovery that all earlier ones were durable. */
   close(): void {
-    this.releaseHolds()
+    this.failpoints.releaseHolds()
     try {
       if (!this.isDurable) this.flushSync()
       if (!this.#hasCloseMarker) {
@@ -499,8 +395,9 @@ export class Journal {
 
   /** Closes the files as SIGKILL would. */
   simulateCrash(): void {
-    this.releaseHolds()
-    if (this.#isHeld) this.fail(new Error('the journal was closed while a failpoint held its write'))
+    this.failpoints.releaseHolds()
+    if (this.failpoints.isHolding)
+      this.fail(new Error('the journal was closed while a failpoint held its write'))
     // A write in flight cannot be cancelled. Complete it, so that it cannot overwrite the next owner's
     // records.
     else if (this.#inFlight !== undefined && !this.#isEnded)
@@ -525,21 +422,6 @@ export class Journal {
 
   get #isWritable(): boolean {
     return !this.#isEnded && this.#failure === undefined
-  }
-
-  #checkSize(bytes: number, reserveBytes: number): void {
-    const { log } = this.#options
-    if (bytes > maxCommitBytes)
-      throw new InvalidArgumentError(
-        'ops',
-        `Cannot write ${bytes} bytes to "${log}" in one commit: expected at most ${maxCommitBytes}. Split the commit`,
-      )
-    if (reserveBytes > maxReserveBytes)
-      throw new InvalidArgumentError(
-        'ops',
-        `Cannot write to "${log}": its metadata and list of segments would exceed ${maxReserveBytes / 2} bytes. ` +
-          'Delete metadata keys, or trim the log',
-      )
   }
 
   #growReserve(minBytes: number, durability: Durability): void {
@@ -581,7 +463,7 @@ export class Journal {
     hitSite(this.#options.failpoints, this.#options.sites.nextSegment)
     // Without a reserve file, recovery learns the reserve's size from the tail's header.
     if (this.#allocator.reserve.isAlmostEmpty && this.#tail.durableEnd === 0) {
-      this.assertCanBlock()
+      this.failpoints.assertCanBlock()
       this.flushSync()
     }
     const previous = { end: this.#tail.end, fileBytes: this.#tail.fileBytes }
@@ -613,24 +495,24 @@ export class Journal {
     if (file !== undefined) this.#allocator.prepare()
   }
 
-  async #writeBatches(): Promise<void> {
+  async #writeGroups(): Promise<void> {
     if (this.#inFlight !== undefined || this.#isEnded) return
     while (this.#waiting.awaitedSinceMs !== undefined && !this.isDurable && this.#isWritable) {
-      const batch = this.#takeWaiting()
+      const group = this.#takeWaiting()
       const ranges = this.#open.map((segment) => ({ segment, to: segment.end }))
       const last = this.#tail
-      this.#inFlight = batch
+      this.#inFlight = group
       const startedAtMs = this.#clock.now()
       try {
         this.#checkLinks()
         if (this.#prerequisites.length > 0) await this.#runPrerequisites()
-        const writeHold = this.#holdAt(this.#options.sites.write)
+        const writeHold = this.#isWritable ? this.failpoints.hit('write') : undefined
         if (writeHold !== undefined) await writeHold
         for (const { segment, to } of ranges) {
           if (segment.file === undefined && this.#isWritable) await this.#allocate(segment)
           if (segment.durableEnd < to && this.#isWritable)
             await this.#fileOf(segment).write(segment.image.bytes, segment.durableEnd, to)
-          const flushHold = segment === last ? this.#holdAt(this.#options.sites.flush) : undefined
+          const flushHold = segment === last && this.#isWritable ? this.failpoints.hit('flush') : undefined
           if (flushHold !== undefined) await flushHold
           if (!this.#isWritable) break
           this.#markDurable(segment, to)
@@ -640,28 +522,11 @@ export class Journal {
       }
       this.#inFlight = undefined
       this.#lastWriteMs = this.#clock.now() - startedAtMs
-      if (this.#isWritable) this.#acknowledge(batch)
+      if (this.#isWritable) this.#acknowledge(group)
     }
     if (this.#isEnded) this.#closeFiles()
     // If no records were added during the last write, that write also satisfies the waiting flushes.
     else if (this.isDurable && this.#isWritable) this.#acknowledge(this.#takeWaiting())
-  }
-
-  #hitBlocking(site: string): void {
-    const { signal } = this.#closing
-    // While closing, an injected error still counts, but the aborted signal skips a hold.
-    if (signal.aborted) void holdAtSite(this.#options.failpoints, site, signal)
-    else hitSite(this.#options.failpoints, site)
-  }
-
-  #holdAt(site: string): Promise<void> | undefined {
-    if (!this.#isWritable) return undefined
-    const hold = holdAtSite(this.#options.failpoints, site, this.#closing.signal)
-    if (hold === undefined) return undefined
-    this.#isHeld = true
-    return hold.then(() => {
-      this.#isHeld = false
-    })
   }
 
   /** Each stays in the list until it is complete, so that {@link allocatePendingSync} can take it over. */
@@ -696,15 +561,15 @@ export class Journal {
     this.#options.lock.assertHeld()
   }
 
-  #takeWaiting(): Batch {
-    const batch = this.#waiting
-    this.#waiting = new Batch()
-    return batch
+  #takeWaiting(): CommitGroup {
+    const group = this.#waiting
+    this.#waiting = new CommitGroup()
+    return group
   }
 
-  #acknowledge(batch: Batch): void {
+  #acknowledge(group: CommitGroup): void {
     assert(this.#failure === undefined, 'nothing is acknowledged after a failed flush')
-    batch.succeed()
+    group.succeed()
     this.#cleanUp()
   }
 
@@ -712,11 +577,11 @@ export class Journal {
   #cleanUp(): void {
     if (this.#inFlight !== undefined || !this.#isWritable) return
     while ((this.#open[1]?.durableEnd ?? 0) > 0) this.#seal(this.#open.shift() as OpenSegment)
-    const maxSpares = this.#idleChecks > idleChecksForSpares ? 0 : Math.max(minSpareLimit, this.#sealed.size)
+    const maxSpares = this.#idleTimer.isLongIdle ? 0 : Math.max(minSpareLimit, this.#sealed.size)
     // One deletion per tick, so that a large purge does not block the event loop.
     if (this.#allocator.collect(maxSpares)) void nextTurn().then(() => this.#cleanUp())
     else this.#allocator.prepare()
-    if (this.#allocator.hasSpares) this.#scheduleIdleCheck()
+    if (this.#allocator.hasSpares) this.#idleTimer.schedule()
   }
 
   /** Hands an obsolete segment to the allocator, or leaves that to {@link #seal} if its file is still open. */
@@ -727,33 +592,22 @@ export class Journal {
     else open.isObsolete = true
   }
 
-  #scheduleIdleCheck(): void {
-    this.#cancelIdleCheck ??= this.#clock.setTimer(idleCheckMs, () => this.#checkIdleness())
-  }
-
   /** Gives back the memory and the disk space that only a busy journal needs. */
-  #checkIdleness(): void {
-    this.#cancelIdleCheck = undefined
+  #shrinkIfIdle(): void {
     if (!this.#isWritable) return
-    this.#idleChecks += 1
-    // The first check after a commit ends the interval in which it was made.
-    const isIdle = this.#idleChecks > 1 && this.isDurable && this.#open.length === 1 && !this.#inFlight
-    if (isIdle) this.#freeBuffers()
-    if (this.#idleChecks > idleChecksForSpares || !this.#allocator.canAffordSpares()) {
+    const isIdle = this.#idleTimer.isIdle && this.isDurable && this.#open.length === 1 && !this.#inFlight
+    if (isIdle) {
+      this.#options.onIdle?.()
+      freeImage(this.#tail)
+      freeBuffer(this.#spareBuffer)
+      this.#spareBuffer = undefined
+    }
+    // Spare segments cost more to replace than buffers, so they are kept longer.
+    if (this.#idleTimer.isLongIdle || !this.#allocator.canAffordSpares()) {
       this.#allocator.giveUpSpares()
       this.#cleanUp()
     }
-    if (!isIdle || this.#allocator.hasSpares) this.#scheduleIdleCheck()
-  }
-
-  #freeBuffers(): void {
-    const tail = this.#tail
-    this.#options.onIdle?.()
-    freeBuffer(tail.image.bytes)
-    freeBuffer(this.#spareBuffer)
-    tail.image = wrapSegment(Buffer.alloc(0), tail.image.seed)
-    tail.imageFrom = tail.end
-    this.#spareBuffer = undefined
+    if (!isIdle || this.#allocator.hasSpares) this.#idleTimer.schedule()
   }
 
   /**
@@ -787,9 +641,9 @@ export class Journal {
     this.#isEnded = true
     this.#allocator.close()
     this.#durableEnd.stop()
-    this.#cancelIdleCheck?.()
+    this.#idleTimer.stop()
     this.#takeWaiting().fail(new Error('the journal was closed without a flush'))
-    if (this.#inFlight === undefined || this.#isHeld) this.#closeFiles()
+    if (this.#inFlight === undefined || this.failpoints.isHolding) this.#closeFiles()
     // After a failure the write in flight may change the file, so the lock is kept until it completes.
     else if (this.#failure === undefined) {
       for (const { file } of this.#open) file?.pin()
@@ -803,35 +657,4 @@ export class Journal {
     for (const { file } of this.#open) file?.close()
     this.#options.lock.release()
   }
-}
-
-/** Allocates the image again after an idle period. The part before `imageFrom` is never touched. */
-function writableImage(segment: OpenSegment): SegmentBytes {
-  const { image, fileBytes } = segment
-  if (image.bytes.length === 0) segment.image = wrapSegment(Buffer.allocUnsafeSlow(fileBytes), image.seed)
-  return segment.image
-}
-
-/**
- * Makes the recovered journal durable and erases torn records. Otherwise, a later commit could end exactly
- * where a discarded record starts, and the next recovery would accept that record.
- *
- * Recovery reads through the page cache. After a failed flush that cache holds clean pages that are not on
- * disk, so the last commit must be written again: an fsync would not be enough.
- */
-function stabilizeTail(directory: Path, found: FoundJournal): void {
-  const { journalId, sequence, segment, durableBefore, end, tornEnd, nextTornEnd } = found
-  const rewrite = (number: number, { bytes }: SegmentBytes, from: number, to: number): void =>
-    directory
-      .join(segmentName(number))
-      .withFile('write-durable', (file) => writeFullySync(file, bytes.subarray(from, to), from))
-  flushDirectorySync(directory)
-  if (tornEnd > end) eraseRecords(segment, end, tornEnd)
-  rewrite(sequence, segment, durableBefore, tornEnd)
-  if (nextTornEnd > 0) {
-    const next = wrapSegment(Buffer.alloc(nextTornEnd), segmentSeed({ journalId, sequence: sequence + 1 }))
-    eraseRecords(next, 0, nextTornEnd)
-    rewrite(sequence + 1, next, 0, nextTornEnd)
-  }
-  claimPreallocatedFiles(directory, found)
 }

@@ -1,13 +1,15 @@
 /** The default sizes of segment files. */
+
 import type { Path } from '../../base/files/index.ts'
+import { InvalidArgumentError } from '../../base/index.ts'
 
 /**
  * These limits keep every segment below 2 GiB, the most that Node reads in one call. A segment holds at least
  * one summary, which fits into a reserve file, and one commit.
  */
 export const maxSegmentBytes: number = 2 ** 30
-export const maxCommitBytes: number = 2 ** 30
-export const maxReserveBytes: number = 2 ** 28
+const maxCommitBytes = 2 ** 30
+const maxReserveBytes = 2 ** 28
 
 const maxFileBytes = 4 * 1024 * 1024
 /** The tail is held in memory and read by every open, so only a journal with large commits gets larger files. */
@@ -46,4 +48,19 @@ export function segmentBytesForCommits(directory: Path, commitBytes: number): nu
   const bytes = Math.min(8 * commitBytes, maxFileBytesForCommits)
   if (bytes < 2 * maxFileBytes) return 0
   return 2 ** Math.floor(Math.log2(Math.min(bytes, directory.space().freeBytes / 64)))
+}
+
+/** @throws {InvalidArgumentError} If recovery could not read a segment with such a commit or reserve. */
+export function checkCommitSize(log: string, bytes: number, reserveBytes: number): void {
+  if (bytes > maxCommitBytes)
+    throw new InvalidArgumentError(
+      'ops',
+      `Cannot write ${bytes} bytes to "${log}" in one commit: expected at most ${maxCommitBytes}. Split the commit`,
+    )
+  if (reserveBytes > maxReserveBytes)
+    throw new InvalidArgumentError(
+      'ops',
+      `Cannot write to "${log}": its metadata and list of segments would exceed ${maxReserveBytes / 2} bytes. ` +
+        'Delete metadata keys, or trim the log',
+    )
 }

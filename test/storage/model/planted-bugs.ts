@@ -150,7 +150,7 @@ export const plantedBugs: Readonly<Record<string, Bug>> = {
   ],
   'copied files keep their shared blocks': [
     fullDisk,
-    'storage/journal/journal.ts',
+    'storage/journal/stabilize-tail.ts',
     '  claimPreallocatedFiles(directory, found)',
     '',
   ],
@@ -330,7 +330,7 @@ export const plantedBugs: Readonly<Record<string, Bug>> = {
   ],
   'tail not rewritten': [
     log,
-    'storage/journal/journal.ts',
+    'storage/journal/stabilize-tail.ts',
     'segment, durableBefore, tornEnd)',
     'segment, end, tornEnd)',
   ],
@@ -346,15 +346,25 @@ export const plantedBugs: Readonly<Record<string, Bug>> = {
     'onIdle: () => content.resetReadCursor(),',
     '',
   ],
-  'a freed image is read': [recycled, 'storage/journal/journal.ts', 'tail.imageFrom = tail.end', ''],
+  'a freed image is read': [
+    recycled,
+    'storage/journal/open-segment.ts',
+    'segment.imageFrom = segment.end',
+    '',
+  ],
   'unwritten records are read from the file': [
     recycled,
     'storage/journal/journal.ts',
     'Math.min(to, open?.imageFrom ?? to)',
     'to',
   ],
-  'torn records not erased': [discarded, 'storage/journal/journal.ts', 'tornEnd > end', 'false'],
-  'torn next segment not erased': [discarded, 'storage/journal/journal.ts', 'nextTornEnd > 0', 'false'],
+  'torn records not erased': [discarded, 'storage/journal/stabilize-tail.ts', 'tornEnd > end', 'false'],
+  'torn next segment not erased': [
+    discarded,
+    'storage/journal/stabilize-tail.ts',
+    'nextTornEnd > 0',
+    'false',
+  ],
   'later records marked durable': [
     log,
     'storage/journal/journal.ts',

@@ -53,7 +53,7 @@ export class StateJournal {
       segmentSummary: () => encodeRecoveryPoint(this.#recoveryPoint),
       sites,
     })
-    options.closing?.addEventListener('abort', () => this.#journal.releaseHolds())
+    options.closing?.addEventListener('abort', () => this.#journal.failpoints.releaseHolds())
   }
 
   get recoveryPoint(): RecoveryPoint {

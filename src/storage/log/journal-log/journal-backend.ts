@@ -55,7 +55,7 @@ export class JournalBackend extends ContentBackend {
 
   override stage(writes: LogWrites, operation: string, durability: Durability): void {
     const { journal, content } = this.#deps
-    if (durability === 'blocking') journal.assertCanBlock()
+    if (durability === 'blocking') journal.failpoints.assertCanBlock()
     this.#hitFailpoint('log.commit.before', operation)
     const change = content.onlyAppends(writes)
       ? undefined
@@ -83,7 +83,7 @@ export class JournalBackend extends ContentBackend {
   }
 
   override flushSync(operation: string): void {
-    this.#deps.journal.assertCanBlock()
+    this.#deps.journal.failpoints.assertCanBlock()
     try {
       this.#deps.journal.flushSync()
       hitSite(this.#deps.failpoints, 'log.commit.after')
@@ -102,7 +102,7 @@ export class JournalBackend extends ContentBackend {
   }
 
   releaseHolds(): void {
-    this.#deps.journal.releaseHolds()
+    this.#deps.journal.failpoints.releaseHolds()
   }
 
   override stats(): BackendStats {

@@ -115,15 +115,15 @@ const rafts = scenariosOf<RaftStorage>(
   },
   {
     'raft.append': raftSteps(
-      ({ log }) => log.append([entry(3)]),
+      ({ log }) => log.appendSync([entry(3)]),
       ({ log }) => log.lastIndex === 3,
     ),
     'raft.replace_suffix': raftSteps(
-      ({ log }) => log.replaceSuffix(2, [entry(2, 2)]),
+      ({ log }) => log.replaceSuffixSync(2, [entry(2, 2)]),
       ({ log }) => log.term(2) === 2,
     ),
     'raft.truncate': raftSteps(
-      ({ log }) => log.truncate(2),
+      ({ log }) => log.truncateSync(2),
       ({ log }) => log.lastIndex === 1,
     ),
     'raft.purge raft.deferred_write': {
@@ -133,7 +133,7 @@ const rafts = scenariosOf<RaftStorage>(
     },
     'raft.install_snapshot': {
       prepare: (raft) => Promise.resolve(fillRaft(raft)).then(() => writeSnapshot(raft.snapshots, 5)),
-      act: ({ log }) => log.installSnapshot({ index: 5, term: 1 }),
+      act: ({ log }) => log.installSnapshotSync({ index: 5, term: 1 }),
       hasChange: ({ log }) => log.lastIndex === 5,
     },
     'raft.save_hard_state': raftSteps(

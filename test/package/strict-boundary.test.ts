@@ -110,7 +110,7 @@ test('a store refuses a codec with another name once it holds a value', () => {
   const store = new MemoryLog()
   const cbor = createCborCodec<Uint8Array>()
   new MemoryNode(store, undefined, { codec: cbor }).saveSync({ hardState })
-  new MemoryNode(store).log.append([entry(1)])
+  new MemoryNode(store).log.appendSync([entry(1)])
   expect(() => new MemoryNode(store, undefined, { codec: cbor })).toThrow(
     'it was written with the codec "bytes"',
   )
@@ -142,10 +142,10 @@ test('an append skips the purged prefix, but must agree with it at the boundary'
     entries: [entry(1), entry(2), entry(3)],
   })
   log.purge(entry(2))
-  log.append([entry(1)])
-  log.append([entry(1), entry(2), entry(3), entry(4)])
+  log.appendSync([entry(1)])
+  log.appendSync([entry(1), entry(2), entry(3), entry(4)])
   expect([log.firstIndex, log.lastIndex]).toEqual([3, 4])
-  expect(() => log.append([entry(2, 2), entry(3, 2)])).toThrow('Invalid term 2 for index 2')
+  expect(() => log.appendSync([entry(2, 2), entry(3, 2)])).toThrow('Invalid term 2 for index 2')
 })
 
 test('a table of 200,000 terms is written and read', () => {

@@ -85,14 +85,14 @@ export const subtleBugs: readonly EngineBug[] = [
   raft(
     'truncation by a stale append',
     /Durability violated: node \d removed/,
-    before('const replied', 'if (index >= applied.length && entries.length > 0) log.truncate(index + 1)'),
+    before('const replied', 'if (index >= applied.length && entries.length > 0) log.truncateSync(index + 1)'),
   ),
   raft(
     'truncation and append in two writes',
     /Durability violated: node \d removed/,
     before(
       'const replied',
-      'if (index >= log.lastIndex && previous.index >= applied.length) log.truncate(previous.index + 1)',
+      'if (index >= log.lastIndex && previous.index >= applied.length) log.truncateSync(previous.index + 1)',
     ),
   ),
   raft('conflict acknowledged early', /Durability violated: node \d acknowledged/, [

@@ -13,7 +13,7 @@ import type { HardState, HardStateInput } from './records.ts'
  * {@link RaftLog} and {@link RaftStorage}.
  */
 export interface DEngineStorage<T> {
-  /** Appends entries like `RaftLog.append`: replaces a conflicting suffix and rejects gaps. */
+  /** Appends entries like `RaftLog.appendSync`: replaces a conflicting suffix and rejects gaps. */
   persistEntries(entries: readonly RaftEntry<T>[]): void
   /** Returns the entry at `index`, or `undefined` if it was purged or has not been appended yet. */
   entry(index: number): RaftEntry<T> | undefined
@@ -48,19 +48,19 @@ export interface DEngineStorage<T> {
 export function asDEngineStorage<T>(storage: RaftStorage<T>): DEngineStorage<T> {
   const { log } = storage
   return {
-    persistEntries: (entries) => log.append(entries),
+    persistEntries: (entries) => log.appendSync(entries),
     entry: (index) => entriesWithin(log, index, index)[0],
     getEntries: (from, through) => entriesWithin(log, from, through),
     purge: (upTo) => log.purge(upTo),
-    truncate: (from) => log.truncate(from),
-    replaceRange: (from, entries) => log.replaceSuffix(from, entries),
+    truncate: (from) => log.truncateSync(from),
+    replaceRange: (from, entries) => log.replaceSuffixSync(from, entries),
     loadPurgeBoundary() {
       const { purgeBoundary } = log
       return purgeBoundary.index === 0 ? undefined : purgeBoundary
     },
     lastIndex: () => log.lastIndex,
     flush: () => storage.flushSync(),
-    reset: () => log.truncate(1),
+    reset: () => log.truncateSync(1),
     isWriteDurable: () => true,
     saveHardState(hardState) {
       // `saveSync` would accept `undefined`, and save nothing.

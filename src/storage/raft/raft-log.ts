@@ -90,7 +90,7 @@ export class RaftLog<T = Uint8Array> {
    *   replaced, or a term exceeds the saved term. Save the hard state first, or use `RaftStorage.save`.
    * @throws {LogGapError} If the first entry is past `lastIndex + 1`.
    */
-  append(entries: readonly RaftEntry<T>[]): void {
+  appendSync(entries: readonly RaftEntry<T>[]): void {
     this.#core.write('append', (state) => {
       checkEntries(entries)
       return planAppend(state, entries)
@@ -98,14 +98,14 @@ export class RaftLog<T = Uint8Array> {
   }
 
   /**
-   * Atomically replaces all entries at or above `from`. Unlike {@link append}, it also replaces entries whose
+   * Atomically replaces all entries at or above `from`. Unlike {@link appendSync}, it also replaces entries whose
    * terms match. Durable on return.
    *
-   * @param entries Must start at `from`. An empty array is equivalent to {@link truncate}.
+   * @param entries Must start at `from`. An empty array is equivalent to {@link truncateSync}.
    * @throws {CompactedError} If `from` is at or below the purge boundary.
-   * @throws The same errors as {@link append}.
+   * @throws The same errors as {@link appendSync}.
    */
-  replaceSuffix(from: number, entries: readonly RaftEntry<T>[]): void {
+  replaceSuffixSync(from: number, entries: readonly RaftEntry<T>[]): void {
     this.#core.write('replace_suffix', (state) => {
       checkRaftIndex('from', from)
       checkEntries(entries)
@@ -126,7 +126,7 @@ export class RaftLog<T = Uint8Array> {
    * @throws {InvalidArgumentError} If a committed entry would be removed.
    * @throws {CompactedError} If `from` is at or below the purge boundary.
    */
-  truncate(from: number): void {
+  truncateSync(from: number): void {
     this.#core.write('truncate', (state) => {
       checkRaftIndex('from', from)
       return planReplaceSuffix(state, { from, entries: [] })
@@ -201,7 +201,7 @@ export class RaftLog<T = Uint8Array> {
    * backward. Durable after the next durable write or flush.
    *
    * @throws {PurgeRefusedError} If neither a snapshot nor the attached state machine covers `upTo`.
-   * @throws {UnavailableError} If `upTo` is past the end of the log. Use {@link installSnapshot} instead.
+   * @throws {UnavailableError} If `upTo` is past the end of the log. Use {@link installSnapshotSync} instead.
    * @throws {InvalidArgumentError} If the log has a different term at that index.
    */
   purge(upTo: LogId): void {
@@ -223,7 +223,7 @@ export class RaftLog<T = Uint8Array> {
    * @throws {InvalidArgumentError} If its term exceeds the saved term or conflicts with a committed entry.
    * @throws {PurgeRefusedError} See {@link purge}.
    */
-  installSnapshot(id: LogId): void {
+  installSnapshotSync(id: LogId): void {
     this.#core.write('install_snapshot', (state) => {
       checkLogId('id', id)
       return planInstall(state, id)

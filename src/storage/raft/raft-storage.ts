@@ -91,9 +91,9 @@ export interface RaftRecovery {
 /** Changes to save atomically. Omitted fields leave the stored values unchanged. */
 export interface RaftSave<T> {
   readonly hardState?: HardStateInput | undefined
-  /** Index and term of a leader's snapshot, which must be published first. See `RaftLog.installSnapshot`. */
+  /** Index and term of a leader's snapshot, which must be published first. See `RaftLog.installSnapshotSync`. */
   readonly snapshot?: LogId | undefined
-  /** Entries to append. See `RaftLog.append`. */
+  /** Entries to append. See `RaftLog.appendSync`. */
   readonly entries?: readonly RaftEntry<T>[] | undefined
 }
 
@@ -203,7 +203,7 @@ export class RaftStorage<T = Uint8Array> {
    * @throws {HardStateRegressionError} If the term decreases, or a vote is changed or withdrawn within a
    *   term. Continue from {@link hardState}.
    * @throws {InvalidArgumentError} If the commit index is past the end of the log.
-   * @throws The errors of `log.installSnapshot` and `log.append`.
+   * @throws The errors of `log.installSnapshotSync` and `log.appendSync`.
    */
   async save(changes: RaftSave<T>): Promise<void> {
     this.#core.write('save', (state) => planSave(state, changes), 'background')

@@ -240,7 +240,7 @@ test('does not credit a rebuilt state with the control record of the lost one', 
 test('a received snapshot does not allow purging entries that are still to be applied', async () => {
   const [leader, follower] = [await populated(), await openTestReplica()]
   await follower.receive(leader)
-  follower.storage.log.append(leader.appended)
+  follower.storage.log.appendSync(leader.appended)
   expect(() => follower.replica.purge(2)).toThrow(PurgeRefusedError)
   await follower.commit()
   expect([follower.machine.commands, follower.replica.coveredIndex]).toEqual([[...'abc'], 3])

@@ -131,7 +131,7 @@ export async function openTestReplica({
         kind: 'command',
         data: Buffer.from(data),
       } as const
-      storage.log.append([entry])
+      storage.log.appendSync([entry])
       return node.appended.push(entry) > 0
     },
     /** Admits `entries`, by default this replica's own, and commits the entire log. */

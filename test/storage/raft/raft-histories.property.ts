@@ -96,17 +96,17 @@ class History {
       }
       case 'replaceSuffix': {
         const from = log.lastIndex - call.back
-        log.replaceSuffix(from, this.#entries(from, call.terms))
+        log.replaceSuffixSync(from, this.#entries(from, call.terms))
         return
       }
       case 'truncate':
-        log.truncate(log.lastIndex - call.back)
+        log.truncateSync(log.lastIndex - call.back)
         return
       case 'purge':
         log.purge(this.#resolvePosition(call.position))
         return
       case 'install':
-        log.installSnapshot(this.#resolvePosition(call.position))
+        log.installSnapshotSync(this.#resolvePosition(call.position))
         return
       case 'publish':
         await publish(this.storage, this.#resolvePosition(call.position))
@@ -181,7 +181,7 @@ async function startEngine(storage: RaftStorage): Promise<void> {
   // Win an election and commit a no-op in the new term, which also commits all earlier entries.
   const next = { index: lastLogId.index + 1, term: currentTerm + 1 }
   storage.saveSync({ hardState: { currentTerm: next.term, votedFor: 1 } })
-  storage.log.append([{ ...next, kind: 'noop', data: new Uint8Array() }])
+  storage.log.appendSync([{ ...next, kind: 'noop', data: new Uint8Array() }])
   storage.saveSync({ hardState: { currentTerm: next.term, votedFor: 1, commit: next.index } })
   expect(storage.log.match(next)).toEqual({ kind: 'same' })
 }

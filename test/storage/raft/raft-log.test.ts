@@ -19,10 +19,10 @@ const readTerms = ({ log }: RaftStorage): number[] =>
 describe('append()', () => {
   test('skips matching entries and replaces the suffix at the first term conflict', () => {
     const node = nodeWith([1, 1, 2, 2])
-    node.log.append(commands(2, [1, 2]))
+    node.log.appendSync(commands(2, [1, 2]))
     expect(readTerms(node)).toEqual([1, 1, 2, 2])
     node.saveSync({ hardState: { currentTerm: 3, votedFor: 1 } })
-    node.log.append(commands(2, [1, 3]))
+    node.log.appendSync(commands(2, [1, 3]))
     expect(readTerms(node)).toEqual([1, 1, 3])
     expect(node.crash().log.lastLogId).toEqual({ index: 3, term: 3 })
   })
@@ -30,9 +30,10 @@ describe('append()', () => {
   test('keeps the tag of an entry', () => {
     const node = nodeWith([1])
     const entry = { index: 2, term: 1, kind: 'config', tag: 2, data: Uint8Array.of(7) } as const
-    node.log.append([entry])
+    node.log.appendSync([entry])
     expect(node.log.entry(2)).toEqual(entry)
-    for (const tag of [-1, 256, 1.5]) expect(() => node.log.append([{ ...entry, index: 3, tag }])).toThrow()
+    for (const tag of [-1, 256, 1.5])
+      expect(() => node.log.appendSync([{ ...entry, index: 3, tag }])).toThrow()
   })
 
   test.each([
@@ -40,7 +41,7 @@ describe('append()', () => {
     ['has decreasing terms', 2, [1, 0], undefined],
   ])('rejects a batch that %s', (_, from, terms, error) => {
     const node = nodeWith([1])
-    expect(() => node.log.append(commands(from, terms))).toThrow(error)
+    expect(() => node.log.appendSync(commands(from, terms))).toThrow(error)
     expect(readTerms(node)).toEqual([1])
   })
 })
@@ -78,12 +79,12 @@ const violations: [string, (node: RaftStorage) => void, RegExp][] = [
   ],
   [
     'appends entries before their term is saved',
-    (node) => node.log.append(commands(5, [3])),
+    (node) => node.log.appendSync(commands(5, [3])),
     /entries of term 3 .* saved term is 2/,
   ],
   [
     'appends entries without a saved hard state',
-    () => new MemoryNode().log.append(commands(1, [1])),
+    () => new MemoryNode().log.appendSync(commands(1, [1])),
     /entries of term 1 .* saved term is 0/,
   ],
   [
@@ -93,23 +94,27 @@ const violations: [string, (node: RaftStorage) => void, RegExp][] = [
   ],
   [
     'rewrites committed entries',
-    (node) => node.log.replaceSuffix(2, commands(2, [2])),
+    (node) => node.log.replaceSuffixSync(2, commands(2, [2])),
     /replace entry 2 .* is committed/,
   ],
-  ['truncates a committed entry', (node) => node.log.truncate(1), /remove the entries at or above index 1 /],
+  [
+    'truncates a committed entry',
+    (node) => node.log.truncateSync(1),
+    /remove the entries at or above index 1 /,
+  ],
   [
     'installs a snapshot before its term is saved',
-    (node) => node.log.installSnapshot({ index: 9, term: 4 }),
+    (node) => node.log.installSnapshotSync({ index: 9, term: 4 }),
     /snapshot of term 4 .* saved term is 2/,
   ],
   [
     'installs a snapshot that replaces committed entries',
-    (node) => node.log.installSnapshot({ index: 2, term: 2 }),
+    (node) => node.log.installSnapshotSync({ index: 2, term: 2 }),
     /term 2 for index 2 .* has term 1 there/,
   ],
   [
     'installs an unpublished snapshot',
-    (node) => node.log.installSnapshot({ index: 9, term: 2 }),
+    (node) => node.log.installSnapshotSync({ index: 9, term: 2 }),
     /through index 9: snapshots and durable state only cover entries through 0/,
   ],
   [
@@ -171,14 +176,14 @@ test('applies a nested write made by an observer', () => {
     onOperation: () => {
       if (isFirst) {
         isFirst = false
-        node.log?.truncate(2)
+        node.log?.truncateSync(2)
       }
     },
   }
   node.log = new MemoryNode(new MemoryLog({ observer })).log
-  node.log.append(commands(1, [0, 0]))
+  node.log.appendSync(commands(1, [0, 0]))
   expect(node.log.lastIndex).toBe(1)
-  node.log.append(commands(2, [0]))
+  node.log.appendSync(commands(2, [0]))
   expect(node.log.lastLogId).toEqual({ index: 2, term: 0 })
 })
 
@@ -189,18 +194,18 @@ test('accepts writes after a failure, and does not notify the observer after clo
   const node = new MemoryNode(undefined, undefined, { failpoints, observer })
   const { log } = node
   const armed = failpoints.arm('raft.append', 'return')
-  expect(() => log.append(commands(1, [0]))).toThrow()
+  expect(() => log.appendSync(commands(1, [0]))).toThrow()
   armed.disarm()
-  log.append(commands(1, [0]))
+  log.appendSync(commands(1, [0]))
   expect([log.lastIndex, events.length]).toEqual([1, 1])
   node.close()
-  expect(() => log.append(commands(2, [0]))).toThrow(ClosedError)
+  expect(() => log.appendSync(commands(2, [0]))).toThrow(ClosedError)
   expect(events).toHaveLength(1)
 })
 
 test.each([1, 3, 9])('replaceSuffix(%i) rejects entries that start at another index', (from) => {
   const node = nodeWith([1, 1, 1])
-  expect(() => node.log.replaceSuffix(from, commands(2, [1]))).toThrow(
+  expect(() => node.log.replaceSuffixSync(from, commands(2, [1]))).toThrow(
     `Invalid entries[0].index 2: expected ${from}`,
   )
   expect(readTerms(node.crash())).toEqual([1, 1, 1])

@@ -103,7 +103,7 @@ describe('RaftStorage.open()', () => {
       decode: (bytes: Uint8Array) => ({ n: Number(new TextDecoder().decode(bytes)) }),
     }
     using node = RaftStorage.open<{ n: number }>(temporaryDirectory(), { codec, create: true })
-    node.log.append([{ index: 1, term: 0, kind: 'command', data: { n: 42 } }])
+    node.log.appendSync([{ index: 1, term: 0, kind: 'command', data: { n: 42 } }])
     expect(node.log.entry(1).data).toEqual({ n: 42 })
   })
 })
@@ -193,7 +193,7 @@ describe('close() and simulateCrash()', () => {
   test('all operations fail after close()', async () => {
     const node = nodeWith([1])
     node.close()
-    expect(() => node.log.append([])).toThrow(ClosedError)
+    expect(() => node.log.appendSync([])).toThrow(ClosedError)
     expect(() => node.flushSync()).toThrow(ClosedError)
     expect(() => node.snapshots.list()).toThrow(SnapshotError)
     expect(() => node.createSnapshot({ index: 1, term: 1 })).toThrow(ClosedError)
@@ -413,15 +413,15 @@ test('a noop needs no data, whatever the codec', () => {
   storage.saveSync({ entries })
   expect(storage.log.entries(1, 4)).toStrictEqual(entries)
   // @ts-expect-error: only a noop may omit its data.
-  expect(() => storage.log.append([{ index: 4, term: 0, kind: 'command' }])).toThrow('entries[0].data')
+  expect(() => storage.log.appendSync([{ index: 4, term: 0, kind: 'command' }])).toThrow('entries[0].data')
 })
 
 test('a save that starts inside another does not overwrite its encoded entries', () => {
   const failpoints = new FailpointRegistry()
   const [outer, inner] = [new MemoryNode(new MemoryLog({ failpoints })), nodeWith([1, 1, 1])]
   failpoints.arm('log.commit.before', () => {
-    for (const index of [4, 5]) inner.log.append(commands(index, [1]))
+    for (const index of [4, 5]) inner.log.appendSync(commands(index, [1]))
   })
-  outer.log.append(commands(1, [0, 0]))
+  outer.log.appendSync(commands(1, [0, 0]))
   expect(outer.log.entries(1, 3)).toEqual(commands(1, [0, 0]))
 })

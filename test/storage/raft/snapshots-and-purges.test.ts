@@ -47,7 +47,7 @@ test('removes snapshots that a durable state machine has let the purge pass', as
   storage.attachStateMachine({ durableApplied: () => storage.log.lastLogId })
   for (let round = 0; round < 3; round++) {
     const { index } = await appendAndSnapshot(storage)
-    storage.log.append([{ index: index + 1, term: 1, kind: 'command', data: Buffer.from('x') }])
+    storage.log.appendSync([{ index: index + 1, term: 1, kind: 'command', data: Buffer.from('x') }])
     storage.saveSync({ hardState: { currentTerm: 1, votedFor: 'a', commit: index + 1 } })
     storage.log.purge(storage.log.lastLogId)
     expect(await storage.snapshots.retain(2)).toBe(1)

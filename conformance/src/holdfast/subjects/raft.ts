@@ -283,20 +283,20 @@ function createDriver(storage: RaftStorage): StoreDriver<Call> {
     perform(call) {
       switch (call.kind) {
         case 'append':
-          return lend(toRaftEntries(call), (entries) => log.append(entries))
+          return lend(toRaftEntries(call), (entries) => log.appendSync(entries))
         case 'save':
           return lend(toRaftSave(call), (changes) => storage.saveSync(changes))
         case 'saveAsync':
           return pendingUnlessRejected(lend(toRaftSave(call), (changes) => storage.save(changes)))
         case 'truncate':
-          return log.truncate(call.from)
+          return log.truncateSync(call.from)
         case 'entries':
           return log
             .entries(call.low, call.high, { maxBytes: call.maxBytes })
             .map(toModelEntry)
             .map(formatEntry)
         case 'replaceSuffix':
-          return lend(toRaftEntries(call), (entries) => log.replaceSuffix(call.from, entries))
+          return lend(toRaftEntries(call), (entries) => log.replaceSuffixSync(call.from, entries))
         case 'match':
           return consume(lend({ ...call.at }, (at) => log.match(at))).kind
         case 'entry':
@@ -306,7 +306,9 @@ function createDriver(storage: RaftStorage): StoreDriver<Call> {
         case 'flush':
           return storage.flushSync()
         default:
-          return lend({ ...call.at }, (at) => log[call.kind](at))
+          return lend({ ...call.at }, (at) =>
+            log[call.kind === 'purge' ? 'purge' : 'installSnapshotSync'](at),
+          )
       }
     },
     observe() {

@@ -163,7 +163,7 @@ export type OpenEvent =
   | Opened<'replica', ReplicaStats>
   | Opened<'member', MemberStats>
 
-/** A store has been closed, including by `simulateCrash()`, or has failed to open. */
+/** A store has been closed, including by `abort()`, or has failed to open. */
 export interface CloseEvent {
   readonly log: string
   readonly store: StoreKind

@@ -258,11 +258,11 @@ describe('onFailure() for a read', () => {
 })
 
 describe('onClose()', () => {
-  test.each(['close', 'simulateCrash'] as const)('is called once after %s', (method) => {
+  test.each(['close', 'abort'] as const)('is called once after %s', (method) => {
     const { log, recorder } = observed()
     log[method]()
     log.close()
-    log.simulateCrash()
+    log.abort()
     assert.deepEqual(recorder.take(), [{ kind: 'close', log: 'log', hasFailed: false }])
   })
 })

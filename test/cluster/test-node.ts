@@ -133,7 +133,7 @@ export class TestNode extends Host {
       abandon: () => {
         void this.#transport?.close()
         this.#transport = undefined
-        this.supervisor.simulateCrash()
+        this.supervisor.abort()
       },
     }
   }

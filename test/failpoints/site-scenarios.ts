@@ -51,7 +51,7 @@ const onDisk = (failpoints: FailpointRegistry) =>
   ({ failpoints, fileSystem: new SimulatedDisk(), create: true, segmentBytes: 4096 }) as const
 const closing = {
   close: (store: { close(): unknown }) => store.close(),
-  crash: (store: { simulateCrash(): void }) => store.simulateCrash(),
+  crash: (store: { abort(): void }) => store.abort(),
 }
 
 const logCalls = { ...closing, probe: (log: LogStore) => log.nextIndex }
@@ -170,7 +170,7 @@ const paxoses = scenariosOf<Paxos>(
       open: () => PaxosStorage.open('/node', options),
       probe: (paxos) => paxos.getLogLen(),
       close: (paxos) => paxos.close(),
-      crash: (paxos) => paxos.logStore.simulateCrash(),
+      crash: (paxos) => paxos.logStore.abort(),
     }
   },
   {
@@ -336,7 +336,7 @@ const replicas = scenariosOf<Node>(
     const [logDisk, stateDisk] = [new SimulatedDisk(), new SimulatedDisk()]
     // Closing a replica writes a control record, which would hide the loss of an earlier one.
     const stop = ({ replica, storage }: Node) => {
-      replica.simulateCrash()
+      replica.abort()
       storage.close()
     }
     return {

@@ -84,7 +84,7 @@ test('a log is reported as failed if its directory is removed', async () => {
   const { common, failed } = createFixture()
   const directory = join(temporaryDirectory(), 'log')
   const log = openLog(directory, common)
-  onTestFinished(() => log.simulateCrash())
+  onTestFinished(() => log.abort())
   rmSync(directory, { recursive: true })
   expect(await failed()).toBe(1)
 })

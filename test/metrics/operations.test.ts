@@ -63,7 +63,7 @@ describe.each([
   function openPaxos() {
     const fixture = createFixture()
     const log = open(temporaryDirectory(), { create: true, ...fixture.options })
-    onTestFinished(() => log.simulateCrash())
+    onTestFinished(() => log.abort())
     const paxos: Paxos = new PaxosStorage(log, fixture.options)
     paxos.writeAtomically([
       { kind: 'setPromise', ballot: ballot(2) },

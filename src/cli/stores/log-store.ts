@@ -77,7 +77,7 @@ export class LogOnDisk implements Store {
   }
 
   close(): void {
-    this.view.simulateCrash()
+    this.view.abort()
   }
 }
 

@@ -41,7 +41,7 @@ export interface ProtocolStore {
    */
   install(snapshot: LogId, origin: Uint8Array): void
   close(): void
-  simulateCrash(): void
+  abort(): void
 }
 
 /** The work that a driver is waiting for, from which the member detects a stall. */

@@ -176,9 +176,9 @@ export class RepairRun implements TransportReceiver {
   }
 
   /** Stops without flushing, as if killed by SIGKILL. For tests. */
-  simulateCrash(): void {
+  abort(): void {
     this.#end('closed')
-    this.#deps.store.simulateCrash()
+    this.#deps.store.abort()
   }
 
   /** Asks one peer at a time, because each would read its entire state. */

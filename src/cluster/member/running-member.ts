@@ -245,10 +245,10 @@ export class RunningMember<C, R> implements TransportReceiver {
   }
 
   /** Stops without flushing, as if killed by SIGKILL. For tests. */
-  simulateCrash(): void {
+  abort(): void {
     this.#halt(new ClosedError('member', this.#context.id))
-    this.#context.replica.simulateCrash()
-    this.#context.store.simulateCrash()
+    this.#context.replica.abort()
+    this.#context.store.abort()
   }
 
   #createContext(deps: MemberDeps, recovered: Recovered): MemberContext {

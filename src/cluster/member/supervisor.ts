@@ -171,8 +171,8 @@ export class Supervisor<C, R> {
   }
 
   /** Stops the latest run without flushing, as if killed by SIGKILL. For tests. */
-  simulateCrash(): void {
-    this.#run.simulateCrash()
+  abort(): void {
+    this.#run.abort()
   }
 
   get #hasDiverged(): boolean {

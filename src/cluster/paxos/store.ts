@@ -30,7 +30,7 @@ export class PaxosStore implements MemberStore {
     try {
       this.#log = new DecidedLog(this.storage)
     } catch (error) {
-      this.simulateCrash()
+      this.abort()
       throw error
     }
     // A member may trim on its own, because it keeps every peer that is behind its log away from the engine.
@@ -96,11 +96,11 @@ export class PaxosStore implements MemberStore {
     this.storage.close()
   }
 
-  simulateCrash(): void {
+  abort(): void {
     try {
       this.snapshots.close()
     } finally {
-      this.logStore.simulateCrash()
+      this.logStore.abort()
     }
   }
 }

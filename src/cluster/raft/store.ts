@@ -116,8 +116,8 @@ export class RaftStore implements MemberStore {
     this.storage.close()
   }
 
-  simulateCrash(): void {
-    this.storage.simulateCrash()
+  abort(): void {
+    this.storage.abort()
   }
 }
 

@@ -287,8 +287,8 @@ class MemberProcess implements HostProcess {
     for (const { lose } of this.#calls) lose()
     // The process may have died inside a system call, so let its stack unwind first.
     queueMicrotask(() => {
-      this.#member?.simulateCrash()
-      this.store?.simulateCrash()
+      this.#member?.abort()
+      this.store?.abort()
     })
   }
 

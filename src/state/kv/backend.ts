@@ -166,7 +166,7 @@ export interface StateBackend extends StateReader, Pick<PlanReader, 'borrowRow'>
   /** Waits for pins, then unlocks the directory. Not required for durability. Idempotent. */
   close(): void | Promise<void>
   /** Unlocks the directory immediately without writing anything, as SIGKILL would. Idempotent. */
-  simulateCrash(): void
+  abort(): void
 }
 
 /** A buffered update or deletion of one row. */

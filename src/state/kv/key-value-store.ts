@@ -82,7 +82,7 @@ class Mutex {
  * A deterministic key-value state machine. Pass it unopened to `openMember` or `Replica.open`, which open and
  * close it. Without a consensus log, call {@link start} and {@link execute} instead.
  *
- * All methods except `open`, `start`, `close` and `simulateCrash` throw `NotServingError` before the store is
+ * All methods except `open`, `start`, `close` and `abort` throw `NotServingError` before the store is
  * open, `PoisonedError` after it has failed, and `ClosedError` after it is closed. Reading keys and
  * applying commands also require the store to be started.
  */
@@ -184,12 +184,12 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
     return this.#closing
   }
 
-  /** Closes the store immediately without writing anything, as SIGKILL would. Intended for tests. */
-  simulateCrash(): void {
+  /** Closes the store immediately without writing anything, as SIGKILL would. */
+  abort(): void {
     if (this.state === 'closed') return
     this.#closing ??= Promise.resolve()
     this.#markClosed()
-    this.#backend.simulateCrash()
+    this.#backend.abort()
   }
 
   /** Returns the position of the last applied command, which may not be durable yet. */

@@ -410,8 +410,8 @@ export class Replica<C, R> {
     return this.#closing
   }
 
-  /** Stops without a control record and without closing the machine, as SIGKILL would. Intended for tests. */
-  simulateCrash(): void {
+  /** Stops without a control record and without closing the machine, as SIGKILL would. */
+  abort(): void {
     if (this.#closing) return
     this.#closing = Promise.resolve()
     this.#stop()

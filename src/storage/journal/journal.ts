@@ -394,7 +394,7 @@ export class Journal {
   }
 
   /** Closes the files as SIGKILL would. */
-  simulateCrash(): void {
+  abort(): void {
     this.failpoints.releaseHolds()
     if (this.failpoints.isHolding)
       this.fail(new Error('the journal was closed while a failpoint held its write'))

@@ -95,8 +95,8 @@ export interface LogBackend {
   stats(): BackendStats
 
   /**
-   * Closes the files and releases the lock. `close` records a clean shutdown, while `simulateCrash` leaves
+   * Closes the files and releases the lock. `close` records a clean shutdown, while `abort` leaves
    * the files as SIGKILL would. Idempotent.
    */
-  end(mode: 'close' | 'simulateCrash'): void
+  end(mode: 'close' | 'abort'): void
 }

@@ -80,11 +80,11 @@ export type AuditFinding =
 /**
  * A single-owner log of opaque entries, with key-value metadata. Only `write` and `flush` are asynchronous.
  *
- * - After the log is closed, all methods except `close` and `simulateCrash` throw `ClosedError`.
+ * - After the log is closed, all methods except `close` and `abort` throw `ClosedError`.
  * - A write throws `InvalidArgumentError` for an invalid argument, and `WriteFailedError` for an I/O error.
  *   The log is then unchanged, unless the error has `inDoubt` set.
  * - A read throws `ReadFailedError` for an I/O error.
- * - A write in doubt poisons the log: all methods except `close`, `simulateCrash` and `stats` then throw
+ * - A write in doubt poisons the log: all methods except `close`, `abort` and `stats` then throw
  *   `PoisonedError`. Reopen the log to learn the outcome.
  */
 export interface LogStore {
@@ -182,8 +182,8 @@ export interface LogStore {
    */
   close(): void
 
-  /** Closes the log as SIGKILL would: drops deferred operations and releases the lock without flushing. */
-  simulateCrash(): void
+  /** Releases the files and the lock without flushing. Deferred operations are lost, as after SIGKILL. */
+  abort(): void
 
   /** Releases the resource at the end of a `using` block. */
   [Symbol.dispose](): void

@@ -36,7 +36,7 @@ export class MemoryLog extends StoredLog {
     const disk = this.disk.crash()
     // Pending writes must not be acknowledged after the power has failed.
     this.disk.onCall = () => ({ kind: 'error', code: 'EIO' })
-    this.simulateCrash()
+    this.abort()
     return new MemoryLog({ name: this.name, ...options, disk })
   }
 }

@@ -87,7 +87,7 @@ export class StoredLog implements LogStore {
       hitFailpoint(this.#failpoints, 'log.open', { log: this.name, operation: 'open' })
       this.#staged = withOpenErrors(this.name, () => recoverCursor(backend))
     } catch (error) {
-      backend.end('simulateCrash')
+      backend.end('abort')
       throw error
     }
     this.#visible = { cursor: this.#staged, meta: noMeta }
@@ -348,10 +348,10 @@ export class StoredLog implements LogStore {
     }
   }
 
-  simulateCrash(): void {
+  abort(): void {
     if (this.#isClosed) return
-    this.#guard.assertOutside('simulateCrash')
-    this.#end('simulateCrash')
+    this.#guard.assertOutside('abort')
+    this.#end('abort')
   }
 
   /** Releases the resource at the end of a `using` block. */
@@ -363,7 +363,7 @@ export class StoredLog implements LogStore {
     return this.#backend.undurableFrom === Number.POSITIVE_INFINITY
   }
 
-  #end(mode: 'close' | 'simulateCrash'): void {
+  #end(mode: 'close' | 'abort'): void {
     this.#isClosed = true
     try {
       this.#backend.end(mode)

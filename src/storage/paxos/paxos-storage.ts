@@ -165,7 +165,7 @@ export class PaxosStorage<T, S = unknown> {
     } catch (error) {
       // Report before closing, so that the observer knows that the log closes after a failure.
       reportOpenFailure(observer, { log: name, store: 'log' }, error)
-      log.simulateCrash()
+      log.abort()
       throw error
     }
   }

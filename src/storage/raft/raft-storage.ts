@@ -150,7 +150,7 @@ export class RaftStorage<T = Uint8Array> {
     } catch (error) {
       // Report before closing, so that the observer knows that the log closes after a failure.
       reportOpenFailure(observer, { log: log.name, store: 'log' }, error)
-      log.simulateCrash()
+      log.abort()
       throw error
     }
   }
@@ -304,11 +304,11 @@ export class RaftStorage<T = Uint8Array> {
   }
 
   /** Closes both stores without flushing. Deferred writes are lost, as they would be after SIGKILL. */
-  simulateCrash(): void {
+  abort(): void {
     try {
       this.snapshots.close()
     } finally {
-      this.logStore.simulateCrash()
+      this.logStore.abort()
     }
   }
 

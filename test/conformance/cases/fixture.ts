@@ -19,7 +19,7 @@ const exemptMembers: readonly string[] = [
   'isWriteDurable',
   'expiries',
   'close',
-  'simulateCrash',
+  'abort',
   'crash',
   'attachStateMachine',
   // These validate their arguments before checking the store's state.
@@ -36,7 +36,7 @@ export class Fixture {
   readonly #options: FixtureOptions
   readonly #openStore: OpenBackingStore
   readonly #root = createRunDirectory(tmpdir())
-  readonly #stores: { simulateCrash(): void }[] = []
+  readonly #stores: { abort(): void }[] = []
   #directories = 0
 
   constructor(api: StoreApi, openStore: OpenBackingStore) {
@@ -102,7 +102,7 @@ export class Fixture {
   }
 
   dispose(): void {
-    for (const store of this.#stores) store.simulateCrash()
+    for (const store of this.#stores) store.abort()
     rmSync(this.#root, { recursive: true, force: true })
   }
 }

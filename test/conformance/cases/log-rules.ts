@@ -94,7 +94,7 @@ export const logRules: readonly Rule[] = [
       failing.disarm()
       equal(text(log.getMeta('a')), 'deferred')
       log.flushSync()
-      log.simulateCrash()
+      log.abort()
       const reopened = await fixture.openStore<LogStore>()
       deepEqual([text(reopened.getMeta('a')), reopened.nextIndex], ['deferred', 0])
     },
@@ -121,7 +121,7 @@ export const logRules: readonly Rule[] = [
     async run(fixture) {
       const log = await fixture.openStore<LogStore>()
       log.writeSync([append(...Array.from({ length: 70_000 }, (_, index) => `${index}`))])
-      log.simulateCrash()
+      log.abort()
       const reopened = await fixture.openStore<LogStore>()
       deepEqual(
         [reopened.nextIndex, text(reopened.get(65_536)), text(reopened.get(69_999))],

@@ -155,7 +155,7 @@ class History {
   }
 
   async #crash(): Promise<void> {
-    this.#open.simulateCrash()
+    this.#open.abort()
     this.#gate.isClosed = false
     // A flush in flight at the crash may still reach the disk.
     await this.#gate.release(this.#random.chance(0.5) ? diskFullError() : undefined)

@@ -42,7 +42,7 @@ async function applyThrough(replica: Replica, log: readonly ModelEntry[], index:
     if (action === 'collect') await machine.collectExpired(random.integer(1, 9))
     if (action === 'checkpoint') await machine.checkpoint()
     if (action === 'reopen') await machine.close()
-    if (action === 'die') machine.simulateCrash()
+    if (action === 'die') machine.abort()
     if (action === 'die' || action === 'reopen') replica.machine = await start(adapter, directory)
   }
 }

@@ -21,7 +21,7 @@ describe.each(backends)('from $name', (sender) => {
     expect(first.nextDeadline()).toBe(1)
     await transfer(source, first)
     expect(first.nextDeadline()).toBe(source.nextDeadline())
-    first.simulateCrash()
+    first.abort()
     await using target = receiver.create(directory)
     expect(await target.disk.open({ storeId: 'receiver' })).toEqual(source.applied())
     expect(await computeDigest(target)).toEqual(await computeDigest(source))

@@ -109,7 +109,7 @@ describe.each(backends)('$name', (adapter) => {
         let store = await startStore(adapter, { failpoints }, directory)
         await expire(store, count)
         if (event === 'crash') {
-          store.simulateCrash()
+          store.abort()
           store = await startStore(adapter, {}, directory)
         } else if (event === 'restore') {
           await using source = await startStore(adapter, {}, fastDirectory())
@@ -170,7 +170,7 @@ test('LMDB flushes collected keys without a batch', async () => {
   const store = await startStore(lmdbAdapter, {}, directory)
   await expire(store, 4500)
   while (store.expiries.mayHaveExpired()) await store.collectExpired(500)
-  store.simulateCrash()
+  store.abort()
   expect(backlog(await startStore(lmdbAdapter, {}, directory))).toBeLessThanOrEqual(4000)
 })
 

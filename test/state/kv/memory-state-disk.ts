@@ -160,7 +160,7 @@ export class MemoryStateDisk implements StateDisk {
 
   close(): void {}
 
-  simulateCrash(): void {}
+  abort(): void {}
 
   #reader(): MemoryReader {
     return new MemoryReader(this.applied, this.#stored.rows)

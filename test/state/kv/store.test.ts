@@ -22,7 +22,7 @@ describe.each(backends)('$name', (adapter) => {
     const through = { index: 9, term: 2, time: 7, revision: 140_003 }
     await machine.applyBatch([], through)
     await machine.flush()
-    machine.simulateCrash()
+    machine.abort()
     const reopened = await startStore(adapter, {}, directory)
     expect(reopened.applied()).toMatchObject(through)
     expect(reopened.get(bytes('large'))?.modRevision).toBe(3)

@@ -12,10 +12,10 @@ function write(log: LogStore, bytes: number): Promise<void> {
   return log.write([{ kind: 'append', entries: [Buffer.alloc(bytes)] }])
 }
 
-test('simulateCrash() right after write() closes each file once', async () => {
+test('abort() right after write() closes each file once', async () => {
   const log = openLog(temporaryDirectory(), { create: true })
   const written = write(log, 1)
-  log.simulateCrash()
+  log.abort()
   // These reuse the freed descriptor numbers, so a double close would invalidate one of them.
   const descriptors = Array.from({ length: 8 }, () => openSync('/dev/null', 'r'))
   await expect(written).rejects.toThrow('closed without a flush')
@@ -29,12 +29,12 @@ test('a crash with several unflushed segments loses only their entries', () => {
   const log = openLog(directory, { create: true, segmentBytes })
   log.writeSync([{ kind: 'append', entries: [Buffer.from('a')] }])
   for (let count = 0; count < 4; count++) write(log, 3000).catch(() => undefined)
-  log.simulateCrash()
+  log.abort()
   for (let opened = 0; opened < 4; opened++) {
     const reopened = openLog(directory, { segmentBytes })
     expect(reopened.nextIndex).toBe(1 + opened)
     reopened.writeSync([{ kind: 'append', entries: [Buffer.alloc(3000)] }])
-    reopened.simulateCrash()
+    reopened.abort()
   }
 })
 
@@ -48,7 +48,7 @@ test('records after a torn segment summary are not resurrected', async () => {
   // Save the first segment before it is sealed.
   copyFileSync(first, backup)
   await Promise.all([write(log, 1500), write(log, 1500)])
-  log.simulateCrash()
+  log.abort()
   copyFileSync(backup, first)
   const descriptor = openSync(second, 'r+')
   writeSync(descriptor, Buffer.alloc(64), 0, 64, 64)
@@ -57,6 +57,6 @@ test('records after a torn segment summary are not resurrected', async () => {
     const reopened = openLog(directory, { segmentBytes })
     expect(reopened.nextIndex).toBe(nextIndex)
     reopened.writeSync([{ kind: 'append', entries: [Buffer.alloc(1500)] }])
-    reopened.simulateCrash()
+    reopened.abort()
   }
 })

@@ -12,7 +12,7 @@ const mebibyte = 1024 * kibibyte
 
 function open(fileSystem: SimulatedDisk, segmentBytes?: number): LogStore {
   const log = openLog('/log', { fileSystem, create: true, segmentBytes })
-  onTestFinished(() => log.simulateCrash())
+  onTestFinished(() => log.abort())
   return log
 }
 

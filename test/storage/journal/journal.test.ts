@@ -36,12 +36,12 @@ const value = (index: number): Buffer => Buffer.from(`entry ${index} `.repeat(8)
 
 function open(directory: string, create = false): LogStore {
   const log = openLog(directory, { create, segmentBytes })
-  onTestFinished(() => log.simulateCrash())
+  onTestFinished(() => log.abort())
   return log
 }
 
 /** Writes `count` entries, one per commit, and ends the log with `closeMethod`. Returns its directory. */
-function createLog(count: number, closeMethod: 'close' | 'simulateCrash' = 'close'): string {
+function createLog(count: number, closeMethod: 'close' | 'abort' = 'close'): string {
   const directory = join(temporaryDirectory(), 'log')
   const log = open(directory, true)
   log.writeSync([{ kind: 'setMeta', key: 'mark', value: Buffer.from('every segment has this') }])
@@ -110,7 +110,7 @@ describe('creation', () => {
 
 describe('torn writes and corruption', () => {
   test('discards a torn final commit and accepts new writes', () => {
-    const directory = createLog(5, 'simulateCrash')
+    const directory = createLog(5, 'abort')
     const file = newest(directory)
     modifyByte(file, offsetOf(file, 'entry 4'), (byte) => byte ^ 1)
     const log = open(directory)
@@ -138,7 +138,7 @@ describe('torn writes and corruption', () => {
   })
 
   test('reports the file and offset of a corrupt record that a later one proves durable', () => {
-    const directory = createLog(5, 'simulateCrash')
+    const directory = createLog(5, 'abort')
     const file = newest(directory)
     modifyByte(file, offsetOf(file, 'entry 2'), (byte) => byte ^ 1)
     const error = caught(() => open(directory)) as CorruptionError
@@ -148,18 +148,18 @@ describe('torn writes and corruption', () => {
   })
 
   test('does not resurrect the later records of a torn write', async () => {
-    const directory = createLog(1, 'simulateCrash')
+    const directory = createLog(1, 'abort')
     const log = open(directory)
     // One write of three records.
     await Promise.all([1, 2, 3].map((index) => log.write([{ kind: 'append', entries: [value(index)] }])))
-    log.simulateCrash()
+    log.abort()
     const file = newest(directory)
     modifyByte(file, offsetOf(file, 'entry 1'), (byte) => byte ^ 1)
     const reopened = open(directory)
     expect(texts(reopened)).toEqual(expectedTexts(0, 1))
     // This has the size of the torn record, so the next stale record would line up after it.
     reopened.writeSync([{ kind: 'append', entries: [value(1)] }])
-    reopened.simulateCrash()
+    reopened.abort()
     expect(texts(open(directory))).toEqual(expectedTexts(0, 2))
   })
 
@@ -347,14 +347,14 @@ describe('group commit', () => {
     await Promise.all(writes)
   })
 
-  test('simulateCrash() preserves a prefix of the pending writes, even if the log is reopened at once', async () => {
+  test('abort() preserves a prefix of the pending writes, even if the log is reopened at once', async () => {
     const directory = createLog(0)
     const log = open(directory)
     const writes = Array.from({ length: 50 }, (_, index) =>
       log.write([{ kind: 'append', entries: [value(index)] }]),
     )
     await new Promise((resolve) => setImmediate(resolve))
-    log.simulateCrash()
+    log.abort()
     const reopened = open(directory)
     reopened.writeSync([{ kind: 'append', entries: [Buffer.from('last')] }])
     await Promise.allSettled(writes)

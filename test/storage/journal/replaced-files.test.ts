@@ -30,7 +30,7 @@ test.each<[string, (directory: string) => void]>([
   change(directory)
   nowMs += 100
   expect(commit).toThrow(WriteFailedError)
-  log.simulateCrash()
+  log.abort()
 })
 
 // The second lock is a range lock, which is a documented limit on macOS.
@@ -46,7 +46,7 @@ test.skipIf(process.platform === 'darwin').each([
         log.writeSync([{ kind: 'append', entries: [Buffer.alloc(3000)] }])
       change(join(directory, 'holdfast.lock'))
       expect(() => open(directory)).toThrow(LogLockedError)
-      log.simulateCrash()
+      log.abort()
       using next = open(directory)
       expect(next.nextIndex).toBe(entries)
     }
@@ -73,6 +73,6 @@ test.each<[string, (storage: RaftStorage) => unknown]>([
   replaceWithCopy(directory)
   const before = listFiles()
   await expect(async () => await write(storage)).rejects.toThrow(WriteFailedError)
-  storage.simulateCrash()
+  storage.abort()
   expect(listFiles()).toEqual(before)
 })

@@ -356,7 +356,7 @@ describe('logs in a shared environment', () => {
     expect(errorOf(() => openLmdbLogIn(environment, 'log'))).toMatchObject({
       code: 'HOLDFAST_LOG_LOCKED',
     })
-    log.simulateCrash()
+    log.abort()
     expect(openLmdbLogIn(environment, 'log').nextIndex).toBe(0)
   })
 

@@ -113,7 +113,7 @@ describe('reentrant calls during a write', () => {
     defer: (log) => log.defer([{ kind: 'trim', upTo: 1 }]),
     flush: (log) => log.flushSync(),
     close: (log) => log.close(),
-    simulateCrash: (log) => log.simulateCrash(),
+    abort: (log) => log.abort(),
   }
 
   const inMemory = (failpoints: FailpointRegistry): LogStore => new MemoryLog({ failpoints })
@@ -123,7 +123,7 @@ describe('reentrant calls during a write', () => {
   function logWith(callback: (log: LogStore) => void, open = inLmdb): LogStore {
     const failpoints = new FailpointRegistry()
     const log = open(failpoints)
-    onTestFinished(() => log.simulateCrash())
+    onTestFinished(() => log.abort())
     log.writeSync([append('before')])
     failpoints.arm(
       'log.commit.inside',

@@ -10,7 +10,7 @@ const last = Number.MAX_SAFE_INTEGER
 
 function openLmdb(): LogStore {
   const log = openLmdbLog(join(fastDirectory(), 'log'), { create: true })
-  onTestFinished(() => log.simulateCrash())
+  onTestFinished(() => log.abort())
   return log
 }
 

@@ -556,7 +556,7 @@ test('a recycled segment yields none of its old records', async () => {
         await Promise.all(Array.from({ length: 20 }, () => log.write(nextEntry(at))))
         running.onCall = undefined
         if (disk === running) disk = running[kind]()
-        log.simulateCrash()
+        log.abort()
         if (hasRecycledFile(new Path('/log', disk))) reached.add('a crash with a recycled file')
         using salvaged = openCorruptLog(new Path('/log', disk)).view
         log = open()
@@ -588,7 +588,7 @@ test('a discarded commit never reappears, even if recovery itself fails', async 
         syscall === 'fsync' && path.includes('segment') && flushes++ === failingFlush
           ? { kind: 'error', code: 'EIO' }
           : undefined
-      await Promise.allSettled([(async () => open().simulateCrash())()])
+      await Promise.allSettled([(async () => open().abort())()])
       disk = disk.kill()
       const log = open()
       const recovered = texts(log)

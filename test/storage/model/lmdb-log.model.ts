@@ -52,7 +52,7 @@ test('LMDB logs read their staged commits, and share one transaction for them', 
       for (const log of [logs[name], journals[name]])
         log[ending === 'writeSync' ? ending : 'stage'](ops[kind])
       if (ending === 'crash') {
-        logs[name].simulateCrash()
+        logs[name].abort()
         logs[name] = open(name)
         journals[name] = journals[name].crash()
       } else if (ending !== 'staged')
@@ -104,11 +104,11 @@ test('a rejected write leaves its group intact, and a failed group is reported o
 
 test.each<[string, (log: LogStore, environment: LmdbEnvironment) => void, boolean]>([
   ['its log closes', (log) => log.close(), true],
-  ['its log crashes', (log) => log.simulateCrash(), false],
+  ['its log crashes', (log) => log.abort(), false],
   ['the environment closes', (_, environment) => environment.close(), false],
   [
     'a transaction of the application follows',
-    (log, environment) => [environment.transact(() => undefined), log.simulateCrash()],
+    (log, environment) => [environment.transact(() => undefined), log.abort()],
     true,
   ],
 ])('if %s, a pending write is acknowledged only if it was stored', async (_, end, isStored) => {

@@ -103,7 +103,7 @@ test('a replica recovers from any power failure and applies each command once', 
       if (step === 'restart') await follower.replica.close()
       if (step === 'restart' || step === 'crash') {
         disks = sampled(crash(disks))
-        follower.replica.simulateCrash()
+        follower.replica.abort()
         follower = await open(disks)
       }
       if (choice % 4 > 0) await follower.follow(leader)
@@ -118,7 +118,7 @@ test('a replica recovers from any power failure and applies each command once', 
       if (recovered.machine.restores > 0) reached.restores += 1
       else if (recovered.storage.log.purgeBoundary.index > 0) reached.resumesAfterPurge += 1
       await expectConvergence(recovered, leader)
-      recovered.replica.simulateCrash()
+      recovered.replica.abort()
     }
   })
   await assertReaching(

@@ -176,7 +176,7 @@ export class TestedNode {
    * Closes the stores without a final control record, so that the state can be ahead of the last one.
    */
   async close(): Promise<void> {
-    this.#replica?.simulateCrash()
+    this.#replica?.abort()
     await this.#machine?.disk?.close()
     this.#storage.close()
   }

@@ -23,7 +23,7 @@ import { commands, MemoryNode, nodeWith, publish } from './fixtures.ts'
 
 function openStorage(directory: string, options: RaftStorageOptions<Uint8Array> = {}): RaftStorage {
   const storage = RaftStorage.open(directory, { create: true, ...options })
-  onTestFinished(() => storage.simulateCrash())
+  onTestFinished(() => storage.abort())
   return storage
 }
 
@@ -176,8 +176,8 @@ describe('save()', () => {
   })
 })
 
-describe('close() and simulateCrash()', () => {
-  test('close() flushes deferred writes, and simulateCrash() drops them', async () => {
+describe('close() and abort()', () => {
+  test('close() flushes deferred writes, and abort() drops them', async () => {
     const directory = temporaryDirectory()
     const node = openStorage(directory)
     node.saveSync({ hardState: first, entries: commands(1, [1, 1, 1]) })
@@ -186,7 +186,7 @@ describe('close() and simulateCrash()', () => {
     node.close()
     const next = openStorage(directory)
     next.log.purge({ index: 2, term: 1 })
-    next.simulateCrash()
+    next.abort()
     expect(openStorage(directory).log.purgeBoundary).toEqual({ index: 1, term: 1 })
   })
 

@@ -192,7 +192,7 @@ function createDriver(log: LogStore, openAgain: () => LogStore): StoreDriver<Log
     observe: () => ({ ...observeLog(log), ...observeMetadata(keys, (key) => log.getMeta(key)) }),
     durable: () => log.durableIndex,
     close: () => log.close(),
-    simulateCrash: () => log.simulateCrash(),
+    simulateCrash: () => log.abort(),
   }
 }
 
@@ -241,7 +241,7 @@ export function openOnLog<T>(open: () => LogStore, make: (log: LogStore) => T): 
   try {
     return make(log)
   } catch (error) {
-    log.simulateCrash()
+    log.abort()
     throw error
   }
 }

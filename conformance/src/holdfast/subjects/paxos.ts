@@ -295,7 +295,7 @@ function createDriver(storage: Paxos): StoreDriver<Call> {
     },
     observe: () => ({ ...observeLog(storage.logStore), ...observePaxosState(storage) }),
     close: () => storage.close(),
-    simulateCrash: () => storage.logStore.simulateCrash(),
+    simulateCrash: () => storage.logStore.abort(),
   }
 }
 

@@ -323,7 +323,7 @@ function createDriver(storage: RaftStorage): StoreDriver<Call> {
       }
     },
     close: () => storage.close(),
-    simulateCrash: () => storage.logStore.simulateCrash(),
+    simulateCrash: () => storage.logStore.abort(),
   }
 }
 

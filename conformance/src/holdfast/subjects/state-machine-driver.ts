@@ -27,7 +27,7 @@ async function start(
     await machine.start()
     return machine
   } catch (error) {
-    machine.simulateCrash()
+    machine.abort()
     throw error
   }
 }
@@ -112,7 +112,7 @@ class StateMachineDriver implements StoreDriver<MachineCall> {
   }
 
   simulateCrash(): void {
-    this.#machine.simulateCrash()
+    this.#machine.abort()
   }
 
   #release(): void {

@@ -126,7 +126,7 @@ export class FilesBackend implements StateBackend {
       try {
         return { isNew, ...(await this.#recover(lock, closing)) }
       } catch (error) {
-        if (this.#isOpen) this.simulateCrash()
+        if (this.#isOpen) this.abort()
         else lock.release()
         throw error
       }
@@ -216,14 +216,14 @@ export class FilesBackend implements StateBackend {
       this.#journal.close()
     } catch {
       // Unflushed batches are reapplied from the consensus log after a restart.
-      this.#journal.simulateCrash()
+      this.#journal.abort()
     }
   }
 
-  simulateCrash(): void {
+  abort(): void {
     if (!this.#isOpen) return
     this.#stop()
-    this.#journal.simulateCrash()
+    this.#journal.abort()
   }
 
   async #recover(lock: OwnerLock, closing: AbortSignal | undefined): Promise<Omit<BackendRecovery, 'isNew'>> {

@@ -132,8 +132,8 @@ export class StateJournal {
     this.#journal.close()
   }
 
-  simulateCrash(): void {
-    this.#journal.simulateCrash()
+  abort(): void {
+    this.#journal.abort()
   }
 
   #add(operation: string, chunks: readonly Uint8Array[], priority: WritePriority): void {

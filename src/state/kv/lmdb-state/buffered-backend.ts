@@ -41,7 +41,7 @@ const backpressureFactor = 4
 /** As many as the buffer usually holds, so that a refill has a constant cost per entry. At most 1 MiB of keys. */
 const windowEntries = flushThreshold.rows
 
-/** Flushes still in flight after `simulateCrash()`, by directory. Recovery waits for them. */
+/** Flushes still in flight after `abort()`, by directory. Recovery waits for them. */
 const orphanedFlushes = new Map<string, Promise<unknown>>()
 
 export class BufferedBackend implements StateBackend {
@@ -167,13 +167,13 @@ export class BufferedBackend implements StateBackend {
     await this.#disk.close()
   }
 
-  simulateCrash(): void {
+  abort(): void {
     this.#markClosed()
     const inFlight = this.#inFlight
       ?.catch(() => undefined)
       .finally(() => orphanedFlushes.delete(this.directory.absolute))
     if (inFlight !== undefined) orphanedFlushes.set(this.directory.absolute, inFlight)
-    this.#disk.simulateCrash()
+    this.#disk.abort()
   }
 
   get #layered(): LayeredState {

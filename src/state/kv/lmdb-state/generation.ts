@@ -195,7 +195,7 @@ export class LmdbGeneration {
   }
 
   /** Invalidates all pins and closes the environment without waiting. */
-  simulateCrash(): void {
+  abort(): void {
     for (const pin of this.#pins) pin.release()
     this.environment.close()
   }

@@ -79,7 +79,7 @@ export class LmdbBuilder implements DiskBuilder {
     try {
       body()
     } catch (cause) {
-      this.#generation.simulateCrash()
+      this.#generation.abort()
       throw this.#toWriteError(cause, true)
     }
   }

@@ -79,7 +79,7 @@ export class LmdbStateDisk implements StateDisk {
         flushFilesSync(this.directory, (name) => name === currentFileName)
         return this.#recover(storeId)
       } catch (error) {
-        this.simulateCrash()
+        this.abort()
         throw error
       }
     })
@@ -129,8 +129,8 @@ export class LmdbStateDisk implements StateDisk {
     this.#lock?.release()
   }
 
-  simulateCrash(): void {
-    this.#generation?.simulateCrash()
+  abort(): void {
+    this.#generation?.abort()
     this.#lock?.release()
   }
 

@@ -100,7 +100,7 @@ export class ContentBackend implements LogBackend {
     }
   }
 
-  end(_mode: 'close' | 'simulateCrash'): void {
+  end(_mode: 'close' | 'abort'): void {
     this.isEnded = true
     this.#deps.release?.()
   }

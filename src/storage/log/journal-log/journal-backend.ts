@@ -109,11 +109,11 @@ export class JournalBackend extends ContentBackend {
     return { ...super.stats(), longestWaitMs: this.#deps.journal.longestWaitMs }
   }
 
-  override end(mode: 'close' | 'simulateCrash'): void {
+  override end(mode: 'close' | 'abort'): void {
     if (this.isEnded) return
     this.isEnded = true
-    if (mode === 'simulateCrash' || this.isPoisoned) {
-      this.#deps.journal.simulateCrash()
+    if (mode === 'abort' || this.isPoisoned) {
+      this.#deps.journal.abort()
       return
     }
     try {

@@ -117,7 +117,7 @@ function recover(directory: Path, options: BackendOptions): JournalBackend {
       // This must follow the rewrite of the tail. Until then, a crash could revert to an older value file.
       values.removeOrphans(content.meta.values())
     } catch (error) {
-      journal.simulateCrash()
+      journal.abort()
       throw error
     }
     const { discardedTail } = found

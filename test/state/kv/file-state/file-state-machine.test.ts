@@ -43,7 +43,7 @@ test('produces the same results and state as LmdbStateMachine, including after a
   expect([...first, ...second]).toEqual(expected)
   expect(await file.digest({ deep: true })).toEqual(await lmdb.digest({ deep: true }))
   await file.flush()
-  file.simulateCrash()
+  file.abort()
   const reopened = new FileStateMachine(directory, { create: true })
   expect(await reopened.open()).toMatchObject({
     replayedEntries: 9,

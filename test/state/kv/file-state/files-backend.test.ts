@@ -40,7 +40,7 @@ test('creates a state only if `create` is set', async () => {
   await expect(openBackend(directory, { create: false })).rejects.toBeInstanceOf(LogNotFoundError)
   const { backend, recovery } = await openBackend(directory)
   expect(recovery).toEqual({ isNew: true, replayedEntries: 0, removed: [] })
-  backend.simulateCrash()
+  backend.abort()
   expect((await openBackend(directory, { create: false })).recovery.isNew).toBe(false)
 })
 
@@ -57,7 +57,7 @@ test('reports synced batches as durable and recovers them after a crash', async 
   expect(backend.durable).toEqual(backend.applied)
   const before = serializeState(backend)
   await applyCommands(backend, [put('c', 'lost')])
-  backend.simulateCrash()
+  backend.abort()
   const reopened = await openBackend(directory)
   expect(reopened.recovery.replayedEntries).toBe(5)
   expect(serializeState(reopened.backend)).toBe(before)
@@ -81,7 +81,7 @@ test('leaves a batch applied during a flush for the next flush', async () => {
   await setImmediate()
   await applyCommands(backend, [put('a', '2')])
   await flushed
-  backend.simulateCrash()
+  backend.abort()
   expect(storedIn((await openBackend(directory)).backend, 'a')).toBe('1')
 })
 
@@ -95,7 +95,7 @@ test('checkpoint() frees the previous checkpoint and obsolete segments', async (
   await eventually(() => expect(checkpointsIn(directory)).toHaveLength(1))
   await eventually(() => expect(backend.sizeBytes()).toBeLessThan(3 * 16_384 + 6 * 4096))
   const before = serializeState(backend)
-  backend.simulateCrash()
+  backend.abort()
   const { backend: reopened, recovery } = await openBackend(directory)
   expect(recovery.replayedEntries).toBe(0)
   expect(serializeState(reopened)).toBe(before)
@@ -111,7 +111,7 @@ test('keeps batches applied during a checkpoint', async () => {
   await fill(backend, 2)
   await checkpoint
   await backend.flush()
-  backend.simulateCrash()
+  backend.abort()
   const { backend: reopened, recovery } = await openBackend(directory)
   expect(recovery.replayedEntries).toBe(3)
   expect(storedIn(reopened, 'a')).toBe('meanwhile')
@@ -162,7 +162,7 @@ test('publish() replaces the state without affecting existing pins', async () =>
   await applyCommands(backend, [put('b', 'later')], 3)
   await backend.flush()
   const after = serializeState(backend)
-  backend.simulateCrash()
+  backend.abort()
   const { backend: reopened } = await openBackend(directory)
   expect(serializeState(reopened)).toBe(after)
   expect(reopened.row(row.key)).toEqual(row)
@@ -213,7 +213,7 @@ test('removes the checkpoint of a discarded builder', async () => {
   await eventually(() => expect(checkpointsIn(directory)).toEqual([]))
 })
 
-test.each(['close', 'simulateCrash'] as const)('%s() aborts a checkpoint in progress', async (end) => {
+test.each(['close', 'abort'] as const)('%s() aborts a checkpoint in progress', async (end) => {
   const directory = fastDirectory()
   const { backend } = await openBackend(directory)
   await applyCommands(backend, [put('a', '1')])

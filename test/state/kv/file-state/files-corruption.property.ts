@@ -25,7 +25,7 @@ test('detects a flipped bit in any file, except in the last write', async () => 
     await backend.flush()
     states.push(serializeState(backend))
   }
-  backend.simulateCrash()
+  backend.abort()
   const checkpoints = new CheckpointFiles(new Path(directory), log, undefined)
   const context = { directory: new Path(directory), log, checkpoints }
   const recover = () => recoverState(context, findJournal(context.directory, { log, kind: 'state machine' }))

@@ -75,7 +75,7 @@ async function run(home: string, steps: readonly Step[]): Promise<{ states: stri
       watch()
     }
   }
-  backend.simulateCrash()
+  backend.abort()
   return { states, copies }
 }
 
@@ -122,10 +122,10 @@ async function check(steps: readonly Step[]): Promise<Set<string>> {
       await applyCommands(backend, [put('after', 'it')])
       await backend.flush()
       const after = serializeState(backend)
-      backend.simulateCrash()
+      backend.abort()
       const again = await openBackend(directory, { create: false })
       expect(serializeState(again.backend), `killed at ${site}, and again after recovery`).toBe(after)
-      again.backend.simulateCrash()
+      again.backend.abort()
     }
     return new Set(copies.map(({ site }) => site))
   } finally {

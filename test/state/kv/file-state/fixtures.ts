@@ -30,7 +30,7 @@ export async function openBackend(
   const backend = new FilesBackend(directory, { failpoints, ...options })
   const recovery = await backend.recover({ create, storeId: 'test', onFailure })
   try {
-    onTestFinished(() => backend.simulateCrash())
+    onTestFinished(() => backend.abort())
   } catch {
     // There is no current test, so the caller must close the backend.
   }

@@ -27,7 +27,7 @@ const programs = {
       append(log, 100)
       print('end')
     }
-    log.simulateCrash()
+    log.abort()
   },
 
   /** Exercises the log on a completely full disk. */

@@ -19,7 +19,13 @@
  */
 import assert from 'node:assert/strict'
 import { createCborCodec } from '../../base/codec/index.ts'
-import { type Ballot, type PaxosOp, type PaxosStorage, zeroBallot } from '../../storage/paxos/index.ts'
+import {
+  type Ballot,
+  compareBallots,
+  type PaxosOp,
+  type PaxosStorage,
+  zeroBallot,
+} from '../../storage/paxos/index.ts'
 
 type Operation = PaxosOp<Uint8Array, unknown>
 
@@ -138,7 +144,7 @@ export class DecidedLog {
     const kept = entries.findIndex((entry, offset) => !isSame(entry, accepted[offset]))
     const writes = kept < 0 ? [] : replaceFrom(from + kept, entries.slice(kept))
     // Rule 2.
-    const promise = higherBallot(this.promise, ballot)
+    const promise = this.#promiseAtLeast(ballot)
     if (endsConfiguration) this.#endConfiguration(end, [...writes, ...replaceFrom(end, [])], promise)
     else
       storage.writeAtomically([
@@ -175,8 +181,12 @@ export class DecidedLog {
         // Rule 1. Whatever was accepted after the snapshot may be decided.
         ...(index > storage.nextIndex ? drop : []),
         ...skip,
-        { kind: 'setPromise', ballot: higherBallot(promise, ballot) },
+        { kind: 'setPromise', ballot: this.#promiseAtLeast(ballot) },
       ])
+  }
+
+  #promiseAtLeast(ballot: Ballot): Ballot {
+    return compareBallots(ballot, this.promise) > 0 ? ballot : this.promise
   }
 
   #startAfter(index: number): Start | undefined {
@@ -221,11 +231,6 @@ export class DecidedLog {
 /** The engine takes a ballot without a member for none. */
 function firstBallot(configId: number): Ballot {
   return { ...zeroBallot, configId }
-}
-
-/** Both must belong to one configuration. */
-function higherBallot(a: Ballot, b: Ballot): Ballot {
-  return (a.n - b.n || a.pid - b.pid) >= 0 ? a : b
 }
 
 function isSame(entry: Uint8Array, other: Uint8Array | undefined): boolean {

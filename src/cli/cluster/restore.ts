@@ -2,6 +2,7 @@
 import {
   bestEffort,
   flushDirectorySync,
+  lockFileName,
   makeDirectoryDurable,
   Path,
   removeTree,
@@ -64,8 +65,11 @@ export async function restoreBackup(
     if (isNew) bestEffort(() => target.rmdir())
     throw error
   }
-  for (const name of staging.names()) staging.join(name).renameTo(target.join(name))
-  flushDirectorySync(target)
+  // The lock file comes last, because without segments it would be reported as a corrupt store.
+  for (const name of [...staging.names().filter((name) => name !== lockFileName), lockFileName]) {
+    staging.join(name).renameTo(target.join(name))
+    flushDirectorySync(target)
+  }
   staging.rmdir()
   flushDirectorySync(target)
   return origin

@@ -34,7 +34,7 @@ export const clusterBugs: Readonly<Record<string, ClusterBug>> = {
   'a reopened log trusts a second fsync after a failed one': {
     edits: [
       [
-        'storage/journal/journal.ts',
+        'storage/journal/stabilize-tail.ts',
         'rewrite(sequence, segment, durableBefore, tornEnd)',
         "if (tornEnd > end) rewrite(sequence, segment, end, tornEnd); directory.join(segmentName(sequence)).withFile('write', (file) => file.flushSync())",
       ],

@@ -175,7 +175,7 @@ export const logRules: readonly Rule[] = [
         { index: 4, term: 3, kind: 'noop', data: new Uint8Array() },
         { index: 5, term: 3, kind: 'config', data: Uint8Array.from({ length: 256 }, (_, byte) => byte) },
       ]
-      await storage.call(['append', entries])
+      await storage.call(['appendSync', entries])
       deepEqual(await storage.call(['entries', 4, 6]), entries)
     },
   },

@@ -48,7 +48,7 @@ const bugs: Record<string, readonly [find: string, replace: string, violation: R
 
 const searchScript = `
 import { simulateEngine } from 'holdfast/simulation'
-import { engine } from './simulated.mjs'
+import { engine } from './simulated.ts'
 const outcome = await simulateEngine({ ...engine, seed: ${testSeed >>> 0}, shrink: false }).catch((error) => error)
 console.log(outcome.message?.split('\\n')[0] ?? 'passed')`
 
@@ -56,14 +56,14 @@ test.for(Object.entries(bugs))(
   'a default run finds a node that %s',
   async ([, [find, replace, violation]], { signal }) => {
     const cwd = temporaryDirectory()
-    for (const file of ['engine.mjs', 'simulated.mjs']) cpSync(join(example, file), join(cwd, file))
+    for (const file of ['engine.ts', 'simulated.ts']) cpSync(join(example, file), join(cwd, file))
     symlinkSync(join(example, 'node_modules'), join(cwd, 'node_modules'))
-    const parts = readFileSync(join(example, 'node.mjs'), 'utf8').split(find)
+    const parts = readFileSync(join(example, 'node.ts'), 'utf8').split(find)
     expect(parts).toHaveLength(2)
-    writeFileSync(join(cwd, 'node.mjs'), parts.join(replace))
-    writeFileSync(join(cwd, 'search.mjs'), searchScript)
+    writeFileSync(join(cwd, 'node.ts'), parts.join(replace))
+    writeFileSync(join(cwd, 'search.ts'), searchScript)
 
-    const { stdout } = await execute(process.execPath, ['search.mjs'], { cwd, signal })
+    const { stdout } = await execute(process.execPath, ['search.ts'], { cwd, signal })
     expect(stdout).toMatch(violation)
   },
 )

@@ -1,6 +1,6 @@
 import { createCborCodec } from 'holdfast'
-import { MessageType } from './engine.mjs'
-import { startNode } from './node.mjs'
+import { MessageType } from './engine.ts'
+import { startNode } from './node.ts'
 
 function crash(error) {
   throw error

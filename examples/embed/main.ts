@@ -6,7 +6,7 @@ import { setTimeout } from 'node:timers/promises'
 import { createCborCodec } from 'holdfast'
 import { FailpointRegistry } from 'holdfast/failpoints'
 import { RaftStorage } from 'holdfast/raft'
-import { startNode } from './node.mjs'
+import { startNode } from './node.ts'
 
 const print = (line) => process.stdout.write(`${line}\n`)
 const root = mkdtempSync(join(tmpdir(), 'holdfast-embed-'))

@@ -1,6 +1,6 @@
 import { simulateEngine } from 'holdfast/simulation'
 import { expect, test } from 'vitest'
-import { engine } from './simulated.mjs'
+import { engine } from './simulated.ts'
 
 test('the engine keeps its promises under crashes, partitions and failed writes', async () => {
   const report = await simulateEngine(engine)

@@ -2,7 +2,7 @@
 import { json } from 'node:stream/consumers'
 import { CompactedError, UnavailableError } from 'holdfast'
 import { asEtcdRaftStorage } from 'holdfast/raft'
-import * as raft from './engine.mjs'
+import * as raft from './engine.ts'
 
 /**
  * Starts a node from what `storage` holds. After an error, it sends nothing more and calls `onFailed`. The

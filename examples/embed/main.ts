@@ -6,18 +6,27 @@ import { setTimeout } from 'node:timers/promises'
 import { createCborCodec } from 'holdfast'
 import { FailpointRegistry } from 'holdfast/failpoints'
 import { RaftStorage } from 'holdfast/raft'
-import { startNode } from './node.ts'
+import type { Message } from './engine.ts'
+import { type EntryData, startNode } from './node.ts'
 
-const print = (line) => process.stdout.write(`${line}\n`)
+interface Host {
+  readonly id: number
+  readonly failpoints: FailpointRegistry
+  storage?: RaftStorage<EntryData>
+  node?: Awaited<ReturnType<typeof startNode>> | undefined
+}
+
+const print = (line: string) => process.stdout.write(`${line}\n`)
 const root = mkdtempSync(join(tmpdir(), 'holdfast-embed-'))
 const ids = [1, 2, 3]
-const hosts = new Map(ids.map((id) => [id, { id, failpoints: new FailpointRegistry() }]))
-const send = (to, message) => setImmediate(() => hosts.get(to).node?.receive(structuredClone(message)))
+const hosts = new Map<number, Host>(ids.map((id) => [id, { id, failpoints: new FailpointRegistry() }]))
+const send = (to: number, message: Message) =>
+  setImmediate(() => hosts.get(to)?.node?.receive(structuredClone(message)))
 
-async function start(host) {
+async function start(host: Host) {
   const { id, failpoints } = host
-  const storage = RaftStorage.open(join(root, `${id}`), { codec: createCborCodec(), failpoints })
-  const onFailed = (error) => {
+  const storage = RaftStorage.open(join(root, `${id}`), { codec: createCborCodec<EntryData>(), failpoints })
+  const onFailed = (error: Error) => {
     print(`node ${id} stops: ${error.message}`)
     stop(host)
   }
@@ -25,21 +34,24 @@ async function start(host) {
   host.node = await startNode({ id, ids, storage, send, onFailed, snapshotAfterEntries: 20 })
 }
 
-function stop(host) {
+function stop(host: Host) {
   host.node?.close()
   host.node = undefined
-  host.storage.close()
+  host.storage?.close()
 }
 
-async function until(find) {
-  while (!find()) await setTimeout(10)
-  return find()
+async function until<T>(find: () => T | undefined): Promise<T> {
+  for (;;) {
+    const found = find()
+    if (found) return found
+    await setTimeout(10)
+  }
 }
 
 const findLeader = () => [...hosts.values()].find(({ node }) => node?.status().isLeader)
 
-async function commit(command) {
-  const { node } = await until(findLeader)
+async function commit(command: string): Promise<void> {
+  const node = await until(() => findLeader()?.node)
   await node.propose(command).catch(() => commit(command))
 }
 
@@ -52,16 +64,16 @@ const ticker = setInterval(() => {
 }, 100)
 
 await commit('first')
-const follower = [...hosts.values()].find((host) => host !== findLeader())
+const follower = await until(() => [...hosts.values()].find((host) => host !== findLeader()))
 follower.failpoints.arm('log.journal.flush', '1*return(EIO)')
 for (let number = 2; number <= 50; number++) await commit(`command ${number}`)
 
 await until(() => follower.node === undefined)
 await start(follower)
-print(`node ${follower.id} reopens with a log through index ${follower.storage.log.lastIndex}`)
-await until(() => follower.node.status().applied.includes('command 50'))
-const [snapshot] = follower.storage.snapshots.list()
-print(`node ${follower.id} has all 50 commands, after a snapshot at index ${snapshot.index}`)
+print(`node ${follower.id} reopens with a log through index ${follower.storage?.log.lastIndex}`)
+await until(() => follower.node?.status().applied.includes('command 50'))
+const snapshot = follower.storage?.snapshots.list()[0]
+print(`node ${follower.id} has all 50 commands, after a snapshot at index ${snapshot?.index}`)
 
 clearInterval(ticker)
 hosts.forEach(stop)

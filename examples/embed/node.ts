@@ -1,17 +1,32 @@
 // Runs the engine on a RaftStorage. The replicated state is the list of all commands.
 import { json } from 'node:stream/consumers'
 import { CompactedError, UnavailableError } from 'holdfast'
-import { asEtcdRaftStorage } from 'holdfast/raft'
+import { asEtcdRaftStorage, type EtcdRaftStorage, type LogId, type RaftStorage } from 'holdfast/raft'
 import * as raft from './engine.ts'
+
+/** A command, or `null` in the entry with which a leader begins its term. */
+export type EntryData = string | null
+
+interface NodeOptions {
+  readonly id: number
+  readonly ids: readonly number[]
+  readonly storage: RaftStorage<EntryData>
+  readonly send: (to: number, message: raft.Message) => void
+  readonly onFailed: (error: Error) => void
+  readonly snapshotAfterEntries?: number
+}
 
 /**
  * Starts a node from what `storage` holds. After an error, it sends nothing more and calls `onFailed`. The
  * caller must then close the store, reopen it and start a new node.
  */
-export async function startNode({ id, ids, storage, send, onFailed, snapshotAfterEntries = 10_000 }) {
+export async function startNode(options: NodeOptions) {
+  const { id, ids, storage, send, onFailed, snapshotAfterEntries = 10_000 } = options
   const recovery = await storage.recover()
   const confState = new raft.ConfState({ voters: ids.map(String) })
-  let commands = recovery.snapshot ? await json(storage.snapshots.open(recovery.snapshot.id)) : []
+  let commands = recovery.snapshot
+    ? ((await json(storage.snapshots.open(recovery.snapshot.id))) as string[])
+    : []
   let applied = recovery.applied
   // The engine sends a snapshot as one message, and asks for it synchronously.
   let image = new raft.Snapshot({ data: [...commands], metadata: { ...applied, confState } })
@@ -25,12 +40,12 @@ export async function startNode({ id, ids, storage, send, onFailed, snapshotAfte
     maxInflightMsgs: 16,
   })
   const engine = raft.RawNode.NewRawNode(config)
-  const proposals = new Set()
+  const proposals = new Set<LogId & { resolve(): void; reject(error: Error): void }>()
   let isBusy = false
   let isStopped = false
 
   /** Gives the engine an input. Inputs that arrive during a flush share the next one. */
-  async function input(give) {
+  async function input(give: () => void) {
     if (isStopped) return
     try {
       give()
@@ -42,11 +57,11 @@ export async function startNode({ id, ids, storage, send, onFailed, snapshotAfte
       // Never retry a write: the engine's memory is already ahead of the store.
       if (isStopped) return
       stop()
-      onFailed(error)
+      onFailed(error as Error)
     }
   }
 
-  async function handleReady(ready) {
+  async function handleReady(ready: raft.Ready) {
     const received = ready.snapshot.isEmptySnap() ? undefined : ready.snapshot
     await persist(ready, received)
     if (isStopped) return
@@ -62,7 +77,8 @@ export async function startNode({ id, ids, storage, send, onFailed, snapshotAfte
   }
 
   /** Publishes a leader's snapshot, and then saves its position with the vote and the entries in one write. */
-  async function persist({ hardState: { term, vote, commit }, entries }, received) {
+  async function persist({ hardState, entries }: raft.Ready, received: raft.Snapshot | undefined) {
+    const { term, vote, commit } = hardState
     const snapshot = received && (await writeSnapshot(received, 'install'))
     await storage.save({
       hardState: term === 0 ? undefined : { currentTerm: term, votedFor: vote || undefined, commit },
@@ -80,11 +96,14 @@ export async function startNode({ id, ids, storage, send, onFailed, snapshotAfte
     await storage.snapshots.retain(2)
   }
 
-  function writeSnapshot({ data, metadata: { index, term } }, operation) {
+  function writeSnapshot(
+    { data, metadata: { index, term } }: raft.Snapshot,
+    operation: 'create' | 'install',
+  ) {
     return storage.snapshots.create({ index, term }, { operation }).end(JSON.stringify(data)).finish()
   }
 
-  function transmit(message) {
+  function transmit(message: raft.Message) {
     send(Number(message.to), message)
     // If the snapshot is lost, the follower rejects the next entries, and the engine sends it again.
     if (message.type === raft.MessageType.MsgSnap)
@@ -92,8 +111,8 @@ export async function startNode({ id, ids, storage, send, onFailed, snapshotAfte
   }
 
   /** Resolves once the command is committed and applied. After a rejection, it may still be. */
-  function propose(command) {
-    return new Promise((resolve, reject) => {
+  function propose(command: string) {
+    return new Promise<void>((resolve, reject) => {
       if (!isLeader()) throw new Error(`Node ${id} is not the leader`)
       const { term, raftLog } = engine.raft
       proposals.add({ index: raftLog.lastIndex() + 1, term, resolve, reject })
@@ -101,7 +120,7 @@ export async function startNode({ id, ids, storage, send, onFailed, snapshotAfte
     })
   }
 
-  function settleProposals({ index, term }) {
+  function settleProposals({ index, term }: LogId) {
     for (const proposal of proposals) {
       if (proposal.term === term && proposal.index === index) proposal.resolve()
       else if (proposal.term < term) proposal.reject(new Error(`Node ${id} is no longer the leader`))
@@ -119,15 +138,19 @@ export async function startNode({ id, ids, storage, send, onFailed, snapshotAfte
   return {
     propose,
     tick: () => input(() => engine.tick()),
-    receive: (message) => input(() => engine.step(new raft.Message(message))),
+    receive: (message: raft.Message) => input(() => engine.step(new raft.Message(message))),
     status: () => ({ isLeader: isLeader(), term: engine.raft.term, applied: commands }),
     close: stop,
   }
 }
 
 /** The engine follows Go, so it expects pairs of a result and an error. */
-function toEngineStorage(etcd, confState, snapshot) {
-  const attempt = (empty, read) => {
+function toEngineStorage(
+  etcd: EtcdRaftStorage<EntryData, unknown>,
+  confState: raft.ConfState,
+  snapshot: () => raft.Snapshot,
+): raft.Storage {
+  const attempt = <T>(empty: T, read: () => T): [T, Error | null] => {
     try {
       return [read(), null]
     } catch (error) {
@@ -137,8 +160,9 @@ function toEngineStorage(etcd, confState, snapshot) {
     }
   }
   const { hardState } = etcd.initialState()
+  const vote = `${hardState.vote || ''}`
   return {
-    InitialState: () => [new raft.HardState({ ...hardState, vote: hardState.vote || '' }), confState, null],
+    InitialState: () => [new raft.HardState({ ...hardState, vote }), confState, null],
     Entries: (...range) => attempt([], () => etcd.entries(...range).map((entry) => new raft.Entry(entry))),
     Term: (index) => attempt(0, () => etcd.term(index)),
     FirstIndex: () => [etcd.firstIndex(), null],

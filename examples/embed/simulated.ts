@@ -1,12 +1,13 @@
 import { createCborCodec } from 'holdfast'
-import { MessageType } from './engine.ts'
-import { startNode } from './node.ts'
+import type { RaftEngineOptions } from 'holdfast/simulation'
+import { type Message, MessageType } from './engine.ts'
+import { type EntryData, startNode } from './node.ts'
 
-function crash(error) {
+function crash(error: Error) {
   throw error
 }
 
-export const engine = {
+export const engine: RaftEngineOptions<Message, EntryData> = {
   codec: createCborCodec(),
   start: (context) => startNode({ ...context, onFailed: crash, snapshotAfterEntries: 15 }),
   claims({ type, term, from, to, reject, index, snapshot }) {

@@ -56,14 +56,15 @@ test.for(Object.entries(bugs))(
   'a default run finds a node that %s',
   async ([, [find, replace, violation]], { signal }) => {
     const cwd = temporaryDirectory()
-    for (const file of ['engine.ts', 'simulated.ts']) cpSync(join(example, file), join(cwd, file))
+    for (const file of ['package.json', 'engine.ts', 'simulated.ts'])
+      cpSync(join(example, file), join(cwd, file))
     symlinkSync(join(example, 'node_modules'), join(cwd, 'node_modules'))
     const parts = readFileSync(join(example, 'node.ts'), 'utf8').split(find)
     expect(parts).toHaveLength(2)
     writeFileSync(join(cwd, 'node.ts'), parts.join(replace))
     writeFileSync(join(cwd, 'search.ts'), searchScript)
 
-    const { stdout } = await execute(process.execPath, ['search.ts'], { cwd, signal })
+    const { stdout } = await execute(process.execPath, ['--import', 'tsx', 'search.ts'], { cwd, signal })
     expect(stdout).toMatch(violation)
   },
 )

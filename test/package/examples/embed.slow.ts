@@ -5,7 +5,7 @@ import { example, execute, installExample } from './embed-example.ts'
 beforeAll(installExample, 600_000)
 
 test('a node of the example recovers from a failed write on real files', async ({ signal }) => {
-  const { stdout } = await execute(process.execPath, ['main.ts'], { cwd: example, signal })
+  const { stdout } = await execute('npm', ['start', '--silent'], { cwd: example, signal })
   expect(stdout.trimEnd().split('\n')).toEqual([
     expect.stringMatching(/^node \d stops: .*EIO/),
     expect.stringMatching(/^node \d reopens with a log through index \d$/),

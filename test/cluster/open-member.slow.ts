@@ -238,7 +238,7 @@ forEachProtocol((protocol, test) => {
     const filter = (path: string) => !/\.(map|ts)$/.test(path)
     for (const path of [
       'package.json',
-      'scripts/build-engines.mjs',
+      'scripts/build-engines.ts',
       'engines',
       'dist/src',
       'dist/failpoints',
@@ -247,7 +247,7 @@ forEachProtocol((protocol, test) => {
     symlinkSync(resolve('node_modules'), join(cwd, 'node_modules'))
     const node = (...args: string[]) =>
       spawnSync(process.execPath, args, { cwd, env: { PATH: cwd }, encoding: 'utf8' })
-    expect(node('scripts/build-engines.mjs').status).toBe(0)
+    expect(node('scripts/build-engines.ts').status).toBe(0)
     const script = `
     import { openMember } from 'holdfast/cluster'
     const machine = { apply() {}, save: () => [], load() {} }

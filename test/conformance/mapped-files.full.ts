@@ -102,7 +102,7 @@ test.each([
 
 const testLmdb = (query: string) =>
   crashTest([
-    `${projectPath('scripts/third-party/lmdb.mjs')}?${query}`,
+    `${projectPath('scripts/third-party/lmdb.ts')}?${query}`,
     '--fault',
     'power-loss',
     '--effort',

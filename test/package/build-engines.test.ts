@@ -13,8 +13,8 @@ function build(tools: Record<string, string>) {
     mkdirSync(join(root, name), { recursive: true })
   for (const [name, body] of Object.entries(tools))
     writeFileSync(join(root, 'bin', name), `#!/bin/sh\n${body}\n`, { mode: 0o755 })
-  const script = join(root, 'scripts/build-engines.mjs')
-  cpSync('scripts/build-engines.mjs', script)
+  const script = join(root, 'scripts/build-engines.ts')
+  cpSync('scripts/build-engines.ts', script)
   const env = { PATH: join(root, 'bin'), ROOT: root }
   const { status, stderr } = spawnSync(process.execPath, [script], { env, encoding: 'utf8' })
   expect(status).toBe(0)

@@ -156,7 +156,7 @@ async function count() {
 
 async function repeat(work) {
   await work().catch(() => {
-    find('#summary').textContent = 'No response from start.mjs. Check that it is still running.'
+    find('#summary').textContent = 'No response from start.ts. Check that it is still running.'
   })
   setTimeout(repeat, 500, work)
 }

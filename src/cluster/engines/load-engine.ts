@@ -1,4 +1,4 @@
-/** Loads the WebAssembly modules that `scripts/build-engines.mjs` produces. */
+/** Loads the WebAssembly modules that `scripts/build-engines.ts` produces. */
 import { readFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { FeatureDisabledError, resolveInstalled } from '../../base/index.ts'

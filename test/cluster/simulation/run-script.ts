@@ -4,4 +4,4 @@ import { runWithEdits, type SourceEdit } from '../../support/mutation.ts'
 export const runSimulationScript = (
   args: readonly string[],
   edits?: readonly SourceEdit[],
-): Promise<string> => runWithEdits('scripts/simulate/main.mjs', args, edits)
+): Promise<string> => runWithEdits('scripts/simulate/main.ts', args, edits)

@@ -51,7 +51,7 @@ engineTest('the key-value server survives a leader crash, catches up, and expire
   mkdirSync(join(directory, 'node_modules'))
   symlinkSync(resolve('.'), join(directory, 'node_modules/holdfast'))
   const env = { ...process.env, PORT: `${port}` }
-  const server = spawn(process.execPath, ['start.mjs'], { cwd: directory, env, stdio: 'ignore' })
+  const server = spawn(process.execPath, ['start.ts'], { cwd: directory, env, stdio: 'ignore' })
   onTestFinished(() => void server.kill())
 
   const first = findLeader(await waitForMembers((members) => findLeader(members) !== undefined)) ?? 0

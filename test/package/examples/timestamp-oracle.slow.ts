@@ -62,7 +62,7 @@ test('one command starts the oracle, and the failpoint in its README raises the 
   const readme = readFileSync(join(folder, 'README.md'), 'utf8')
   const [, body = '', site = '', metric] = /PUT -d '(.+?)' \S+:8121(\S+).*grep '(.+?)'/s.exec(readme) ?? []
   const counted = new RegExp(`${metric}{.*reason="no_space".*} 1$`, 'm')
-  launch('start.mjs')
+  launch('start.ts')
   await ready(1)
   const first = Number(await eventually(() => call(1, '/timestamp')))
   expect(await call(1, '/metrics')).not.toMatch(counted)
@@ -76,7 +76,7 @@ test('one command starts the oracle, and the failpoint in its README raises the 
 
 test('requests that never overlap share log entries', async () => {
   const { launch, call, ready } = await deploy()
-  launch('start.mjs')
+  launch('start.ts')
   const { leader, applied: before } = await ready(1)
   const timestamps: bigint[] = []
   while (timestamps.length < 200) {
@@ -100,7 +100,7 @@ test(`no timestamp repeats or goes backwards under SIGKILL, SIGSTOP and a replac
   const children = new Map<number, ChildProcess>()
   const child = (id: number) => children.get(id) ?? assert.fail(`member ${id} is down`)
   const anyId = () => random.shuffled([...children.keys()])[0] as number
-  const start = (id: number) => children.set(id, launch('member.mjs', `${id}`))
+  const start = (id: number) => children.set(id, launch('member.ts', `${id}`))
   const kill = async (id: number) => {
     assert(child(id).kill('SIGKILL'), `member ${id} exited by itself: ${crashes}`)
     await once(child(id), 'exit')

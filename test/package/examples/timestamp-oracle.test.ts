@@ -3,7 +3,7 @@ import { afterEach, beforeEach, expect, test, vi } from 'vitest'
 
 // The example has no type declarations.
 const { Oracle } = await import(
-  new URL('../../../examples/cluster/timestamp-oracle/oracle.mjs', import.meta.url).href
+  new URL('../../../examples/cluster/timestamp-oracle/oracle.ts', import.meta.url).href
 )
 
 beforeEach(() => void vi.useFakeTimers({ toFake: ['setTimeout', 'performance', 'Date'] }))

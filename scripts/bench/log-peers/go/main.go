@@ -1,4 +1,4 @@
-// The worker for raft-wal, raft-boltdb and etcd's WAL. See logs.mjs for its commands.
+// The worker for raft-wal, raft-boltdb and etcd's WAL. See logs.ts for its commands.
 package main
 
 import (

@@ -1,4 +1,4 @@
-//! The worker for raft-engine. See logs.mjs for its commands.
+//! The worker for raft-engine. See logs.ts for its commands.
 use protobuf::well_known_types::BytesValue;
 use raft_engine::{Config, Engine, LogBatch, MessageExt, ReadableSize};
 use std::{io::Read, sync::mpsc, thread, time::Instant};

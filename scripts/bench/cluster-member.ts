@@ -5,7 +5,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { deserialize, serialize } from 'node:v8'
 import { openMember } from '../../dist/src/api/cluster.js'
 import { openLog } from '../../dist/src/api/holdfast.js'
-import { quantileOf } from './statistics.mjs'
+import { quantileOf } from './statistics.ts'
 
 const [protocol, id, directory, addresses] = process.argv.slice(2)
 openLog(directory, { create: true }).close()

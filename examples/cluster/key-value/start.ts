@@ -1,10 +1,10 @@
-// Starts three member processes and serves a status page. Usage: node start.mjs
+// Starts three member processes and serves a status page. Usage: node start.ts
 import { fork } from 'node:child_process'
 import { once } from 'node:events'
 import { createReadStream, existsSync } from 'node:fs'
 import { createServer, request as send } from 'node:http'
 import { join } from 'node:path'
-import { refuseForeignRequest } from './same-origin.mjs'
+import { refuseForeignRequest } from './same-origin.ts'
 
 if (!existsSync(new URL('dist/engines/etcd-raft.wasm', import.meta.resolve('holdfast/package.json')))) {
   process.stderr.write('This example needs the Raft engine. Install Go 1.21 or later and try again.\n')
@@ -18,7 +18,7 @@ const running = new Map()
 
 function start(id) {
   if (running.has(id)) return
-  const member = fork(join(here, 'member.mjs'), [String(id)])
+  const member = fork(join(here, 'member.ts'), [String(id)])
   running.set(id, member)
   member.on('exit', () => running.delete(id))
 }

@@ -15,8 +15,8 @@ import { mkdirSync, readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { drawChart } from './chart.mjs'
-import { formatFigure, quantileOf } from './statistics.mjs'
+import { drawChart } from './chart.ts'
+import { formatFigure, quantileOf } from './statistics.ts'
 
 const here = import.meta.dirname
 const cache = join(here, '../../node_modules/.cache/log-peers')
@@ -33,7 +33,7 @@ function build(language, tool, args, program) {
   }
 }
 
-const node = () => [process.execPath, join(here, 'log-worker.mjs')]
+const node = () => [process.execPath, join(here, 'log-worker.ts')]
 const go = () => build('go', 'go', ['build', '-buildvcs=false', '-o', join(cache, 'go'), '.'], 'go')
 const rust = () =>
   build(

@@ -1,5 +1,5 @@
 // Writes the table of built-in sites to docs/appendix/failpoints.md. With --check, fails if the table is
-// stale. Usage: npm run build && node scripts/failpoint-table.mjs [--check]
+// stale. Usage: npm run build && node scripts/failpoint-table.ts [--check]
 import { readFileSync, writeFileSync } from 'node:fs'
 import { builtInSites } from '../dist/failpoints/index.js'
 
@@ -19,7 +19,7 @@ const updated =
 if (!process.argv.includes('--check')) writeFileSync(path, updated)
 else if (updated !== current) {
   process.stderr.write(
-    'The table in docs/appendix/failpoints.md is stale. Run node scripts/failpoint-table.mjs\n',
+    'The table in docs/appendix/failpoints.md is stale. Run node scripts/failpoint-table.ts\n',
   )
   process.exitCode = 1
 }

@@ -2,7 +2,7 @@
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { openLog } from '../../dist/src/api/holdfast.js'
-import { writtenBytes } from './written-bytes.mjs'
+import { writtenBytes } from './written-bytes.ts'
 
 const mebibyte = 2 ** 20
 const entryBytes = 16 * 1024

@@ -1,4 +1,4 @@
-// The worker for Holdfast's stores and for the floor. See logs.mjs for its commands.
+// The worker for Holdfast's stores and for the floor. See logs.ts for its commands.
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { join } from 'node:path'
@@ -8,7 +8,7 @@ import { bytesCodec } from '../../dist/src/api/holdfast.js'
 import { LmdbEnvironment, openLmdbLog, openLmdbLogIn } from '../../dist/src/api/lmdb.js'
 import { PaxosStorage } from '../../dist/src/api/paxos.js'
 import { RaftStorage, SnapshotStore } from '../../dist/src/api/raft.js'
-import { openFloor } from './floor.mjs'
+import { openFloor } from './floor.ts'
 
 const [kind, directory] = process.argv.slice(2)
 const payload = randomBytes(4 * 2 ** 20)

@@ -1,8 +1,8 @@
-// Starts the three founding members. Usage: node start.mjs
+// Starts the three founding members. Usage: node start.ts
 import { fork } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
-import { founders, settingsOf } from './settings.mjs'
+import { founders, settingsOf } from './settings.ts'
 
 if (!existsSync(new URL('dist/engines/omnipaxos.wasm', import.meta.resolve('holdfast/package.json')))) {
   process.stderr.write('This example needs the Paxos engine. Install Rust 1.85 or later and try again.\n')
@@ -10,7 +10,7 @@ if (!existsSync(new URL('dist/engines/omnipaxos.wasm', import.meta.resolve('hold
 }
 
 for (const id of founders) {
-  const { pid } = fork(join(import.meta.dirname, 'member.mjs'), [`${id}`])
+  const { pid } = fork(join(import.meta.dirname, 'member.ts'), [`${id}`])
   process.stdout.write(
     `Member ${id} (process ${pid}): http://127.0.0.1:${settingsOf(id).httpPort}/timestamp\n`,
   )

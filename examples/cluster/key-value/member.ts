@@ -1,11 +1,11 @@
-// One member of a replicated key-value store with an HTTP API. start.mjs launches three of them. To run one
-// by hand: node member.mjs 1
+// One member of a replicated key-value store with an HTTP API. start.ts launches three of them. To run one
+// by hand: node member.ts 1
 import { createServer } from 'node:http'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { InvalidArgumentError, NotCommittedError, OutcomeUnknownError, ResultLostError } from 'holdfast'
 import { openKeyValue } from 'holdfast/cluster'
-import { refuseForeignRequest } from './same-origin.mjs'
+import { refuseForeignRequest } from './same-origin.ts'
 
 const id = Number(process.argv[2])
 const port = Number(process.env.PORT ?? 8080)
@@ -67,5 +67,5 @@ createServer(async (request, response) => {
   response.writeHead(status, { 'content-type': 'application/json' }).end(JSON.stringify(body))
 }).listen(port + id, '127.0.0.1')
 
-// Exit together with start.mjs.
+// Exit together with start.ts.
 process.on('disconnect', () => process.exit())

@@ -1,4 +1,4 @@
-// A member started by catch-up.mjs. Its state is empty, so that only the log is measured.
+// A member started by catch-up.ts. Its state is empty, so that only the log is measured.
 import { setTimeout as sleep } from 'node:timers/promises'
 import { openMember } from '../../dist/src/api/cluster.js'
 

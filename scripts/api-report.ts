@@ -2,7 +2,7 @@
  * Compares the declarations of both packages with the report in `test/package/api`, so that a review shows every
  * change of the public API. Fails if a public signature has a type that no entry point exports.
  *
- *     node scripts/api-report.mjs [--update]
+ *     node scripts/api-report.ts [--update]
  */
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { bytesCodec } from '../../dist/src/api/holdfast.js'
 import { PaxosStorage } from '../../dist/src/api/paxos.js'
 import { RaftStorage } from '../../dist/src/api/raft.js'
-import { forkMember, freePorts } from './cluster-processes.mjs'
+import { forkMember, freePorts } from './cluster-processes.ts'
 
 const laggedEntries = 2_000_000
 const entriesPerWrite = 10_000
@@ -40,7 +40,7 @@ async function measure(root, protocol, mebibytes) {
   const members = Object.fromEntries((await freePorts(3)).map((port, at) => [at + 1, `127.0.0.1:${port}`]))
   const directoryOf = (id) => join(root, `${id}`)
   const start = (id) =>
-    forkMember('catch-up-member.mjs', {
+    forkMember('catch-up-member.ts', {
       protocol,
       id,
       members,

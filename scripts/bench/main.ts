@@ -4,11 +4,11 @@ import { mkdtempSync, readFileSync, rmSync, statfsSync } from 'node:fs'
 import { availableParallelism, cpus, tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
-import { benchCatchUp } from './catch-up.mjs'
-import { benchCluster, libraries, loads } from './cluster.mjs'
-import { benchFootprint } from './footprint.mjs'
-import { benchGroups, benchLogs, groupStores, stores, workloads } from './logs.mjs'
-import { publish } from './publish.mjs'
+import { benchCatchUp } from './catch-up.ts'
+import { benchCluster, libraries, loads } from './cluster.ts'
+import { benchFootprint } from './footprint.ts'
+import { benchGroups, benchLogs, groupStores, stores, workloads } from './logs.ts'
+import { publish } from './publish.ts'
 
 const parts = {
   logs: () =>

@@ -1,11 +1,11 @@
-// One member of the timestamp oracle. start.mjs launches three. To run one by hand: node member.mjs 4
+// One member of the timestamp oracle. start.ts launches three. To run one by hand: node member.ts 4
 import { createServer } from 'node:http'
 import { openMember } from 'holdfast/cluster'
 import { failpoints, serveFailpoints } from 'holdfast/failpoints'
 import { createMetrics } from 'holdfast/metrics'
 import { Registry } from 'prom-client'
-import { Oracle } from './oracle.mjs'
-import { founders, settingsOf } from './settings.mjs'
+import { Oracle } from './oracle.ts'
+import { founders, settingsOf } from './settings.ts'
 
 const id = Number(process.argv[2])
 const { directory, address, httpPort, failpointPort } = settingsOf(id)
@@ -68,7 +68,7 @@ createServer(async (request, response) => {
   response.writeHead(status, headers).end(`${body}\n`)
 }).listen(httpPort, '127.0.0.1')
 
-// `disconnect` means that start.mjs has exited.
+// `disconnect` means that start.ts has exited.
 const stop = () => member.close().then(() => process.exit())
 for (const event of ['SIGINT', 'SIGTERM', 'disconnect']) process.on(event, stop)
 if (process.connected === false) await stop()

@@ -1,8 +1,8 @@
 // Compares Holdfast with other embedded Raft libraries. docs/benchmarks.md describes the method.
 import { execFileSync } from 'node:child_process'
 import { join } from 'node:path'
-import { Cluster, freePorts } from './cluster-processes.mjs'
-import { formatFigure, quantileOf } from './statistics.mjs'
+import { Cluster, freePorts } from './cluster-processes.ts'
+import { formatFigure, quantileOf } from './statistics.ts'
 
 const small = { bytes: 100, keys: 10_000 }
 export const loads = {
@@ -30,7 +30,7 @@ const roundSeconds = 1
 function programOf(library) {
   const here = import.meta.dirname
   if (library === 'holdfast' || library === 'paxos')
-    return [process.execPath, join(here, 'cluster-member.mjs'), library === 'paxos' ? 'paxos' : 'raft']
+    return [process.execPath, join(here, 'cluster-member.ts'), library === 'paxos' ? 'paxos' : 'raft']
   const program = join(here, '../../node_modules/.cache/raft-peers', library)
   const args = ['build', '-buildvcs=false', '-o', program, `./${library}`]
   try {

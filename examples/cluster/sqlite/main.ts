@@ -1,11 +1,11 @@
 // A bank in a replicated SQLite database. The three members share a process here only for brevity.
-// Usage: npm install && node main.mjs
+// Usage: npm install && node main.ts
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { openMember } from 'holdfast/cluster'
 import { RaftStorage } from 'holdfast/raft'
-import { SqliteMachine } from './sqlite-machine.mjs'
+import { SqliteMachine } from './sqlite-machine.ts'
 
 const port = Number(process.env.PORT ?? 8080)
 const members = Object.fromEntries([1, 2, 3].map((id) => [id, `127.0.0.1:${port + id}`]))

@@ -1,4 +1,4 @@
-import { formatFigure } from './statistics.mjs'
+import { formatFigure } from './statistics.ts'
 
 const [margin, labelWidth, columnWidth, barWidth, rowHeight, headerHeight] = [16, 170, 136, 72, 21, 80]
 const title = 'Mean microseconds per call (shorter is better)'

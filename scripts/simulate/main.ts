@@ -1,7 +1,7 @@
 /**
  * Runs many simulation seeds on the built package, and prints the failures and the totals.
  *
- *     node scripts/simulate/main.mjs [--seed 1] [--seeds 5000] [--protocol raft|paxos]
+ *     node scripts/simulate/main.ts [--seed 1] [--seeds 5000] [--protocol raft|paxos]
  *       [--machine memory|disk|kv] [--members N] [--faults 'crash,slow disk'] [--bail] [--shrink] [--twice]
  *
  * Without `--machine`, the seed selects it. `--shrink` prints a minimized trace of each failure. `--twice`
@@ -11,7 +11,7 @@ import console from 'node:console'
 import { isDeepStrictEqual, parseArgs } from 'node:util'
 import { simulate } from 'holdfast/cluster'
 import { SimulationError } from 'holdfast/simulation'
-import { machines } from './machines.mjs'
+import { machines } from './machines.ts'
 
 const { values } = parseArgs({
   options: {

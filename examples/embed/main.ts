@@ -60,7 +60,7 @@ for (const host of hosts.values()) {
   await start(host)
 }
 const ticker = setInterval(() => {
-  for (const { node } of hosts.values()) node?.tick()
+  for (const { node } of hosts.values()) void node?.tick()
 }, 100)
 
 await commit('first')

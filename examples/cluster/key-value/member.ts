@@ -1,14 +1,16 @@
 // One member of a replicated key-value store with an HTTP API. start.ts launches three of them. To run one
-// by hand: node member.ts 1
-import { createServer } from 'node:http'
+// by hand: npx tsx member.ts 1
+import { createServer, type IncomingMessage } from 'node:http'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { InvalidArgumentError, NotCommittedError, OutcomeUnknownError, ResultLostError } from 'holdfast'
 import { openKeyValue } from 'holdfast/cluster'
 import { refuseForeignRequest } from './same-origin.ts'
 
+type Reply = [status: number, body: object]
+
 const id = Number(process.argv[2])
-const port = Number(process.env.PORT ?? 8080)
+const port = Number(process.env['PORT'] ?? 8080)
 
 const kv = await openKeyValue({
   directory: join(import.meta.dirname, `data/node-${id}`),
@@ -27,9 +29,10 @@ const kv = await openKeyValue({
 })
 
 /** Writes a value. Of all writes with the same `id`, only the first is applied, so a retry is safe. */
-async function write(key, value, { id: idempotencyKey, ttl }) {
+async function write(key: string, value: string, query: Record<string, string>): Promise<Reply> {
+  const { id: idempotencyKey, ttl } = query
   try {
-    await kv.put(key, value, { idempotencyKey, ttlMs: ttl ? Math.round(ttl * 1000) : undefined })
+    await kv.put(key, value, { idempotencyKey, ttlMs: ttl ? Math.round(Number(ttl) * 1000) : undefined })
   } catch (error) {
     if (error instanceof InvalidArgumentError) return [400, { outcome: 'rejected', error: error.message }]
     if (error instanceof NotCommittedError) return [503, { outcome: 'rejected' }]
@@ -40,8 +43,8 @@ async function write(key, value, { id: idempotencyKey, ttl }) {
   return [200, { outcome: 'written' }]
 }
 
-async function handle(request) {
-  const { pathname, searchParams } = new URL(request.url, 'http://localhost')
+async function handle(request: IncomingMessage): Promise<Reply> {
+  const { pathname, searchParams } = new URL(request.url ?? '/', 'http://localhost')
   if (pathname === '/status') {
     const { role, leader, term, applied } = kv.member.status
     // A local read shows this member's own copy, even without a quorum.
@@ -63,7 +66,7 @@ async function handle(request) {
 
 createServer(async (request, response) => {
   if (refuseForeignRequest(request, response)) return
-  const [status, body] = await handle(request).catch((error) => [500, { error: error.message }])
+  const [status, body] = await handle(request).catch((error: Error): Reply => [500, { error: error.message }])
   response.writeHead(status, { 'content-type': 'application/json' }).end(JSON.stringify(body))
 }).listen(port + id, '127.0.0.1')
 

@@ -1,18 +1,20 @@
 // A bank in a replicated SQLite database. The three members share a process here only for brevity.
-// Usage: npm install && node main.ts
+// Usage: npm install && npx tsx main.ts
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { openMember } from 'holdfast/cluster'
 import { RaftStorage } from 'holdfast/raft'
-import { SqliteMachine } from './sqlite-machine.ts'
+import { type Application, SqliteMachine } from './sqlite-machine.ts'
 
-const port = Number(process.env.PORT ?? 8080)
+const port = Number(process.env['PORT'] ?? 8080)
 const members = Object.fromEntries([1, 2, 3].map((id) => [id, `127.0.0.1:${port + id}`]))
 const home = mkdtempSync(join(tmpdir(), 'holdfast-sqlite-'))
-const print = (line) => process.stdout.write(`${line}\n`)
+const print = (line: string) => process.stdout.write(`${line}\n`)
 
-const bank = {
+type Account = { name: string; balance: number }
+
+const bank: Application = {
   schema: `
     CREATE TABLE accounts (name TEXT PRIMARY KEY, balance INTEGER NOT NULL CHECK (balance >= 0)) STRICT;
     CREATE TABLE transfers (
@@ -29,14 +31,14 @@ const bank = {
     transfer(database, { from, to, amount }, { revision, time }) {
       const add = database.prepare('UPDATE accounts SET balance = balance + ? WHERE name = ?')
       add.run(amount, to)
-      add.run(-amount, from)
+      add.run(-Number(amount), from)
       database.prepare('INSERT INTO transfers VALUES (?, ?, ?, ?, ?)').run(revision, time, from, to, amount)
       return revision
     },
   },
 }
 
-async function start(id) {
+async function start(id: number) {
   const machine = new SqliteMachine(join(home, `bank-${id}.db`), bank)
   let commandCount = 0
   const member = await openMember({
@@ -47,9 +49,9 @@ async function start(id) {
     timeoutMs: 60_000,
     observer: { onOperation: (event) => (commandCount += event.kind === 'apply' ? event.commands : 0) },
   })
-  const report = async (title) => {
+  const report = async (title: string) => {
     const rows = await member.read(() =>
-      machine.database.prepare('SELECT * FROM accounts ORDER BY name').all(),
+      machine.database.prepare<[], Account>('SELECT * FROM accounts ORDER BY name').all(),
     )
     const balances = rows.map(({ name, balance }) => `${name} ${balance}`).join(', ')
     print(`${title}: ${balances}. Commands applied since its start: ${commandCount}`)
@@ -59,8 +61,8 @@ async function start(id) {
 
 // In production, run `npx holdfast init` once per member instead.
 for (const id of [1, 2, 3]) RaftStorage.open(join(home, `node-${id}`), { create: true }).close()
-let [first, second, third] = await Promise.all([1, 2, 3].map(start))
-const transfer = ({ member }, amount, idempotencyKey) =>
+let [first, second, third] = await Promise.all([start(1), start(2), start(3)])
+const transfer = ({ member }: typeof first, amount: unknown, idempotencyKey: string) =>
   member.propose({ procedure: 'transfer', args: { from: 'ada', to: 'grace', amount } }, { idempotencyKey })
 
 for (const name of ['ada', 'grace'])

@@ -5,42 +5,58 @@ import { open, rename, rm, writeFile } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import { inspect } from 'node:util'
 import Database from 'better-sqlite3'
+import type { CommittedCommand, Position, StateMachine, StoredPosition } from 'holdfast/replica'
+
+type Args = Readonly<Record<string, unknown>>
+type Procedure = (database: Database.Database, args: Args, at: Position) => unknown
+type Call = { readonly procedure: string; readonly args: Args }
+type Result = { readonly value?: unknown; readonly error?: string }
+
+export interface Application {
+  /** SQL that creates the tables of an empty database. */
+  readonly schema: string
+  /**
+   * The command `{ procedure, args }` runs one of these atomically. They must be deterministic: use `at.time`
+   * instead of `datetime('now')`, and no `random()`. A batch is one transaction, so do not use `ROLLBACK`
+   * clauses or deferred constraints.
+   */
+  readonly procedures: Readonly<Record<string, Procedure>>
+}
 
 /** Codes of errors that depend only on the command and the data. Errors thrown by JavaScript have none. */
 const deterministicCodes = /^$|^SQLITE_(CONSTRAINT|ERROR$|MISMATCH|RANGE|TOOBIG)/
 
-export class SqliteMachine {
-  /** The connection. Query it only inside `member.read`, because a restore replaces it. */
-  database
-  #path
-  #schema
-  #procedures
+export class SqliteMachine implements StateMachine<Call, Result> {
+  readonly #path: string
+  readonly #schema: string
+  readonly #procedures: Map<string, Procedure>
+  #database: Database.Database | undefined
 
-  /**
-   * @param schema SQL that creates the tables of an empty database.
-   * @param procedures Functions `(database, args, at)` by name. The command `{ procedure, args }` runs one
-   *   atomically. They must be deterministic: use `at.time` instead of `datetime('now')`, and no `random()`.
-   *   A batch is one transaction, so do not use `ROLLBACK` clauses or deferred constraints.
-   */
-  constructor(path, { schema, procedures }) {
+  constructor(path: string, { schema, procedures }: Application) {
     this.#path = path
     this.#schema = schema
     this.#procedures = new Map(Object.entries(procedures))
   }
 
+  /** The connection. Query it only inside `member.read`, because a restore replaces it. */
+  get database(): Database.Database {
+    if (this.#database === undefined) throw new Error(`${this.#path} is not open: call openMember first`)
+    return this.#database
+  }
+
   disk = {
     open: () => {
       this.#connect()
-      return this.database.prepare('SELECT "index", term, time FROM applied').get()
+      return this.database.prepare('SELECT "index", term, time FROM applied').get() as StoredPosition
     },
     flush: () => {
-      const [{ busy }] = this.database.pragma('wal_checkpoint(FULL)')
+      const [{ busy }] = this.database.pragma('wal_checkpoint(FULL)') as [{ busy: number }]
       if (busy) throw new Error(`Cannot sync ${this.#path}: close the other connections to it`)
     },
     close: () => void this.database.close(),
   }
 
-  applyBatch(commands, { index, term, time }) {
+  applyBatch(commands: readonly CommittedCommand<Call>[], { index, term, time }: Position) {
     return this.database.transaction(() => {
       this.database.prepare('UPDATE applied SET "index" = ?, term = ?, time = ?').run(index, term, time)
       return commands.map(({ command, ...at }) => this.#call(command ?? {}, at))
@@ -58,7 +74,7 @@ export class SqliteMachine {
   }
 
   /** The image includes its applied position, so one rename replaces both atomically. */
-  async restore(data) {
+  async restore(data: AsyncIterable<Uint8Array>) {
     const copy = `${this.#path}.incoming`
     await writeFile(copy, data)
     await fsync(copy)
@@ -73,7 +89,7 @@ export class SqliteMachine {
 
   #connect() {
     const database = new Database(this.#path)
-    this.database = database
+    this.#database = database
     database.pragma('journal_mode = WAL')
     // Commits need no fsync, because the replica replays lost ones from its log.
     database.pragma('synchronous = NORMAL')
@@ -84,23 +100,23 @@ export class SqliteMachine {
     })()
   }
 
-  #call({ procedure, args }, at) {
+  #call({ procedure, args }: Call, at: Position): Result {
     const run = this.#procedures.get(procedure)
     if (run === undefined) return { error: `Unknown procedure: ${inspect(procedure)}` }
     try {
       // A nested transaction is a savepoint, so a rejected command does not undo the rest of its batch.
       return { value: this.database.transaction(run)(this.database, args, at) }
     } catch (error) {
+      const { code = '', message } = error as NodeJS.ErrnoException
       // Throwing for a bad command would stop every member at every start. A local fault, such as a full
       // disk, must stop this member, and so must an error that has rolled back the entire batch.
-      if (this.database.inTransaction && deterministicCodes.test(error.code ?? ''))
-        return { error: error.message }
+      if (this.database.inTransaction && deterministicCodes.test(code)) return { error: message }
       throw error
     }
   }
 }
 
-async function fsync(path) {
+async function fsync(path: string) {
   const file = await open(path)
   await file.sync().finally(() => file.close())
 }

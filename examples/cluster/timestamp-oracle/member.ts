@@ -1,11 +1,14 @@
-// One member of the timestamp oracle. start.ts launches three. To run one by hand: node member.ts 4
-import { createServer } from 'node:http'
+// One member of the timestamp oracle. start.ts launches three. To run one by hand: npx tsx member.ts 4
+import { createServer, type IncomingMessage, type OutgoingHttpHeaders } from 'node:http'
+import { inspect } from 'node:util'
 import { openMember } from 'holdfast/cluster'
 import { failpoints, serveFailpoints } from 'holdfast/failpoints'
 import { createMetrics } from 'holdfast/metrics'
 import { Registry } from 'prom-client'
 import { Oracle } from './oracle.ts'
 import { founders, settingsOf } from './settings.ts'
+
+type Reply = [status: number, body: string | bigint, headers?: OutgoingHttpHeaders]
 
 const id = Number(process.argv[2])
 const { directory, address, httpPort, failpointPort } = settingsOf(id)
@@ -24,15 +27,17 @@ const member = await openMember({
   observer: createMetrics({ registry }),
   // The state is one number, so frequent snapshots are cheap and keep the log short.
   snapshotAfterBytes: 64 * 1024,
-  onEvent: (event) =>
-    process.stdout.write(`${JSON.stringify({ member: id, ...event, error: event.error?.message })}\n`),
+  onEvent(event) {
+    const error = 'error' in event && event.error instanceof Error ? event.error.message : undefined
+    process.stdout.write(`${JSON.stringify({ member: id, ...event, error })}\n`)
+  },
   onFailed(error) {
-    process.stderr.write(`${error.stack}\n`)
+    process.stderr.write(`${inspect(error)}\n`)
     process.exit(1)
   },
 })
 
-async function timestamp() {
+async function timestamp(): Promise<Reply> {
   const { leader } = member.status
   if (leader === id) return [200, await oracle.next(member)]
   if (leader === undefined) return [503, 'No leader is known. Try again']
@@ -43,14 +48,15 @@ async function timestamp() {
   ]
 }
 
-const mapsAsObjects = (_, value) => (value instanceof Map ? Object.fromEntries(value) : value)
+const mapsAsObjects = (_: string, value: unknown) =>
+  value instanceof Map ? Object.fromEntries(value) : value
 
-async function handle({ method, url }) {
+async function handle({ method, url = '/' }: IncomingMessage): Promise<Reply> {
   if (url === '/timestamp') return await timestamp()
   if (url === '/metrics') return [200, await registry.metrics(), { 'content-type': registry.contentType }]
   if (url === '/status') return [200, JSON.stringify(member.status, mapsAsObjects)]
   const [, oldId, newId] = /^\/replace\/([1-9])\/([1-9])$/.exec(url)?.map(Number) ?? []
-  if (method !== 'POST' || oldId === undefined)
+  if (method !== 'POST' || oldId === undefined || newId === undefined)
     return [404, 'Expected /timestamp, /status, /metrics or POST /replace/OLD/NEW']
   await member.members.remove(oldId)
   await member.members.add(newId, settingsOf(newId).address)
@@ -61,10 +67,12 @@ async function handle({ method, url }) {
 await serveFailpoints({ registry: failpoints, port: failpointPort })
 
 createServer(async (request, response) => {
-  const [status, body, headers] = await handle(request).catch((error) => [
-    error.code === 'HOLDFAST_INVALID_ARGUMENT' ? 400 : 503,
-    error.message,
-  ])
+  const [status, body, headers] = await handle(request).catch(
+    (error: NodeJS.ErrnoException): Reply => [
+      error.code === 'HOLDFAST_INVALID_ARGUMENT' ? 400 : 503,
+      error.message,
+    ],
+  )
   response.writeHead(status, headers).end(`${body}\n`)
 }).listen(httpPort, '127.0.0.1')
 

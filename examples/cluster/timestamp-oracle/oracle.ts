@@ -2,6 +2,12 @@
 // README.md states the guarantees, and what they assume.
 import { text } from 'node:stream/consumers'
 
+/** What the oracle needs of a `Member`. */
+interface Proposer {
+  readonly status: { readonly role: string }
+  propose(size: number): Promise<{ previousEnd: bigint; next: bigint; end: bigint }>
+}
+
 const windowSize = 1_000_000
 /** How long a window serves new requests. It must be the same on every member. */
 const leaseMs = 2000
@@ -13,10 +19,10 @@ export class Oracle {
   #ceiling = 0n
   /** The unused part of this process's window. A restart abandons it. */
   #window = { next: 0n, end: 0n, expiresAt: 0 }
-  #reserving
+  #reserving: Promise<void> | undefined
 
   machine = {
-    apply: (size, { time }) => {
+    apply: (size: number, { time }: { time: number }) => {
       const previousEnd = this.#ceiling
       const microseconds = BigInt(Math.floor(time)) * 1000n
       const next = microseconds > previousEnd ? microseconds : previousEnd
@@ -24,12 +30,12 @@ export class Oracle {
       return { previousEnd, next, end: this.#ceiling }
     },
     save: () => [Buffer.from(`${this.#ceiling}`)],
-    load: async (data) => {
+    load: async (data: AsyncIterable<Uint8Array>) => {
       this.#ceiling = BigInt(await text(data))
     },
   }
 
-  async next(member) {
+  async next(member: Proposer): Promise<bigint> {
     // A request that arrives within the lease began before any other member served a later window. It may
     // therefore be answered however late, and a commit that is slower than the lease still makes progress.
     const arrivedAt = performance.now()
@@ -44,7 +50,7 @@ export class Oracle {
     }
   }
 
-  async #reserve(member) {
+  async #reserve(member: Proposer) {
     // The lease starts before the proposal, and so before anyone can begin to wait for its end.
     const expiresAt = performance.now() + leaseMs
     const { previousEnd, next, end } = await member.propose(windowSize)

@@ -1,4 +1,4 @@
-// Starts the three founding members. Usage: node start.ts
+// Starts the three founding members. Usage: npx tsx start.ts
 import { fork } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'

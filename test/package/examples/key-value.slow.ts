@@ -1,7 +1,7 @@
 /** Runs a copy of the key-value example in a separate project. */
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { cpSync, mkdirSync, symlinkSync } from 'node:fs'
+import { cpSync, symlinkSync, writeFileSync } from 'node:fs'
 import { get } from 'node:http'
 import { join, resolve } from 'node:path'
 import { expect, onTestFinished, vi } from 'vitest'
@@ -48,10 +48,14 @@ engineTest('the key-value server survives a leader crash, catches up, and expire
     recursive: true,
     filter: (path) => !path.endsWith('data'),
   })
-  mkdirSync(join(directory, 'node_modules'))
-  symlinkSync(resolve('.'), join(directory, 'node_modules/holdfast'))
+  writeFileSync(join(directory, 'package.json'), '{ "type": "module" }')
+  symlinkSync(resolve('node_modules'), join(directory, 'node_modules'))
   const env = { ...process.env, PORT: `${port}` }
-  const server = spawn(process.execPath, ['start.ts'], { cwd: directory, env, stdio: 'ignore' })
+  const server = spawn(resolve('node_modules/.bin/tsx'), ['start.ts'], {
+    cwd: directory,
+    env,
+    stdio: 'ignore',
+  })
   onTestFinished(() => void server.kill())
 
   const first = findLeader(await waitForMembers((members) => findLeader(members) !== undefined)) ?? 0

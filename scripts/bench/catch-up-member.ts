@@ -1,25 +1,28 @@
 // A member started by catch-up.ts. Its state is empty, so that only the log is measured.
 import { setTimeout as sleep } from 'node:timers/promises'
-import { openMember } from '../../dist/src/api/cluster.js'
+import { type Member, openMember } from 'holdfast/cluster'
+
+export type RequestKind = keyof typeof requests
+export type Report = typeof watch
+type AnyMember = Member<unknown, unknown>
 
 const opening = openMember({
-  ...JSON.parse(process.argv[2]),
+  ...JSON.parse(process.argv[2] ?? ''),
   machine: { apply() {}, save: () => [], load() {} },
   // Keep the whole log, because a snapshot would spare the member from copying it.
   snapshotAfterBytes: 2 ** 40,
   timeoutMs: 600_000,
 })
-let watch
+const watch = { pauseMs: 0, addedBytes: 0 }
 
 const requests = {
-  write: (member) => member.propose(0),
-  async fill(member, { mebibytes }) {
+  write: (member: AnyMember) => member.propose(0),
+  async fill(member: AnyMember, mebibytes: number) {
     for (let written = 0; written < mebibytes; written++) await member.propose(Buffer.alloc(2 ** 20))
   },
   /** Writes one command at a time, until `report`. */
-  watch(member) {
+  watch(member: AnyMember) {
     const startBytes = process.memoryUsage.rss()
-    watch = { pauseMs: 0, addedBytes: 0 }
     setInterval(() => {
       watch.addedBytes = Math.max(watch.addedBytes, process.memoryUsage.rss() - startBytes)
     }, 10)
@@ -31,16 +34,14 @@ const requests = {
       }
     })()
   },
-  async report(member) {
-    await member.propose(0)
-    return watch
-  },
-  async ready(member) {
+  report: (member: AnyMember) => member.propose(0),
+  async ready(member: AnyMember) {
     while (member.status.state !== 'ready') await sleep(10)
   },
 }
 
-process.on('message', async (request) => {
-  process.send({ ...(await requests[request.kind](await opening, request)) })
+process.on('message', async ({ kind, mebibytes }: { kind: RequestKind; mebibytes: number }) => {
+  await requests[kind](await opening, mebibytes)
+  process.send?.(watch)
 })
 process.on('disconnect', () => process.exit())

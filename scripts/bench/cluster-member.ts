@@ -3,20 +3,29 @@ import { createInterface } from 'node:readline'
 import { buffer } from 'node:stream/consumers'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { deserialize, serialize } from 'node:v8'
-import { openMember } from '../../dist/src/api/cluster.js'
-import { openLog } from '../../dist/src/api/holdfast.js'
+import { openLog } from 'holdfast'
+import { openMember, type Protocol } from 'holdfast/cluster'
 import { quantileOf } from './statistics.ts'
 
-const [protocol, id, directory, addresses] = process.argv.slice(2)
+export interface Load {
+  readonly kind: 'put' | 'read'
+  readonly clients: number
+  readonly bytes: number
+  readonly keys: number
+}
+export type Result = { ops: number; seconds: number; failed: number; p99?: number }
+export type Status = ReturnType<typeof status>
+
+const [protocol, id, directory, addresses] = process.argv.slice(2) as [Protocol, string, string, string]
 openLog(directory, { create: true }).close()
-let state = { values: new Map(), applied: 0 }
+let state = { values: new Map<string, Buffer>(), applied: 0 }
 const member = await openMember({
   protocol,
   directory,
   id: Number(id),
   members: Object.fromEntries(addresses.split(',').map((address, at) => [at + 1, address])),
   machine: {
-    apply({ key, value }) {
+    apply({ key, value }: { key: string; value: Uint8Array }) {
       // Copy the value out of the command, as the Go state machine does.
       state.values.set(key, Buffer.from(value))
       state.applied += 1
@@ -29,9 +38,9 @@ const member = await openMember({
 })
 
 /** Runs closed-loop clients: each waits for its result before it sends the next request. */
-async function measure({ kind, clients, seconds, bytes, keys }) {
+async function measure({ kind, clients, seconds, bytes, keys }: Load & { seconds: number }): Promise<Result> {
   const value = Buffer.alloc(bytes, 'v')
-  const times = []
+  const times: number[] = []
   let [number, failed] = [0, 0]
   const startedAt = performance.now()
   const client = async () => {

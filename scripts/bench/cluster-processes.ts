@@ -1,30 +1,36 @@
 // Runs three member processes of one library, and measures a load on them.
+import assert from 'node:assert/strict'
 import { execFileSync, fork, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdirSync, mkdtempSync, rmSync } from 'node:fs'
-import { createServer } from 'node:net'
+import { type AddressInfo, createServer } from 'node:net'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { setTimeout as sleep } from 'node:timers/promises'
+import type { Report, RequestKind } from './catch-up-member.ts'
+import type { Load, Result, Status } from './cluster-member.ts'
+
+export type Program = readonly [command: string, ...args: string[]]
+export type Measurement = Result & { rate: number; cpu: number; memory: number }
 
 const timeoutMs = 60_000
-const sum = (numbers) => numbers.reduce((a, b) => a + b, 0)
+const sum = (numbers: number[]) => numbers.reduce((a, b) => a + b, 0)
 
-export async function freePorts(count) {
+export async function freePorts(count: number) {
   const servers = Array.from({ length: count }, () => createServer().listen(0, '127.0.0.1'))
   await Promise.all(servers.map((server) => once(server, 'listening')))
-  const ports = servers.map((server) => server.address().port)
+  const ports = servers.map((server) => (server.address() as AddressInfo).port)
   await Promise.all(servers.map((server) => once(server.close(), 'close')))
   return ports
 }
 
-/** Starts `script` of this folder as a member that answers one request at a time. */
-export function forkMember(script, options) {
-  const child = fork(new URL(script, import.meta.url), [JSON.stringify(options)])
+/** Starts a member for the catch-up benchmark, which answers one request at a time. */
+export function forkMember(options: { id: number; [option: string]: unknown }) {
+  const child = fork(new URL('catch-up-member.js', import.meta.url), [JSON.stringify(options)])
   const exit = once(child, 'exit')
   return {
-    async request(kind, payload) {
-      child.send({ kind, ...payload })
+    async request(kind: RequestKind, mebibytes = 0): Promise<Report> {
+      child.send({ kind, mebibytes })
       const [reply] = await Promise.race([once(child, 'message'), exit.then(() => [])])
       if (reply === undefined) throw new Error(`Member ${options.id} exited during "${kind}"`)
       return reply
@@ -34,7 +40,7 @@ export function forkMember(script, options) {
 }
 
 /** Starts a member, which exits when its standard input closes. */
-function startMember([command, ...args]) {
+function startMember([command, ...args]: Program) {
   const child = spawn(command, args)
   const closed = once(child, 'close')
   const lines = createInterface({ input: child.stdout })[Symbol.asyncIterator]()
@@ -46,9 +52,9 @@ function startMember([command, ...args]) {
   child.stdin.on('error', () => undefined)
   return {
     pid: child.pid,
-    async ask(request) {
+    async ask<Reply>(request: { kind: string; seconds?: number }): Promise<Reply> {
       child.stdin.write(`${JSON.stringify(request)}\n`)
-      const timeout = sleep((request.seconds ?? 0) * 1000 + timeoutMs, {}, { ref: false })
+      const timeout = sleep((request.seconds ?? 0) * 1000 + timeoutMs, { value: undefined }, { ref: false })
       const { value } = await Promise.race([lines.next(), timeout])
       if (value === undefined) throw new Error(`No reply from ${command} ${args.join(' ')}:\n${stderr}`)
       return JSON.parse(value)
@@ -62,27 +68,28 @@ function startMember([command, ...args]) {
 }
 
 export class Cluster {
-  #directory
-  #members
-  #load
+  readonly #directory: string
+  readonly #members: ReturnType<typeof startMember>[]
+  readonly #load: Load
   #puts = { ops: 0, failed: 0 }
 
-  constructor(root, program, ports, load) {
+  constructor(root: string, program: Program, ports: number[], load: Load) {
     this.#directory = mkdtempSync(join(root, 'cluster-'))
     this.#load = load
     const addresses = ports.map((port) => `127.0.0.1:${port}`).join()
     this.#members = ports.map((_, at) => {
       const directory = join(this.#directory, String(at + 1))
       mkdirSync(directory)
-      return startMember([...program, at + 1, directory, addresses, load.bytes])
+      return startMember([...program, `${at + 1}`, directory, addresses, `${load.bytes}`])
     })
   }
 
   /** Waits for a leader and for all members to catch up, so that the work of a slow follower counts too. */
   async settled() {
     for (const end = Date.now() + timeoutMs; Date.now() < end; await sleep(25)) {
-      const all = await Promise.all(this.#members.map((member) => member.ask({ kind: 'status' })))
-      if (all.some(({ leads }) => leads) && all.every(({ applied }) => applied === all[0].applied)) return all
+      const all = await Promise.all(this.#members.map((member) => member.ask<Status>({ kind: 'status' })))
+      if (all.some(({ leads }) => leads) && all.every(({ applied }) => applied === all[0]?.applied))
+        return all
     }
     throw new Error('The members did not converge')
   }
@@ -91,12 +98,14 @@ export class Cluster {
    * Returns the rate and the latencies in ms, and for all three processes the CPU in µs per operation and the
    * memory in MiB.
    */
-  async measure(seconds) {
+  async measure(seconds: number): Promise<Measurement> {
     const before = await this.settled()
-    const result = await this.#members[before.findIndex(({ leads }) => leads)].ask({ ...this.#load, seconds })
+    const leader = this.#members[before.findIndex(({ leads }) => leads)]
+    assert(leader)
+    const result = await leader.ask<Result>({ ...this.#load, seconds })
     const after = await this.settled()
-    if (this.#load.kind === 'put') this.#checkApplied(result, after[0].applied)
-    const cpu = sum(after.map((status, at) => status.cpu - before[at].cpu)) / result.ops
+    if (this.#load.kind === 'put') this.#checkApplied(result, after[0]?.applied ?? 0)
+    const cpu = (sum(after.map(({ cpu }) => cpu)) - sum(before.map(({ cpu }) => cpu))) / result.ops
     const memory = this.#residentMebibytes()
     return { ...result, rate: result.ops / result.seconds, cpu, memory }
   }
@@ -107,7 +116,7 @@ export class Cluster {
   }
 
   /** Compares totals, because a put that timed out may still be applied in a later round. */
-  #checkApplied(result, applied) {
+  #checkApplied(result: Result, applied: number) {
     const [ops, failed] = [this.#puts.ops + result.ops, this.#puts.failed + result.failed]
     this.#puts = { ops, failed }
     if (applied < ops || applied > ops + failed)

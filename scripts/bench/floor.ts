@@ -8,7 +8,7 @@ const headerBytes = 64
 const writeAsync = promisify(write)
 
 /** The least that a durable write costs in Node: one `O_DSYNC` write into a zero-filled file. */
-export function openFloor(directory) {
+export function openFloor(directory: string) {
   const path = join(directory, 'floor')
   const fill = openSync(path, 'w')
   const zeros = Buffer.alloc(64 * 1024)
@@ -17,12 +17,12 @@ export function openFloor(directory) {
   closeSync(fill)
   const descriptor = openSync(path, constants.O_WRONLY | (constants.O_DSYNC ?? 0))
   let end = headerBytes
-  const nextOffset = ({ length }) => {
+  const nextOffset = ({ length }: Buffer) => {
     end = (end + length > fileBytes ? headerBytes : end) + length
     return end - length
   }
   return {
-    write: (bytes) => writeAsync(descriptor, bytes, 0, bytes.length, nextOffset(bytes)),
+    write: (bytes: Buffer) => writeAsync(descriptor, bytes, 0, bytes.length, nextOffset(bytes)),
     close: () => closeSync(descriptor),
   }
 }

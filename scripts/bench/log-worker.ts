@@ -4,22 +4,31 @@ import { randomBytes } from 'node:crypto'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { setImmediate as yieldToEventLoop } from 'node:timers/promises'
-import { bytesCodec } from '../../dist/src/api/holdfast.js'
-import { LmdbEnvironment, openLmdbLog, openLmdbLogIn } from '../../dist/src/api/lmdb.js'
-import { PaxosStorage } from '../../dist/src/api/paxos.js'
-import { RaftStorage, SnapshotStore } from '../../dist/src/api/raft.js'
+import { bytesCodec } from 'holdfast'
+import { LmdbEnvironment, openLmdbLog, openLmdbLogIn } from 'holdfast/lmdb'
+import { PaxosStorage } from 'holdfast/paxos'
+import { type RaftEntry, RaftStorage, SnapshotStore } from 'holdfast/raft'
 import { openFloor } from './floor.ts'
 
-const [kind, directory] = process.argv.slice(2)
+interface Store {
+  save(after: number, count: number, data: Buffer, term: number): unknown
+  purge(index: number): void
+  read?(after: number, count: number): readonly unknown[]
+  close(): void
+}
+type Request = Record<'ms' | 'calls' | 'entries' | 'purgeBytes' | 'groups', number> & { data: Buffer }
+type Command = (request: Request) => unknown
+
+const [kind, directory] = process.argv.slice(2) as [keyof typeof stores, string]
 const payload = randomBytes(4 * 2 ** 20)
 
-function onRaft(storage, method) {
+function onRaft(storage: RaftStorage, method: 'save' | 'saveSync'): Store {
   let applied = { index: 0, term: 0 }
   storage.attachStateMachine({ durableApplied: () => applied })
   if (storage.hardState === undefined) storage.saveSync({ hardState: { currentTerm: 1e6, votedFor: 1 } })
   return {
     save(after, count, data, term) {
-      const entries = []
+      const entries: RaftEntry[] = []
       for (let index = after + 1; index <= after + count; index++)
         entries.push({ index, term, kind: 'command', data })
       return storage[method]({ entries })
@@ -43,7 +52,7 @@ const stores = {
       'save',
     )
   },
-  Paxos() {
+  Paxos(): Store {
     const storage = PaxosStorage.open(directory, { create: true, entryCodec: bytesCodec })
     return {
       save: (after, count, data) =>
@@ -57,13 +66,13 @@ const stores = {
       close: () => storage.close(),
     }
   },
-  floor() {
+  floor(): Store {
     const { write, close } = openFloor(directory)
     return { save: (_, count, data) => write(payload.subarray(0, count * data.length)), purge() {}, close }
   },
 }
 
-let log
+let log: Store & { last: number; term: number; purgeIndex: number; unpurgedBytes: number }
 let [random, position] = [1, 0]
 
 const commands = {
@@ -81,32 +90,32 @@ const commands = {
     log.last += entries
     return log.save(log.last - entries, entries, data, log.term)
   },
-  replace(request) {
+  replace(request): unknown {
     log.last -= request.entries
     log.term += 1
     return commands.save({ ...request, entries: 1 })
   },
   scan({ entries }) {
     position = (position + entries) % log.last
-    assert(log.read(position, entries).length === entries)
+    assert(log.read?.(position, entries).length === entries)
   },
   get() {
     random = (random * 48271) % 2147483647
-    assert(log.read(random % log.last, 1).length === 1)
+    assert(log.read?.(random % log.last, 1).length === 1)
   },
-}
+} satisfies Record<string, Command>
 
-let environment
-let groupLogs
-let groupLast
+let environment: LmdbEnvironment | undefined
+let groupLogs: Store[]
+let groupLast: number
 
-function openGroup(name, create) {
-  if (kind !== 'LMDB') return RaftStorage.open(join(directory, name), { create })
+function openGroup(name: string, create: boolean) {
+  if (environment === undefined) return RaftStorage.open(join(directory, name), { create })
   const snapshots = SnapshotStore.open(join(directory, 'snapshots', name))
   return new RaftStorage({ log: openLmdbLogIn(environment, name, { create }), snapshots })
 }
 
-const groupCommands = {
+const groupCommands: Record<string, Command> = {
   open({ groups, entries }) {
     const create = entries === 0
     if (kind === 'LMDB') environment = LmdbEnvironment.open(join(directory, 'logs'), { create })
@@ -145,8 +154,8 @@ function watchStalls() {
   }
 }
 
-async function repeat(command, request) {
-  const times = []
+async function repeat(command: Command, request: Request) {
+  const times: number[] = []
   let now = performance.now()
   for (let yieldedAt = now, end = now + request.ms; times.length < request.calls && now < end; ) {
     const result = command(request)
@@ -161,10 +170,11 @@ async function repeat(command, request) {
 }
 
 for await (const line of createInterface({ input: process.stdin })) {
-  const [name, ...numbers] = line.split(' ')
-  const [ms, calls, entries, bytes, writers, purgeBytes, groups] = numbers.map(Number)
+  const [name = '', ...numbers] = line.split(' ')
+  const [ms = 0, calls = 0, entries = 0, bytes, writers = 0, purgeBytes = 0, groups = 0] = numbers.map(Number)
   const request = { ms, calls, entries, data: payload.subarray(0, bytes), purgeBytes, groups }
-  const command = (groups > 0 ? groupCommands : commands)[name]
+  const available: Record<string, Command> = groups > 0 ? groupCommands : commands
+  const command = available[name] ?? assert.fail(`Unknown command "${name}"`)
   const stopWatching = groups > 0 ? watchStalls() : undefined
   const startedAt = performance.now()
   const times = await Promise.all(Array.from({ length: writers }, () => repeat(command, request)))

@@ -12,28 +12,39 @@
 import { execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdirSync, readFileSync, rmSync } from 'node:fs'
-import { join } from 'node:path'
+import { join, resolve } from 'node:path'
 import { createInterface } from 'node:readline'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { drawChart } from './chart.ts'
+import { type ChartRow, drawChart } from './chart.ts'
+import type { Program } from './cluster-processes.ts'
+import type { Print } from './publish.ts'
 import { formatFigure, quantileOf } from './statistics.ts'
 
-const here = import.meta.dirname
-const cache = join(here, '../../node_modules/.cache/log-peers')
+type StoreName = keyof typeof stores
+type Workload = 'growing' | 'purged' | 'writers' | 'reads' | 'replace'
+type Command = 'open' | 'close' | 'save' | 'replace' | 'scan' | 'get'
+type Request = {
+  [Field in 'ms' | 'calls' | 'entries' | 'bytes' | 'writers' | 'purgeBytes' | 'groups']?: number
+}
+type Reply = { ms: number; times: number[]; stallMs?: number; memoryMebibytes?: number | undefined }
+type Run = { fill?: Request; rows: [label: string, Command, Request][] }
+type LogOptions = { storeNames: StoreName[]; workloadNames: Workload[]; turnSeconds: number; setup: string }
+
+const cache = resolve('node_modules/.cache/log-peers')
 const mebibyte = 2 ** 20
 const unlimited = 1e9
 const rounds = 3
 
-function build(language, tool, args, program) {
+function build(language: string, tool: string, args: string[], program: string): Program {
   try {
-    execFileSync(tool, args, { cwd: join(here, 'log-peers', language), stdio: 'inherit' })
+    execFileSync(tool, args, { cwd: join('scripts/bench/log-peers', language), stdio: 'inherit' })
     return [join(cache, program)]
   } catch (cause) {
     throw new Error(`Cannot build a peer. Install ${tool}, or select other stores with --store`, { cause })
   }
 }
 
-const node = () => [process.execPath, join(here, 'log-worker.ts')]
+const node = (): Program => [process.execPath, join(import.meta.dirname, 'log-worker.js')]
 const go = () => build('go', 'go', ['build', '-buildvcs=false', '-o', join(cache, 'go'), '.'], 'go')
 const rust = () =>
   build(
@@ -46,18 +57,18 @@ const rust = () =>
 /** `lacks` lists the workloads that a store cannot run. */
 export const stores = {
   floor: { program: node, lacks: ['writers', 'reads', 'replace'] },
-  save: { program: node },
+  save: { program: node, lacks: [] },
   saveSync: { program: node, lacks: ['writers'] },
-  Paxos: { program: node },
-  LMDB: { program: node },
-  'raft-wal': { program: go },
+  Paxos: { program: node, lacks: [] },
+  LMDB: { program: node, lacks: [] },
+  'raft-wal': { program: go, lacks: [] },
   'etcd-wal': { program: go, lacks: ['reads'] },
-  'raft-boltdb': { program: go },
-  'raft-engine': { program: rust },
+  'raft-boltdb': { program: go, lacks: [] },
+  'raft-engine': { program: rust, lacks: [] },
 }
 
 /** The stores that run many groups, with their headings. */
-export const groupStores = {
+export const groupStores: Partial<Record<StoreName, string>> = {
   LMDB: 'Holdfast, one LMDB environment',
   save: 'Holdfast, a journal per group',
   'raft-engine': 'raft-engine, one engine',
@@ -92,7 +103,7 @@ const fillAndPurge = { calls: 512, entries: 8, bytes: 65_536, purgeBytes }
 const fillMillion = { calls: 4000, entries: 250 }
 
 /** Each workload is a list of runs. A run starts with new logs, saves `fill`, and measures its rows. */
-export const workloads = {
+export const workloads: Record<Workload, Run[]> = {
   growing: Object.entries(shapes).map(([label, shape]) => {
     // The limit on a turn bounds the disk space.
     const calls = Math.ceil((128 * mebibyte) / (shape.entries * shape.bytes))
@@ -130,10 +141,12 @@ export const workloads = {
 }
 
 class Worker {
-  #child
-  #replies
+  readonly name: StoreName
+  readonly directory: string
+  readonly #child
+  readonly #replies
 
-  constructor(name, directory) {
+  constructor(name: StoreName, directory: string) {
     this.name = name
     this.directory = directory
     const [program, ...args] = stores[name].program()
@@ -142,15 +155,15 @@ class Worker {
   }
 
   async run(
-    command,
+    command: Command,
     { ms = unlimited, calls = 1, entries = 1, bytes = 256, writers = 1, purgeBytes = 0, groups = 0 } = {},
-  ) {
+  ): Promise<Reply> {
     this.#child.stdin.write(
       `${[command, ms, calls, entries, bytes, writers, purgeBytes, groups].join(' ')}\n`,
     )
     const { value } = await this.#replies.next()
     if (value === undefined) throw new Error(`${this.name} ended during "${command}"`)
-    const reply = JSON.parse(value)
+    const reply: Reply = JSON.parse(value)
     // Sample it now, because a store may release memory while the others run.
     return groups > 0 ? { ...reply, memoryMebibytes: this.#anonymousMebibytes() } : reply
   }
@@ -158,7 +171,8 @@ class Worker {
   /** Resident memory without the pages of mapped files, which only Linux reports. */
   #anonymousMebibytes() {
     if (process.platform !== 'linux') return undefined
-    return readFileSync(`/proc/${this.#child.pid}/status`, 'utf8').match(/^RssAnon:\s*(\d+)/m)[1] / 1024
+    const status = readFileSync(`/proc/${this.#child.pid}/status`, 'utf8')
+    return Number(status.match(/^RssAnon:\s*(\d+)/m)?.[1]) / 1024
   }
 
   async end() {
@@ -167,7 +181,7 @@ class Worker {
   }
 }
 
-async function withNewLogs(workers, fill, work) {
+async function withNewLogs(workers: Worker[], fill: Request | undefined, work?: () => Promise<void>) {
   for (const worker of workers) {
     mkdirSync(worker.directory)
     await worker.run('open')
@@ -182,41 +196,42 @@ async function withNewLogs(workers, fill, work) {
 }
 
 /** Lets the workers take turns, so that a change in the machine's speed affects all of them. */
-async function measure(workers, command, request) {
-  const turns = new Map(workers.map(({ name }) => [name, []]))
+async function measure(workers: Worker[], command: Command, request: Request) {
+  const turns = new Map<StoreName, Reply[]>(workers.map(({ name }) => [name, []]))
   // Round 0 is the warm-up.
   for (let round = 0; round <= rounds; round++)
     for (const worker of round % 2 === 0 ? workers : workers.toReversed()) {
       const reply = await worker.run(command, request)
-      if (round > 0) turns.get(worker.name).push(reply)
+      if (round > 0) turns.get(worker.name)?.push(reply)
       // Keep a store's background work out of the next turn.
       await sleep(50)
     }
   return turns
 }
 
-function meanMicroseconds(turns) {
+function meanMicroseconds(turns: Reply[]) {
   const calls = turns.reduce((sum, { times }) => sum + times.length, 0)
   return (1000 * turns.reduce((sum, { ms }) => sum + ms, 0)) / calls
 }
 
-function formatCell(turns) {
+function formatCell(turns: Reply[] | undefined) {
   if (turns === undefined) return ''
   const times = turns.flatMap((turn) => turn.times)
   return `${formatFigure(meanMicroseconds(turns))} (${formatFigure(1000 * quantileOf(times, 0.99))})`
 }
 
 /** Prints a Markdown table, and returns a chart. It has every row, so that no selection can favor a store. */
-export async function benchLogs(root, { storeNames, workloadNames, turnSeconds, setup, print }) {
-  const chartRows = []
+export async function benchLogs(root: string, print: Print, options: LogOptions) {
+  const { storeNames, workloadNames, turnSeconds, setup } = options
+  const chartRows: ChartRow[] = []
   const all = storeNames.map((name) => new Worker(name, join(root, `log-${name}`)))
-  const printRow = (cells) => print(`| ${cells.join(' | ')} |`)
+  const printRow = (cells: string[]) => print(`| ${cells.join(' | ')} |`)
   // V8 needs several thousand calls to fully optimize a function.
   await withNewLogs(all, { ms: 3000 * turnSeconds, calls: 10_000, entries: 2 })
   printRow(['Mean µs per call (p99)', ...storeNames])
   printRow(Array(storeNames.length + 1).fill('---'))
   for (const workload of workloadNames) {
-    const workers = all.filter(({ name }) => !stores[name].lacks?.includes(workload))
+    const workers = all.filter(({ name }) => !stores[name].lacks.some((lacked) => lacked === workload))
     for (const { fill, rows } of workloads[workload])
       await withNewLogs(workers, fill, async () => {
         for (const [label, command, request] of rows) {
@@ -226,7 +241,7 @@ export async function benchLogs(root, { storeNames, workloadNames, turnSeconds, 
             ...request,
           })
           printRow([label, ...storeNames.map((name) => formatCell(turns.get(name)))])
-          const means = workers.map(({ name }) => [name, meanMicroseconds(turns.get(name))])
+          const means = Array.from(turns, ([name, replies]) => [name, meanMicroseconds(replies)])
           chartRows.push({ label, means: Object.fromEntries(means) })
         }
       })
@@ -237,7 +252,7 @@ export async function benchLogs(root, { storeNames, workloadNames, turnSeconds, 
 }
 
 /** Node and Go raise their soft limit to the hard limit. */
-function checkDescriptorLimit(needed) {
+function checkDescriptorLimit(needed: number) {
   const limit = Number(execFileSync('sh', ['-c', 'ulimit -Hn'], { encoding: 'utf8' }))
   if (limit < needed)
     throw new Error(
@@ -246,7 +261,7 @@ function checkDescriptorLimit(needed) {
 }
 
 /** Fills new logs in one process, and reopens them in another. */
-async function openFilledGroups(name, directory, groups) {
+async function openFilledGroups(name: StoreName, directory: string, groups: number) {
   mkdirSync(directory)
   const filler = new Worker(name, directory)
   await filler.run('open', { groups, entries: 0 })
@@ -260,30 +275,30 @@ async function openFilledGroups(name, directory, groups) {
 }
 
 /** Prints a Markdown table. Rounds have no time limit, so that all stores end with logs of equal length. */
-export async function benchGroups(root, { storeNames, saves, print }) {
+export async function benchGroups(root: string, print: Print, storeNames: StoreName[], saves: number) {
   if (!(saves > 0)) throw new Error(`Invalid --saves ${saves}: expected a positive number`)
   checkDescriptorLimit(descriptorsPerGroup * Math.max(...groupCounts))
-  const printRow = (cells) => print(`| ${cells.join(' | ')} |`)
+  const printRow = (cells: string[]) => print(`| ${cells.join(' | ')} |`)
   const headings = ['Groups', 'Store', 'µs per save', 'Longest stall ms', 'Open ms', 'Anonymous RSS MiB']
   printRow(headings)
   printRow(headings.map(() => '---'))
   for (const groups of groupCounts) {
     const opened = []
-    for (const name of Object.keys(groupStores).filter((name) => storeNames.includes(name)))
+    for (const name of (Object.keys(groupStores) as StoreName[]).filter((name) => storeNames.includes(name)))
       opened.push(await openFilledGroups(name, join(root, `groups-${name}`), groups))
     const workers = opened.map(({ worker }) => worker)
     const turns = await measure(workers, 'save', { groups, entries: 10, calls: Math.ceil(saves / groups) })
     for (const { worker, openMs } of opened) {
-      const replies = turns.get(worker.name)
+      const replies = turns.get(worker.name) ?? []
       const stalls = replies.flatMap(({ stallMs }) => stallMs ?? [])
       const figures = [
         meanMicroseconds(replies) / groups,
         stalls.length > 0 ? Math.max(...stalls) : undefined,
         openMs,
-        replies.at(-1).memoryMebibytes,
+        replies.at(-1)?.memoryMebibytes,
       ]
       const cells = figures.map((figure) => (figure === undefined ? '' : formatFigure(figure)))
-      printRow([formatFigure(groups), groupStores[worker.name], ...cells])
+      printRow([formatFigure(groups), groupStores[worker.name] ?? worker.name, ...cells])
       await worker.run('close', { groups })
       await worker.end()
       rmSync(worker.directory, { recursive: true, maxRetries: 5 })

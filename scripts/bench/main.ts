@@ -1,4 +1,4 @@
-// Runs the benchmarks of docs/benchmarks.md.
+// Runs the benchmarks of docs/benchmarks.md. Paths are relative to the repository, where npm starts it.
 // Usage: npm run bench -- --help
 import { mkdtempSync, readFileSync, rmSync, statfsSync } from 'node:fs'
 import { availableParallelism, cpus, tmpdir } from 'node:os'
@@ -11,24 +11,12 @@ import { benchGroups, benchLogs, groupStores, stores, workloads } from './logs.t
 import { publish } from './publish.ts'
 
 const parts = {
-  logs: () =>
-    benchLogs(root, {
-      storeNames: options.store,
-      workloadNames: options.workload,
-      turnSeconds: Number(options.turn),
-      setup,
-      print,
-    }),
-  groups: () => benchGroups(root, { storeNames: options.store, saves: Number(options.saves), print }),
-  footprint: () => benchFootprint(root, { print }),
+  logs: () => benchLogs(root, print, { storeNames, workloadNames, turnSeconds: Number(options.turn), setup }),
+  groups: () => benchGroups(root, print, storeNames, Number(options.saves)),
+  footprint: () => benchFootprint(root, print),
   cluster: () =>
-    benchCluster(root, {
-      loadNames: options.load,
-      libraryNames: options.library,
-      warmUpSeconds: Number(options['warm-up']),
-      print,
-    }),
-  'catch-up': () => benchCatchUp(root, { mebibytes: Number(options.mebibytes), print }),
+    benchCluster(root, print, { loadNames, libraryNames, warmUpSeconds: Number(options['warm-up']) }),
+  'catch-up': () => benchCatchUp(root, print, Number(options.mebibytes)),
 }
 
 const { values: options } = parseArgs({
@@ -65,28 +53,33 @@ if (options.help) {
   process.exit()
 }
 
-for (const [option, known] of Object.entries({
-  part: parts,
-  store: stores,
-  workload: workloads,
-  load: loads,
-  library: libraries,
-}))
+function select<Known extends object>(
+  option: 'part' | 'store' | 'workload' | 'load' | 'library',
+  known: Known,
+) {
   for (const name of options[option])
     if (!(name in known)) throw new Error(`Unknown --${option} "${name}": see --help`)
+  return options[option] as (keyof Known)[]
+}
+
+const partNames = select('part', parts)
+const storeNames = select('store', stores)
+const workloadNames = select('workload', workloads)
+const loadNames = select('load', loads)
+const libraryNames = select('library', libraries)
 
 const root = mkdtempSync(join(options.directory, 'holdfast-bench-'))
 /** The output of the current part. */
-const printed = []
+const printed: string[] = []
 
 function print(line = '') {
   printed.push(line)
   process.stdout.write(`${line}\n`)
 }
 
-const { version } = JSON.parse(readFileSync(new URL('../../package.json', import.meta.url), 'utf8'))
+const { version } = JSON.parse(readFileSync('package.json', 'utf8'))
 /** Names of the magic numbers in statfs(2). */
-const fileSystems = {
+const fileSystems: Record<string, string> = {
   ef53: 'ext4',
   58465342: 'XFS',
   '9123683e': 'Btrfs',
@@ -97,9 +90,9 @@ const magic = statfsSync(root).type.toString(16)
 const setup = `holdfast ${version}, Node ${process.version}, ${availableParallelism()} cores (${cpus()[0]?.model}), ${fileSystems[magic] ?? `file system 0x${magic}`}`
 print(`${setup}\n`)
 try {
-  for (const part of options.part) {
+  for (const part of partNames) {
     printed.length = 0
-    const chart = await parts[part]()
+    const chart = (await parts[part]()) ?? undefined
     if (options.write) publish(part, `${printed.join('\n')}\nMeasured with ${setup}.`, chart)
     print()
   }

@@ -1,13 +1,13 @@
 import { readFileSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
 
-const docs = join(import.meta.dirname, '../../docs')
+/** Prints a line of a part's results. */
+export type Print = (line?: string) => void
 
 /** Replaces the text between `<!-- bench:PART -->` and `<!-- /bench -->`, and the chart if the part has one. */
-export function publish(part, text, chart) {
+export function publish(part: string, text: string, chart: string | undefined) {
   const section = new RegExp(`(?<=<!-- bench:${part} -->\n).*?(?=<!-- /bench -->)`, 's')
-  const page = join(docs, 'benchmarks.md')
+  const page = 'docs/benchmarks.md'
   const updated = readFileSync(page, 'utf8').replace(section, () => `\n${text}\n\n`)
   writeFileSync(page, updated)
-  if (chart !== undefined) writeFileSync(join(docs, 'benchmarks.svg'), chart)
+  if (chart !== undefined) writeFileSync('docs/benchmarks.svg', chart)
 }

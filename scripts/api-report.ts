@@ -2,22 +2,33 @@
  * Compares the declarations of both packages with the report in `test/package/api`, so that a review shows every
  * change of the public API. Fails if a public signature has a type that no entry point exports.
  *
- *     node scripts/api-report.ts [--update]
+ *     npm run api [-- --update]
  */
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
-import { Extractor, ExtractorConfig } from '@microsoft/api-extractor'
+import {
+  Extractor,
+  ExtractorConfig,
+  ExtractorLogLevel,
+  type ExtractorMessage,
+  type IConfigFile,
+} from '@microsoft/api-extractor'
+
+interface Manifest {
+  readonly name: string
+  readonly exports: Record<string, { types?: string }>
+}
 
 const { update } = parseArgs({ options: { update: { type: 'boolean', default: false } } }).values
 const root = fileURLToPath(new URL('..', import.meta.url))
 const scratch = join(root, 'reports/api')
 
 /** API Extractor takes one entry point, so write a module that exports each as a namespace. */
-function writeEntryPoint(directory, { name, exports }) {
+function writeEntryPoint(directory: string, { name, exports }: Manifest) {
   const entries = Object.entries(exports).filter(([path, { types }]) => types && path !== './internal')
-  const lines = entries.map(([path, { types }]) => {
+  const lines = entries.map(([path, { types = '' }]) => {
     const namespace = path.replace('.', name).replace(/\W/g, '_')
     const file = join('../..', directory, types.replace(/\.d\.ts$/, '.js'))
     return `import * as ${namespace} from '${file}'\nexport { ${namespace} }\n`
@@ -28,18 +39,18 @@ function writeEntryPoint(directory, { name, exports }) {
 }
 
 /** A constant, whose name starts in lower case, appears only after `typeof`, and TypeScript inlines its type. */
-function messageCallback(message) {
+function messageCallback(message: ExtractorMessage) {
   if (message.messageId === 'ae-forgotten-export' && /"[a-z]\w*" needs/.test(message.text))
-    message.logLevel = 'none'
+    message.logLevel = ExtractorLogLevel.None
 }
 
-function compare(directory) {
+function compare(directory: string) {
   const packageJsonFullPath = join(root, directory, 'package.json')
-  const manifest = JSON.parse(readFileSync(packageJsonFullPath, 'utf8'))
+  const manifest: Manifest = JSON.parse(readFileSync(packageJsonFullPath, 'utf8'))
   const mainEntryPointFilePath = writeEntryPoint(directory, manifest)
   const compilerOptions = { module: 'nodenext', target: 'esnext', types: ['node'], skipLibCheck: true }
-  const silent = { default: { logLevel: 'none' } }
-  const configObject = {
+  const silent = { default: { logLevel: ExtractorLogLevel.None } }
+  const configObject: IConfigFile = {
     projectFolder: root,
     mainEntryPointFilePath,
     newlineKind: 'lf',
@@ -52,10 +63,10 @@ function compare(directory) {
       includeForgottenExports: true,
     },
     messages: {
-      compilerMessageReporting: { default: { logLevel: 'error' } },
+      compilerMessageReporting: { default: { logLevel: ExtractorLogLevel.Error } },
       extractorMessageReporting: {
         ...silent,
-        'ae-forgotten-export': { logLevel: 'error', addToApiReportFile: false },
+        'ae-forgotten-export': { logLevel: ExtractorLogLevel.Error, addToApiReportFile: false },
       },
       tsdocMessageReporting: silent,
     },

@@ -15,22 +15,27 @@ import {
 } from 'node:fs'
 import { dirname, join } from 'node:path'
 
+/** An error of `execFileSync` also has the output of the tool. */
+type BuildError = NodeJS.ErrnoException & { stderr?: string }
+/** A package in the output of `cargo metadata`. */
+type Crate = Record<'name' | 'version' | 'license' | 'manifest_path', string> & { source: string | null }
+
 const root = join(import.meta.dirname, '..')
 const folder = join(root, 'dist/engines')
 
-function tool(command, cwd, variables) {
+function tool(command: string, cwd: string, variables?: NodeJS.ProcessEnv) {
   const env = { ...process.env, ...variables }
-  return (...args) =>
+  return (...args: string[]) =>
     execFileSync(command, args, { cwd, env, encoding: 'utf8', stdio: ['ignore', 'pipe', 'pipe'] })
 }
 
 /** Throws unless `output` names version 1.`minor` or later. */
-function checkVersion(output, minor) {
+function checkVersion(output: string, minor: number) {
   if (Number(/1\.(\d+)/.exec(output)?.[1]) < minor) throw new Error(`${output.trim()} is too old`)
 }
 
 /** Makes sure that the standard library for `target` is installed, before the compiler complains about it. */
-function ensureRustTarget(source, target) {
+function ensureRustTarget(source: string, target: string) {
   const rustc = tool('rustc', source)
   checkVersion(rustc('--version'), 85)
   const isInstalled = () => existsSync(rustc('--print', 'target-libdir', '--target', target).trim())
@@ -38,13 +43,13 @@ function ensureRustTarget(source, target) {
   try {
     tool('rustup', source)('target', 'add', target)
   } catch (error) {
-    if (error.code !== 'ENOENT') throw error
+    if ((error as BuildError).code !== 'ENOENT') throw error
   }
   if (!isInstalled()) throw new Error(`the ${target} target is not installed`)
 }
 
 /** Returns the license texts. Go downloads the toolchain named in go.mod. */
-function buildWithGo(source, built) {
+function buildWithGo(source: string, built: string) {
   checkVersion(tool('go', root)('version'), 21)
   const go = tool('go', source, { GOOS: 'wasip1', GOARCH: 'wasm', GOFLAGS: '-mod=readonly' })
   // Omit local paths, symbols and version control data, so that the build is reproducible.
@@ -56,15 +61,16 @@ function buildWithGo(source, built) {
     '{{with .Module}}{{if .Version}}{{.Path}} {{.Version}}\t{{.Dir}}{{end}}{{end}}',
   )
   const components = new Map([[`Go ${go('env', 'GOVERSION').trim()}`, go('env', 'GOROOT').trim()]])
-  for (const line of modules.split('\n').filter(Boolean)) components.set(...line.split('\t'))
+  for (const line of modules.split('\n').filter(Boolean))
+    components.set(...(line.split('\t') as [string, string]))
   return [...components].map(([name, path]) => `${name}\n\n${readFileSync(join(path, 'LICENSE'), 'utf8')}`)
 }
 
 /** Returns the license texts. */
-function buildWithCargo(source, built) {
+function buildWithCargo(source: string, built: string) {
   const target = 'wasm32-unknown-unknown'
   ensureRustTarget(source, target)
-  const cache = process.env.CARGO_TARGET_DIR ?? join(root, 'node_modules/.cache/omnipaxos')
+  const cache = process.env['CARGO_TARGET_DIR'] ?? join(root, 'node_modules/.cache/omnipaxos')
   const metadata = tool('cargo', source)(
     'metadata',
     '-q',
@@ -73,7 +79,9 @@ function buildWithCargo(source, built) {
     '--filter-platform',
     target,
   )
-  const crates = JSON.parse(metadata).packages.filter((crate) => crate.source !== null)
+  const crates: [Crate, ...Crate[]] = JSON.parse(metadata).packages.filter(
+    (crate: Crate) => crate.source !== null,
+  )
   // Keep local paths out of panic messages, so that the build is reproducible.
   const registry = dirname(dirname(crates[0].manifest_path))
   const cargo = tool('cargo', source, { CARGO_ENCODED_RUSTFLAGS: `--remap-path-prefix=${registry}=crates` })
@@ -82,19 +90,20 @@ function buildWithCargo(source, built) {
   return ['The Rust standard library (MIT OR Apache-2.0)', ...crates.map(crateLicense)]
 }
 
-function crateLicense({ name, version, license, manifest_path: manifest }) {
+function crateLicense({ name, version, license, manifest_path: manifest }: Crate) {
   const files = readdirSync(dirname(manifest)).filter((file) => file.startsWith('LICENSE'))
   const texts = files.map((file) => readFileSync(join(dirname(manifest), file), 'utf8'))
   return [`${name} ${version} (${license})`, ...texts].join('\n\n')
 }
 
-function isUpToDate(source, outputs) {
-  const times = readdirSync(source, { recursive: true }).map((name) => statSync(join(source, name)).mtimeMs)
+function isUpToDate(source: string, outputs: string[]) {
+  const names = readdirSync(source, { recursive: true, encoding: 'utf8' })
+  const times = names.map((name) => statSync(join(source, name)).mtimeMs)
   return outputs.every((file) => existsSync(file) && statSync(file).mtimeMs > Math.max(...times))
 }
 
 /** Describes a failed build in one line. */
-function summarize(error) {
+function summarize(error: BuildError) {
   if (error.code === 'ENOENT') return `${error.path} was not found`
   if (!error.stderr) return error.message.split('\n')[0]
   const lines = error.stderr.trim().split('\n')
@@ -123,7 +132,8 @@ for (const { name, build, user, advice } of engines) {
   const [built, licenses] = [join(folder, `${name}.wasm`), join(folder, `${name}.LICENSES.txt`)]
   try {
     if (!isUpToDate(source, [built, licenses])) writeFileSync(licenses, build(source, built).join('\n\n'))
-  } catch (error) {
+  } catch (thrown) {
+    const error = thrown as BuildError
     process.stderr.write(`Built without ${name}, which ${user} needs: ${summarize(error)}. ${advice}\n`)
     if (process.argv.includes('--require')) {
       process.stderr.write(error.stderr ?? '')

@@ -1,7 +1,7 @@
 // Writes the table of built-in sites to docs/appendix/failpoints.md. With --check, fails if the table is
-// stale. Usage: npm run build && node scripts/failpoint-table.ts [--check]
+// stale. Usage: npx tsx scripts/failpoint-table.ts [--check]
 import { readFileSync, writeFileSync } from 'node:fs'
-import { builtInSites } from '../dist/failpoints/index.js'
+import { builtInSites } from '../failpoints/index.ts'
 
 const path = new URL('../docs/appendix/failpoints.md', import.meta.url)
 const header = '| site | where | effect of `return` | can hold |\n| --- | --- | --- | --- |\n'
@@ -19,7 +19,7 @@ const updated =
 if (!process.argv.includes('--check')) writeFileSync(path, updated)
 else if (updated !== current) {
   process.stderr.write(
-    'The table in docs/appendix/failpoints.md is stale. Run node scripts/failpoint-table.ts\n',
+    'The table in docs/appendix/failpoints.md is stale. Run npx tsx scripts/failpoint-table.ts\n',
   )
   process.exitCode = 1
 }

@@ -9,9 +9,9 @@ if (!/^[1-9]\d*$/.test(count)) {
 }
 
 const command = ['vitest', 'run', '--project', 'quick', ...files]
-const effort = process.env.HOLDFAST_EFFORT || 1
-const replay = (seed) => `HOLDFAST_SEED=${seed} HOLDFAST_EFFORT=${effort} npx ${command.join(' ')}`
-const failed = []
+const effort = process.env['HOLDFAST_EFFORT'] || 1
+const replay = (seed: number) => `HOLDFAST_SEED=${seed} HOLDFAST_EFFORT=${effort} npx ${command.join(' ')}`
+const failed: number[] = []
 for (let run = 1; run <= Number(count); run++) {
   const seed = randomInt(2 ** 31)
   process.stdout.write(`Seed ${run} of ${count}: ${replay(seed)}\n`)
@@ -19,5 +19,5 @@ for (let run = 1; run <= Number(count); run++) {
   if (spawnSync('npx', command, { env, stdio: 'inherit' }).status !== 0) failed.push(seed)
 }
 for (const seed of failed) process.stdout.write(`FAILED. Replay: ${replay(seed)}\n`)
-process.stdout.write(`${count - failed.length} of ${count} seeds passed\n`)
+process.stdout.write(`${Number(count) - failed.length} of ${count} seeds passed\n`)
 process.exitCode = failed.length === 0 ? 0 : 1

@@ -1,12 +1,18 @@
-/** The state machines that the long simulation runs, as options for `simulate`. */
+/** The state machines that the long simulation runs. */
 import { json } from 'node:stream/consumers'
-import { FileStateMachine } from 'holdfast/kv'
+import type { FileSystem, OpenFile, OpenMode } from 'holdfast'
+import { type MachineContext, type SimulateOptions, type SimulationReport, simulate } from 'holdfast/cluster'
+import { type Command, FileStateMachine } from 'holdfast/kv'
+import type { CommittedCommand, Position } from 'holdfast/replica'
+
+type Posting = { readonly account: number; readonly note: string }
+export type RunOptions = Omit<SimulateOptions<unknown, never>, 'machine' | 'commands' | 'observe'>
 
 /** Every result depends on all earlier commands, so that a lost or repeated one cannot stay hidden. */
 class Ledger {
-  state = { checksum: 0, notes: {} }
+  state = { checksum: 0, notes: {} as Record<number, string> }
 
-  apply({ account, note }, { time }) {
+  apply({ account, note }: Posting, { time }: Position) {
     this.state.notes[account] = note
     this.state.checksum = (this.state.checksum * 31 + note.length + time) % 1_000_003
     return this.state.checksum
@@ -20,18 +26,18 @@ class Ledger {
     return [Buffer.from(JSON.stringify(this.state))]
   }
 
-  async load(data) {
-    this.state = await json(data)
+  async load(data: AsyncIterable<Uint8Array>) {
+    this.state = (await json(data)) as Ledger['state']
   }
 }
 
 /** Flushes as little as the contract allows, so that a power failure takes it back to any earlier batch. */
 class DiskLedger extends Ledger {
   #position = { index: 0, term: 0, time: 0 }
-  #fileSystem
-  #directory
+  readonly #fileSystem: FileSystem
+  readonly #directory: string
 
-  constructor({ fileSystem, directory }) {
+  constructor({ fileSystem, directory }: MachineContext) {
     super()
     this.#fileSystem = fileSystem
     this.#directory = directory
@@ -46,7 +52,7 @@ class DiskLedger extends Ledger {
       if (stats === undefined) return this.#position
       const bytes = Buffer.alloc(stats.size)
       await this.#withFile('ledger', 'read', (file) => file.read(bytes, 0))
-      ;[this.#position, this.state] = JSON.parse(bytes)
+      ;[this.#position, this.state] = JSON.parse(bytes.toString())
       return this.#position
     },
     flush: async () => {
@@ -56,7 +62,7 @@ class DiskLedger extends Ledger {
     close: () => undefined,
   }
 
-  async applyBatch(commands, through) {
+  async applyBatch(commands: readonly CommittedCommand<Posting>[], through: Position) {
     const results = commands.map((at) => this.apply(at.command, at))
     this.#position = through
     if (through.index % 4 === 0) await this.#write()
@@ -67,7 +73,7 @@ class DiskLedger extends Ledger {
     return { data: this.save() }
   }
 
-  async restore(data, at) {
+  async restore(data: AsyncIterable<Uint8Array>, at: Position) {
     await this.load(data)
     this.#position = at
     await this.disk.flush()
@@ -83,7 +89,7 @@ class DiskLedger extends Ledger {
     this.#fileSystem.renameSync(next, `${this.#directory}/ledger`)
   }
 
-  async #withFile(name, mode, use) {
+  async #withFile(name: string, mode: OpenMode, use: (file: OpenFile) => Promise<unknown>) {
     const file = this.#fileSystem.openSync(`${this.#directory}/${name}`, mode)
     try {
       await use(file)
@@ -94,16 +100,20 @@ class DiskLedger extends Ledger {
 }
 
 const ledger = {
-  commands: (random) => ({ account: Math.floor(random() * 5), note: '€'.repeat(random() * 60) }),
-  observe: ({ state }) => state,
+  commands: (random: () => number) => ({
+    account: Math.floor(random() * 5),
+    note: '€'.repeat(random() * 60),
+  }),
+  observe: ({ state }: Ledger) => state,
 }
 
-function keyValueCommand(random) {
-  const pick = (...items) => items[Math.floor(random() * items.length)]
+function keyValueCommand(random: () => number): Command {
+  const pick = <T>(...items: T[]) => items[Math.floor(random() * items.length)] as T
   const key = Buffer.from(pick('a', 'b', 'c', 'd'))
-  const [value, expected] = [0, 1].map(() => Buffer.from(pick('x', 'y'.repeat(200))))
+  const pickValue = () => Buffer.from(pick('x', 'y'.repeat(200)))
+  const [value, expected] = [pickValue(), pickValue()]
   const ttlMs = pick(100, 1000, 10_000)
-  return pick(
+  return pick<Command>(
     { kind: 'put', key, value },
     { kind: 'put', key, value, ttlMs },
     { kind: 'cas', key, expected: pick(null, expected), value, ttlMs },
@@ -112,13 +122,15 @@ function keyValueCommand(random) {
   )
 }
 
-export const machines = {
-  memory: { ...ledger, machine: () => new Ledger() },
-  disk: { ...ledger, machine: (context) => new DiskLedger(context) },
-  kv: {
-    machine: ({ directory, fileSystem }) =>
-      new FileStateMachine(directory, { fileSystem, segmentBytes: 8192 }),
-    commands: keyValueCommand,
-    observe: (store) => store.digest({ deep: true }),
-  },
+export const machines: Record<string, (options: RunOptions) => Promise<SimulationReport>> = {
+  memory: (options) => simulate({ ...options, ...ledger, machine: () => new Ledger() }),
+  disk: (options) => simulate({ ...options, ...ledger, machine: (context) => new DiskLedger(context) }),
+  kv: (options) =>
+    simulate({
+      ...options,
+      machine: ({ directory, fileSystem }) =>
+        new FileStateMachine(directory, { fileSystem, segmentBytes: 8192 }),
+      commands: keyValueCommand,
+      observe: (store) => store.digest({ deep: true }),
+    }),
 }

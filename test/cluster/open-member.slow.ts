@@ -235,19 +235,13 @@ forEachProtocol((protocol, test) => {
 
   test('without a toolchain, the build succeeds, and the error names what to install', () => {
     const cwd = temporaryDirectory()
-    const filter = (path: string) => !/\.(map|ts)$/.test(path)
-    for (const path of [
-      'package.json',
-      'scripts/build-engines.ts',
-      'engines',
-      'dist/src',
-      'dist/failpoints',
-    ])
+    const filter = (path: string) => !/\.(map|d\.ts)$/.test(path)
+    for (const path of ['package.json', 'scripts/build-engines.ts', 'engines', 'dist/src', 'dist/failpoints'])
       cpSync(path, join(cwd, path), { recursive: true, filter })
     symlinkSync(resolve('node_modules'), join(cwd, 'node_modules'))
     const node = (...args: string[]) =>
       spawnSync(process.execPath, args, { cwd, env: { PATH: cwd }, encoding: 'utf8' })
-    expect(node('scripts/build-engines.ts').status).toBe(0)
+    expect(node('--import', 'tsx', 'scripts/build-engines.ts').status).toBe(0)
     const script = `
     import { openMember } from 'holdfast/cluster'
     const machine = { apply() {}, save: () => [], load() {} }

@@ -41,7 +41,7 @@ test('has a scenario for every site', () => {
 })
 
 test('docs/appendix/failpoints.md has the current table', () => {
-  const { status, stderr } = spawnSync(process.execPath, ['scripts/failpoint-table.ts', '--check'], {
+  const { status, stderr } = spawnSync('node_modules/.bin/tsx', ['scripts/failpoint-table.ts', '--check'], {
     encoding: 'utf8',
   })
   expect({ status, stderr }).toEqual({ status: 0, stderr: '' })

@@ -2,7 +2,7 @@
 import { spawnSync } from 'node:child_process'
 import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { join, resolve } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
 
 /** Builds with only `tools` on the PATH. Each is the body of a shell script. */
@@ -15,8 +15,12 @@ function build(tools: Record<string, string>) {
     writeFileSync(join(root, 'bin', name), `#!/bin/sh\n${body}\n`, { mode: 0o755 })
   const script = join(root, 'scripts/build-engines.ts')
   cpSync('scripts/build-engines.ts', script)
+  cpSync('package.json', join(root, 'package.json'))
   const env = { PATH: join(root, 'bin'), ROOT: root }
-  const { status, stderr } = spawnSync(process.execPath, [script], { env, encoding: 'utf8' })
+  const { status, stderr } = spawnSync(process.execPath, ['--import', 'tsx', script], {
+    env,
+    encoding: 'utf8',
+  })
   expect(status).toBe(0)
   return { root, lines: stderr.trimEnd().split('\n') }
 }
@@ -55,6 +59,7 @@ test('the prepack script fails without the engines', () => {
   const { root } = build({})
   const { prepack } = JSON.parse(readFileSync('package.json', 'utf8')).scripts
   symlinkSync(process.execPath, join(root, 'bin/node'))
+  symlinkSync(resolve('node_modules/.bin/tsx'), join(root, 'bin/tsx'))
   const options = { cwd: root, env: { PATH: join(root, 'bin') }, shell: true, encoding: 'utf8' } as const
   expect(spawnSync(prepack, options)).toMatchObject({
     status: 1,

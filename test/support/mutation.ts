@@ -44,6 +44,7 @@ export async function runWithEdits(
   edits: readonly SourceEdit[] = [],
 ): Promise<string> {
   const { options, env } = await nodeWithEdits(edits)
+  if (script.endsWith('.ts')) options.unshift('--import', 'tsx')
   return await new Promise((resolve) =>
     execFile(process.execPath, [...options, script, ...args], { env }, (_, stdout, stderr) =>
       resolve(stdout + stderr),

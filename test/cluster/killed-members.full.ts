@@ -1,6 +1,6 @@
 /**
  * Runs three member processes under load while randomly killing, pausing and replacing them and filling one
- * member's disk. HOLDFAST_SECONDS sets the duration for each protocol (default 30). HOLDFAST_SEED seeds the
+ * member's disk. HOLDFAST_EFFORT multiplies the duration for each protocol. HOLDFAST_SEED seeds the
  * random choices, but timing still varies between runs.
  */
 import { execFileSync, spawnSync } from 'node:child_process'
@@ -12,13 +12,13 @@ import { SeededRandom } from '../../failpoints/index.ts'
 import type { Protocol } from '../../src/base/index.ts'
 import { openLog } from '../../src/storage/log/index.ts'
 import { freeAddress } from '../support/free-ports.ts'
-import { testSeed } from '../support/property-parameters.ts'
+import { effort, testSeed } from '../support/property-parameters.ts'
 import { temporaryDirectory } from '../support/temporary-directory.ts'
 import { forEachProtocol } from './engines/engine-test.ts'
 import { findViolation, type Operation } from './linearizability.ts'
 import { MemberProcess, type MemberReply } from './member-process.ts'
 
-const { HOLDFAST_SECONDS = '30' } = process.env
+const durationMs = 30_000 * effort
 const clients = 8
 
 interface State {
@@ -254,7 +254,7 @@ async function runUnderLoad(
 
 forEachProtocol((protocol, test) => {
   test('loses no acknowledged write when members are killed, paused and replaced', async () => {
-    const endsAt = performance.now() + Number(HOLDFAST_SECONDS) * 1000
+    const endsAt = performance.now() + durationMs
     await runUnderLoad(protocol, async (cluster) => {
       while (performance.now() < endsAt) {
         const fault = cluster.random.weighted({ kill: 6, stop: 2, replace: 2, fillDisk: 1 })
@@ -266,7 +266,7 @@ forEachProtocol((protocol, test) => {
   })
 
   test('a paused leader and a paused follower each catch up after resuming', async () => {
-    const pauseMs = (Number(HOLDFAST_SECONDS) * 1000) / 3
+    const pauseMs = durationMs / 3
     await runUnderLoad(protocol, async (cluster) => {
       for (const role of ['leader', 'follower']) {
         const leader = await cluster.leader()

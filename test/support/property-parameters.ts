@@ -17,7 +17,8 @@ const { HOLDFAST_SEED, HOLDFAST_EFFORT, HOLDFAST_PATH, HOLDFAST_BUG } = process.
 export const testSeed = Number(HOLDFAST_SEED || 20)
 assert(Number.isSafeInteger(testSeed), `Invalid HOLDFAST_SEED "${HOLDFAST_SEED}": expected an integer`)
 
-const effort = Number(HOLDFAST_EFFORT || 1)
+/** Multiplies the work of every generated test. */
+export const effort = Number(HOLDFAST_EFFORT || 1)
 assert(effort > 0, `Invalid HOLDFAST_EFFORT "${HOLDFAST_EFFORT}": expected a positive number`)
 
 /** Returns fast-check parameters that run the `examples`, and then `runs` times HOLDFAST_EFFORT generated cases. */

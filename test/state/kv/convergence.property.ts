@@ -6,15 +6,15 @@ import { applyModelEntries } from '../../../conformance/src/holdfast/subjects/st
 import type { ModelEntry } from '../../../conformance/src/holdfast/subjects/state-machine-model.ts'
 import { SeededRandom } from '../../../failpoints/index.ts'
 import type { KeyValueStore } from '../../../src/state/kv/index.ts'
-import { propertyParameters } from '../../support/property-parameters.ts'
+import { effort, propertyParameters } from '../../support/property-parameters.ts'
 import { fastDirectory } from '../../support/temporary-directory.ts'
 import type { StateMachineAdapter } from './adapters.ts'
 import { fileAdapter, lmdbAdapter } from './adapters.ts'
 import { computeDigest, transfer } from './expectations.ts'
 import { LogGenerator } from './history.ts'
 
-/** Log length, configurable with `HOLDFAST_ENTRIES`. Digests are compared less often for long logs. */
-const length = Number(process.env['HOLDFAST_ENTRIES'] ?? 600)
+/** HOLDFAST_EFFORT lengthens the log instead of adding histories. Long logs compare their digests less often. */
+const length = 100 * Math.ceil(6 * effort)
 const step = length < 2_000 ? 100 : 1_000
 
 interface Replica {
@@ -80,6 +80,6 @@ test('replicas agree at each index regardless of batching, crashes, garbage coll
         await Promise.all(replicas.map(({ machine }) => machine.close()))
       }
     }),
-    propertyParameters(1),
+    { ...propertyParameters(1), numRuns: 1 },
   )
 })

@@ -10,10 +10,16 @@ import type { StepChoices } from './draw.ts'
 import { type PastCall, statesAfterFailedWrites } from './failed-writes.ts'
 import type { AnySubject, CallResult, ObservedState, Transition } from './subject.ts'
 
+/** What reported an error. A `write` is the promise of an earlier call. */
+export type ErrorSource = 'open' | 'read' | 'close' | 'recovery' | 'call' | 'write' | 'process'
+
 export interface Violation {
   readonly rule: 'lost' | 'resurrected' | 'phantom-write' | 'partial' | 'wrong-result' | 'unusable'
   /** A one-sentence description of the mismatch. */
   readonly text: string
+  readonly source?: ErrorSource | undefined
+  /** The exit status with which a program's checker rejected the state, such as `code 1`. */
+  readonly checkerStatus?: string | undefined
 }
 
 /** One step of a history. */
@@ -55,7 +61,7 @@ export type Event =
   | { readonly kind: 'closed' }
   /** The store was opened and read. With `isUnsynced`, what it recovered need not be durable. */
   | ({ readonly kind: 'opened'; readonly isUnsynced?: boolean } & Observation)
-  | { readonly kind: 'unusable'; readonly text: string }
+  | { readonly kind: 'unusable'; readonly source: ErrorSource; readonly text: string }
   /** The store was stopped from outside, for example by a `power failure`. */
   | { readonly kind: 'crashed'; readonly text: string; readonly isPowerFailure?: boolean }
   /** A failpoint or the tracer injected a fault, for example `log.commit.before fails`. */
@@ -189,7 +195,7 @@ export class Oracle {
         this.#open(event)
         break
       case 'unusable':
-        this.#report('unusable', event.text)
+        this.#report('unusable', event.text, event.source)
         break
       case 'crashed':
         this.#hasLostPower ||= event.isPowerFailure === true
@@ -285,7 +291,7 @@ export class Oracle {
     const isExpected = 'isPending' in result || isSameResult(transition.result, result)
     if (isExpected) this.#advance(call, 'isPending' in result)
     else if (!isFaulted || 'returned' in result)
-      this.#reportWrongResult('the call', result, transition.result)
+      this.#reportWrongResult('call', 'the call', result, transition.result)
     // A failed call may have taken effect, unless the store reports `inDoubt: false` and is still readable.
     const isInDoubt =
       !isExpected &&
@@ -302,7 +308,7 @@ export class Oracle {
     this.#mayRollBack = false
     if (observation.observed !== undefined) this.#matchObservation(visible, observation as Observation)
     else if (!isFaulted && !isUnobserved)
-      this.#report('unusable', `read failed: ${readError ?? 'unknown error'}`)
+      this.#report('unusable', `read failed: ${readError ?? 'unknown error'}`, 'read')
   }
 
   #forgetTransition(at: number): void {
@@ -323,7 +329,7 @@ export class Oracle {
     this.#forgetTransition(at)
     if (!isSameResult(transition.result, result)) {
       if (!isFaulted || 'returned' in result)
-        this.#reportWrongResult(`the write of step ${at + 1}`, result, transition.result)
+        this.#reportWrongResult('write', `the write of step ${at + 1}`, result, transition.result)
       this.#mayRollBack = true
     } else if (transition.isDurable) {
       this.acknowledged += 1
@@ -387,18 +393,18 @@ export class Oracle {
     return this.#seen.some((state) => this.#subject.observe(state)[name] === value)
   }
 
-  #reportWrongResult(label: string, result: CallResult, expected: CallResult): void {
+  #reportWrongResult(source: ErrorSource, label: string, result: CallResult, expected: CallResult): void {
     if ('threw' in result && 'returned' in expected)
-      this.#report('wrong-result', `${label} threw ${result.threw}`)
-    const [actualText, expectedText] = excerptDifference(
-      formatCallResult(result, 'threw'),
-      formatCallResult(expected, 'thrown'),
-    )
-    this.#report('wrong-result', `${label} ${actualText}, but should have ${expectedText}`)
+      this.#report('wrong-result', `${label} threw ${result.threw}`, source)
+    const actual = formatCallResult(result, 'threw')
+    const [actualText, expectedText] = excerptDifference(actual, formatCallResult(expected, 'thrown'))
+    const text = `${label} ${actualText}, but should have ${expectedText}`
+    // An excerpt does not identify an error.
+    this.#report('wrong-result', text, 'threw' in result && actualText === actual ? source : undefined)
   }
 
-  #report(rule: Violation['rule'], text: string): void {
-    this.violation ??= { rule, text }
+  #report(rule: Violation['rule'], text: string, source?: ErrorSource): void {
+    this.violation ??= { rule, text, source }
   }
 }
 

@@ -210,7 +210,7 @@ export class Run {
       this.#emit(
         'returned' in result
           ? { kind: 'closed' }
-          : { kind: 'unusable', text: `close failed: ${result.threw}` },
+          : { kind: 'unusable', source: 'close', text: `close failed: ${result.threw}` },
       )
     if ('threw' in result) await this.#release('simulateCrash')
     await this.#open()
@@ -236,12 +236,12 @@ export class Run {
     this.#hasCrashed = false
     this.#hasLatentFault = false
     if ('threw' in result) {
-      this.#emit({ kind: 'unusable', text: `open failed: ${result.threw}` })
+      this.#emit({ kind: 'unusable', source: 'open', text: `open failed: ${result.threw}` })
       return
     }
     const observation = await this.#observe()
     if (observation === undefined)
-      this.#emit({ kind: 'unusable', text: `read failed after opening: ${this.#readError}` })
+      this.#emit({ kind: 'unusable', source: 'read', text: `read failed after opening: ${this.#readError}` })
     else this.#emit({ kind: 'opened', ...observation })
   }
 

@@ -63,7 +63,12 @@ async function recover(
       if (isFirst && !oracle.isAmbiguous()) recovered = oracle.state
     })
     if (hits !== undefined) process.release()
-    else oracle.record({ kind: 'unusable', text: `the process ${(await process.exited).description}` })
+    else
+      oracle.record({
+        kind: 'unusable',
+        source: 'process',
+        text: `the process ${(await process.exited).description}`,
+      })
   })
   const { violation, events } = oracle
   return { violation, trace: violation ? formatEvents(events) : [], recovered, error }

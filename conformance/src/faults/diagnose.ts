@@ -9,7 +9,7 @@ import type { CrashPoint, TimelineMark } from '../trace/recorder.ts'
 import { withChanges } from './crash-states.ts'
 import { callOf, describeFate } from './fate.ts'
 import type { Diagnosis, Verdict } from './fault-mode.ts'
-import { describeEffect, describeSymptom } from './symptoms.ts'
+import { describeEffect, describeSymptom, isError } from './symptoms.ts'
 
 /** An injected I/O error. */
 export interface IoError {
@@ -173,8 +173,8 @@ async function findCause(
   if (error !== undefined && (first === undefined || lost.some(({ hasFailed }) => hasFailed)))
     return blameError(violation, error)
   if (isHang(violation.text)) return { cause: `a hang after a crash during ${point.phase}`, bug: 'a hang' }
+  if (first === undefined) return await blameKill(crash, violation)
   const symptom = describeSymptom(violation)
-  if (first === undefined) return await blameKill(crash, symptom)
   const change = describeChange(crash, first)
   const mark = markOf(point.marks(), first)
   // Each call may sync in its own way, so tolerating a lazy `delete` must not hide a lazy `set`.
@@ -183,7 +183,7 @@ async function findCause(
   const isAcknowledged = acknowledgedPhase(first) !== undefined
   // A store that cannot even be killed during a change also fails when a power failure interrupts it.
   const explainedBy =
-    !isAcknowledged && symptom.startsWith('"')
+    !isAcknowledged && isError(violation)
       ? [`${symptom} ${describeTrigger(point, mark)} ${place}`, symptom]
       : []
   if (first.kind === 'name') {
@@ -195,14 +195,16 @@ async function findCause(
   const cause = isAcknowledged
     ? `${phase} leaves its ${change} unsynced`
     : `${describeEffect(violation)} after an interrupted ${change} during ${phase}`
-  return { cause, bug: `${isAcknowledged ? 'unsynced' : 'interrupted'} ${change} ${place}`, explainedBy }
+  const bug = `${isAcknowledged ? 'unsynced' : 'interrupted'} ${change} ${place}`
+  return { cause, bug, explainedBy, isUnsynced: isAcknowledged }
 }
 
 /** Identifies a bug that needs no lost write. Many bugs have the same symptom, so it looks for their start. */
-async function blameKill(crash: Crash, symptom: string): Promise<Diagnosis> {
+async function blameKill(crash: Crash, violation: Violation): Promise<Diagnosis> {
+  const symptom = describeSymptom(violation)
   const { phase, stop } = crash.point
   // An error message identifies a bug, but "missing data" does not.
-  const general = symptom.startsWith('"') ? symptom : `${symptom} ${placeOf(phase)}`
+  const general = isError(violation) ? symptom : `${symptom} ${placeOf(phase)}`
   const start = await findFirstFailingKill(crash)
   if (start === undefined) return { cause: `${symptom} after a ${stop} during ${phase}`, bug: general }
   const trigger = describeTrigger(start, start.isAcknowledgement ? undefined : start.marks().at(-1))

@@ -21,6 +21,8 @@ export interface Diagnosis {
   readonly bug?: string | undefined
   /** Other values of `bug`. If the test finds one of them, this violation is reported as its consequence. */
   readonly explainedBy?: readonly string[] | undefined
+  /** Whether a call was acknowledged before its change to a file's content was synced. */
+  readonly isUnsynced?: boolean | undefined
   /** Whether the store had acknowledged nothing yet. */
   readonly isBeforeData?: boolean | undefined
   /** Whether the violation needs a crash state that ext4 cannot produce. */

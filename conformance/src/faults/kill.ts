@@ -55,7 +55,8 @@ async function runWithKills(target: Target, steps: readonly StepChoices[], killA
         continue
       }
       const { cause, description } = await process.exited
-      if (cause !== 'kill') oracle.record({ kind: 'unusable', text: `the process ${description}` })
+      if (cause !== 'kill')
+        oracle.record({ kind: 'unusable', source: 'process', text: `the process ${description}` })
       kills += 1
     }
     return oracle.violation && loadDisk(root)

@@ -29,7 +29,7 @@ import { drawHistory, drawLongHistory, drawSteps } from './draw-steps.ts'
 import { emptyTrial, type FaultMode, type Target, type Trial, type Verdict } from './fault-mode.ts'
 import { newScenario, Recording, type Scenario, type StorePoint } from './recording.ts'
 import { childProcessSkipReason } from './storage-process.ts'
-import { describeSymptom } from './symptoms.ts'
+import { describeSymptom, isError } from './symptoms.ts'
 
 const work = { histories: 6, statesPerHistory: 100, restartsPerHistory: 6, statesPerRestart: 5 }
 
@@ -104,7 +104,7 @@ export function recordedTrial({ oracle, scenario, files }: Recording): Trial {
     violation,
     cause,
     // An error message identifies a bug, but "missing data" does not.
-    bug: bug?.startsWith('"') ? bug : cause,
+    bug: violation && isError(violation) ? bug : cause,
     isBeforeData,
     disk: files,
     trace: formatEvents(events),

@@ -218,7 +218,7 @@ export class Recording {
     order.flush()
     const { cause, description } = await process.exited
     if (faults === undefined || cause !== 'kill')
-      this.#onEvent({ kind: 'unusable', text: `the process ${description}` })
+      this.#onEvent({ kind: 'unusable', source: 'process', text: `the process ${description}` })
   }
 
   /** Checks whether the store failed only because the trace refuses io_uring. */

@@ -158,7 +158,12 @@ export async function runInChild(
     const request = { directory: join(root, storeName), steps, readsRarely }
     const hits = await process.run(request, (event) => oracle.record(event))
     if (hits !== undefined) process.release()
-    else oracle.record({ kind: 'unusable', text: `the process ${(await process.exited).description}` })
+    else
+      oracle.record({
+        kind: 'unusable',
+        source: 'process',
+        text: `the process ${(await process.exited).description}`,
+      })
     return { oracle, hits: hits ?? [], disk: loadDisk(root, volatileFiles) }
   })
 }

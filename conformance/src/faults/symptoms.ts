@@ -2,12 +2,16 @@
 import type { Violation } from '../core/oracle.ts'
 import { maskNumbers } from '../trace/file-roles.ts'
 
+/** Whether the symptom is an error message, as opposed to data that the model or a checker rejects. */
+export const isError = ({ rule, source, checkerStatus }: Violation): boolean =>
+  checkerStatus === undefined && (rule === 'unusable' || source !== undefined)
+
 /** Omits the paths, numbers and data that vary. An error message is returned in quotes. */
-export function describeSymptom({ rule, text }: Violation): string {
+export function describeSymptom(violation: Violation): string {
+  const { rule, text, checkerStatus } = violation
   // A checker's message usually quotes the data.
-  const [, exit] = /^the checker exited with (code \d+|SIG\w+)/.exec(text) ?? []
-  if (exit !== undefined) return `a rejected state (${exit})`
-  if (rule !== 'unusable' && !/^the \w+( of step \d+)? threw/.test(text))
+  if (checkerStatus !== undefined) return `a rejected state (${checkerStatus})`
+  if (!isError(violation))
     return { lost: 'missing data', 'wrong-result': 'a wrong result' }[rule as string] ?? 'wrong data'
   const general = text
     .replaceAll(/Error: (Before replying to \w+, )?|\S*\/holdfast-\w+\//g, (found) =>
@@ -23,7 +27,7 @@ export function describeSymptom({ rule, text }: Violation): string {
  * Like {@link describeSymptom}, but omits the error, because one torn write can cause many different ones.
  */
 export function describeEffect(violation: Violation): string {
-  const symptom = describeSymptom(violation)
-  if (/^"(open|read) failed|^"the process/.test(symptom)) return 'an unreadable store'
-  return symptom.startsWith('"the call') ? 'a failed call' : symptom
+  const { source } = violation
+  if (source === 'open' || source === 'read' || source === 'process') return 'an unreadable store'
+  return source === 'call' ? 'a failed call' : describeSymptom(violation)
 }

@@ -34,7 +34,7 @@ export interface Finding extends Pick<Trial, 'trace' | 'timeline'> {
   /** A hash of the storage kind and the bug, independent of the seed and the fault mode. */
   readonly id: string
   readonly cause: string
-  readonly violation: NonNullable<Trial['violation']>
+  readonly violation: Pick<NonNullable<Trial['violation']>, 'rule' | 'text'>
   readonly occurrences: number
   /**
    * From 0 to 15, where higher is worse. Each of these outweighs the later ones: the store had acknowledged data,

@@ -1,7 +1,7 @@
 /** Merges the failing trials of a test into one group for each bug, and ranks the groups. */
 import { createHash } from 'node:crypto'
 import type { Target, Trial } from '../faults/fault-mode.ts'
-import { describeSymptom } from '../faults/symptoms.ts'
+import { describeSymptom, isError } from '../faults/symptoms.ts'
 
 /** The trials that show one bug. */
 export interface Failure {
@@ -35,10 +35,9 @@ export const findingId = ({ kind }: Target, bug: string): string =>
 
 /** Returns a number from 0 to 15. Each criterion outweighs all those after it. */
 export function severityOf(trial: Trial): number {
-  const { violation, isBeforeData, isStrictPosix, needsIoError } = trial
-  const isError = describeSymptom(violation as NonNullable<typeof violation>).startsWith('"')
+  const { violation, isBeforeData, isStrictPosix, needsIoError, isUnsynced } = trial
   // A store that reports an error may still be repaired, and it cannot mislead its caller.
-  const isSilent = !isError && (violation?.rule !== 'unusable' || bugOf(trial)?.startsWith('unsynced'))
+  const isSilent = violation && !isError(violation) && (violation.rule !== 'unusable' || isUnsynced)
   const criteria = [!isBeforeData, !isStrictPosix, !needsIoError, isSilent]
   return criteria.reduce<number>((severity, isMet) => 2 * severity + (isMet ? 1 : 0), 0)
 }

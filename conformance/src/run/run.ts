@@ -95,7 +95,7 @@ export function toFindings(target: Target, trial: Trial, token: string, options:
     fileSystems: isStrictPosix ? ['posix'] : ['posix', 'ext4'],
     related: [],
     occurrences: 1,
-    violation,
+    violation: { rule: violation.rule, text: violation.text },
     trace,
     timeline,
     known: options.known[id],

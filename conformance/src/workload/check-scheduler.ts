@@ -1,7 +1,7 @@
 /** Runs checks at once for as long as they do not seem to disturb each other. */
 
 /** Returns how the checker failed, if it did. */
-type Check = () => Promise<string | undefined>
+type Check<Failure> = () => Promise<Failure | undefined>
 
 /** Each confirmation stalls all cores, so later failures are trusted. */
 const maxConfirmations = 8
@@ -21,7 +21,7 @@ export class CheckScheduler {
   }
 
   /** Runs a check. If it fails beside another, it is repeated alone. */
-  async run(check: Check): Promise<string | undefined> {
+  async run<Failure>(check: Check<Failure>): Promise<Failure | undefined> {
     for (let awaited: unknown; awaited !== this.#exclusive; ) {
       awaited = this.#exclusive
       await awaited
@@ -42,7 +42,7 @@ export class CheckScheduler {
     })
   }
 
-  #runAlone(check: Check): Promise<string | undefined> {
+  #runAlone<Failure>(check: Check<Failure>): Promise<Failure | undefined> {
     const result = Promise.allSettled([this.#exclusive, ...this.#running.keys()]).then(check)
     this.#exclusive = Promise.allSettled([result])
     return result

@@ -14,13 +14,13 @@ import { syscallEffects } from '../trace/syscall-replayer.ts'
 import { parseTracedBytes } from '../trace/traced-call.ts'
 import { describeOutsideData, lookupCalls, OutsideEffects } from './outside-effects.ts'
 import type { RecordedWorkload } from './record-workload.ts'
-import { idleTracer, runShell } from './shell.ts'
+import { idleTracer, runShell, type ShellFailure } from './shell.ts'
 import { readTrace, withTraceFile } from './trace-file.ts'
 import { outputName, withWorkspace, writeOutput } from './workspace.ts'
 
 /** What a traced run of the checker showed. */
 interface Observation {
-  readonly failure: string | undefined
+  readonly failure: ShellFailure | undefined
   /** The paths and ports that it used outside its workspace. */
   readonly resources: readonly string[]
   /** Whether it tried to use the directory in which the workload ran. */
@@ -75,7 +75,7 @@ export class Checker {
   }
 
   /** Returns how the checker failed, if it did. */
-  check(disk: DiskState, printed: Buffer): Promise<string | undefined> {
+  check(disk: DiskState, printed: Buffer): Promise<ShellFailure | undefined> {
     return this.#withState(disk, printed, ({ root }) => this.#run(root, idleTracer))
   }
 
@@ -123,7 +123,7 @@ export class Checker {
     )
   }
 
-  async #run(root: string, tracer: readonly string[]): Promise<string | undefined> {
+  async #run(root: string, tracer: readonly string[]): Promise<ShellFailure | undefined> {
     return (await runShell(this.#command, { role: 'checker', root, tracer })).failure
   }
 
@@ -149,6 +149,6 @@ export class Checker {
 function requireAcceptance({ failure }: Observation): void {
   if (failure !== undefined)
     throw new AdapterError(
-      `Even without a crash, the checker ${failure}\nCommands run in a new directory, so use absolute paths`,
+      `Even without a crash, the checker ${failure.text}\nCommands run in a new directory, so use absolute paths`,
     )
 }

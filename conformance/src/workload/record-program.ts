@@ -7,6 +7,7 @@ import { CheckScheduler } from './check-scheduler.ts'
 import { Checker } from './checker.ts'
 import type { Program } from './program.ts'
 import { type RecordedWorkload, recordWorkload } from './record-workload.ts'
+import type { ShellFailure } from './shell.ts'
 import { nameDataDirectories } from './workspace.ts'
 
 export type { Program }
@@ -23,7 +24,7 @@ export interface RecordedProgram {
   /** Whether a failure of the checker has proved to depend on other checkers that ran beside it. */
   hasInterference(): boolean
   /** Runs the checker. Returns how it failed, as a phrase that completes "the checker ...", if it did. */
-  check(disk: DiskState, printed: Buffer): Promise<string | undefined>
+  check(disk: DiskState, printed: Buffer): Promise<ShellFailure | undefined>
   /** Saves all that the checker needs in the empty directory `root`. */
   keep(disk: DiskState, printed: Buffer, root: string): void
 }

@@ -88,10 +88,10 @@ async function record(
     if (await wasRefusedRing(run)) return { ...traceOptions, allowsRings: true }
     if (traceOptions.watchesMappings)
       throw new IncompleteError(
-        `the workload ${failure}, but only in a second run that stopped it with signals to read its mapped files. ` +
+        `the workload ${failure.text}, but only in a second run that stopped it with signals to read its mapped files. ` +
           'It must be repeatable, and must retry calls that a signal interrupts',
       )
-    throw new AdapterError([`The workload ${failure}`, ...warnings, pathAdvice].join('\n'))
+    throw new AdapterError([`The workload ${failure.text}`, ...warnings, pathAdvice].join('\n'))
   }
   if (leftovers.length > 0) warnings.push(describeLeftovers('workload', leftovers))
 
@@ -162,7 +162,7 @@ async function runSetup({ setup }: Program, root: string): Promise<string[]> {
   writeOutput(root, Buffer.alloc(0))
   if (setup === undefined) return []
   const { failure, leftovers } = await runShell(setup, { role: 'setup', root, tracer: idleTracer })
-  if (failure !== undefined) throw new AdapterError(`The setup ${failure}\n${pathAdvice}`)
+  if (failure !== undefined) throw new AdapterError(`The setup ${failure.text}\n${pathAdvice}`)
   return leftovers.length > 0 ? [describeLeftovers('setup', leftovers)] : []
 }
 

@@ -20,9 +20,16 @@ export interface ShellOptions {
   readonly tracer: readonly string[]
 }
 
+export interface ShellFailure {
+  /** Such as "exited with code 1". */
+  readonly text: string
+  /** Such as `code 1` or `SIGKILL`. A command that timed out has none. */
+  readonly status?: string
+}
+
 export interface ShellResult {
-  /** How the command failed, if it did, as in "exited with code 1". */
-  readonly failure: string | undefined
+  /** How the command failed, if it did. */
+  readonly failure: ShellFailure | undefined
   /** The names of the processes that it left running. */
   readonly leftovers: readonly string[]
 }
@@ -60,18 +67,20 @@ export async function runShell(command: string, { role, root, tracer }: ShellOpt
     })
     const seconds = callTimeoutSeconds() * (role === 'checker' ? 1 : 4)
     const timeout = new Error(`timed out after ${seconds} s`)
+    const describe = (status: string) =>
+      formatExit(status, readTail(messages)).replaceAll(join(root, storeName), '.')
     const failure = await withTimeout(
       seconds,
       () => timeout,
       () => Promise.race([reported, closed]),
     ).then(
-      (status) => (status === 'code 0' ? undefined : formatExit(status, readTail(messages))),
-      (error) => (error === timeout ? timeout.message : Promise.reject(error)),
+      (status) => (status === 'code 0' ? undefined : { status, text: describe(status) }),
+      (error) => (error === timeout ? { text: timeout.message } : Promise.reject(error)),
     )
     if (role !== 'checker') await Promise.race([closed, setTimeout(lingerMs, undefined, { ref: false })])
     const leftovers = await family.stop(child.pid as number)
     await closed
-    return { failure: failure?.replaceAll(join(root, storeName), '.'), leftovers }
+    return { failure, leftovers }
   } finally {
     fs.closeSync(output)
     fs.closeSync(messages)

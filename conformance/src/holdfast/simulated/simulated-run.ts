@@ -8,7 +8,7 @@ import { type DiskCall, type DiskFault, SimulatedDisk } from 'holdfast/disk'
 import { FailpointRegistry } from 'holdfast/failpoints'
 import { Draw, type Source, type StepChoices, seeded } from '../../core/draw.ts'
 import { formatModelCall } from '../../core/format-events.ts'
-import { type Event, type Observation, Oracle, type Violation } from '../../core/oracle.ts'
+import { type ErrorSource, type Event, type Observation, Oracle, type Violation } from '../../core/oracle.ts'
 import { attempt } from '../../core/run.ts'
 import { type AnySubject, type CallResult, PendingResult, type StoreDriver } from '../../core/subject.ts'
 import { drawFault, drawSwarm, type Swarm } from './swarm.ts'
@@ -345,8 +345,8 @@ class SimulatedRun {
     return result
   }
 
-  #unusable(operation: string): Event {
-    return { kind: 'unusable', text: `${operation} failed: ${this.#lastError}` }
+  #unusable(source: ErrorSource): Event {
+    return { kind: 'unusable', source, text: `${source} failed: ${this.#lastError}` }
   }
 
   #record(event: Event): void {

@@ -78,7 +78,7 @@ await transfer(first, 5, 'invoice 3')
 third = await start(3)
 await third.report('Member 3 after a restart')
 
-// `holdfast backup` cannot copy the database, but it copies this snapshot of it.
+// The member rebuilds a lost database from its own snapshot.
 await third.member.snapshot()
 await third.member.close()
 rmSync(join(home, 'bank-3.db'))

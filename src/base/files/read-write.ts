@@ -53,14 +53,6 @@ export function readFileSync(path: Path, from = 0, to?: number): Buffer {
   )
 }
 
-/** Creates a file with durable content. Its name is durable once the directory is flushed. */
-export function createFileSync(path: Path, bytes: Uint8Array): void {
-  path.withFile('create-new', (file) => {
-    writeFullySync(file, bytes, 0)
-    file.flushSync()
-  })
-}
-
 function skip(chunks: readonly Uint8Array[], bytes: number): Uint8Array[] {
   const rest: Uint8Array[] = []
   let left = bytes

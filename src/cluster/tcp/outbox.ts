@@ -13,10 +13,6 @@ export class Outbox {
   #bytes = 0
   #isFlushScheduled = false
 
-  get isConnected(): boolean {
-    return this.#socket !== undefined
-  }
-
   /** Switches to `socket`. Flushes and closes the previous socket, dropping any unsent messages. */
   connect(socket: Socket): void {
     this.close()

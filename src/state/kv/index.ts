@@ -7,7 +7,7 @@ export { type Command, decodeCommand, encodeCommand } from './commands/command.t
 export { type ResultCode, resultCodes } from './commands/effects.ts'
 export { maxKeyBytes, maxTtlMs } from './commands/limits.ts'
 export type { ApplyResult } from './commands/plan-batch.ts'
-export { type AppliedState, type StatePosition } from './commands/values.ts'
+export type { AppliedState, StatePosition } from './commands/values.ts'
 export * from './errors.ts'
 export { FileStateMachine, type FileStateMachineOptions } from './file-state/file-state-machine.ts'
 export type { KeyValueStore } from './key-value-store.ts'

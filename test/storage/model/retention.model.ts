@@ -5,7 +5,7 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { SimulatedDisk } from '../../../src/base/disk/index.ts'
-import { createFileSync, flushDirectorySync, Path } from '../../../src/base/files/index.ts'
+import { flushDirectorySync, Path } from '../../../src/base/files/index.ts'
 import {
   InvalidArgumentError,
   type LogId,
@@ -14,6 +14,7 @@ import {
 } from '../../../src/base/index.ts'
 import { RaftStorage } from '../../../src/storage/raft/index.ts'
 import { parseSnapshotId } from '../../../src/storage/snapshots/index.ts'
+import { createFileSync } from '../../support/create-file.ts'
 import { propertyParameters } from '../../support/property-parameters.ts'
 
 const step = fc.constantFrom(

@@ -5,7 +5,6 @@ import { type Source, seeded } from '../../../conformance/src/core/draw.ts'
 import { HoldfastError } from '../../../src/api/holdfast.ts'
 import { SimulatedDisk } from '../../../src/base/disk/index.ts'
 import {
-  createFileSync,
   decorate,
   type FileSystem,
   makeDirectoryDurable,
@@ -17,6 +16,7 @@ import { exitCodeForChecks, verifyStores } from '../../../src/cli/check-stores.t
 import { readItems } from '../../../src/cli/dump.ts'
 import { exitCodes } from '../../../src/cli/exit-codes.ts'
 import { isIntegrityError } from '../../../src/cli/stores/store.ts'
+import { createFileSync } from '../../support/create-file.ts'
 import { propertyParameters } from '../../support/property-parameters.ts'
 import { type Action, actions, type NodeShape, nodeShape, TestedNode } from './tested-node.ts'
 

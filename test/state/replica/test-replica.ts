@@ -3,7 +3,7 @@ import { json } from 'node:stream/consumers'
 import { setImmediate } from 'node:timers/promises'
 import { createRandom, FailpointRegistry } from '../../../failpoints/index.ts'
 import { SimulatedDisk } from '../../../src/base/disk/index.ts'
-import { createFileSync, flushDirectorySync, Path, readFileSync } from '../../../src/base/files/index.ts'
+import { flushDirectorySync, Path, readFileSync } from '../../../src/base/files/index.ts'
 import {
   type CommittedCommand,
   type MachineDisk,
@@ -16,6 +16,7 @@ import {
 } from '../../../src/state/replica/index.ts'
 import { type RaftEntry, RaftStorage } from '../../../src/storage/raft/index.ts'
 import type { OutgoingSnapshot } from '../../../src/storage/snapshots/index.ts'
+import { createFileSync } from '../../support/create-file.ts'
 
 /**
  * Records every command with its position, and returns its revision. With a disk, it is an on-disk machine.

@@ -56,6 +56,12 @@ export async function unpackDirectory(
   return origin
 }
 
+/** @throws {InvalidBackupError} If a file differs from the manifest. */
+export function verifyManifest(root: Path, progress: Progress): void {
+  for (const { path, ...expected } of readManifest(root).files)
+    for (const _chunk of readVerified(root.join(path), 0, expected, progress));
+}
+
 function readManifest(root: Path): Manifest {
   if (!root.join(manifestName).exists())
     throw new CliUsageError(`${root} is a directory: specify a file from "holdfast backup"`)

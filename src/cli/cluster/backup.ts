@@ -51,8 +51,9 @@ export async function createBackup(
 ): Promise<Backup & { readonly warnings: readonly string[] }> {
   const timeoutMs = parseTimeoutMs(timeout)
   assertNewFile(target)
-  const { identity, lastIndex } = readMember(source)
+  const { identity, lastIndex, damage } = readMember(source)
   const warnings = listMarks(identity).map((mark) => `the member's store is marked as ${mark}`)
+  if (damage) warnings.push(`the member's log may have had more entries. ${damage.message}`)
   const snapshots = SnapshotStore.view(source.join('snapshots').absolute, { fileSystem: source.fileSystem })
   try {
     const reader = await openFresh(source, snapshots, { identity, allowStale, timeoutMs }).catch((error) => {
@@ -72,7 +73,9 @@ export async function createBackup(
     const { index } = written.snapshot
     if (allowStale) warnings.push('the backup may lack committed writes, because no quorum has confirmed it')
     if (allowStale && index < lastIndex)
-      warnings.push(`the backup lacks the last ${lastIndex - index} entries of the member's own log`)
+      warnings.push(
+        `the backup lacks the last ${lastIndex - index} entries of the member's own log, each of which can hold many acknowledged writes. Keep ${source}: "holdfast dump" shows them`,
+      )
     return { ...written, warnings }
   } finally {
     snapshots.close()
@@ -80,13 +83,18 @@ export async function createBackup(
 }
 
 /** Tolerates a damaged log, because a snapshot does not depend on it. */
-function readMember(directory: Path): { identity: MemberIdentity; lastIndex: number } {
+function readMember(directory: Path): {
+  identity: MemberIdentity
+  lastIndex: number
+  damage: Error | undefined
+} {
   const { root } = new BadSectors(directory)
   const hasLog = root.stat()?.kind === 'directory' && identifyJournal(root)?.kind === 'log'
   const log = hasLog ? openFileLog(root) : undefined
   try {
     const identity = log && readOwner(log.view)
-    if (identity) return { identity, lastIndex: log.engine.positions?.lastIndex ?? 0 }
+    if (identity)
+      return { identity, lastIndex: log.engine.positions?.lastIndex ?? 0, damage: log.openErrors[0] }
     throw (
       log?.openErrors[0] ??
       new CliUsageError(
@@ -105,12 +113,13 @@ async function openFresh(
   { identity, allowStale, timeoutMs }: { identity: MemberIdentity; allowStale: boolean; timeoutMs: number },
 ): Promise<SnapshotReader> {
   const refuse = (problem: string) => new InconclusiveError(`The member in ${directory} ${problem}`)
-  const { applied, clusterId } = await ask(directory.absolute, {
+  const { applied, clusterId, isStalled } = await ask(directory.absolute, {
     kind: allowStale ? 'status' : 'list',
     timeoutMs,
   })
   const [mark] = listMarks(identity)
   if (mark !== undefined && !allowStale) throw refuse(`is marked as ${mark}`)
+  if (isStalled) throw refuse('has a stalled disk or state machine')
   if (applied === 0) throw refuse('has no state yet')
   if (identity.clusterId !== undefined && clusterId !== identity.clusterId)
     throw refuse(`answers for cluster ${clusterId}, but the store belongs to ${identity.clusterId}`)
@@ -140,11 +149,12 @@ async function openStored(
 ): Promise<SnapshotReader> {
   const { info, unusable } = await snapshots.latestUsable()
   warnings.push(...unusable.map(({ error }) => error.message))
-  if (info !== undefined && info.index > 0) return snapshots.open(info.id)
+  // A founder's first snapshot is empty. With a state on disk, it can remain the only one for a long time.
+  if (info !== undefined && info.index > 1) return snapshots.open(info.id)
   throw (
     unusable[0]?.error ??
     new InconclusiveError(
-      `The member in ${directory} has no stored snapshot, and ${warnings.at(-1)}. A running member needs no quorum to take one`,
+      `The member in ${directory} has no stored snapshot with data, and ${warnings.at(-1)}. Start it: it needs no quorum to take one`,
     )
   )
 }

@@ -44,7 +44,9 @@ export function findStores(root: Path, views: LmdbViews, log?: string): StoreLoc
   const advice = 'check the path, and that its volume is mounted'
   if (kind === undefined) throw new CliUsageError(`Directory ${root} does not exist: ${advice}`)
   if (kind !== 'directory')
-    throw new CliUsageError(`${root} is a file: specify the directory that contains it`)
+    throw new CliUsageError(
+      `${root} is a file: specify the directory of a store. To check a backup, use "holdfast verify"`,
+    )
   if (root.join(unfinishedRestoreName).exists())
     throw new InconclusiveError(
       `${root} holds an unfinished restore. If the command was interrupted, empty the directory and repeat it`,

@@ -7,6 +7,7 @@ import { json } from 'node:stream/consumers'
 import { gunzipSync } from 'node:zlib'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { Path } from '../../../src/base/files/index.ts'
+import { exitCodeForChecks, verifyStores } from '../../../src/cli/check-stores.ts'
 import { restoreBackup } from '../../../src/cli/cluster/restore.ts'
 import { decodeMessage } from '../../../src/cluster/context/message.ts'
 import { decodePeerReport } from '../../../src/cluster/context/peer-report.ts'
@@ -130,10 +131,11 @@ test('a backup directory cannot be opened, even without its lock file', () => {
 })
 
 test.each(['holdfast.manifest', 'state/segment-0000000001'])(
-  'restore rejects a backup directory with a damaged %s',
+  'restore and verify reject a backup directory with a damaged %s',
   async (name) => {
     const backup = new Path(extract('0.1.0.json.gz', 'backup'))
     backup.join(name).withFile('write', (file) => file.writeSync(Buffer.from('damage'), 100))
+    expect(exitCodeForChecks(await verifyStores(backup))).toBe(1)
     await expect(restoreBackup(backup, backup.parent.join('new'))).rejects.toThrow('not an intact backup')
   },
 )

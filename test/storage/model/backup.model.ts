@@ -3,7 +3,13 @@ import fc from 'fast-check'
 import { expect } from 'vitest'
 import { seeded } from '../../../conformance/src/core/draw.ts'
 import type { SimulatedDisk } from '../../../src/base/disk/index.ts'
-import { decorate, type FileSystem, makeDirectoryDurable, Path } from '../../../src/base/files/index.ts'
+import {
+  decorate,
+  type FileSystem,
+  makeDirectoryDurable,
+  Path,
+  readFileSync,
+} from '../../../src/base/files/index.ts'
 import type { Protocol } from '../../../src/base/index.ts'
 import { exitCodeForChecks, verifyStores } from '../../../src/cli/check-stores.ts'
 import { createBackup } from '../../../src/cli/cluster/backup.ts'
@@ -134,6 +140,20 @@ forEachProtocol((protocol, test) => {
     })
     await expect(backUp(rotting)).rejects.toMatchObject({ code: 'HOLDFAST_INVALID_BACKUP' })
     expect(at(disk, '/backups').names()).toEqual([])
+  })
+
+  test('a stale backup refuses the empty snapshot of a founder', async () => {
+    const cluster = await TestCluster.start(protocol, 1)
+    await cluster.write(1)
+    cluster.node(1).powerOff()
+    await expect(backUp(cluster.node(1).disk)).rejects.toThrow('no stored snapshot with data')
+  })
+
+  test('a stale backup needs no intact log, and reports its damage', async () => {
+    const disk = await stoppedMember(protocol)
+    const segment = at(disk, '/node/segment-0000000001')
+    disk.flipBit(segment.absolute, readFileSync(segment).indexOf('valuevalue'))
+    expect((await backUp(disk)).warnings.join()).toContain('is corrupt')
   })
 
   test('a stale backup passes over a corrupt snapshot, and says what it lacks', async () => {

@@ -11,7 +11,9 @@ import {
   compareTerms,
   type DurableStore,
   formatBreach,
+  formatEntry,
   isSameEntry,
+  type StoredEntry,
   type StoredState,
   type Term,
 } from '../hosts/claims.ts'
@@ -27,7 +29,7 @@ interface Node {
 /** An entry, and the term in which it was acknowledged or by which it was committed. */
 interface Position {
   readonly index: number
-  readonly entry: string | undefined
+  readonly entry: StoredEntry | undefined
   readonly term: Term
 }
 
@@ -85,14 +87,14 @@ export class SafetyMonitor {
     const [claimed, committed] = [this.#acknowledged.get(id), this.#commits.at(-1)]
     if (open && claimed && !holds(open, claimed)) {
       this.#acknowledged.delete(id)
-      const offense = `removed ${formatEntry(claimed)}, which it had acknowledged in ${formatTerm(claimed.term)}`
+      const offense = `removed ${formatEntryAt(claimed)}, which it had acknowledged in ${formatTerm(claimed.term)}`
       if (compareTerms(this.#majorityTerm(), claimed.term) <= 0)
         this.#history.blame('Durability', id, `${offense}. ${atomicityAdvice}`)
     }
     if (open && committed && !holds(open, committed))
       this.#checkCommitted(
         id,
-        `made a write after ${formatEntry(committed)} was committed`,
+        `made a write after ${formatEntryAt(committed)} was committed`,
         committed,
         this.#states('written'),
       )
@@ -115,7 +117,7 @@ export class SafetyMonitor {
       this.#history.blame(
         'Leader Completeness',
         id,
-        `${action} without ${formatEntry(committed)}, which is committed`,
+        `${action} without ${formatEntryAt(committed)}, which is committed`,
       )
   }
 
@@ -124,10 +126,10 @@ export class SafetyMonitor {
     for (const state of [...(open ? [open] : []), ...this.#states('written').map(([, other]) => other)])
       for (let index = Math.max(from, state.log.firstIndex); index < state.log.nextIndex; index++) {
         const entry = state.entry(index)
-        if (!entry?.includes(command)) continue
+        if (!entry?.commands.includes(command)) continue
         const committed = { index, entry, term: this.#majorityTerm() }
         this.#commits.push(committed)
-        this.#checkCommitted(id, `${verb} ${formatEntry(committed)}`, committed, this.#states('durable'))
+        this.#checkCommitted(id, `${verb} ${formatEntryAt(committed)}`, committed, this.#states('durable'))
         return
       }
   }
@@ -162,7 +164,7 @@ export class SafetyMonitor {
       this.#history.blame(
         rule,
         id,
-        `acknowledged ${formatEntry(expected)} to node ${to}, but its disk has ${state.entry(index)} there`,
+        `acknowledged ${formatEntryAt(expected)} to node ${to}, but its disk has ${formatEntry(state.entry(index))} there`,
       )
     }
   }
@@ -214,6 +216,6 @@ function holds(state: StoredState, { index, entry }: Position): boolean {
   return isSameEntry(state.entry(index), entry) || state.isCompacted(index)
 }
 
-function formatEntry({ index, entry }: Position): string {
-  return `${entry} at index ${index}`
+function formatEntryAt({ index, entry }: Position): string {
+  return `${formatEntry(entry ?? { commands: [] })} at index ${index}`
 }

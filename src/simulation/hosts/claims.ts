@@ -6,7 +6,7 @@
  */
 import { AssertionError } from 'node:assert'
 import { join } from 'node:path'
-import { inspect } from 'node:util'
+import { inspect, isDeepStrictEqual } from 'node:util'
 import { bytesCodec } from '../../base/codec/index.ts'
 import { SimulatedDisk } from '../../base/disk/index.ts'
 import {
@@ -65,6 +65,14 @@ export type Claim = RaftClaim | PaxosClaim
 /** A Raft term or a Paxos ballot. */
 export type Term = number | Ballot
 
+/** An entry is known by its commands, because nodes may store equal entries as different bytes. */
+export interface StoredEntry {
+  /** Sorted, and empty if the entry shows none. */
+  readonly commands: readonly string[]
+  /** Only Raft stores it. */
+  readonly term?: number
+}
+
 /** What a node would recover from its store, in the terms that both protocols share. */
 export interface StoredState {
   readonly log: LogStore
@@ -73,8 +81,7 @@ export interface StoredState {
   readonly vote?: ServerId | undefined
   /** What an election compares: the term of the last entry or the accepted round, and then the length. */
   readonly rank: readonly [Term, number]
-  /** Describes an entry by its commands, because nodes may store equal entries as different bytes. */
-  entry(index: number): string | undefined
+  entry(index: number): StoredEntry | undefined
   /** Returns whether a snapshot supersedes the entry at `index`. */
   isCompacted(index: number): boolean
   /** @param open The sender's open store, which tells which entries a Paxos claim stands for. */
@@ -239,9 +246,9 @@ class StoredRaft implements StoredState {
     return [term, index]
   }
 
-  entry(index: number): string | undefined {
+  entry(index: number): StoredEntry | undefined {
     const bytes = this.log.get(index)
-    return bytes && `${describeEntry(bytes)} of term ${this.#storage.log.term(index)}`
+    return bytes && { ...toEntry(bytes), term: this.#storage.log.term(index) }
   }
 
   isCompacted(index: number): boolean {
@@ -306,9 +313,9 @@ class StoredPaxos implements StoredState {
     return [this.#storage.getAcceptedRound() ?? zeroBallot, this.#length]
   }
 
-  entry(index: number): string | undefined {
+  entry(index: number): StoredEntry | undefined {
     const bytes = this.log.get(index)
-    return bytes && describeEntry(bytes)
+    return bytes && toEntry(bytes)
   }
 
   isCompacted(index: number): boolean {
@@ -353,13 +360,8 @@ class StoredPaxos implements StoredState {
     const from = Math.max(this.#storage.getDecidedIdx(), this.log.firstIndex, log.firstIndex)
     for (let index = from; index < Math.min(count, this.log.nextIndex, log.nextIndex); index++) {
       const [a, b] = [this.log.get(index), log.get(index)]
-      if (
-        a &&
-        b &&
-        Buffer.compare(a, b) !== 0 &&
-        !(commandsIn(a)[0] && describeEntry(a) === describeEntry(b))
-      )
-        return true
+      if (!a || !b || Buffer.compare(a, b) === 0) continue
+      if (commandsIn(a).length === 0 || !isDeepStrictEqual(toEntry(a), toEntry(b))) return true
     }
     return false
   }
@@ -393,14 +395,21 @@ export function commandsIn(data: Uint8Array | string): string[] {
   )
 }
 
-/** Compares two results of {@link StoredState.entry}. An entry that shows no command may hide any. */
-export function isSameEntry(a: string | undefined, b: string | undefined): boolean {
-  const hide = (entry: string | undefined) => entry?.replace(/^.*?(?= of term|$)/, 'an entry')
-  return a === b || a === hide(b) || hide(a) === b
+/** An entry that shows no command may hide any. */
+export function isSameEntry(a: StoredEntry | undefined, b: StoredEntry | undefined): boolean {
+  if (a === undefined || b === undefined) return a === b
+  if (a.term !== b.term) return false
+  return a.commands.length === 0 || b.commands.length === 0 || isDeepStrictEqual(a.commands, b.commands)
 }
 
-function describeEntry(bytes: Uint8Array): string {
-  return [...new Set(commandsIn(bytes))].sort().join(' and ') || 'an entry'
+function toEntry(bytes: Uint8Array): StoredEntry {
+  return { commands: [...new Set(commandsIn(bytes))].sort() }
+}
+
+export function formatEntry(entry: StoredEntry | undefined): string {
+  if (entry === undefined) return 'no entry'
+  const content = entry.commands.join(' and ') || 'an entry'
+  return entry.term === undefined ? content : `${content} of term ${entry.term}`
 }
 
 function formatPosition(position: number | LogId): string {

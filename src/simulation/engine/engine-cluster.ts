@@ -10,16 +10,24 @@ import {
   SimulatedCluster,
 } from '../hosts/simulated-cluster.ts'
 import { stepMs, Timeline } from '../hosts/timeline.ts'
-import type { FaultSchedule } from '../schedule/fault-schedule.ts'
+import type { FaultEvent, FaultSchedule } from '../schedule/fault-schedule.ts'
 import type { SimulatedFault } from '../schedule/scenarios.ts'
 import type { ScheduleViolation } from '../schedule/seeds.ts'
 import { type EngineReport, emptyEngineReport } from './engine.ts'
-import { EngineHistory, type NodeEvent } from './engine-history.ts'
+import { EngineHistory } from './engine-history.ts'
 import { type Engine, EngineHost, type EngineWorld } from './engine-process.ts'
+import type { NodeEvent } from './node-events.ts'
 import { SafetyMonitor } from './safety-monitor.ts'
+import type { Subject } from './story.ts'
+
+export interface EngineViolation extends ScheduleViolation {
+  readonly schedule: FaultSchedule
+  readonly events: readonly NodeEvent[]
+  readonly subject: Subject | undefined
+}
 
 export interface EngineRun {
-  readonly violation: ScheduleViolation | undefined
+  readonly violation: EngineViolation | undefined
   readonly report: EngineReport
   readonly events: readonly NodeEvent[]
 }
@@ -38,10 +46,12 @@ const noClaimAdvice =
   'no message claimed anything, so durability was not checked. Make `claims` return a claim for each message ' +
   'that grants a vote or a promise, or acknowledges entries or a snapshot'
 
+/** @param isWatched Whether to record the writes too, which a story needs. */
 export async function runEngine(
   schedule: FaultSchedule,
   engine: Engine,
   faults: readonly SimulatedFault[],
+  isWatched = false,
 ): Promise<EngineRun> {
   const timeline = new Timeline()
   const [history, report] = [new EngineHistory(timeline), emptyEngineReport()]
@@ -49,6 +59,7 @@ export async function runEngine(
   const hosts = new Map<number, EngineHost>()
   const monitor = new SafetyMonitor(hosts, history)
   const cluster = new EngineCluster({ engine, schedule, timeline, network, history, monitor, report, hosts })
+  if (isWatched) for (const host of hosts.values()) history.watch(host)
   const random = new SeededRandom(schedule.seed, 'phases')
   const canLose = (fault: SimulatedFault): boolean => schedule.members > 2 && faults.includes(fault)
   await cluster.run(async () => {
@@ -70,8 +81,8 @@ export async function runEngine(
   report.commands = history.applied.length
   report.acknowledged = history.acknowledged.size
   report.elections = history.leaders.size
-  const { failure: message, rule, cause, events } = history
-  const violation = message === undefined ? undefined : { message, rule, cause, trace: cluster.formatTrace() }
+  const { failure: message, rule, cause, events, subject } = history
+  const violation = message === undefined ? undefined : { message, rule, cause, schedule, events, subject }
   return { violation, report, events }
 }
 
@@ -95,7 +106,6 @@ class EngineCluster extends SimulatedCluster<EngineHost, EngineWorld> {
   /** Makes a node need a snapshot, which it then receives amid the next faults. */
   async leaveBehind(id: number): Promise<void> {
     const { hosts, network } = this.world
-    this.note(`node ${id} is isolated while the others commit ${missedCommands} commands`)
     network.isolate(id)
     await this.commit(
       'a healthy quorum',
@@ -107,7 +117,6 @@ class EngineCluster extends SimulatedCluster<EngineHost, EngineWorld> {
 
   /** Ends all faults, and waits until every node has applied a new command. */
   async converge(): Promise<void> {
-    this.note('all faults end')
     this.heal()
     await this.commit('the healed cluster', [...this.world.hosts.values()])
   }
@@ -121,10 +130,16 @@ class EngineCluster extends SimulatedCluster<EngineHost, EngineWorld> {
     const hasApplied = ({ status }: EngineHost): boolean =>
       status !== undefined && status.applied.filter((command) => proposed.has(command)).length >= count
     const limit = `within ${(patienceSteps * stepMs) / 1000} simulated seconds`
-    const violation = (): string =>
-      history.leaders.size === 0
+    const since = history.events.at(-1)
+    const violation = (): string => {
+      const stuck = hosts.filter((host) => !hasApplied(host))
+      const { id } = stuck.find((host) => host === this.leader) ?? (stuck[0] as EngineHost)
+      history.subject ??= { id, since }
+      const names = stuck.map((host) => `node ${host.id}`).join(', ')
+      return history.leaders.size === 0
         ? `no node became the leader ${limit}. ${noLeaderAdvice}. At the end`
-        : `Liveness violated: ${subject} did not apply new commands on each node ${limit}`
+        : `Liveness violated: ${subject} did not apply new commands on ${names} ${limit}`
+    }
     await this.advanceUntil(violation, () => {
       const steps = timeline.step - start
       // Back off once the commands are committed, because more of them could cure a follower that is stuck.
@@ -139,6 +154,17 @@ class EngineCluster extends SimulatedCluster<EngineHost, EngineWorld> {
       return hosts.every(hasApplied)
     })
     history.checkSurvival(acknowledged)
+  }
+
+  /** Records the faults whose effects the other events do not show. */
+  override note(fault: FaultEvent | string): void {
+    if (typeof fault !== 'string' && ['host fault', 'clock', 'isolate'].includes(fault.kind))
+      this.world.history.record(Number(fault.member), { kind: 'fault', fault })
+  }
+
+  override async step(): Promise<void> {
+    await super.step()
+    this.world.history.recordWrites()
   }
 
   /** Clients also reach a deposed leader that does not know it yet. */

@@ -1,10 +1,10 @@
 /** Records what the nodes of a user's engine do, and checks that they agree on leaders and commands. */
-import { inspect } from 'node:util'
-import { deserialize } from 'node:v8'
 import { formatValue } from '../../base/index.ts'
-import { formatBallot } from '../../storage/paxos/index.ts'
-import { type Claim, commandsIn, compareTerms, formatClaim, type Term } from '../hosts/claims.ts'
-import { formatStep, type Timeline } from '../hosts/timeline.ts'
+import { formatTerm, type Term } from '../hosts/claims.ts'
+import type { Timeline } from '../hosts/timeline.ts'
+import type { NodeAction, NodeEvent } from './node-events.ts'
+import { type StoredNode, StoreWatcher } from './store-watcher.ts'
+import type { Subject } from './story.ts'
 
 /** The rules that `docs/testing.md` defines. */
 type Rule =
@@ -17,29 +17,11 @@ type Rule =
   | 'Liveness'
   | 'Node Interface'
 
-/** Something that a node did. Two runs of one seed must agree on `step`, `id` and `text`. */
-export interface NodeEvent extends EventDetails {
-  readonly step: number
-  readonly id: number
-  readonly text: string
-}
-
-interface EventDetails {
-  /** A serialized message or the text of an error, which may contain random ids. */
-  readonly detail?: Uint8Array | string | undefined
-  readonly claim?: Claim | undefined
-  /** Tells the kinds of messages apart. */
-  readonly kind?: string | undefined
-  /** The terms of the node and of the message, as far as they are known. */
-  readonly terms?: readonly (Term | undefined)[]
-}
-
-const shownEvents = 8
-const maxDetailLength = 160
 /** Far above what a step needs, and low enough to be reached before the memory is exhausted. */
 const maxEventsPerStep = 5000
 
 export class EngineHistory {
+  /** Ends at the first violation. */
   readonly events: NodeEvent[] = []
   /** The longest sequence of commands that any node has applied. */
   readonly applied: string[] = []
@@ -51,6 +33,8 @@ export class EngineHistory {
   failure: string | undefined
   rule: Rule | undefined
   cause: unknown
+  subject: Subject | undefined
+  readonly #watchers = new Map<number, StoreWatcher>()
   readonly #timeline: Timeline
   readonly #proposed = new Set<string>()
   /** The node that first applied each of {@link applied}. */
@@ -64,43 +48,47 @@ export class EngineHistory {
     this.failure ??= message
   }
 
-  /** Reports a violation by node `id`, with the events of its last term and of the commands in `offense`. */
-  blame(rule: Rule, id: number, offense: string, cause?: unknown): void {
+  blame(rule: Rule, subject: Subject, offense: string, cause?: unknown): void {
     if (this.failure !== undefined) return
-    const own = this.events.filter((event) => event.id === id)
-    const current = own.findLast(({ terms }) => terms)?.terms ?? []
-    const term = current.reduce<Term>((a, b = a) => (compareTerms(a, b) > 0 ? a : b), 0)
-    const isInTerm = ({ terms }: NodeEvent) => terms?.some((other = 0) => compareTerms(other, term) === 0)
-    const recent = own.slice(Math.max(0, own.findIndex(isInTerm) - 1))
-    const related = withoutRepeats(recent.reverse())
-    for (const command of commandsIn(offense.split('\n')[0] ?? '').slice(0, 2)) {
-      const hasCommand = ({ text, detail = text }: NodeEvent) => commandsIn(detail).includes(command)
-      const since = this.events.slice(this.events.findIndex(hasCommand))
-      related.push(
-        ...withoutRepeats(since.filter((event) => hasCommand(event) && !event.text.startsWith('sends'))),
-      )
-      related.push(...withoutRepeats(since.filter(({ text }) => /^(leads|gets|starts)/.test(text))))
-    }
-    const lines = this.events.filter((event) => related.includes(event)).map(formatEvent)
-    this.failure = [`${rule} violated: node ${id} ${offense}`, 'Related events:', ...lines].join('\n')
+    this.recordWrites()
+    this.failure = `${rule} violated: node ${subject.id} ${offense}`
     this.rule = rule
+    this.subject = subject
     this.cause = cause
   }
 
-  record(id: number, text: string, details?: EventDetails): void {
+  /** Adds the starts and writes of `node` to the events. */
+  watch(node: StoredNode): void {
+    this.#watchers.set(node.id, new StoreWatcher(node))
+  }
+
+  recordWrites(): void {
+    if (this.failure !== undefined) return
     const { step } = this.#timeline
-    this.events.push({ step, id, text, ...details })
+    for (const [id, watcher] of this.#watchers) {
+      const action = watcher.look(step)
+      if (action) this.events.push({ at: this.events.length, step, id, ...action })
+    }
+  }
+
+  record(id: number, action: NodeAction): NodeEvent {
+    // These two can happen in the middle of a write.
+    if (action.kind !== 'disk error' && action.kind !== 'halt') this.recordWrites()
+    const { step } = this.#timeline
+    const event = { at: this.events.length, step, id, ...action }
+    if (this.failure === undefined) this.events.push(event)
     if (this.events.at(-maxEventsPerStep)?.step === step)
       this.blame(
         'Liveness',
-        id,
+        { id },
         `is part of a message storm: one step had ${maxEventsPerStep} events. Check for a loop of replies`,
       )
+    return event
   }
 
   recordProposal(id: number, command: string): void {
     this.#proposed.add(command)
-    this.record(id, `is asked to propose ${command}`)
+    this.record(id, { kind: 'propose', command })
   }
 
   isApplied(command: string): boolean {
@@ -112,12 +100,12 @@ export class EngineHistory {
     const name = formatTerm(term)
     const other = this.leaders.get(name)
     if (other === id) return false
-    this.record(id, `leads in ${name}`, { terms: [term] })
+    this.record(id, { kind: 'lead', term })
     if (other === undefined) this.leaders.set(name, id)
     else
       this.blame(
         'Election Safety',
-        id,
+        { id, election: term },
         `became the leader in ${name}, in which node ${other} was already elected`,
       )
     return other === undefined
@@ -133,16 +121,16 @@ export class EngineHistory {
       if (!this.#proposed.has(command))
         this.blame(
           'Node Interface',
-          id,
+          { id },
           `applied ${formatValue(command)}, which was never proposed. \`applied\` must list only the strings ` +
             'that were passed to `propose`, without no-op entries',
         )
       else if (commands.indexOf(command) < position)
-        this.blame('State Machine Safety', id, `applied ${command} twice`)
+        this.blame('State Machine Safety', { id, commands: [command] }, `applied ${command} twice`)
       else if (agreed !== undefined)
         this.blame(
           'State Machine Safety',
-          id,
+          { id, commands: [agreed, command] },
           `applied ${command} as command number ${position + 1}, where node ${this.#witnesses.get(agreed)} had ` +
             `applied ${agreed}. One of them was not committed, or \`applied\` omits entries or a snapshot`,
         )
@@ -150,7 +138,6 @@ export class EngineHistory {
         newest = command
         this.applied.push(command)
         this.#witnesses.set(command, id)
-        this.record(id, `applies ${command}`)
       }
     }
     return newest
@@ -162,33 +149,9 @@ export class EngineHistory {
       if (!this.isApplied(command))
         this.blame(
           'Commit Quorum',
-          id,
+          { id, commands: [command] },
           `acknowledged ${command}, but that command was lost. The promise that \`propose\` returns ` +
             'must not be fulfilled before the command is committed. Return no promise if the engine cannot tell',
         )
   }
-}
-
-export function formatTerm(term: Term): string {
-  return typeof term === 'number' ? `term ${term}` : `ballot (${formatBallot(term)})`
-}
-
-export function formatMessage(bytes: Uint8Array, maxLength: number): string {
-  const options = { breakLength: Number.POSITIVE_INFINITY, compact: true, depth: 3, maxArrayLength: 4 }
-  const text = inspect(deserialize(bytes), options)
-  return text.length > maxLength ? `${text.slice(0, maxLength)}...` : text
-}
-
-export function formatEvent({ step, id, text, detail, claim }: NodeEvent): string {
-  const suffix = detail instanceof Uint8Array ? formatMessage(detail, maxDetailLength) : detail
-  const claiming = claim ? `, claiming ${formatClaim(claim)}` : ''
-  return formatStep(step, `node ${id} ${text}${claiming}${suffix === undefined ? '' : `: ${suffix}`}`)
-}
-
-/** Returns the first few events, with only one message of each kind on each link, so that heartbeats do not fill them. */
-function withoutRepeats(events: readonly NodeEvent[]): NodeEvent[] {
-  const isRepeat = (a: NodeEvent, b: NodeEvent) => a.id === b.id && a.text === b.text && a.kind === b.kind
-  return events
-    .filter((event) => events.find((other) => isRepeat(event, other)) === event)
-    .slice(0, shownEvents)
 }

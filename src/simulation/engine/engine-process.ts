@@ -22,6 +22,7 @@ import {
   checkClaim,
   commandsIn,
   DurableStore,
+  formatTerm,
   type StoredState,
   stateOf,
 } from '../hosts/claims.ts'
@@ -31,7 +32,7 @@ import { tickMs } from '../hosts/timeline.ts'
 import { storeDirectory } from '../hosts/volume.ts'
 import type { CrashSites } from '../schedule/fault-schedule.ts'
 import type { EngineContext, EngineNode, EngineReport, EngineStatus } from './engine.ts'
-import { type EngineHistory, formatTerm, type NodeEvent } from './engine-history.ts'
+import type { EngineHistory } from './engine-history.ts'
 import type { SafetyMonitor } from './safety-monitor.ts'
 
 type Storage = RaftStorage<unknown> | PaxosStorage<unknown>
@@ -74,6 +75,7 @@ const maxTimeoutTicks = 200
 export class EngineHost extends Host<EngineWorld, EngineProcess> {
   /** Why the last proposal was refused, unless a later one was not. */
   refusal: string | undefined
+  writes = 0
   #durable: DurableStore | undefined
 
   get durable(): DurableStore {
@@ -102,6 +104,11 @@ export class EngineHost extends Host<EngineWorld, EngineProcess> {
       process?.diskErrorStep && 'A write has failed. Let that error escape, so that the node is restarted',
     ]
     return remarks.filter(Boolean).join('. ')
+  }
+
+  override halt(isPowerLost: boolean): void {
+    this.world.history.record(this.id, { kind: 'halt', isPowerLost })
+    super.halt(isPowerLost)
   }
 
   override campaign(): void {
@@ -158,10 +165,10 @@ export class EngineProcess implements HostProcess {
     const { id, world, volume } = this.#host
     const { clock, random } = this.#globals
     const [ids, fileSystem] = [[...world.hosts.keys()], volume.disk]
-    world.history.record(id, 'starts')
     try {
       const storage = this.#openStorage()
       this.storage = storage
+      world.history.recordWrites()
       const send = (to: number, message: unknown): void => this.#send(to, message)
       const node = await runWithGlobals(this.#globals, () =>
         world.engine.start({ id, ids, storage, fileSystem, clock, random, send }),
@@ -219,6 +226,7 @@ export class EngineProcess implements HostProcess {
         if (!isThenable(result)) return
         await result
         if (!this.#isAlive) return
+        history.record(host.id, { kind: 'acknowledge', command })
         history.acknowledged.set(command, host.id)
         if (!history.isApplied(command)) host.world.monitor.checkCommit(host, 'acknowledged', command)
       } catch (error) {
@@ -280,6 +288,8 @@ export class EngineProcess implements HostProcess {
 
   #beforeWrite(): void {
     this.#checkWrite()
+    this.#host.world.history.recordWrites()
+    this.#host.writes += 1
     this.#hasUncheckedWrite = true
     this.#urgentTicks = 0
     const isLater = this.#host.world.timeline.step > (this.diskErrorStep ?? 0) + restartSteps
@@ -328,17 +338,14 @@ export class EngineProcess implements HostProcess {
     }
   }
 
-  /** @param packet The position of the message's `sends` event in the history. */
+  /** @param packet The position of the message's `send` event in the history. */
   #receive(packet: Uint8Array): void {
     const { id, world } = this.#host
     if (!this.#isAlive || this.#node === undefined) return
-    const { id: from, detail, kind, terms = [] } = world.history.events[Number(`${packet}`)] as NodeEvent
-    world.history.record(id, `receives from node ${from}`, {
-      detail,
-      kind,
-      terms: [this.#host.open?.term, ...terms],
-    })
-    this.#call(() => this.#node?.receive(deserialize(Buffer.from(detail as Uint8Array)), from))
+    const sent = world.history.events[Number(`${packet}`)]
+    if (sent?.kind !== 'send') return
+    world.history.record(id, { kind: 'receive', sent })
+    this.#call(() => this.#node?.receive(deserialize(Buffer.from(sent.bytes)), sent.id))
   }
 
   #send(to: number, message: unknown): void {
@@ -350,25 +357,21 @@ export class EngineProcess implements HostProcess {
       const bytes = serialize(message)
       const claim = world.engine.claims(message, { from: id, to }) ?? undefined
       if (claim !== undefined) checkClaim(claim, world.engine.protocol)
-      const [packet, kind] = [Buffer.from(`${world.history.events.length}`), kindOf(message, bytes, claim)]
-      world.history.record(id, `sends to node ${to}`, {
-        detail: bytes,
-        claim,
-        kind,
-        terms: [this.#host.open?.term],
-      })
+      const shape = shapeOf(message, bytes, claim)
+      const { at } = world.history.record(id, { kind: 'send', to, bytes, claim, shape })
+      const packet = Buffer.from(`${at}`)
       if (claim !== undefined) {
         countClaim(world.report, claim)
         world.monitor.checkSend(this.#host, claim, to, bytes)
       }
       if (to === id) world.timeline.after(1, () => this.#receive(packet))
       else {
-        this.#host.recordSend(to, kind, packet)
+        this.#host.recordSend(to, shape, packet)
         this.#transport.send([to], [packet])
       }
     } catch (error) {
       // The engine might swallow the error.
-      world.history.blame('Node Interface', id, `could not send a message: ${messageOf(error)}`, error)
+      world.history.blame('Node Interface', { id }, `could not send a message: ${messageOf(error)}`, error)
     }
   }
 
@@ -380,6 +383,8 @@ export class EngineProcess implements HostProcess {
     const { isLeader, term, applied } = status
     checkBoolean('status.isLeader', isLeader)
     if (!Array.isArray(applied)) throw invalidArgument('status.applied', 'an array of commands', applied)
+    if (this.status?.isLeader && !isLeader)
+      world.history.record(id, { kind: 'step down', term: this.status.term ?? 0 })
     if (isLeader) {
       if (typeof term === 'object') checkBallot('status.term', term)
       else checkIndex('status.term', term)
@@ -389,9 +394,13 @@ export class EngineProcess implements HostProcess {
     if (applied.length < this.#appliedCount)
       world.history.blame(
         'State Machine Safety',
-        id,
+        { id },
         `went back from ${this.#appliedCount} to ${applied.length} applied commands`,
       )
+    if (applied.length > this.#appliedCount) {
+      const commands = applied.slice(this.#appliedCount)
+      world.history.record(id, { kind: 'apply', commands, count: applied.length })
+    }
     this.#appliedCount = applied.length
     const newest = world.history.recordApplied(id, applied)
     if (newest !== undefined && !world.history.acknowledged.has(newest))
@@ -399,11 +408,11 @@ export class EngineProcess implements HostProcess {
     this.status = { isLeader, term, applied }
   }
 
-  #onDiskError(text: string): void {
+  #onDiskError(error: string): void {
     const { id, world } = this.#host
     this.diskErrorStep = world.timeline.step
     world.report.diskErrors += 1
-    world.history.record(id, `gets ${text}`)
+    world.history.record(id, { kind: 'disk error', error })
   }
 
   #exit(error: unknown): void {
@@ -415,15 +424,15 @@ export class EngineProcess implements HostProcess {
     const verb = this.status ? 'stopped' : 'cannot start or close'
     const context = isExcused ? 'while it handled a disk error' : 'on a healthy disk'
     if (!isExcused || isMistake(error))
-      history.blame('Liveness', host.id, `${verb} ${context}: ${messageOf(error)}`, error)
-    history.record(host.id, 'stops', { detail: messageOf(error) })
+      history.blame('Liveness', { id: host.id }, `${verb} ${context}: ${messageOf(error)}`, error)
+    history.record(host.id, { kind: 'exit', error: messageOf(error) })
     host.inject('down', restartSteps)
     host.halt(false)
   }
 }
 
 /** Guesses the kind of a message, whose format only the engine knows. */
-function kindOf(message: unknown, bytes: Uint8Array, claim: Claim | undefined): string {
+function shapeOf(message: unknown, bytes: Uint8Array, claim: Claim | undefined): string {
   const { kind, type, ...fields } =
     ArrayBuffer.isView(message) || typeof message === 'string' ? {} : Object(message)
   return `${[kind, type, Object.keys(fields), Object.keys(claim ?? {}), commandsIn(bytes).length > 0]}`

@@ -9,22 +9,19 @@ import { LogNotFoundError } from '../../base/index.ts'
 import {
   type Claim,
   compareTerms,
-  type DurableStore,
   formatBreach,
   formatEntry,
+  formatTerm,
   isSameEntry,
+  lastClaimedIndex,
   type StoredEntry,
   type StoredState,
   type Term,
 } from '../hosts/claims.ts'
-import { type EngineHistory, formatMessage, formatTerm } from './engine-history.ts'
-
-interface Node {
-  readonly id: number
-  readonly durable: DurableStore
-  /** The state with all writes, unless the store is closed or poisoned. */
-  readonly open: StoredState | undefined
-}
+import type { EngineHistory } from './engine-history.ts'
+import { formatMessage } from './node-events.ts'
+import type { StoredNode } from './store-watcher.ts'
+import type { Subject } from './story.ts'
 
 /** An entry, and the term in which it was acknowledged or by which it was committed. */
 interface Position {
@@ -35,12 +32,11 @@ interface Position {
 
 type States = readonly (readonly [id: number, state: StoredState])[]
 
-const maxMessageLength = 600
 const maxComparedEntries = 16
 const atomicityAdvice = 'Even if the next write restores it, a crash can come first'
 
 export class SafetyMonitor {
-  readonly #nodes: ReadonlyMap<number, Node>
+  readonly #nodes: ReadonlyMap<number, StoredNode>
   readonly #history: EngineHistory
   readonly #checkedClaims = new Set<string>()
   /** The last entry that each node has acknowledged in its latest term. */
@@ -50,7 +46,7 @@ export class SafetyMonitor {
   /** Whether a leader starts from the best log of a majority. A Paxos that merges logs by entry does not. */
   #areLogsRanked = false
 
-  constructor(nodes: ReadonlyMap<number, Node>, history: EngineHistory) {
+  constructor(nodes: ReadonlyMap<number, StoredNode>, history: EngineHistory) {
     this.#nodes = nodes
     this.#history = history
   }
@@ -59,21 +55,21 @@ export class SafetyMonitor {
     return (this.#nodes.size >> 1) + 1
   }
 
-  checkSend(node: Node, claim: Claim, to: number, message: Uint8Array): void {
+  checkSend(node: StoredNode, claim: Claim, to: number, message: Uint8Array): void {
     const key = JSON.stringify([node.id, to, claim], (_, value) =>
       value?.index ? [value.index, value.term] : value,
     )
     if (this.#checkedClaims.has(key)) return
     this.#checkedClaims.add(key)
+    const last = lastClaimedIndex(claim)
     const breach = node.durable.findBreach(claim, node.open)
     if (breach) {
-      const text = `to node ${to}: ${formatMessage(message, maxMessageLength)}`
-      this.#history.blame('Durability', node.id, formatBreach(claim, breach, text))
+      const text = `to node ${to}: ${formatMessage(message)}`
+      this.#history.blame('Durability', { id: node.id, index: last }, formatBreach(claim, breach, text))
     } else if ('term' in claim) {
       this.#areLogsRanked = true
-      const last = claim.entries ?? claim.snapshot
       if (last && this.#history.leaders.get(formatTerm(claim.term)) === to)
-        this.#checkAcknowledgement(node, to, claim.term, typeof last === 'number' ? last : last.index)
+        this.#checkAcknowledgement(node, to, claim.term, last)
     } else if (claim.acceptedRound) {
       const { acceptedRound, promise = acceptedRound, entries } = claim
       this.#areLogsRanked ||= compareTerms(promise, acceptedRound) > 0
@@ -83,17 +79,17 @@ export class SafetyMonitor {
   }
 
   /** Only the leader of a later term can release a node from an acknowledgement, and nobody from a commit. */
-  checkWrite({ id, open }: Node): void {
+  checkWrite({ id, open }: StoredNode): void {
     const [claimed, committed] = [this.#acknowledged.get(id), this.#commits.at(-1)]
     if (open && claimed && !holds(open, claimed)) {
       this.#acknowledged.delete(id)
       const offense = `removed ${formatEntryAt(claimed)}, which it had acknowledged in ${formatTerm(claimed.term)}`
       if (compareTerms(this.#majorityTerm(), claimed.term) <= 0)
-        this.#history.blame('Durability', id, `${offense}. ${atomicityAdvice}`)
+        this.#history.blame('Durability', { id, index: claimed.index }, `${offense}. ${atomicityAdvice}`)
     }
     if (open && committed && !holds(open, committed))
       this.#checkCommitted(
-        id,
+        { id, election: open.term },
         `made a write after ${formatEntryAt(committed)} was committed`,
         committed,
         this.#states('written'),
@@ -101,7 +97,7 @@ export class SafetyMonitor {
   }
 
   /** The counterpart for Paxos is `#checkRound`, because a node may call itself the leader before it has promises. */
-  checkElection({ id, open }: Node, term: Term): void {
+  checkElection({ id, open }: StoredNode, term: Term): void {
     if (open === undefined || typeof term !== 'number') return
     const claim = { term, vote: open.term === term ? open.vote : undefined }
     const voters = this.#states('durable').filter(([, state]) => state.findOffense(claim) === undefined)
@@ -109,19 +105,19 @@ export class SafetyMonitor {
     if (voters.length < this.#quorum)
       this.#history.blame(
         'Election Safety',
-        id,
+        { id, election: term },
         `${action} with the durable votes of ${this.#formatMinority(voters)}`,
       )
     const committed = this.#commits.findLast((commit) => compareTerms(commit.term, term) < 0)
     if (committed && open.term === term && !holds(open, committed))
       this.#history.blame(
         'Leader Completeness',
-        id,
+        { id, election: term, index: committed.index, commands: committed.entry?.commands },
         `${action} without ${formatEntryAt(committed)}, which is committed`,
       )
   }
 
-  checkCommit({ id, open }: Node, verb: 'applied' | 'acknowledged', command: string): void {
+  checkCommit({ id, open }: StoredNode, verb: 'applied' | 'acknowledged', command: string): void {
     const from = (this.#commits.at(-1)?.index ?? -1) + 1
     for (const state of [...(open ? [open] : []), ...this.#states('written').map(([, other]) => other)])
       for (let index = Math.max(from, state.log.firstIndex); index < state.log.nextIndex; index++) {
@@ -129,26 +125,36 @@ export class SafetyMonitor {
         if (!entry?.commands.includes(command)) continue
         const committed = { index, entry, term: this.#majorityTerm() }
         this.#commits.push(committed)
-        this.#checkCommitted(id, `${verb} ${formatEntryAt(committed)}`, committed, this.#states('durable'))
+        this.#checkCommitted(
+          { id, commands: [command] },
+          `${verb} ${formatEntryAt(committed)}`,
+          committed,
+          this.#states('durable'),
+        )
         return
       }
   }
 
   /** The lowest round needs no promises, because nothing can have been accepted before it. */
-  #checkRound({ id }: Node, round: Term): void {
+  #checkRound({ id }: StoredNode, round: Term): void {
     if (compareTerms(round, this.#highestRound ?? 0) <= 0) return
     const voters = this.#states('durable').filter(([, { term }]) => compareTerms(term, round) >= 0)
     if (this.#highestRound !== undefined && voters.length < this.#quorum)
       this.#history.blame(
         'Election Safety',
-        id,
+        { id, election: round },
         `accepted ${formatTerm(round)}, whose leader has the durable promises of ${this.#formatMinority(voters)}`,
       )
     this.#highestRound = round
   }
 
   /** An index alone would be satisfied by conflicting entries. The leader's log tells which ones it stands for. */
-  #checkAcknowledgement({ id, durable: { state }, open }: Node, to: number, term: Term, last: number): void {
+  #checkAcknowledgement(
+    { id, durable: { state }, open }: StoredNode,
+    to: number,
+    term: Term,
+    last: number,
+  ): void {
     const earlier = this.#acknowledged.get(id)
     const from = earlier && compareTerms(earlier.term, term) === 0 ? earlier.index + 1 : 0
     if (last < from || compareTerms(state.term, term) !== 0) return
@@ -163,18 +169,21 @@ export class SafetyMonitor {
       const rule = open && holds(open, expected) ? 'Durability' : 'Log Matching'
       this.#history.blame(
         rule,
-        id,
+        { id, index },
         `acknowledged ${formatEntryAt(expected)} to node ${to}, but its disk has ${formatEntry(state.entry(index))} there`,
       )
     }
   }
 
   /** A majority is not enough: see figure 8 in Ongaro and Ousterhout 2014. */
-  #checkCommitted(id: number, action: string, committed: Position, states: States): void {
+  #checkCommitted(subject: Subject, action: string, committed: Position, states: States): void {
     const holders = states.filter(([, state]) => holds(state, committed))
     const blame = (rule: 'Commit Quorum' | 'Leader Completeness', problem: string): void => {
-      const lines = states.map(([other, state]) => `\n  Node ${other}: ${state.describe()}`)
-      this.#history.blame(rule, id, `${action}, and a crash now could leave ${problem}${lines.join('')}`)
+      this.#history.blame(
+        rule,
+        { ...subject, index: committed.index },
+        `${action}, and a crash now could leave ${problem}`,
+      )
     }
     if (holders.length < this.#quorum) blame('Commit Quorum', `it on ${this.#formatMinority(holders)}`)
     if (!this.#areLogsRanked || holders.length === states.length) return

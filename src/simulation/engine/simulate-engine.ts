@@ -8,6 +8,7 @@ import type { PaxosStorage } from '../../storage/paxos/index.ts'
 import type { RaftStorage } from '../../storage/raft/index.ts'
 import { nameCommand, type PaxosClaim, type RaftClaim } from '../hosts/claims.ts'
 import { withReplacedGlobals } from '../hosts/process-globals.ts'
+import { formatStep } from '../hosts/timeline.ts'
 import type { FaultSchedule } from '../schedule/fault-schedule.ts'
 import { generateEvents, generateSchedule } from '../schedule/generate-schedule.ts'
 import {
@@ -20,9 +21,10 @@ import {
   seedOptionNames,
 } from '../schedule/seeds.ts'
 import { type EngineContext, type EngineNode, type EngineReport, emptyEngineReport } from './engine.ts'
-import { type EngineRun, phaseSteps, phases, runEngine } from './engine-cluster.ts'
-import { formatEvent, type NodeEvent } from './engine-history.ts'
+import { type EngineRun, type EngineViolation, phaseSteps, phases, runEngine } from './engine-cluster.ts'
 import { crashSites, type Engine } from './engine-process.ts'
+import { formatNodeEvent, type NodeEvent, sendOf } from './node-events.ts'
+import { tellStory } from './story.ts'
 
 /** The faults that apply to any engine. */
 const engineFaults = [
@@ -119,8 +121,11 @@ export async function simulateEngine(options: AnyOptions): Promise<EngineReport>
       const { violation, report } = result
       const divergence = seed === first || violation ? findDivergence(result, await run(schedule)) : undefined
       if (divergence) throw new SimulationError(seed, divergence)
-      if (violation)
-        throw new SimulationError(seed, shrink ? await minimize(schedule, violation, run) : violation)
+      if (violation) {
+        const smallest = shrink ? await minimize(schedule, violation, run) : violation
+        const replay = await runEngine(smallest.schedule, engine, faults, true)
+        throw new SimulationError(seed, withStory(replay.violation ?? smallest))
+      }
       addReport(total, report)
     }
   })
@@ -183,16 +188,23 @@ function generateEngineSchedule(seed: number, { nodes, faults = engineFaults }: 
   }
 }
 
+function withStory({ message, cause, events, subject }: EngineViolation): ScheduleViolation {
+  return { message: subject ? `${message}\n${tellStory(events, subject)}` : message, cause }
+}
+
 /** Compares two runs of one schedule. A violation in either is still reported, because it did happen. */
 function findDivergence(first: EngineRun, second: EngineRun): ScheduleViolation | undefined {
-  const isSame = (a: NodeEvent | undefined, b: NodeEvent | undefined): boolean =>
-    a?.step === b?.step && a?.id === b?.id && a?.text === b?.text
+  // The content of a message or an error may differ, because it can contain random ids.
+  const isSame = (a: NodeEvent | undefined, b: NodeEvent | undefined): boolean => {
+    if (!a || !b || a.step !== b.step || a.id !== b.id || a.kind !== b.kind) return false
+    return sendOf(a)?.id === sendOf(b)?.id && sendOf(a)?.to === sendOf(b)?.to
+  }
   const longer = first.events.length > second.events.length ? first.events : second.events
   const position = longer.findIndex((_, at) => !isSame(first.events[at], second.events[at]))
   if (position < 0) return undefined
   const difference = [first, second].map(({ events }) => {
     const event = events[position]
-    return event ? formatEvent(event) : '        nothing more'
+    return event ? formatStep(event.step, formatNodeEvent(event)) : '        nothing more'
   })
   const message = [
     'the engine is not deterministic, so a seed cannot reproduce its failures. Two runs first differed here:',
@@ -201,6 +213,6 @@ function findDivergence(first: EngineRun, second: EngineRun): ScheduleViolation 
   ].join('\n')
   const violation = first.violation ?? second.violation
   return violation
-    ? { ...violation, message: `${violation.message}\nAlso, ${message}` }
-    : { message, trace: '' }
+    ? { ...violation, message: `${withStory(violation).message}\nAlso, ${message}` }
+    : { message }
 }

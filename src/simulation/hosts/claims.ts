@@ -79,6 +79,10 @@ export interface StoredState {
   /** The current term, or the promised ballot. */
   readonly term: Term
   readonly vote?: ServerId | undefined
+  /** The accepted round of Paxos. */
+  readonly round?: Ballot
+  /** The position of the newest snapshot, or 0. */
+  readonly snapshotIndex: number
   /** What an election compares: the term of the last entry or the accepted round, and then the length. */
   readonly rank: readonly [Term, number]
   entry(index: number): StoredEntry | undefined
@@ -128,7 +132,7 @@ export function formatBreach(claim: Claim, { offense, onDisk }: Breach, message?
   return [offense, ...lines].join('\n  ')
 }
 
-export function formatClaim(claim: Claim): string {
+function formatClaim(claim: Claim): string {
   const fields = Object.entries(claim).filter(([, value]) => value !== undefined)
   const position = (value: Partial<LogId>) =>
     value.index === undefined ? value : { index: value.index, term: value.term }
@@ -239,6 +243,10 @@ class StoredRaft implements StoredState {
     this.#storage = storage
   }
 
+  get snapshotIndex(): number {
+    return this.#storage.snapshots.usable()[0]?.index ?? 0
+  }
+
   get rank(): [Term, number] {
     const { log, snapshots } = this.#storage
     const isPending = (snapshot: LogId): boolean => ['beyond', 'conflict'].includes(log.match(snapshot).kind)
@@ -252,7 +260,7 @@ class StoredRaft implements StoredState {
   }
 
   isCompacted(index: number): boolean {
-    return index < this.log.firstIndex || index <= (this.#storage.snapshots.usable()[0]?.index ?? 0)
+    return index < this.log.firstIndex || index <= this.snapshotIndex
   }
 
   findOffense({ term, vote, entries = 0, snapshot = 0 }: RaftClaim): string | undefined {
@@ -309,8 +317,12 @@ class StoredPaxos implements StoredState {
     this.#snapshots = snapshots
   }
 
+  get round(): Ballot {
+    return this.#storage.getAcceptedRound() ?? zeroBallot
+  }
+
   get rank(): [Ballot, number] {
-    return [this.#storage.getAcceptedRound() ?? zeroBallot, this.#length]
+    return [this.round, this.#length]
   }
 
   entry(index: number): StoredEntry | undefined {
@@ -319,7 +331,7 @@ class StoredPaxos implements StoredState {
   }
 
   isCompacted(index: number): boolean {
-    return index < this.log.compactedIndex || index < this.#snapshotIndex
+    return index < this.log.compactedIndex || index < this.snapshotIndex
   }
 
   findOffense(
@@ -327,13 +339,13 @@ class StoredPaxos implements StoredState {
     open?: StoredState,
   ): string | undefined {
     if (promise && compareBallots(this.term, promise) < 0)
-      return `promised ballot (${formatBallot(promise)}) before that promise was durable`
-    if (snapshot > this.#length && snapshot > this.#snapshotIndex)
+      return `promised ballot (${formatRound(promise)}) before that promise was durable`
+    if (snapshot > this.#length && snapshot > this.snapshotIndex)
       return `acknowledged a snapshot at index ${snapshot} before that snapshot was durable`
     if (acceptedRound === undefined) return undefined
     const [storedRound] = this.rank
     const roundOrder = compareBallots(storedRound, acceptedRound)
-    const round = `round (${formatBallot(acceptedRound)})`
+    const round = `round (${formatRound(acceptedRound)})`
     if (roundOrder < 0) return `accepted ${round} before that accepted round was durable`
     // A round at or above the promise may have been accepted after the message was created.
     if (roundOrder > 0 && promise && compareBallots(storedRound, promise) < 0)
@@ -348,10 +360,10 @@ class StoredPaxos implements StoredState {
   describe(): string {
     const [promise, round] = [this.#storage.getPromise(), this.#storage.getAcceptedRound()]
     return [
-      promise ? `promise (${formatBallot(promise)})` : 'no promise',
-      round ? `accepted round (${formatBallot(round)})` : 'no accepted round',
+      promise ? `promise (${formatRound(promise)})` : 'no promise',
+      round ? `accepted round (${formatRound(round)})` : 'no accepted round',
       `${this.#length} entries`,
-      this.#snapshotIndex > 0 ? `a snapshot at index ${this.#snapshotIndex}` : 'no snapshot',
+      this.snapshotIndex > 0 ? `a snapshot at index ${this.snapshotIndex}` : 'no snapshot',
     ].join(', ')
   }
 
@@ -370,7 +382,7 @@ class StoredPaxos implements StoredState {
     return this.#storage.nextIndex + (this.#storage.getStopsign() ? 1 : 0)
   }
 
-  get #snapshotIndex(): number {
+  get snapshotIndex(): number {
     const isInLog = this.log.getMeta(paxosMetaKeys.snapshot) !== undefined
     return Math.max(isInLog ? this.#storage.getCompactedIdx() : 0, this.#snapshots.list()[0]?.index ?? 0)
   }
@@ -379,6 +391,23 @@ class StoredPaxos implements StoredState {
 export function compareTerms(a: Term, b: Term): number {
   const toBallot = (term: Term): Ballot => (typeof term === 'number' ? { ...zeroBallot, n: term } : term)
   return compareBallots(toBallot(a), toBallot(b))
+}
+
+export function formatTerm(term: Term): string {
+  return typeof term === 'number' ? `term ${term}` : `ballot (${formatRound(term)})`
+}
+
+/** Omits the fields that most engines leave at 0. */
+function formatRound(ballot: Ballot): string {
+  return ballot.configId || ballot.priority ? formatBallot(ballot) : `n ${ballot.n} pid ${ballot.pid}`
+}
+
+/** Returns the index of the last entry that `claim` acknowledges. */
+export function lastClaimedIndex(claim: Claim): number | undefined {
+  const position = claim.entries ?? claim.snapshot
+  if (!position) return undefined
+  if (typeof position === 'object') return position.index
+  return 'term' in claim ? position : position - 1
 }
 
 /** Returns a unique command. Its fixed width keeps it from being a part of another. */

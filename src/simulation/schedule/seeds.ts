@@ -19,7 +19,7 @@ export interface SeedOptions<Fault> {
   readonly seeds?: number | undefined
   /** Seed of the first run, a non-negative integer. Later runs use consecutive seeds. Default: random. */
   readonly seed?: number | undefined
-  /** Whether to minimize the trace of a failure, which repeats the run many times. Default: true. */
+  /** Whether to minimize the faults behind a failure, which repeats the run many times. Default: true. */
   readonly shrink?: boolean | undefined
 }
 
@@ -28,14 +28,14 @@ export const seedOptionNames: readonly string[] = ['faults', 'seeds', 'seed', 's
 /** A failed check, and the events that led to it. */
 export interface ScheduleViolation {
   readonly message: string
-  readonly trace: string
+  readonly trace?: string
   /** Shrinking preserves this, so that it does not drift to a later symptom. */
   readonly rule?: string | undefined
   /** The error that the code under test threw, if any. */
   readonly cause?: unknown
 }
 
-/** A simulation found a violation. The message includes a trace, and {@link seed} reproduces it. */
+/** A simulation found a violation. The message shows what led to it, and {@link seed} reproduces it. */
 export class SimulationError extends HoldfastError {
   readonly code = 'HOLDFAST_SIMULATION'
   readonly reason = 'other'
@@ -44,7 +44,7 @@ export class SimulationError extends HoldfastError {
   /** @internal */
   constructor(seed: number, { message, trace, cause }: ScheduleViolation) {
     super(
-      `Simulation failed with seed ${seed}: ${message}\n${trace && `Trace:\n${trace}\n`}` +
+      `Simulation failed with seed ${seed}: ${message}\n${trace ? `Trace:\n${trace}\n` : ''}` +
         `To reproduce, pass \`seed: ${seed}\``,
       cause === undefined ? undefined : { cause },
     )
@@ -75,11 +75,11 @@ const maxShrinkRuns = 100
  * Returns the violation of the shortest failing schedule that it finds. It removes progressively smaller chunks
  * of events, keeping each removal after which the run still fails (delta debugging, Zeller 1999).
  */
-export async function minimize(
+export async function minimize<Violation extends ScheduleViolation>(
   schedule: FaultSchedule,
-  original: ScheduleViolation,
-  run: (schedule: FaultSchedule) => Promise<{ readonly violation: ScheduleViolation | undefined }>,
-): Promise<ScheduleViolation> {
+  original: Violation,
+  run: (schedule: FaultSchedule) => Promise<{ readonly violation: Violation | undefined }>,
+): Promise<Violation> {
   let [events, smallest, runs] = [schedule.events, original, 0]
   for (let size = events.length; size > 0; size >>= 1) {
     // Start at the end, where the events follow the violation.

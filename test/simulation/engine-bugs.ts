@@ -129,6 +129,15 @@ export const subtleBugs: readonly EngineBug[] = [
     ".kind === 'beyond'",
   ]),
   paxos('swallowed error', /Durability violated/, ['await durable', 'await durable.catch(() => {})']),
+  paxos(
+    'accept compared with the accepted round',
+    /Valid Writes violated: .* refused: Cannot promise round .* was promised/,
+    [staleBallot, "compareBallots(ballot, message.kind === 'accept' ? round : promise) < 0"],
+    [
+      'await durable',
+      "try { await durable } catch (error) { if (error.reason === 'invalid') return; throw error }",
+    ],
+  ),
   paxos('accepted round not loaded', /although it had accepted a later one/, [
     'storage.getAcceptedRound() ?? ',
     '',

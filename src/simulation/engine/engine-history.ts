@@ -9,6 +9,7 @@ import type { Subject } from './story.ts'
 /** The rules that `docs/testing.md` defines. */
 type Rule =
   | 'Durability'
+  | 'Valid Writes'
   | 'Election Safety'
   | 'Log Matching'
   | 'Commit Quorum'

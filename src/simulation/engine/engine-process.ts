@@ -275,11 +275,7 @@ export class EngineProcess implements HostProcess {
       failpoints: this.#host.createFailpoints(this, crashSites.all, (site) => {
         if (writeSites.includes(site)) this.#beforeWrite()
       }),
-      observer: {
-        onFailure: ({ reason, operation }: FailureEvent) => {
-          if (reason === 'no_space') this.#onDiskError(`ENOSPC from ${operation}`)
-        },
-      },
+      observer: { onFailure: (failure: FailureEvent) => this.#onStoreFailure(failure) },
     }
     return world.engine.protocol === 'raft'
       ? RaftStorage.open(storeDirectory, options)
@@ -406,6 +402,16 @@ export class EngineProcess implements HostProcess {
     if (newest !== undefined && !world.history.acknowledged.has(newest))
       world.monitor.checkCommit(this.#host, 'applied', newest)
     this.status = { isLeader, term, applied }
+  }
+
+  #onStoreFailure({ reason, operation, error }: FailureEvent): void {
+    const { id, world } = this.#host
+    if (reason === 'no_space') this.#onDiskError(`ENOSPC from ${operation}`)
+    if (reason !== 'invalid' || operation === 'read' || !this.#isAlive) return
+    // A correct engine may have queued this write behind one that has just failed, and so leave a gap.
+    if (this.diskErrorStep !== undefined) return
+    const offense = `made a write that its store refused: ${messageOf(error)}`
+    world.history.blame('Valid Writes', { id }, offense, error)
   }
 
   #onDiskError(error: string): void {

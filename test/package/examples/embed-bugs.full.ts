@@ -32,7 +32,7 @@ const bugs: Record<string, readonly [find: string, replace: string, violation: R
   'purges before the snapshot': [
     "await writeSnapshot(next, 'create')",
     "storage.log.purge({ index, term }); await writeSnapshot(next, 'create')",
-    /stopped on a healthy disk: Cannot purge/,
+    /its store refused: Cannot purge/,
   ],
   'does not wait for its own flush as the leader': [
     persist,

@@ -30,9 +30,11 @@ test.for(subtleBugs)('finds $name, and names the rule', async ({ simulate, viola
 test('the correct Raft engine passes', async () => {
   const report = await simulateEngine({ ...smallRaft(), seed: first, seeds })
   expect(report.acknowledged).toBeGreaterThan(50 * seeds)
+  expect(report.reads).toBeGreaterThan(seeds)
 })
 
 test('the correct Paxos engine passes', async () => {
   const report = await simulateEngine({ ...smallPaxos(), seed: first, seeds })
   expect(report.acknowledged).toBeGreaterThan(50 * seeds)
+  expect(report.reads).toBeGreaterThan(seeds)
 })

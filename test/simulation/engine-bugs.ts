@@ -47,6 +47,7 @@ const [raft, paxos] = [bugIn('Raft'), bugIn('Paxos')]
 const before = (find: string, code: string): Edit => [find, `${code}; ${find}`]
 const staleTerm = 'message.term < term'
 const staleBallot = 'compareBallots(ballot, promise) < 0'
+const staleRead = /Linearizable Reads violated/
 const unsafeCommit = /(Commit Quorum|Leader Completeness) violated/
 
 /** Every seed finds these. */
@@ -128,6 +129,8 @@ export const subtleBugs: readonly EngineBug[] = [
     ".kind !== 'same'",
     ".kind === 'beyond'",
   ]),
+  raft('read without a quorum', staleRead, ['await confirmLeadership()', '']),
+  raft('read before a commit in the term', staleRead, ['log.term(applied.length) !== term', 'false']),
   paxos('swallowed error', /Durability violated/, ['await durable', 'await durable.catch(() => {})']),
   paxos(
     'accept compared with the accepted round',

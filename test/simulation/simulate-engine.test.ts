@@ -150,7 +150,7 @@ test.for([
   [['churn', 'crash', 'slow disk', 'partition'], []],
   [
     ['churn', 'old messages'],
-    ['append', 'appended', 'rejected', 'request vote', 'vote'],
+    ['append', 'appended', 'confirm', 'confirmed', 'rejected', 'request vote', 'vote'],
   ],
 ] as const)('with %j, these messages arrive out of order: %j', async ([faults, kinds]) => {
   const [reordered, latest] = [new Set<string>(), new Map<string, number>()]
@@ -306,6 +306,9 @@ test.for<[string, Partial<Options>, RegExp]>([
     withNode({ status: () => ({ isLeader: false, applied: [null] }) }),
     /applied null, which was never proposed/,
   ],
+  ['a read that is no function', withNode({ read: [] }), /Invalid node.read: expected a function/],
+  ['a read without a result', withNode({ read: () => undefined }), /answered a read with undefined/],
+  ['a mistake in read', withNode({ read: () => BigInt(null as never) }), /stopped on a healthy disk/],
   ['constant refusals', withNode({ propose: fail }), /It refused its last proposal: boom/],
   ['a mistake in propose', withNode({ propose: () => BigInt(null as never) }), /stopped on a healthy disk/],
   ['a start that waits', { start: () => new Promise(() => undefined) }, /waiting for `start`/],

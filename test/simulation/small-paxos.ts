@@ -13,6 +13,7 @@ type Message =
   | Promised
   | { kind: 'accept'; ballot: Ballot; log: string[]; decided: number }
   | { kind: 'accepted'; ballot: Ballot; length: number }
+  | { kind: 'confirm' | 'confirmed'; ballot: Ballot; read: number }
 
 export function smallPaxos(): PaxosEngineOptions<Message, string, unknown> {
   return {
@@ -20,6 +21,7 @@ export function smallPaxos(): PaxosEngineOptions<Message, string, unknown> {
     start,
     claims(message) {
       const { kind, ballot } = message
+      if (kind === 'confirm' || kind === 'confirmed') return undefined
       if (kind === 'promise')
         return { promise: ballot, acceptedRound: message.round, entries: message.log.length }
       return kind === 'accepted' ? { acceptedRound: ballot, entries: message.length } : { promise: ballot }
@@ -36,10 +38,11 @@ function start({
   const quorum = Math.floor(ids.length / 2) + 1
   const applied = storage.getEntries(0, storage.getDecidedIdx())
   const waiting = new Map<string, () => void>()
+  const reads: { ballot: Ballot; voters: Set<number>; resolve(): void }[] = []
   let promise = storage.getPromise() ?? zeroBallot
   let round = storage.getAcceptedRound() ?? zeroBallot
   let campaign: { ballot: Ballot; promises: Map<number, Promised> } | undefined
-  let reign: { ballot: Ballot; log: string[]; lengths: Map<number, number> } | undefined
+  let reign: { ballot: Ballot; log: string[]; inherited: number; lengths: Map<number, number> } | undefined
   const election = setTimeout(() => void prepare(), 600 + 900 * Math.random())
   setInterval(replicate, 200)
 
@@ -79,7 +82,12 @@ function start({
     const [best] = [...campaign.promises.values()].sort(
       (a, b) => compareBallots(b.round, a.round) || b.log.length - a.log.length,
     )
-    reign = { ballot: campaign.ballot, log: best?.log ?? [], lengths: new Map() }
+    reign = {
+      ballot: campaign.ballot,
+      log: best?.log ?? [],
+      inherited: best?.log.length ?? 0,
+      lengths: new Map(),
+    }
     campaign = undefined
   }
 
@@ -101,6 +109,11 @@ function start({
     return { kind: 'accepted', ballot, length: log.length }
   }
 
+  function confirmLeadership(ballot: Ballot): Promise<void> {
+    for (const peer of ids) send(peer, { kind: 'confirm', ballot, read: reads.length })
+    return new Promise((resolve) => reads.push({ ballot, voters: new Set(), resolve }))
+  }
+
   return {
     receive(message, from) {
       const { ballot } = message
@@ -109,6 +122,10 @@ function start({
       if (message.kind === 'accepted')
         reign?.lengths.set(from, Math.max(message.length, reign.lengths.get(from) ?? 0))
       if (message.kind === 'accept') void write(() => accept(ballot, message.log, message.decided), [from])
+      if (message.kind === 'confirm') send(from, { ...message, kind: 'confirmed' })
+      const read = message.kind === 'confirmed' ? reads[message.read] : undefined
+      if (read && compareBallots(read.ballot, ballot) === 0 && read.voters.add(from).size >= quorum)
+        read.resolve()
       if (message.kind !== 'prepare') return
       const answer = (): Message => {
         raisePromise(ballot)
@@ -119,6 +136,12 @@ function start({
     propose(command) {
       reign?.log.push(command)
       return new Promise<void>((resolve) => waiting.set(command, resolve))
+    },
+    async read() {
+      if (reign === undefined) throw new Error('Not the leader')
+      if (applied.length < reign.inherited) throw new Error('The inherited log is not decided')
+      await confirmLeadership(reign.ballot)
+      return applied
     },
     status: () => ({ isLeader: reign !== undefined, term: reign?.ballot, applied }),
   }

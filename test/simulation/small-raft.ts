@@ -9,6 +9,7 @@ export type RaftMessage = { term: number } & (
   | { kind: 'vote' }
   | Append
   | { kind: 'appended' | 'rejected'; index: number }
+  | { kind: 'confirm' | 'confirmed'; read: number }
 )
 
 export function smallRaft(): RaftEngineOptions<RaftMessage, Uint8Array> {
@@ -35,6 +36,7 @@ function start({
   const quorum = Math.floor(ids.length / 2) + 1
   const applied: string[] = []
   const waiting = new Map<string, () => void>()
+  const reads: { term: number; voters: Set<number>; resolve(): void }[] = []
   let { currentTerm: term = 0, votedFor } = storage.hardState ?? {}
   let votes: Set<number> | undefined
   let progress: Map<number, { next: number; match: number }> | undefined
@@ -93,6 +95,11 @@ function start({
     if (progress && log.term(committed) === term) applyThrough(committed)
   }
 
+  function confirmLeadership(): Promise<void> {
+    for (const peer of peers) send(peer, { kind: 'confirm', term, read: reads.length })
+    return new Promise((resolve) => reads.push({ term, voters: new Set([id]), resolve }))
+  }
+
   postponeElection()
   return {
     tick() {
@@ -108,6 +115,9 @@ function start({
       if (message.term < term) return reply([from], { kind: 'rejected', term, index: 0 })
       if (message.kind === 'append') return append(from, message)
       if (message.kind === 'appended') recordMatch(from, message.index)
+      if (message.kind === 'confirm') return reply([from], { ...message, kind: 'confirmed' })
+      const read = message.kind === 'confirmed' ? reads[message.read] : undefined
+      if (read?.term === term && read.voters.add(from).size >= quorum) read.resolve()
       const peer = progress?.get(from)
       if (message.kind === 'rejected' && peer)
         peer.next = Math.max(peer.match, Math.min(message.index, peer.next - 1)) + 1
@@ -123,6 +133,12 @@ function start({
       const committed = new Promise<void>((resolve) => waiting.set(command, resolve))
       await storage.save({ entries: [{ index, term, kind: 'command', data: Buffer.from(command) }] })
       await committed
+    },
+    async read() {
+      if (!progress) throw new Error('Not the leader')
+      if (log.term(applied.length) !== term) throw new Error('No entry of this term is committed')
+      await confirmLeadership()
+      return applied
     },
     status: () => ({ isLeader: progress !== undefined, term, applied }),
   }

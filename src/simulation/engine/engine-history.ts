@@ -15,6 +15,7 @@ type Rule =
   | 'Commit Quorum'
   | 'Leader Completeness'
   | 'State Machine Safety'
+  | 'Linearizable Reads'
   | 'Liveness'
   | 'Node Interface'
 
@@ -28,6 +29,7 @@ export class EngineHistory {
   readonly applied: string[] = []
   /** The node that acknowledged each command. */
   readonly acknowledged: Map<string, number> = new Map()
+  lastAcknowledged: string | undefined
   /** The leader of each term, by its description. */
   readonly leaders: Map<string, number> = new Map()
   /** Description of the first violation found, and the error behind it. */
@@ -92,6 +94,12 @@ export class EngineHistory {
     this.record(id, { kind: 'propose', command })
   }
 
+  recordAcknowledgement(id: number, command: string): void {
+    this.acknowledged.set(command, id)
+    this.lastAcknowledged = command
+    this.record(id, { kind: 'acknowledge', command })
+  }
+
   isApplied(command: string): boolean {
     return this.#witnesses.has(command)
   }
@@ -113,7 +121,7 @@ export class EngineHistory {
   }
 
   /** Returns the last of `commands`, if no node had applied it before. */
-  recordApplied(id: number, commands: readonly string[]): string | undefined {
+  recordApplied(id: number, commands: readonly string[], verb: string): string | undefined {
     let newest: string | undefined
     for (let position = 0; position < commands.length && this.failure === undefined; position++) {
       const command = commands[position] as string
@@ -123,16 +131,16 @@ export class EngineHistory {
         this.blame(
           'Node Interface',
           { id },
-          `applied ${formatValue(command)}, which was never proposed. \`applied\` must list only the strings ` +
+          `${verb} ${formatValue(command)}, which was never proposed. \`applied\` must list only the strings ` +
             'that were passed to `propose`, without no-op entries',
         )
       else if (commands.indexOf(command) < position)
-        this.blame('State Machine Safety', { id, commands: [command] }, `applied ${command} twice`)
+        this.blame('State Machine Safety', { id, commands: [command] }, `${verb} ${command} twice`)
       else if (agreed !== undefined)
         this.blame(
           'State Machine Safety',
           { id, commands: [agreed, command] },
-          `applied ${command} as command number ${position + 1}, where node ${this.#witnesses.get(agreed)} had ` +
+          `${verb} ${command} as command number ${position + 1}, where node ${this.#witnesses.get(agreed)} had ` +
             `applied ${agreed}. One of them was not committed, or \`applied\` omits entries or a snapshot`,
         )
       else {
@@ -142,6 +150,19 @@ export class EngineHistory {
       }
     }
     return newest
+  }
+
+  /** @param count The number of commands that were acknowledged when the read began. */
+  checkRead(read: NodeEvent, count: number, result: readonly string[]): void {
+    const seen = new Set(result)
+    const missing = [...this.acknowledged.keys()].slice(0, count).findLast((command) => !seen.has(command))
+    if (missing === undefined) return
+    this.blame(
+      'Linearizable Reads',
+      { id: read.id, commands: [missing], since: read },
+      `answered a read at step ${this.#timeline.step} without ${missing}, which node ${this.acknowledged.get(missing)} ` +
+        `had acknowledged before the read began at step ${read.step}`,
+    )
   }
 
   /** Checks acknowledgements that precede a command which has since been applied. */

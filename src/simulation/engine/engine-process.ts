@@ -8,6 +8,7 @@ import {
   checkObject,
   type FailureEvent,
   findStorageFailure,
+  formatValue,
   invalidArgument,
   isThenable,
   messageOf,
@@ -71,6 +72,8 @@ export const crashSites: CrashSites = {
 
 /** Twice the longest election timeout that is supported. */
 const maxTimeoutTicks = 200
+/** The chance of a read in one step. */
+const readShare = 0.03
 
 export class EngineHost extends Host<EngineWorld, EngineProcess> {
   /** Why the last proposal was refused, unless a later one was not. */
@@ -131,6 +134,8 @@ export class EngineProcess implements HostProcess {
   /** The node, from the end of its start until its shutdown. */
   #node: EngineNode<unknown> | undefined
   #appliedCount = 0
+  /** The number of acknowledged commands in the last step, if the node led then. */
+  #acknowledgedInLastStep: number | undefined
   /** How far the clock may still run ahead. It stops when the node acts, so that just one election starts. */
   #urgentTicks = 0
   #hasUncheckedWrite = false
@@ -176,6 +181,7 @@ export class EngineProcess implements HostProcess {
       if (!this.#isAlive) return
       checkObject('result of start', node, '{ receive, propose, status }')
       for (const name of ['receive', 'propose', 'status'] as const) checkFunction(`node.${name}`, node[name])
+      if (node.read !== undefined) checkFunction('node.read', node.read)
       this.#node = node
       await this.#connect(ids)
     } catch (error) {
@@ -195,6 +201,7 @@ export class EngineProcess implements HostProcess {
     host.stepDisk()
     if (host.isTickDue) this.#call(() => this.#node?.tick?.())
     this.#call(() => this.#observe())
+    if (this.#isReadDue()) this.#call(() => this.#read())
     this.#checkWrite()
   }
 
@@ -226,8 +233,7 @@ export class EngineProcess implements HostProcess {
         if (!isThenable(result)) return
         await result
         if (!this.#isAlive) return
-        history.record(host.id, { kind: 'acknowledge', command })
-        history.acknowledged.set(command, host.id)
+        history.recordAcknowledgement(host.id, command)
         if (!history.isApplied(command)) host.world.monitor.checkCommit(host, 'acknowledged', command)
       } catch (error) {
         if (isStoreError(error) || isMistake(error)) throw error
@@ -254,6 +260,45 @@ export class EngineProcess implements HostProcess {
 
   abandon(): void {
     void this.#transport.close()
+  }
+
+  /**
+   * A read can be stale only on a node that lags behind the acknowledgements. A leader does so just briefly, when it
+   * is new or deposed, so that moment is not left to chance.
+   */
+  #isReadDue(): boolean {
+    if (this.#node?.read === undefined || this.status === undefined) return false
+    const { random, world } = this.#host
+    const { acknowledged, lastAcknowledged } = world.history
+    const { isLeader, applied } = this.status
+    const lags = lastAcknowledged !== undefined && applied.lastIndexOf(lastAcknowledged) < 0
+    const isUntried = this.#acknowledgedInLastStep !== acknowledged.size
+    this.#acknowledgedInLastStep = isLeader ? acknowledged.size : undefined
+    if (isLeader && lags && isUntried) return true
+    return (isLeader || lags) && random.chance(readShare)
+  }
+
+  async #read(): Promise<void> {
+    const { id, world } = this.#host
+    const term = this.status?.isLeader ? this.status.term : undefined
+    const read = world.history.record(id, { kind: 'read', count: this.#appliedCount, term })
+    const acknowledged = world.history.acknowledged.size
+    let result: unknown
+    try {
+      result = await this.#node?.read?.()
+    } catch (error) {
+      if (isStoreError(error) || isMistake(error)) throw error
+      return
+    }
+    if (!this.#isAlive) return
+    if (!Array.isArray(result)) {
+      const offense = `answered a read with ${formatValue(result)}. Return an array of commands, or throw to refuse`
+      world.history.blame('Node Interface', { id }, offense)
+      return
+    }
+    world.report.reads += 1
+    world.history.checkRead(read, acknowledged, result)
+    this.#checkApplied(result, 'answered a read with')
   }
 
   /** Proceeds in portions and between writes, because an engine may act on a timeout only later. */
@@ -398,10 +443,15 @@ export class EngineProcess implements HostProcess {
       world.history.record(id, { kind: 'apply', commands, count: applied.length })
     }
     this.#appliedCount = applied.length
-    const newest = world.history.recordApplied(id, applied)
-    if (newest !== undefined && !world.history.acknowledged.has(newest))
-      world.monitor.checkCommit(this.#host, 'applied', newest)
+    this.#checkApplied(applied, 'applied')
     this.status = { isLeader, term, applied }
+  }
+
+  #checkApplied(commands: readonly string[], verb: string): void {
+    const { id, world } = this.#host
+    const newest = world.history.recordApplied(id, commands, verb)
+    if (newest !== undefined && !world.history.acknowledged.has(newest))
+      world.monitor.checkCommit(this.#host, verb, newest)
   }
 
   #onStoreFailure({ reason, operation, error }: FailureEvent): void {

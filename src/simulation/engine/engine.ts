@@ -35,6 +35,12 @@ export interface EngineNode<Message> {
    * refuse it. If a returned promise is fulfilled, that acknowledges the command, which must then never be lost.
    */
   propose(command: string): unknown
+  /**
+   * Performs a linearizable read, and returns the commands that the node has applied, as in {@link status}. They
+   * must include every command that was acknowledged before the call. Called on followers too. Throw or reject to
+   * refuse it. A read may also stay pending forever.
+   */
+  read?(): readonly string[] | PromiseLike<readonly string[]>
   /** Called in every step, so it should be cheap. */
   status(): EngineStatus
   /** Called every 100 simulated milliseconds. */
@@ -69,6 +75,8 @@ export interface EngineReport {
   commands: number
   /** Commands for which `propose` returned a promise that was fulfilled. */
   acknowledged: number
+  /** Reads that were answered, and so checked. */
+  reads: number
   /** Terms that had a leader. */
   elections: number
   /** Power failures and kills. */
@@ -88,6 +96,7 @@ export function emptyEngineReport(): EngineReport {
     snapshotClaims: 0,
     commands: 0,
     acknowledged: 0,
+    reads: 0,
     elections: 0,
     crashes: 0,
     crashesInWrites: 0,

@@ -117,7 +117,7 @@ export class SafetyMonitor {
       )
   }
 
-  checkCommit({ id, open }: StoredNode, verb: 'applied' | 'acknowledged', command: string): void {
+  checkCommit({ id, open }: StoredNode, verb: string, command: string): void {
     const from = (this.#commits.at(-1)?.index ?? -1) + 1
     for (const state of [...(open ? [open] : []), ...this.#states('written').map(([, other]) => other)])
       for (let index = Math.max(from, state.log.firstIndex); index < state.log.nextIndex; index++) {

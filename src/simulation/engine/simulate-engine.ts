@@ -177,7 +177,7 @@ function generateEngineSchedule(seed: number, { nodes, faults = engineFaults }: 
   )
   return {
     ...generateSchedule(seed, { commands: () => undefined, members, faults: [] }),
-    // An engine serves no reads, and decides itself when to take a snapshot.
+    // Reads depend on the state of a node, and an engine decides itself when to take a snapshot.
     events: events.flat().filter(({ kind }) => kind !== 'read' && kind !== 'snapshot'),
     // With one turn, every write outlasts the step that began it.
     turnsPerStep: random.pick([1, 2, 4]),

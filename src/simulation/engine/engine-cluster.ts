@@ -158,13 +158,15 @@ class EngineCluster extends SimulatedCluster<EngineHost, EngineWorld> {
 
   /** Records the faults whose effects the other events do not show. */
   override note(fault: FaultEvent | string): void {
-    if (typeof fault !== 'string' && ['host fault', 'clock', 'isolate'].includes(fault.kind))
+    if (typeof fault === 'string') return
+    const isImpaired = fault.kind === 'host fault' && fault.fault !== 'replay of old messages'
+    if (isImpaired || fault.kind === 'clock' || fault.kind === 'isolate')
       this.world.history.record(Number(fault.member), { kind: 'fault', fault })
   }
 
   override async step(): Promise<void> {
-    await super.step()
     this.world.history.recordWrites()
+    await super.step()
   }
 
   /** Clients also reach a deposed leader that does not know it yet. */

@@ -159,7 +159,7 @@ export class EngineHistory {
     if (missing === undefined) return
     this.blame(
       'Linearizable Reads',
-      { id: read.id, commands: [missing], since: read },
+      { id: read.id, read: { start: read, missing } },
       `answered a read at step ${this.#timeline.step} without ${missing}, which node ${this.acknowledged.get(missing)} ` +
         `had acknowledged before the read began at step ${read.step}`,
     )

@@ -105,7 +105,7 @@ export function formatNodeEvent(event: NodeEvent): string {
     case 'acknowledge':
       return `${node} acknowledges ${event.command} to its client`
     case 'apply':
-      return `${node} has applied ${abridge(event.commands)}, which makes ${event.count} commands`
+      return `${node} has applied ${abridge(event.commands)}, for a total of ${event.count}`
     case 'read': {
       const role = event.term === undefined ? 'a follower' : `the leader in ${formatTerm(event.term)}`
       return `${node} begins the read as ${role}, with ${event.count} commands applied`

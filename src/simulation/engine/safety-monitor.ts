@@ -112,7 +112,7 @@ export class SafetyMonitor {
     if (committed && open.term === term && !holds(open, committed))
       this.#history.blame(
         'Leader Completeness',
-        { id, election: term, index: committed.index, commands: committed.entry?.commands },
+        { id, election: term, index: committed.index },
         `${action} without ${formatEntryAt(committed)}, which is committed`,
       )
   }

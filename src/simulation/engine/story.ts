@@ -23,7 +23,9 @@ export interface Subject {
   readonly commands?: readonly string[] | undefined
   /** A term whose election is in question. */
   readonly election?: Term | undefined
-  /** The start of a read, or of a wait for progress. */
+  /** The start of a stale read, and the command that it has missed. */
+  readonly read?: { readonly start: NodeEvent; readonly missing: string }
+  /** The start of a wait for progress. */
   readonly since?: NodeEvent | undefined
 }
 
@@ -31,38 +33,43 @@ type Events = readonly NodeEvent[]
 type Thread = readonly (NodeEvent | undefined)[]
 
 export function tellStory(events: Events, subject: Subject): string {
-  const { id, commands = [], election, since } = subject
-  const index = subject.index ?? findIndex(events, commands[0])
-  const own = events.filter((event) => event.id === id)
-  const threads = [
-    lastActs(own),
-    election === undefined ? [] : electionThread(events, election),
-    index === undefined ? [] : entryThread(events, id, index),
-    ...commands.map((command) => commitThread(events, command)),
-    since === undefined ? [] : waitThread(events, own, since),
-  ]
+  const { id, commands = [], election, read, since } = subject
+  const index = subject.index ?? findIndex(events, read?.missing ?? commands[0])
+  const threads = [lastActs(events, id), ...commands.map((command) => commitThread(events, command))]
+  if (election !== undefined) threads.push(electionThread(events, election))
+  if (since) threads.push(stallThread(events, id, since))
+  if (read) threads.push(readThread(events, read.start, read.missing))
+  else if (index !== undefined) threads.push(entryThread(events, id, index))
   const core = inOrder(threads.flat())
   const story = inOrder([...core, ...circumstances(events.slice(core[0]?.at), id)])
+
+  const stores = lastOfEach(all(events, 'start', 'write'), (event) => event.id)
+  const rivals = new Set(stores.flatMap(({ after }) => after.entries[index ?? -1]?.commands ?? []))
   const lines = story.map((event) => {
-    const remarks = remarksOn(events, event, since).map((remark) => ` [${remark}]`)
-    return formatStep(event.step, formatNodeEvent(event) + remarks.join(''))
+    const remarks = remarksOn(events, event, since, rivals).join('; ')
+    return formatStep(event.step, `${formatNodeEvent(event)}${remarks && ` [${remarks}]`}`)
   })
-  return ['What led to it, by step:', ...lines, ...formatStores(events, index)].join('\n')
+  const concernsPeers = commands.length > 0 || (election ?? read ?? since) !== undefined
+  return ['What led to it, by step:', ...lines, ...(concernsPeers ? formatStores(stores, index) : [])].join(
+    '\n',
+  )
 }
 
 /** What the offender did at the end, and how it came by its term. */
-function lastActs(own: Events): Thread {
+function lastActs(events: Events, id: number): Thread {
+  const own = events.filter((event) => event.id === id)
+  const writes = all(own, 'write')
   const lastInput = all(own, 'receive').at(-1)
-  const recent = own.filter(
-    ({ kind, step }) => kind !== 'read' && kind !== 'fault' && step >= (lastInput?.step ?? 0),
-  )
-  const termWrite = all(own, 'write').findLast(
-    ({ before, after }) => compareTerms(before.term, after.term) !== 0 || before.vote !== after.vote,
-  )
-  const roundWrite = all(own, 'write').findLast(
-    ({ before, after }) => compareTerms(before.round ?? 0, after.round ?? 0) !== 0,
-  )
-  return [termWrite, roundWrite, lastInput, ...withoutRepeats(recent).slice(-4)]
+  const recent = own.filter(({ step }) => step >= (lastInput?.step ?? 0))
+  return [
+    writes.findLast(
+      ({ before, after }) => compareTerms(before.term, after.term) !== 0 || before.vote !== after.vote,
+    ),
+    writes.findLast(({ before, after }) => compareTerms(before.round ?? 0, after.round ?? 0) !== 0),
+    writes.at(-1),
+    lastInput,
+    ...withoutRepeats(recent).slice(-3),
+  ]
 }
 
 /** The request of each leader of `term`, and the answers with which it won. */
@@ -74,75 +81,87 @@ function electionThread(events: Events, term: Term): Thread {
     const campaign = own.filter(({ at }) => at > (start?.at ?? 0))
     const inputs = all(campaign, 'receive')
     const votes = inputs.filter(({ sent }) => isVote(sent))
-    // The last request that a voter answered shows what the candidate said about itself.
-    const vote = votes.findLast(({ sent }) => sent.id !== win.id && sent.at > (start?.at ?? 0))?.sent
-    const request =
-      vote &&
-      all(events.slice(0, vote.at), 'receive').findLast(
-        ({ id, sent }) => id === vote.id && sent.id === win.id,
-      )
-    return [start, request ?? all(campaign, 'send')[0], ...votes.slice(-6), ...inputs.slice(-2), win]
+    const request = all(campaign, 'send').find(({ to }) => to !== win.id)
+    return [start, request, ...votes.slice(-6), inputs.at(-1), win]
   })
 }
 
-/** How each node came by what it has at `index`, and what the offender has said about it. */
+/** How the offender came by what it has at `index`, and what it has said about that. */
 function entryThread(events: Events, id: number, index: number): Thread {
-  const writes = all(events, 'write').filter(
-    ({ from, before, after }) =>
-      from <= index && (before.entries[index] ?? after.entries[index]) !== undefined,
-  )
-  const ownWrites = writes.filter((write) => write.id === id).slice(-2)
-  const acknowledgements = all(events.slice(ownWrites[0]?.at), 'send').filter(
-    (sent) => sent.id === id && covers(sent, index),
-  )
-  const answered = acknowledgements.at(-1)
-  return [
-    ...lastOfEach(writes, (write) => write.id),
-    ...ownWrites.flatMap((write) => [causeOf(events, write), write]),
-    answered,
-    answered &&
-      all(events.slice(0, answered.at), 'receive').findLast(
-        (input) => input.id === id && input.sent.id === answered.to,
-      ),
-  ]
+  const own = events.filter((event) => event.id === id)
+  const writes = writesAt(own, index).slice(-2)
+  const answer = all(own, 'send').findLast((sent) => sent.at > (writes[0]?.at ?? 0) && reach(sent) >= index)
+  const request =
+    answer && all(own, 'receive').findLast(({ at, sent }) => at < answer.at && sent.id === answer.to)
+  return [...writes.flatMap((write) => [causeOf(events, write), write]), request, answer]
 }
 
-/** Who first took `command` for committed, and what each peer had told the leader by then. */
+/** Who first took `command` for committed, who had it then, and what each peer had told the leader. */
 function commitThread(events: Events, command: string): Thread {
-  const proposal = all(events, 'propose').find((event) => event.command === command)
-  const answer = all(events, 'acknowledge').find((event) => event.command === command)
-  const applications = all(events, 'apply').filter(({ commands }) => commands.includes(command))
-  const [commit] = inOrder([answer, applications[0]])
-  if (commit === undefined) return [proposal]
+  const commit = all(events, 'acknowledge', 'apply').find((event) =>
+    event.kind === 'apply' ? event.commands.includes(command) : event.command === command,
+  )
+  if (commit === undefined) return []
   const earlier = events.slice(0, commit.at)
-  const term = imageOf(earlier, commit.id)?.term ?? 0
-  const win = all(earlier, 'lead').findLast((event) => compareTerms(event.term, term) <= 0)
-  const index = findIndex(earlier, command) ?? 0
-  const inputs = all(earlier, 'receive').filter(({ id }) => id === (win ?? commit).id)
-  const acknowledgements = inputs.filter(({ sent }) => covers(sent, index))
-  return [proposal, win, ...lastOfEach(acknowledgements, ({ sent }) => sent.id), answer ?? commit]
-}
-
-/** Each kind of thing that the offender has done since `since`, and its last progress. */
-function waitThread(events: Events, own: Events, since: NodeEvent): Thread {
-  const later = own.filter(({ at, kind }) => at > since.at && kind !== 'read' && kind !== 'fault')
+  const term = termOf(earlier, commit.id)
+  const win = all(earlier, 'lead').findLast((event) => compareTerms(event.term, term) === 0)
+  const index = findIndex(earlier, command) ?? Number.POSITIVE_INFINITY
+  const writes = lastOfEach(writesAt(earlier, index), ({ id }) => id)
+  const answers = all(earlier, 'receive').filter(
+    ({ id, sent }) => id === (win ?? commit).id && reach(sent) >= 0,
+  )
+  const covering = answers.filter(({ sent }) => reach(sent) >= index)
+  const isInReign = ({ at }: NodeEvent): boolean => at > (win?.at ?? 0)
+  // From the least to the most likely to have counted. In the reign, the first answer that reaches the index does.
+  const candidates = [...answers.filter(isInReign), ...covering, ...covering.filter(isInReign).reverse()]
   return [
-    since.kind === 'read' ? since : undefined,
-    all(events, 'lead').at(-1),
-    all(own, 'write').at(-1),
-    all(own, 'apply').at(-1),
-    ...withoutRepeats(later).slice(-8),
+    win,
+    ...writes.filter(({ after }) => after.entries[index]?.commands.includes(command)),
+    ...lastOfEach(candidates, ({ sent }) => sent.id),
+    covering.at(-1),
+    commit,
   ]
 }
 
-/** The changes of leader during the story, and what befell the offender. */
+/** The acknowledgement that a read has missed, and whom the node consulted before it answered. */
+function readThread(events: Events, read: NodeEvent, missing: string): Thread {
+  const during = events.slice(read.at).filter(({ id }) => id === read.id)
+  return [
+    all(events, 'acknowledge').find(({ command }) => command === missing),
+    read,
+    all(during, 'send')[0],
+    ...withoutRepeats(all(during, 'receive')).slice(-5),
+  ]
+}
+
+/** The last progress of a stuck node, what it has kept doing since, and how far the leader believes it to be. */
+function stallThread(events: Events, id: number, since: NodeEvent): Thread {
+  const own = events.filter((event) => event.id === id)
+  const win = all(events, 'lead').at(-1)
+  const answers = all(events.slice(win?.at), 'receive').filter(
+    (event) => event.id === win?.id && event.sent.id === id && reach(event.sent) >= 0,
+  )
+  const loop = withoutRepeats(own.filter(({ at }) => at > since.at))
+  return [
+    win,
+    answers.sort((a, b) => reach(b.sent) - reach(a.sent))[0],
+    all(own, 'apply').at(-1),
+    // One peer stands for all that send the same.
+    ...inOrder(lastOfEach(loop, (event) => `${event.kind} ${sendOf(event)?.shape}`)).slice(-10),
+  ]
+}
+
+/** The last change of leader, and what befell the offender. */
 function circumstances(events: Events, id: number): Thread {
   const own = events.filter((event) => event.id === id)
-  const kinds = ['lead', 'step down', 'fault', 'disk error', 'exit', 'halt', 'start'] as const
+  const kinds = ['lead', 'step down', 'disk error', 'halt', 'start'] as const
+  const now = events.at(-1)?.step ?? 0
   return [
     ...kinds.map((kind) => all(own, kind).at(-1)),
-    ...all(events, 'lead').slice(-2),
-    all(events, 'halt').at(-1),
+    all(own, 'fault').findLast(
+      ({ step, fault }) => !('durationSteps' in fault) || step + fault.durationSteps >= now,
+    ),
+    all(events, 'lead').at(-1),
   ]
 }
 
@@ -158,8 +177,17 @@ function causeOf(events: Events, { at, id, from, after }: EventOf<'write'>): Nod
   })
 }
 
-/** Points out what a reader could otherwise tell only from events that the story omits. */
-function remarksOn(events: Events, event: NodeEvent, since: NodeEvent | undefined): string[] {
+/**
+ * Points out what a reader could otherwise tell only from what the story omits.
+ *
+ * @param rivals The commands that the nodes have at the index in question.
+ */
+function remarksOn(
+  events: Events,
+  event: NodeEvent,
+  since: NodeEvent | undefined,
+  rivals: ReadonlySet<string>,
+): string[] {
   const remarks: string[] = []
   const earlier = events.slice(0, event.at)
   if (event.kind === 'write') {
@@ -168,10 +196,12 @@ function remarksOn(events: Events, event: NodeEvent, since: NodeEvent | undefine
   }
   if (event.kind === 'receive') {
     const { sent } = event
+    const omitted = commandsIn(sent.bytes).slice(1, -1)
+    for (const command of rivals) if (omitted.includes(command)) remarks.push(`includes ${command}`)
     if (all(earlier, 'receive').some((other) => other.sent === sent)) remarks.push('a duplicate')
     if (event.step > sent.step + 1) remarks.push(`sent at step ${sent.step}`)
-    const term = imageOf(earlier, event.id)?.term ?? 0
-    if (compareTerms(imageOf(events.slice(0, sent.at), sent.id)?.term ?? term, term) < 0)
+    const term = termOf(earlier, event.id)
+    if (compareTerms(termOf(events.slice(0, sent.at), sent.id), term) < 0)
       remarks.push(`node ${event.id} is already in ${formatTerm(term)}`)
   }
   if (since && event.at > since.at) {
@@ -181,18 +211,25 @@ function remarksOn(events: Events, event: NodeEvent, since: NodeEvent | undefine
   return remarks
 }
 
-function formatStores(events: Events, index: number | undefined): string[] {
-  const latest = lastOfEach(all(events, 'start', 'write'), ({ id }) => id).sort((a, b) => a.id - b.id)
-  const lines = latest.map(({ id, after: { summary, entries, firstIndex } }) => {
-    const entry =
-      index === undefined || index < firstIndex ? '' : `. At index ${index}: ${formatEntry(entries[index])}`
-    return `  Node ${id}: ${summary}${entry}`
-  })
+function formatStores(stores: readonly EventOf<'start' | 'write'>[], index = -1): string[] {
+  const holders = new Map<string, number[]>()
+  for (const { id, after } of stores.toSorted((a, b) => a.id - b.id)) {
+    const entry = index < after.firstIndex ? '' : `. At index ${index}: ${formatEntry(after.entries[index])}`
+    const text = after.summary + entry
+    holders.set(text, [...(holders.get(text) ?? []), id])
+  }
+  const lines = [...holders].map(([text, ids]) => `  node ${ids.join(', ')}: ${text}`)
   return lines.length === 0 ? [] : ['The stores, including what is not flushed:', ...lines]
 }
 
-function imageOf(events: Events, id: number) {
-  return all(events, 'start', 'write').findLast((event) => event.id === id)?.after
+function termOf(events: Events, id: number): Term {
+  return all(events, 'start', 'write').findLast((event) => event.id === id)?.after.term ?? 0
+}
+
+function writesAt(events: Events, index: number): EventOf<'write'>[] {
+  return all(events, 'write').filter(
+    ({ from, before, after }) => from <= index && (before.entries[index] ?? after.entries[index]),
+  )
 }
 
 function findIndex(events: Events, command: string | undefined): number | undefined {
@@ -206,13 +243,15 @@ function isVote({ claim }: EventOf<'send'>): boolean {
   return claim !== undefined && ('term' in claim ? claim.vote : claim.promise) !== undefined
 }
 
-function covers({ claim }: EventOf<'send'>, index: number): boolean {
-  return claim !== undefined && (lastClaimedIndex(claim) ?? -1) >= index
+/** Returns the last index that a message acknowledges, or -1. */
+function reach({ claim }: EventOf<'send'>): number {
+  return (claim && lastClaimedIndex(claim)) ?? -1
 }
 
 /** Keeps heartbeats and broadcasts from filling the story. */
 function withoutRepeats(events: Events): NodeEvent[] {
-  return inOrder(lastOfEach(events, likeness))
+  const acts = events.filter(({ kind }) => kind !== 'read' && kind !== 'fault')
+  return inOrder(lastOfEach(acts, likeness))
 }
 
 function likeness(event: NodeEvent): string {

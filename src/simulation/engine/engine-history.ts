@@ -167,13 +167,15 @@ export class EngineHistory {
 
   /** Checks acknowledgements that precede a command which has since been applied. */
   checkSurvival(acknowledged: readonly (readonly [command: string, id: number])[]): void {
-    for (const [command, id] of acknowledged)
-      if (!this.isApplied(command))
-        this.blame(
-          'Commit Quorum',
-          { id, commands: [command] },
-          `acknowledged ${command}, but that command was lost. The promise that \`propose\` returns ` +
-            'must not be fulfilled before the command is committed. Return no promise if the engine cannot tell',
-        )
+    const lost = acknowledged.find(([command]) => !this.isApplied(command))
+    if (lost === undefined) return
+    const [command, id] = lost
+    const until = this.events.find((event) => event.kind === 'acknowledge' && event.command === command)
+    this.blame(
+      'Commit Quorum',
+      { id, commands: [command], until },
+      `acknowledged ${command}, but that command was lost. The promise that \`propose\` returns ` +
+        'must not be fulfilled before the command is committed. Return no promise if the engine cannot tell',
+    )
   }
 }

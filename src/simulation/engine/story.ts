@@ -27,13 +27,16 @@ export interface Subject {
   readonly read?: { readonly start: NodeEvent; readonly missing: string }
   /** The start of a wait for progress. */
   readonly since?: NodeEvent | undefined
+  /** The offense, if it was noticed only later. */
+  readonly until?: NodeEvent | undefined
 }
 
 type Events = readonly NodeEvent[]
 type Thread = readonly (NodeEvent | undefined)[]
 
-export function tellStory(events: Events, subject: Subject): string {
-  const { id, commands = [], election, read, since } = subject
+export function tellStory(history: Events, subject: Subject): string {
+  const { id, commands = [], election, read, since, until } = subject
+  const events = until ? history.slice(0, until.at + 1) : history
   const index = subject.index ?? findIndex(events, read?.missing ?? commands[0])
   const threads = [lastActs(events, id), ...commands.map((command) => commitThread(events, command))]
   if (election !== undefined) threads.push(electionThread(events, election))
@@ -115,6 +118,7 @@ function commitThread(events: Events, command: string): Thread {
   // From the least to the most likely to have counted. In the reign, the first answer that reaches the index does.
   const candidates = [...answers.filter(isInReign), ...covering, ...covering.filter(isInReign).reverse()]
   return [
+    all(earlier, 'propose').find((event) => event.command === command),
     win,
     ...writes.filter(({ after }) => after.entries[index]?.commands.includes(command)),
     ...lastOfEach(candidates, ({ sent }) => sent.id),
@@ -190,6 +194,8 @@ function remarksOn(
 ): string[] {
   const remarks: string[] = []
   const earlier = events.slice(0, event.at)
+  if (event.kind === 'propose' && findIndex(events, event.command) === undefined)
+    remarks.push('no write shows it')
   if (event.kind === 'write') {
     const { durableStep } = event.outcome
     remarks.push(durableStep === undefined ? 'not flushed' : `durable at step ${durableStep}`)

@@ -130,7 +130,7 @@ class EngineCluster extends SimulatedCluster<EngineHost, EngineWorld> {
     const hasApplied = ({ status }: EngineHost): boolean =>
       status !== undefined && status.applied.filter((command) => proposed.has(command)).length >= count
     const limit = `within ${(patienceSteps * stepMs) / 1000} simulated seconds`
-    const since = history.events.at(-1)
+    const since = history.events.length
     const violation = (): string => {
       const stuck = hosts.filter((host) => !hasApplied(host))
       const { id } = stuck.find((host) => host === this.leader) ?? (stuck[0] as EngineHost)

@@ -157,11 +157,13 @@ export class EngineHistory {
     const seen = new Set(result)
     const missing = [...this.acknowledged.keys()].slice(0, count).findLast((command) => !seen.has(command))
     if (missing === undefined) return
+    const isInDoubt = !this.isApplied(missing)
+    const doubt = isInDoubt ? '. No node has applied it, so the acknowledgement may be at fault' : ''
     this.blame(
       'Linearizable Reads',
-      { id: read.id, read: { start: read, missing } },
+      { id: read.id, read: { start: read, missing }, commands: isInDoubt ? [missing] : [] },
       `answered a read at step ${this.#timeline.step} without ${missing}, which node ${this.acknowledged.get(missing)} ` +
-        `had acknowledged before the read began at step ${read.step}`,
+        `had acknowledged before the read began at step ${read.step}${doubt}`,
     )
   }
 

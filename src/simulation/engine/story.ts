@@ -25,8 +25,8 @@ export interface Subject {
   readonly election?: Term | undefined
   /** The start of a stale read, and the command that it has missed. */
   readonly read?: { readonly start: NodeEvent; readonly missing: string }
-  /** The start of a wait for progress. */
-  readonly since?: NodeEvent | undefined
+  /** The position in the history at which a wait for progress began. */
+  readonly since?: number | undefined
   /** The offense, if it was noticed only later. */
   readonly until?: NodeEvent | undefined
 }
@@ -40,9 +40,9 @@ export function tellStory(history: Events, subject: Subject): string {
   const index = subject.index ?? findIndex(events, read?.missing ?? commands[0])
   const threads = [lastActs(events, id), ...commands.map((command) => commitThread(events, command))]
   if (election !== undefined) threads.push(electionThread(events, election))
-  if (since) threads.push(stallThread(events, id, since))
+  if (since !== undefined) threads.push(stallThread(events, id, since))
   if (read) threads.push(readThread(events, read.start, read.missing))
-  else if (index !== undefined) threads.push(entryThread(events, id, index))
+  if (index !== undefined && (!read || commands.length > 0)) threads.push(entryThread(events, id, index))
   const core = inOrder(threads.flat())
   const story = inOrder([...core, ...circumstances(events.slice(core[0]?.at), id)])
 
@@ -139,13 +139,13 @@ function readThread(events: Events, read: NodeEvent, missing: string): Thread {
 }
 
 /** The last progress of a stuck node, what it has kept doing since, and how far the leader believes it to be. */
-function stallThread(events: Events, id: number, since: NodeEvent): Thread {
+function stallThread(events: Events, id: number, since: number): Thread {
   const own = events.filter((event) => event.id === id)
   const win = all(events, 'lead').at(-1)
   const answers = all(events.slice(win?.at), 'receive').filter(
     (event) => event.id === win?.id && event.sent.id === id && reach(event.sent) >= 0,
   )
-  const loop = withoutRepeats(own.filter(({ at }) => at > since.at))
+  const loop = withoutRepeats(own.filter(({ at }) => at >= since))
   return [
     win,
     answers.sort((a, b) => reach(b.sent) - reach(a.sent))[0],
@@ -189,7 +189,7 @@ function causeOf(events: Events, { at, id, from, after }: EventOf<'write'>): Nod
 function remarksOn(
   events: Events,
   event: NodeEvent,
-  since: NodeEvent | undefined,
+  since: number | undefined,
   rivals: ReadonlySet<string>,
 ): string[] {
   const remarks: string[] = []
@@ -210,8 +210,8 @@ function remarksOn(
     if (compareTerms(termOf(events.slice(0, sent.at), sent.id), term) < 0)
       remarks.push(`node ${event.id} is already in ${formatTerm(term)}`)
   }
-  if (since && event.at > since.at) {
-    const similar = earlier.slice(since.at).filter((other) => likeness(other) === likeness(event))
+  if (since !== undefined && event.at >= since) {
+    const similar = earlier.slice(since).filter((other) => likeness(other) === likeness(event))
     if (similar.length >= 10) remarks.push(`after ${similar.length} of this kind`)
   }
   return remarks

@@ -16,16 +16,41 @@ test.for(blatantBugs)('each of ten seeds finds $name', async (bug) => {
     )
 })
 
-test.for(subtleBugs)('finds $name, and names the rule', async ({ simulate, violation }, { annotate }) => {
-  // A bug may break several rules, and the seed decides which one first.
-  const failures: string[] = []
-  for (let seed = first; seed < first + 200 && !violation.test(failures.join()); seed++)
-    await simulate({ seed, seeds: 1, shrink: false }).catch(({ message }) =>
-      failures.push(message.split('\n')[0]),
-    )
-  expect(failures.join('\n')).toMatch(violation)
-  await annotate(`From seed ${first}: ${failures[0]}`)
-})
+/** The events that give a bug away, whatever the seed. */
+const causes: Record<string, RegExp> = {
+  'Raft: longest log wins': /'request vote'.*'vote'.*becomes the leader.*At index/s,
+  'Raft: truncation by a stale append': /receives .*'append'.*writes .*the removal of/s,
+  'Raft: conflict acknowledged early': /the removal of .*\[not flushed\].*sends .*'appended'/s,
+  'Raft: append acknowledged on a full disk': /fails to write: ENOSPC.*sends/s,
+  'Raft: vote from an earlier term': /'vote'.*is already in term/,
+  'Raft: repeated vote': /(receives from node \d: \{ kind: 'vote', term: \d+ \}).*\1/s,
+  'Raft: leader counts itself before its flush': /violated: (node \d).*\1 writes [^\n]*\[not flushed\]/s,
+  'Raft: read without a quorum': /acknowledges .* begins the read as the leader/s,
+  'Raft: read before a commit in the term': /begins the read as the leader.*'confirmed'/s,
+  'Paxos: swallowed error': /fails to write.*sends/s,
+  'Paxos: accept compared with the accepted round': /receives .*'accept'.*is already in ballot/,
+  'Paxos: accepted round not loaded': /starts with .*sends .*'promise'/s,
+  'Paxos: round and log in two writes': /as its accepted round \[/,
+  'Paxos: promise for an earlier ballot': /'promise'.*is already in ballot/,
+}
+
+test.for(subtleBugs)(
+  'finds $name, names the rule and shows the cause',
+  async ({ name, simulate, violation }, { annotate }) => {
+    // A bug may break several rules, and the seed decides which one first.
+    const failures: string[] = []
+    let story = ''
+    for (let seed = first; seed < first + 200 && !violation.test(failures.join()); seed++)
+      await simulate({ seed, seeds: 1, shrink: false }).catch(({ message }) => {
+        failures.push(message.split('\n')[0])
+        story = message
+      })
+    expect(failures.join('\n')).toMatch(violation)
+    expect(story).toMatch(causes[name] ?? 'What led to it')
+    expect(story.split('\n').length).toBeLessThan(45)
+    await annotate(`From seed ${first}: ${failures[0]}\n${story}`)
+  },
+)
 
 test('the correct Raft engine passes', async () => {
   const report = await simulateEngine({ ...smallRaft(), seed: first, seeds })

@@ -41,7 +41,7 @@ test.for(blatantBugs)('finds $name', async ({ simulate, violation }) => {
   await expect(simulate({ seed: 1, seeds: 1, shrink: false })).rejects.toThrow(violation)
 })
 
-test('a failure shows the rule, the message, the claim, the disk, related events, a short trace and the seed', async () => {
+test('a failure shows the rule, the message, the claim, the disk, its story and the seed', async () => {
   const error = await blatantBugs[0]?.simulate({ seed: 5 }).catch((caught) => caught)
   expect(error).toBeInstanceOf(SimulationError)
   expect(error.seed).toBe(5)
@@ -50,12 +50,10 @@ test('a failure shows the rule, the message, the claim, the disk, related events
       Message: to node 1: { kind: 'vote', term: 1 }
       Claim:   { term: 1, vote: 1 }
       On disk: term 1, no vote, no entries, no snapshot
-    Related events:
-         1  node 2 starts
+    What led to it, by step:
         35  node 2 receives from node 1: { kind: 'request vote', term: 1, last: { index: 0, term: 0 } }
-        35  node 2 sends to node 1, claiming { term: 1, vote: 1 }: { kind: 'vote', term: 1 }
-    Trace:
-         0  a cluster of 3 starts
+        35  node 2 writes term 1 with no vote [durable at step 35]
+        35  node 2 sends to node 1: { kind: 'vote', term: 1 }
     To reproduce, pass \`seed: 5\`"
   `)
 })
@@ -63,8 +61,57 @@ test('a failure shows the rule, the message, the claim, the disk, related events
 test('a failure shows what happened to the offending entry', async () => {
   const engine = editEngine('Raft', ['await committed', 'applyThrough(index)'])
   await expect(simulateEngine({ ...engine, ...quick })).rejects.toThrow(
-    /Commit Quorum violated: node \d \w+ (\S+) of term 1 at index .*Node 3: .*is asked to propose \1/s,
+    /Commit Quorum violated: node \d \w+ (\S+) of term 1 at index .*is asked to propose \1.*writes index \d+ \(\1.*The stores/s,
   )
+})
+
+test('the story of a lost command shows its acknowledgement, whichever check notices the loss', async () => {
+  const drop = [
+    'async propose(command) {',
+    "async propose(command) { if (command === 'probe-00001') return;",
+  ] as const
+  await expect(simulateEngine({ ...editEngine('Raft', drop), ...quick })).rejects.toThrow(
+    /acknowledgement may be at fault.*propose probe-00001 \[no write shows it\]/s,
+  )
+  const withoutReads = editEngine('Raft', drop, ['async read()', 'async unused()'])
+  await expect(simulateEngine({ ...withoutReads, ...quick })).rejects.toThrow(
+    /was lost.*acknowledges probe-00001 to its client\nThe stores/s,
+  )
+})
+
+test('a refused write fails the run, even if the engine catches the error', async () => {
+  const entries = [{ index: 5, term: 0, kind: 'noop' }] as const
+  const error = await inNode(({ storage }) => storage.save({ entries }).catch(() => undefined)).catch(
+    (caught) => caught,
+  )
+  expect(error.message).toContain(
+    `Valid Writes violated: node 1 made a write that its store refused: ${error.cause.message}`,
+  )
+})
+
+test('a write may be refused because the one before it has failed', async () => {
+  const engine = editEngine('Raft', [
+    '=== false) return',
+    "=== false) return storage.save({ entries: [{ index: log.lastIndex + 2, term, kind: 'noop' }] })",
+  ])
+  const report = await simulateEngine({ ...engine, ...quick, faults: ['full disk'], seeds: 2 })
+  expect(report.diskErrors).toBeGreaterThan(0)
+})
+
+test.for([
+  [
+    'on a follower',
+    'if (!progress) return applied',
+    /Linearizable Reads violated.*begins the read as a follower/s,
+  ],
+  [
+    'of an uncommitted command',
+    'if (progress) return log.entries(1, log.lastIndex + 1).map(({ data }) => Buffer.from(data).toString())',
+    /Commit Quorum violated: node \d answered a read with/,
+  ],
+] as const)('finds a read %s', async ([, code, violation]) => {
+  const engine = editEngine('Raft', ['async read() {', `async read() { ${code};`])
+  await expect(simulateEngine({ ...engine, ...quick, seeds: 10 })).rejects.toThrow(violation)
 })
 
 test('nodes may store equal entries as different bytes', async () => {
@@ -87,6 +134,7 @@ test('a command that has been applied may be in the log a second time', async ()
   const engine = editEngine(
     'Raft',
     ['await committed', retry],
+    ['return applied', 'return [...new Set(applied)]'],
     ['term, applied }', 'term, applied: [...new Set(applied)] }'],
   )
   await simulateEngine({ ...engine, ...quick, faults: [] })
@@ -122,7 +170,9 @@ test('the probes do not cure a follower that waits for more entries', async () =
     'applyThrough(Math.min(',
     'if (commit > applied.length + 20) applyThrough(Math.min(',
   ])
-  await expect(simulateEngine({ ...engine, ...quick })).rejects.toThrow('Liveness violated')
+  await expect(simulateEngine({ ...engine, ...quick })).rejects.toThrow(
+    /Liveness violated.*receives .*'append'.*\[after \d+ of this kind\]/s,
+  )
 })
 
 test('a full disk rejects appends, and leaves the store usable', async () => {

@@ -115,7 +115,7 @@ function start({
       if (message.term < term) return reply([from], { kind: 'rejected', term, index: 0 })
       if (message.kind === 'append') return append(from, message)
       if (message.kind === 'appended') recordMatch(from, message.index)
-      if (message.kind === 'confirm') return reply([from], { ...message, kind: 'confirmed' })
+      if (message.kind === 'confirm') return reply([from], { kind: 'confirmed', term, read: message.read })
       const read = message.kind === 'confirmed' ? reads[message.read] : undefined
       if (read?.term === term && read.voters.add(from).size >= quorum) read.resolve()
       const peer = progress?.get(from)

@@ -4,5 +4,7 @@ import { engine } from './simulated.ts'
 
 test('the engine keeps its promises under crashes, partitions and failed writes', async () => {
   const report = await simulateEngine(engine)
-  expect(Math.min(report.voteClaims, report.entryClaims, report.snapshotClaims)).toBeGreaterThan(0)
+  expect(
+    Math.min(report.voteClaims, report.entryClaims, report.snapshotClaims, report.reads),
+  ).toBeGreaterThan(0)
 })

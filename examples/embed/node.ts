@@ -41,6 +41,11 @@ export async function startNode(options: NodeOptions) {
   })
   const engine = raft.RawNode.NewRawNode(config)
   const proposals = new Set<LogId & { resolve(): void; reject(error: Error): void }>()
+  const reads = new Map<
+    string,
+    { index?: number; resolve(commands: string[]): void; reject(error: Error): void }
+  >()
+  let readCount = 0
   let isBusy = false
   let isStopped = false
 
@@ -72,6 +77,7 @@ export async function startNode(options: NodeOptions) {
       applied = entry
       settleProposals(entry)
     }
+    settleReads(ready)
     engine.advance(ready)
     if (applied.index - image.metadata.index >= snapshotAfterEntries) await compact()
   }
@@ -129,14 +135,36 @@ export async function startNode(options: NodeOptions) {
     }
   }
 
+  /** Resolves once a quorum has confirmed this leader, and it has applied all that was committed (ReadIndex). */
+  function read() {
+    return new Promise<string[]>((resolve, reject) => {
+      if (!isLeader()) throw new Error(`Node ${id} is not the leader`)
+      const key = `${++readCount}`
+      reads.set(key, { resolve, reject })
+      void input(() => engine.readIndex(key))
+    })
+  }
+
+  function settleReads({ readStates }: raft.Ready) {
+    for (const [key, read] of reads) {
+      const confirmed = readStates.find(({ requestCtx }) => requestCtx === key)
+      if (confirmed) read.index = confirmed.index
+      if (read.index !== undefined && read.index <= applied.index) read.resolve([...commands])
+      else if (!isLeader()) read.reject(new Error(`Node ${id} is no longer the leader`))
+      else continue
+      reads.delete(key)
+    }
+  }
+
   function stop() {
     isStopped = true
-    for (const { reject } of proposals) reject(new Error(`Node ${id} has stopped`))
+    for (const { reject } of [...proposals, ...reads.values()]) reject(new Error(`Node ${id} has stopped`))
   }
 
   const isLeader = () => !isStopped && engine.raft.state === raft.StateType.StateLeader
   return {
     propose,
+    read,
     tick: () => input(() => engine.tick()),
     receive: (message: raft.Message) => input(() => engine.step(new raft.Message(message))),
     status: () => ({ isLeader: isLeader(), term: engine.raft.term, applied: commands }),

@@ -46,6 +46,8 @@ test.for(subtleBugs)(
         story = message
       })
     expect(failures.join('\n')).toMatch(violation)
+    // The writes are missing if watching them has changed the run.
+    expect(story).toMatch(/node \d writes/)
     expect(story).toMatch(causes[name] ?? 'What led to it')
     expect(story.split('\n').length).toBeLessThan(45)
     await annotate(`From seed ${first}: ${failures[0]}\n${story}`)

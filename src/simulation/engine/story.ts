@@ -194,7 +194,11 @@ function remarksOn(
 ): string[] {
   const remarks: string[] = []
   const earlier = events.slice(0, event.at)
-  if (event.kind === 'propose' && findIndex(events, event.command) === undefined)
+  if (
+    event.kind === 'propose' &&
+    all(events, 'start').length > 0 &&
+    findIndex(events, event.command) === undefined
+  )
     remarks.push('no write shows it')
   if (event.kind === 'write') {
     const { durableStep } = event.outcome

@@ -255,6 +255,8 @@ function isVote({ claim }: EventOf<'send'>): boolean {
 
 /** Returns the last index that a message acknowledges, or -1. */
 function reach({ claim }: EventOf<'send'>): number {
+  // A promise only reports the log of an earlier round.
+  if (claim && 'promise' in claim && compareTerms(claim.promise ?? 0, claim.acceptedRound ?? 0) > 0) return -1
   return (claim && lastClaimedIndex(claim)) ?? -1
 }
 

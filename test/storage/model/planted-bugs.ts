@@ -501,8 +501,8 @@ export const plantedBugs: Readonly<Record<string, Bug>> = {
     'this.endRange()',
     '{}',
   ],
-  'verify ignores a concurrent control record': [
-    busy,
+  'a later control record is replayed': [
+    opens,
     'storage/snapshots/recovery.ts',
     '&& record.index <= state.index',
     '',

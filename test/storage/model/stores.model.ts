@@ -26,7 +26,14 @@ test.each(
         [2129661434, [565056079, 1643524873, 972843356, 1185719806]],
       ] satisfies [number, number[]][],
     },
-    { name: 'Raft storage', subject: log.subjects.raft },
+    {
+      name: 'Raft storage',
+      subject: log.subjects.raft,
+      examples: [
+        // Finds 'purged prefix not skipped'.
+        [206370658, [1779993935, 4034369, 1269797362]],
+      ] satisfies [number, number[]][],
+    },
     {
       name: 'Paxos storage',
       subject: log.subjects.paxos,

@@ -62,27 +62,49 @@ function filesIn(directory: Path): Path[] {
 
 /** A file system on which the nodes make progress whenever the tool performs I/O. */
 function racingWith(nodes: readonly TestedNode[], disk: SimulatedDisk, random: Source): FileSystem {
-  const purges = random(2) === 0
-  let budget = 8
-  let working = Promise.resolve()
-  // A purge would hide a control record that is ahead of the captured state, so some races have none.
-  const round = (): readonly Action[] =>
-    purges ? ['append', pick(actions, random), 'apply', 'purge'] : ['append', 'append', 'append', 'apply']
-  const work = async (): Promise<void> => {
-    if (budget-- <= 0) return
-    for (const node of nodes) for (const action of round()) await node.act(action)
-  }
   const spareDescriptors = pick([0, 68, Number.POSITIVE_INFINITY], random)
   return decorate<FileSystem>(disk, {
     spareDescriptorsSync: () => spareDescriptors,
     openSync(path, mode) {
       if (random(12) === 0) pick(nodes, random).actSync(pick(actions, random))
-      const file = disk.openSync(path, mode)
+      return disk.openSync(path, mode)
+    },
+  })
+}
+
+/**
+ * Nodes cannot apply entries during the tool's I/O, which blocks. So this records their disk after several rounds,
+ * and returns a file system that moves on by one round each time the tool loads a state.
+ */
+async function replaying(
+  nodes: readonly TestedNode[],
+  disk: SimulatedDisk,
+  random: Source,
+): Promise<FileSystem> {
+  // A purge would hide a control record that is ahead of the captured state, so some races have none.
+  const round: readonly Action[] = [
+    'append',
+    'append',
+    'append',
+    'apply',
+    pick(['purge', 'append'] as const, random),
+  ]
+  const rounds: SimulatedDisk[] = []
+  while (rounds.length < 4) {
+    for (const node of nodes) for (const action of round) await node.act(action)
+    await disk.idle()
+    rounds.push(disk.kill())
+  }
+  let current = rounds.shift() ?? disk
+  return decorate<FileSystem>(disk, {
+    statSync: (path) => current.statSync(path),
+    readdirSync: (path) => current.readdirSync(path),
+    openSync(path, mode) {
+      const file = current.openSync(path, mode)
       return decorate(file, {
-        async read(buffer, position) {
-          working = working.then(work)
-          await working
-          return await file.read(buffer, position)
+        closeSync() {
+          file.closeSync()
+          if (path.includes('checkpoint-')) current = rounds.shift() ?? current
         },
       })
     },
@@ -181,6 +203,13 @@ test('verify passes exactly when the node opens, unless it finds corrupt data th
     propertyParameters(10, [
       // Finds 'verify ignores the time of a state'.
       [0, { engine: 'raft', machine: 'keyValue' }, [[], []], { snapshots: 'none', state: 'clone' }],
+      // Finds 'a later control record is replayed'.
+      [
+        260276167,
+        { engine: 'raft', machine: 'database' },
+        [[], ['apply']],
+        { snapshots: 'none', state: 'none' },
+      ],
       // Finds 'verify counts a corrupt snapshot'.
       [
         0,
@@ -208,14 +237,23 @@ test('verify passes on busy nodes', async () => {
     )
     for (const [group, [shape, steps]] of groups.entries())
       nodes.push(await buildNode(disk, `/node/${group}`, shape, [...prelude, ...steps]))
-    const checks = await verifyStores(at(racingWith(nodes, disk, seeded(seed)), '/node'))
+    // Once the stores are open, the nodes try to reuse the segments that are still to be read.
+    const begin = (): void => {
+      for (const node of nodes)
+        for (const action of ['purge', 'append', 'append', 'append', 'append'] as const) node.actSync(action)
+    }
+    const root = at(racingWith(nodes, disk, seeded(seed)), '/node')
+    const checks = await verifyStores(root, { progress: { begin, advance() {} } })
+    checks.push(...(await verifyStores(at(await replaying(nodes, disk, seeded(seed)), '/node'))))
     expect(checks.flatMap(({ errors, missing }) => missing ?? errors.map(String))).toEqual([])
   })
   await fc.assert(
     property,
     propertyParameters(10, [
+      // Finds 'verify ignores a concurrent purge'.
+      [0, [[{ engine: 'raft', machine: 'keyValue' }, []]], false],
       // Finds 'pinned segments recycled'.
-      [1274800174, [[{ engine: 'raft', machine: 'keyValue' }, ['append', 'append']]], false],
+      [0, [[{ engine: 'raft', machine: 'none' }, ['append', 'apply']]], false],
     ]),
   )
 })

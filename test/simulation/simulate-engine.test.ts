@@ -89,6 +89,17 @@ test('a refused write fails the run, even if the engine catches the error', asyn
   )
 })
 
+test.for([
+  ['Raft', 'storage.createSnapshot({ index: 9999, term: 1 })'],
+  ['Raft', 'storage.createSnapshot({ index: 0, term: 1 })'],
+  ['Raft', 'storage.snapshots.retain(0)'],
+  ['Paxos', 'storage.snapshots.create({ index: -1, term: 0 })'],
+  ['Paxos', 'storage.batch(async () => {})'],
+] as const)('%s: so does a refusal of %s', async ([protocol, call]) => {
+  const engine = editEngine(protocol, ['async read() {', `async read() { try { await ${call} } catch {};`])
+  await expect(simulateEngine({ ...engine, ...quick, seeds: 3 })).rejects.toThrow('Valid Writes violated')
+})
+
 test('a write may be refused because the one before it has failed', async () => {
   const engine = editEngine('Raft', [
     '=== false) return',

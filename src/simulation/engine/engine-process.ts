@@ -173,6 +173,9 @@ export class EngineProcess implements HostProcess {
     try {
       const storage = this.#openStorage()
       this.storage = storage
+      this.#watchRefusals(storage.snapshots, 'create', 'retain')
+      if (storage instanceof RaftStorage) this.#watchRefusals(storage, 'createSnapshot')
+      else this.#watchRefusals(storage, 'batch')
       world.history.recordWrites()
       const send = (to: number, message: unknown): void => this.#send(to, message)
       const node = await runWithGlobals(this.#globals, () =>
@@ -327,6 +330,28 @@ export class EngineProcess implements HostProcess {
       : PaxosStorage.open(storeDirectory, options)
   }
 
+  /** These methods check their arguments before a write begins, so the observer does not hear of a refusal. */
+  #watchRefusals<Name extends string>(
+    store: Record<NoInfer<Name>, (...args: never[]) => unknown>,
+    ...names: Name[]
+  ): void {
+    const report = (error: unknown): never => {
+      if (reasonOf(error) === 'invalid') this.#onRefusal(error)
+      throw error
+    }
+    for (const name of names) {
+      const call = store[name].bind(store)
+      store[name] = (...args) => {
+        try {
+          const result = call(...args)
+          return result instanceof Promise ? result.catch(report) : result
+        } catch (error) {
+          return report(error)
+        }
+      }
+    }
+  }
+
   #beforeWrite(): void {
     this.#checkWrite()
     this.#host.world.history.recordWrites()
@@ -455,11 +480,14 @@ export class EngineProcess implements HostProcess {
   }
 
   #onStoreFailure({ reason, operation, error }: FailureEvent): void {
-    const { id, world } = this.#host
     if (reason === 'no_space') this.#onDiskError(`ENOSPC from ${operation}`)
-    if (reason !== 'invalid' || operation === 'read' || !this.#isAlive) return
-    // A correct engine may have queued this write behind one that has just failed, and so leave a gap.
-    if (this.diskErrorStep !== undefined) return
+    if (reason === 'invalid' && operation !== 'read') this.#onRefusal(error)
+  }
+
+  #onRefusal(error: unknown): void {
+    const { id, world } = this.#host
+    // A correct engine may have queued this write behind one that has just failed, whose term or entries it needs.
+    if (!this.#isAlive || this.diskErrorStep !== undefined) return
     const offense = `made a write that its store refused: ${messageOf(error)}`
     world.history.blame('Valid Writes', { id }, offense, error)
   }

@@ -18,6 +18,7 @@ test.for(blatantBugs)('each of ten seeds finds $name', async (bug) => {
 
 /** The events that give a bug away, whatever the seed. */
 const causes: Record<string, RegExp> = {
+  'Raft: own last index acknowledged': /sends .*'appended'.*the removal of/s,
   'Raft: longest log wins': /'request vote'.*'vote'.*becomes the leader.*At index/s,
   'Raft: truncation by a stale append': /receives .*'append'.*writes .*the removal of/s,
   'Raft: conflict acknowledged early': /the removal of .*\[not flushed\].*sends .*'appended'/s,

@@ -79,6 +79,15 @@ export const blatantBugs: readonly EngineBug[] = [
 
 /** These need faults, mostly several at once. */
 export const subtleBugs: readonly EngineBug[] = [
+  raft(
+    'own last index acknowledged',
+    /Durability violated: node \d removed/,
+    [
+      'const index = previous.index + entries.length',
+      'const index = entries.length ? previous.index + entries.length : log.lastIndex',
+    ],
+    ['const match = Math.max(index,', 'const match = Math.max(Math.min(index, log.lastIndex),'],
+  ),
   raft('longest log wins', /Leader Completeness violated: node \d became the leader/, [
     'message.last.term - log.lastLogId.term',
     '0',

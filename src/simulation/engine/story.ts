@@ -93,10 +93,22 @@ function electionThread(events: Events, term: Term): Thread {
 function entryThread(events: Events, id: number, index: number): Thread {
   const own = events.filter((event) => event.id === id)
   const writes = writesAt(own, index).slice(-2)
-  const answer = all(own, 'send').findLast((sent) => sent.at > (writes[0]?.at ?? 0) && reach(sent) >= index)
-  const request =
-    answer && all(own, 'receive').findLast(({ at, sent }) => at < answer.at && sent.id === answer.to)
-  return [...writes.flatMap((write) => [causeOf(events, write), write]), request, answer]
+  const answers = all(own, 'send').filter((sent) => sent.at > (writes[0]?.at ?? 0) && reach(sent) >= index)
+  const beforeLastWrite = answers.findLast(({ at }) => at < (writes.at(-1)?.at ?? 0))
+  const withRequest = (answer: EventOf<'send'> | undefined): Thread => [
+    answer && all(own, 'receive').findLast(({ at, sent }) => at < answer.at && sent.id === answer.to),
+    answer,
+  ]
+  // The entry came from the leader, whose own write of it may have failed.
+  const leader = events.filter((event) => event.id === answers.at(-1)?.to)
+  const proposal = all(leader, 'propose').find(({ command }) =>
+    writes[0]?.after.entries[index]?.commands.includes(command),
+  )
+  return [
+    ...writes.flatMap((write) => [causeOf(events, write), write]),
+    ...[beforeLastWrite, answers.at(-1)].flatMap(withRequest),
+    proposal && all(leader, 'disk error').find(({ at }) => at > proposal.at),
+  ]
 }
 
 /** Who first took `command` for committed, who had it then, and what each peer had told the leader. */
@@ -142,7 +154,7 @@ function readThread(events: Events, read: NodeEvent, missing: string): Thread {
 function stallThread(events: Events, id: number, since: number): Thread {
   const own = events.filter((event) => event.id === id)
   const win = all(events, 'lead').at(-1)
-  const answers = all(events.slice(win?.at), 'receive').filter(
+  const answers = all(events, 'receive').filter(
     (event) => event.id === win?.id && event.sent.id === id && reach(event.sent) >= 0,
   )
   const loop = withoutRepeats(own.filter(({ at }) => at >= since))

@@ -119,7 +119,7 @@ async function openFresh(
   })
   const [mark] = listMarks(identity)
   if (mark !== undefined && !allowStale) throw refuse(`is marked as ${mark}`)
-  if (isStalled) throw refuse('has a stalled disk or state machine')
+  if (isStalled && allowStale) throw refuse('has a stalled disk or state machine')
   if (applied === 0) throw refuse('has no state yet')
   if (identity.clusterId !== undefined && clusterId !== identity.clusterId)
     throw refuse(`answers for cluster ${clusterId}, but the store belongs to ${identity.clusterId}`)

@@ -223,7 +223,9 @@ function remarksOn(
     if (all(earlier, 'receive').some((other) => other.sent === sent)) remarks.push('a duplicate')
     if (event.step > sent.step + 1) remarks.push(`sent at step ${sent.step}`)
     const term = termOf(earlier, event.id)
-    if (compareTerms(termOf(events.slice(0, sent.at), sent.id), term) < 0)
+    // The sender's store may have moved on while the message waited for a flush.
+    const claimed = sent.claim && ('term' in sent.claim ? sent.claim.term : sent.claim.promise)
+    if (compareTerms(claimed ?? termOf(events.slice(0, sent.at), sent.id), term) < 0)
       remarks.push(`node ${event.id} is already in ${formatTerm(term)}`)
   }
   if (since !== undefined && event.at >= since) {

@@ -32,7 +32,11 @@ test('kills real processes instead if there is no strace', () => {
 test('replays a finding on the store that had it', async () => {
   const run = (...args: string[]) =>
     runWithEdits('conformance/dist/run/main.js', args, [
-      ['storage/log/lmdb-log/lmdb-backend.ts', 'encodeCursor(cursor)', 'encodeCursor({ ...cursor, ...emptyCursor })'],
+      [
+        'storage/log/lmdb-log/lmdb-backend.ts',
+        'encodeCursor(cursor)',
+        'encodeCursor({ ...cursor, ...emptyCursor })',
+      ],
     ])
   const output = await run('--kind=log', '--fault=in-process', '--seed=1')
   const [, replay = ''] = /Replay: .*npx holdfast-conformance (.*)/.exec(output) ?? []

@@ -111,7 +111,7 @@ test('checks each state at most once, all that fit, and kills and single losses 
         const identify = (sample: Sample<Point>) =>
           `${diskAfter(sample, model).hash()} ${sample.point.promises}`
         const options = { budget, identify, sampler: new CoverageSampler(), draw: seeded(seed) }
-        const { samples, possible, hasEveryKill } = chooseCrashes(points, options)
+        const { samples, hasEveryKill } = chooseCrashes(points, options)
         const chosen = new Set(samples.map(identify))
         expect(chosen.size).toBe(samples.length)
         expect(samples.length).toBeLessThanOrEqual(budget + 1 + 2 * Math.ceil(budget / 3))
@@ -127,13 +127,12 @@ test('checks each state at most once, all that fit, and kills and single losses 
 
         const outcomes = points.map((point) => [...listSurvivals(point)])
         const counts = outcomes.map((all) => all.reduce((product, [, { length }]) => product * length, 1))
-        if (possible === 'too many') return void expect(counts.reduce((a, b) => a + b)).toBeGreaterThan(1000)
+        if (counts.reduce((a, b) => a + b) > 1000) return
         const all = new Set(
           points.flatMap((point, at) =>
             Array.from(combine(outcomes[at] ?? []), (survivors) => identityOf(point, survivors, model)),
           ),
         )
-        expect(possible).toBe(all.size)
         expect([...chosen].filter((state) => !all.has(state))).toEqual([])
         expect(chosen.size).toBeGreaterThanOrEqual(Math.min(budget, all.size))
       },

@@ -40,18 +40,17 @@ test('passes a correct store after the same work, however slow it is', () => {
   const [fast, slow] = ['', 'slow'].map((speed) => {
     const { status, output, results } = crashTest(['--command', store(speed), '--effort', '0.05'])
     expect(status, output).toBe(0)
-    expect(output).not.toContain('never rotated')
     return Object.fromEntries(results.map(({ id, counts }) => [id, counts]))
   })
   expect(slow).toEqual(fast)
 })
 
-test('passes the Rust example, and warns that it never rotates a file', () => {
+test('passes the Rust example', () => {
   const cwd = projectPath('conformance/examples/rust')
   const target = projectPath('node_modules/.cache/rust-example')
   execFileSync('cargo', ['build', '--quiet', '--target-dir', target], { cwd })
   const run = crashTest(['--command', `'${target}/debug/holdfast-example'`, '--effort', '0.05'])
-  expect(run).toMatchObject({ status: 0, output: expect.stringContaining('never rotated') })
+  expect(run.status, run.output).toBe(0)
 })
 
 function buildGoAdapter(name: string): string {

@@ -18,7 +18,7 @@ test('checks every distinct state once if they fit the budget', () => {
     hasEveryLine,
   )
   // An append is lost, leaves zeros or survives. The first acknowledgement follows the survival.
-  expect([status, results]).toMatchObject([0, [{ possibleStates: 10, counts: { 'crash states': 10 } }]])
+  expect([status, results]).toMatchObject([0, [{ counts: { 'crash states': 10 } }]])
 })
 
 test('warns if the budget does not cover every kill', () => {

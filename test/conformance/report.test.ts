@@ -72,25 +72,23 @@ test('formats a failure with its calls, crash point, violation and replay comman
 
 test('prints one table of stores and fault modes, then the notes and the verdict', () => {
   const report = reportOf(
-    { ...powerLoss, possibleStates: 1203, warnings: ['no rotation'] },
+    { ...powerLoss, warnings: ['a gap'] },
     {
       ...powerLoss,
       id: 'power-loss raft',
       kind: 'raft',
-      possibleStates: 'too many',
-      warnings: ['no rotation'],
+      warnings: ['a gap'],
     },
     passed,
     { ...passed, id: 'kill raft', kind: 'raft', outcome: 'incomplete', reason: 'no strace', counts: {} },
   )
   expect(formatText(report)).toBe(`\
-Fault mode  Checked       log on mine           raft on mine
-power-loss  crash states  passed (44 of 1,203)  passed (44 of many)
-kill        kills         passed (1,200)        INCOMPLETE
+Fault mode  Checked       log on mine     raft on mine
+power-loss  crash states  passed (44)     passed (44)
+kill        kills         passed (1,200)  INCOMPLETE
 
-warning     power-loss (log on mine), power-loss (raft on mine): no rotation
+warning     power-loss (log on mine), power-loss (raft on mine): a gap
 INCOMPLETE  kill (raft on mine): no strace
-note        "of many": the number of distinct crash states is too large to count
 note        To accept a run without the incomplete tests, add --skip kill
 
 INCOMPLETE: 0 findings. Tests: 1 incomplete, 3 passed. Seed 1.`)

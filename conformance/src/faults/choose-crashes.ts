@@ -24,8 +24,6 @@ interface ChoiceOptions<P> {
 interface Choice<P> {
   /** No two of them are the same state. */
   readonly samples: readonly Sample<P>[]
-  /** The number of distinct states. */
-  readonly possible: number | 'too many'
   readonly hasEveryKill: boolean
 }
 
@@ -69,7 +67,7 @@ export function chooseCrashes<P extends Point>(points: readonly P[], options: Ch
   const missed = [...(all ?? [])].filter(([identity]) => !chosen.has(identity))
   const rest = shuffle(missed, draw).slice(0, Math.max(0, budget - chosen.size))
   const samples = [...chosen.values(), ...rest.map(([, sample]) => sample)]
-  return { samples, possible: all?.size ?? 'too many', hasEveryKill }
+  return { samples, hasEveryKill }
 }
 
 /** Returns every distinct state by its identity, or `undefined` if that means building more than `max`. */

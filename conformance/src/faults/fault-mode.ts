@@ -53,8 +53,6 @@ export interface Trial extends Verdict {
   readonly faultParams: readonly number[]
   /** A gap in coverage that the user can close. */
   readonly warning?: string
-  /** The number of distinct crash states in a recording, from which the next trials are chosen. */
-  readonly possibleStates?: number | 'too many'
   /** Counters for the report, such as `{ kills: 3 }`. */
   readonly counts: Readonly<Record<string, number>>
 }

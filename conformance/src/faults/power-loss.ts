@@ -4,13 +4,11 @@
  */
 
 import type { DiskState } from 'holdfast/internal'
-import { loadAdapter, loadSubject } from '../core/adapter.ts'
+import { loadSubject } from '../core/adapter.ts'
 import { type Source, type StepChoices, seeded } from '../core/draw.ts'
 import { formatEvents } from '../core/format-events.ts'
-import { groupBy } from '../core/group-by.ts'
 import type { Oracle } from '../core/oracle.ts'
 import { inParallel } from '../core/parallel.ts'
-import { maskNumbers } from '../trace/file-roles.ts'
 import { describeMappingLimits } from '../trace/mapped-files.ts'
 import { checkRecovery, firstStepAfter } from './check-recovery.ts'
 import { chooseCrashes, drawCrashes } from './choose-crashes.ts'
@@ -185,8 +183,8 @@ async function* checkRecording(
     const disk = diskAfter(sample, scenario.target.fileSystem ?? 'posix')
     return `${disk.hash()} ${sample.point.promises.oracle.eventCount}`
   }
-  const { samples, possible } = chooseCrashes(points, { budget, identify, sampler, draw })
-  yield { ...recordedTrial(recording), counts, possibleStates: possible }
+  const { samples } = chooseCrashes(points, { budget, identify, sampler, draw })
+  yield { ...recordedTrial(recording), counts }
   const { replayer, roles } = recording.recorder
   if (replayer.mappedPath !== undefined && scenario.origin === undefined)
     yield { ...emptyTrial, warning: describeMappingLimits(roles.ofPath(replayer.mappedPath)) }
@@ -204,7 +202,6 @@ export const powerLossMode: FaultMode = {
     const subject = await loadSubject(target.kind, target.adapterUrl)
     const [crashes, restarts, seeds] = [new CoverageSampler(), new CoverageSampler(), seeded(seed)]
     const histories = Math.max(2, Math.ceil(work.histories * effort))
-    const paths = new Set<string>()
     for (let at = 0; at < histories + Math.round(effort); at++) {
       // Each history has its own source, because the timing of a store's threads affects the sampling.
       const draw = seeded(seeds(2 ** 32))
@@ -213,17 +210,10 @@ export const powerLossMode: FaultMode = {
         at < histories ? drawHistory(subject, draw, at) : { steps: drawLongHistory(draw), share: 0.4 }
       const scale = (share * work.histories * effort) / histories
       const recording = await Recording.of(await newScenario(target, steps))
-      for (const { path, middle } of recording.syscalls) if (middle !== undefined) paths.add(path)
       yield* checkRecording(recording, work.statesPerHistory * scale, crashes, draw)
       for await (const scenario of sampleRestarts(recording, work.restartsPerHistory * scale, restarts, draw))
         yield* checkRecording(await Recording.of(scenario), work.statesPerRestart, crashes, draw)
     }
-    const hasRotated = groupBy([...paths], maskNumbers).size < paths.size
-    if (!hasRotated && (await loadAdapter(target.adapterUrl)).needsDirectory)
-      yield {
-        ...emptyTrial,
-        warning: 'the store never rotated a file. If it can, pass it the segmentBytes of open',
-      }
   },
   async replay(target, steps, faultParams) {
     const recording = await Recording.of(await replayScenario(target, steps, faultParams))

@@ -70,14 +70,14 @@ export const workloadMode = (program: Program): FaultMode => ({
   async *trials({ fileSystem = 'posix' }, seed, effort) {
     const recorded = await recordProgram(program)
     const { points } = recorded
-    const { samples, possible, hasEveryKill } = chooseCrashes(points, {
+    const { samples, hasEveryKill } = chooseCrashes(points, {
       budget: budget * effort,
       identify: (sample) => `${diskAfter(sample, fileSystem).hash()} ${sample.point.promises}`,
       sampler: new CoverageSampler(),
       draw: seeded(seed),
     })
     const outputs = points.filter(({ isAcknowledgement }) => isAcknowledgement).length
-    yield { ...emptyTrial, counts: { 'crash points': points.length, outputs }, possibleStates: possible }
+    yield { ...emptyTrial, counts: { 'crash points': points.length, outputs } }
     for (const warning of recorded.warnings) yield { ...emptyTrial, warning }
     if (!hasEveryKill) {
       const needed = Math.ceil((10 * (points.length + 1)) / budget) / 10

@@ -4,7 +4,6 @@ import { formatEvidence, headlineOf } from './failure.ts'
 import {
   formatCount,
   formatVerdict,
-  formatWork,
   labelOf,
   labels,
   listNotes,
@@ -159,7 +158,7 @@ const formatOutcome = (outcome: TestResult['outcome']): string =>
 
 function formatResult(result: TestResult): string {
   const { storage, id, outcome, counts, seconds } = result
-  const work = Object.keys(counts).map((name) => `${formatWork(result, name)} ${name}`)
+  const work = Object.entries(counts).map(([name, count]) => `${count.toLocaleString('en')} ${name}`)
   const cells = [storage, id, work.join(', '), `${seconds.toFixed(1)}\u00a0s`]
   return `<tr><td>${formatOutcome(outcome)}</td>${cells.map((text) => `<td>${escapeMarkup(text)}</td>`).join('')}</tr>`
 }

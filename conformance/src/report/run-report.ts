@@ -60,7 +60,7 @@ export const countChecks = (counts: TestResult['counts']): number =>
 
 interface Cell {
   readonly outcome: Outcome
-  /** The amount of work, such as "(44 of 1,203)". Empty if there was none. */
+  /** The amount of work, such as "(1,203)". Empty if there was none. */
   readonly work: string
 }
 
@@ -92,20 +92,12 @@ export function toTable(results: readonly TestResult[]): Table {
     const cells = stores.map((store) => {
       const result = row.find((member) => storeOf(member) === store)
       if (result === undefined) return undefined
-      const work = formatWork(result, measure)
-      return { outcome: result.outcome, work: work && `(${work})` }
+      const work = result.counts[measure]?.toLocaleString('en')
+      return { outcome: result.outcome, work: work ? `(${work})` : '' }
     })
     return { mode, measure, cells }
   })
   return { stores, rows }
-}
-
-/** Formats one counter. Crash states are given as "N of M" if the fault mode knows how many there are. */
-export function formatWork({ counts, possibleStates }: TestResult, name: string): string {
-  const done = counts[name]?.toLocaleString('en')
-  if (done === undefined || name !== 'crash states' || possibleStates === undefined) return done ?? ''
-  if (possibleStates === 'too many') return `${done} of many`
-  return `${done} of ${possibleStates.toLocaleString('en')}`
 }
 
 interface Note {
@@ -131,8 +123,6 @@ export function listNotes({ results, warnings }: RunReport): Note[] {
     text: kind === 'cancelled' ? text : `${[...modes].join(', ')}: ${text}`,
   }))
   for (const text of warnings) notes.push({ kind: 'warning', text })
-  if (results.some(({ possibleStates }) => possibleStates === 'too many'))
-    notes.push({ kind: 'note', text: '"of many": the number of distinct crash states is too large to count' })
   const gaps = new Set(results.filter(({ outcome }) => outcome === 'incomplete').map(modeOf))
   // Leaving tests out helps only if the rest have tested durability.
   const rest = results.filter((result) => !gaps.has(modeOf(result)))

@@ -24,8 +24,6 @@ export interface TestResult {
   readonly warnings: readonly string[]
   /** Counters of the work done, such as `{ histories: 12, kills: 30 }`. */
   readonly counts: Readonly<Record<string, number>>
-  /** The number of distinct crash states, of which `counts['crash states']` were checked. Not every mode knows it. */
-  readonly possibleStates?: number | 'too many' | undefined
   readonly seconds: number
 }
 

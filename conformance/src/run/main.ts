@@ -54,7 +54,7 @@ async function main(args: readonly string[]): Promise<number> {
 
 /** Returns the text to print instead of running tests, if the arguments ask for one. */
 function findInformation(options: Options): string | undefined {
-  if (options.help) return help.replace('FAULT_MODES', faultModes.map(({ name }) => name).join(', '))
+  if (options.help) return help
   return options.version ? readVersion() : undefined
 }
 

@@ -62,7 +62,7 @@ const tokenOf = ({ mode, kind }: Job, trial: Trial): string =>
   formatToken({ ...trial, mode: mode.name, kind })
 
 function summarize(job: Job, search: Search, options: JobOptions, startedAt: number): TestResult {
-  const { counts, warnings, possibleStates, incomplete, failures } = search
+  const { counts, warnings, incomplete, failures } = search
   const findings = [...failures.values()].flatMap(({ trial, occurrences, causes }) => {
     const related = [...causes].filter((cause) => cause !== causeOf(trial)).sort()
     return toFindings(job, trial, tokenOf(job, trial), options).map((finding) => ({
@@ -74,7 +74,6 @@ function summarize(job: Job, search: Search, options: JobOptions, startedAt: num
   const result = {
     ...toTestResult(job, findings.sort(compareFindings), startedAt),
     counts,
-    possibleStates,
     warnings,
     reason: incomplete,
   }

@@ -13,7 +13,6 @@ export interface Search {
   readonly warnings: string[]
   /** The failing trials, by bug. */
   readonly failures: Map<string, Failure>
-  possibleStates?: number | 'too many'
   /** Why the mode did not do all of its work, if it did not. */
   incomplete?: string | undefined
 }
@@ -67,10 +66,7 @@ export async function searchForViolations(
 }
 
 function addTrial(search: Search, trial: Trial): void {
-  const { counts, warnings, failures, possibleStates: total = 0 } = search
-  const added = trial.possibleStates
-  if (added !== undefined)
-    search.possibleStates = total === 'too many' || added === 'too many' ? 'too many' : total + added
+  const { counts, warnings, failures } = search
   for (const [name, count] of Object.entries(trial.counts)) counts[name] = (counts[name] ?? 0) + count
   if (trial.warning !== undefined && !warnings.includes(trial.warning)) warnings.push(trial.warning)
   if (trial.violation === undefined) return

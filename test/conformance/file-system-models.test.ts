@@ -108,7 +108,49 @@ test.each([
     rule: 'a truncation discards the data of a delayed append',
     script: 'create a, sync, write a 0 xx, ftruncate a 0, write a 2 y, create b, fsync .',
     ext4: ['a= b=', 'a=... b=', 'a=..y b='],
-    posixOnly: ['a=.. b=', 'a=xx b=', 'a=xx. b=', 'a=xxy b='],
+    posixOnly: ['a=.. b=', 'a=xx b=', 'a=xx. b='],
+  },
+  {
+    rule: 'writes to one sector persist in order',
+    script: `${old}, write a 2 x, write a 0 y`,
+    ext4: ['a=old', 'a=olx', 'a=ylx'],
+    posixOnly: [],
+  },
+  {
+    rule: 'a synced write persists the earlier writes to its sector',
+    script: `${old}, write a 2 x, synced-write a 0 y`,
+    ext4: ['a=ylx'],
+    posixOnly: [],
+  },
+  {
+    rule: 'a sector that is written after a truncation has no truncated bytes',
+    script: `${old}, ftruncate a 0, write a 0 x`,
+    ext4: ['a=old', 'a=x..', 'a=', 'a=.', 'a=x'],
+    posixOnly: ['a=o'],
+  },
+  {
+    rule: 'a move between directories can leave both names, but never none',
+    script: `mkdir d, ${old}, rename a d/a`,
+    ext4: ['a=old d/', 'd/ d/a=old'],
+    posixOnly: ['a=old d/ d/a=old'],
+  },
+  {
+    rule: 'a sync of the new directory can leave the old name',
+    script: `mkdir d, ${old}, rename a d/a, fsync d`,
+    ext4: ['d/ d/a=old'],
+    posixOnly: ['a=old d/ d/a=old'],
+  },
+  {
+    rule: 'a sync of the old directory completes a move',
+    script: `mkdir d, ${old}, rename a d/a, fsync .`,
+    ext4: ['d/ d/a=old'],
+    posixOnly: [],
+  },
+  {
+    rule: 'a directory never has two names',
+    script: 'mkdir d, mkdir e, sync, rename e d/e',
+    ext4: ['d/ e/', 'd/ d/e/'],
+    posixOnly: [],
   },
 ])('$rule', ({ script, ext4, posixOnly }) => {
   expect(outcomesOf(script, 'ext4')).toEqual(new Set(ext4))

@@ -16,19 +16,20 @@ export function describeFate(changes: readonly DiskChange[], survivors: Survivor
     return part.some(({ number }) => survivors.has(number)) ? 'torn' : 'lost'
   }
   const fate = fateOf(changes)
-  const resize = changes.at(-1)
-  if (fate !== 'torn' || resize?.kind !== 'size') return { fate }
-  const [data, size] = [fateOf(changes.slice(0, -1)), fateOf([resize])]
-  if (resize.isExplicit) {
+  const last = changes.at(-1)
+  if (fate === 'torn' && last?.kind === 'name') return { fate, remark: 'the file has both names' }
+  if (fate !== 'torn' || last?.kind !== 'size') return { fate }
+  const [data, size] = [fateOf(changes.slice(0, -1)), fateOf([last])]
+  if (last.isExplicit) {
     // The zeros of a truncation lie beyond the new size.
     if (size === 'persisted') return { fate: size }
     const extent = data === 'persisted' ? 'the rest' : 'part of the rest'
     return {
       fate,
-      remark: `the file kept its old size, but ${extent} of the block from byte ${resize.size} was zeroed`,
+      remark: `the file kept its old size, but ${extent} of the block from byte ${last.size} was zeroed`,
     }
   }
   if (size === 'lost') return { fate: size, remark: 'its new size was not written' }
-  if (size === 'torn') return { fate, remark: `the file grew only to ${survivors.get(resize.number)} bytes` }
+  if (size === 'torn') return { fate, remark: `the file grew only to ${survivors.get(last.number)} bytes` }
   return data === 'lost' ? { fate: data, remark: 'the file grew without the data' } : { fate }
 }

@@ -11,18 +11,26 @@ export type Mutation =
   /** `isExplicit` is false if a write extended the file, and true for a truncation or an allocation. */
   | { readonly kind: 'size'; readonly size: number; readonly isExplicit: boolean }
   /** Sets a directory entry, or removes it if `target` is `undefined`. */
-  | { readonly kind: 'name'; readonly name: string; readonly target: Inode | undefined }
+  | {
+      readonly kind: 'name'
+      readonly name: string
+      readonly target: Inode | undefined
+      /** For the removal that ends a move between directories, the number of the change that adds the new name. */
+      readonly linkNumber?: number
+    }
 
-/** A change that a power failure can undo independently of all others. */
+/** A change that a power failure can undo. */
 export type DiskChange = Mutation & {
   readonly node: Inode
-  /** Position in call order. The two halves of a rename share a number, which makes it atomic. */
+  /** Position in call order. The two halves of an atomic rename share a number. */
   readonly number: number
   /** The originating system call, for reports. */
   readonly text: string
   readonly isDurable: boolean
   /** Its flush failed. The kernel has marked the pages clean, so no later flush writes them. */
   readonly hasFailed: boolean
+  /** The disk's change count when its flush failed. */
+  readonly failedCount?: number
 }
 
 /**

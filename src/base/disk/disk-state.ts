@@ -1,6 +1,7 @@
 /**
  * The model of durability, shared by `SimulatedDisk` and the strace recorder. Each file and directory has a
- * durable state, a visible state, and the changes between the two. As in POSIX, only a flush orders changes.
+ * durable state, a visible state, and the changes between the two. As in POSIX, only a flush orders changes,
+ * apart from the writes to one sector and the halves of a rename.
  *
  * A recording keeps the state after every system call, so a change must not copy or scan the whole disk.
  */
@@ -17,6 +18,7 @@ import {
   sectorBytes,
 } from './disk-change.ts'
 import { completeForExt4 } from './ext4.ts'
+import { completeSectors, zeroDiscardedSectors } from './sector-order.ts'
 import { SortedMap } from './sorted-map.ts'
 
 /** The inode of the root directory in every {@link DiskState}. */
@@ -42,7 +44,7 @@ export interface FileSync {
 
 type State = Content | Directory
 
-/** By change number. The half of a rename that removes the old name has {@link secondHalf} added to its key. */
+/** By change number. The removal in an atomic rename has {@link secondHalf} added to its key. */
 type Changes = SortedMap<number, DiskChange>
 
 const secondHalf = 0.5
@@ -100,8 +102,9 @@ export class DiskState {
     return this.#pending.values(limit).filter(({ node }) => this.#get(node).references > 0)
   }
 
-  /** Returns the disk with its durable changes and the pending ones in `survivors`. */
-  afterPowerLoss(survivors: Survivors): DiskState {
+  /** Returns the disk with its durable changes, the pending ones in `chosen`, and those that they imply. */
+  afterPowerLoss(chosen: Survivors): DiskState {
+    const survivors = this.complete(chosen, 'posix')
     const disk = this.#copy()
     for (const inode of new Set(this.#pending.values().map(({ node }) => node))) {
       const node = this.#get(inode)
@@ -113,7 +116,7 @@ export class DiskState {
       // Most files lose nothing. Sharing their content also shares its hash.
       if (!isIntact || state instanceof Directory) {
         disk.#set(inode, { pending: noChanges, overtaking: noChanges })
-        disk.#persist(inode, changes, survivors)
+        disk.#persist(inode, zeroDiscardedSectors(changes, survivors), survivors)
         const { durable } = disk.#get(inode)
         // Data beyond the surviving size is lost.
         state = durable instanceof Content ? durable.resize(durable.size) : durable
@@ -126,7 +129,18 @@ export class DiskState {
 
   /** Returns the nearest outcome that `model` allows, by adding the changes that must persist with `chosen`. */
   complete(chosen: Survivors, model: FileSystemModel): Survivors {
-    return model === 'ext4' ? completeForExt4(this.pending(), chosen, this.#committedCount) : chosen
+    const pending = this.pending()
+    const survivors = new Map(
+      model === 'ext4' ? completeForExt4(pending, chosen, this.#committedCount) : chosen,
+    )
+    const damaged = new Set<Inode>()
+    for (const change of pending) {
+      const isWhole = survivors.get(change.number) === 'whole'
+      if (change.kind === 'data' && !isWhole) damaged.add(change.node)
+      if (isWhole) for (const { number } of this.#pendingLinkOf(change)) survivors.set(number, 'whole')
+    }
+    for (const file of damaged) completeSectors(changesOf(this.#get(file)), survivors)
+    return survivors
   }
 
   /** Returns the visible entries of a directory. */
@@ -183,13 +197,18 @@ export class DiskState {
   }
 
   /**
-   * Adds the new name and removes the old one. Neither change is durable yet.
+   * Adds the new name and removes the old one. Neither change is durable yet. They are atomic, except
+   * that a file that moves between directories can keep both names until the old directory is flushed, as on btrfs.
    * @param replacement The inode that takes the old name, as with `RENAME_EXCHANGE`. Default: none.
    */
   rename(from: Link, to: Link, text: string, replacement?: Inode): DiskState {
-    const linked = this.setName(to.directory, to.name, this.namesIn(from.directory).get(from.name), text)
+    const node = this.namesIn(from.directory).get(from.name) as Inode
+    const linked = this.setName(to.directory, to.name, node, text)
     const removal = { kind: 'name', name: from.name, target: replacement } as const
-    return linked.#change(from.directory, removal, text, this.#changeCount + secondHalf)
+    const isAtomic = from.directory === to.directory || replacement !== undefined || !this.contentOf(node)
+    return isAtomic
+      ? linked.#change(from.directory, removal, text, this.#changeCount + secondHalf)
+      : linked.#change(from.directory, { ...removal, linkNumber: this.#changeCount }, text)
   }
 
   /** Sets a file's size in bytes. The change is not durable yet. */
@@ -242,6 +261,7 @@ export class DiskState {
       ...change,
       isDurable: change.kind === 'name',
       hasFailed: change.kind === 'data',
+      failedCount: this.#changeCount,
     }))
   }
 
@@ -264,6 +284,13 @@ export class DiskState {
 
   #keyOf(change: DiskChange): number {
     return this.#pending.get(change.number) === change ? change.number : change.number + secondHalf
+  }
+
+  /** Returns the new name, if any, that must persist with the removal of the old one. */
+  #pendingLinkOf(change: DiskChange): DiskChange[] {
+    if (change.kind !== 'name' || change.linkNumber === undefined) return []
+    const link = this.#pending.get(change.linkNumber)
+    return link === undefined ? [] : [link]
   }
 
   #copy(): DiskState {
@@ -297,8 +324,9 @@ export class DiskState {
     const disk = this.#copy()
     const candidates = only === undefined ? this.#pending : this.#get(only).pending
     const covered = candidates.values().filter((change) => !change.hasFailed && covers(change))
+    const links = covered.flatMap((change) => this.#pendingLinkOf(change))
     const touched = new Set<Inode>()
-    for (const number of new Set(covered.map(({ number }) => number)))
+    for (const number of new Set([...links, ...covered].map(({ number }) => number)))
       for (const key of [number, number + secondHalf]) {
         const change = this.#pending.get(key)
         if (change === undefined) continue

@@ -32,6 +32,9 @@ export function completeForExt4(
     if (change.kind === 'data') continue
     const isExplicit = change.kind === 'size' && change.isExplicit
     const isJournaled = change.kind === 'name' || isExplicit
+    // Both halves of a move are in one transaction.
+    const link = change.kind === 'name' ? change.linkNumber : undefined
+    if (link !== undefined && (link < end || chosen.has(link))) survivors.set(change.number, 'whole')
     // An explicit size supersedes the delayed ones before it. A truncation must discard their data.
     if (isJournaled ? change.number < end : resized.has(change.node)) survivors.set(change.number, 'whole')
     if (isExplicit && survivors.get(change.number) === 'whole') resized.add(change.node)

@@ -117,7 +117,8 @@ export class SimulatedDisk implements FileSystem {
 
   /**
    * Returns the disk that a power failure could leave now: each unflushed sector, file size and directory
-   * entry has independently survived or not. The result has no open files, locks, timers or `onCall` hook.
+   * entry has independently survived or not. Writes to one sector survive in order, and a file that was moved
+   * between directories may have both names. The result has no open files, locks, timers or `onCall` hook.
    *
    * This disk keeps running, and each call draws another outcome. With `{ unsynced: 'lost' }`, no unflushed
    * change survives. That draws nothing, so such a call does not affect the rest of a seeded run.

@@ -39,7 +39,7 @@ export interface Outcomes {
 
 /** Numbers all outcomes: each change survives or not, and a write survives in any subset of its sectors. */
 export function numberOutcomes(pending: readonly DiskChange[]): Outcomes {
-  // An outcome is a number with one digit for each change. The two halves of a rename share theirs.
+  // An outcome is a number with one digit for each change. The halves of an atomic rename share theirs.
   const digits = pending.flatMap((change, at) => {
     const previous = pending[at - 1]
     return previous?.number === change.number ? [] : [{ number: change.number, ...digitOf(change, previous) }]

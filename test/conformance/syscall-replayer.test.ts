@@ -1,8 +1,8 @@
 import { DiskState } from 'holdfast/internal'
 import { expect, test } from 'vitest'
 import { SyscallReplayer } from '../../conformance/src/trace/syscall-replayer.ts'
+import { escaped, recordScript } from './scripted-trace.ts'
 
-const escaped = (text: string): string => Buffer.from(text).toString('hex').replaceAll(/../g, '\\x$&')
 const descriptor = (path: string): string => `3<${escaped(path)}>`
 const open = (path: string, flags: string, result = descriptor(path)) => ({
   name: 'open',
@@ -29,3 +29,33 @@ test.each([
     expect(replayer.disk).toBe(before)
   },
 )
+
+// A mapping is `FILE ADDRESS LENGTH OFFSET`, in pages. Each file has three dirty pages.
+test.each([
+  { covers: 'two files', mappings: ['a 1 2 0', 'b 3 2 1'], synced: ['a0', 'a1', 'b1'] },
+  { covers: 'two parts of a file', mappings: ['a 1 1 2', 'a 2 1 0'], synced: ['a0', 'a2'] },
+  { covers: 'other memory first', mappings: ['b 3 2 0'], synced: ['b0'] },
+  { covers: 'a mapping inside another', mappings: ['a 1 3 0', 'b 2 1 0'], synced: ['a0', 'a2', 'b0'] },
+])('follows an msync that covers $covers', ({ mappings, synced }) => {
+  const inBytes = (pages: string | undefined) => `${4096 * Number(pages)}`
+  const pages = ['a0', 'a1', 'a2', 'b0', 'b1', 'b2']
+  const writes = pages.map((page) => `write ${page[0]} ${inBytes(page[1])} ${page}`)
+  const recorder = recordScript(['create a', 'create b', ...writes])
+  for (const mapping of mappings) {
+    const [name, address, length, offset] = mapping.split(' ')
+    const args = [
+      'NULL',
+      inBytes(length),
+      'PROT_READ',
+      'MAP_SHARED',
+      descriptor(`/data/${name}`),
+      inBytes(offset),
+    ]
+    recorder.apply({ thread: 1, name: 'mmap', args, result: inBytes(address) })
+  }
+  recorder.apply({ thread: 1, name: 'msync', args: [inBytes('1'), inBytes('3'), 'MS_SYNC'], result: '0' })
+  const dirty = recorder.replayer.disk
+    .pending()
+    .map((change) => change.kind === 'data' && String(change.bytes))
+  expect(pages.filter((page) => !dirty.includes(page))).toEqual(synced)
+})

@@ -90,8 +90,8 @@ interface Write {
 interface Sync {
   /** Selects the changes that this sync makes durable. Changes made after it started are excluded. */
   readonly covers: (change: DiskChange) => boolean
-  /** `undefined` for a sync of the whole file system. */
-  readonly scope: FileSync | undefined
+  /** The synced files. `undefined` stands for the whole file system. */
+  readonly scopes: readonly (FileSync | undefined)[]
 }
 
 /** A shared memory mapping of a file. */
@@ -112,6 +112,8 @@ interface MappedFile {
   /** The versions that were last found to agree. Most snapshots repeat the one before. */
   compared?: { readonly model: Content | undefined; readonly real: Content }
 }
+
+const roundToPages = (bytes: number): number => Math.ceil(bytes / 4096) * 4096
 
 const offsetOf = (write: Write, disk: DiskState, position = write.file.position): number =>
   write.isAppending ? (disk.contentOf(write.file.node)?.size ?? 0) : (write.explicitOffset ?? position)
@@ -215,7 +217,7 @@ export class SyscallReplayer {
 
   /** Returns the path that a call operates on, relative to the root, or `undefined` if it is outside. */
   pathOf(call: TracedCall): string | undefined {
-    if (call.name === 'msync') return this.#pathOfNode(this.#mappingAt(call)?.node)
+    if (call.name === 'msync') return this.#pathOfNode(this.#mappedRanges(call)[0]?.node)
     const path = this.#processes.pathArguments(call)[0] ?? parseDescriptorPath(call.args[0]) ?? ''
     const inner = this.#layout.toInner(path) || undefined
     if (inner?.split('/').some((name) => this.#volatileFiles.includes(name))) return undefined
@@ -255,7 +257,7 @@ export class SyscallReplayer {
       if (!isAll && file === undefined) return undefined
       return {
         covers: ({ node, number }) => number < changeCount && (isAll || node === file?.node),
-        scope: isAll ? undefined : file && { node: file.node, isDataOnly: name === 'fdatasync', changeCount },
+        scopes: [file && { node: file.node, isDataOnly: name === 'fdatasync', changeCount }],
       }
     }
     // A filtered trace can omit an open, so the descriptor may still be mapped to a directory.
@@ -278,28 +280,42 @@ export class SyscallReplayer {
     for (const entry of this.#disk.paths())
       if (mountOf(entry.path) !== mountOf(inner)) elsewhere.add(entry.node)
     const { changeCount } = this.#disk
-    return { covers: ({ node, number }) => number < changeCount && !elsewhere.has(node), scope: undefined }
+    return { covers: ({ node, number }) => number < changeCount && !elsewhere.has(node), scopes: [undefined] }
   }
 
   #beginMappedSync(call: TracedCall): Sync | undefined {
-    const [address, length, flags] = call.args
-    const mapping = this.#mappingAt(call)
-    if (mapping?.node === undefined || !flags?.includes('MS_SYNC')) return undefined
-    this.syncedFiles.add(mapping.node)
+    const ranges = this.#mappedRanges(call)
+    if (ranges.length === 0 || !call.args[2]?.includes('MS_SYNC')) return undefined
+    for (const { node } of ranges) this.syncedFiles.add(node)
     const { changeCount } = this.#disk
-    const from = mapping.offset + Number(address) - mapping.address
-    const to = from + Math.ceil(Number(length) / 4096) * 4096
     const isInRange = (change: DiskChange): boolean =>
-      change.kind !== 'data' || (change.offset < to && change.offset + change.bytes.length > from)
+      ranges.some(
+        ({ node, from, to }) =>
+          change.node === node &&
+          (change.kind !== 'data' || (change.offset < to && change.offset + change.bytes.length > from)),
+      )
     return {
-      covers: (change) => change.node === mapping.node && change.number < changeCount && isInRange(change),
-      scope: { node: mapping.node, isDataOnly: true, changeCount },
+      covers: (change) => change.number < changeCount && isInRange(change),
+      scopes: ranges.map(({ node }) => ({ node, isDataOnly: true, changeCount })),
     }
   }
 
+  /** Returns the parts of files that an `msync` covers. Its addresses can span several mappings. */
+  #mappedRanges(call: TracedCall): { node: Inode; from: number; to: number }[] {
+    const start = Number(call.args[0])
+    const end = start + roundToPages(Number(call.args[1]))
+    const edges = this.#mappings.flatMap(({ address, length }) => [address, address + roundToPages(length)])
+    const cuts = [start, ...new Set(edges.filter((at) => at > start && at < end))].sort((a, b) => a - b)
+    return cuts.flatMap((address, at) => {
+      const mapping = this.#mappingAt(call, address)
+      if (mapping?.node === undefined) return []
+      const shift = mapping.offset - mapping.address
+      return { node: mapping.node, from: address + shift, to: (cuts[at + 1] ?? end) + shift }
+    })
+  }
+
   /** Forked processes tend to use the same addresses. A mapping of another process may have been inherited. */
-  #mappingAt({ thread, args }: TracedCall): Mapping | undefined {
-    const at = Number(args[0])
+  #mappingAt({ thread, args }: TracedCall, at = Number(args[0])): Mapping | undefined {
     const { files } = this.#processes.taskOf(thread)
     const matches = this.#mappings.filter(({ address, length }) => at >= address && at < address + length)
     return matches.findLast(({ owner }) => owner === files) ?? matches.at(-1)
@@ -319,8 +335,8 @@ export class SyscallReplayer {
     if (mappedFile !== undefined) this.#watched.set(mappedFile, { node, path })
   }
 
-  #endSync({ covers, scope }: Sync, result: string): void {
-    if (result.startsWith('0')) this.#disk = this.#disk.flush(covers, scope)
+  #endSync({ covers, scopes }: Sync, result: string): void {
+    if (result.startsWith('0')) for (const scope of scopes) this.#disk = this.#disk.flush(covers, scope)
     else if (result.includes('EIO')) this.#disk = this.#disk.failFlush(covers)
   }
 

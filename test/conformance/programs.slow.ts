@@ -15,9 +15,13 @@ const inPython = (code: string): string => `${python} -E -c 'from os import *\n$
 
 const correct = { setup: ': > log', workload: appendLines('log'), check: checkLines('log') }
 
-function run(changes: Readonly<Record<string, string>>) {
+function run(changes: Readonly<Record<string, string>>, words: readonly string[] = []) {
   const options = { ...correct, effort: '0.03', ...changes }
-  return crashTest(Object.entries(options).flatMap(([name, value]) => [`--${name}`, value]))
+  return crashTest(
+    Object.entries(options)
+      .flatMap(([name, value]) => [`--${name}`, value])
+      .concat(words),
+  )
 }
 
 function expectRun(changes: Readonly<Record<string, string>>, expected: number, message = ''): void {
@@ -178,6 +182,18 @@ describe('data outside the working directory', () => {
     const workload = `echo > ${outside}/file; ${correct.workload}`
     expectRun({ workload, volatile: basename(outside) }, 3, `changed ${outside}/`)
     expectRun({ workload, volatile: outside }, 0)
+  })
+
+  test('passes with the advised --volatile, although each run chooses other names', () => {
+    const logs = `echo > $(mktemp -p ${temporaryDirectory()}); echo > $(mktemp -d -p ${temporaryDirectory()})/$$`
+    const options = { workload: `${logs}; ${correct.workload}` }
+    const advice = run(options).output.match(/--volatile\s+\S+/g) ?? []
+    expect(advice).not.toEqual([])
+    const { status, output } = run(
+      options,
+      advice.flatMap((option) => option.split(/\s+/)),
+    )
+    expect(status, output).toBe(0)
   })
 
   test('is harmless if it is a device, a lock, temporary or volatile', () => {

@@ -37,7 +37,7 @@ To test an unmodified program, give shell commands. They run in the data directo
   --check COMMAND     exits with 0 if a crash state is valid; reads the output so far from standard input
   --setup COMMAND     prepares the directory, without crashes
   --data DIRECTORY    a further data directory, absolute and empty or missing (repeatable)
-  --volatile NAME     a file that need not survive a power failure (repeatable)
+  --volatile NAME     a file name or an outside path that need not survive (repeatable)
 
 Exit codes: 0 passed, 1 new findings, 2 invalid usage or adapter, 3 a test could not do its work,
 or durability was not tested.

@@ -2,7 +2,7 @@ import { posix } from 'node:path'
 
 /** Checks whether `path` is `directory` or lies below it. */
 export const isWithin = (path: string, directory: string): boolean =>
-  path === directory || path.startsWith(`${directory}/`)
+  path === directory || path.startsWith(directory === '/' ? '/' : `${directory}/`)
 
 /** Says where the files of a modelled disk really are. All real paths are absolute and free of symlinks. */
 export class Layout {

@@ -116,8 +116,9 @@ export class Checker {
           outside.apply(call)
           usesWorkloadRoot ||= parseTracedBytes(call.args.join()).includes(workloadLayout.root)
         })
-        const marker = outside.findConsulted(this.#workload.outsideMarkers)
-        if (marker !== undefined) throw new IncompleteError(describeOutsideData(marker))
+        const markers = outside.findConsulted(this.#workload.outsideMarkers)
+        if (markers.length > 0)
+          throw new IncompleteError(describeOutsideData(markers, this.#workload.outsideMarkers))
         return { failure, resources: outside.listResources(), usesWorkloadRoot }
       }),
     )

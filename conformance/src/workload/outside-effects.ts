@@ -66,18 +66,19 @@ export class OutsideEffects {
   }
 
   /**
-   * Returns a path whose changes could matter after a crash. Call it before the workspace is removed.
+   * Returns the paths whose changes could matter after a crash. Call it before the workspace is removed.
    *
    * @param linked The outside targets of symbolic links in the workspace. There every change matters.
    *   Elsewhere only data does, and only if it was not a temporary file.
    */
-  findData(linked: readonly string[], volatileFiles: readonly string[]): string | undefined {
-    return this.#listChanges().find(({ path, hasData }) => {
+  findData(linked: readonly string[], volatileFiles: readonly string[]): string[] {
+    const changes = this.#listChanges().filter(({ path, hasData }) => {
       if (this.#isVolatile(path, volatileFiles)) return false
       if (linked.some((target) => isWithin(path, target))) return true
       const stats = hasData ? statSync(path, { throwIfNoEntry: false }) : undefined
       return stats?.isFile() || stats?.isDirectory()
-    })?.path
+    })
+    return changes.map(({ path }) => path)
   }
 
   /** Lists the names that the command has lastingly created or removed. */
@@ -89,14 +90,14 @@ export class OutsideEffects {
       .filter((path) => removed.has(path) || lstatSync(path, { throwIfNoEntry: false }) !== undefined)
   }
 
-  /** Returns a marker that the command looked for. One that it also changed is taken to be a lock. */
-  findConsulted(markers: readonly string[]): string | undefined {
-    if (markers.length === 0) return undefined
+  /** Returns the markers that the command looked for. One that it also changed is taken to be a lock. */
+  findConsulted(markers: readonly string[]): string[] {
+    if (markers.length === 0) return []
     const changed = new Set(this.listResources())
     const lookups = [...this.#lookups].flatMap((path) => [path, resolveParent(path)])
     const isConsulted = (marker: string): boolean =>
       this.#listedDirectories.has(dirname(marker)) || lookups.some((path) => isWithin(path, marker))
-    return markers.find((marker) => !changed.has(marker) && isConsulted(marker))
+    return markers.filter((marker) => !changed.has(marker) && isConsulted(marker))
   }
 
   /** Lists the paths and ports that another run of the command might use at the same time. */
@@ -151,8 +152,17 @@ const isCache = (path: string): boolean =>
   path.split('/').includes('__pycache__') ||
   isWithin(path, process.env['XDG_CACHE_HOME'] || join(homedir(), '.cache'))
 
-/** Explains why a change outside the data directories makes a test incomplete. */
-export const describeOutsideData = (path: string): string =>
-  `the workload changed ${path}, outside its data directories. Move it into the working directory, or ` +
-  'into a new, empty directory that you name with --data. If it need not survive a power failure, ' +
-  `add --volatile ${quoteWord(basename(path))}`
+/**
+ * Explains why changes outside the data directories make a test incomplete. The next run may choose other names, so
+ * the advice names the nearest directories that the workload did not create.
+ */
+export function describeOutsideData(paths: readonly string[], markers: readonly string[]): string {
+  const changed = new Set([...paths, ...markers])
+  const directoryOf = (path: string): string => (changed.has(path) ? directoryOf(dirname(path)) : path)
+  const options = new Set(paths.map((path) => `--volatile ${quoteWord(directoryOf(path))}`))
+  return (
+    `the workload changed ${paths[0]}, outside its data directories. Move it into the working directory, or ` +
+    'into a new, empty directory that you name with --data. If nothing there has to survive a power failure, ' +
+    `add ${[...options].join(' ')}`
+  )
+}

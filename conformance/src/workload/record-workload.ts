@@ -4,6 +4,7 @@ import { basename, join } from 'node:path'
 import type { Content, DiskState } from 'holdfast/internal'
 import { AdapterError } from '../adapters/index.ts'
 import { IncompleteError } from '../core/incomplete-error.ts'
+import { quoteWord } from '../core/processes.ts'
 import { loadDisk, SymbolicLink, storeName } from '../trace/disk-image.ts'
 import type { Layout } from '../trace/layout.ts'
 import { describeMappingLimits, MappedFileWatcher, stopForSnapshots } from '../trace/mapped-files.ts'
@@ -107,8 +108,9 @@ async function record(
     warnings.push(describeMappingLimits(recorder.roles.ofPath(mappedPath)))
   }
   const atEnd = recorder.replayer.disk
-  const outsidePath = follower.outside.findData(listLinkTargets(afterSetup, layout), volatileFiles)
-  if (outsidePath !== undefined) throw new IncompleteError(describeOutsideData(outsidePath))
+  const outsideMarkers = follower.outside.listMarkers(volatileFiles)
+  const outsidePaths = follower.outside.findData(listLinkTargets(afterSetup, layout), volatileFiles)
+  if (outsidePaths.length > 0) throw new IncompleteError(describeOutsideData(outsidePaths, outsideMarkers))
   const blindSpot = recorder.findBlindSpot(finalDisk, leftovers.length > 0 ? follower.interruptedPaths : [])
   if (blindSpot !== undefined) throw new IncompleteError(blindSpot)
   if (atEnd.changeCount === afterSetup.changeCount)
@@ -116,7 +118,6 @@ async function record(
   warnings.push(...judgeAcknowledgements(prints, follower.step))
   const output = Buffer.concat(prints.map(({ bytes }) => bytes))
   const mentionsRoot = follower.hasWrittenRoot || containsText(afterSetup, root)
-  const outsideMarkers = follower.outside.listMarkers(volatileFiles)
   return {
     layout,
     afterSetup,
@@ -174,7 +175,7 @@ function loadData(layout: Layout, volatileFiles: readonly string[]): DiskState {
     if (code !== 'EACCES') throw cause
     throw new IncompleteError(
       `${layout.toInner(path)} is not readable, so its crash states cannot be built. Make it readable, run as ` +
-        `root, or, if it need not survive a power failure, add --volatile ${basename(path)}`,
+        `root, or, if it need not survive a power failure, add --volatile ${quoteWord(basename(path))}`,
       { cause },
     )
   }

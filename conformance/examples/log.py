@@ -63,6 +63,8 @@ for line in sys.stdin:
         reply = {"entries": log.entries, "firstIndex": log.first}
     elif call["call"] == "close":
         log.file.close()
-    else:
+    elif call["call"] in ("append", "truncate", "trim"):
         log.change(call)
+    else:
+        reply = {"error": "unexpected call " + call["call"]}
     print(json.dumps(reply), flush=True)

@@ -72,21 +72,38 @@ test('passes bbolt through the Go package, unless it skips its syncs', () => {
   expect(unsafe.output).toContain('write to store/bolt.db')
 })
 
-test('the Go package rejects an optional method with the wrong signature', () => {
+function runGo(code: string, input = '') {
   const source = join(temporaryDirectory(), 'main.go')
-  writeFileSync(
-    source,
-    `package main
-    import "holdfast/conformance/kvstore"
+  writeFileSync(source, `package main\n${code}`)
+  return spawnSync('go', ['run', source], { cwd: projectPath('conformance/go'), input, encoding: 'utf8' })
+}
+
+test.each([
+  [
+    '(store) Delete([]byte)',
+    'store',
+    'the method Delete of main.store must have the type func(string) error',
+  ],
+  ['(*store) Delete(string)', 'store', 'open must return *main.store'],
+  ['(store) Delete(string)', 'kvstore.Store', 'open must return a concrete type'],
+])('the Go package refuses to leave %s untested if open returns %s', (method, result, message) => {
+  const { stderr } = runGo(`import "holdfast/conformance/kvstore"
     type store struct{ kvstore.Store }
-    func (store) Delete(key []byte) error { return nil }
-    func main() { kvstore.Serve("mine", func(string, int) (store, error) { return store{}, nil }) }`,
-  )
-  const { stderr } = spawnSync('go', ['run', source], {
-    cwd: projectPath('conformance/go'),
-    encoding: 'utf8',
-  })
-  expect(stderr).toContain('the method Delete of main.store must have the type func(string) error')
+    func ${method} error { return nil }
+    func main() { kvstore.Serve("mine", func(string, int) (${result}, error) { return store{}, nil }) }`)
+  expect(stderr).toContain(message)
+})
+
+test('the Go package and the Python example do not acknowledge a call that they lack', () => {
+  const input = `{"call":"open","directory":"${temporaryDirectory()}"}\n{"call":"purge"}\n`
+  const code = `import ("github.com/hashicorp/raft"; "holdfast/conformance/raftstore")
+    type store struct{ *raft.InmemStore }
+    func (store) Close() error { return nil }
+    func open(string, int) (raftstore.Store, error) { return store{raft.NewInmemStore()}, nil }
+    func main() { raftstore.Serve("mine", open) }`
+  expect(runGo(code, input).stdout).toContain('unexpected call purge')
+  const example = projectPath('conformance/examples/log.py')
+  expect(String(execFileSync('python3', [example], { input }))).toContain('unexpected call purge')
 })
 
 test('finds the sealed segment of raft-wal through the Go package', () => {

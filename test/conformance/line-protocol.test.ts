@@ -85,7 +85,7 @@ npx holdfast-conformance --command ./adapter
 
 The \`kvstore\` package tests any key-value store. Wrap yours in a type with these methods, as the adapter for
 bbolt (\`scripts/third-party/go/bbolt/main.go\`) does, and call \`kvstore.Serve("my store", open)\`. Like the
-function above, \`open\` takes the directory and the segment size. It returns your type.
+function above, \`open\` takes the directory and the segment size. It returns your type, not an interface.
 
 | Method | Required | Description |
 | --- | --- | --- |

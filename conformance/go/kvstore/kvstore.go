@@ -62,7 +62,7 @@ func Serve[S Store](name string, open func(directory string, segmentBytes int) (
 	})
 }
 
-// optionalCalls rejects a method with the wrong signature, because it would otherwise go untested.
+// optionalCalls rejects a type that may hide a method, because that method would go untested.
 func optionalCalls(store reflect.Type) (calls []string, err error) {
 	for _, optional := range []struct {
 		call     string
@@ -77,6 +77,10 @@ func optionalCalls(store reflect.Type) (calls []string, err error) {
 			calls = append(calls, optional.call)
 		} else if _, exists := store.MethodByName(method.Name); exists {
 			return nil, fmt.Errorf("the method %s of %v must have the type %v", method.Name, store, method.Type)
+		} else if _, exists := reflect.PointerTo(store).MethodByName(method.Name); exists {
+			return nil, fmt.Errorf("open must return *%v, because %s has a pointer receiver", store, method.Name)
+		} else if store.Kind() == reflect.Interface {
+			return nil, fmt.Errorf("open must return a concrete type, because %v would hide %s", store, method.Name)
 		}
 	}
 	return calls, nil

@@ -69,12 +69,14 @@ func handleLog(store Store, r request) (protocol.Reply, error) {
 		return nil, deleteRange(store, first, r.UpTo-1)
 	case "readRange":
 		return readRange(store, r.From, r.To)
+	case "read":
+		reply, err := readRange(store, max(first, 1), last+1)
+		if err != nil {
+			return nil, err
+		}
+		return reply, readVote(store, reply)
 	}
-	reply, err := readRange(store, max(first, 1), last+1)
-	if err != nil {
-		return nil, err
-	}
-	return reply, readVote(store, reply)
+	return nil, errors.New("unexpected call " + r.Call)
 }
 
 func deleteRange(store Store, first, last uint64) error {

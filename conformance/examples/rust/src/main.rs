@@ -29,7 +29,8 @@ impl Store {
 fn handle(store: &mut Option<Store>, request: &Value) -> Result<Value, Box<dyn Error>> {
     let text = |name: &str| request[name].as_str().ok_or(format!("missing {name}"));
     match (text("call")?, &*store) {
-        ("hello", _) => return Ok(json!({"name": "files in Rust", "kind": "key-value"})),
+        // An optional call, such as "delete", is tested only if "calls" lists it.
+        ("hello", _) => return Ok(json!({"name": "files in Rust", "kind": "key-value", "calls": []})),
         ("open", _) => *store = Some(Store(text("directory")?.into())),
         ("close", _) => *store = None,
         ("set", Some(open)) => open.set(text("key")?, text("value")?)?,

@@ -16,6 +16,7 @@ const valid = { name: 'mine', kind: 'log', open: () => 0, append: () => 0, read:
 test.each([
   [{ kind: 'logs' }, 'Unknown kind "logs": expected one of log, key-value, raft, paxos'],
   [{ read: undefined }, 'Adapter "mine" of kind log is missing required methods: read'],
+  [{ trim: null }, 'Invalid adapter property "trim": expected function'],
   [{ apend: () => 0 }, 'Adapter "mine" of kind log has unknown property "apend"'],
 ])('defineAdapter() rejects %o', (overrides, message) => {
   expect(() => defineAdapter({ ...valid, ...overrides } as never)).toThrow(message)

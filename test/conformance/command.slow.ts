@@ -30,6 +30,12 @@ test('mutes only the known finding, and keeps and replays the new one', () => {
   expect(replayed.findings).toMatchObject([{ id: added?.id }])
 })
 
+test('names the optional calls that go untested', () => {
+  const command = `python3 '${projectPath('conformance/examples/log.py')}'`
+  const { output } = crashTest(['--command', command, '--fault', 'power-loss', '--effort', '0.01'])
+  expect(output).toContain('Optional calls that the adapter lacks: readRange\n')
+})
+
 test('passes a store that needs no more than ext4 guarantees with --filesystem ext4', () => {
   const { status, output } = powerLoss('no-directory-sync', '--filesystem', 'ext4')
   expect(status, output).toBe(0)

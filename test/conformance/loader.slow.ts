@@ -7,10 +7,8 @@ import { temporaryDirectory } from '../support/temporary-directory.ts'
 import { projectPath } from './command.ts'
 
 const main = projectPath('conformance/dist/run/main.js')
-const node = (...args: string[]) =>
-  spawnSync(process.execPath, [...args, '--fault=power-loss', '--effort=0.02', '--seed=1'], {
-    encoding: 'utf8',
-  })
+const options = ['--fault=power-loss', '--effort=0.02', '--seed=1']
+const node = (...args: string[]) => spawnSync(process.execPath, [...args, ...options], { encoding: 'utf8' })
 
 function project() {
   const directory = temporaryDirectory()
@@ -22,10 +20,13 @@ function project() {
     'hooks.mjs',
     "export const load = (url, all, next) => next(url, url.endsWith('.tsx') ? { format: 'module' } : all)",
   )
+  write('package.json', '{ "type": "module" }')
   const store = new URL('planted-journal.mjs?bug=lazy-set', import.meta.url)
   return {
     loader: write('my loader.mjs', "(await import('node:module')).register('./hooks.mjs', import.meta.url)"),
     adapter: write('my store.tsx', `export { default } from '${store}'`),
+    // No version of Node.js strips an enum by default.
+    typed: write('store.ts', `enum Unused {}\nexport { default } from '${store}'`),
     runner: write('runner.mjs', `await import('./my loader.mjs'); await import('${main}')`),
   }
 }
@@ -46,4 +47,14 @@ test('a loader that children cannot inherit is not blamed on the store', () => {
     status: 2,
     stderr: expect.stringContaining('in a child process'),
   })
+})
+
+test('advises tsx for TypeScript that Node.js cannot load, and the advice works', () => {
+  const { typed } = project()
+  const { status, stderr } = node(main, typed)
+  expect(status).toBe(2)
+  const [, advised] = /NODE_OPTIONS='(.*)'/.exec(stderr) ?? []
+  const env = { ...process.env, NODE_OPTIONS: advised }
+  const { stdout } = spawnSync(process.execPath, [main, typed, ...options], { env, encoding: 'utf8' })
+  expect(stdout).toContain('set leaves its write to store/journal unsynced')
 })

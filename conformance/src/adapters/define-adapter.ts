@@ -93,11 +93,12 @@ export function defineAdapter<H>(definition: Definition<H>): Adapter {
   const { name, kind, isAtomic = false, anyFirstIndex = false, canBeEmptied = true } = definition
   const { syncsOnOpen, detectsCorruption, ignoresReadErrors, volatileFiles } = definition
   checkNames(methodsOf(definition), findKind(kind).calls)
+  const has = (method: string): boolean => methodsOf(definition)[method] !== undefined
   const model = findKind(kind).model({
     isAtomic,
     anyFirstIndex,
     canBeEmptied,
-    has: (method) => methodsOf(definition)[method] !== undefined,
+    has,
     drawValue: (draw, stepId, at = 0, bulkBytes = bulkEntryBytes(stepId)) =>
       drawValue(draw, `v${stepId}.${at}`, definition, bulkBytes),
   })
@@ -112,6 +113,7 @@ export function defineAdapter<H>(definition: Definition<H>): Adapter {
   return {
     name,
     subjects: { [kind]: subject },
+    missingCalls: Object.keys(findKind(kind).calls).filter((method) => !has(method)),
     needsDirectory: true,
     needsIsolation: true,
     syncsOnOpen,
@@ -181,12 +183,13 @@ function checkNames(definition: Readonly<Record<string, unknown>>, calls: CallTa
   const missing = required.filter((method) => typeof definition[method] !== 'function')
   if (missing.length > 0)
     throw new AdapterError(`Adapter "${name}" of kind ${kind} is missing required methods: ${list(missing)}`)
-  for (const [key, expected] of Object.entries(optionTypes)) {
+  const types = { ...optionTypes, ...Object.fromEntries(Object.keys(calls).map((key) => [key, 'function'])) }
+  for (const [key, expected] of Object.entries(types)) {
     const actual = Array.isArray(definition[key]) ? 'array' : typeof definition[key]
     if (actual !== expected && (actual !== 'undefined' || key === 'name'))
       throw new AdapterError(`Invalid adapter property "${key}": expected ${expected}, got ${actual}`)
   }
-  const known = [...Object.keys(optionTypes), ...Object.keys(calls)]
+  const known = Object.keys(types)
   const unknownKey = Object.keys(definition).find((key) => !known.includes(key))
   if (unknownKey !== undefined)
     throw new AdapterError(

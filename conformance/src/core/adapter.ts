@@ -38,6 +38,8 @@ export interface Adapter extends Guarantees {
    * @internal
    */
   readonly subjects: Readonly<Partial<Record<Kind, AnySubject>>>
+  /** @internal The optional calls that the store does not offer. */
+  readonly missingCalls?: readonly string[]
   /**
    * Whether the data outlives the process. `false` skips fault modes that use child processes. Default:
    * `true`.

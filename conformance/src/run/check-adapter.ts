@@ -7,20 +7,22 @@ import { drawSteps } from '../faults/draw-steps.ts'
 import type { FaultMode, Target, Trial } from '../faults/index.ts'
 import { runInChild, StorageProcess } from '../faults/storage-process.ts'
 
+const loaderAdvice = "Compile it to JavaScript, or install tsx and set NODE_OPTIONS='--import tsx'"
+
 /** @throws {AdapterError} If the module does not load, or its default export is not an adapter. */
-export async function checkAdapter(adapterUrl: string): Promise<void> {
-  const adapter = await loadAdapter(adapterUrl).catch((error: Error) => {
-    throw new AdapterError(`Cannot load the adapter: ${error.message}`, { cause: error })
+export async function checkAdapter(adapterUrl: string): Promise<Adapter> {
+  const adapter = await loadAdapter(adapterUrl).catch((error: NodeJS.ErrnoException) => {
+    const needsLoader = /UNKNOWN_FILE_EXTENSION|UNSUPPORTED_.*TYPE/.test(`${error.code}`)
+    const advice = needsLoader ? `\n${loaderAdvice}` : ''
+    throw new AdapterError(`Cannot load the adapter: ${error.message}${advice}`, { cause: error })
   })
   if (!isAdapter(adapter))
     throw new AdapterError(`${adapterUrl} exports no adapter: write "export default defineAdapter({ ... })"`)
   const kind = Object.keys(adapter.subjects)[0] as Kind
   const failure = await StorageProcess.acquire({ kind, adapterUrl }).findLoadFailure()
   if (failure !== undefined)
-    throw new AdapterError(
-      `Cannot load the adapter in a child process, which ${failure}\n` +
-        "Compile it to JavaScript, or install a loader and name it, as in NODE_OPTIONS='--import tsx'",
-    )
+    throw new AdapterError(`Cannot load the adapter in a child process, which ${failure}\n${loaderAdvice}`)
+  return adapter
 }
 
 const isAdapter = (value: unknown): value is Adapter =>

@@ -132,7 +132,8 @@ async function listJobs(options: Options): Promise<{ jobs: Job[]; baselines: Job
 async function resolveAdapterUrls({ adapter, command }: Options): Promise<readonly string[]> {
   const url = command === undefined ? adapter && toModuleUrl(adapter) : await commandUrl(command)
   if (url === undefined) return builtInAdapterUrls
-  await checkAdapter(url)
+  const { missingCalls = [] } = await checkAdapter(url)
+  if (missingCalls.length > 0) print(`Optional calls that the adapter lacks: ${missingCalls.join(', ')}`)
   return [url]
 }
 

@@ -1,6 +1,6 @@
 """
 Runs operations on a real ext4, and prints what it holds after power failures. Needs root, and a private mount
-namespace. Usage: ext4-crashes.py DIRECTORY < sequences.json. See ext4.slow.ts for the formats.
+namespace. Usage: real-crashes.py DIRECTORY < sequences.json. See real-file-systems.slow.ts for the formats.
 
 The file system is on a loop device, whose backing file is served through FUSE to log every write and cache
 flush. A crash image has all writes up to a flush and any subset of the later ones. Mounting it replays the

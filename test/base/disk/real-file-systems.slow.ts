@@ -283,7 +283,7 @@ const falseRules: readonly { rule: string; model: Model; operations: readonly Op
 
 /** Returns the distinct crashes of each sequence, with the model's state at that point. */
 function crashOnExt4(sequences: readonly (readonly Operation[])[]): (Crash & { disk: DiskState })[][] {
-  const script = fileURLToPath(new URL('ext4-crashes.py', import.meta.url))
+  const script = fileURLToPath(new URL('real-crashes.py', import.meta.url))
   const output = execFileSync('unshare', ['--mount', 'python3', script, temporaryDirectory()], {
     input: JSON.stringify(sequences),
     encoding: 'utf8',

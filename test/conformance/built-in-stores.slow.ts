@@ -16,7 +16,7 @@ test('cuts the power and fails the I/O of every backend, and says that this is a
   expect(status, output).toBe(0)
   for (const mode of ['power-loss', 'io-errors']) expect(storesThatPass(results, mode)).toEqual(stores)
   expect(output).not.toContain('kill')
-  expect(output).toMatch(/quick sample.*npm start -- --effort 1/)
+  expect(output).toMatch(/this short run left out .* pass --effort 1/)
 })
 
 test('kills real processes instead if there is no strace', () => {

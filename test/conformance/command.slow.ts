@@ -152,11 +152,11 @@ test('crashTests() rejects unknown modes, and fails a test that cannot follow th
   await expect(only?.run()).rejects.toThrow('outside its directory')
 })
 
-test('crashTests() prints findings as they occur, and then its warnings', async () => {
+test('crashTests() prints what it leaves out, and findings as they occur', async () => {
   const write = vi.spyOn(process.stderr, 'write').mockReturnValue(true)
   onTestFinished(() => write.mockRestore())
   const url = new URL('planted-journal.mjs?bug=lazy-set', import.meta.url)
   const [only] = await crashTests(url, { faultModes: ['power-loss'], effort: 0.01 })
   await expect(only?.run()).rejects.toThrow()
-  expect(write.mock.calls.join('')).toMatch(/Found in journal .* unsynced\n.*never rotated a file/s)
+  expect(write.mock.calls.join('')).toMatch(/short run left out.*Found in journal .* unsynced\n/s)
 })

@@ -1,7 +1,7 @@
 /** Converts between the value names in models and the strings that adapters exchange. Validates replies. */
 import { inspect } from 'node:util'
 import type { Draw } from '../core/draw.ts'
-import { noiseFor, valueSize } from '../core/values.ts'
+import { largeValueBytes, noiseFor, valueSize } from '../core/values.ts'
 import { AdapterError } from './adapter-error.ts'
 import type { Fields } from './calls.ts'
 
@@ -16,8 +16,6 @@ export interface ValueOptions {
 
 /** Exceeds common limits on a record, such as the 10 MiB above which etcd 3.5.0 cannot read its log. */
 const defaultMaxValueBytes = 10 * 2 ** 20 + 17
-/** Overflows a typical write buffer twice, so that its record takes several system calls. */
-const largeValueBytes = 150_000
 
 type Shape = Readonly<Record<string, keyof Fields>>
 type Json = Readonly<Record<string, unknown>>

@@ -10,6 +10,7 @@ import {
 } from '../core/draw.ts'
 import { choicesForAction, choicesForBulkCall, drawScript } from '../core/run.ts'
 import type { AnySubject } from '../core/subject.ts'
+import { largeValueBytes } from '../core/values.ts'
 
 interface DrawStepsOptions {
   readonly seed: number
@@ -28,6 +29,7 @@ interface DrawStepsOptions {
 
 /** A model that has not offered an edge case within this many extra steps does not have it. */
 const maxExtraSteps = 50
+const maxRedraws = 10_000
 
 export function drawSteps(subject: AnySubject, options: DrawStepsOptions): StepChoices[] {
   const { seed, length, start = subject.initial, from = 0, stepsBeforeExtreme = 0 } = options
@@ -40,9 +42,15 @@ export function drawSteps(subject: AnySubject, options: DrawStepsOptions): StepC
   })
   const script = drawScript(subject, () => withoutFault(source))
   let state = start
+  let redraws = 0
   while (steps.length < length + (wanted === undefined ? 0 : maxExtraSteps)) {
     const action = script(state, from + steps.length)
     if (options.without?.includes(action?.kind ?? '')) continue
+    // The models of Holdfast's own interfaces offer no edge cases, but draw a large value by chance.
+    if (wanted === 'large value' && steps.length >= stepsBeforeExtreme && redraws++ < maxRedraws) {
+      if (!JSON.stringify(action).includes(`:${largeValueBytes}"`)) continue
+      wanted = undefined
+    }
     steps.push(action?.choices ?? [])
     if (action?.kind === 'call') state = subject.apply(state, action.call).state
   }
@@ -51,7 +59,8 @@ export function drawSteps(subject: AnySubject, options: DrawStepsOptions): StepC
 
 /** The histories that fault modes cycle through. `share` is lower for those that are expensive to check. */
 const shapes = [
-  { length: 10, share: 0.6 },
+  // The large value comes last, because even the smallest budget cuts the power after the last call.
+  { length: 11, share: 0.6, extreme: 'large value', stepsBeforeExtreme: 10 },
   { length: 30, share: 1, extreme: 'high index' },
   { length: 30, share: 1 },
   { length: 100, share: 1 },

@@ -144,7 +144,7 @@ export async function* sampleRestarts(
   draw: Source,
 ): AsyncGenerator<Scenario> {
   const points = recording.points.filter(({ isAcknowledgement }) => !isAcknowledgement)
-  let remaining = Math.round(count)
+  let remaining = Math.ceil(count)
   let attempts = 4 * remaining
   for (const sample of drawCrashes(points, sampler, draw)) {
     if (remaining === 0 || attempts-- === 0) return
@@ -177,7 +177,7 @@ async function* checkRecording(
   const { scenario, points } = recording
   const checked = points.at(-1)?.promises.oracle ?? scenario.oracle
   const counts = scenario.origin
-    ? { 'recoveries interrupted': 1 }
+    ? { 'second crashes': 1 }
     : { histories: 1, 'acknowledged writes': checked.acknowledged }
   const identify = (sample: Sample<StorePoint>): string => {
     const disk = diskAfter(sample, scenario.target.fileSystem ?? 'posix')
@@ -193,7 +193,7 @@ async function* checkRecording(
 
 export const powerLossMode: FaultMode = {
   name: 'power-loss',
-  requiredCounts: ['crash states', 'acknowledged writes'],
+  requiredCounts: ['crash states', 'acknowledged writes', 'second crashes'],
   shrinkAttempts: 40,
   needsStrace: true,
   cutsPower: true,

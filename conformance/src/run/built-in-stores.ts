@@ -6,6 +6,3 @@ export const builtInAdapterUrls: readonly string[] = [
   'lmdb-log',
   'lmdb-state-machine',
 ].map((name) => new URL(`../holdfast/stores/${name}.js`, import.meta.url).href)
-
-export const sampleWarning =
-  'this is a quick sample. For the thorough run, pass --effort 1. In a clone: npm start -- --effort 1'

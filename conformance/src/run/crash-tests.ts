@@ -44,7 +44,7 @@ export async function crashTests(
   // Load the runner late, because every child process imports this module through its adapter.
   const { formatAnnouncement, formatProblems } = await import('../report/index.ts')
   const { checkAdapter, noFaultsMode } = await import('./check-adapter.ts')
-  const { loadTargets, planJobs } = await import('./plan.ts')
+  const { describeShortRun, loadTargets, planJobs } = await import('./plan.ts')
   const { runJob, toTestResult } = await import('./run.ts')
   await checkAdapter(String(adapterUrl))
   const targets = await loadTargets([String(adapterUrl)], fileSystem)
@@ -55,6 +55,7 @@ export async function crashTests(
   const baselines = await Promise.all(
     targets.map((target) => runJob({ ...target, mode: noFaultsMode }, jobOptions)),
   )
+  if (effort < 1) process.stderr.write(`Warning: ${describeShortRun(effort)}\n`)
   return jobs.map((job) => ({
     name: `${job.mode.name} ${job.kind}`,
     async run() {

@@ -18,11 +18,11 @@ import {
   writers,
 } from '../report/index.ts'
 import { straceProblem } from '../trace/strace.ts'
-import { builtInAdapterUrls, sampleWarning } from './built-in-stores.ts'
+import { builtInAdapterUrls } from './built-in-stores.ts'
 import { checkAdapter, noFaultsMode } from './check-adapter.ts'
 import { type KnownFindings, readKnownFindings } from './known-findings.ts'
 import { CommandLineError, formatReplayCommand, help, type Options, parseOptions } from './options.ts'
-import { type Job, loadTargets, planFallbacks, planJobs } from './plan.ts'
+import { describeShortRun, type Job, loadTargets, planFallbacks, planJobs } from './plan.ts'
 import { replay } from './replay.ts'
 import type { JobOptions } from './run.ts'
 import { Schedule } from './schedule.ts'
@@ -162,7 +162,8 @@ function writeReports(results: readonly TestResult[], options: Options, known: K
   const warnings = findAbsent(known, results).map(
     (id) => `known finding ${id} did not occur. If it is fixed, remove it from ${options.known}`,
   )
-  if (options.isBuiltIn && options.effort < 1) warnings.push(sampleWarning)
+  if (options.effort < 1 && !options.workload && !options.replay)
+    warnings.push(describeShortRun(options.effort))
   if (options.isBuiltIn && straceProblem())
     warnings.push(`only the simulated disk lost power, because ${straceProblem()}`)
   const report = { results, warnings, host: describeHost(options) }

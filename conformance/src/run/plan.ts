@@ -88,3 +88,14 @@ export function planFallbacks(incomplete: Job, planned: readonly Job[], { fault,
     .filter((mode) => !skip?.includes(mode.name) && !planned.some((job) => job.mode === mode))
     .map((mode) => ({ ...incomplete, mode }))
 }
+
+/** Says what the fault modes leave out at an effort below 1. */
+export function describeShortRun(effort: number): string {
+  const omitted = [
+    ...(effort < 0.5 ? ['the long history that reaches compaction'] : []),
+    ...(effort <= 4 / 6 ? ['batches of thousands'] : []),
+    ...(effort <= 5 / 6 ? ['values of megabytes'] : []),
+    'I/O errors at some call sites',
+  ]
+  return `this short run left out ${new Intl.ListFormat('en').format(omitted)}. For a full run, pass --effort 1`
+}

@@ -1,6 +1,6 @@
 /** Validates and prepares the files of an environment before LMDB opens them. */
 
-import { existsSync, mkdirSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import { mkdirSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import {
   claimBlocks,
@@ -73,7 +73,7 @@ export function prepareDataFile(directory: string, create: boolean, lock: OwnerL
  * @throws {LogNotFoundError} If the directory contains a file-based store.
  */
 export function hasDataFile(directory: string): boolean {
-  if (existsSync(dataFilePath(directory))) return true
+  if (new Path(dataFilePath(directory)).exists()) return true
   if (!statSync(directory, { throwIfNoEntry: false })?.isDirectory()) return false
   const names = readdirSync(directory)
   if (names.some((name) => name.startsWith('segment-')))
@@ -113,7 +113,7 @@ function resetReaderTable(directory: string): void {
   const path = readerTablePath(directory)
   const empty = new Uint8Array(readerTableBytes)
   // On a full disk, the space of a deleted file may not be available again.
-  if (existsSync(path) && new Path(directory).space().freeBytes < 64 * readerTableBytes)
+  if (new Path(path).exists() && new Path(directory).space().freeBytes < 64 * readerTableBytes)
     writeFileSync(path, empty, { flag: 'r+' })
   else {
     rmSync(path, { force: true })

@@ -4,7 +4,6 @@
  * new generation is built and made durable, and then CURRENT is replaced atomically.
  */
 
-import { existsSync } from 'node:fs'
 import {
   flushDirectorySync,
   flushFilesSync,
@@ -137,7 +136,7 @@ export class LmdbStateDisk implements StateDisk {
   #assertExists(): void {
     const { name, directory } = this.#context
     if (readCurrent(name, directory) !== undefined) return
-    if (existsSync(directory) && listGenerations(directory).length > 0) return
+    if (this.directory.exists() && listGenerations(directory).length > 0) return
     throw new LogNotFoundError(
       name,
       `No state machine found in ${directory}. Check that the volume is mounted, or pass \`create: true\` on the first start`,

@@ -4,7 +4,7 @@
  * The term, vote and log share one file. Each change writes a temporary file, syncs it, and renames it over
  * the old one.
  */
-import { closeSync, existsSync, fsyncSync, openSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
+import { closeSync, fsyncSync, openSync, readFileSync, renameSync, statSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { createInterface } from 'node:readline'
 
@@ -38,7 +38,7 @@ let state
 function open(directory) {
   path = join(directory, 'state.json')
   const initial = { currentTerm: 0, votedFor: null, purgedIndex: 0, purgedTerm: 0, entries: [] }
-  state = existsSync(path) ? JSON.parse(readFileSync(path, 'utf8')) : initial
+  state = statSync(path, { throwIfNoEntry: false }) ? JSON.parse(readFileSync(path, 'utf8')) : initial
   // Make the recovered state durable: the previous process may have been killed before syncing its rename.
   write(state)
 }

@@ -15,6 +15,8 @@ const findIn = (storage: keyof typeof kinds, bug: string, mode: string, effort?:
 test.each([
   ['planted-file', 'retry-sync', 'io-errors'],
   ['planted-file', 'ignore-short-writes', 'io-errors'],
+  ['planted-file', 'failed-stat-is-missing', 'io-errors'],
+  ['planted-file', 'failed-listing-is-empty', 'io-errors'],
   ['planted-file', 'no-checksum', 'corruption'],
   ['planted-file', 'type-error', 'corruption'],
   ['planted-file', 'recover-in-place', 'power-loss'],

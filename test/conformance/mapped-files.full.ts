@@ -88,13 +88,13 @@ const testLog = (bug: string, ...args: string[]) =>
 test('passes a mapped log whose long replies are single unbuffered writes', () => {
   const { status, output } = testLog('', '--effort', '0.1')
   expect(status, output).toBe(0)
-  expect(output).toContain('an ignored sync error may be missed')
 })
 
 test.each([
   ['power-loss', 'one-sync', 'after an interrupted write to store/log during append'],
   ['power-loss', 'no-sync', 'append leaves its write to store/log unsynced'],
   ['io-errors', 'no-sync', 'append leaves its write to store/log unsynced'],
+  ['io-errors', 'ignore-error', 'after a failed sync of store/log during append'],
 ])('%s finds the bug %s in a mapped log', (fault, bug, cause) => {
   const { findings } = testLog(bug, '--fault', fault, '--effort', '0.1')
   expect(findings.map((finding) => finding.cause)).toEqual([expect.stringContaining(cause)])

@@ -29,8 +29,12 @@ for line in sys.stdin:
         if bug != "one-sync":
             log.flush()
         log[:8] = length.to_bytes(8, "little")
-        if bug != "no-sync":
-            log.flush()
+        try:
+            if bug != "no-sync":
+                log.flush()
+        except OSError:
+            if bug != "ignore-error":
+                raise
     elif call == "close":
         os.close(file)
     # The padding exceeds the capacity of a pipe or socket.

@@ -1,6 +1,6 @@
 /**
- * A key-value store that syncs its file on a pool thread. The main thread makes more syncs, so a fault can
- * reach that call only through a trace that is filtered by path. `?bug=ignore-sync-error` enables a bug.
+ * A key-value store that syncs its file on a pool thread. The main thread makes more syncs, so it would
+ * take a fault that is meant for that call. `?bug=ignore-sync-error` enables a bug.
  */
 import fs from 'node:fs'
 import { join } from 'node:path'
@@ -9,7 +9,8 @@ import { defineAdapter } from '../../conformance/dist/index.js'
 
 const bug = new URL(import.meta.url).searchParams.get('bug')
 
-const load = (path) => (fs.existsSync(path) ? JSON.parse(fs.readFileSync(path, 'utf8')) : {})
+const load = (path) =>
+  fs.statSync(path, { throwIfNoEntry: false }) ? JSON.parse(fs.readFileSync(path, 'utf8')) : {}
 
 async function save({ path, directory }, key, value) {
   const file = fs.openSync(`${path}.new`, 'w')

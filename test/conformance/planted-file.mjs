@@ -8,9 +8,11 @@ import {
   fsync,
   fsyncSync,
   openSync,
+  readdirSync,
   readFileSync,
   renameSync,
   rmSync,
+  statSync,
   symlinkSync,
   writeSync,
 } from 'node:fs'
@@ -71,7 +73,17 @@ class Store {
     if (bug === 'recover-in-place') this.#recover()
     // The previous process may have been killed before syncing its rename.
     if (bug !== 'expose-unsynced') sync(directory)
-    this.values = existsSync(this.path) ? read(this.path) : {}
+    this.values = this.#exists() ? read(this.path) : {}
+  }
+
+  #exists() {
+    if (bug === 'failed-stat-is-missing') return existsSync(this.path)
+    if (bug !== 'failed-listing-is-empty') return statSync(this.path, { throwIfNoEntry: false })
+    try {
+      return readdirSync(this.directory).includes('state')
+    } catch (error) {
+      if (error.code !== 'EIO') throw error
+    }
   }
 
   /** Planted bug: deletes the old file before its replacement exists. */
@@ -97,8 +109,9 @@ class Store {
 
   #save(values) {
     const body = JSON.stringify(values)
-    write(`${this.path}.new`, `${crc32(body)} ${body}`)
-    renameSync(`${this.path}.new`, this.path)
+    const temporary = `${this.path}.${query.has('random-names') ? crypto.randomUUID() : 'new'}`
+    write(temporary, `${crc32(body)} ${body}`)
+    renameSync(temporary, this.path)
     if (bug === 'unawaited-sync') startSync(this.directory)
     else sync(this.directory)
     this.values = values

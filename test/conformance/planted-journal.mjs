@@ -30,7 +30,21 @@ class Journal {
       if (`${line}\n` !== frame(text)) break
       for (const change of JSON.parse(inflateSync(Buffer.from(text, 'base64')))) this.#apply(change)
     }
+    if (has('open-drops-key') && this.values.size > 3) this.values.delete('k2')
+    for (const path of this.#indexes().filter(fs.existsSync)) JSON.parse(fs.readFileSync(path, 'utf8'))
     this.#compact(() => false)
+  }
+
+  #indexes() {
+    return has('close-without-sync') ? ['keys', 'sizes'].map((name) => `${this.directory}/${name}`) : []
+  }
+
+  close() {
+    for (const path of this.#indexes()) {
+      fs.writeFileSync(`${path}.new`, '{}')
+      fs.renameSync(`${path}.new`, path)
+    }
+    fs.closeSync(this.file)
   }
 
   #apply([key, value]) {
@@ -60,7 +74,11 @@ class Journal {
       this.isPoisoned = !has('continue-after-spill') || at + bufferBytes >= record.length
       fs.writeFileSync(this.file, record.slice(at, at + bufferBytes))
     }
-    if (!has(`lazy-${call}`)) fs.fsyncSync(this.file)
+    try {
+      if (!has(`lazy-${call}`) && !(has('lazy-large') && change[1]?.length > 140_000)) fs.fsyncSync(this.file)
+    } catch (error) {
+      if (!has(`${call}-ignores-error`)) throw error
+    }
     this.#apply(change)
     if (++this.count % interval === 0) this.#compact(has)
     this.isPoisoned = false
@@ -72,7 +90,7 @@ export default defineAdapter({
   kind: 'key-value',
   maxValueBytes: 200_000,
   open: (directory) => new Journal(directory),
-  close: ({ file }) => fs.closeSync(file),
+  close: (journal) => journal.close(),
   set: (journal, { key, value }) => journal.write('set', [key, value]),
   delete: (journal, { key }) => journal.write('delete', [key]),
   read: ({ values }) => ({ values: Object.fromEntries(values) }),

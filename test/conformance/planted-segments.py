@@ -51,13 +51,14 @@ for line in sys.stdin:
         os.write(replies.fileno(), b'{"err')
         os._exit(9)
     elif call["call"] == "open":
-        directory, limit, entries, file = os.open(call["directory"], os.O_RDONLY), call["segmentBytes"], [], None
+        path = call["directory"]
+        directory, limit, entries, file = os.open(path, os.O_RDONLY), call["segmentBytes"], [], None
         if "fragile-creation" in bugs:
             # It creates its first two files one by one, and does not open with only one of them.
             assert len(os.listdir(directory)) != 1, "a segment is missing"
             for number in range(2):
                 os.close(open_segment())
-        for number in range(max(1, len(os.listdir(directory)))):
+        for number in range(max(1, sum(name.endswith(".log") for name in os.listdir(directory)))):
             if file:
                 os.close(file)
             file, size, last = open_segment(), 0, b""
@@ -86,6 +87,10 @@ for line in sys.stdin:
             number, size = number + 1, 0
             file = open_segment()
             sync(directory, skip="no-directory-sync")
+        if "random-scratch-file" in bugs:
+            name = os.path.join(path, os.urandom(8).hex())
+            os.close(os.open(name, os.O_WRONLY | os.O_CREAT))
+            os.unlink(name)
         record = frame(json.dumps(call["entries"]).encode())
         assert os.write(file, record) == len(record) or "ignore-short-write" in bugs
         print("syncing", flush=True)

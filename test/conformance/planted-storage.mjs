@@ -2,7 +2,7 @@
  * A minimal third-party store of each kind, which rewrites one file on every change. The query selects the
  * kind and an optional planted bug: `?kind=log&bug=no-sync`.
  */
-import { closeSync, existsSync, fsyncSync, openSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
+import { closeSync, fsyncSync, openSync, readFileSync, renameSync, statSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { setImmediate } from 'node:timers/promises'
 import { defineAdapter } from '../../conformance/dist/index.js'
@@ -17,7 +17,9 @@ class Store {
 
   constructor(directory, initial) {
     this.path = join(directory, 'state.json')
-    this.state = existsSync(this.path) ? JSON.parse(readFileSync(this.path, 'utf8')) : initial
+    this.state = statSync(this.path, { throwIfNoEntry: false })
+      ? JSON.parse(readFileSync(this.path, 'utf8'))
+      : initial
   }
 
   change(change) {

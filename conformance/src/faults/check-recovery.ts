@@ -3,6 +3,7 @@ import { join } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
 import type { DiskState } from 'holdfast/internal'
 import { loadSubject } from '../core/adapter.ts'
+import type { StepChoices } from '../core/draw.ts'
 import { formatEvents } from '../core/format-events.ts'
 import type { Oracle } from '../core/oracle.ts'
 import { withScratchDirectory } from '../core/scratch.ts'
@@ -24,19 +25,19 @@ export const firstStepAfter = ({ events }: Oracle): number =>
 
 /**
  * @param before An oracle that has recorded the preceding events. It is not modified.
- * @param seed The seed for calls made after recovery. Default: only read the store.
+ * @param calls The steps to run after recovery, or a seed for them. Default: only read the store.
  */
 export async function checkRecovery(
   target: Target,
   disk: DiskState,
   before: Oracle,
-  seed?: number,
+  calls?: number | readonly StepChoices[],
 ): Promise<Recovery> {
-  const first = await recover(target, disk, before, before.state, seed)
+  const first = await recover(target, disk, before, before.state, calls)
   const isDone =
-    seed === undefined || first.violation !== undefined || (first.recovered ?? before.state) === before.state
+    calls === undefined || first.violation !== undefined || (first.recovered ?? before.state) === before.state
   // The calls depend on the recovered state. Use a new copy, because closing the store may have repaired it.
-  return isDone ? first : await recover(target, disk, before, first.recovered, seed)
+  return isDone ? first : await recover(target, disk, before, first.recovered, calls)
 }
 
 async function recover(
@@ -44,11 +45,11 @@ async function recover(
   disk: DiskState,
   before: Oracle,
   start: unknown,
-  seed?: number,
+  calls?: number | readonly StepChoices[],
 ): Promise<Recovery> {
   const subject = await loadSubject(target.kind, target.adapterUrl)
   const [oracle, from] = [before.copy(), firstStepAfter(before)]
-  const steps = seed === undefined ? [] : drawContinuation(subject, seed, start, from)
+  const steps = typeof calls === 'number' ? drawContinuation(subject, calls, start, from) : (calls ?? [])
   const process = StorageProcess.acquire(target)
   let recovered: unknown
   let error: ErrorSummary | undefined
@@ -71,5 +72,5 @@ async function recover(
       })
   })
   const { violation, events } = oracle
-  return { violation, trace: violation ? formatEvents(events) : [], recovered, error }
+  return { violation, events, trace: violation ? formatEvents(events) : [], recovered, error }
 }

@@ -11,6 +11,7 @@ import type { Event } from '../core/oracle.ts'
 import { runningCommands } from '../core/processes.ts'
 import { drawScript, Run, type RunOptions } from '../core/run.ts'
 import type { AnySubject } from '../core/subject.ts'
+import { type Padding, pad } from './padding.ts'
 
 export interface RunRequest extends Omit<RunOptions, 'onEvent' | 'kill'> {
   readonly directory: string
@@ -19,6 +20,7 @@ export interface RunRequest extends Omit<RunOptions, 'onEvent' | 'kill'> {
   readonly killsOnCrash?: boolean
   /** Crashes instead of starting this step, unless a call has thrown. */
   readonly crashAt?: number | undefined
+  readonly padding?: Padding | undefined
   /** Limits the size of all files during one step, which cuts a write short. */
   readonly sizeLimit?: { readonly at: number; readonly bytes: number } | undefined
 }
@@ -31,6 +33,7 @@ export type ChildMessage =
   /** `replyChannels` has the paths to which line protocol programs write their replies. */
   | (Opened & { readonly replyChannels: readonly string[] })
   | { readonly kind: 'finished'; readonly hits: readonly number[] }
+  | { readonly kind: 'opening' }
   /** The history has ended, and the store is about to be closed. */
   | { readonly kind: 'closing' }
   /** The store threw while opening, executing a call or being read. */
@@ -99,6 +102,7 @@ const reportingSubject: AnySubject = {
   ...subject,
   open: (directory, failpoints) =>
     reportErrors(async () => {
+      send({ kind: 'opening' })
       const storage = await subject.open(directory, failpoints)
       return {
         perform: (call, onDurablePart) => reportErrors(() => storage.perform(call, onDurablePart)),
@@ -113,6 +117,7 @@ const reportingSubject: AnySubject = {
 for await (const line of createInterface({ input: process.stdin })) {
   request = JSON.parse(line) as RunRequest
   hasThrown = false
+  if (request.padding) await pad(request.padding)
   const { directory, steps, from = 0, killsOnCrash, crashAt } = request
   const run = new Run(reportingSubject, directory, {
     ...request,

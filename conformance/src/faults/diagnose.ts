@@ -5,11 +5,12 @@ import type { DiskChange, DiskState, FileSystemModel, Survivors } from 'holdfast
 import { groupBy } from '../core/group-by.ts'
 import type { Violation } from '../core/oracle.ts'
 import { isHang } from '../core/watchdog.ts'
+import { storeName } from '../trace/disk-image.ts'
 import type { CrashPoint, TimelineMark } from '../trace/recorder.ts'
 import { withChanges } from './crash-states.ts'
 import { callOf, describeFate } from './fate.ts'
 import type { Diagnosis, Verdict } from './fault-mode.ts'
-import { describeEffect, describeSymptom, isError } from './symptoms.ts'
+import { describeEffect, describeSymptom, identifySymptom, isAlike, isError } from './symptoms.ts'
 
 /** An injected I/O error. */
 export interface IoError {
@@ -17,6 +18,8 @@ export interface IoError {
   readonly operation: string
   readonly file: string
   readonly phase: string
+  /** The code that met it. See {@link placesOf}. */
+  readonly places: readonly string[]
 }
 
 export type CrashName = CrashPoint<unknown>['stop'] | 'power failure'
@@ -29,7 +32,7 @@ export interface Crash {
   readonly error?: IoError | undefined
   /** Checks a kill at one of the point's siblings. */
   survivesKill(at: number): Promise<boolean>
-  check(disk: DiskState, crash: CrashName): Promise<Verdict>
+  check(disk: DiskState, crash: CrashName, point: CrashPoint<unknown>): Promise<Verdict>
 }
 
 /** The number of checks that may be spent on restoring single changes. */
@@ -99,7 +102,7 @@ class FailingState {
 async function checkState({ point, check }: Crash, survivors: Survivors): Promise<Verdict> {
   const isKill = point.disk.pending().every(({ number }) => survivors.get(number) === 'whole')
   const disk = isKill ? point.disk : point.disk.afterPowerLoss(survivors)
-  return { ...(await check(disk, isKill ? point.stop : 'power failure')), disk }
+  return { ...(await check(disk, isKill ? point.stop : 'power failure', point)), disk }
 }
 
 export async function diagnose(crash: Crash, survivors: Survivors): Promise<Verdict> {
@@ -116,13 +119,14 @@ export async function diagnose(crash: Crash, survivors: Survivors): Promise<Verd
     state.lost,
     (change) => `${describeChange(crash, change)} ${acknowledgedPhase(change)}`,
   )
-  for (const group of [...groups.values()].reverse())
-    if (state.lost.length > group.length) await state.restore(group)
+  for (const group of Array.from(groups.values(), (changes) => new Set(changes)).reverse())
+    if (state.lost.some((change) => !group.has(change))) await state.restore([...group])
   // Fewer losses may be allowed where more were not.
   await state.restore([], 'ext4')
   if (state.model === 'posix') await state.loseLaterChanges()
   const diagnosis = {
     ...(await findCause(state, acknowledgedPhase)),
+    needsLoss: state.lost.length > 0,
     isBeforeData: !crash.hasData,
     isStrictPosix: state.model === 'posix',
   }
@@ -164,9 +168,10 @@ function describeState({ crash, pending, lost, survivors, verdict }: FailingStat
 }
 
 async function findCause(
-  { crash, lost, verdict }: FailingState,
+  state: FailingState,
   acknowledgedPhase: (change: DiskChange) => string | undefined,
 ): Promise<Diagnosis> {
+  const { crash, lost, verdict } = state
   const { point, error } = crash
   const violation = verdict.violation as Violation
   const [first] = lost
@@ -174,44 +179,73 @@ async function findCause(
     return blameError(violation, error)
   if (isHang(violation.text)) return { cause: `a hang after a crash during ${point.phase}`, bug: 'a hang' }
   if (first === undefined) return await blameKill(crash, violation)
-  const symptom = describeSymptom(violation)
   const change = describeChange(crash, first)
   const mark = markOf(point.marks(), first)
-  // Each call may sync in its own way, so tolerating a lazy `delete` must not hide a lazy `set`.
   const phase = mark?.phase ?? point.phase
-  const place = placeOf(phase)
   const isAcknowledged = acknowledgedPhase(first) !== undefined
   // A store that cannot even be killed during a change also fails when a power failure interrupts it.
   const explainedBy =
-    !isAcknowledged && isError(violation)
-      ? [`${symptom} ${describeTrigger(point, mark)} ${place}`, symptom]
+    (!isAcknowledged || first.kind === 'name') && isError(violation)
+      ? [identifyError(violation, describeTrigger(point, mark)), describeSymptom(violation)]
       : []
   if (first.kind === 'name') {
     const cause = `no directory sync after the ${change} during ${phase}`
-    return { cause, bug: `${change} ${place}`, explainedBy }
+    const bug = `${change} ${placeOf(phase)}`
+    const { path = '.' } = [...point.disk.paths()].find(({ node }) => node === first.node) ?? {}
+    // If the directory has never been synced, it is chance which of its names is missed first.
+    return point.marks().some((other) => other.kind === 'sync' && other.path === path)
+      ? { cause, bug, explainedBy }
+      : { cause, bug: `any ${change.split(' ', 1)} in ${point.roles.ofPath(path)}`, explainedBy }
   }
+  if (await isCausedByClose(state))
+    return { cause: `close leaves the ${change} unsynced`, bug: 'unsynced at close', explainedBy }
   // So does a call that never syncs the file.
-  explainedBy.unshift(`unsynced ${point.roles.ofChange(first)} ${place}`, `unsynced ${change} ${place}`)
+  const places = placesOf(point, phase, mark?.path)
+  for (const place of places)
+    explainedBy.unshift(`unsynced ${point.roles.ofChange(first)} ${place}`, `unsynced ${change} ${place}`)
   const cause = isAcknowledged
     ? `${phase} leaves its ${change} unsynced`
     : `${describeEffect(violation)} after an interrupted ${change} during ${phase}`
-  const bug = `${isAcknowledged ? 'unsynced' : 'interrupted'} ${change} ${place}`
+  const bug = isAcknowledged ? `unsynced ${change} ${places[0]}` : `interrupted ${change} ${placeOf(phase)}`
   return { cause, bug, explainedBy, isUnsynced: isAcknowledged }
+}
+
+/** Checks whether the losses are harmless until the store has closed, as those of an index that it rebuilds are. */
+async function isCausedByClose({ crash, lost, survivors, verdict }: FailingState): Promise<boolean> {
+  const numbers = new Set(lost.map(({ number }) => number))
+  const failsAt = async (point: Crash['point']): Promise<boolean> => {
+    const pending = point.disk.pending()
+    const others = pending.filter(({ number }) => !numbers.has(number))
+    if (others.length === pending.length) return false
+    const { violation } = await checkState({ ...crash, point }, withChanges(survivors, others))
+    return isAlike(violation, verdict.violation as Violation)
+  }
+  for (const { before, after } of crash.point.closes)
+    if (after !== before && (await failsAt(after))) return !(await failsAt(before))
+  return false
 }
 
 /** Identifies a bug that needs no lost write. Many bugs have the same symptom, so it looks for their start. */
 async function blameKill(crash: Crash, violation: Violation): Promise<Diagnosis> {
-  const symptom = describeSymptom(violation)
+  const [symptom, name] = [describeSymptom(violation), identifySymptom(violation)]
   const { phase, stop } = crash.point
   // An error message identifies a bug, but "missing data" does not.
-  const general = isError(violation) ? symptom : `${symptom} ${placeOf(phase)}`
+  const general = isError(violation) ? name : `${name} ${placeOf(phase)}`
   const start = await findFirstFailingKill(crash)
   if (start === undefined) return { cause: `${symptom} after a ${stop} during ${phase}`, bug: general }
   const trigger = describeTrigger(start, start.isAcknowledgement ? undefined : start.marks().at(-1))
-  const bug = `${symptom} ${trigger} ${placeOf(start.phase)}`
+  // A call that returns before it has written is itself at fault.
+  const place = start.isAcknowledgement ? `in ${start.phase}` : placeOf(start.phase)
+  const bug = isError(violation) ? identifyError(violation, trigger) : `${name} ${trigger} ${place}`
   const cause = `${symptom} after a ${start.stop} that follows ${trigger} during ${start.phase}`
   // Without data, a shared ID hides no loss.
   return crash.hasData ? { cause, bug } : { cause, bug: general, explainedBy: [bug] }
+}
+
+/** An error that names its file needs no trigger, which may be an unrelated change by another thread. */
+function identifyError(violation: Violation, trigger: string): string {
+  const symptom = describeSymptom(violation)
+  return symptom.includes(`${storeName}/`) ? symptom : `${symptom} ${trigger}`
 }
 
 /**
@@ -233,16 +267,37 @@ async function findFirstFailingKill({ point, survivesKill }: Crash): Promise<Cra
 const describeTrigger = ({ roles }: Crash['point'], mark: TimelineMark | undefined): string =>
   mark?.path === undefined ? 'an acknowledgement' : `a change to ${roles.ofPath(mark.path)}`
 
-/** Names the code of a phase. Creation, reopening and recovery all run the store's `open`. */
-const placeOf = (phase: string): string => `in ${phase.replace(/^(creation|reopen|recovery)$/, 'open')}`
+export const isOpening = (phase: string): boolean => /^(creation|reopen|recovery)$/.test(phase)
+
+/** Names the code of a phase. Calls share one name, because any of them can start a rotation or be interrupted. */
+export const placeOf = (phase: string): string => (isOpening(phase) ? 'in open' : 'in a call')
+
+/**
+ * Names the code that must sync the file at `path` before it returns, most specific first. A call that usually
+ * writes that file may sync it in its own way, so tolerating a lazy `delete` must not hide a lazy `set`.
+ */
+export function placesOf({ marks, roles }: Crash['point'], phase: string, path = ''): string[] {
+  const writers = new Set<number>()
+  let calls = 0
+  for (const mark of marks().filter((mark) => mark.phase === phase))
+    if (mark.kind === 'call') calls += 1
+    else if (mark.path !== undefined && roles.ofPath(mark.path) === roles.ofPath(path)) writers.add(calls)
+  return isOpening(phase) || 2 * writers.size <= calls ? [placeOf(phase)] : [`in ${phase}`, placeOf(phase)]
+}
+
+/** Attributes a violation to the half of a write that a short write left, as a power failure can. */
+export const blameTear = (violation: Violation, { file, phase }: IoError): Diagnosis => ({
+  cause: `${describeEffect(violation)} after an interrupted write to ${file} during ${phase}`,
+  bug: `interrupted write to ${file} ${placeOf(phase)}`,
+})
 
 /** Attributes a violation to the store's handling of an I/O error. */
-export function blameError(violation: Violation, { operation, file, phase }: IoError): Diagnosis {
+export function blameError(violation: Violation, { operation, file, phase, places }: IoError): Diagnosis {
   const effect = isHang(violation.text) ? 'a hang' : describeEffect(violation)
   return {
     cause: `${effect} after a ${operation} of ${file} during ${phase}`,
-    bug: `${operation} of ${file} ${placeOf(phase)}`,
-    explainedBy: operation === 'short write' ? [`failed write of ${file} ${placeOf(phase)}`] : [],
+    bug: `${operation} of ${file} ${places[0]}`,
+    explainedBy: places.map((place) => `${operation.replace('short', 'failed')} of ${file} ${place}`),
     needsIoError: true,
   }
 }

@@ -2,7 +2,7 @@
 import type { DiskState, FileSystemModel } from 'holdfast/internal'
 import type { Kind } from '../core/adapter.ts'
 import type { StepChoices } from '../core/draw.ts'
-import type { Violation } from '../core/oracle.ts'
+import type { Event, Violation } from '../core/oracle.ts'
 import type { TimelineMark } from '../trace/recorder.ts'
 
 /** The store under test, identified by its adapter's module URL so that child processes can load it. */
@@ -23,6 +23,8 @@ export interface Diagnosis {
   readonly explainedBy?: readonly string[] | undefined
   /** Whether a call was acknowledged before its change to a file's content was synced. */
   readonly isUnsynced?: boolean | undefined
+  /** Whether the violation needs a change to be lost or torn. */
+  readonly needsLoss?: boolean | undefined
   /** Whether the store had acknowledged nothing yet. */
   readonly isBeforeData?: boolean | undefined
   /** Whether the violation needs a crash state that ext4 cannot produce. */
@@ -37,6 +39,10 @@ export interface Verdict extends Diagnosis {
   readonly violation: Violation | undefined
   /** One line per step, followed by a description of the fault. */
   readonly trace: readonly string[]
+  /** What led to the violation, if that includes a fault. See `controls.ts`. */
+  readonly events?: readonly Event[] | undefined
+  /** Repeats the check. If it ends differently, returns all events of the recording that it started from. */
+  readonly recordingIfErratic?: (() => Promise<readonly Event[] | undefined>) | undefined
   /** Returns the evidence for a state with as few lost changes as possible. It runs further checks. */
   readonly shrinkLosses?: (() => Promise<Verdict>) | undefined
   readonly timeline?: readonly TimelineMark[] | undefined
@@ -51,6 +57,12 @@ export interface Trial extends Verdict {
   readonly steps: readonly StepChoices[]
   /** Mode-specific parameters that identify the injected fault, for {@link FaultMode.replay}. */
   readonly faultParams: readonly number[]
+  /** The mode that replays it, if that is not the mode of its test. */
+  readonly mode?: FaultMode
+  /** The pattern among the known findings that matches the violation. */
+  readonly knownAs?: string | undefined
+  /** Faults that could not be tested. They make the test incomplete, unless they are known. */
+  readonly untested?: readonly string[]
   /** A gap in coverage that the user can close. */
   readonly warning?: string
   /** Counters for the report, such as `{ kills: 3 }`. */

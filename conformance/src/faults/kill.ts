@@ -67,6 +67,8 @@ async function runWithKills(target: Target, steps: readonly StepChoices[], killA
     faultParams: killAt === undefined ? [] : [killAt],
     trace: formatEvents(oracle.events),
     disk,
+    // A failpoint's fault is part of its step, so a control would repeat it.
+    events: steps.some(([fault]) => fault) ? undefined : oracle.events,
     cause: oracle.violation && `${describeSymptom(oracle.violation)} after a kill`,
     bug: oracle.violation && describeSymptom(oracle.violation),
     isBeforeData: oracle.acknowledged === 0,

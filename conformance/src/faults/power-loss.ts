@@ -3,15 +3,16 @@
  * the disk model from `holdfast/disk`.
  */
 
-import type { DiskState } from 'holdfast/internal'
 import { loadSubject } from '../core/adapter.ts'
 import { type Source, type StepChoices, seeded } from '../core/draw.ts'
 import { formatEvents } from '../core/format-events.ts'
-import type { Oracle } from '../core/oracle.ts'
+import type { Event, Oracle } from '../core/oracle.ts'
 import { inParallel } from '../core/parallel.ts'
+import { isHang } from '../core/watchdog.ts'
 import { describeMappingLimits } from '../trace/mapped-files.ts'
 import { checkRecovery, firstStepAfter } from './check-recovery.ts'
 import { chooseCrashes, drawCrashes } from './choose-crashes.ts'
+import { toSteps } from './controls.ts'
 import { CoverageSampler } from './coverage-sampler.ts'
 import {
   decodeSamples,
@@ -19,15 +20,16 @@ import {
   encodeSample,
   type Sample,
   sampleLength,
+  seedFor,
   survivorsOf,
   variantOf,
 } from './crash-states.ts'
-import { type CrashName, diagnose, type IoError } from './diagnose.ts'
+import { type Crash, type CrashName, diagnose, type IoError } from './diagnose.ts'
 import { drawHistory, drawLongHistory, drawSteps } from './draw-steps.ts'
 import { emptyTrial, type FaultMode, type Target, type Trial, type Verdict } from './fault-mode.ts'
 import { newScenario, Recording, type Scenario, type StorePoint } from './recording.ts'
 import { childProcessSkipReason } from './storage-process.ts'
-import { describeSymptom, isError } from './symptoms.ts'
+import { describeSymptom, isAlike, isError } from './symptoms.ts'
 
 const work = { histories: 6, statesPerHistory: 100, restartsPerHistory: 6, statesPerRestart: 5 }
 
@@ -54,17 +56,86 @@ function opensAfterKill(target: Target, point: StorePoint): Promise<boolean> {
   return survived
 }
 
+/** Returns the events of the history that began with a new store. */
+const firstEventsOf = (recording: Recording): readonly Event[] =>
+  (recording.scenario.origin?.point.promises.recording ?? recording).events
+
 /** Recovers from a crash state, makes more calls, and restarts again. */
-export function checkCrash(target: Target, sample: Sample<StorePoint>, error?: IoError): Promise<Verdict> {
-  const { point, seed } = sample
-  const check = (disk: DiskState, crash: CrashName) =>
-    checkRecovery(target, disk, oracleAfter(point, crash), seed)
-  const hasData = point.promises.oracle.acknowledged > 0
+export async function checkCrash(
+  target: Target,
+  sample: Sample<StorePoint>,
+  error?: IoError,
+  calls: number | readonly StepChoices[] = sample.seed,
+): Promise<Verdict> {
+  const { point } = sample
+  const { recording, oracle } = point.promises
+  const check: Crash['check'] = (disk, crash, at) =>
+    checkRecovery(target, disk, oracleAfter(at as StorePoint, crash), calls)
   const survivesKill = (at: number) => opensAfterKill(target, point.siblings[at] as StorePoint)
-  return diagnose(
-    { point, hasData, error, check, survivesKill },
+  const verdict = await diagnose(
+    { point, hasData: oracle.acknowledged > 0, error, check, survivesKill },
     survivorsOf(sample, target.fileSystem ?? 'posix'),
   )
+  const { violation, disk, needsLoss, shrinkLosses } = verdict
+  if (!violation || !disk || !shrinkLosses || isHang(violation.text)) return verdict
+  const crash = needsLoss ? 'power failure' : point.stop
+  const isErratic = async () =>
+    !isError(violation) && (await check(disk, crash, point)).violation?.text !== violation.text
+  return (
+    (await blameFirstCrash(recording.scenario, verdict)) ?? {
+      ...verdict,
+      recordingIfErratic: async () => ((await isErratic()) ? firstEventsOf(recording) : undefined),
+      shrinkLosses: async () => await withRecovery(sample, crash, await shrinkLosses()),
+    }
+  )
+}
+
+/** Returns the verdict on a scenario's first crash, if the second only reveals what its recovery did wrong. */
+async function blameFirstCrash(scenario: Scenario, second: Verdict): Promise<Verdict | undefined> {
+  const { target, origin, oracle } = scenario
+  if (!origin || !second.violation || !second.events) return undefined
+  const { siblings } = origin.point
+  const idle = siblings.slice(0, siblings.indexOf(origin.point)).findLast((point) => point.isAcknowledgement)
+  const since = second.events.slice(oracle.eventCount)
+  const withoutSecond = since.filter(({ kind }) => kind !== 'crashed')
+  for (const events of second.needsLoss ? [withoutSecond] : [withoutSecond, since]) {
+    const calls = toSteps(events, 'crash')
+    const first = await checkCrash(target, origin, undefined, calls)
+    if (!isAlike(first.violation, second.violation)) continue
+    if (first.needsLoss) return first
+    // A kill is needed only if the same calls pass after one between two calls.
+    const control = idle && (await checkRecovery(target, idle.disk, oracleAfter(idle, idle.stop), calls))
+    if (control && !control.violation) return first
+  }
+  return undefined
+}
+
+/** If the store recovered and failed only later, adds its system calls since the restart to the timeline. */
+async function withRecovery(
+  sample: Sample<StorePoint>,
+  crash: CrashName,
+  verdict: Verdict,
+): Promise<Verdict> {
+  const { point } = sample
+  const { disk, events = [], timeline = [] } = verdict
+  const { recording } = point.promises
+  const { target } = recording.scenario
+  const oracle = oracleAfter(point, crash)
+  const steps = toSteps(events.slice(oracle.eventCount)).slice(0, 1)
+  if (disk === undefined || steps.length === 0) return verdict
+  const { recovered: start } = await checkRecovery(target, disk, oracle)
+  const origin = { ...sample, crash, steps: [], faultParams: [] }
+  const restart = await Recording.attempt({
+    target,
+    steps,
+    start,
+    from: firstStepAfter(oracle),
+    disk,
+    oracle,
+    origin,
+  })
+  const later = restart.recorder.points.findLast(({ isAcknowledgement }) => isAcknowledgement)?.marks() ?? []
+  return { ...verdict, timeline: [...timeline, ...later.slice(timeline.length)] }
 }
 
 /** Returns the parts of a replay token for a fault that needs the steps up to `lastStep`. */
@@ -90,7 +161,8 @@ async function runCrash(recording: Recording, sample: Sample<StorePoint>): Promi
 }
 
 /** Returns the trial for the recorded run, without a simulated crash. */
-export function recordedTrial({ oracle, scenario, files }: Recording): Trial {
+export function recordedTrial(recording: Recording): Trial {
+  const { oracle, scenario, files } = recording
   const { violation, events } = oracle
   const bug = violation && describeSymptom(violation)
   const cause = bug && scenario.origin && `${bug} after a ${scenario.origin.crash}`
@@ -107,7 +179,21 @@ export function recordedTrial({ oracle, scenario, files }: Recording): Trial {
     disk: files,
     trace: formatEvents(events),
     counts: {},
+    // The store has recovered from this crash before.
+    ...(scenario.origin && { events, recordingIfErratic: async () => firstEventsOf(recording) }),
   }
+}
+
+/** Like {@link recordedTrial}, but diagnoses a violation that follows a crash as any other crash is. */
+export async function diagnoseRecording(recording: Recording): Promise<Trial> {
+  const trial = recordedTrial(recording)
+  if (trial.violation === undefined || isHang(trial.violation.text)) return trial
+  const point = recording.points.at(-1)
+  const step = recording.events.findLast((event) => event.kind === 'started')
+  if (step?.action.kind !== 'crash' || point === undefined)
+    return { ...trial, ...(await blameFirstCrash(recording.scenario, trial)) }
+  const kill = await runCrash(recording, { point, seed: seedFor('kill', seeded(0)) })
+  return kill.violation ? kill : trial
 }
 
 /**
@@ -132,7 +218,7 @@ async function restartFrom(recording: Recording, sample: Sample<StorePoint>): Pr
     from,
     disk,
     oracle,
-    origin: { point, crash, ...locateCrash(recording, sample) },
+    origin: { ...sample, crash, ...locateCrash(recording, sample) },
   }
 }
 
@@ -184,7 +270,7 @@ async function* checkRecording(
     return `${disk.hash()} ${sample.point.promises.oracle.eventCount}`
   }
   const { samples } = chooseCrashes(points, { budget, identify, sampler, draw })
-  yield { ...recordedTrial(recording), counts }
+  yield { ...(await diagnoseRecording(recording)), counts }
   const { replayer, roles } = recording.recorder
   if (replayer.mappedPath !== undefined && scenario.origin === undefined)
     yield { ...emptyTrial, warning: describeMappingLimits(roles.ofPath(replayer.mappedPath)) }
@@ -223,7 +309,7 @@ export const powerLossMode: FaultMode = {
       if (trial.violation !== undefined) return trial
     }
     return {
-      ...recordedTrial(recording),
+      ...(await diagnoseRecording(recording)),
       counts: samples.length > 0 ? { 'crash states': samples.length } : {},
     }
   },

@@ -1,6 +1,6 @@
 /** Runs a history under strace, and pairs each crash point with the oracle at that moment. */
 
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
 import { Directory, DiskState, rootInode } from 'holdfast/internal'
 import { type Adapter, loadAdapter, loadSubject } from '../core/adapter.ts'
 import type { StepChoices } from '../core/draw.ts'
@@ -13,15 +13,25 @@ import { loadDisk, saveDisk, storeName } from '../trace/disk-image.ts'
 import { Layout } from '../trace/layout.ts'
 import { MappedFileWatcher, stopForSnapshots } from '../trace/mapped-files.ts'
 import { type CrashPoint, Recorder } from '../trace/recorder.ts'
-import { delaySyncs, fileCalls, isRefusedRing, refuseRings, straceCommand } from '../trace/strace.ts'
+import {
+  delaySyncs,
+  fileCalls,
+  isRefusedRing,
+  queryCalls,
+  refuseRings,
+  straceCommand,
+} from '../trace/strace.ts'
 import { syscallEffects } from '../trace/syscall-replayer.ts'
 import { CallReader, parseDescriptorPath, parseTracedBytes, type TracedCall } from '../trace/traced-call.ts'
 import type { ChildMessage, RunRequest } from './child.ts'
+import type { Sample } from './crash-states.ts'
+import { isOpening } from './diagnose.ts'
 import type { Target } from './fault-mode.ts'
 import { ReplyOrder } from './reply-order.ts'
 import { messageSink, runInChild, StorageProcess } from './storage-process.ts'
 
 interface Promises {
+  readonly recording: Recording
   readonly oracle: Oracle
   /** The position of the latest step. */
   readonly at: number
@@ -36,12 +46,25 @@ export interface Scenario extends Pick<RunRequest, 'steps' | 'start'> {
   readonly disk: DiskState
   readonly oracle: Oracle
   /** The earlier crash, with the steps and fault parameters that reproduce it. */
-  readonly origin?: {
-    readonly point: StorePoint
+  readonly origin?: Sample<StorePoint> & {
     readonly crash: string
     readonly steps: readonly StepChoices[]
     readonly faultParams: readonly number[]
   }
+}
+
+/** The calls that strace counts and shows: all, those on the store's files, or those on one path. */
+export const scopes = ['all', 'store', 'path'] as const
+
+export type Scope = (typeof scopes)[number]
+
+interface Position {
+  /** The position of a call among its thread's calls of that name, by which strace selects it. */
+  readonly ordinal: number
+  /** Whether another thread reached the same ordinal earlier, and would take the fault first. */
+  readonly isShadowed: boolean
+  /** The highest ordinal that any thread has reached. */
+  readonly highest: number
 }
 
 /** A system call on one of the store's files. */
@@ -50,20 +73,22 @@ export interface StoreSyscall {
   readonly path: string
   readonly phase: string
   readonly at: number
-  /** Approximates the place in the store's code, using the thread's previous change as context. */
+  /** Approximates the place in the store's code, using the step's previous change to the file as context. */
   readonly site: string
-  /** Its position among the thread's calls of this name, by which strace selects it. */
-  readonly ordinal: number
-  /** Whether another thread reached the same ordinal earlier, and would take the fault first. */
-  readonly isShadowed: boolean
-  /** Like `ordinal`, but among the calls on this path only. It selects a shadowed call. */
-  readonly pathOrdinal: number
+  /** Its position among the calls of this name on this path, by all threads. */
+  readonly nth: number
+  /** Whether it may be how a store that opens finds out which files it has. */
+  readonly isProbe: boolean
+  readonly thread: number
+  readonly positions: Readonly<Record<Scope, Position>>
+  /** For a sync, returns the disk that its failure leaves. */
+  readonly fail: (() => DiskState) | undefined
   /** Whether the call leaves the files unchanged. */
   readonly isPassive: boolean
   /** The number of crash points that precede it. */
   readonly pointsBefore: number
-  /** For a write, the file offset of its middle. */
-  readonly middle: number | undefined
+  /** For a write, its range in the file. */
+  readonly written: { readonly from: number; readonly to: number } | undefined
 }
 
 export interface Tampering {
@@ -100,22 +125,30 @@ export class Recording {
   readonly oracle: Oracle
   readonly recorder: Recorder<Promises>
   readonly syscalls: StoreSyscall[] = []
+  /** The store's paths that any call has named. */
+  readonly paths: Set<string> = new Set()
   /** The calls that met an injected fault. */
   readonly faults: StoreSyscall[] = []
+  /** The events of the finished run. */
+  events: readonly Event[] = []
   /** The files that the run left behind. */
   files: DiskState = DiskState.empty()
   /** Why the crash points are unreliable, if they are. */
   blindSpot: string | undefined
   /** Whether a fault hit something other than the store's files, which voids the run. */
   hasMisfired = false
+  /** Whether the step that met the first fault ended as if nothing had happened. */
+  hasIgnoredFault: boolean | undefined
   /** Whether the store syncs in a way that a trace filtered by path would miss. */
   hasPathlessSync = false
+  /** The main thread of a store that runs in Node.js itself, and not behind the line protocol. */
+  mainThread: number | undefined
   readonly #adapter: Adapter
   readonly #tampering: Tampering | undefined
   readonly #order = new ReplyOrder((call) => this.#onSyscall(call))
   readonly #watcher: MappedFileWatcher | undefined
   readonly #ordinals = new Map<string, number>()
-  readonly #previousChanges = new Map<number, string>()
+  readonly #previousChanges = new Map<string, string>()
   #at: number
   #isClosing = false
   #wasRefusedRing = false
@@ -124,7 +157,7 @@ export class Recording {
   static async of(scenario: Scenario, tampering?: Tampering): Promise<Recording> {
     // Try again, because strace reports no result for a call that a kill interrupts on a background thread.
     for (let attempt = 1; ; attempt++) {
-      const recording = await Recording.#attempt(scenario, tampering)
+      const recording = await Recording.attempt(scenario, tampering)
       if (recording.#hasMissedMapping && !tampering?.request) {
         mappingAdapters.add(scenario.target.adapterUrl)
         return await Recording.of(scenario, tampering)
@@ -136,12 +169,14 @@ export class Recording {
     }
   }
 
-  static async #attempt(scenario: Scenario, tampering: Tampering | undefined): Promise<Recording> {
+  /** Records once, and accepts a trace with a {@link blindSpot}. */
+  static async attempt(scenario: Scenario, tampering?: Tampering): Promise<Recording> {
     const adapter = await loadAdapter(scenario.target.adapterUrl)
     return await withScratchDirectory(async (root) => {
       saveDisk(scenario.disk, root)
       const recording = new Recording(scenario, adapter, root, tampering)
       await recording.#run(root).finally(() => recording.#watcher?.close())
+      recording.events = recording.oracle.events
       recording.files = loadDisk(root, adapter.volatileFiles)
       recording.blindSpot = recording.#hasMissedMapping
         ? 'the store writes through mmap'
@@ -157,7 +192,7 @@ export class Recording {
     this.#adapter = adapter
     this.#tampering = tampering
     this.#at = from - 1
-    const promises = () => ({ oracle: this.oracle.copy(), at: this.#at })
+    const promises = () => ({ recording: this, oracle: this.oracle.copy(), at: this.#at })
     this.recorder = new Recorder(
       { root, disk, volatileFiles: adapter.volatileFiles ?? [] },
       promises,
@@ -177,9 +212,10 @@ export class Recording {
     return this.recorder.replayer.mappedPath !== undefined && this.#watcher === undefined
   }
 
-  /** The crash points up to the first violation. */
+  /** The crash points before the step that shows a violation, if one does. */
   get points(): StorePoint[] {
-    return this.blindSpot ? [] : this.recorder.points.filter(({ promises }) => !promises.oracle.violation)
+    if (this.blindSpot) return []
+    return this.recorder.points.filter(({ promises }) => !this.oracle.violation || promises.at < this.#at)
   }
 
   async #run(root: string): Promise<void> {
@@ -187,8 +223,9 @@ export class Recording {
     const faults = this.#tampering?.request
     const pauses = this.#watcher ? stopForSnapshots : this.#tampering ? [] : delaySyncs(syncDelayMs)
     const extra = [...refuseRings, ...pauses, ...(this.#tampering?.strace(root) ?? [])]
+    const calls = this.#tampering ? [...fileCalls, ...queryCalls] : fileCalls
     // Node's stdio pipes are sockets, which strace cannot open by path, so go through `cat`.
-    const process = StorageProcess.acquire(target, straceCommand(fileCalls, '|exec cat >&4', extra))
+    const process = StorageProcess.acquire(target, straceCommand(calls, '|exec cat >&4', extra))
     const awaitsWrites = this.#tampering !== undefined
     const reader = this.#watcher ?? new CallReader()
     const order = this.#order
@@ -208,11 +245,10 @@ export class Recording {
       const message = messageIn(call)
       if (message === undefined) continue
       order.addMessage(message, () => this.#onMessage(message))
+      if (message.kind === 'opened' && message.replyChannels.length === 0) this.mainThread = call.thread
       if (message.kind !== 'finished') continue
-      // Nothing would continue the process while it is idle.
-      if (this.#watcher !== undefined) return process.kill()
-      // strace counts calls from the start of a process, so one that injects faults cannot be reused.
-      if (faults === undefined) return process.release()
+      // Nothing would continue a watched process while it is idle, and strace counts from a process's start.
+      if (faults === undefined) return this.#watcher || this.#tampering ? process.kill() : process.release()
       process.kill()
     }
     order.flush()
@@ -230,13 +266,17 @@ export class Recording {
   }
 
   #onMessage(message: ChildMessage): void {
+    if (this.faults.length > 0 && ['threw', 'ended', 'opened'].includes(message.kind))
+      this.hasIgnoredFault ??= message.kind !== 'threw'
     if (message.kind === 'closing') this.#startClosing()
+    else if (message.kind === 'opening') this.recorder.endClose()
     else if (message.kind !== 'threw' && message.kind !== 'finished') this.#onEvent(message)
   }
 
   /** A faulted run ends in a crash, so it cannot reach the calls of the final close. */
   #startClosing(): void {
     this.#isClosing = true
+    this.recorder.startClose()
     this.recorder.phase = 'reopen'
     this.recorder.mark('call', 'close')
   }
@@ -245,7 +285,7 @@ export class Recording {
     const { name, result } = call
     if (isMessage(call)) {
       if (call.snapshot !== undefined) this.recorder.applySnapshot(call.snapshot)
-      if (result !== undefined) this.#count(call)
+      if (result !== undefined) for (const scope of ['all', 'store']) this.#count(call, scope)
       return
     }
     if (isRefusedRing(call)) {
@@ -258,7 +298,7 @@ export class Recording {
     this.hasPathlessSync ||= ['sync', 'syncfs', 'msync'].includes(name)
     if (path !== undefined) this.#onStoreSyscall(call, path, result, pointsBefore)
     else if (result.endsWith('(INJECTED)') || result.includes('EFBIG')) this.hasMisfired = true
-    else if (!isCommonSyscall(name)) this.#count(call)
+    else this.#count(call, 'all')
   }
 
   #onStoreSyscall(call: TracedCall, path: string, result: string, pointsBefore: number): void {
@@ -268,26 +308,46 @@ export class Recording {
     const isPassive =
       !/write|sync|resize|allocate|re(move|name)|link|make/.test(`${effect}`) &&
       !(effect === 'open' && /O_CREAT/.test(`${args}`))
-    const context = effect === 'sync' ? this.#previousChanges.get(thread) : isPassive
-    if (!isPassive) this.#previousChanges.set(thread, name)
-    const written = effect === 'write' && Number(result) > 1 ? Number(result) : undefined
+    this.paths.add(path)
+    const isQuery = queryCalls.includes(name)
+    const countIn = (span: unknown) => this.#count({ ...call, thread: 0 }, `${span} ${path}`).ordinal
+    const isByName = isQuery && args.some((argument) => argument.startsWith('"\\x'))
+    const isProbe = isOpening(phase) && (name === 'getdents64' || (isByName && path !== storeName))
+    const context =
+      effect === 'sync'
+        ? this.#previousChanges.get(path)
+        : isProbe
+          ? Math.min(countIn(this.#at), 3)
+          : isPassive
+    if (!isPassive) this.#previousChanges.set(path, name)
+    if (!isPassive && /open|re(move|name)|link|make/.test(`${effect}`))
+      this.#previousChanges.set(dirname(path), name)
+    const { lastWriteEnd: to } = replayer
     const syscall = {
       name,
       path,
       phase,
       isPassive,
       at: this.#at,
-      ...this.#count(call),
+      nth: countIn('run'),
+      isProbe,
+      thread,
+      positions: {
+        all: this.#count(call, 'all'),
+        store: this.#count(call, 'store'),
+        path: this.#count(call, `/${path}`),
+      },
       get site() {
         return `${phase.replace('reopen', 'recovery')}: ${name} ${roles.ofPath(path)} ${context}`
       },
       pointsBefore,
-      pathOrdinal: this.#count({ name: `${name} ${path}`, thread }).ordinal,
-      middle: written && replayer.lastWriteEnd - Math.floor(written / 2),
+      fail: effect === 'sync' ? replayer.failLastSync : undefined,
+      written: effect === 'write' && Number(result) > 1 ? { from: to - Number(result), to } : undefined,
     }
-    const isReading = effect === 'read' || (effect === 'open' && /O_RDONLY/.test(`${args}`))
-    // Failing a read at the end of a file would hide a store that takes every read error for the end.
-    const isSpared = isReading && (result === '0' || this.#adapter.ignoresReadErrors)
+    const isReading = isQuery || effect === 'read' || (effect === 'open' && /O_RDONLY/.test(`${args}`))
+    // Failing a call that finds nothing would hide a store that takes every error for "nothing there".
+    const isEmpty = result.startsWith('-1 ENOENT') || (result === '0' && /read|getdents/.test(name))
+    const isSpared = isReading && (isEmpty || this.#adapter.ignoresReadErrors)
     if (!this.#isClosing && !isSpared) this.syscalls.push(syscall)
     const isShort =
       effect === 'write' &&
@@ -301,14 +361,12 @@ export class Recording {
     this.#onEvent({ kind: 'faulted', text })
   }
 
-  #count({
-    name,
-    thread,
-  }: Pick<TracedCall, 'name' | 'thread'>): Pick<StoreSyscall, 'ordinal' | 'isShadowed'> {
-    const ordinal = (this.#ordinals.get(`${name} ${thread}`) ?? 0) + 1
-    const highest = this.#ordinals.get(name) ?? 0
-    this.#ordinals.set(`${name} ${thread}`, ordinal).set(name, Math.max(highest, ordinal))
-    return { ordinal, isShadowed: ordinal <= highest }
+  #count({ name, thread }: TracedCall, scope: string): Position {
+    const key = `${name} ${scope}`
+    const ordinal = (this.#ordinals.get(`${thread} ${key}`) ?? 0) + 1
+    const highest = this.#ordinals.get(key) ?? 0
+    this.#ordinals.set(`${thread} ${key}`, ordinal).set(key, Math.max(highest, ordinal))
+    return { ordinal, isShadowed: ordinal <= highest, highest }
   }
 
   /** Whether a power failure can undo what the store has just recovered, and its adapter allows that. */
@@ -335,6 +393,8 @@ export class Recording {
       if (kind === 'crash' && this.#tampering?.request) return
       this.#at = event.at
       if (kind === 'wait' || kind === 'tick') return
+      // An adapter without `simulateCrash` closes its store instead.
+      if (kind !== 'call') recorder.startClose()
       this.#previousChanges.clear()
       recorder.phase = (call as { kind?: string } | undefined)?.kind ?? (kind === 'crash' ? 'recovery' : kind)
       recorder.mark('call', formatModelCall(call ?? kind).slice(0, 200))
@@ -358,6 +418,3 @@ const messageIn = (call: TracedCall): ChildMessage | undefined =>
   isMessage(call) && Number(call.result) > 0
     ? JSON.parse(parseTracedBytes(call.args[1]).toString())
     : undefined
-
-/** Runtimes make these calls all the time, so strace must count only those on the store's files. */
-export const isCommonSyscall = (name: string): boolean => /^(writev?|p?read.*|open.*)$/.test(name)

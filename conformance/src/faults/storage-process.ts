@@ -111,7 +111,8 @@ export class StorageProcess {
     for (let line = await this.readLine(); line !== undefined; line = await this.readLine()) {
       const message = JSON.parse(line) as ChildMessage
       if (message.kind === 'finished') return message.hits
-      if (message.kind !== 'threw' && message.kind !== 'closing') onEvent(message, error)
+      if (message.kind !== 'threw' && message.kind !== 'opening' && message.kind !== 'closing')
+        onEvent(message, error)
       error = message.kind === 'threw' ? message : undefined
     }
     return undefined

@@ -14,6 +14,8 @@ export function describeSymptom(violation: Violation): string {
   if (!isError(violation))
     return { lost: 'missing data', 'wrong-result': 'a wrong result' }[rule as string] ?? 'wrong data'
   const general = text
+    // A Rust panic quotes its thread before it names its place.
+    .replace(/thread '[^']*' /, '')
     .replaceAll(/Error: (Before replying to \w+, )?|\S*\/holdfast-\w+\//g, (found) =>
       found.endsWith('/') ? '' : 'Error: ',
     )
@@ -22,6 +24,13 @@ export function describeSymptom(violation: Violation): string {
     .slice(0, 120)
     .trim()}"`
 }
+
+/** Like {@link describeSymptom}, but for comparisons. One lost write can leave a key missing or stale. */
+export const identifySymptom = (violation: Violation): string =>
+  describeSymptom(violation.rule === 'lost' ? { ...violation, rule: 'resurrected' } : violation)
+
+export const isAlike = (one: Violation | undefined, other: Violation): one is Violation =>
+  one !== undefined && identifySymptom(one) === identifySymptom(other)
 
 /**
  * Like {@link describeSymptom}, but omits the error, because one torn write can cause many different ones.

@@ -22,6 +22,8 @@ export interface TestResult {
   readonly reason?: string | undefined
   readonly findings: readonly Finding[]
   readonly warnings: readonly string[]
+  /** The faults that could not be tested, including those that the user has accepted. */
+  readonly untested?: readonly string[]
   /** Counters of the work done, such as `{ histories: 12, kills: 30 }`. */
   readonly counts: Readonly<Record<string, number>>
   readonly seconds: number
@@ -29,7 +31,7 @@ export interface TestResult {
 
 /** The violations that show one bug, represented by the worst and shortest one. */
 export interface Finding extends Pick<Trial, 'trace' | 'timeline'> {
-  /** A hash of the storage kind and the bug, independent of the seed and the fault mode. */
+  /** A hash of the storage kind and the bug, independent of the seed and the fault mode, or a known pattern. */
   readonly id: string
   readonly cause: string
   readonly violation: Pick<NonNullable<Trial['violation']>, 'rule' | 'text'>

@@ -1,6 +1,7 @@
 /** Exposes the crash tests to test runners such as `node:test` and Vitest. */
 import type { FileSystemModel } from 'holdfast/internal'
 import type { Finding } from '../report/index.ts'
+import { checkKnownFindings } from './known-findings.ts'
 import { CommandLineError, formatReplayCommand, parseFileSystem, parsePositive } from './options.ts'
 
 export interface CrashTest {
@@ -17,7 +18,7 @@ export interface CrashTestOptions {
   readonly effort?: number | undefined
   /** The model of what a power failure can leave. Default: `posix`. */
   readonly fileSystem?: FileSystemModel | undefined
-  /** Findings to tolerate: a note for each finding ID. Default: none. */
+  /** Findings to tolerate: a note for each finding ID or `/pattern/`. Default: none. */
   readonly known?: Readonly<Record<string, string>> | undefined
   /** The seed for generating histories, from 0 to 2^32 - 1. Default: 1. */
   readonly seed?: number | undefined
@@ -39,6 +40,7 @@ export async function crashTests(
     throw new CommandLineError(
       `Unknown option "${name}": expected faultModes, fileSystem, effort, seed or known`,
     )
+  checkKnownFindings(known)
   parsePositive('effort', String(effort))
   parseFileSystem('fileSystem', fileSystem)
   // Load the runner late, because every child process imports this module through its adapter.

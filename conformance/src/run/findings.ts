@@ -19,6 +19,7 @@ export const causeOf = ({ cause, violation }: Trial): string | undefined =>
 const atCreation = (bug: string): string => `${bug} at creation`
 
 export function bugOf(trial: Trial): string | undefined {
+  if (trial.knownAs !== undefined) return trial.knownAs
   const bug = trial.violation && (trial.bug ?? causeOf(trial))
   return bug && trial.isBeforeData ? atCreation(bug) : bug
 }
@@ -26,6 +27,7 @@ export function bugOf(trial: Trial): string | undefined {
 /** Lists the other bugs of which the violation may be a consequence. */
 export function explanationsOf(trial: Trial): readonly string[] {
   const { isBeforeData, explainedBy = [] } = trial
+  if (trial.knownAs !== undefined) return []
   if (!isBeforeData) return explainedBy
   return [trial.bug ?? (causeOf(trial) as string), ...explainedBy, ...explainedBy.map(atCreation)]
 }
@@ -42,35 +44,40 @@ export function severityOf(trial: Trial): number {
   return criteria.reduce<number>((severity, isMet) => 2 * severity + (isMet ? 1 : 0), 0)
 }
 
+/** Keeps trials with different explanations apart, because another bug may explain only some of them. */
 export function addFailure(failures: Map<string, Failure>, trial: Trial): void {
-  const bug = bugOf(trial) as string
-  const { trial: best = trial, occurrences = 0, causes = [] } = failures.get(bug) ?? {}
-  const isBetter = (severityOf(trial) - severityOf(best) || best.trace.length - trial.trace.length) > 0
-  failures.set(bug, {
-    trial: isBetter ? trial : best,
-    occurrences: occurrences + 1,
-    causes: new Set([...causes, causeOf(trial) as string]),
-  })
+  const key = JSON.stringify([bugOf(trial), explanationsOf(trial)])
+  const added = { trial, occurrences: 1, causes: new Set([causeOf(trial) as string]) }
+  failures.set(key, combine(added, failures.get(key)))
 }
 
-/** Folds each failure into the one that explains it, unless that would hide how serious it is. */
+function combine(added: Failure, earlier: Failure | undefined): Failure {
+  if (earlier === undefined) return added
+  const [trial, best] = [added.trial, earlier.trial]
+  const isBetter = (severityOf(trial) - severityOf(best) || best.trace.length - trial.trace.length) > 0
+  return {
+    trial: isBetter ? trial : best,
+    occurrences: earlier.occurrences + added.occurrences,
+    causes: new Set([...earlier.causes, ...added.causes]),
+  }
+}
+
+/** Groups failures by bug. Folds each into the one that explains it, unless that would hide how serious it is. */
 export function mergeFailures(failures: ReadonlyMap<string, Failure>): Map<string, Failure> {
-  const merged = new Map(failures)
+  const trials = Array.from(failures.values(), ({ trial }) => trial)
   // Whether an error is reported depends on the state, not on the bug.
-  const gravity = ({ trial }: Failure): number => severityOf(trial) >> 1
-  for (const bug of failures.keys()) {
-    const failure = merged.get(bug) as Failure
-    for (const name of explanationsOf(failure.trial)) {
-      const other = merged.get(name)
-      if (name === bug || other === undefined || gravity(other) < gravity(failure)) continue
-      merged.delete(bug)
-      merged.set(name, {
-        trial: other.trial,
-        occurrences: other.occurrences + failure.occurrences,
-        causes: new Set([...other.causes, ...failure.causes]),
-      })
-      break
-    }
+  const gravity = (trial: Trial): number => severityOf(trial) >> 1
+  const findRoot = (trial: Trial): Trial => {
+    const [explanation] = explanationsOf(trial)
+      .filter((bug) => bug !== bugOf(trial))
+      .flatMap((bug) => trials.filter((other) => bugOf(other) === bug && gravity(other) >= gravity(trial)))
+    return explanation === undefined ? trial : findRoot(explanation)
+  }
+  const merged = new Map<string, Failure>()
+  for (const failure of failures.values()) {
+    const trial = findRoot(failure.trial)
+    const bug = bugOf(trial) as string
+    merged.set(bug, combine({ ...failure, trial }, merged.get(bug)))
   }
   return merged
 }

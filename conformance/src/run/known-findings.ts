@@ -1,18 +1,31 @@
 import { readFileSync } from 'node:fs'
 import { CommandLineError } from './options.ts'
 
-/** A note for each tolerated finding, keyed by its ID. */
+/** A note for each tolerated finding, keyed by its ID or by a regular expression between slashes. */
 export type KnownFindings = Readonly<Record<string, string>>
 
-/** @throws {CommandLineError} If the file is unreadable or does not map finding IDs to strings. */
+const toPattern = (key: string): RegExp | undefined =>
+  /^\/.+\/$/.test(key) ? new RegExp(key.slice(1, -1)) : undefined
+
+/** Returns the first pattern that matches one of `texts`. */
+export const findKnownPattern = (known: KnownFindings, ...texts: string[]): string | undefined =>
+  Object.keys(known).find((key) => texts.some((text) => toPattern(key)?.test(text)))
+
+/** @throws If `known` does not map finding IDs and patterns to strings. */
+export function checkKnownFindings(known: KnownFindings): KnownFindings {
+  for (const [key, note] of Object.entries(known))
+    if (!(/^[\da-f]{8}$/.test(key) || toPattern(key)) || typeof note !== 'string')
+      throw new CommandLineError(
+        `"${key}" is not a finding ID or a /pattern/ with a note, such as { "1a2b3c4d": "reason or link" }`,
+      )
+  return known
+}
+
+/** @throws {CommandLineError} If the file is unreadable or invalid. */
 export function readKnownFindings(file: string | undefined): KnownFindings {
   if (file === undefined) return {}
   try {
-    const known = JSON.parse(readFileSync(file, 'utf8'))
-    for (const [id, note] of Object.entries(known))
-      if (!/^[\da-f]{8}$/.test(id) || typeof note !== 'string')
-        throw new Error(`"${id}" is not a finding ID with a note, such as { "1a2b3c4d": "reason or link" }`)
-    return known
+    return checkKnownFindings(JSON.parse(readFileSync(file, 'utf8')))
   } catch (cause) {
     throw new CommandLineError(`Cannot read ${file}: ${(cause as Error).message}`, { cause })
   }

@@ -20,7 +20,7 @@ import {
 import { straceProblem } from '../trace/strace.ts'
 import { builtInAdapterUrls } from './built-in-stores.ts'
 import { checkAdapter, noFaultsMode } from './check-adapter.ts'
-import { type KnownFindings, readKnownFindings } from './known-findings.ts'
+import { findKnownPattern, type KnownFindings, readKnownFindings } from './known-findings.ts'
 import { CommandLineError, formatReplayCommand, help, type Options, parseOptions } from './options.ts'
 import { describeShortRun, type Job, loadTargets, planFallbacks, planJobs } from './plan.ts'
 import { replay } from './replay.ts'
@@ -145,6 +145,8 @@ const toModuleUrl = (adapter: string): string =>
 function findAbsent(known: KnownFindings, results: readonly TestResult[]): string[] {
   if (results.some(({ reason }) => reason !== undefined)) return []
   const seen = results.flatMap(({ findings }) => findings.map(({ id }) => id))
+  for (const { untested = [] } of results)
+    seen.push(...untested.flatMap((text) => findKnownPattern(known, text) ?? []))
   return Object.keys(known).filter((id) => !seen.includes(id))
 }
 

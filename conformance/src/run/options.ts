@@ -24,7 +24,7 @@ default export is defineAdapter({ ... }). Without it, Holdfast's own stores are 
   --seed N            seed for generating histories (default: random, printed in the summary)
   --bail              stop at the first new finding
   --replay TOKEN      reproduce a failure from the token in its report
-  --known FILE        JSON file of findings to tolerate, such as { "1a2b3c4d": "reason or link" }
+  --known FILE        JSON file of findings to tolerate, such as { "1a2b3c4d": "link", "/bad header/": "link" }
   --keep DIRECTORY    keep the files of each finding
   --junit FILE        write a JUnit XML report
   --json FILE         write a JSON report

@@ -6,7 +6,7 @@ import { straceProblem } from '../trace/strace.ts'
 import { CommandLineError } from './options.ts'
 import type { Job } from './plan.ts'
 import { type JobOptions, toFindings, toTestResult } from './run.ts'
-import { shrinkTrial } from './search.ts'
+import { matchKnown, shrinkTrial } from './search.ts'
 import { parseToken } from './token.ts'
 
 /** Timing-dependent failures may need several attempts. */
@@ -25,7 +25,7 @@ export async function replay(token: string, jobs: readonly Job[], options: JobOp
   let trial = await job.mode.replay(job, parsed.steps, parsed.faultParams)
   for (let attempts = 1; attempts < maxAttempts * options.effort && trial.violation === undefined; attempts++)
     trial = await job.mode.replay(job, parsed.steps, parsed.faultParams)
-  const shrunk = await shrinkTrial(job.mode, job, trial, 0)
+  const shrunk = await shrinkTrial(job.mode, job, matchKnown(trial, options.known), 0, options.known)
   const result = toTestResult(job, toFindings(job, shrunk, token, options))
   if (trial.violation === undefined && Object.keys(trial.counts).length === 0)
     return {

@@ -34,17 +34,20 @@ export async function runJob(job: Job, options: JobOptions): Promise<TestResult>
   const startedAt = performance.now()
   const reason = job.obstacle ?? (mode.needsStrace ? straceProblem() : undefined)
   if (reason !== undefined) return { ...toTestResult(job, []), outcome: 'incomplete', reason }
-  const isKnown = (bug: string): boolean => findingId(job, bug) in options.known
+  const isKnown = (bug: string): boolean => bug in options.known || findingId(job, bug) in options.known
   const isNew = (trial: Trial): boolean =>
     trial.violation !== undefined && ![bugOf(trial) as string, ...explanationsOf(trial)].some(isKnown)
+  const announced = new Set<string | undefined>()
   const search = await searchForViolations(mode, job, {
     seed: options.seed,
     effort: options.effort,
+    known: options.known,
     onProgress(search, trial) {
       options.onProgress?.(search, () =>
         summarize(job, { ...search, failures: mergeFailures(search.failures) }, options, startedAt),
       )
-      if (!isNew(trial) || search.failures.get(bugOf(trial) as string)?.occurrences !== 1) return
+      if (!isNew(trial) || announced.has(bugOf(trial))) return
+      announced.add(bugOf(trial))
       for (const finding of toFindings(job, trial, tokenOf(job, trial), { ...options, keep: undefined }))
         options.onFinding?.(finding)
     },
@@ -53,16 +56,17 @@ export async function runJob(job: Job, options: JobOptions): Promise<TestResult>
   const failures = mergeFailures(search.failures)
   for (const [bug, failure] of failures) {
     const attempts = isKnown(bug) ? 0 : (mode.shrinkAttempts * options.effort) / failures.size
-    failures.set(bug, { ...failure, trial: await shrinkTrial(mode, job, failure.trial, attempts) })
+    const trial = await shrinkTrial(failure.trial.mode ?? mode, job, failure.trial, attempts, options.known)
+    failures.set(bug, { ...failure, trial })
   }
   return summarize(job, { ...search, failures }, options, startedAt)
 }
 
 const tokenOf = ({ mode, kind }: Job, trial: Trial): string =>
-  formatToken({ ...trial, mode: mode.name, kind })
+  formatToken({ ...trial, mode: (trial.mode ?? mode).name, kind })
 
 function summarize(job: Job, search: Search, options: JobOptions, startedAt: number): TestResult {
-  const { counts, warnings, incomplete, failures } = search
+  const { counts, warnings, untested, incomplete, failures } = search
   const findings = [...failures.values()].flatMap(({ trial, occurrences, causes }) => {
     const related = [...causes].filter((cause) => cause !== causeOf(trial)).sort()
     return toFindings(job, trial, tokenOf(job, trial), options).map((finding) => ({
@@ -75,6 +79,7 @@ function summarize(job: Job, search: Search, options: JobOptions, startedAt: num
     ...toTestResult(job, findings.sort(compareFindings), startedAt),
     counts,
     warnings,
+    untested,
     reason: incomplete,
   }
   return incomplete === undefined || result.outcome === 'failed'
@@ -86,7 +91,7 @@ function summarize(job: Job, search: Search, options: JobOptions, startedAt: num
 export function toFindings(target: Target, trial: Trial, token: string, options: JobOptions): Finding[] {
   const { violation, trace, timeline, disk, isStrictPosix = false } = trial
   if (violation === undefined) return []
-  const id = findingId(target, bugOf(trial) as string)
+  const id = trial.knownAs ?? findingId(target, bugOf(trial) as string)
   const finding: Finding = {
     id,
     cause: causeOf(trial) as string,

@@ -5,13 +5,15 @@ import { AdapterError } from '../adapters/index.ts'
 import { IncompleteError } from '../core/incomplete-error.ts'
 import { shrinkHistory } from '../core/shrink.ts'
 import { isHang } from '../core/watchdog.ts'
+import { findFailingControl } from '../faults/controls.ts'
 import type { FaultMode, Target, Trial } from '../faults/fault-mode.ts'
-import { addFailure, bugOf, type Failure, severityOf } from './findings.ts'
+import { addFailure, bugOf, causeOf, type Failure, severityOf } from './findings.ts'
+import { findKnownPattern, type KnownFindings } from './known-findings.ts'
 
 export interface Search {
   readonly counts: Record<string, number>
   readonly warnings: string[]
-  /** The failing trials, by bug. */
+  readonly untested: string[]
   readonly failures: Map<string, Failure>
   /** Why the mode did not do all of its work, if it did not. */
   incomplete?: string | undefined
@@ -20,6 +22,7 @@ export interface Search {
 interface SearchOptions {
   readonly seed: number
   readonly effort: number
+  readonly known: KnownFindings
   readonly onProgress?: ((search: Search, trial: Trial) => void) | undefined
   /** Returns whether to stop after a trial, without doing the rest of the work. */
   readonly stopsAfter?: ((trial: Trial) => boolean) | undefined
@@ -40,15 +43,29 @@ export async function searchForViolations(
   target: Target,
   options: SearchOptions,
 ): Promise<Search> {
-  const search: Search = { counts: {}, warnings: [], failures: new Map() }
+  const search: Search = { counts: {}, warnings: [], untested: [], failures: new Map() }
   const findMissing = () => mode.requiredCounts.find((name) => !search.counts[name])
   // By chance, a short test may generate no durable write. Run more rounds until the coverage is met.
   async function* trials(): AsyncGenerator<Trial> {
-    for (let round = 0; round < maxRounds && findMissing() && search.failures.size === 0; round++)
+    for (
+      let round = 0;
+      round < maxRounds && findMissing() && search.failures.size + search.untested.length === 0;
+      round++
+    )
       yield* mode.trials(target, options.seed + round, options.effort)
   }
+  const confirmed = new Set<string>()
+  // Once a bug has needed its fault, its further occurrences need no controls.
+  async function blame(trial: Trial): Promise<Trial> {
+    const key = `${bugOf(trial)} ${severityOf(trial)}`
+    if (trial.violation === undefined || confirmed.has(key)) return trial
+    const control = await findFailingControl(target, trial)
+    if (control === undefined) confirmed.add(key)
+    return control ?? trial
+  }
   try {
-    for await (const trial of trials()) {
+    for await (const found of trials()) {
+      const trial = matchKnown(await blame(found), options.known)
       addTrial(search, trial)
       options.onProgress?.(search, trial)
       if (isHang(trial.violation?.text)) throw new IncompleteError('the test stopped because the store hung')
@@ -62,13 +79,33 @@ export async function searchForViolations(
   }
   const missing = findMissing()
   const remedy = search.failures.size > 0 ? 'Fix its findings first' : 'Raise --effort'
-  return { ...search, incomplete: missing && `the test covered no ${missing}. ${remedy}` }
+  return {
+    ...search,
+    incomplete:
+      describeGaps(search.untested, options.known) ??
+      (missing && `the test covered no ${missing}. ${remedy}`),
+  }
 }
+
+function describeGaps(untested: readonly string[], known: KnownFindings): string | undefined {
+  const gaps = [...new Set(untested)].filter((text) => findKnownPattern(known, text) === undefined)
+  const advice =
+    'strace cannot single out a call whose thread or file name varies between runs. ' +
+    'To accept that, match these lines by a /pattern/ in --known:'
+  return gaps.length > 0 ? [advice, ...gaps.sort()].join('\n  ') : undefined
+}
+
+/** A pattern applies to each trial, so that it never mutes another with the same ID. */
+export const matchKnown = (trial: Trial, known: KnownFindings): Trial => ({
+  ...trial,
+  knownAs: trial.violation && findKnownPattern(known, trial.violation.text, causeOf(trial) as string),
+})
 
 function addTrial(search: Search, trial: Trial): void {
   const { counts, warnings, failures } = search
   for (const [name, count] of Object.entries(trial.counts)) counts[name] = (counts[name] ?? 0) + count
   if (trial.warning !== undefined && !warnings.includes(trial.warning)) warnings.push(trial.warning)
+  search.untested.push(...(trial.untested ?? []))
   if (trial.violation === undefined) return
   // Blame the adapter only if no fault was injected, because corrupt data can also cause a malformed reply.
   if (trial.cause === undefined) rejectInvalidReply(trial.violation?.text)
@@ -81,6 +118,7 @@ export async function shrinkTrial(
   target: Target,
   failing: Trial,
   attempts: number,
+  known: KnownFindings,
 ): Promise<Trial> {
   let shortest = failing
   let remaining = isHang(failing.violation?.text) ? 0 : attempts
@@ -93,7 +131,8 @@ export async function shrinkTrial(
         if (!(error instanceof IncompleteError)) throw error
       })
       if (!trial || bugOf(trial) !== bugOf(failing) || severityOf(trial) < severityOf(failing)) return false
-      shortest = trial
+      if (matchKnown(trial, known).knownAs !== undefined) return false
+      shortest = { ...trial, mode }
       return true
     },
   )

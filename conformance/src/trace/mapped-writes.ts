@@ -1,5 +1,5 @@
 /** Infers the writes through a memory mapping from two versions of its file. */
-import { blockBytes, type Content, sectorBytes } from 'holdfast/internal'
+import { blockBytes, type Content, type DiskState, sectorBytes } from 'holdfast/internal'
 
 /** A write within one page, which is the unit that `msync` selects. */
 interface MappedWrite {
@@ -39,4 +39,29 @@ function findChangedSectors(one: Buffer, other: Buffer, length: number): [from: 
     if (one.compare(other, at, end, at, end) !== 0) [from, to] = [Math.min(from, at), end]
   }
   return [from, to]
+}
+
+/**
+ * Marks the ranges of `files` as failed that have failed in `twin`, which comes from another run of the same
+ * history. A power failure then brings back the bytes that were durable in that run.
+ */
+export function copyFailedWrites(twin: DiskState, files: DiskState): DiskState {
+  const pending = twin.pending()
+  const durable = twin.afterPowerLoss(
+    new Map(pending.filter(({ hasFailed }) => !hasFailed).map(({ number }) => [number, 'whole'])),
+  )
+  const nodes = new Map(Array.from(files.paths(), ({ path, node }) => [path, node]))
+  const twins = new Map(Array.from(twin.paths(), ({ path, node }) => [node, nodes.get(path)]))
+  const write = (disk: DiskState, source: DiskState): DiskState =>
+    pending.reduce((result, change) => {
+      const node = twins.get(change.node)
+      if (node === undefined || change.kind !== 'data' || !change.hasFailed) return result
+      const length = Math.min(change.bytes.length, (files.contentOf(node)?.size ?? 0) - change.offset)
+      const content = source.contentOf(source === files ? node : change.node) as Content
+      return length > 0
+        ? result.write(node, change.offset, content.read(change.offset, length), change.text)
+        : result
+    }, disk)
+  const reverted = write(files, durable).flush(() => true)
+  return write(reverted, files).failFlush(() => true)
 }

@@ -32,6 +32,8 @@ export interface CrashPoint<T> {
   readonly stop: 'kill' | 'crash'
   /** All points of its recording, in order. */
   readonly siblings: readonly CrashPoint<T>[]
+  /** The last points before and in each close of the store that has begun by then. */
+  readonly closes: readonly { readonly before: CrashPoint<T>; after: CrashPoint<T> }[]
   marks(): TimelineMark[]
 }
 
@@ -48,6 +50,8 @@ export class Recorder<T> {
   /** Whether the disk has changed since the last crash point. */
   #isPointDue = false
   #readsBootId = false
+  #closes: CrashPoint<T>['closes'] = []
+  #currentClose: { after: CrashPoint<T> } | undefined
   readonly #promises: () => T
 
   /** @param origin The crash from which the store restarts, if any. */
@@ -57,6 +61,7 @@ export class Recorder<T> {
     this.#promises = promises
     this.#marks = origin?.marks() ?? []
     if (origin === undefined) return
+    this.#closes = origin.closes
     this.phase = 'recovery'
     this.mark('fault', 'crash and restart')
   }
@@ -98,6 +103,17 @@ export class Recorder<T> {
     if (this.#isPointDue && !replayer.isBehind(snapshot)) this.addPoint('mmap', false)
   }
 
+  startClose(): void {
+    const before = this.points.at(-1)
+    if (before === undefined) return
+    this.#closes = [...this.#closes, { before, after: before }]
+    this.#currentClose = this.#closes.at(-1)
+  }
+
+  endClose(): void {
+    this.#currentClose = undefined
+  }
+
   mark(kind: TimelineMark['kind'], text: string, path?: string): void {
     this.#marks.push({ kind, path, text, phase: this.phase, firstChange: this.replayer.disk.changeCount })
   }
@@ -128,6 +144,7 @@ export class Recorder<T> {
       promises: this.#promises(),
       stop: this.#readsBootId || this.replayer.mappedPath !== undefined ? 'crash' : 'kill',
       siblings: this.points,
+      closes: this.#closes,
       get site() {
         site ??= describeSite()
         return site
@@ -135,6 +152,7 @@ export class Recorder<T> {
       marks: () => this.#marks.slice(0, markCount),
     }
     this.points.push(point)
+    if (this.#currentClose) this.#currentClose.after = point
     this.#isPointDue = false
     return point
   }

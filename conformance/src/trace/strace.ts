@@ -5,6 +5,10 @@ import type { TracedCall } from './traced-call.ts'
 /** The calls from which the model of the disk is built. */
 export const fileCalls: readonly string[] = [...syscallEffects.keys(), 'io_uring_setup']
 
+/** The calls that list a directory or ask about a file. They matter only if they fail. */
+export const queryCalls: readonly string[] =
+  'stat lstat fstat newfstatat statx access faccessat faccessat2 getdents64'.split(' ')
+
 /**
  * Arguments that make io_uring unavailable, as it is in many containers, because strace cannot see the
  * operations in a ring. Most programs, including Node, then use ordinary system calls.

@@ -134,6 +134,8 @@ export class SyscallReplayer {
   readonly syncedFiles: Set<Inode> = new Set()
   /** The file offset at which the last write ended. */
   lastWriteEnd = 0
+  /** Returns the disk that a failure of the last sync would have left. */
+  failLastSync: (() => DiskState) | undefined
   readonly #mappings: Mapping[] = []
   /** The files that snapshots hold, by their key there. */
   readonly #watched = new Map<string, MappedFile>()
@@ -336,6 +338,8 @@ export class SyscallReplayer {
   }
 
   #endSync({ covers, scopes }: Sync, result: string): void {
+    const before = this.#disk
+    this.failLastSync = () => before.failFlush(covers)
     if (result.startsWith('0')) for (const scope of scopes) this.#disk = this.#disk.flush(covers, scope)
     else if (result.includes('EIO')) this.#disk = this.#disk.failFlush(covers)
   }

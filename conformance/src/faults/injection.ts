@@ -1,0 +1,205 @@
+/** Aims a fault at one system call of a recorded run, and finds out which call it has tested. */
+import { join } from 'node:path'
+import type { DiskState } from 'holdfast/internal'
+import { seeded } from '../core/draw.ts'
+import { choicesForAction } from '../core/run.ts'
+import { correctModel } from '../trace/disk-image.ts'
+import { copyFailedWrites } from '../trace/mapped-writes.ts'
+import { queryCalls } from '../trace/strace.ts'
+import { syscallEffects } from '../trace/syscall-replayer.ts'
+import { type Sample, shuffle } from './crash-states.ts'
+import { placeOf } from './diagnose.ts'
+import { findNoOp, type Padding } from './padding.ts'
+import { type Recording, type Scope, type StoreSyscall, scopes, type Tampering } from './recording.ts'
+import { messageSink } from './storage-process.ts'
+
+type Fault = 'EIO' | 'ENOSPC' | 'EMFILE' | 'short write'
+
+export interface Injection {
+  readonly site: string
+  readonly fault: Fault
+  readonly call: StoreSyscall
+  readonly baseline: Recording
+}
+
+/** One run with a fault. Its index selects one of the {@link scopes}. */
+export type Attempt = Sample<Injection>
+
+const stepsAfterFault = 4
+
+/** One pool thread makes Node's asynchronous calls countable, because strace counts per thread. */
+const oneThread = ['-E', 'UV_THREADPOOL_SIZE=1']
+export const noFault: Tampering = { strace: () => oneThread }
+
+const errors: Readonly<Record<string, Fault>> = {
+  sync: 'EIO',
+  read: 'EIO',
+  query: 'EIO',
+  remove: 'EIO',
+  resize: 'EIO',
+  open: 'EMFILE',
+  write: 'ENOSPC',
+  rename: 'ENOSPC',
+  allocate: 'ENOSPC',
+  makeDirectory: 'ENOSPC',
+  link: 'ENOSPC',
+  symlink: 'ENOSPC',
+}
+
+export const effectOf = ({ name }: StoreSyscall): string =>
+  queryCalls.includes(name) ? 'query' : `${syscallEffects.get(name)}`
+
+const middleOf = ({ written }: StoreSyscall): number =>
+  written ? Math.ceil((written.from + written.to) / 2) : 0
+
+export function listInjections(baseline: Recording): Injection[] {
+  const { syscalls, scenario } = baseline
+  /** The highest offset that each step has written so far. */
+  const ends = new Map<number, number>()
+  return syscalls.flatMap((call, at) => {
+    // A buffer that overflows is written by other code than its final flush, and leaves half a record.
+    const next = syscalls[at + 1]
+    const isSpill = call.written !== undefined && next?.site === call.site && next.at === call.at
+    // A limit on the size of files cuts only the first write that crosses it.
+    const end = ends.get(call.at) ?? 0
+    const canBeCut = call.at >= scenario.from && middleOf(call) > end
+    ends.set(call.at, Math.max(end, call.written?.to ?? 0))
+    return [errors[effectOf(call)], canBeCut ? ('short write' as const) : undefined]
+      .filter((fault) => fault !== undefined)
+      .map((fault) => ({ site: `${fault} ${call.site}${isSpill ? ',spill' : ''}`, fault, call, baseline }))
+  })
+}
+
+export const scopeOf = ({ index = 0 }: Attempt): Scope => scopes[index] ?? 'all'
+
+function paddingFor({ call, baseline, fault }: Injection, scope: Scope): Padding | undefined {
+  const { mainThread } = baseline
+  const { isShadowed, highest } = call.positions.all
+  if (scope !== 'all' || fault === 'short write' || !isShadowed || !mainThread || !findNoOp(call.name))
+    return undefined
+  // The margin keeps the other threads from getting there in the steps after the fault.
+  return { name: call.name, count: highest + 100, isMainThread: call.thread === mainThread }
+}
+
+/** Whether the history goes on well beyond the fault, which also reaches a call that comes later than expected. */
+const runsOn = ({ point, seed }: Attempt): boolean => seed % 4 === 0 && !isMappedSync(point)
+
+export const lastStepOf = (attempt: Attempt): number =>
+  attempt.point.call.at + stepsAfterFault + (runsOn(attempt) ? Math.max(0, attempt.point.call.at) : 0)
+
+export function tamperingFor(attempt: Attempt): Tampering {
+  const { fault, call, baseline } = attempt.point
+  const { steps, from } = baseline.scenario
+  const scope = scopeOf(attempt)
+  const paths = scope === 'path' ? [call.path] : [...baseline.paths]
+  const padding = paddingFor(attempt.point, scope)
+  const ordinal = call.positions[scope].ordinal + (padding?.count ?? 0)
+  // Only the end of an incomplete trace can be checked, and later writes might mask an ignored error.
+  const stopsEarly = (scope !== 'all' || baseline.recorder.replayer.mappedPath) && !runsOn(attempt)
+  return {
+    strace: (root) => [
+      ...oneThread,
+      ...(fault === 'short write' ? [] : ['-e', `inject=${call.name}:error=${fault}:when=${ordinal}`]),
+      ...(scope === 'all' ? [] : [messageSink, ...paths.map((path) => join(root, path))]).flatMap((path) => [
+        '-P',
+        path,
+      ]),
+    ],
+    baseline,
+    request: {
+      hasExternalFaults: true,
+      killsOnCrash: true,
+      steps: [...steps.slice(0, lastStepOf(attempt) - from + 1), choicesForAction('crash')],
+      crashAt: stopsEarly ? call.at + 1 : undefined,
+      sizeLimit: fault === 'short write' ? { at: call.at, bytes: middleOf(call) } : undefined,
+      padding,
+    },
+  }
+}
+
+/** strace cannot both stop at a call and fail it, so only the baseline shows the writes that such a sync covers. */
+const isMappedSync = ({ call, baseline }: Injection): boolean =>
+  baseline.recorder.replayer.mappedPath !== undefined &&
+  (call.fail?.().pending() ?? []).some(({ hasFailed, text }) => hasFailed && text.startsWith('mmap '))
+
+/** Only the end of an incomplete trace is checked, by when an overlapping call may have masked an ignored error. */
+const isRepeatedInStep = ({ call, baseline }: Injection): boolean =>
+  call !==
+  baseline.syscalls.findLast(
+    ({ at, name, path }) => at === call.at && name === call.name && path === call.path,
+  )
+
+/**
+ * Picks an occurrence and a scope in which strace can select it, preferably early but with data at stake.
+ *
+ * @param misses The earlier attempts at this site that hit another call, or none.
+ */
+export function aim(members: readonly Injection[], misses: readonly Attempt[], seed: number): Attempt {
+  const costOf = (attempt: Attempt): number => {
+    const { point, index = 0 } = attempt
+    const { call, fault, baseline } = point
+    const scope = scopeOf(attempt)
+    if (scope !== 'all' && (fault === 'short write' || call.name === 'msync')) return Number.POSITIVE_INFINITY
+    const isShadowed =
+      fault !== 'short write' && call.positions[scope].isShadowed && !paddingFor(point, scope)
+    // Runtimes read and write pipes at times that vary.
+    const isNoisy = scope === 'all' && fault !== 'short write' && /^(read|write)$/.test(call.name)
+    const mayBeMasked = (scope === 'path' || isMappedSync(point)) && isRepeatedInStep(point)
+    const hasData =
+      (baseline.recorder.points[call.pointsBefore - 1]?.promises ?? baseline.scenario).oracle.acknowledged > 0
+    const similar = misses.filter((miss) => miss.index === index)
+    return (
+      100 * Number(isShadowed) +
+      20 * similar.length +
+      10 * (Number(isNoisy) + Number(!hasData) + Number(similar.some((miss) => miss.point === point))) +
+      4 * (index + Number(mayBeMasked)) +
+      // The earlier a call is, the less two runs can differ before it.
+      Math.min(misses.length, 2) * Math.log2(2 + call.at - baseline.scenario.from) +
+      (call.at < 3 ? 2 : Number(call.at > 20))
+    )
+  }
+  const attempts = shuffle(members, seeded(seed)).flatMap((point) =>
+    scopes.map((_, index) => ({ point, seed, index })),
+  )
+  const costs = attempts.map(costOf)
+  return attempts[costs.indexOf(Math.min(...costs))] as Attempt
+}
+
+/** Returns the call of the baseline that a run has tested, if any. It need not be the one that was aimed at. */
+export function findTested(run: Recording, attempt: Attempt, hit: StoreSyscall): Injection | undefined {
+  const { call: aimed, fault, baseline } = attempt.point
+  const all = listInjections(baseline).filter(
+    (other) => other.fault === fault && other.call.name === hit.name,
+  )
+  // A timer can move a call to another step.
+  const twin = all.find(
+    ({ call }) =>
+      call.path === hit.path && call.nth === hit.nth && placeOf(call.phase) === placeOf(hit.phase),
+  )
+  const similar = [attempt.point, ...all].find(({ call }) => call.site === hit.site)
+  const tested = twin?.call === aimed || twin?.call.site === hit.site ? twin : similar
+  const isComplete = scopeOf(attempt) === 'all' && !run.blindSpot
+  if (!tested || !hit.fail || !run.hasIgnoredFault || isComplete) return tested
+  // An ignored failure of a sync shows only if we know what it lost, and no later step has masked that.
+  if (hit.at !== aimed.at) return undefined
+  if (isMappedSync(tested)) {
+    const mayRepair = (call: StoreSyscall) =>
+      effectOf(call) === 'rename' || (call.written && call.path === hit.path)
+    const isAsInBaseline = tested === twin && twin.call.at === hit.at && !runsOn(attempt)
+    return isAsInBaseline && !run.syscalls.slice(run.syscalls.indexOf(hit)).some(mayRepair) ? twin : undefined
+  }
+  const { syncedFiles, unsupported } = run.recorder.replayer
+  const isHidden = scopeOf(attempt) !== 'all' && baseline.hasPathlessSync
+  return syncedFiles.size > 0 && unsupported === undefined && !isHidden ? tested : undefined
+}
+
+/** Returns the disk at the end of a run, with as many of its unsynced changes as the trace can vouch for. */
+export function finalDisk(run: Recording, attempt: Attempt, tested: Injection | undefined): DiskState {
+  const { recorder, files, blindSpot, hasIgnoredFault } = run
+  const scope = scopeOf(attempt)
+  if (tested?.call.fail && isMappedSync(tested) && hasIgnoredFault)
+    return copyFailedWrites(tested.call.fail(), files)
+  if (scope !== 'all' && attempt.point.baseline.hasPathlessSync) return files
+  const { disk } = recorder.replayer
+  return blindSpot || scope === 'path' ? correctModel(disk, files) : disk
+}

@@ -1,0 +1,79 @@
+/** Checks what a CI gate relies on: stable IDs, patterns, and exit codes for what was not tested. */
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { expect, test } from 'vitest'
+import { testSeed } from '../support/property-parameters.ts'
+import { temporaryDirectory } from '../support/temporary-directory.ts'
+import { crashTest } from './command.ts'
+import { store } from './python.ts'
+
+const first = Math.abs(testSeed)
+const seeds = [first, first + 1, first + 2].map((seed) => `--seed=${seed}`)
+
+const adapter = (name: string): string => new URL(`planted-${name}`, import.meta.url).href
+const journal = (bug: string): string => adapter(`journal.mjs?bug=${bug}`)
+const powerLoss = (...args: string[]) => crashTest(['--fault=power-loss', '--effort=0.2', ...args])
+
+function known(...keys: string[]): string {
+  const file = join(temporaryDirectory(), 'known.json')
+  writeFileSync(file, JSON.stringify(Object.fromEntries(keys.map((key) => [key, 'a note']))))
+  return `--known=${file}`
+}
+
+test.each([
+  ['needs no crash', journal('open-drops-key'), /^missing data$/],
+  ['any call can trigger', journal('compact-without-directory-sync&interval=4'), /^no directory sync/],
+  ['concerns several files', journal('close-without-sync'), /^close leaves/],
+  ['shows at a later crash', `--command=${store('keep-torn-tail')}`, /interrupted write .* during append$/],
+])('a bug that %s is one finding, with one ID on all seeds', (_, target, cause) => {
+  const runs = seeds.map((seed) => powerLoss(target, seed))
+  // A bug that strikes before there is any data has an ID of its own.
+  const withData = runs.map(({ findings }) => findings.filter(({ severity }) => severity >= 8))
+  const { id, replay = '' } = withData[0]?.[0] ?? {}
+  for (const [at, findings] of withData.entries())
+    expect(findings, runs[at]?.output).toMatchObject([{ id, cause: expect.stringMatching(cause) }])
+  expect(crashTest([target, `--replay=${replay.split(' ').at(-1)}`]).findings).toMatchObject([{ id }])
+})
+
+test('the timeline shows the recovery, if the store fails only after it', () => {
+  const [finding] = powerLoss('--command', store('keep-torn-tail'), '--bail').findings
+  expect(finding?.timeline).toContainEqual(expect.objectContaining({ phase: 'recovery', kind: 'sync' }))
+})
+
+test('a pattern tolerates the violations that it matches, and no others', () => {
+  const pattern = known('/SyntaxError/')
+  const alone = powerLoss(journal('close-without-sync'), pattern)
+  expect([alone.status, alone.findings.map(({ id }) => id)]).toEqual([0, ['/SyntaxError/']])
+  expect(alone.output).not.toContain('did not occur')
+  expect(powerLoss(journal('close-without-sync&bug=lazy-set'), pattern, '--bail').status).toBe(1)
+  expect(powerLoss(journal('close-without-sync'), known('/store.keys/'), '--bail').status).toBe(1)
+  expect(powerLoss(journal('none'), known('/(/')).status).toBe(2)
+})
+
+test('a known error that delete ignores does not hide one that set ignores', () => {
+  const options = ['--fault=io-errors', '--effort=0.15']
+  const ids = crashTest([journal('delete-ignores-error'), ...options]).findings.map(({ id }) => id)
+  expect(ids).toHaveLength(1)
+  const both = journal('delete-ignores-error&bug=set-ignores-error')
+  expect(crashTest([both, ...options, '--bail', known(...ids)]).status).toBe(1)
+})
+
+test.each(seeds)('the shortest run has a large value and a second crash, with %s', (seed) => {
+  const { status, output, results } = powerLoss(journal('lazy-large'), '--effort=0.001', seed)
+  expect(status, output).toBe(1)
+  expect(results[0]?.counts['second crashes']).toBeGreaterThan(0)
+  expect(output).toMatch(/^warning +this short run left out the long history/m)
+})
+
+test('reaches every call of a Node.js store whose files have random names', () => {
+  const { status, output, results } = crashTest([adapter('file.mjs?random-names'), '--fault=io-errors'])
+  expect(status, output).toBe(0)
+  expect(results[0]?.counts['sites hit']).toBe(results[0]?.counts['sites found'])
+})
+
+test('exits with 3 if a call cannot be reached, unless that is known', () => {
+  const options = ['--command', store('random-scratch-file'), '--fault=io-errors']
+  const { status, results } = crashTest(options)
+  expect([status, results[0]?.untested]).toEqual([3, ['untested: EMFILE at openat of store/# during append']])
+  expect(crashTest([...options, known('/untested: EMFILE/')]).status).toBe(0)
+})

@@ -1,6 +1,6 @@
 /**
- * What ext4 guarantees beyond POSIX, with its default options. `test/base/disk/real-file-systems.slow.ts` checks these rules
- * against the kernel.
+ * What ext4 guarantees beyond POSIX, with its default options. `test/base/disk/real-file-systems.slow.ts` checks
+ * these rules against the kernel.
  *
  * Its journal commits metadata in order. Names and explicit sizes enter the journal during their system call.
  * The size after an extending write enters it at any later time, because allocation is delayed:

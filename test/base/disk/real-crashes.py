@@ -1,23 +1,33 @@
 """
-Runs operations on a real ext4, and prints what it holds after power failures. Needs root, and a private mount
-namespace. Usage: real-crashes.py DIRECTORY < sequences.json. See real-file-systems.slow.ts for the formats.
+Runs operations on a real file system, and prints what it holds after power failures. Needs root, and a private
+mount namespace. Usage: real-crashes.py DIRECTORY TYPE MOUNT_OPTIONS < sequences.json. See real-crashes.ts for
+the formats.
 
 The file system is on a loop device, whose backing file is served through FUSE to log every write and cache
 flush. A crash image has all writes up to a flush and any subset of the later ones. Mounting it replays the
 journal.
 """
+import base64
 import contextlib
 import ctypes
 import json
+import mmap
 import os
 import random
-import re
 import struct
 import subprocess
 import sys
+import zlib
 
 BLOCK = 4096
-IMAGE_BYTES = 16 << 20
+IMAGE_BYTES = 300 << 20  # The minimum of XFS.
+DIRECTORY, TYPE, MOUNT_OPTIONS = sys.argv[1:]
+MKFS_OPTIONS = {
+    # The defaults of a large file system, without background initialization.
+    "ext4": "-T default -b 4096 -N 4096 -E lazy_itable_init=0,lazy_journal_init=0",
+    "xfs": "",
+    "btrfs": "",
+}
 FLUSH = 2**64 - 1
 RECORD = 8 + BLOCK
 LOOKUP, FORGET, GETATTR, OPEN, READ, WRITE, FSYNC, INIT, INTERRUPT, BATCH_FORGET = 1, 2, 3, 14, 15, 16, 20, 26, 36, 42
@@ -25,7 +35,8 @@ libc = ctypes.CDLL(None, use_errno=True)
 
 
 def serve(device, image, log):
-    """Serves `image` under every name. Logs one record for each written block and each flush."""
+    """Serves `image` under every name. Logs one record for each written block, and for each flush one
+    with the size that the output had by then."""
 
     def attributes(node):
         mode = 0o40700 if node == 1 else 0o100600
@@ -56,7 +67,7 @@ def serve(device, image, log):
                 os.write(log, struct.pack("Q", start) + image[start : start + BLOCK])
             reply = struct.pack("2I", size, 0)
         elif opcode == FSYNC:
-            os.write(log, struct.pack("Q", FLUSH) + bytes(BLOCK))
+            os.write(log, struct.pack("2Q", FLUSH, os.path.getsize("output")).ljust(RECORD))
         else:
             error = -38  # ENOSYS
         os.write(device, struct.pack("IiQ", 16 + len(reply), error, unique) + reply)
@@ -70,14 +81,17 @@ def check(result):
 @contextlib.contextmanager
 def mounted(image, directory):
     os.makedirs(directory, exist_ok=True)
-    subprocess.run(["mount", "-t", "ext4", "-o", "loop", image, directory], check=True)
+    subprocess.run(["mount", "-t", TYPE, "-o", f"loop,{MOUNT_OPTIONS}", image, directory], check=True)
     try:
         yield
     finally:
         check(libc.umount(directory.encode()))
 
 
-def perform(directory, kind, path="", to="", offset=0, length=0, value=0):
+def perform(directory, kind, path="", to="", offset=0, length=0, value=0, command=(), stdin=""):
+    if kind == "run":
+        with open("output", "ab") as output:
+            return subprocess.run(command, cwd=directory, input=stdin.encode(), stdout=output, check=True)
     path = f"{directory}/{path}"
     if kind == "mkdir":
         return os.mkdir(path)
@@ -86,7 +100,7 @@ def perform(directory, kind, path="", to="", offset=0, length=0, value=0):
     if kind in ("rename", "link"):
         return getattr(os, kind)(path, f"{directory}/{to}")
     if kind == "commit":
-        # Does what the journal's timer does every five seconds.
+        # Does what the timer of ext4's journal does every five seconds.
         path = f"{directory}/../timer"
     flags = {"create": os.O_CREAT, "commit": os.O_CREAT, "synced write": os.O_DSYNC}.get(kind, 0)
     file = os.open(path, os.O_RDONLY if os.path.isdir(path) else os.O_WRONLY | flags)
@@ -102,6 +116,8 @@ def perform(directory, kind, path="", to="", offset=0, length=0, value=0):
     elif kind == "commit":
         os.fchmod(file, 0o600)
         os.fsync(file)
+    elif kind == "syncfs":
+        check(libc.syncfs(file))
     elif kind in ("fsync", "fdatasync"):
         getattr(os, kind)(file)
     os.close(file)
@@ -110,6 +126,7 @@ def perform(directory, kind, path="", to="", offset=0, length=0, value=0):
 def record(sequences):
     """Returns the log, and for each sequence the log's length at its start and after each operation."""
     log = os.open("log", os.O_WRONLY | os.O_CREAT)
+    open("output", "x").close()
     device = os.open("/dev/fuse", os.O_RDWR)
     os.mkdir("fuse")
     check(libc.mount(b"log", b"fuse", b"fuse", 0, f"fd={device},rootmode=40000,user_id=0,group_id=0".encode()))
@@ -117,7 +134,7 @@ def record(sequences):
     if server == 0:
         try:
             with open("empty", "rb") as empty:
-                serve(device, bytearray(empty.read()), log)
+                serve(device, mmap.mmap(empty.fileno(), 0, access=mmap.ACCESS_COPY), log)
         except OSError as error:
             os._exit(0 if error.errno == 19 else 1)  # ENODEV follows the unmount.
     os.close(device)
@@ -127,9 +144,7 @@ def record(sequences):
             for number, operations in enumerate(sequences):
                 directory = f"live/{number}"
                 os.mkdir(directory)
-                descriptor = os.open(directory, os.O_RDONLY)
-                check(libc.syncfs(descriptor))
-                os.close(descriptor)
+                perform(directory, "syncfs")
                 positions.append([os.fstat(log).st_size // RECORD])
                 for operation in operations:
                     perform(directory, **operation)
@@ -142,7 +157,7 @@ def record(sequences):
 
 
 def recover(blocks, number):
-    """Returns the files of a sequence in the image that has `blocks`, as runs of equal bytes."""
+    """Returns the files of a sequence in the image that has `blocks`, compressed."""
     with open("crashed", "wb", buffering=0) as image:
         image.truncate(IMAGE_BYTES)
         for offset, block in blocks.items():
@@ -155,29 +170,29 @@ def recover(blocks, number):
                 files[os.path.relpath(f"{parent}/{name}", root)] = None
             for name in names:
                 with open(f"{parent}/{name}", "rb") as file:
-                    runs = re.finditer(rb"(.)\1*", file.read(), re.DOTALL)
-                files[os.path.relpath(file.name, root)] = [[run[0][0], len(run[0])] for run in runs]
+                    content = zlib.compress(file.read(), 1)
+                files[os.path.relpath(file.name, root)] = base64.b64encode(content).decode()
     os.unlink("crashed")
     return files
 
 
 def main():
     sequences = json.load(sys.stdin)
-    os.chdir(sys.argv[1])
+    os.chdir(DIRECTORY)
     # In memory, so that recovering an image waits for no disk.
     check(libc.mount(b"tmpfs", b".", b"tmpfs", 0, None))
-    os.chdir(sys.argv[1])
-    # The defaults of a large file system, without background initialization.
-    options = "-q -T default -b 4096 -N 1024 -E lazy_itable_init=0,lazy_journal_init=0"
-    subprocess.run(["mkfs.ext4", *options.split(), "empty", f"{IMAGE_BYTES >> 10}k"], check=True, stdout=sys.stderr)
+    os.chdir(DIRECTORY)
+    with open("empty", "wb") as empty:
+        empty.truncate(IMAGE_BYTES)
+    subprocess.run([f"mkfs.{TYPE}", "-q", *MKFS_OPTIONS[TYPE].split(), "empty"], check=True, stdout=sys.stderr)
     with open("empty", "rb") as empty:
         blocks = ((offset, empty.read(BLOCK)) for offset in range(0, IMAGE_BYTES, BLOCK))
-        durable = {offset: block for offset, block in blocks if any(block)}
+        durable = {offset: block for offset, block in blocks if block != bytes(BLOCK)}
     log, positions = record(sequences)
     choices = random.Random(1)
     cached, position = [], 0
     for number, (start, *ends) in enumerate(positions):
-        crashes = []
+        crashes, flushed = [], None
         for step, end in enumerate(ends):
             while position < end:
                 offset, block = log[position]
@@ -185,17 +200,25 @@ def main():
                 if offset != FLUSH:
                     cached.append((offset, block))
                     continue
-                # The power fails just before the flush.
+                # The power fails just before the flush. The cache loses all, some or none of its writes.
                 if position > start and cached:
-                    for kept in (cached, [write for write in cached if choices.random() < 0.5]):
-                        crashes.append({"step": step, "hasReturned": False, "files": recover(durable | dict(kept), number)})
+                    outcomes = [recover(durable, number) if flushed is None else flushed]
+                    some = [write for write in cached if choices.random() < 0.5]
+                    if 0 < len(some) < len(cached):
+                        outcomes.append(recover(durable | dict(some), number))
+                    flushed = recover(durable | dict(cached), number)
+                    crash = {"step": step, "hasReturned": False, "outputBytes": struct.unpack_from("Q", block)[0]}
+                    crashes += [crash | {"files": files} for files in [*outcomes, flushed]]
                 durable.update(cached)
                 cached = []
             # The power fails just after the operation.
             if step == 0 or end > ends[step - 1]:
-                outcomes = [recover(durable | dict(kept), number) for kept in ([[], cached] if cached else [[]])]
+                flushed = recover(durable, number) if flushed is None else flushed
+                outcomes = [flushed, recover(durable | dict(cached), number)] if cached else [flushed]
             crashes += [{"step": step, "hasReturned": True, "files": files} for files in outcomes]
-        print(json.dumps(crashes), flush=True)
+        print(json.dumps(crashes))
+    with open("output") as output:
+        print(json.dumps(output.read()))
 
 
 main()

@@ -13,6 +13,7 @@ test.each<[string, (Survival | undefined)[], string]>([
     `torn: ftruncate a (the file kept its old size, but part of ${zeroed})`,
   ],
   ['ftruncate a 100', [], 'lost: ftruncate a'],
+  ['rename a d/a', ['whole'], 'torn: rename a to d/a (the file has both names)'],
   ['write a 1022 data', [new Set([1]), 'whole'], 'torn: pwrite64 a, 4 bytes at 1022'],
   [
     'write a 1022 data',
@@ -26,7 +27,7 @@ test.each<[string, (Survival | undefined)[], string]>([
     'lost: pwrite64 a, 4 bytes at 1022 (the file grew without the data)',
   ],
 ])('reports one fate for %s with the survivors %o', async (call, parts, line) => {
-  const point = recordScript(['create a', `write a 0 ${'x'.repeat(1022)}`, 'sync', call]).addPoint(
+  const point = recordScript(['mkdir d', 'create a', `write a 0 ${'x'.repeat(1022)}`, 'sync', call]).addPoint(
     'end',
     false,
   )

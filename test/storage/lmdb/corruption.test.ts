@@ -1,5 +1,5 @@
 /** Corruption of an LMDB log must raise a specific error and must never be returned as data. */
-import { mkdirSync, readFileSync, truncateSync, writeFileSync } from 'node:fs'
+import { linkSync, mkdirSync, readFileSync, truncateSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { open, type RootDatabase } from 'lmdb'
 import { describe, expect, test } from 'vitest'
@@ -378,6 +378,14 @@ test('removes the staging directory left by a crash during creation', () => {
   expect(errorOf(() => readFileSync(join(directory, 'holdfast.staging', 'data.mdb')))).toMatchObject({
     code: 'ENOENT',
   })
+})
+
+test('keeps a data file that a power failure has also left in the staging directory', () => {
+  const directory = createLog()
+  mkdirSync(join(directory, 'holdfast.staging'))
+  linkSync(join(directory, 'data.mdb'), join(directory, 'holdfast.staging', 'data.mdb'))
+  using log = openLmdbLog(directory, { create: true })
+  expect(log.nextIndex).toBe(3)
 })
 
 test('preserves unrelated files in the directory', () => {

@@ -30,12 +30,12 @@ test('warns if the budget does not cover every kill', () => {
 test('shrinks the lost writes to the one that matters', () => {
   const program = `${python} -c 'import os
 file = os.open("f", os.O_WRONLY)
-for n in range(16): os.pwrite(file, b"x", n)
+for n in range(16): os.pwrite(file, b"x", 512 * n)
 print("done")'`
-  const check = '! read -r line || [ "$(cut -c 6 f)" = x ]'
-  const { findings } = workload('echo ................ >f', program, check, '--effort', '0.002')
+  const check = '! read -r line || [ "$(cut -c 2561 f)" = x ]'
+  const { findings } = workload('printf %8192s . >f', program, check, '--effort', '0.002')
   expect(findings.map(({ trace }) => trace.filter((line) => /^(lost|torn)/.test(line)))).toEqual([
-    ['lost: pwrite64 store/f, 1 bytes at 5'],
+    ['lost: pwrite64 store/f, 1 bytes at 2560'],
   ])
 })
 

@@ -6,3 +6,10 @@ export const builtInAdapterUrls: readonly string[] = [
   'lmdb-log',
   'lmdb-state-machine',
 ].map((name) => new URL(`../holdfast/stores/${name}.js`, import.meta.url).href)
+
+/** The calls that differ between two runs of one history, so that a fault reaches them only by chance. */
+export const builtInGaps: Readonly<Record<string, string>> = {
+  '/^untested: .* of store.holdfast.lock /': 'a timer records the durable end',
+  '/^untested: EIO at statx of store.segment/': 'a timer checks that the files are still linked',
+  '/^untested: short write .*data.mdb /': 'the size limit may first hit another write of LMDB',
+}

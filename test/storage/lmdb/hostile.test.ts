@@ -248,6 +248,12 @@ describe('external changes to the directory', () => {
     expect(reopened.audit()).toEqual([])
   })
 
+  test('does not take a data file that it cannot examine for a missing one', () => {
+    const directory = temporaryDirectory()
+    symlinkSync('data.mdb', join(directory, 'data.mdb'))
+    expect(() => openLmdbLog(directory, { create: true })).toThrow('ELOOP')
+  })
+
   const scenarios: Record<string, (directory: string) => void> = {
     'is a dangling symbolic link': (directory) =>
       symlinkSync(join(directory, 'not-mounted'), join(directory, 'data.mdb')),

@@ -127,7 +127,7 @@ test('checks each state at most once, all that fit, and kills and single losses 
 
         const outcomes = points.map((point) => [...listSurvivals(point)])
         const counts = outcomes.map((all) => all.reduce((product, [, { length }]) => product * length, 1))
-        if (counts.reduce((a, b) => a + b) > 1000) return
+        if (counts.reduce((a, b) => a + b, 0) > 1000) return
         const all = new Set(
           points.flatMap((point, at) =>
             Array.from(combine(outcomes[at] ?? []), (survivors) => identityOf(point, survivors, model)),

@@ -73,7 +73,7 @@ test('reaches every call of a Node.js store whose files have random names', () =
 
 test('exits with 3 if a call cannot be reached, unless that is known', () => {
   const options = ['--command', store('random-scratch-file'), '--fault=io-errors']
-  const { status, results } = crashTest(options)
+  const { status, results } = crashTest([...options, known('/EMFILE/')])
   expect([status, results[0]?.untested]).toEqual([3, ['untested: EMFILE at openat of store/# during append']])
   expect(crashTest([...options, known('/untested: EMFILE/')]).status).toBe(0)
 })

@@ -18,6 +18,8 @@ export interface Violation {
   /** A one-sentence description of the mismatch. */
   readonly text: string
   readonly source?: ErrorSource | undefined
+  /** The part of the state that is wrong, such as `entry 4`. */
+  readonly item?: string | undefined
   /** The exit status with which a program's checker rejected the state, such as `code 1`. */
   readonly checkerStatus?: string | undefined
 }
@@ -382,6 +384,8 @@ export class Oracle {
             ? 'resurrected'
             : 'phantom-write',
         `${name} is ${formatObserved(actual)}, expected ${expectedText}`,
+        undefined,
+        name,
       )
       return
     }
@@ -403,8 +407,8 @@ export class Oracle {
     this.#report('wrong-result', text, 'threw' in result && actualText === actual ? source : undefined)
   }
 
-  #report(rule: Violation['rule'], text: string, source?: ErrorSource): void {
-    this.violation ??= { rule, text, source }
+  #report(rule: Violation['rule'], text: string, source?: ErrorSource, item?: string): void {
+    this.violation ??= { rule, text, source, item }
   }
 }
 

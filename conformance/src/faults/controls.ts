@@ -5,7 +5,7 @@ import { choicesForAction } from '../core/run.ts'
 import { isHang } from '../core/watchdog.ts'
 import type { Target, Trial } from './fault-mode.ts'
 import { inProcessMode } from './in-process.ts'
-import { isAlike } from './symptoms.ts'
+import { describeSymptom, isAlike } from './symptoms.ts'
 
 /** Reading the store after each step of a longer history would take quadratic time. */
 const maxObservedSteps = 200
@@ -20,31 +20,43 @@ export const toSteps = (events: readonly Event[], ...instead: ('crash' | 'reopen
     return event.kind === 'started' || event.kind === 'crashed' ? instead.map(choicesForAction) : []
   })
 
-/** Returns a trial of the `in-process` mode that has the same symptom without any fault, if there is one. */
+/** Returns a trial of the `in-process` mode that fails in the same way without any fault, if there is one. */
 export async function findFailingControl(target: Target, trial: Trial): Promise<Trial | undefined> {
   const violation = trial.violation as Violation
-  if (isHang(violation.text)) return undefined
-  for await (const control of runControls(target, trial))
-    if (control && isAlike(control.violation, violation))
-      return { ...control, mode: inProcessMode, counts: trial.counts }
-  return undefined
-}
-
-async function* runControls(target: Target, trial: Trial): AsyncGenerator<Trial | undefined> {
-  const withReopens = (events: readonly Event[]) =>
-    inProcessMode.replay(target, [...toSteps(events, 'reopen'), choicesForAction('reopen')], [1])
+  if (isHang(violation.text) || trial.events === undefined) return undefined
+  const replay = async ([steps, readsRarely]: Control): Promise<Trial> => ({
+    ...(await inProcessMode.replay(target, steps, [Number(readsRarely)])),
+    mode: inProcessMode,
+  })
   // A bug that depends on chance, such as the seed of a hash table, may not show in one short control.
   const whole = await trial.recordingIfErratic?.()
   if (whole !== undefined && !repeated.has(whole))
     for (let count = 0; count < repeats && !repeated.get(whole)?.violation; count++)
-      repeated.set(whole, await withReopens(whole))
-  yield whole && repeated.get(whole)
-  if (trial.events === undefined) return
-  const steps = toSteps(trial.events)
-  if (steps.length <= maxObservedSteps) yield await inProcessMode.replay(target, steps, [])
-  yield await withReopens(trial.events)
-  // The crash may have undone the call that it interrupted.
-  const steady = trial.events.filter(({ kind }) => kind !== 'part-durable')
-  const completed = steady.filter(({ kind }, at) => kind !== 'started' || steady[at + 1]?.kind !== 'crashed')
-  if (completed.length < steady.length) yield await withReopens(completed)
+      repeated.set(whole, await replay(withReopens(whole)))
+  if (whole !== undefined && isAlike(repeated.get(whole)?.violation, violation)) return repeated.get(whole)
+  for (const control of listControls(trial.events, trial.needsLoss)) {
+    const result = await replay(control)
+    if (result.violation && describeMismatch(result.violation) === describeMismatch(violation)) return result
+  }
+  return undefined
 }
+
+type Control = readonly [steps: readonly StepChoices[], readsRarely: boolean]
+
+const withReopens = (events: readonly Event[]): Control => [
+  [...toSteps(events, 'reopen'), choicesForAction('reopen')],
+  true,
+]
+
+function* listControls(events: readonly Event[], needsLoss = false): Generator<Control> {
+  // If it needs a loss, the history has already passed with all of its writes.
+  if (!needsLoss && toSteps(events).length <= maxObservedSteps) yield [toSteps(events), false]
+  if (!needsLoss) yield withReopens(events)
+  // The crash may have undone the call that it interrupted.
+  const steady = events.filter(({ kind }) => kind !== 'part-durable')
+  const completed = steady.filter(({ kind }, at) => kind !== 'started' || steady[at + 1]?.kind !== 'crashed')
+  if (completed.length < steady.length) yield withReopens(completed)
+}
+
+/** Keeps the wrong key or entry, so that a bug without a fault hides no loss of other data. */
+const describeMismatch = (violation: Violation): string => `${describeSymptom(violation)} ${violation.item}`

@@ -195,7 +195,11 @@ async function findCause(
     // If the directory has never been synced, it is chance which of its names is missed first.
     return point.marks().some((other) => other.kind === 'sync' && other.path === path)
       ? { cause, bug, explainedBy }
-      : { cause, bug: `any ${change.split(' ', 1)} in ${point.roles.ofPath(path)}`, explainedBy }
+      : {
+          cause,
+          bug: `any ${change.split(' ', 1)} in ${point.roles.ofPath(path)}`,
+          explainedBy: [bug, ...explainedBy],
+        }
   }
   if (await isCausedByClose(state))
     return { cause: `close leaves the ${change} unsynced`, bug: 'unsynced at close', explainedBy }

@@ -35,8 +35,11 @@ export function drawSteps(subject: AnySubject, options: DrawStepsOptions): StepC
   const { seed, length, start = subject.initial, from = 0, stepsBeforeExtreme = 0 } = options
   const steps: StepChoices[] = []
   let wanted = options.extreme
+  const endsLarge = wanted === 'large value' && stepsBeforeExtreme === length - 1
   const source = withExtreme(seeded(seed), (offered) => {
-    if (offered !== wanted || steps.length < stepsBeforeExtreme) return false
+    // Make all values of a last step large, because the sync of a small one could cover the others.
+    const isDue = offered === wanted || (offered === 'large value' && endsLarge)
+    if (!isDue || steps.length < stepsBeforeExtreme) return false
     wanted = undefined
     return true
   })

@@ -331,7 +331,9 @@ export const ioErrorsMode: FaultMode = {
     const long = yield* survey(
       await Recording.of(await newScenario(target, drawLongHistory(seeded(seed)).slice(0, -1)), noFault),
     )
-    yield* injectAtSites(selectNewSites(long ?? [], short), budgets.longHistory, effort, draw)
+    if (long === undefined)
+      yield { ...emptyTrial, untested: ['untested: the long history, which fails anyway'] }
+    else yield* injectAtSites(selectNewSites(long, short), budgets.longHistory, effort, draw)
   },
   async replay(target, steps, faultParams) {
     const baseline = await Recording.of(await replayScenario(target, steps, faultParams), noFault)

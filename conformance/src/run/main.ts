@@ -20,7 +20,7 @@ import {
 import { straceProblem } from '../trace/strace.ts'
 import { builtInAdapterUrls, builtInGaps } from './built-in-stores.ts'
 import { checkAdapter, noFaultsMode } from './check-adapter.ts'
-import { findKnownPattern, type KnownFindings, readKnownFindings } from './known-findings.ts'
+import { isGapPattern, isKnownGap, type KnownFindings, readKnownFindings } from './known-findings.ts'
 import { CommandLineError, formatReplayCommand, help, type Options, parseOptions } from './options.ts'
 import { describeShortRun, type Job, loadTargets, planFallbacks, planJobs } from './plan.ts'
 import { replay } from './replay.ts'
@@ -146,7 +146,7 @@ function findAbsent(known: KnownFindings, results: readonly TestResult[]): strin
   if (results.some(({ reason }) => reason !== undefined)) return []
   const seen = results.flatMap(({ findings }) => findings.map(({ id }) => id))
   // It is chance whether a call stays untested.
-  return Object.keys(known).filter((id) => !seen.includes(id) && !id.includes('untested'))
+  return Object.keys(known).filter((id) => !seen.includes(id) && !isGapPattern(id))
 }
 
 const describeHost = ({ seed, effort, filesystem = 'posix' }: Options): RunReport['host'] => ({
@@ -165,9 +165,7 @@ function writeReports(results: readonly TestResult[], options: Options, known: K
   )
   if (options.effort < 1 && !options.workload && !options.replay)
     warnings.push(describeShortRun(options.effort))
-  const accepted = results
-    .flatMap(({ untested = [] }) => untested)
-    .filter((text) => findKnownPattern(known, text))
+  const accepted = results.flatMap(({ untested = [] }) => untested).filter((text) => isKnownGap(known, text))
   if (accepted.length > 0)
     warnings.push(`io-errors left ${formatCount(accepted.length, 'known site')} untested. --json lists them`)
   if (options.isBuiltIn && straceProblem())

@@ -8,7 +8,7 @@ import { isHang } from '../core/watchdog.ts'
 import { findFailingControl } from '../faults/controls.ts'
 import type { FaultMode, Target, Trial } from '../faults/fault-mode.ts'
 import { addFailure, bugOf, causeOf, type Failure, severityOf } from './findings.ts'
-import { findKnownPattern, type KnownFindings } from './known-findings.ts'
+import { findKnownPattern, isKnownGap, type KnownFindings } from './known-findings.ts'
 
 export interface Search {
   readonly counts: Record<string, number>
@@ -61,7 +61,7 @@ export async function searchForViolations(
     if (trial.violation === undefined || confirmed.has(key)) return trial
     const control = await findFailingControl(target, trial)
     if (control === undefined) confirmed.add(key)
-    return control ?? trial
+    return { ...(control ?? trial), counts: trial.counts }
   }
   try {
     for await (const found of trials()) {
@@ -88,10 +88,10 @@ export async function searchForViolations(
 }
 
 function describeGaps(untested: readonly string[], known: KnownFindings): string | undefined {
-  const gaps = [...new Set(untested)].filter((text) => findKnownPattern(known, text) === undefined)
+  const gaps = [...new Set(untested)].filter((text) => !isKnownGap(known, text))
   const advice =
-    'strace cannot single out a call whose thread or file name varies between runs. ' +
-    'To accept that, match these lines by a /pattern/ in --known:'
+    'no error reached these calls, usually because their thread, time or file name varies between runs. ' +
+    'To accept that, add a pattern such as "/untested: .* store.lock/" to --known:'
   return gaps.length > 0 ? [advice, ...gaps.sort()].join('\n  ') : undefined
 }
 

@@ -249,6 +249,26 @@ test('a run that is not deterministic fails with advice', async () => {
   await expect(run({ start })).rejects.toThrow(/not deterministic.*\n.*node \d.*\n.*\n.*`node:crypto`/)
 })
 
+test('runs that differ only in a term are not deterministic', async () => {
+  let runs = 0
+  const start: Options['start'] = (context) => {
+    if (context.id === 1) runs++
+    context.storage.saveSync({ hardState: { currentTerm: 10 * runs, votedFor: undefined } })
+    return correct.start(context)
+  }
+  await expect(run({ start })).rejects.toThrow(/not deterministic.*\n.*in term 1\d\n.*in term 2\d\n/)
+})
+
+test('runs that differ only in a command are not deterministic', async () => {
+  let runs = 0
+  const { start = correct.start } = withApplied((list) => list.map(() => `run ${runs}`))
+  const counting: Options['start'] = (context) => {
+    if (context.id === 1) runs++
+    return start(context)
+  }
+  await expect(run({ start: counting })).rejects.toThrow(/not deterministic.*\n.*run 1.*\n.*run 2/)
+})
+
 test('a node that ignores a failed write for good is told what to do', async () => {
   const start: Options['start'] = async (context) => {
     let hasFailed = false

@@ -1,5 +1,6 @@
 /** Tests a user's consensus engine on Holdfast's storage. See `docs/testing.md`. */
 import { randomInt } from 'node:crypto'
+import { isDeepStrictEqual } from 'node:util'
 import { SeededRandom } from '../../../failpoints/index.ts'
 import type { Codec } from '../../base/codec/index.ts'
 import { checkFunction, checkOptions, invalidArgument, resolveProtocol } from '../../base/index.ts'
@@ -197,7 +198,8 @@ function findDivergence(first: EngineRun, second: EngineRun): ScheduleViolation 
   // The content of a message or an error may differ, because it can contain random ids.
   const isSame = (a: NodeEvent | undefined, b: NodeEvent | undefined): boolean => {
     if (!a || !b || a.step !== b.step || a.id !== b.id || a.kind !== b.kind) return false
-    return sendOf(a)?.id === sendOf(b)?.id && sendOf(a)?.to === sendOf(b)?.to
+    if (sendOf(a)) return sendOf(a)?.id === sendOf(b)?.id && sendOf(a)?.to === sendOf(b)?.to
+    return 'error' in a || isDeepStrictEqual(a, b)
   }
   const longer = first.events.length > second.events.length ? first.events : second.events
   const position = longer.findIndex((_, at) => !isSame(first.events[at], second.events[at]))

@@ -79,7 +79,7 @@ export async function runEngine(
     if (report.claims === 0) history.fail(noClaimAdvice)
   })
   report.commands = history.applied.length
-  report.acknowledged = history.acknowledged.size
+  report.acknowledged = history.acknowledged.length
   report.elections = history.leaders.size
   const { failure: message, rule, cause, events, subject } = history
   const violation = message === undefined ? undefined : { message, rule, cause, schedule, events, subject }
@@ -124,7 +124,7 @@ class EngineCluster extends SimulatedCluster<EngineHost, EngineWorld> {
   /** Proposes until each of `hosts` has applied `count` new commands. Earlier acknowledgements must precede them. */
   async commit(subject: string, hosts: readonly EngineHost[], count = 1): Promise<void> {
     const { history, timeline } = this.world
-    const acknowledged = [...history.acknowledged]
+    const acknowledged = history.acknowledged.length
     const proposed = new Set<string>()
     const start = timeline.step
     const hasApplied = ({ status }: EngineHost): boolean =>

@@ -2,7 +2,7 @@
 import { formatValue } from '../../base/index.ts'
 import { formatTerm, type Term } from '../hosts/claims.ts'
 import type { Timeline } from '../hosts/timeline.ts'
-import type { NodeAction, NodeEvent } from './node-events.ts'
+import type { EventOf, NodeAction, NodeEvent } from './node-events.ts'
 import { type StoredNode, StoreWatcher } from './store-watcher.ts'
 import type { Subject } from './story.ts'
 
@@ -27,9 +27,7 @@ export class EngineHistory {
   readonly events: NodeEvent[] = []
   /** The longest sequence of commands that any node has applied. */
   readonly applied: string[] = []
-  /** The node that acknowledged each command. */
-  readonly acknowledged: Map<string, number> = new Map()
-  lastAcknowledged: string | undefined
+  readonly acknowledged: EventOf<'acknowledge'>[] = []
   /** The leader of each term, by its description. */
   readonly leaders: Map<string, number> = new Map()
   /** Description of the first violation found, and the error behind it. */
@@ -74,7 +72,7 @@ export class EngineHistory {
     }
   }
 
-  record(id: number, action: NodeAction): NodeEvent {
+  record<Action extends NodeAction>(id: number, action: Action): NodeEvent & Action {
     // These two can happen in the middle of a write.
     if (action.kind !== 'disk error' && action.kind !== 'halt') this.recordWrites()
     const { step } = this.#timeline
@@ -95,9 +93,7 @@ export class EngineHistory {
   }
 
   recordAcknowledgement(id: number, command: string): void {
-    this.acknowledged.set(command, id)
-    this.lastAcknowledged = command
-    this.record(id, { kind: 'acknowledge', command })
+    this.acknowledged.push(this.record(id, { kind: 'acknowledge', command }))
   }
 
   isApplied(command: string): boolean {
@@ -155,27 +151,27 @@ export class EngineHistory {
   /** @param count The number of commands that were acknowledged when the read began. */
   checkRead(read: NodeEvent, count: number, result: readonly string[]): void {
     const seen = new Set(result)
-    const missing = [...this.acknowledged.keys()].slice(0, count).findLast((command) => !seen.has(command))
-    if (missing === undefined) return
+    const missed = this.acknowledged.slice(0, count).findLast(({ command }) => !seen.has(command))
+    if (missed === undefined) return
+    const missing = missed.command
     const isInDoubt = !this.isApplied(missing)
     const doubt = isInDoubt ? '. No node has applied it, so the acknowledgement may be at fault' : ''
     this.blame(
       'Linearizable Reads',
       { id: read.id, read: { start: read, missing }, commands: isInDoubt ? [missing] : [] },
-      `answered a read at step ${this.#timeline.step} without ${missing}, which node ${this.acknowledged.get(missing)} ` +
+      `answered a read at step ${this.#timeline.step} without ${missing}, which node ${missed.id} ` +
         `had acknowledged before the read began at step ${read.step}${doubt}`,
     )
   }
 
-  /** Checks acknowledgements that precede a command which has since been applied. */
-  checkSurvival(acknowledged: readonly (readonly [command: string, id: number])[]): void {
-    const lost = acknowledged.find(([command]) => !this.isApplied(command))
+  /** Checks the first `count` acknowledgements, which precede a command that has since been applied. */
+  checkSurvival(count: number): void {
+    const lost = this.acknowledged.slice(0, count).find(({ command }) => !this.isApplied(command))
     if (lost === undefined) return
-    const [command, id] = lost
-    const until = this.events.find((event) => event.kind === 'acknowledge' && event.command === command)
+    const { command, id } = lost
     this.blame(
       'Commit Quorum',
-      { id, commands: [command], until },
+      { id, commands: [command], until: lost },
       `acknowledged ${command}, but that command was lost. The promise that \`propose\` returns ` +
         'must not be fulfilled before the command is committed. Return no promise if the engine cannot tell',
     )

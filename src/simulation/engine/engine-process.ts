@@ -272,11 +272,12 @@ export class EngineProcess implements HostProcess {
   #isReadDue(): boolean {
     if (this.#node?.read === undefined || this.status === undefined) return false
     const { random, world } = this.#host
-    const { acknowledged, lastAcknowledged } = world.history
+    const { acknowledged } = world.history
     const { isLeader, applied } = this.status
-    const lags = lastAcknowledged !== undefined && applied.lastIndexOf(lastAcknowledged) < 0
-    const isUntried = this.#acknowledgedInLastStep !== acknowledged.size
-    this.#acknowledgedInLastStep = isLeader ? acknowledged.size : undefined
+    const last = acknowledged.at(-1)
+    const lags = last !== undefined && applied.lastIndexOf(last.command) < 0
+    const isUntried = this.#acknowledgedInLastStep !== acknowledged.length
+    this.#acknowledgedInLastStep = isLeader ? acknowledged.length : undefined
     if (isLeader && lags && isUntried) return true
     return (isLeader || lags) && random.chance(readShare)
   }
@@ -285,7 +286,7 @@ export class EngineProcess implements HostProcess {
     const { id, world } = this.#host
     const term = this.status?.isLeader ? this.status.term : undefined
     const read = world.history.record(id, { kind: 'read', count: this.#appliedCount, term })
-    const acknowledged = world.history.acknowledged.size
+    const acknowledged = world.history.acknowledged.length
     let result: unknown
     try {
       result = await this.#node?.read?.()
@@ -475,7 +476,7 @@ export class EngineProcess implements HostProcess {
   #checkApplied(commands: readonly string[], verb: string): void {
     const { id, world } = this.#host
     const newest = world.history.recordApplied(id, commands, verb)
-    if (newest !== undefined && !world.history.acknowledged.has(newest))
+    if (newest !== undefined && !world.history.acknowledged.some(({ command }) => command === newest))
       world.monitor.checkCommit(this.#host, verb, newest)
   }
 

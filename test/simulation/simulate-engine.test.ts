@@ -186,6 +186,13 @@ test('the probes do not cure a follower that waits for more entries', async () =
   )
 })
 
+test('a stall names the node that is cut off', async () => {
+  const engine = editEngine('Raft', ['Math.floor(ids.length / 2) + 1', 'ids.length'])
+  const error = await simulateEngine({ ...engine, ...quick, faults: ['partition'] }).catch((caught) => caught)
+  expect(error.message).toContain('Liveness violated: a healthy quorum')
+  expect(error.message.match(/It is cut off/g)).toHaveLength(1)
+})
+
 test('a full disk rejects appends, and leaves the store usable', async () => {
   const outcomes = new Set<string>()
   await run({

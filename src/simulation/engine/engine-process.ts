@@ -98,11 +98,13 @@ export class EngineHost extends Host<EngineWorld, EngineProcess> {
   }
 
   override describe(): string {
-    const { status, process, refusal } = this
+    const { id, world, status, process, refusal } = this
     if (status === undefined) return process ? 'waiting for `start` or `close` to finish' : 'down'
     const role = status.isLeader ? `the leader in ${formatTerm(status.term ?? 0)}` : 'not the leader'
+    const isCutOff = [...world.hosts.keys()].every((peer) => peer === id || world.network.isCut(id, peer))
     const remarks = [
       `${role}, and has applied ${status.applied.length} commands`,
+      isCutOff && 'It is cut off from the others',
       refusal && `It refused its last proposal: ${refusal}`,
       process?.diskErrorStep && 'A write has failed. Let that error escape, so that the node is restarted',
     ]

@@ -58,6 +58,13 @@ test('a failure shows the rule, the message, the claim, the disk, its story and 
   `)
 })
 
+test('a vote that is stored under the wrong term is not blamed on a late flush', async () => {
+  const engine = editEngine('Raft', ['currentTerm: term, votedFor', 'currentTerm: term - 1, votedFor'])
+  await expect(simulateEngine({ ...engine, ...quick })).rejects.toThrow(
+    /granted its vote in term 1, but has written a vote for \d only in term 0/,
+  )
+})
+
 test('a failure shows what happened to the offending entry', async () => {
   const engine = editEngine('Raft', ['await committed', 'applyThrough(index)'])
   await expect(simulateEngine({ ...engine, ...quick })).rejects.toThrow(

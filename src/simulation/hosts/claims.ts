@@ -88,7 +88,7 @@ export interface StoredState {
   entry(index: number): StoredEntry | undefined
   /** Returns whether a snapshot supersedes the entry at `index`. */
   isCompacted(index: number): boolean
-  /** @param open The sender's open store, which tells which entries a Paxos claim stands for. */
+  /** @param open The sender's open store, which also has the writes that are not durable. */
   findOffense(claim: Claim, open?: StoredState): string | undefined
   describe(): string
 }
@@ -263,8 +263,10 @@ class StoredRaft implements StoredState {
     return index < this.log.firstIndex || index <= this.snapshotIndex
   }
 
-  findOffense({ term, vote, entries = 0, snapshot = 0 }: RaftClaim): string | undefined {
+  findOffense({ term, vote, entries = 0, snapshot = 0 }: RaftClaim, open?: StoredState): string | undefined {
     if (this.term > term) return undefined
+    if (vote !== undefined && open && compareTerms(open.term, term) < 0 && `${vote}` === `${open.vote}`)
+      return `granted its vote in term ${term}, but has written a vote for ${vote} only in ${formatTerm(open.term)}`
     const durableVote = this.term === term ? this.vote : undefined
     if (vote !== undefined && durableVote === undefined)
       return `granted its vote in term ${term} before that vote was durable`

@@ -236,11 +236,11 @@ test.for([
       const send = (to: number, message: RaftMessage) =>
         context.send(to, Object.assign({ number: ++sent }, message))
       const node = await correct.start({ ...context, send })
-      const receive = (message: RaftMessage, from: number) => {
+      const receive: typeof node.receive = (message, from, reply) => {
         const [link, number] = [`${from} ${context.id}`, Reflect.get(message, 'number')]
         if (number <= (latest.get(link) ?? 0)) reordered.add(message.kind)
         else latest.set(link, number)
-        return node.receive(message, from)
+        return node.receive(message, from, reply)
       }
       return { ...node, receive }
     },
@@ -365,6 +365,40 @@ test('process.exit ends only the simulated process', async () => {
   )
 })
 
+test('a reply reaches the handler of its request at most once, or `receive` if there is none', async () => {
+  const [ping, pong] = [-1, -2]
+  const replies: { request: number; reply: RaftMessage }[] = []
+  const received: number[] = []
+  let requests = 0
+  await run({
+    faults: ['crash', 'old messages'],
+    async start(context) {
+      const node = await correct.start(context)
+      setInterval(() => {
+        const request = 2 * ++requests + Math.round(Math.random())
+        const onReply = request % 2 ? (reply: RaftMessage) => replies.push({ request, reply }) : undefined
+        context.send(1, { kind: 'confirm', term: ping, read: request }, onReply)
+      }, 200)
+      const receive: typeof node.receive = (message, from, reply) => {
+        if (message.kind !== 'confirm' || message.term >= 0) return node.receive(message, from, reply)
+        if (message.term === pong) return received.push(message.read)
+        message.term = pong
+        reply(message)
+        return reply(message)
+      }
+      return { ...node, receive }
+    },
+    claims(message, route) {
+      expect(route.request).toEqual(message.term === pong ? { ...message, term: ping } : undefined)
+      return correct.claims(message, route)
+    },
+  })
+  expect(replies.length).toBeGreaterThan(0)
+  for (const { request, reply } of replies) expect(reply).toMatchObject({ term: pong, read: request })
+  expect(new Set(replies.map(({ request }) => request)).size).toBe(replies.length)
+  expect(new Set(received.map((request) => request % 2))).toEqual(new Set([0]))
+})
+
 test('a node can send as soon as it is told that a link is up', async () => {
   const greetings = new Set<string>()
   await run({
@@ -373,8 +407,8 @@ test('a node can send as soon as it is told that a link is up', async () => {
       return {
         ...node,
         connected: (peer) => context.send(peer, { kind: 'rejected', term: -1, index: 0 }),
-        receive: (message, from) =>
-          message.term < 0 ? greetings.add(`${from}${context.id}`) : node.receive(message, from),
+        receive: (message, from, reply) =>
+          message.term < 0 ? greetings.add(`${from}${context.id}`) : node.receive(message, from, reply),
       }
     },
   })
@@ -419,6 +453,11 @@ test.for<[string, Partial<Options>, RegExp]>([
       }),
     },
     /message storm/,
+  ],
+  [
+    'a reply handler that is no function',
+    { start: (context) => correct.start({ ...context, send: (to, m) => context.send(to, m, 1 as never) }) },
+    /Invalid onReply: expected a function/,
   ],
   [
     'a recipient that is a string',

@@ -34,16 +34,18 @@ import { storeDirectory } from '../hosts/volume.ts'
 import type { CrashSites } from '../schedule/fault-schedule.ts'
 import type { EngineContext, EngineNode, EngineReport, EngineStatus } from './engine.ts'
 import type { EngineHistory } from './engine-history.ts'
+import type { EventOf } from './node-events.ts'
 import type { SafetyMonitor } from './safety-monitor.ts'
 
 type Storage = RaftStorage<unknown> | PaxosStorage<unknown>
+type ReplyHandler = (reply: unknown) => unknown
 
 /** The user's code. */
 export interface Engine {
   readonly protocol: Protocol
   readonly codecs: object
   start(context: EngineContext<Storage, unknown>): EngineNode<unknown> | Promise<EngineNode<unknown>>
-  claims(message: unknown, route: { readonly from: number; readonly to: number }): unknown
+  claims(message: unknown, route: { from: number; to: number; request: unknown }): unknown
 }
 
 export interface EngineWorld extends Environment<EngineHost> {
@@ -133,6 +135,8 @@ export class EngineProcess implements HostProcess {
   readonly #host: EngineHost
   readonly #transport: Transport
   readonly #globals: ProcessGlobals
+  /** The unanswered requests, by their position in the history. */
+  readonly #replyHandlers = new Map<number, ReplyHandler>()
   /** The node, from the end of its start until its shutdown. */
   #node: EngineNode<unknown> | undefined
   #appliedCount = 0
@@ -179,7 +183,8 @@ export class EngineProcess implements HostProcess {
       if (storage instanceof RaftStorage) this.#watchRefusals(storage, 'createSnapshot')
       else this.#watchRefusals(storage, 'batch')
       world.history.recordWrites()
-      const send = (to: number, message: unknown): void => this.#send(to, message)
+      const send = (to: number, message: unknown, onReply?: ReplyHandler) =>
+        this.#send(to, message, { onReply })
       const node = await runWithGlobals(this.#globals, () =>
         world.engine.start({ id, ids, storage, fileSystem, clock, random, send }),
       )
@@ -413,21 +418,35 @@ export class EngineProcess implements HostProcess {
     if (!this.#isAlive || this.#node === undefined) return
     const sent = world.history.events[Number(`${packet}`)]
     if (sent?.kind !== 'send') return
+    const { request } = sent
+    const onReply = request && this.#replyHandlers.get(request.at)
+    // As in any RPC layer, a second reply is dropped, and so is one to an earlier process.
+    if (request?.awaitsReply && !this.#replyHandlers.delete(request.at)) return
     world.history.record(id, { kind: 'receive', sent })
-    this.#call(() => this.#node?.receive(deserialize(Buffer.from(sent.bytes)), sent.id))
+    const message = cloneMessage(sent)
+    const reply = (answer: unknown): void => this.#send(sent.id, answer, { request: sent })
+    this.#call(() => (onReply ? onReply(message) : this.#node?.receive(message, sent.id, reply)))
   }
 
-  #send(to: number, message: unknown): void {
+  #send(
+    to: number,
+    message: unknown,
+    { onReply, request }: { onReply?: ReplyHandler | undefined; request?: EventOf<'send'> },
+  ): void {
     const { id, world } = this.#host
     if (!this.#isAlive || world.history.failure !== undefined) return
     this.#urgentTicks = 0
     try {
       if (!world.hosts.has(to)) throw invalidArgument('to', `a number from 1 to ${world.hosts.size}`, to)
+      const awaitsReply = onReply !== undefined
+      if (awaitsReply) checkFunction('onReply', onReply)
       const bytes = serialize(message)
-      const claim = world.engine.claims(message, { from: id, to }) ?? undefined
+      const route = { from: id, to, request: request && cloneMessage(request) }
+      const claim = world.engine.claims(message, route) ?? undefined
       if (claim !== undefined) checkClaim(claim, world.engine.protocol)
       const shape = shapeOf(message, bytes, claim)
-      const { at } = world.history.record(id, { kind: 'send', to, bytes, claim, shape })
+      const { at } = world.history.record(id, { kind: 'send', to, bytes, claim, shape, awaitsReply, request })
+      if (awaitsReply) this.#replyHandlers.set(at, onReply)
       const packet = Buffer.from(`${at}`)
       if (claim !== undefined) {
         countClaim(world.report, claim)
@@ -516,6 +535,11 @@ export class EngineProcess implements HostProcess {
     host.inject('down', restartSteps)
     host.halt(false)
   }
+}
+
+/** Copies the bytes first, because the buffers in the result share their memory. */
+function cloneMessage({ bytes }: EventOf<'send'>): unknown {
+  return deserialize(Buffer.from(bytes))
 }
 
 /** Guesses the kind of a message, whose format only the engine knows. */

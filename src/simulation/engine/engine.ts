@@ -19,8 +19,11 @@ export interface EngineContext<Storage, Message> {
   /**
    * Checks the claim of `message`, and sends a structured clone of it, which has no prototypes. Messages may be
    * lost, duplicated and reordered.
+   *
+   * @param onReply Gets the first reply in place of `receive`. There is no timeout: if either message is lost, or
+   *   this node restarts, it is never called.
    */
-  readonly send: (to: number, message: Message) => void
+  readonly send: (to: number, message: Message, onReply?: (reply: Message) => unknown) => void
 }
 
 /**
@@ -28,8 +31,12 @@ export interface EngineContext<Storage, Message> {
  * end a process. After an injected disk error, the node is restarted. Otherwise, the simulation fails.
  */
 export interface EngineNode<Message> {
-  /** Handles a message. The simulation does not wait for a returned promise. */
-  receive(message: Message, from: number): unknown
+  /**
+   * Handles a message. The simulation does not wait for a returned promise.
+   *
+   * @param reply Sends an answer, for which `claims` gets `message` as the `request`.
+   */
+  receive(message: Message, from: number, reply: (answer: Message) => void): unknown
   /**
    * Proposes a unique command. Called only if {@link status} says that the node leads. Throw or reject to
    * refuse it. If a returned promise is fulfilled, that acknowledges the command, which must then never be lost.

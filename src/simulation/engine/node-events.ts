@@ -33,6 +33,10 @@ interface Send {
   readonly claim: Claim | undefined
   /** Tells the kinds of messages apart. */
   readonly shape: string
+  /** Whether replies go to a callback. */
+  readonly awaitsReply: boolean
+  /** The message that this one answers. */
+  readonly request: (Send & Origin) | undefined
 }
 
 export interface Write {

@@ -63,7 +63,12 @@ export interface EngineOptions<Storage, Message, Claim> extends SeedOptions<Engi
   /** Returns what a message says is durable on its sender, or `undefined` if it says nothing about that. */
   readonly claims: (
     message: Message,
-    route: { readonly from: number; readonly to: number },
+    route: {
+      readonly from: number
+      readonly to: number
+      /** The message that this one answers, if it was sent with the `reply` of `receive`. */
+      readonly request: Message | undefined
+    },
   ) => Claim | undefined
   /** Number of nodes, at least 2. Default: from 3 to 5, depending on the seed. */
   readonly nodes?: number | undefined

@@ -12,6 +12,7 @@ export {
   type EngineOptions,
   type EngineReport,
   type EngineStatus,
+  type IgnorableRule,
   type PaxosClaim,
   type PaxosEngineOptions,
   type RaftClaim,

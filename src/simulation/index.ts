@@ -1,6 +1,7 @@
 /** Deterministic simulation of consensus engines, and the parts on which the cluster builds its own. */
 
 export type { EngineContext, EngineNode, EngineReport, EngineStatus } from './engine/engine.ts'
+export type { IgnorableRule } from './engine/engine-history.ts'
 export {
   type EngineFault,
   type EngineOptions,

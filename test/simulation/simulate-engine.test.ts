@@ -65,6 +65,17 @@ test('a vote that is stored under the wrong term is not blamed on a late flush',
   )
 })
 
+test('a run continues past the rules that it ignores, and checks the others', async () => {
+  const options = {
+    ...editEngine('Raft', ['await committed', 'applyThrough(index)'], ['term, votedFor }', 'term }']),
+    ...quick,
+  }
+  await expect(simulateEngine(options)).rejects.toThrow('Durability violated')
+  await expect(simulateEngine({ ...options, ignore: ['Durability'] })).rejects.toThrow(
+    'Commit Quorum violated',
+  )
+})
+
 test('a failure shows what happened to the offending entry', async () => {
   const engine = editEngine('Raft', ['await committed', 'applyThrough(index)'])
   await expect(simulateEngine({ ...engine, ...quick })).rejects.toThrow(
@@ -472,6 +483,8 @@ test.for([
   { start: undefined },
   { claims: 1 },
   { nodes: 1 },
+  { ignore: 'Durability' },
+  { ignore: ['Liveness'] },
   { seeds: 0 },
   { faults: ['membership'] },
   { protocol: 'zab' },

@@ -54,7 +54,7 @@ export async function runEngine(
   isWatched = false,
 ): Promise<EngineRun> {
   const timeline = new Timeline()
-  const [history, report] = [new EngineHistory(timeline), emptyEngineReport()]
+  const [history, report] = [new EngineHistory(timeline, engine.ignore), emptyEngineReport()]
   const network = new MemoryNetwork({ manual: true })
   const hosts = new Map<number, EngineHost>()
   const monitor = new SafetyMonitor(hosts, history)

@@ -6,18 +6,21 @@ import type { EventOf, NodeAction, NodeEvent } from './node-events.ts'
 import { type StoredNode, StoreWatcher } from './store-watcher.ts'
 import type { Subject } from './story.ts'
 
+export const ignorableRules = [
+  'Durability',
+  'Valid Writes',
+  'Election Safety',
+  'Log Matching',
+  'Commit Quorum',
+  'Leader Completeness',
+  'Linearizable Reads',
+] as const
+
+/** The rules after whose violation a run of `simulateEngine` can continue. */
+export type IgnorableRule = (typeof ignorableRules)[number]
+
 /** The rules that `docs/testing.md` defines. */
-type Rule =
-  | 'Durability'
-  | 'Valid Writes'
-  | 'Election Safety'
-  | 'Log Matching'
-  | 'Commit Quorum'
-  | 'Leader Completeness'
-  | 'State Machine Safety'
-  | 'Linearizable Reads'
-  | 'Liveness'
-  | 'Node Interface'
+type Rule = IgnorableRule | 'State Machine Safety' | 'Liveness' | 'Node Interface'
 
 /** Far above what a step needs, and low enough to be reached before the memory is exhausted. */
 const maxEventsPerStep = 5000
@@ -37,12 +40,14 @@ export class EngineHistory {
   subject: Subject | undefined
   readonly #watchers = new Map<number, StoreWatcher>()
   readonly #timeline: Timeline
+  readonly #ignored: readonly Rule[]
   readonly #proposed = new Set<string>()
   /** The node that first applied each of {@link applied}. */
   readonly #witnesses = new Map<string, number>()
 
-  constructor(timeline: Timeline) {
+  constructor(timeline: Timeline, ignored: readonly IgnorableRule[]) {
     this.#timeline = timeline
+    this.#ignored = ignored
   }
 
   fail(message: string): void {
@@ -50,7 +55,7 @@ export class EngineHistory {
   }
 
   blame(rule: Rule, subject: Subject, offense: string, cause?: unknown): void {
-    if (this.failure !== undefined) return
+    if (this.failure !== undefined || this.#ignored.includes(rule)) return
     this.recordWrites()
     this.failure = `${rule} violated: node ${subject.id} ${offense}`
     this.rule = rule
@@ -104,10 +109,9 @@ export class EngineHistory {
   recordLeader(id: number, term: Term): boolean {
     const name = formatTerm(term)
     const other = this.leaders.get(name)
-    if (other === id) return false
     this.record(id, { kind: 'lead', term })
     if (other === undefined) this.leaders.set(name, id)
-    else
+    else if (other !== id)
       this.blame(
         'Election Safety',
         { id, election: term },

@@ -33,7 +33,7 @@ import { tickMs } from '../hosts/timeline.ts'
 import { storeDirectory } from '../hosts/volume.ts'
 import type { CrashSites } from '../schedule/fault-schedule.ts'
 import type { EngineContext, EngineNode, EngineReport, EngineStatus } from './engine.ts'
-import type { EngineHistory } from './engine-history.ts'
+import type { EngineHistory, IgnorableRule } from './engine-history.ts'
 import type { EventOf } from './node-events.ts'
 import type { SafetyMonitor } from './safety-monitor.ts'
 
@@ -44,6 +44,7 @@ type ReplyHandler = (reply: unknown) => unknown
 export interface Engine {
   readonly protocol: Protocol
   readonly codecs: object
+  readonly ignore: readonly IgnorableRule[]
   start(context: EngineContext<Storage, unknown>): EngineNode<unknown> | Promise<EngineNode<unknown>>
   claims(message: unknown, route: { from: number; to: number; request: unknown }): unknown
 }
@@ -140,6 +141,7 @@ export class EngineProcess implements HostProcess {
   /** The node, from the end of its start until its shutdown. */
   #node: EngineNode<unknown> | undefined
   #appliedCount = 0
+  #lastReign: string | undefined
   /** The number of acknowledged commands in the last step, if the node led then. */
   #acknowledgedInLastStep: number | undefined
   /** How far the clock may still run ahead. It stops when the node acts, so that just one election starts. */
@@ -476,7 +478,10 @@ export class EngineProcess implements HostProcess {
     if (isLeader) {
       if (typeof term === 'object') checkBallot('status.term', term)
       else checkIndex('status.term', term)
-      if (world.history.recordLeader(id, term) && world.engine.protocol === 'raft')
+      const reign = formatTerm(term)
+      const isNew = reign !== this.#lastReign
+      this.#lastReign = reign
+      if (isNew && world.history.recordLeader(id, term) && world.engine.protocol === 'raft')
         world.monitor.checkElection(this.#host, term)
     }
     if (applied.length < this.#appliedCount)

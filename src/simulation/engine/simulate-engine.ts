@@ -23,6 +23,7 @@ import {
 } from '../schedule/seeds.ts'
 import { type EngineContext, type EngineNode, type EngineReport, emptyEngineReport } from './engine.ts'
 import { type EngineRun, type EngineViolation, phaseSteps, phases, runEngine } from './engine-cluster.ts'
+import { type IgnorableRule, ignorableRules } from './engine-history.ts'
 import { crashSites, type Engine } from './engine-process.ts'
 import { formatNodeEvent, type NodeEvent, sendOf } from './node-events.ts'
 import { tellStory } from './story.ts'
@@ -72,6 +73,8 @@ export interface EngineOptions<Storage, Message, Claim> extends SeedOptions<Engi
   ) => Claim | undefined
   /** Number of nodes, at least 2. Default: from 3 to 5, depending on the seed. */
   readonly nodes?: number | undefined
+  /** Rules not to check, to see what lies behind a known bug. That bug may break other rules too. Default: none. */
+  readonly ignore?: readonly IgnorableRule[] | undefined
 }
 
 /** Options of {@link simulateEngine} for an engine on `RaftStorage`. */
@@ -142,16 +145,19 @@ type AnyOptions = RaftEngineOptions<unknown, unknown> | PaxosEngineOptions<unkno
 
 function toEngine(options: AnyOptions): Engine {
   const protocol = resolveProtocol(options?.protocol)
-  checkOptions(options, ['protocol', 'start', 'claims', 'nodes', ...codecNames[protocol], ...seedOptionNames])
-  const { start, claims, nodes = 3 } = options
+  const names = ['protocol', 'start', 'claims', 'nodes', 'ignore']
+  checkOptions(options, [...names, ...codecNames[protocol], ...seedOptionNames])
+  const { start, claims, nodes = 3, ignore = [] } = options
   checkFunction('start', start)
   checkFunction('claims', claims)
   if (!Number.isSafeInteger(nodes) || nodes < 2)
     throw invalidArgument('nodes', 'an integer of at least 2', nodes)
+  if (!Array.isArray(ignore) || !ignore.every((rule) => ignorableRules.includes(rule)))
+    throw invalidArgument('ignore', `an array with any of ${ignorableRules.join(', ')}`, ignore)
   checkSeedOptions(options, engineFaults)
   const codecs = Object.fromEntries(codecNames[protocol].map((name) => [name, Reflect.get(options, name)]))
   for (const [name, codec] of Object.entries(codecs)) if (codec !== undefined) checkCodec(name, codec)
-  return { protocol, codecs, start: start as Engine['start'], claims }
+  return { protocol, codecs, ignore, start: start as Engine['start'], claims }
 }
 
 /** Each phase of a run has its own subset of the faults. In all but one, rounds of churn inject them. */

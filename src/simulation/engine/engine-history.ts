@@ -2,7 +2,7 @@
 import { formatValue } from '../../base/index.ts'
 import { formatTerm, type Term } from '../hosts/claims.ts'
 import type { Timeline } from '../hosts/timeline.ts'
-import type { EventOf, NodeAction, NodeEvent } from './node-events.ts'
+import type { EventOf, NodeAction, NodeEvent, Origin } from './node-events.ts'
 import { type StoredNode, StoreWatcher } from './store-watcher.ts'
 import type { Subject } from './story.ts'
 
@@ -77,7 +77,7 @@ export class EngineHistory {
     }
   }
 
-  record<Action extends NodeAction>(id: number, action: Action): NodeEvent & Action {
+  record<Action extends NodeAction>(id: number, action: Action): Action & Origin {
     // These two can happen in the middle of a write.
     if (action.kind !== 'disk error' && action.kind !== 'halt') this.recordWrites()
     const { step } = this.#timeline

@@ -62,7 +62,7 @@ export type NodeAction =
   | { readonly kind: 'apply'; readonly commands: readonly string[]; readonly count: number }
   | { readonly kind: 'read'; readonly count: number; readonly term: Term | undefined }
 
-interface Origin {
+export interface Origin {
   /** The position in the history. */
   readonly at: number
   readonly step: number

@@ -127,6 +127,16 @@ test('a write may be refused because the one before it has failed', async () => 
   expect(report.diskErrors).toBeGreaterThan(0)
 })
 
+test('a failed write does not excuse a term that goes back', async () => {
+  const engine = editEngine('Raft', [
+    '=== false) return',
+    '=== false) return storage.save({ hardState: { currentTerm: 0 } })',
+  ])
+  await expect(simulateEngine({ ...engine, ...quick, faults: ['full disk'], seeds: 10 })).rejects.toThrow(
+    /Valid Writes violated.*Cannot save term 0/,
+  )
+})
+
 test.for([
   [
     'on a follower',

@@ -9,6 +9,7 @@ import {
   type FailureEvent,
   findStorageFailure,
   formatValue,
+  HardStateRegressionError,
   invalidArgument,
   isThenable,
   messageOf,
@@ -514,7 +515,9 @@ export class EngineProcess implements HostProcess {
   #onRefusal(error: unknown): void {
     const { id, world } = this.#host
     // A correct engine may have queued this write behind one that has just failed, whose term or entries it needs.
-    if (!this.#isAlive || this.diskErrorStep !== undefined) return
+    // A missing write never explains a term or a vote that goes back.
+    const isExcused = this.diskErrorStep !== undefined && !(error instanceof HardStateRegressionError)
+    if (!this.#isAlive || isExcused) return
     const offense = `made a write that its store refused: ${messageOf(error)}`
     world.history.blame('Valid Writes', { id }, offense, error)
   }

@@ -28,6 +28,7 @@ const causes: Record<string, RegExp> = {
   'Raft: leader counts itself before its flush': /violated: (node \d).*\1 writes [^\n]*\[not flushed\]/s,
   'Raft: read without a quorum': /acknowledges .* begins the read as the leader/s,
   'Raft: read before a commit in the term': /begins the read as the leader.*'confirmed'/s,
+  'Raft: reused read context': /begins the read as the leader.*'confirmed'.*sent at step/s,
   'Paxos: swallowed error': /fails to write.*sends/s,
   'Paxos: accept compared with the accepted round': /receives .*'accept'.*is already in ballot/,
   'Paxos: accepted round not loaded': /starts with .*sends .*'promise'/s,
@@ -54,6 +55,17 @@ test.for(subtleBugs)(
     await annotate(`From seed ${first}: ${failures[0]}\n${story}`)
   },
 )
+
+test('at least one seed in eight finds a reused read context', async () => {
+  const bug = subtleBugs.find(({ name }) => name === 'Raft: reused read context')
+  let finds = 0
+  for (let seed = first; seed < first + 80 && finds < 10; seed++)
+    await bug?.simulate({ seed, seeds: 1, shrink: false }).catch(({ message }) => {
+      expect(message).toMatch(bug.violation)
+      finds++
+    })
+  expect(finds).toBe(10)
+})
 
 test('the correct Raft engine passes', async () => {
   const report = await simulateEngine({ ...smallRaft(), seed: first, seeds })

@@ -140,6 +140,12 @@ export const subtleBugs: readonly EngineBug[] = [
   ]),
   raft('read without a quorum', staleRead, ['await confirmLeadership()', '']),
   raft('read before a commit in the term', staleRead, ['log.term(applied.length) !== term', 'false']),
+  raft(
+    'reused read context',
+    staleRead,
+    ['read: reads.length', 'read: 0'],
+    ['reads[message.read]', 'reads.at(-1)'],
+  ),
   paxos('swallowed error', /Durability violated/, ['await durable', 'await durable.catch(() => {})']),
   paxos(
     'accept compared with the accepted round',

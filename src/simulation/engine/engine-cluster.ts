@@ -58,7 +58,8 @@ export async function runEngine(
   const network = new MemoryNetwork({ manual: true })
   const hosts = new Map<number, EngineHost>()
   const monitor = new SafetyMonitor(hosts, history)
-  const cluster = new EngineCluster({ engine, schedule, timeline, network, history, monitor, report, hosts })
+  const world = { engine, faults, schedule, timeline, network, history, monitor, report, hosts }
+  const cluster = new EngineCluster(world)
   if (isWatched) for (const host of hosts.values()) history.watch(host)
   const random = new SeededRandom(schedule.seed, 'phases')
   const canLose = (fault: SimulatedFault): boolean => schedule.members > 2 && faults.includes(fault)

@@ -33,6 +33,7 @@ import { type ProcessGlobals, runWithGlobals, toDelayMs } from '../hosts/process
 import { tickMs } from '../hosts/timeline.ts'
 import { storeDirectory } from '../hosts/volume.ts'
 import type { CrashSites } from '../schedule/fault-schedule.ts'
+import type { SimulatedFault } from '../schedule/scenarios.ts'
 import type { EngineContext, EngineNode, EngineReport, EngineStatus } from './engine.ts'
 import type { EngineHistory, IgnorableRule } from './engine-history.ts'
 import type { EventOf } from './node-events.ts'
@@ -52,6 +53,7 @@ export interface Engine {
 
 export interface EngineWorld extends Environment<EngineHost> {
   readonly engine: Engine
+  readonly faults: readonly SimulatedFault[]
   readonly history: EngineHistory
   readonly monitor: SafetyMonitor
   readonly report: EngineReport
@@ -78,6 +80,7 @@ export const crashSites: CrashSites = {
 const maxTimeoutTicks = 200
 /** The chance of a read in one step. */
 const readShare = 0.03
+const maxReplayedMessages = 10
 
 export class EngineHost extends Host<EngineWorld, EngineProcess> {
   /** Why the last proposal was refused, unless a later one was not. */
@@ -142,7 +145,10 @@ export class EngineProcess implements HostProcess {
   /** The node, from the end of its start until its shutdown. */
   #node: EngineNode<unknown> | undefined
   #appliedCount = 0
+  /** The term in which the node last led, formatted. */
   #lastReign: string | undefined
+  /** The messages that arrived from peers during the last read that was answered. */
+  #confirmations: EventOf<'send'>[] = []
   /** The number of acknowledged commands in the last step, if the node led then. */
   #acknowledgedInLastStep: number | undefined
   /** How far the clock may still run ahead. It stops when the node acts, so that just one election starts. */
@@ -297,6 +303,8 @@ export class EngineProcess implements HostProcess {
     const term = this.status?.isLeader ? this.status.term : undefined
     const read = world.history.record(id, { kind: 'read', count: this.#appliedCount, term })
     const acknowledged = world.history.acknowledged.length
+    if (term !== undefined && this.#appliedCount < world.history.applied.length)
+      world.timeline.after(1, () => this.#replayConfirmations())
     let result: unknown
     try {
       result = await this.#node?.read?.()
@@ -311,8 +319,20 @@ export class EngineProcess implements HostProcess {
       return
     }
     world.report.reads += 1
+    this.#confirmations = world.history.events
+      .slice(read.at)
+      .flatMap((event) =>
+        event.kind === 'receive' && event.id === id && event.sent.id !== id ? [event.sent] : [],
+      )
+      .slice(-maxReplayedMessages)
     world.history.checkRead(read, acknowledged, result)
     this.#checkApplied(result, 'answered a read with')
+  }
+
+  /** What confirmed one read must not confirm the next. A random replay rarely hits the read of a deposed leader. */
+  #replayConfirmations(): void {
+    if (!this.#host.world.faults.includes('old messages') || this.#host.has('pause')) return
+    for (const { at } of this.#confirmations.splice(0)) this.#receive(Buffer.from(`${at}`))
   }
 
   /** Proceeds in portions and between writes, because an engine may act on a timeout only later. */

@@ -58,6 +58,24 @@ test('a failure shows the rule, the message, the claim, the disk, its story and 
   `)
 })
 
+test('a vote that is stored under the wrong term is not blamed on a late flush', async () => {
+  const engine = editEngine('Raft', ['currentTerm: term, votedFor', 'currentTerm: term - 1, votedFor'])
+  await expect(simulateEngine({ ...engine, ...quick })).rejects.toThrow(
+    /granted its vote in term 1, but has written a vote for \d only in term 0/,
+  )
+})
+
+test('a run continues past the rules that it ignores, and checks the others', async () => {
+  const options = {
+    ...editEngine('Raft', ['await committed', 'applyThrough(index)'], ['term, votedFor }', 'term }']),
+    ...quick,
+  }
+  await expect(simulateEngine(options)).rejects.toThrow('Durability violated')
+  await expect(simulateEngine({ ...options, ignore: ['Durability'] })).rejects.toThrow(
+    'Commit Quorum violated',
+  )
+})
+
 test('a failure shows what happened to the offending entry', async () => {
   const engine = editEngine('Raft', ['await committed', 'applyThrough(index)'])
   await expect(simulateEngine({ ...engine, ...quick })).rejects.toThrow(
@@ -107,6 +125,16 @@ test('a write may be refused because the one before it has failed', async () => 
   ])
   const report = await simulateEngine({ ...engine, ...quick, faults: ['full disk'], seeds: 2 })
   expect(report.diskErrors).toBeGreaterThan(0)
+})
+
+test('a failed write does not excuse a term that goes back', async () => {
+  const engine = editEngine('Raft', [
+    '=== false) return',
+    '=== false) return storage.save({ hardState: { currentTerm: 0 } })',
+  ])
+  await expect(simulateEngine({ ...engine, ...quick, faults: ['full disk'], seeds: 10 })).rejects.toThrow(
+    /Valid Writes violated.*Cannot save term 0/,
+  )
 })
 
 test.for([
@@ -186,6 +214,13 @@ test('the probes do not cure a follower that waits for more entries', async () =
   )
 })
 
+test('a stall names the node that is cut off', async () => {
+  const engine = editEngine('Raft', ['Math.floor(ids.length / 2) + 1', 'ids.length'])
+  const error = await simulateEngine({ ...engine, ...quick, faults: ['partition'] }).catch((caught) => caught)
+  expect(error.message).toContain('Liveness violated: a healthy quorum')
+  expect(error.message.match(/It is cut off/g)).toHaveLength(1)
+})
+
 test('a full disk rejects appends, and leaves the store usable', async () => {
   const outcomes = new Set<string>()
   await run({
@@ -222,11 +257,11 @@ test.for([
       const send = (to: number, message: RaftMessage) =>
         context.send(to, Object.assign({ number: ++sent }, message))
       const node = await correct.start({ ...context, send })
-      const receive = (message: RaftMessage, from: number) => {
+      const receive: typeof node.receive = (message, from, reply) => {
         const [link, number] = [`${from} ${context.id}`, Reflect.get(message, 'number')]
         if (number <= (latest.get(link) ?? 0)) reordered.add(message.kind)
         else latest.set(link, number)
-        return node.receive(message, from)
+        return node.receive(message, from, reply)
       }
       return { ...node, receive }
     },
@@ -247,6 +282,26 @@ test('a run that is not deterministic fails with advice', async () => {
   const start: Options['start'] = (context) =>
     correct.start({ ...context, random: () => randomInt(1000) / 1000 })
   await expect(run({ start })).rejects.toThrow(/not deterministic.*\n.*node \d.*\n.*\n.*`node:crypto`/)
+})
+
+test('runs that differ only in a term are not deterministic', async () => {
+  let runs = 0
+  const start: Options['start'] = (context) => {
+    if (context.id === 1) runs++
+    context.storage.saveSync({ hardState: { currentTerm: 10 * runs, votedFor: undefined } })
+    return correct.start(context)
+  }
+  await expect(run({ start })).rejects.toThrow(/not deterministic.*\n.*in term 1\d\n.*in term 2\d\n/)
+})
+
+test('runs that differ only in a command are not deterministic', async () => {
+  let runs = 0
+  const { start = correct.start } = withApplied((list) => list.map(() => `run ${runs}`))
+  const counting: Options['start'] = (context) => {
+    if (context.id === 1) runs++
+    return start(context)
+  }
+  await expect(run({ start: counting })).rejects.toThrow(/not deterministic.*\n.*run 1.*\n.*run 2/)
 })
 
 test('a node that ignores a failed write for good is told what to do', async () => {
@@ -331,6 +386,40 @@ test('process.exit ends only the simulated process', async () => {
   )
 })
 
+test('a reply reaches the handler of its request at most once, or `receive` if there is none', async () => {
+  const [ping, pong] = [-1, -2]
+  const replies: { request: number; reply: RaftMessage }[] = []
+  const received: number[] = []
+  let requests = 0
+  await run({
+    faults: ['crash', 'old messages'],
+    async start(context) {
+      const node = await correct.start(context)
+      setInterval(() => {
+        const request = 2 * ++requests + Math.round(Math.random())
+        const onReply = request % 2 ? (reply: RaftMessage) => replies.push({ request, reply }) : undefined
+        context.send(1, { kind: 'confirm', term: ping, read: request }, onReply)
+      }, 200)
+      const receive: typeof node.receive = (message, from, reply) => {
+        if (message.kind !== 'confirm' || message.term >= 0) return node.receive(message, from, reply)
+        if (message.term === pong) return received.push(message.read)
+        message.term = pong
+        reply(message)
+        return reply(message)
+      }
+      return { ...node, receive }
+    },
+    claims(message, route) {
+      expect(route.request).toEqual(message.term === pong ? { ...message, term: ping } : undefined)
+      return correct.claims(message, route)
+    },
+  })
+  expect(replies.length).toBeGreaterThan(0)
+  for (const { request, reply } of replies) expect(reply).toMatchObject({ term: pong, read: request })
+  expect(new Set(replies.map(({ request }) => request)).size).toBe(replies.length)
+  expect(new Set(received.map((request) => request % 2))).toEqual(new Set([0]))
+})
+
 test('a node can send as soon as it is told that a link is up', async () => {
   const greetings = new Set<string>()
   await run({
@@ -339,8 +428,8 @@ test('a node can send as soon as it is told that a link is up', async () => {
       return {
         ...node,
         connected: (peer) => context.send(peer, { kind: 'rejected', term: -1, index: 0 }),
-        receive: (message, from) =>
-          message.term < 0 ? greetings.add(`${from}${context.id}`) : node.receive(message, from),
+        receive: (message, from, reply) =>
+          message.term < 0 ? greetings.add(`${from}${context.id}`) : node.receive(message, from, reply),
       }
     },
   })
@@ -387,6 +476,11 @@ test.for<[string, Partial<Options>, RegExp]>([
     /message storm/,
   ],
   [
+    'a reply handler that is no function',
+    { start: (context) => correct.start({ ...context, send: (to, m) => context.send(to, m, 1 as never) }) },
+    /Invalid onReply: expected a function/,
+  ],
+  [
     'a recipient that is a string',
     { start: (context) => correct.start({ ...context, send: (to, m) => context.send(`${to}` as never, m) }) },
     /Invalid to: expected a number from 1 to 3, got "\d"/,
@@ -399,6 +493,8 @@ test.for([
   { start: undefined },
   { claims: 1 },
   { nodes: 1 },
+  { ignore: 'Durability' },
+  { ignore: ['Liveness'] },
   { seeds: 0 },
   { faults: ['membership'] },
   { protocol: 'zab' },

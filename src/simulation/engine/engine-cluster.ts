@@ -54,11 +54,12 @@ export async function runEngine(
   isWatched = false,
 ): Promise<EngineRun> {
   const timeline = new Timeline()
-  const [history, report] = [new EngineHistory(timeline), emptyEngineReport()]
+  const [history, report] = [new EngineHistory(timeline, engine.ignore), emptyEngineReport()]
   const network = new MemoryNetwork({ manual: true })
   const hosts = new Map<number, EngineHost>()
   const monitor = new SafetyMonitor(hosts, history)
-  const cluster = new EngineCluster({ engine, schedule, timeline, network, history, monitor, report, hosts })
+  const world = { engine, faults, schedule, timeline, network, history, monitor, report, hosts }
+  const cluster = new EngineCluster(world)
   if (isWatched) for (const host of hosts.values()) history.watch(host)
   const random = new SeededRandom(schedule.seed, 'phases')
   const canLose = (fault: SimulatedFault): boolean => schedule.members > 2 && faults.includes(fault)
@@ -79,7 +80,7 @@ export async function runEngine(
     if (report.claims === 0) history.fail(noClaimAdvice)
   })
   report.commands = history.applied.length
-  report.acknowledged = history.acknowledged.size
+  report.acknowledged = history.acknowledged.length
   report.elections = history.leaders.size
   const { failure: message, rule, cause, events, subject } = history
   const violation = message === undefined ? undefined : { message, rule, cause, schedule, events, subject }
@@ -124,7 +125,7 @@ class EngineCluster extends SimulatedCluster<EngineHost, EngineWorld> {
   /** Proposes until each of `hosts` has applied `count` new commands. Earlier acknowledgements must precede them. */
   async commit(subject: string, hosts: readonly EngineHost[], count = 1): Promise<void> {
     const { history, timeline } = this.world
-    const acknowledged = [...history.acknowledged]
+    const acknowledged = history.acknowledged.length
     const proposed = new Set<string>()
     const start = timeline.step
     const hasApplied = ({ status }: EngineHost): boolean =>

@@ -2,22 +2,25 @@
 import { formatValue } from '../../base/index.ts'
 import { formatTerm, type Term } from '../hosts/claims.ts'
 import type { Timeline } from '../hosts/timeline.ts'
-import type { NodeAction, NodeEvent } from './node-events.ts'
+import type { EventOf, NodeAction, NodeEvent, Origin } from './node-events.ts'
 import { type StoredNode, StoreWatcher } from './store-watcher.ts'
 import type { Subject } from './story.ts'
 
+export const ignorableRules = [
+  'Durability',
+  'Valid Writes',
+  'Election Safety',
+  'Log Matching',
+  'Commit Quorum',
+  'Leader Completeness',
+  'Linearizable Reads',
+] as const
+
+/** The rules after whose violation a run of `simulateEngine` can continue. */
+export type IgnorableRule = (typeof ignorableRules)[number]
+
 /** The rules that `docs/testing.md` defines. */
-type Rule =
-  | 'Durability'
-  | 'Valid Writes'
-  | 'Election Safety'
-  | 'Log Matching'
-  | 'Commit Quorum'
-  | 'Leader Completeness'
-  | 'State Machine Safety'
-  | 'Linearizable Reads'
-  | 'Liveness'
-  | 'Node Interface'
+type Rule = IgnorableRule | 'State Machine Safety' | 'Liveness' | 'Node Interface'
 
 /** Far above what a step needs, and low enough to be reached before the memory is exhausted. */
 const maxEventsPerStep = 5000
@@ -27,9 +30,7 @@ export class EngineHistory {
   readonly events: NodeEvent[] = []
   /** The longest sequence of commands that any node has applied. */
   readonly applied: string[] = []
-  /** The node that acknowledged each command. */
-  readonly acknowledged: Map<string, number> = new Map()
-  lastAcknowledged: string | undefined
+  readonly acknowledged: EventOf<'acknowledge'>[] = []
   /** The leader of each term, by its description. */
   readonly leaders: Map<string, number> = new Map()
   /** Description of the first violation found, and the error behind it. */
@@ -39,12 +40,14 @@ export class EngineHistory {
   subject: Subject | undefined
   readonly #watchers = new Map<number, StoreWatcher>()
   readonly #timeline: Timeline
+  readonly #ignored: readonly Rule[]
   readonly #proposed = new Set<string>()
   /** The node that first applied each of {@link applied}. */
   readonly #witnesses = new Map<string, number>()
 
-  constructor(timeline: Timeline) {
+  constructor(timeline: Timeline, ignored: readonly IgnorableRule[]) {
     this.#timeline = timeline
+    this.#ignored = ignored
   }
 
   fail(message: string): void {
@@ -52,7 +55,7 @@ export class EngineHistory {
   }
 
   blame(rule: Rule, subject: Subject, offense: string, cause?: unknown): void {
-    if (this.failure !== undefined) return
+    if (this.failure !== undefined || this.#ignored.includes(rule)) return
     this.recordWrites()
     this.failure = `${rule} violated: node ${subject.id} ${offense}`
     this.rule = rule
@@ -74,7 +77,7 @@ export class EngineHistory {
     }
   }
 
-  record(id: number, action: NodeAction): NodeEvent {
+  record<Action extends NodeAction>(id: number, action: Action): Action & Origin {
     // These two can happen in the middle of a write.
     if (action.kind !== 'disk error' && action.kind !== 'halt') this.recordWrites()
     const { step } = this.#timeline
@@ -95,9 +98,7 @@ export class EngineHistory {
   }
 
   recordAcknowledgement(id: number, command: string): void {
-    this.acknowledged.set(command, id)
-    this.lastAcknowledged = command
-    this.record(id, { kind: 'acknowledge', command })
+    this.acknowledged.push(this.record(id, { kind: 'acknowledge', command }))
   }
 
   isApplied(command: string): boolean {
@@ -108,10 +109,9 @@ export class EngineHistory {
   recordLeader(id: number, term: Term): boolean {
     const name = formatTerm(term)
     const other = this.leaders.get(name)
-    if (other === id) return false
     this.record(id, { kind: 'lead', term })
     if (other === undefined) this.leaders.set(name, id)
-    else
+    else if (other !== id)
       this.blame(
         'Election Safety',
         { id, election: term },
@@ -155,27 +155,27 @@ export class EngineHistory {
   /** @param count The number of commands that were acknowledged when the read began. */
   checkRead(read: NodeEvent, count: number, result: readonly string[]): void {
     const seen = new Set(result)
-    const missing = [...this.acknowledged.keys()].slice(0, count).findLast((command) => !seen.has(command))
-    if (missing === undefined) return
+    const missed = this.acknowledged.slice(0, count).findLast(({ command }) => !seen.has(command))
+    if (missed === undefined) return
+    const missing = missed.command
     const isInDoubt = !this.isApplied(missing)
     const doubt = isInDoubt ? '. No node has applied it, so the acknowledgement may be at fault' : ''
     this.blame(
       'Linearizable Reads',
       { id: read.id, read: { start: read, missing }, commands: isInDoubt ? [missing] : [] },
-      `answered a read at step ${this.#timeline.step} without ${missing}, which node ${this.acknowledged.get(missing)} ` +
+      `answered a read at step ${this.#timeline.step} without ${missing}, which node ${missed.id} ` +
         `had acknowledged before the read began at step ${read.step}${doubt}`,
     )
   }
 
-  /** Checks acknowledgements that precede a command which has since been applied. */
-  checkSurvival(acknowledged: readonly (readonly [command: string, id: number])[]): void {
-    const lost = acknowledged.find(([command]) => !this.isApplied(command))
+  /** Checks the first `count` acknowledgements, which precede a command that has since been applied. */
+  checkSurvival(count: number): void {
+    const lost = this.acknowledged.slice(0, count).find(({ command }) => !this.isApplied(command))
     if (lost === undefined) return
-    const [command, id] = lost
-    const until = this.events.find((event) => event.kind === 'acknowledge' && event.command === command)
+    const { command, id } = lost
     this.blame(
       'Commit Quorum',
-      { id, commands: [command], until },
+      { id, commands: [command], until: lost },
       `acknowledged ${command}, but that command was lost. The promise that \`propose\` returns ` +
         'must not be fulfilled before the command is committed. Return no promise if the engine cannot tell',
     )

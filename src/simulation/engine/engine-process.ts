@@ -9,6 +9,7 @@ import {
   type FailureEvent,
   findStorageFailure,
   formatValue,
+  HardStateRegressionError,
   invalidArgument,
   isThenable,
   messageOf,
@@ -32,22 +33,27 @@ import { type ProcessGlobals, runWithGlobals, toDelayMs } from '../hosts/process
 import { tickMs } from '../hosts/timeline.ts'
 import { storeDirectory } from '../hosts/volume.ts'
 import type { CrashSites } from '../schedule/fault-schedule.ts'
+import type { SimulatedFault } from '../schedule/scenarios.ts'
 import type { EngineContext, EngineNode, EngineReport, EngineStatus } from './engine.ts'
-import type { EngineHistory } from './engine-history.ts'
+import type { EngineHistory, IgnorableRule } from './engine-history.ts'
+import type { EventOf } from './node-events.ts'
 import type { SafetyMonitor } from './safety-monitor.ts'
 
 type Storage = RaftStorage<unknown> | PaxosStorage<unknown>
+type ReplyHandler = (reply: unknown) => unknown
 
 /** The user's code. */
 export interface Engine {
   readonly protocol: Protocol
   readonly codecs: object
+  readonly ignore: readonly IgnorableRule[]
   start(context: EngineContext<Storage, unknown>): EngineNode<unknown> | Promise<EngineNode<unknown>>
-  claims(message: unknown, route: { readonly from: number; readonly to: number }): unknown
+  claims(message: unknown, route: { from: number; to: number; request: unknown }): unknown
 }
 
 export interface EngineWorld extends Environment<EngineHost> {
   readonly engine: Engine
+  readonly faults: readonly SimulatedFault[]
   readonly history: EngineHistory
   readonly monitor: SafetyMonitor
   readonly report: EngineReport
@@ -74,6 +80,7 @@ export const crashSites: CrashSites = {
 const maxTimeoutTicks = 200
 /** The chance of a read in one step. */
 const readShare = 0.03
+const maxReplayedMessages = 10
 
 export class EngineHost extends Host<EngineWorld, EngineProcess> {
   /** Why the last proposal was refused, unless a later one was not. */
@@ -98,11 +105,13 @@ export class EngineHost extends Host<EngineWorld, EngineProcess> {
   }
 
   override describe(): string {
-    const { status, process, refusal } = this
+    const { id, world, status, process, refusal } = this
     if (status === undefined) return process ? 'waiting for `start` or `close` to finish' : 'down'
     const role = status.isLeader ? `the leader in ${formatTerm(status.term ?? 0)}` : 'not the leader'
+    const isCutOff = [...world.hosts.keys()].every((peer) => peer === id || world.network.isCut(id, peer))
     const remarks = [
       `${role}, and has applied ${status.applied.length} commands`,
+      isCutOff && 'It is cut off from the others',
       refusal && `It refused its last proposal: ${refusal}`,
       process?.diskErrorStep && 'A write has failed. Let that error escape, so that the node is restarted',
     ]
@@ -131,9 +140,15 @@ export class EngineProcess implements HostProcess {
   readonly #host: EngineHost
   readonly #transport: Transport
   readonly #globals: ProcessGlobals
+  /** The unanswered requests, by their position in the history. */
+  readonly #replyHandlers = new Map<number, ReplyHandler>()
   /** The node, from the end of its start until its shutdown. */
   #node: EngineNode<unknown> | undefined
   #appliedCount = 0
+  /** The term in which the node last led, formatted. */
+  #lastReign: string | undefined
+  /** The messages that arrived from peers during the last read that was answered. */
+  #confirmations: EventOf<'send'>[] = []
   /** The number of acknowledged commands in the last step, if the node led then. */
   #acknowledgedInLastStep: number | undefined
   /** How far the clock may still run ahead. It stops when the node acts, so that just one election starts. */
@@ -177,7 +192,8 @@ export class EngineProcess implements HostProcess {
       if (storage instanceof RaftStorage) this.#watchRefusals(storage, 'createSnapshot')
       else this.#watchRefusals(storage, 'batch')
       world.history.recordWrites()
-      const send = (to: number, message: unknown): void => this.#send(to, message)
+      const send = (to: number, message: unknown, onReply?: ReplyHandler) =>
+        this.#send(to, message, { onReply })
       const node = await runWithGlobals(this.#globals, () =>
         world.engine.start({ id, ids, storage, fileSystem, clock, random, send }),
       )
@@ -272,11 +288,12 @@ export class EngineProcess implements HostProcess {
   #isReadDue(): boolean {
     if (this.#node?.read === undefined || this.status === undefined) return false
     const { random, world } = this.#host
-    const { acknowledged, lastAcknowledged } = world.history
+    const { acknowledged } = world.history
     const { isLeader, applied } = this.status
-    const lags = lastAcknowledged !== undefined && applied.lastIndexOf(lastAcknowledged) < 0
-    const isUntried = this.#acknowledgedInLastStep !== acknowledged.size
-    this.#acknowledgedInLastStep = isLeader ? acknowledged.size : undefined
+    const last = acknowledged.at(-1)
+    const lags = last !== undefined && applied.lastIndexOf(last.command) < 0
+    const isUntried = this.#acknowledgedInLastStep !== acknowledged.length
+    this.#acknowledgedInLastStep = isLeader ? acknowledged.length : undefined
     if (isLeader && lags && isUntried) return true
     return (isLeader || lags) && random.chance(readShare)
   }
@@ -285,7 +302,9 @@ export class EngineProcess implements HostProcess {
     const { id, world } = this.#host
     const term = this.status?.isLeader ? this.status.term : undefined
     const read = world.history.record(id, { kind: 'read', count: this.#appliedCount, term })
-    const acknowledged = world.history.acknowledged.size
+    const acknowledged = world.history.acknowledged.length
+    if (term !== undefined && this.#appliedCount < world.history.applied.length)
+      world.timeline.after(1, () => this.#replayConfirmations())
     let result: unknown
     try {
       result = await this.#node?.read?.()
@@ -300,8 +319,20 @@ export class EngineProcess implements HostProcess {
       return
     }
     world.report.reads += 1
+    this.#confirmations = world.history.events
+      .slice(read.at)
+      .flatMap((event) =>
+        event.kind === 'receive' && event.id === id && event.sent.id !== id ? [event.sent] : [],
+      )
+      .slice(-maxReplayedMessages)
     world.history.checkRead(read, acknowledged, result)
     this.#checkApplied(result, 'answered a read with')
+  }
+
+  /** What confirmed one read must not confirm the next. A random replay rarely hits the read of a deposed leader. */
+  #replayConfirmations(): void {
+    if (!this.#host.world.faults.includes('old messages') || this.#host.has('pause')) return
+    for (const { at } of this.#confirmations.splice(0)) this.#receive(Buffer.from(`${at}`))
   }
 
   /** Proceeds in portions and between writes, because an engine may act on a timeout only later. */
@@ -410,21 +441,35 @@ export class EngineProcess implements HostProcess {
     if (!this.#isAlive || this.#node === undefined) return
     const sent = world.history.events[Number(`${packet}`)]
     if (sent?.kind !== 'send') return
+    const { request } = sent
+    const onReply = request && this.#replyHandlers.get(request.at)
+    // As in any RPC layer, a second reply is dropped, and so is one to an earlier process.
+    if (request?.awaitsReply && !this.#replyHandlers.delete(request.at)) return
     world.history.record(id, { kind: 'receive', sent })
-    this.#call(() => this.#node?.receive(deserialize(Buffer.from(sent.bytes)), sent.id))
+    const message = cloneMessage(sent)
+    const reply = (answer: unknown): void => this.#send(sent.id, answer, { request: sent })
+    this.#call(() => (onReply ? onReply(message) : this.#node?.receive(message, sent.id, reply)))
   }
 
-  #send(to: number, message: unknown): void {
+  #send(
+    to: number,
+    message: unknown,
+    { onReply, request }: { onReply?: ReplyHandler | undefined; request?: EventOf<'send'> },
+  ): void {
     const { id, world } = this.#host
     if (!this.#isAlive || world.history.failure !== undefined) return
     this.#urgentTicks = 0
     try {
       if (!world.hosts.has(to)) throw invalidArgument('to', `a number from 1 to ${world.hosts.size}`, to)
+      const awaitsReply = onReply !== undefined
+      if (awaitsReply) checkFunction('onReply', onReply)
       const bytes = serialize(message)
-      const claim = world.engine.claims(message, { from: id, to }) ?? undefined
+      const route = { from: id, to, request: request && cloneMessage(request) }
+      const claim = world.engine.claims(message, route) ?? undefined
       if (claim !== undefined) checkClaim(claim, world.engine.protocol)
       const shape = shapeOf(message, bytes, claim)
-      const { at } = world.history.record(id, { kind: 'send', to, bytes, claim, shape })
+      const { at } = world.history.record(id, { kind: 'send', to, bytes, claim, shape, awaitsReply, request })
+      if (awaitsReply) this.#replyHandlers.set(at, onReply)
       const packet = Buffer.from(`${at}`)
       if (claim !== undefined) {
         countClaim(world.report, claim)
@@ -454,7 +499,10 @@ export class EngineProcess implements HostProcess {
     if (isLeader) {
       if (typeof term === 'object') checkBallot('status.term', term)
       else checkIndex('status.term', term)
-      if (world.history.recordLeader(id, term) && world.engine.protocol === 'raft')
+      const reign = formatTerm(term)
+      const isNew = reign !== this.#lastReign
+      this.#lastReign = reign
+      if (isNew && world.history.recordLeader(id, term) && world.engine.protocol === 'raft')
         world.monitor.checkElection(this.#host, term)
     }
     if (applied.length < this.#appliedCount)
@@ -475,7 +523,7 @@ export class EngineProcess implements HostProcess {
   #checkApplied(commands: readonly string[], verb: string): void {
     const { id, world } = this.#host
     const newest = world.history.recordApplied(id, commands, verb)
-    if (newest !== undefined && !world.history.acknowledged.has(newest))
+    if (newest !== undefined && !world.history.acknowledged.some(({ command }) => command === newest))
       world.monitor.checkCommit(this.#host, verb, newest)
   }
 
@@ -487,7 +535,9 @@ export class EngineProcess implements HostProcess {
   #onRefusal(error: unknown): void {
     const { id, world } = this.#host
     // A correct engine may have queued this write behind one that has just failed, whose term or entries it needs.
-    if (!this.#isAlive || this.diskErrorStep !== undefined) return
+    // A missing write never explains a term or a vote that goes back.
+    const isExcused = this.diskErrorStep !== undefined && !(error instanceof HardStateRegressionError)
+    if (!this.#isAlive || isExcused) return
     const offense = `made a write that its store refused: ${messageOf(error)}`
     world.history.blame('Valid Writes', { id }, offense, error)
   }
@@ -513,6 +563,11 @@ export class EngineProcess implements HostProcess {
     host.inject('down', restartSteps)
     host.halt(false)
   }
+}
+
+/** Copies the bytes first, because the buffers in the result share their memory. */
+function cloneMessage({ bytes }: EventOf<'send'>): unknown {
+  return deserialize(Buffer.from(bytes))
 }
 
 /** Guesses the kind of a message, whose format only the engine knows. */

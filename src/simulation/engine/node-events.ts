@@ -33,6 +33,10 @@ interface Send {
   readonly claim: Claim | undefined
   /** Tells the kinds of messages apart. */
   readonly shape: string
+  /** Whether replies go to a callback. */
+  readonly awaitsReply: boolean
+  /** The message that this one answers. */
+  readonly request: (Send & Origin) | undefined
 }
 
 export interface Write {
@@ -58,7 +62,7 @@ export type NodeAction =
   | { readonly kind: 'apply'; readonly commands: readonly string[]; readonly count: number }
   | { readonly kind: 'read'; readonly count: number; readonly term: Term | undefined }
 
-interface Origin {
+export interface Origin {
   /** The position in the history. */
   readonly at: number
   readonly step: number

@@ -1,5 +1,6 @@
 /** Tests a user's consensus engine on Holdfast's storage. See `docs/testing.md`. */
 import { randomInt } from 'node:crypto'
+import { isDeepStrictEqual } from 'node:util'
 import { SeededRandom } from '../../../failpoints/index.ts'
 import type { Codec } from '../../base/codec/index.ts'
 import { checkFunction, checkOptions, invalidArgument, resolveProtocol } from '../../base/index.ts'
@@ -22,6 +23,7 @@ import {
 } from '../schedule/seeds.ts'
 import { type EngineContext, type EngineNode, type EngineReport, emptyEngineReport } from './engine.ts'
 import { type EngineRun, type EngineViolation, phaseSteps, phases, runEngine } from './engine-cluster.ts'
+import { type IgnorableRule, ignorableRules } from './engine-history.ts'
 import { crashSites, type Engine } from './engine-process.ts'
 import { formatNodeEvent, type NodeEvent, sendOf } from './node-events.ts'
 import { tellStory } from './story.ts'
@@ -62,10 +64,17 @@ export interface EngineOptions<Storage, Message, Claim> extends SeedOptions<Engi
   /** Returns what a message says is durable on its sender, or `undefined` if it says nothing about that. */
   readonly claims: (
     message: Message,
-    route: { readonly from: number; readonly to: number },
+    route: {
+      readonly from: number
+      readonly to: number
+      /** The message that this one answers, if it was sent with the `reply` of `receive`. */
+      readonly request: Message | undefined
+    },
   ) => Claim | undefined
   /** Number of nodes, at least 2. Default: from 3 to 5, depending on the seed. */
   readonly nodes?: number | undefined
+  /** Rules not to check, to see what lies behind a known bug. That bug may break other rules too. Default: none. */
+  readonly ignore?: readonly IgnorableRule[] | undefined
 }
 
 /** Options of {@link simulateEngine} for an engine on `RaftStorage`. */
@@ -136,16 +145,19 @@ type AnyOptions = RaftEngineOptions<unknown, unknown> | PaxosEngineOptions<unkno
 
 function toEngine(options: AnyOptions): Engine {
   const protocol = resolveProtocol(options?.protocol)
-  checkOptions(options, ['protocol', 'start', 'claims', 'nodes', ...codecNames[protocol], ...seedOptionNames])
-  const { start, claims, nodes = 3 } = options
+  const names = ['protocol', 'start', 'claims', 'nodes', 'ignore']
+  checkOptions(options, [...names, ...codecNames[protocol], ...seedOptionNames])
+  const { start, claims, nodes = 3, ignore = [] } = options
   checkFunction('start', start)
   checkFunction('claims', claims)
   if (!Number.isSafeInteger(nodes) || nodes < 2)
     throw invalidArgument('nodes', 'an integer of at least 2', nodes)
+  if (!Array.isArray(ignore) || !ignore.every((rule) => ignorableRules.includes(rule)))
+    throw invalidArgument('ignore', `an array with any of ${ignorableRules.join(', ')}`, ignore)
   checkSeedOptions(options, engineFaults)
   const codecs = Object.fromEntries(codecNames[protocol].map((name) => [name, Reflect.get(options, name)]))
   for (const [name, codec] of Object.entries(codecs)) if (codec !== undefined) checkCodec(name, codec)
-  return { protocol, codecs, start: start as Engine['start'], claims }
+  return { protocol, codecs, ignore, start: start as Engine['start'], claims }
 }
 
 /** Each phase of a run has its own subset of the faults. In all but one, rounds of churn inject them. */
@@ -197,7 +209,8 @@ function findDivergence(first: EngineRun, second: EngineRun): ScheduleViolation 
   // The content of a message or an error may differ, because it can contain random ids.
   const isSame = (a: NodeEvent | undefined, b: NodeEvent | undefined): boolean => {
     if (!a || !b || a.step !== b.step || a.id !== b.id || a.kind !== b.kind) return false
-    return sendOf(a)?.id === sendOf(b)?.id && sendOf(a)?.to === sendOf(b)?.to
+    if (sendOf(a)) return sendOf(a)?.id === sendOf(b)?.id && sendOf(a)?.to === sendOf(b)?.to
+    return 'error' in a || isDeepStrictEqual(a, b)
   }
   const longer = first.events.length > second.events.length ? first.events : second.events
   const position = longer.findIndex((_, at) => !isSame(first.events[at], second.events[at]))

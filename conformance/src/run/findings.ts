@@ -5,7 +5,7 @@ import { describeSymptom, isError } from '../faults/symptoms.ts'
 
 /** The trials that show one bug. */
 export interface Failure {
-  /** The worst of them, and among those the shortest. */
+  /** The worst of them, and among those the one with the fewest faults and steps. */
   readonly trial: Trial
   readonly occurrences: number
   /** Their distinct causes. */
@@ -54,7 +54,9 @@ export function addFailure(failures: Map<string, Failure>, trial: Trial): void {
 function combine(added: Failure, earlier: Failure | undefined): Failure {
   if (earlier === undefined) return added
   const [trial, best] = [added.trial, earlier.trial]
-  const isBetter = (severityOf(trial) - severityOf(best) || best.trace.length - trial.trace.length) > 0
+  const extraFaults = best.faultParams.length - trial.faultParams.length
+  const isBetter =
+    (severityOf(trial) - severityOf(best) || extraFaults || best.trace.length - trial.trace.length) > 0
   return {
     trial: isBetter ? trial : best,
     occurrences: earlier.occurrences + added.occurrences,

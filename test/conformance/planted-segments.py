@@ -1,5 +1,5 @@
 """A segmented log that implements the line protocol. Each argument plants a bug."""
-import json, os, sys, time, zlib
+import json, os, sys, threading, time, zlib
 
 bugs = sys.argv[1:]
 
@@ -89,7 +89,9 @@ for line in sys.stdin:
             sync(directory, skip="no-directory-sync")
         if "random-scratch-file" in bugs:
             name = os.path.join(path, os.urandom(8).hex())
-            os.close(os.open(name, os.O_WRONLY | os.O_CREAT))
+            thread = threading.Thread(target=lambda: os.close(os.open(name, os.O_WRONLY | os.O_CREAT)))
+            thread.start()
+            thread.join()
             os.unlink(name)
         record = frame(json.dumps(call["entries"]).encode())
         assert os.write(file, record) == len(record) or "ignore-short-write" in bugs

@@ -182,7 +182,7 @@ async function findCause(
   const change = describeChange(crash, first)
   const mark = markOf(point.marks(), first)
   const phase = mark?.phase ?? point.phase
-  const isAcknowledged = acknowledgedPhase(first) !== undefined
+  const isAcknowledged = crash.hasData && acknowledgedPhase(first) !== undefined
   // A store that cannot even be killed during a change also fails when a power failure interrupts it.
   const explainedBy =
     (!isAcknowledged || first.kind === 'name') && isError(violation)
@@ -214,7 +214,7 @@ async function findCause(
   return { cause, bug, explainedBy, isUnsynced: isAcknowledged }
 }
 
-/** Checks whether the losses are harmless until the store has closed, as those of an index that it rebuilds are. */
+/** Checks whether the losses are harmless until a close, like those of an index that recovery rebuilds. */
 async function isCausedByClose({ crash, lost, survivors, verdict }: FailingState): Promise<boolean> {
   const numbers = new Set(lost.map(({ number }) => number))
   const failsAt = async (point: Crash['point']): Promise<boolean> => {
@@ -273,7 +273,7 @@ const describeTrigger = ({ roles }: Crash['point'], mark: TimelineMark | undefin
 
 export const isOpening = (phase: string): boolean => /^(creation|reopen|recovery)$/.test(phase)
 
-/** Names the code of a phase. Calls share one name, because any of them can start a rotation or be interrupted. */
+/** Names the code of a phase. Calls share one name, because any of them can start a rotation. */
 export const placeOf = (phase: string): string => (isOpening(phase) ? 'in open' : 'in a call')
 
 /**

@@ -81,7 +81,7 @@ function paddingFor({ call, baseline, fault }: Injection, scope: Scope): Padding
   return { name: call.name, count: highest + 100, isMainThread: call.thread === mainThread }
 }
 
-/** Whether the history goes on well beyond the fault, which also reaches a call that comes later than expected. */
+/** Whether the history goes on well beyond the fault, which also reaches a call that comes late. */
 const runsOn = ({ point, seed }: Attempt): boolean => seed % 4 === 0 && !isMappedSync(point)
 
 export const lastStepOf = (attempt: Attempt): number =>
@@ -117,12 +117,12 @@ export function tamperingFor(attempt: Attempt): Tampering {
   }
 }
 
-/** strace cannot both stop at a call and fail it, so only the baseline shows the writes that such a sync covers. */
+/** strace cannot both stop at a call and fail it, so only the baseline shows what such a sync covers. */
 const isMappedSync = ({ call, baseline }: Injection): boolean =>
   baseline.recorder.replayer.mappedPath !== undefined &&
   (call.fail?.().pending() ?? []).some(({ hasFailed, text }) => hasFailed && text.startsWith('mmap '))
 
-/** Only the end of an incomplete trace is checked, by when an overlapping call may have masked an ignored error. */
+/** Only the end of an incomplete trace is checked, by when an overlapping call may have masked an error. */
 const isRepeatedInStep = ({ call, baseline }: Injection): boolean =>
   call !==
   baseline.syscalls.findLast(
@@ -144,7 +144,7 @@ export function aim(members: readonly Injection[], misses: readonly Attempt[], s
       fault !== 'short write' && call.positions[scope].isShadowed && !paddingFor(point, scope)
     // Runtimes read and write pipes at times that vary.
     const isNoisy = scope === 'all' && fault !== 'short write' && /^(read|write)$/.test(call.name)
-    const mayBeMasked = (scope === 'path' || isMappedSync(point)) && isRepeatedInStep(point)
+    const mayBeMasked = (scope !== 'all' || isMappedSync(point)) && isRepeatedInStep(point)
     const hasData =
       (baseline.recorder.points[call.pointsBefore - 1]?.promises ?? baseline.scenario).oracle.acknowledged > 0
     const similar = misses.filter((miss) => miss.index === index)
@@ -165,7 +165,7 @@ export function aim(members: readonly Injection[], misses: readonly Attempt[], s
   return attempts[costs.indexOf(Math.min(...costs))] as Attempt
 }
 
-/** Returns the call of the baseline that a run has tested, if any. It need not be the one that was aimed at. */
+/** Returns the call of the baseline that a run has tested, if any. It need not be the intended one. */
 export function findTested(run: Recording, attempt: Attempt, hit: StoreSyscall): Injection | undefined {
   const { call: aimed, fault, baseline } = attempt.point
   const all = listInjections(baseline).filter(
@@ -181,7 +181,7 @@ export function findTested(run: Recording, attempt: Attempt, hit: StoreSyscall):
   const isComplete = scopeOf(attempt) === 'all' && !run.blindSpot
   if (!tested || !hit.fail || !run.hasIgnoredFault || isComplete) return tested
   // An ignored failure of a sync shows only if we know what it lost, and no later step has masked that.
-  if (hit.at !== aimed.at) return undefined
+  if (hit.at !== aimed.at || (runsOn(attempt) && tested.site !== attempt.point.site)) return undefined
   if (isMappedSync(tested)) {
     const mayRepair = (call: StoreSyscall) =>
       effectOf(call) === 'rename' || (call.written && call.path === hit.path)

@@ -6,7 +6,7 @@
 import { loadSubject } from '../core/adapter.ts'
 import { type Source, type StepChoices, seeded } from '../core/draw.ts'
 import { formatEvents } from '../core/format-events.ts'
-import type { Event, Oracle } from '../core/oracle.ts'
+import type { Oracle } from '../core/oracle.ts'
 import { inParallel } from '../core/parallel.ts'
 import { isHang } from '../core/watchdog.ts'
 import { describeMappingLimits } from '../trace/mapped-files.ts'
@@ -56,10 +56,6 @@ function opensAfterKill(target: Target, point: StorePoint): Promise<boolean> {
   return survived
 }
 
-/** Returns the events of the history that began with a new store. */
-const firstEventsOf = (recording: Recording): readonly Event[] =>
-  (recording.scenario.origin?.point.promises.recording ?? recording).events
-
 /** Recovers from a crash state, makes more calls, and restarts again. */
 export async function checkCrash(
   target: Target,
@@ -84,7 +80,7 @@ export async function checkCrash(
   return (
     (await blameFirstCrash(recording.scenario, verdict)) ?? {
       ...verdict,
-      recordingIfErratic: async () => ((await isErratic()) ? firstEventsOf(recording) : undefined),
+      recordingIfErratic: async () => ((await isErratic()) ? recording.root.events : undefined),
       shrinkLosses: async () => await withRecovery(sample, crash, await shrinkLosses()),
     }
   )
@@ -180,7 +176,7 @@ export function recordedTrial(recording: Recording): Trial {
     trace: formatEvents(events),
     counts: {},
     // The store has recovered from this crash before.
-    ...(scenario.origin && { events, recordingIfErratic: async () => firstEventsOf(recording) }),
+    ...(scenario.origin && { events, recordingIfErratic: async () => recording.root.events }),
   }
 }
 

@@ -178,7 +178,7 @@ export class Recording {
       await recording.#run(root).finally(() => recording.#watcher?.close())
       recording.events = recording.oracle.events
       recording.files = loadDisk(root, adapter.volatileFiles)
-      recording.blindSpot = recording.#hasMissedMapping
+      recording.blindSpot ??= recording.#hasMissedMapping
         ? 'the store writes through mmap'
         : (recording.#watcher?.blindSpot ?? recording.recorder.findBlindSpot(recording.files))
       return recording
@@ -206,6 +206,11 @@ export class Recording {
         volatileFiles: adapter.volatileFiles ?? [],
         isAcknowledgement: (call) => isMessage(call) || this.#order.isReply(call),
       })
+  }
+
+  /** The run on a new store and without a fault from which this one derives. */
+  get root(): Recording {
+    return this.scenario.origin?.point.promises.recording ?? this.#tampering?.baseline ?? this
   }
 
   get #hasMissedMapping(): boolean {
@@ -253,7 +258,9 @@ export class Recording {
     }
     order.flush()
     const { cause, description } = await process.exited
-    if (faults === undefined || cause !== 'kill')
+    // strace gives up if a process is killed just as it stops. The store is not to blame for that.
+    if (description.includes('strace: ptrace(')) this.blindSpot = `the trace ${description}`
+    else if (faults === undefined || cause !== 'kill')
       this.#onEvent({ kind: 'unusable', source: 'process', text: `the process ${description}` })
   }
 

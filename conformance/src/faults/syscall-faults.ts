@@ -51,8 +51,8 @@ import { childProcessSkipReason } from './storage-process.ts'
 import { isAlike } from './symptoms.ts'
 
 /**
- * The least number of faults at an effort of 1, which also hits every site. Opening a store has most of the sites
- * but puts the least data at stake, so it must not use up the budget of the calls.
+ * The least number of faults at an effort of 1, which also hits every site. Opening a store has most of the
+ * sites but puts the least data at stake, so it must not use up the budget of the calls.
  */
 const budgets = { calls: 60, open: 15, longHistory: 0 }
 const attemptsPerSite = 5
@@ -77,7 +77,7 @@ async function* checkAftermath(
     const { path, phase } = repeated ?? hit
     const last = baseline.points.findLast((point) => point.promises.at <= call.at)
     const places =
-      last && run.hasIgnoredFault
+      last && run.hasIgnoredFault && !isOpening(phase)
         ? placesOf(last, phase, call.path).map((place) => `ignored ${place}`)
         : [placeOf(phase)]
     return { operation, file: run.recorder.roles.ofPath(path), phase, places }
@@ -133,8 +133,8 @@ function showsFailedWrite({ disk }: StorePoint): boolean {
 
 /**
  * Repeats a crash in the run without the I/O error: after the same step, and just before the call that failed,
- * since a store may stop there. It also crashes right after a short write, before the store can react. If one of
- * these has the same symptom, the crash is to blame, and its verdict is returned.
+ * since a store may stop there. It also crashes right after a short write, before the store can react. If
+ * one of these has the same symptom, the crash is to blame, and its verdict is returned.
  */
 async function recheckWithoutError(
   verdict: Verdict,
@@ -147,7 +147,7 @@ async function recheckWithoutError(
   const afterStep = baseline.points.findLast(
     ({ isAcknowledgement, promises }) => isAcknowledgement && promises.at <= point.promises.at,
   )
-  const { faults, points } = point.promises.recording
+  const { faults, points, hasIgnoredFault } = point.promises.recording
   const repeated = faults.findLast(({ at }) => at > call.at)
   const beforeCalls = [call, baseline.syscalls.find(({ site }) => site === repeated?.site)].map(
     (failed) => failed && baseline.points[failed.pointsBefore - 1],
@@ -166,7 +166,10 @@ async function recheckWithoutError(
     if (isAlike(other.violation, verdict.violation))
       return control === cut && !other.needsLoss ? { ...other, ...blameTear(other.violation, error) } : other
   }
-  return verdict
+  // If the store reported the error and then recovered intact, only the torn record can have done harm.
+  const hasRecovered =
+    cut && verdict.events?.slice(cut.promises.oracle.eventCount, -1).some(({ kind }) => kind === 'opened')
+  return hasRecovered && !hasIgnoredFault ? { ...verdict, ...blameTear(verdict.violation, error) } : verdict
 }
 
 /** Counts a fault only for the site that it has tested, if any. A violation is reported in any case. */

@@ -31,7 +31,7 @@ export interface TestResult {
 
 /** The violations that show one bug, represented by the worst and shortest one. */
 export interface Finding extends Pick<Trial, 'trace' | 'timeline'> {
-  /** A hash of the storage kind and the bug, independent of the seed and the fault mode, or a known pattern. */
+  /** A hash of the storage kind and the bug, whatever the seed and the fault mode, or a known pattern. */
   readonly id: string
   readonly cause: string
   readonly violation: Pick<NonNullable<Trial['violation']>, 'rule' | 'text'>

@@ -64,7 +64,7 @@ function combine(added: Failure, earlier: Failure | undefined): Failure {
   }
 }
 
-/** Groups failures by bug. Folds each into the one that explains it, unless that would hide how serious it is. */
+/** Groups failures by bug. Folds each into the one that explains it, unless that would hide its gravity. */
 export function mergeFailures(failures: ReadonlyMap<string, Failure>): Map<string, Failure> {
   const trials = Array.from(failures.values(), ({ trial }) => trial)
   // Whether an error is reported depends on the state, not on the bug.

@@ -51,6 +51,7 @@ function record(operations: readonly Operation[]): Point[] {
       roles,
       stop: 'kill',
       siblings: [],
+      closes: [],
       marks: () => [],
     }
   })

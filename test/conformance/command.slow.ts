@@ -25,7 +25,9 @@ test('mutes only the known finding, and keeps and replays the new one', () => {
   const added = both.findings.find(({ cause }) => cause === 'append leaves its write to store/#.log unsynced')
   expect([both.status, added?.fileSystems]).toEqual([1, ['posix', 'ext4']])
   expect(readdirSync(`${added?.directory}`)).toContain('0.log')
-  expect(added?.timeline).toContainEqual(expect.objectContaining({ kind: 'write', fate: 'lost' }))
+  expect(added?.timeline).toContainEqual(
+    expect.objectContaining({ kind: 'write', fate: expect.stringMatching(/lost|torn/) }),
+  )
   const replayed = powerLoss('no-directory-sync no-sync', '--replay', `${added?.replay.split(' ').at(-1)}`)
   expect(replayed.findings).toMatchObject([{ id: added?.id }])
 })

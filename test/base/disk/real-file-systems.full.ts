@@ -38,7 +38,12 @@ async function* crashStore(type: FileSystemType, target: Target, length: number)
     const oracle = new Oracle(subject)
     for (const line of output.toString('utf8', 0, outputBytes).split('\n').slice(0, -1)) {
       const event: ChildMessage = JSON.parse(line)
-      if (event.kind !== 'finished' && event.kind !== 'closing' && event.kind !== 'threw')
+      if (
+        event.kind !== 'finished' &&
+        event.kind !== 'opening' &&
+        event.kind !== 'closing' &&
+        event.kind !== 'threw'
+      )
         oracle.record(event)
     }
     expect(oracle.violation).toBeUndefined()

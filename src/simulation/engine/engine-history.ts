@@ -6,6 +6,7 @@ import type { EventOf, NodeAction, NodeEvent, Origin } from './node-events.ts'
 import { type StoredNode, StoreWatcher } from './store-watcher.ts'
 import type { Subject } from './story.ts'
 
+/** The values that the `ignore` option of `simulateEngine` accepts. */
 export const ignorableRules = [
   'Durability',
   'Valid Writes',

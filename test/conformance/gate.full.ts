@@ -35,6 +35,15 @@ test.each([
   expect(crashTest([target, `--replay=${replay.split(' ').at(-1)}`]).findings).toMatchObject([{ id }])
 })
 
+test('a bug that depends on chance is blamed on no crash', () => {
+  const { findings, output } = crashTest([
+    journal('open-drops-any-key'),
+    '--fault=power-loss',
+    '--effort=0.5',
+  ])
+  expect(findings, output).toMatchObject([{ cause: 'missing data' }])
+})
+
 test('the timeline shows the recovery, if the store fails only after it', () => {
   const [finding] = powerLoss('--command', store('keep-torn-tail'), '--bail').findings
   expect(finding?.timeline).toContainEqual(expect.objectContaining({ phase: 'recovery', kind: 'sync' }))

@@ -2,6 +2,7 @@
  * A key-value store with a checksummed journal, which it compacts when it opens and after every `interval` changes.
  * A query such as `?bug=compact-in-place` plants a bug, and may be repeated.
  */
+import { randomInt } from 'node:crypto'
 import fs from 'node:fs'
 import { crc32, deflateSync, inflateSync } from 'node:zlib'
 import { defineAdapter } from '../../conformance/dist/index.js'
@@ -31,6 +32,9 @@ class Journal {
       for (const change of JSON.parse(inflateSync(Buffer.from(text, 'base64')))) this.#apply(change)
     }
     if (has('open-drops-key') && this.values.size > 3) this.values.delete('k2')
+    // Chance stands for the seed of a hash table. The more keys there are, the more of them collide.
+    if (has('open-drops-any-key') && this.values.size > 20 && Math.random() < this.values.size / 1000)
+      this.values.delete([...this.values.keys()][this.values.size > 1500 ? randomInt(1500) : 10])
     for (const path of this.#indexes().filter(fs.existsSync)) JSON.parse(fs.readFileSync(path, 'utf8'))
     this.#compact(() => false)
   }

@@ -11,7 +11,7 @@ import { describeSymptom, isAlike } from './symptoms.ts'
 const maxObservedSteps = 200
 const repeats = 4
 /** Many crashes belong to one recording, which is repeated only once for all of them. */
-const repeated = new WeakMap<readonly Event[], Trial | undefined>()
+const erraticFailures = new WeakMap<readonly Event[], Trial | undefined>()
 
 /** Returns the steps that `events` show, with the given actions in place of each crash. */
 export const toSteps = (events: readonly Event[], ...instead: ('crash' | 'reopen')[]): StepChoices[] =>
@@ -24,24 +24,38 @@ export const toSteps = (events: readonly Event[], ...instead: ('crash' | 'reopen
 export async function findFailingControl(target: Target, trial: Trial): Promise<Trial | undefined> {
   const violation = trial.violation as Violation
   if (isHang(violation.text) || trial.events === undefined) return undefined
-  const replay = async ([steps, readsRarely]: Control): Promise<Trial> => ({
-    ...(await inProcessMode.replay(target, steps, [Number(readsRarely)])),
-    mode: inProcessMode,
-  })
-  // A bug that depends on chance, such as the seed of a hash table, may not show in one short control.
-  const whole = await trial.recordingIfErratic?.()
-  if (whole !== undefined && !repeated.has(whole))
-    for (let count = 0; count < repeats && !repeated.get(whole)?.violation; count++)
-      repeated.set(whole, await replay(withReopens(whole)))
-  if (whole !== undefined && isAlike(repeated.get(whole)?.violation, violation)) return repeated.get(whole)
+  if (trial.history !== undefined) {
+    if (!erraticFailures.has(trial.history))
+      erraticFailures.set(trial.history, await findErraticFailure(target, trial.history))
+    const erratic = erraticFailures.get(trial.history)
+    if (isAlike(erratic?.violation, violation)) return erratic
+  }
   for (const control of listControls(trial.events, trial.needsLoss)) {
-    const result = await replay(control)
+    const result = await replay(target, control)
     if (result.violation && describeMismatch(result.violation) === describeMismatch(violation)) return result
   }
   return undefined
 }
 
+/**
+ * Returns a failure of `history` without its faults, if its outcome varies. A bug that depends on chance, such as
+ * the seed of a hash table, can strike in any replay, so no replay can show what else is to blame.
+ */
+async function findErraticFailure(target: Target, history: readonly Event[]): Promise<Trial | undefined> {
+  const first = await replay(target, withReopens(history))
+  for (let count = 1; count < repeats; count++) {
+    const next = await replay(target, withReopens(history))
+    if (next.violation?.item !== first.violation?.item) return first.violation ? first : next
+  }
+  return undefined
+}
+
 type Control = readonly [steps: readonly StepChoices[], readsRarely: boolean]
+
+const replay = async (target: Target, [steps, readsRarely]: Control): Promise<Trial> => ({
+  ...(await inProcessMode.replay(target, steps, [Number(readsRarely)])),
+  mode: inProcessMode,
+})
 
 const withReopens = (events: readonly Event[]): Control => [
   [...toSteps(events, 'reopen'), choicesForAction('reopen')],

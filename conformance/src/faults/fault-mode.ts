@@ -41,8 +41,8 @@ export interface Verdict extends Diagnosis {
   readonly trace: readonly string[]
   /** What led to the violation, if that includes a fault. See `controls.ts`. */
   readonly events?: readonly Event[] | undefined
-  /** Repeats the check. If it ends differently, returns all events of the recording that it started from. */
-  readonly recordingIfErratic?: (() => Promise<readonly Event[] | undefined>) | undefined
+  /** All events of the recording from which the crash was taken. */
+  readonly history?: readonly Event[] | undefined
   /** Returns the evidence for a state with as few lost changes as possible. It runs further checks. */
   readonly shrinkLosses?: (() => Promise<Verdict>) | undefined
   readonly timeline?: readonly TimelineMark[] | undefined

@@ -75,12 +75,10 @@ export async function checkCrash(
   const { violation, disk, needsLoss, shrinkLosses } = verdict
   if (!violation || !disk || !shrinkLosses || isHang(violation.text)) return verdict
   const crash = needsLoss ? 'power failure' : point.stop
-  const isErratic = async () =>
-    !isError(violation) && (await check(disk, crash, point)).violation?.text !== violation.text
   return (
     (await blameFirstCrash(recording.scenario, verdict)) ?? {
       ...verdict,
-      recordingIfErratic: async () => ((await isErratic()) ? recording.root.events : undefined),
+      history: recording.root.events,
       shrinkLosses: async () => await withRecovery(sample, crash, await shrinkLosses()),
     }
   )
@@ -175,8 +173,7 @@ export function recordedTrial(recording: Recording): Trial {
     disk: files,
     trace: formatEvents(events),
     counts: {},
-    // The store has recovered from this crash before.
-    ...(scenario.origin && { events, recordingIfErratic: async () => recording.root.events }),
+    ...(scenario.origin && { events, history: recording.root.events }),
   }
 }
 

@@ -29,6 +29,11 @@ const causes: Record<string, RegExp> = {
   'Raft: read without a quorum': /acknowledges .* begins the read as the leader/s,
   'Raft: read before a commit in the term': /begins the read as the leader.*'confirmed'/s,
   'Raft: reused read context': /begins the read as the leader.*'confirmed'.*sent at step/s,
+  'Raft: index reused after a failed write of the leader': /is asked to propose.*fails to write: ENOSPC/s,
+  'Paxos: longer stale tail kept in a new round':
+    /could leave (node \d).*\1 writes [^\n]*as its accepted round/s,
+  'Paxos: repeated accept appended again':
+    /applied (\S+) twice.*(node \d) writes index[^\n]*\1.*\2 writes index[^\n]*\1/s,
   'Paxos: swallowed error': /fails to write.*sends/s,
   'Paxos: accept compared with the accepted round': /receives .*'accept'.*is already in ballot/,
   'Paxos: accepted round not loaded': /starts with .*sends .*'promise'/s,

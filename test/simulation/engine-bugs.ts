@@ -138,6 +138,12 @@ export const subtleBugs: readonly EngineBug[] = [
     ".kind !== 'same'",
     ".kind === 'beyond'",
   ]),
+  raft('index reused after a failed write of the leader', /Log Matching violated/, [
+    "await storage.save({ entries: [{ index, term, kind: 'command', data: Buffer.from(command) }] })",
+    `const entries = [{ index, term, kind: 'command', data: Buffer.from(command) }]
+    for (const peer of peers) send(peer, { kind: 'append', term, previous: log.lastLogId, entries, commit: 0 })
+    await storage.save({ entries }).catch((error) => Promise.reject(error.inDoubt ? error : new Error('No space')))`,
+  ]),
   raft('read without a quorum', staleRead, ['await confirmLeadership()', '']),
   raft('read before a commit in the term', staleRead, ['log.term(applied.length) !== term', 'false']),
   raft(
@@ -172,6 +178,31 @@ export const subtleBugs: readonly EngineBug[] = [
     'truncation by a stale accept',
     /Durability violated: node \d removed/,
     before('for (const command', 'if (log.length >= applied.length) storage.appendOnPrefix(log.length, [])'),
+  ),
+  paxos(
+    'longer stale tail kept in a new round',
+    /Leader Completeness violated: node \d (acknowledged|applied)/,
+    [
+      'entries: log.slice(applied.length) }',
+      'entries: [...log, ...storage.getSuffix(log.length)].slice(applied.length) }',
+    ],
+  ),
+  paxos(
+    'repeated accept appended again',
+    /applied \S+ twice/,
+    [
+      "kind: 'accept', ballot, log, decided",
+      "kind: 'accept', ballot, log: log.slice(lengths.get(peer)), from: lengths.get(peer) ?? 0, decided",
+    ],
+    [
+      'ballot, message.log, message.decided',
+      'ballot, [...storage.getEntries(0, message.from), ...message.log], message.decided, message.log',
+    ],
+    ['decided: number): Message', 'decided: number, suffix: string[]): Message'],
+    [
+      '(log.length > storage.nextIndex) storage.appendEntries(log.slice(storage.nextIndex))',
+      '(suffix.length > 0) storage.appendEntries(suffix)',
+    ],
   ),
   paxos('longest log wins', unsafeCommit, ['compareBallots(b.round, a.round)', '0']),
   paxos('promise for an earlier ballot', /Election Safety violated/, [

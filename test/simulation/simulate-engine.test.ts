@@ -103,7 +103,7 @@ test('a refused write fails the run, even if the engine catches the error', asyn
     (caught) => caught,
   )
   expect(error.message).toContain(
-    `Valid Writes violated: node 1 made a write that its store refused: ${error.cause.message}`,
+    `Valid Writes violated: node 1 made a write (save) that its store refused: ${error.cause.message}`,
   )
 })
 

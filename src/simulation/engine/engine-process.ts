@@ -366,11 +366,11 @@ export class EngineProcess implements HostProcess {
     store: Record<NoInfer<Name>, (...args: never[]) => unknown>,
     ...names: Name[]
   ): void {
-    const report = (error: unknown): never => {
-      if (reasonOf(error) === 'invalid') this.#onRefusal(error)
-      throw error
-    }
     for (const name of names) {
+      const report = (error: unknown): never => {
+        if (reasonOf(error) === 'invalid') this.#onRefusal(name, error)
+        throw error
+      }
       const call = store[name].bind(store)
       store[name] = (...args) => {
         try {
@@ -529,16 +529,16 @@ export class EngineProcess implements HostProcess {
 
   #onStoreFailure({ reason, operation, error }: FailureEvent): void {
     if (reason === 'no_space') this.#onDiskError(`ENOSPC from ${operation}`)
-    if (reason === 'invalid' && operation !== 'read') this.#onRefusal(error)
+    if (reason === 'invalid' && operation !== 'read') this.#onRefusal(operation, error)
   }
 
-  #onRefusal(error: unknown): void {
+  #onRefusal(operation: string, error: unknown): void {
     const { id, world } = this.#host
     // A correct engine may have queued this write behind one that has just failed, whose term or entries it needs.
     // A missing write never explains a term or a vote that goes back.
     const isExcused = this.diskErrorStep !== undefined && !(error instanceof HardStateRegressionError)
     if (!this.#isAlive || isExcused) return
-    const offense = `made a write that its store refused: ${messageOf(error)}`
+    const offense = `made a write (${operation}) that its store refused: ${messageOf(error)}`
     world.history.blame('Valid Writes', { id }, offense, error)
   }
 

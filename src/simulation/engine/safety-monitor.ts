@@ -178,10 +178,10 @@ export class SafetyMonitor {
   /** A majority is not enough: see figure 8 in Ongaro and Ousterhout 2014. */
   #checkCommitted(subject: Subject, action: string, committed: Position, states: States): void {
     const holders = states.filter(([, state]) => holds(state, committed))
-    const blame = (rule: 'Commit Quorum' | 'Leader Completeness', problem: string): void => {
+    const blame = (rule: 'Commit Quorum' | 'Leader Completeness', problem: string, rival?: number): void => {
       this.#history.blame(
         rule,
-        { ...subject, index: committed.index },
+        { ...subject, index: committed.index, rival },
         `${action}, and a crash now could leave ${problem}`,
       )
     }
@@ -193,7 +193,7 @@ export class SafetyMonitor {
         (rank) => (compareTerms(term, rank[0]) || length - rank[1]) >= 0,
       )
       if (votes.length >= this.#quorum && !holders.some(([holder]) => holder === rival))
-        blame('Leader Completeness', `node ${rival} with a log that lacks it but can win an election`)
+        blame('Leader Completeness', `node ${rival} with a log that lacks it but can win an election`, rival)
     }
   }
 

@@ -11,7 +11,7 @@ import {
   type Term,
 } from '../hosts/claims.ts'
 import { formatStep } from '../hosts/timeline.ts'
-import { type EventOf, formatNodeEvent, type NodeEvent, sendOf } from './node-events.ts'
+import { type EventOf, formatNodeEvent, type NodeEvent, type StoreImage, sendOf } from './node-events.ts'
 
 /** What a violation is about. Each field adds one thread to the story. */
 export interface Subject {
@@ -21,6 +21,8 @@ export interface Subject {
   readonly index?: number | undefined
   /** Commands whose commit is in question. */
   readonly commands?: readonly string[] | undefined
+  /** Another node, whose log could displace that entry. */
+  readonly rival?: number | undefined
   /** A term whose election is in question. */
   readonly election?: Term | undefined
   /** The start of a stale read, and the command that it has missed. */
@@ -35,10 +37,12 @@ type Events = readonly NodeEvent[]
 type Thread = readonly (NodeEvent | undefined)[]
 
 export function tellStory(history: Events, subject: Subject): string {
-  const { id, commands = [], election, read, since, until } = subject
+  const { id, commands = [], rival, election, read, since, until } = subject
   const events = until ? history.slice(0, until.at + 1) : history
   const index = subject.index ?? findIndex(events, read?.missing ?? commands[0])
   const threads = [lastActs(events, id), ...commands.map((command) => commitThread(events, command))]
+  threads.push(...commands.map((command) => repetitionThread(events, id, command)))
+  if (rival !== undefined && index !== undefined) threads.push(rivalThread(events, rival, index))
   if (election !== undefined) threads.push(electionThread(events, election))
   if (since !== undefined) threads.push(stallThread(events, id, since))
   if (read) threads.push(readThread(events, read.start, read.missing))
@@ -100,15 +104,37 @@ function entryThread(events: Events, id: number, index: number): Thread {
     answer,
   ]
   // The entry came from the leader, whose own write of it may have failed.
-  const leader = events.filter((event) => event.id === answers.at(-1)?.to)
+  const source = writes[0] && causeOf(events, writes[0])
+  const leader = events.filter((event) => source?.kind === 'receive' && event.id === source.sent.id)
   const proposal = all(leader, 'propose').find(({ command }) =>
     writes[0]?.after.entries[index]?.commands.includes(command),
   )
+  const failure = proposal && all(leader, 'disk error').find(({ at }) => at > proposal.at)
   return [
     ...writes.flatMap((write) => [causeOf(events, write), write]),
     ...[beforeLastWrite, answers.at(-1)].flatMap(withRequest),
-    proposal && all(leader, 'disk error').find(({ at }) => at > proposal.at),
+    ...(failure ? [proposal, failure, writesAt(leader, index).find(({ at }) => at > failure.at)] : []),
   ]
+}
+
+/** How the log of node `id` came by its entry at `index`, and then by the round or term that ranks it. */
+function rivalThread(events: Events, id: number, index: number): Thread {
+  const own = events.filter((event) => event.id === id)
+  const rankOf = ({ round, entries }: StoreImage): Term => round ?? entries.at(-1)?.term ?? 0
+  const promotion = all(own, 'write').findLast(
+    ({ before, after }) => compareTerms(rankOf(before), rankOf(after)) !== 0,
+  )
+  const input = all(own, 'receive').findLast(({ at }) => at < (promotion?.at ?? 0))
+  return [writesAt(own, index).at(-1), input, promotion]
+}
+
+/** The write that first put `command` into a log twice, preferably that of node `id`. */
+function repetitionThread(events: Events, id: number, command: string): Thread {
+  const repeats = all(events, 'write').filter(
+    ({ after }) => after.entries.filter((entry) => entry?.commands.includes(command)).length > 1,
+  )
+  const first = repeats.find((write) => write.id === id) ?? repeats[0]
+  return [first && causeOf(events, first), first]
 }
 
 /** Who first took `command` for committed, who had it then, and what each peer had told the leader. */

@@ -12,6 +12,7 @@ const seeds = [first, first + 1, first + 2].map((seed) => `--seed=${seed}`)
 
 const adapter = (name: string): string => new URL(`planted-${name}`, import.meta.url).href
 const journal = (bug: string): string => adapter(`journal.mjs?bug=${bug}`)
+const blobs = (bug: string): string => adapter(`blobs.mjs?bug=${bug}`)
 const powerLoss = (...args: string[]) => crashTest(['--fault=power-loss', '--effort=0.2', ...args])
 
 function known(...keys: string[]): string {
@@ -23,6 +24,7 @@ function known(...keys: string[]): string {
 test.each([
   ['needs no crash', journal('open-drops-key'), /^missing data$/],
   ['any call can trigger', journal('compact-without-directory-sync&interval=4'), /^no directory sync/],
+  ['only some values trigger', blobs('lazy-blob'), /^set leaves its write to store.blob/],
   ['concerns several files', journal('close-without-sync'), /^close leaves/],
   ['shows at a later crash', `--command=${store('keep-torn-tail')}`, /interrupted write .* during append$/],
 ])('a bug that %s is one finding, with one ID on all seeds', (_, target, cause) => {
@@ -65,6 +67,37 @@ test('a known error that delete ignores does not hide one that set ignores', () 
   expect(ids).toHaveLength(1)
   const both = journal('delete-ignores-error&bug=set-ignores-error')
   expect(crashTest([both, ...options, '--bail', known(...ids)]).status).toBe(1)
+})
+
+test('a known directory sync that delete skips does not hide one that set skips', () => {
+  const ids = powerLoss(blobs('lazy-rename-in-delete')).findings.map(({ id }) => id)
+  expect(ids).toHaveLength(1)
+  const both = blobs('lazy-rename-in-delete&bug=lazy-rename-in-set')
+  expect(powerLoss(both, '--bail', known(...ids)).status).toBe(1)
+})
+
+test('a known failure to recover from a torn record does not hide an ignored short write', () => {
+  const options = ['--fault=io-errors', '--effort=0.2']
+  const ids = crashTest([journal('rejects-torn-tail'), ...options]).findings.map(({ id }) => id)
+  expect(ids).not.toEqual([])
+  const { findings } = crashTest([
+    journal('rejects-torn-tail&bug=ignores-short-write'),
+    ...options,
+    known(...ids),
+  ])
+  expect(findings.filter(({ id }) => !ids.includes(id))).toContainEqual(
+    expect.objectContaining({ cause: expect.stringContaining('after a short write') }),
+  )
+})
+
+test.each(seeds)('the sync of a large record gets an error of its own, with %s', (seed) => {
+  const { status, output } = crashTest([journal('large-ignores-error'), '--fault=io-errors', '--bail', seed])
+  expect(status, output).toBe(1)
+})
+
+test('a short run says so if a known bug keeps it from its large value', () => {
+  const { results } = powerLoss(journal('rejects-long-keys'), known('/key is too long/'))
+  expect(results[0]?.untested).toContain('untested: a large value, whose history fails before it')
 })
 
 test.each(seeds)('the shortest run has a large value and a second crash, with %s', (seed) => {

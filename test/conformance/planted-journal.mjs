@@ -28,6 +28,8 @@ class Journal {
     this.path = `${directory}/journal`
     for (const line of fs.readFileSync(this.path, { encoding: 'utf8', flag: 'a+' }).split('\n')) {
       const text = line.slice(line.indexOf(' ') + 1)
+      if (has('rejects-torn-tail') && line !== '' && `${line}\n` !== frame(text))
+        throw new Error('torn record')
       if (`${line}\n` !== frame(text)) break
       for (const change of JSON.parse(inflateSync(Buffer.from(text, 'base64')))) this.#apply(change)
     }
@@ -72,16 +74,21 @@ class Journal {
 
   write(call, change) {
     if (this.isPoisoned) throw new Error('reopen the store')
+    if (has('rejects-long-keys') && change[0].length > 1) throw new Error('the key is too long')
     const record = encode([change])
     for (let at = 0; at < record.length; at += bufferBytes) {
       // Planted bug, as in fjall-rs/fjall#308: only a failure of the final flush poisons the store.
       this.isPoisoned = !has('continue-after-spill') || at + bufferBytes >= record.length
-      fs.writeFileSync(this.file, record.slice(at, at + bufferBytes))
+      fs[has('ignores-short-write') ? 'writeSync' : 'writeFileSync'](
+        this.file,
+        record.slice(at, at + bufferBytes),
+      )
     }
+    const isLarge = change[1]?.length > 140_000
     try {
-      if (!has(`lazy-${call}`) && !(has('lazy-large') && change[1]?.length > 140_000)) fs.fsyncSync(this.file)
+      if (!has(`lazy-${call}`) && !(has('lazy-large') && isLarge)) fs.fsyncSync(this.file)
     } catch (error) {
-      if (!has(`${call}-ignores-error`)) throw error
+      if (!has(`${call}-ignores-error`) && !(has('large-ignores-error') && isLarge)) throw error
     }
     this.#apply(change)
     if (++this.count % interval === 0) this.#compact(has)

@@ -190,16 +190,13 @@ async function findCause(
       : []
   if (first.kind === 'name') {
     const cause = `no directory sync after the ${change} during ${phase}`
-    const bug = `${change} ${placeOf(phase)}`
+    const bugs = placesOf(point, phase, mark?.path, true).map((place) => `${change} ${place}`)
+    explainedBy.unshift(...bugs)
     const { path = '.' } = [...point.disk.paths()].find(({ node }) => node === first.node) ?? {}
     // If the directory has never been synced, it is chance which of its names is missed first.
     return point.marks().some((other) => other.kind === 'sync' && other.path === path)
-      ? { cause, bug, explainedBy }
-      : {
-          cause,
-          bug: `any ${change.split(' ', 1)} in ${point.roles.ofPath(path)}`,
-          explainedBy: [bug, ...explainedBy],
-        }
+      ? { cause, bug: bugs[0], explainedBy }
+      : { cause, bug: `any ${change.split(' ', 1)} in ${point.roles.ofPath(path)}`, explainedBy }
   }
   if (await isCausedByClose(state))
     return { cause: `close leaves the ${change} unsynced`, bug: 'unsynced at close', explainedBy }
@@ -277,16 +274,28 @@ export const isOpening = (phase: string): boolean => /^(creation|reopen|recovery
 export const placeOf = (phase: string): string => (isOpening(phase) ? 'in open' : 'in a call')
 
 /**
- * Names the code that must sync the file at `path` before it returns, most specific first. A call that usually
- * writes that file may sync it in its own way, so tolerating a lazy `delete` must not hide a lazy `set`.
+ * Names the code that must sync the file at `path`, or its name, most specific first. If some kind of call nearly
+ * always changes it, each kind may sync it in its own way, and tolerating a lazy `delete` must not hide a lazy
+ * `set`. Otherwise it is chance which call does, as in a rotation.
  */
-export function placesOf({ marks, roles }: Crash['point'], phase: string, path = ''): string[] {
-  const writers = new Set<number>()
-  let calls = 0
-  for (const mark of marks().filter((mark) => mark.phase === phase))
-    if (mark.kind === 'call') calls += 1
-    else if (mark.path !== undefined && roles.ofPath(mark.path) === roles.ofPath(path)) writers.add(calls)
-  return isOpening(phase) || 2 * writers.size <= calls ? [placeOf(phase)] : [`in ${phase}`, placeOf(phase)]
+export function placesOf(
+  { siblings, roles }: Crash['point'],
+  phase: string,
+  path = '',
+  isName = false,
+): string[] {
+  if (isOpening(phase)) return [placeOf(phase)]
+  const calls: { phase: string; isWriter: boolean }[] = []
+  for (const mark of siblings.at(-1)?.marks() ?? []) {
+    const call = calls.at(-1)
+    if (mark.kind === 'call') calls.push({ phase: mark.phase, isWriter: false })
+    else if (call?.phase === mark.phase && mark.path !== undefined && (!isName || mark.kind === 'directory'))
+      call.isWriter ||= roles.ofPath(mark.path) === roles.ofPath(path)
+  }
+  const isRoutine = [...groupBy(calls, (call) => call.phase)].some(
+    ([kind, all]) => !isOpening(kind) && all.filter(({ isWriter }) => isWriter).length > 0.8 * all.length,
+  )
+  return isRoutine ? [`in ${phase}`, placeOf(phase)] : [placeOf(phase)]
 }
 
 /** Attributes a violation to the half of a write that a short write left, as a power failure can. */

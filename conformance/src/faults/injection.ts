@@ -3,12 +3,13 @@ import { join } from 'node:path'
 import type { DiskState } from 'holdfast/internal'
 import { seeded } from '../core/draw.ts'
 import { choicesForAction } from '../core/run.ts'
+import { largeValueBytes } from '../core/values.ts'
 import { correctModel } from '../trace/disk-image.ts'
 import { copyFailedWrites } from '../trace/mapped-writes.ts'
 import { queryCalls } from '../trace/strace.ts'
 import { syscallEffects } from '../trace/syscall-replayer.ts'
 import { type Sample, shuffle } from './crash-states.ts'
-import { placeOf } from './diagnose.ts'
+import { isOpening, placeOf } from './diagnose.ts'
 import { findNoOp, type Padding } from './padding.ts'
 import { type Recording, type Scope, type StoreSyscall, scopes, type Tampering } from './recording.ts'
 import { messageSink } from './storage-process.ts'
@@ -54,8 +55,8 @@ const middleOf = ({ written }: StoreSyscall): number =>
 
 export function listInjections(baseline: Recording): Injection[] {
   const { syscalls, scenario } = baseline
-  /** The highest offset that each step has written so far. */
-  const ends = new Map<number, number>()
+  /** The highest offset that each step has written so far, and the number of bytes. */
+  const [ends, bytes] = [new Map<number, number>(), new Map<number, number>()]
   return syscalls.flatMap((call, at) => {
     // A buffer that overflows is written by other code than its final flush, and leaves half a record.
     const next = syscalls[at + 1]
@@ -64,9 +65,13 @@ export function listInjections(baseline: Recording): Injection[] {
     const end = ends.get(call.at) ?? 0
     const canBeCut = call.at >= scenario.from && middleOf(call) > end
     ends.set(call.at, Math.max(end, call.written?.to ?? 0))
+    // A large record may take another path through the store, with a sync of its own.
+    const isLarge = call.fail !== undefined && (bytes.get(call.at) ?? 0) >= largeValueBytes / 2
+    if (call.written) bytes.set(call.at, (bytes.get(call.at) ?? 0) + call.written.to - call.written.from)
+    const variant = isSpill ? ',spill' : isLarge && !isOpening(call.phase) ? ',large' : ''
     return [errors[effectOf(call)], canBeCut ? ('short write' as const) : undefined]
       .filter((fault) => fault !== undefined)
-      .map((fault) => ({ site: `${fault} ${call.site}${isSpill ? ',spill' : ''}`, fault, call, baseline }))
+      .map((fault) => ({ site: `${fault} ${call.site}${variant}`, fault, call, baseline }))
   })
 }
 

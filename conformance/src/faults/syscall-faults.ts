@@ -154,7 +154,9 @@ async function recheckWithoutError(
   )
   // The writes that a failed sync loses are those that a power failure before it can lose.
   const controlSeed = variantOf(seed) === 'failed writes lost' ? seedFor('all lost', seeded(seed)) : seed
-  const cut = error.operation === 'short write' ? points[faults[0]?.pointsBefore ?? -1] : undefined
+  // Acknowledging half a record is a bug of its own, even if the store cannot recover from a torn one either.
+  const isTear = error.operation === 'short write' && !hasIgnoredFault
+  const cut = isTear ? points[faults[0]?.pointsBefore ?? -1] : undefined
   for (const control of new Set([...beforeCalls, afterStep, cut])) {
     if (control === undefined) continue
     const { eventCount } = (control === cut ? cut : point).promises.oracle
@@ -169,7 +171,7 @@ async function recheckWithoutError(
   // If the store reported the error and then recovered intact, only the torn record can have done harm.
   const hasRecovered =
     cut && verdict.events?.slice(cut.promises.oracle.eventCount, -1).some(({ kind }) => kind === 'opened')
-  return hasRecovered && !hasIgnoredFault ? { ...verdict, ...blameTear(verdict.violation, error) } : verdict
+  return hasRecovered ? { ...verdict, ...blameTear(verdict.violation, error) } : verdict
 }
 
 /** Counts a fault only for the site that it has tested, if any. A violation is reported in any case. */

@@ -90,8 +90,8 @@ export async function searchForViolations(
 function describeGaps(untested: readonly string[], known: KnownFindings): string | undefined {
   const gaps = [...new Set(untested)].filter((text) => !isKnownGap(known, text))
   const advice =
-    'no error reached these calls, usually because their thread, time or file name varies between runs. ' +
-    'To accept that, add a pattern such as "/untested: .* store.lock/" to --known:'
+    'the following was not tested. An error can miss a call whose thread, time or file name varies between ' +
+    'runs. To accept that, add a pattern such as "/untested: .* store.lock/" to --known:'
   return gaps.length > 0 ? [advice, ...gaps.sort()].join('\n  ') : undefined
 }
 

@@ -179,7 +179,9 @@ async function inject(sample: Attempt): Promise<Trial & { site?: string | undefi
   const { baseline, call, fault } = sample.point
   const run = await Recording.of(baseline.scenario, tamperingFor(sample))
   const [hit] = run.faults
-  if (hit === undefined || run.hasMisfired) return emptyTrial
+  // With overlapping calls, a size limit can tear two files, and either could be to blame.
+  const tornFiles = new Set(run.faults.flatMap(({ path, written }) => (written ? [path] : [])))
+  if (hit === undefined || run.hasMisfired || tornFiles.size > 1) return emptyTrial
   const tested = findTested(run, sample, hit)
   const siblings = listInjections(baseline).map((other) =>
     other.call === call && other.fault === fault ? sample.point : other,

@@ -20,7 +20,6 @@ import { encodeSegmentSummary, type FoundJournal, type SealedSegment } from './f
 import { IdleTimer } from './idle-timer.ts'
 import { JournalFailpoints, type JournalSites } from './journal-failpoints.ts'
 import { freeBuffer, freeImage, type OpenSegment, writableImage } from './open-segment.ts'
-import { readSegmentRange } from './read-segment.ts'
 import {
   type RecordRole,
   recordBytes,
@@ -41,6 +40,7 @@ import {
   segmentName,
   segmentSeed,
 } from './segment-header.ts'
+import { SegmentReader } from './segment-reader.ts'
 import { checkCommitSize, defaultSegmentBytes, segmentBytesForCommits } from './segment-size.ts'
 import { stabilizeTail } from './stabilize-tail.ts'
 
@@ -107,6 +107,7 @@ export class Journal {
   readonly #idleTimer: IdleTimer
   readonly #journalId: Buffer
   readonly #allocator: SegmentAllocator
+  readonly #reader: SegmentReader
   readonly #durableEnd: DurableEndRecorder
   /** The live segments before the tail. */
   readonly #sealed = new Map<number, SealedSegment>()
@@ -151,6 +152,7 @@ export class Journal {
     this.failpoints = new JournalFailpoints(options.failpoints, options.sites)
     this.#idleTimer = new IdleTimer(this.#clock, () => this.#shrinkIfIdle())
     this.#journalId = journalId
+    this.#reader = new SegmentReader(directory, journalId)
     this.#summaryBytes = found.segmentSummary.end
     this.#hasCloseMarker = found.durableBefore + recordHeaderBytes === end
     const file = new SegmentFile(directory.join(segmentName(sequence)))
@@ -325,8 +327,9 @@ export class Journal {
 
   /** Disposes of a sealed segment once the current commit is durable. Ignores the tail. */
   free(sequence: number): void {
-    if (this.#sealed.delete(sequence) && !this.#missing.includes(sequence))
-      this.whenDurable(() => this.#retire(sequence))
+    if (!this.#sealed.delete(sequence) || this.#missing.includes(sequence)) return
+    this.#reader.closeFile(sequence)
+    this.whenDurable(() => this.#retire(sequence))
   }
 
   /** Age of the oldest pending {@link flush}, or 0. */
@@ -353,16 +356,15 @@ export class Journal {
   }
 
   /**
-   * Returns at least `[from, to)` of a segment, unless it ends earlier. Valid until the next rotation, or until
-   * the journal is idle.
+   * Returns at least `[from, to)` of a segment, unless it ends earlier. Valid until the next read or rotation, or
+   * until the journal is idle.
    */
   read(sequence: number, from: number, to: number): SegmentBytes {
-    const { directory, log } = this.#options
-    if (this.#missing.includes(sequence)) throw segmentCorruption(log, sequence, 'is missing')
+    if (this.#missing.includes(sequence)) throw segmentCorruption(this.#options.log, sequence, 'is missing')
     const open = this.#open.find((segment) => segment.sequence === sequence)
     if (open !== undefined && from >= open.imageFrom) return open.image
     const storedTo = Math.min(to, open?.imageFrom ?? to)
-    const stored = readSegmentRange(directory, { journalId: this.#journalId, sequence, from, to: storedTo })
+    const stored = this.#reader.read(sequence, from, storedTo)
     if (open === undefined || storedTo === to) return stored
     // The records that were added after an idle period may not be in the file yet.
     const recent = open.image.bytes.subarray(storedTo, Math.min(to, open.end))
@@ -598,6 +600,7 @@ export class Journal {
     const isIdle = this.#idleTimer.isIdle && this.isDurable && this.#open.length === 1 && !this.#inFlight
     if (isIdle) {
       this.#options.onIdle?.()
+      this.#reader.release()
       freeImage(this.#tail)
       freeBuffer(this.#spareBuffer)
       this.#spareBuffer = undefined
@@ -640,6 +643,7 @@ export class Journal {
     if (this.#isEnded) return
     this.#isEnded = true
     this.#allocator.close()
+    this.#reader.release()
     this.#durableEnd.stop()
     this.#idleTimer.stop()
     this.#takeWaiting().fail(new Error('the journal was closed without a flush'))

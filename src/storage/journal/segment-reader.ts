@@ -1,0 +1,92 @@
+/** Reads the segments of an open journal. Opening a file and allocating a buffer would cost more than the read. */
+import { bestEffort, type Clock, type OpenFile, type Path, readFullySync } from '../../base/files/index.ts'
+import { type SegmentBytes, wrapSegment } from './record.ts'
+import { segmentName, segmentSeed } from './segment-header.ts'
+
+/** The limit for all journals together. It is lower if the process has few descriptors to spare. */
+const maxOpenFiles = 128
+const maxShareOfDescriptors = 1 / 16
+/** A larger read gets a buffer of its own. */
+const maxBufferBytes = 128 * 1024
+
+interface CachedFile {
+  readonly reader: SegmentReader
+  readonly sequence: number
+  readonly file: OpenFile
+  readonly seed: number
+}
+
+interface FileCache {
+  readonly maxFiles: number
+  /** In the order in which they were opened. */
+  readonly files: Set<CachedFile>
+}
+
+/** Keyed by the clock, which all wrappers of a file system share. Simulated disks must not affect each other. */
+const caches = new WeakMap<Clock, FileCache>()
+
+export class SegmentReader {
+  readonly #directory: Path
+  readonly #journalId: Buffer
+  readonly #files = new Map<number, CachedFile>()
+  #buffer: Buffer | undefined
+
+  constructor(directory: Path, journalId: Buffer) {
+    this.#directory = directory
+    this.#journalId = journalId
+  }
+
+  /** Reads `[from, to)` of a segment, or less if the file ends earlier. The next read overwrites the result. */
+  read(sequence: number, from: number, to: number): SegmentBytes {
+    const { file, seed } = this.#files.get(sequence) ?? this.#open(sequence)
+    try {
+      return wrapSegment(readFullySync(file, this.#allocate(to - from), from), seed, from)
+    } catch (error) {
+      this.closeFile(sequence)
+      throw error
+    }
+  }
+
+  /** An open file would keep the space of a deleted segment in use. */
+  closeFile(sequence: number): void {
+    const cached = this.#files.get(sequence)
+    if (cached === undefined) return
+    this.#files.delete(sequence)
+    this.#cache.files.delete(cached)
+    bestEffort(() => cached.file.closeSync())
+  }
+
+  /** Closes all files and drops the buffer. The reader stays usable. */
+  release(): void {
+    for (const sequence of this.#files.keys()) this.closeFile(sequence)
+    this.#buffer = undefined
+  }
+
+  #open(sequence: number): CachedFile {
+    const { files, maxFiles } = this.#cache
+    const [oldest] = files
+    if (oldest !== undefined && files.size >= maxFiles) oldest.reader.closeFile(oldest.sequence)
+    const seed = segmentSeed({ journalId: this.#journalId, sequence })
+    const file = this.#directory.join(segmentName(sequence)).open('read')
+    const cached = { reader: this, sequence, file, seed }
+    this.#files.set(sequence, cached)
+    files.add(cached)
+    return cached
+  }
+
+  #allocate(bytes: number): Buffer {
+    if (bytes > maxBufferBytes) return Buffer.allocUnsafeSlow(bytes)
+    this.#buffer ??= Buffer.allocUnsafeSlow(maxBufferBytes)
+    return this.#buffer.subarray(0, bytes)
+  }
+
+  get #cache(): FileCache {
+    const { fileSystem } = this.#directory
+    const cache = caches.get(fileSystem.clock) ?? {
+      maxFiles: Math.min(maxOpenFiles, maxShareOfDescriptors * fileSystem.spareDescriptorsSync()),
+      files: new Set(),
+    }
+    caches.set(fileSystem.clock, cache)
+    return cache
+  }
+}

@@ -1,5 +1,6 @@
 /** Reads entries from segments, using a sparse index per range and a read cursor for sequential access. */
 import assert from 'node:assert/strict'
+import { markAsUntransferable } from 'node:worker_threads'
 import {
   readRecordBody,
   readRecordHeader,
@@ -11,9 +12,9 @@ import {
   uncheckedBodyBytes,
 } from '../../journal/index.ts'
 import { type EntryRange, LostEntriesError, lostSequence, SparseIndex } from './entry-index.ts'
-import { maxEntryBytesPerRecord, uncheckedPart } from './entry-records.ts'
+import { lengthBytes, maxEntryBytesPerRecord, uncheckedPart } from './entry-records.ts'
 
-/** Returns at least the byte range `[from, to)` of a segment, unless its file is truncated. */
+/** Returns at least the byte range `[from, to)` of a segment, unless its file is truncated. May reuse its buffer. */
 export type ReadSegment = (sequence: number, from: number, to: number) => SegmentBytes
 
 /** Consecutive records of one range. */
@@ -24,15 +25,29 @@ interface Region {
   readonly toOffset: number | undefined
 }
 
-/** The position of entry `index` in a verified record. */
-interface ReadCursor {
+/** The position of an entry in a record that has just been verified. */
+interface Position {
   readonly region: Region
-  readonly recordEnd: number
-  /** The index after the record's last entry. */
-  readonly to: number
-  index: number
+  readonly recordOffset: number
   /** The offset of the entry's length prefix in the region's buffer. */
-  at: number
+  readonly at: number
+  /** The end of the record's last entry in that buffer. */
+  readonly end: number
+}
+
+/**
+ * The last entry read. A region's buffer may be overwritten at any time, so entries come from `copy`, or from a
+ * record that is verified again.
+ */
+interface ReadCursor {
+  readonly position: Position
+  index: number
+  /** A copy of the entry, and in a sequential read of the rest of its record. The caller gets views of it. */
+  readonly copy: DataView
+  /** The length of `copy`, which is detached if the caller transfers a lone entry. */
+  readonly copyBytes: number
+  /** The offset of the next entry's length prefix in `copy`. */
+  next: number
 }
 
 /** How much a sequential read fetches at once. A random read fetches only the records around its entry. */
@@ -71,39 +86,39 @@ export class EntryReader {
    * @throws {CorruptionError} If its record is corrupt or missing.
    */
   read(range: Readonly<EntryRange>, index: number): Uint8Array {
-    const cursor = this.#next(range, index) ?? this.#find(range, index)
-    this.#cursor = cursor
-    const { bytes, view, base } = cursor.region.segment
-    const start = cursor.at + 4
-    const end = start + view.getUint32(cursor.at, true)
-    assert(cursor.index === index && base + end <= cursor.recordEnd, 'the entry lies in a verified record')
-    return copyEntry(bytes.subarray(start, end))
-  }
-
-  /** Locates entry `index` from the read cursor, if it is the last entry read or the one after it. */
-  #next(range: Readonly<EntryRange>, index: number): ReadCursor | undefined {
     const cursor = this.#cursor
-    if (cursor === undefined || cursor.region.range !== range) return undefined
-    const entryBytes = cursor.region.segment.view.getUint32(cursor.at, true)
-    // A read with `maxBytes` starts with the entry that did not fit into the previous one. Fetch a large one once.
-    if (index === cursor.index && entryBytes > maxEntryBytesPerRecord) return cursor
-    if (index !== cursor.index + 1) return undefined
-    if (index === cursor.to) return search(cursor.region, cursor.recordEnd, index)
-    cursor.at += 4 + entryBytes
-    cursor.index = index
-    return cursor
+    const isSequential = cursor?.index === index - 1
+    if (isSequential && cursor.position.region.range === range && cursor.next < cursor.copyBytes) {
+      cursor.index = index
+      return takeEntry(cursor, cursor.next + lengthBytes, cursor.copy.getUint32(cursor.next, true))
+    }
+    const position = this.#searchNearCursor(range, index) ?? this.#find(range, index, isSequential)
+    const { bytes, view } = position.region.segment
+    const [start, length] = [position.at + lengthBytes, view.getUint32(position.at, true)]
+    const copy = copyEntries(bytes.subarray(start, isSequential ? position.end : start + length), length)
+    this.#cursor = { position, index, copy, copyBytes: copy.byteLength, next: 0 }
+    return takeEntry(this.#cursor, 0, length)
   }
 
-  #find(range: Readonly<EntryRange>, index: number): ReadCursor {
+  /** Searches the region that was read last, if entry `index` is the last entry read or the one after it. */
+  #searchNearCursor(range: Readonly<EntryRange>, index: number): Position | undefined {
+    const cursor = this.#cursor
+    if (cursor === undefined || cursor.position.region.range !== range) return undefined
+    // A read with `maxBytes` starts with the entry that did not fit into the previous one. Fetch a large one once.
+    const isNear =
+      index === cursor.index + 1 || (index === cursor.index && cursor.next > maxEntryBytesPerRecord)
+    return isNear ? search(cursor.position.region, cursor.position.recordOffset, index) : undefined
+  }
+
+  #find(range: Readonly<EntryRange>, index: number, isSequential: boolean): Position {
     const { sequence, startOffset, endOffset } = range
     if (sequence === lostSequence) throw new LostEntriesError(this.#log, { from: index, to: range.to })
-    const isSequential = this.#cursor?.index === index - 1
     const [before, after] = this.#loadSparseIndex(range).around(index, isSequential ? readAheadBytes : 0)
     const from = before?.offset ?? startOffset
     const segment = this.#readSegment(sequence, from, after?.offset ?? endOffset)
     const region = { range, segment, toOffset: after?.offset }
-    const cursor = search(region, from, index) ?? searchPastCorruption(region, from, index)
-    if (cursor !== undefined) return cursor
+    const position = search(region, from, index) ?? searchPastCorruption(region, from, index)
+    if (position !== undefined) return position
     const problem = `is corrupt at or after offset ${from}: entry ${index} cannot be read`
     throw segmentCorruption(this.#log, sequence, problem, from, index)
   }
@@ -130,38 +145,39 @@ export class EntryReader {
 }
 
 /** Scans from offset `from` for the record that holds entry `index`. Only that record is verified. */
-function search(region: Region, from: number, index: number): ReadCursor | undefined {
+function search(region: Region, from: number, index: number): Position | undefined {
   const { segment, toOffset = region.range.endOffset } = region
   for (let offset = from; offset < toOffset; ) {
     const bodyBytes = uncheckedBodyBytes(segment, offset)
     if (bodyBytes === undefined) return undefined
-    const cursor = locate(region, offset, bodyBytes, index)
-    if (cursor !== undefined) return cursor
+    const position = locate(region, offset, bodyBytes, index)
+    if (position !== undefined) return position
     offset += recordBytes(bodyBytes)
   }
   return undefined
 }
 
 /** Like {@link search}, but verifies each header, so that a corrupt length cannot hide later records. */
-function searchPastCorruption(region: Region, from: number, index: number): ReadCursor | undefined {
+function searchPastCorruption(region: Region, from: number, index: number): Position | undefined {
   const { segment, toOffset = region.range.endOffset } = region
   for (const { offset, bodyBytes } of recordHeadersIn(segment, from, toOffset)) {
-    const cursor = locate(region, offset, bodyBytes, index)
-    if (cursor !== undefined) return cursor
+    const position = locate(region, offset, bodyBytes, index)
+    if (position !== undefined) return position
   }
   return undefined
 }
 
 /** Returns the position of entry `index`, if the record at `offset` holds it and is intact. */
-function locate(region: Region, offset: number, bodyBytes: number, index: number): ReadCursor | undefined {
+function locate(region: Region, offset: number, bodyBytes: number, index: number): Position | undefined {
   const { segment } = region
   const part = partAt(segment, offset, bodyBytes)
   if (part === undefined || index < part.from || index >= part.from + part.count) return undefined
   const header = readRecordHeader(segment, offset)
   if (header === undefined || readRecordBody(segment, header) === undefined) return undefined
-  let at = offset - segment.base + recordHeaderBytes + part.entriesAt
-  for (let before = part.from; before < index; before++) at += 4 + segment.view.getUint32(at, true)
-  return { region, recordEnd: header.end, to: part.from + part.count, index, at }
+  const body = offset - segment.base + recordHeaderBytes
+  let at = body + part.entriesAt
+  for (let before = part.from; before < index; before++) at += lengthBytes + segment.view.getUint32(at, true)
+  return { region, recordOffset: offset, at, end: body + header.bodyBytes }
 }
 
 function partAt(
@@ -173,11 +189,18 @@ function partAt(
   return uncheckedPart(bytes.subarray(start, start + bodyBytes))
 }
 
-/**
- * Copies into a plain Uint8Array, because `Buffer#slice` unexpectedly shares memory. Small copies use Node's
- * buffer pool, since a separate allocation would dominate the cost of the read.
- */
-function copyEntry(bytes: Buffer): Uint8Array {
+/** Small copies use Node's buffer pool, since a separate allocation would dominate the cost of the read. */
+function copyEntries(bytes: Buffer, firstLength: number): DataView {
   const { buffer, byteOffset, length } = Buffer.from(bytes)
-  return new Uint8Array(buffer, byteOffset, length)
+  // Transferring one entry to a worker would empty the others. The pool is protected in the same way.
+  if (firstLength < length && buffer.byteLength === length) markAsUntransferable(buffer)
+  return new DataView(buffer, byteOffset, length)
+}
+
+/** Returns a plain Uint8Array, because `Buffer#slice` unexpectedly shares memory. */
+function takeEntry(cursor: ReadCursor, start: number, length: number): Uint8Array {
+  const { buffer, byteOffset } = cursor.copy
+  cursor.next = start + length
+  assert(cursor.next <= cursor.copyBytes, 'the entry lies in a verified record')
+  return new Uint8Array(buffer, byteOffset + start, length)
 }

@@ -15,7 +15,7 @@ import type { SegmentBytes } from '../../journal/index.ts'
 import type { EntryRun } from '../backend.ts'
 
 export const maxEntryBytesPerRecord: number = 16 * 1024
-const lengthBytes = 4
+export const lengthBytes = 4
 const fixedBytes = 16
 
 /** The consecutive entries that share a record: positions `[start, end)` of `entries`. */

@@ -131,6 +131,8 @@ export class LmdbEnvironment {
   readonly #staged = new Set<StagedChanges>()
   /** The file space that is allocated for them. No other transaction precedes theirs, so none can take it. */
   #stagedBytes = 0
+  /** The room that this group last found in the file. If it is wrong, a full disk fails the group in doubt. */
+  #roomBytes = 0
   /** The writes of the current transaction, for one that cannot estimate its space in advance. */
   #written = { keys: 0, bytes: 0 }
   /** ID of this owner's last commit, used to detect other writers. */
@@ -399,7 +401,10 @@ export class LmdbEnvironment {
     const stagedBytes = this.#stagedBytes + bytes
     this.#guard.enter(operation)
     try {
-      if (stagedBytes > maxStagedBytes || !this.#preallocator.allocate(stagedBytes)) return false
+      if (stagedBytes > maxStagedBytes) return false
+      if (this.#staged.size === 0 || stagedBytes > this.#roomBytes)
+        this.#roomBytes = this.#preallocator.extend(stagedBytes)
+      if (stagedBytes > this.#roomBytes) return false
       hit(sites, 'before')
       hit(sites, 'inside')
     } catch (cause) {

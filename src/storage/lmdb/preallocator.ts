@@ -73,6 +73,11 @@ export class Preallocator {
    * @throws Other file system errors unchanged, such as `EROFS` after a read-only remount.
    */
   allocate(bytes: number): boolean {
+    return this.extend(bytes) >= bytes
+  }
+
+  /** Like {@link allocate}, but returns the room beyond the reserve. It lasts until the next transaction. */
+  extend(bytes: number): number {
     // Even an empty write reports a read-only file system.
     writeSync(this.#descriptor, zeros, 0, 0)
     let missingBytes = bytes + reserveBytes - this.#spareBytes()
@@ -81,7 +86,7 @@ export class Preallocator {
     } catch (error) {
       if (!hasCode(error, 'ENOSPC', 'EDQUOT', 'EFBIG')) throw error
     }
-    return missingBytes <= 0
+    return bytes - missingBytes
   }
 
   /**

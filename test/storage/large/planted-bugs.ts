@@ -4,7 +4,7 @@ import type { SourceEdit } from '../../support/mutation.ts'
 const preallocator = 'storage/lmdb/preallocator.ts'
 
 export const wrongEstimates = {
-  'nothing is preallocated': [preallocator, 'return missingBytes <= 0', 'return true'],
+  'nothing is preallocated': [preallocator, 'return bytes - missingBytes', 'return Infinity'],
   'copied pages take no space': ['storage/log/lmdb-log/batch.ts', '4 * bytesToWrite(0)', '0'],
   'entries take no space': [preallocator, 'Math.min(4 * (bytes + 64), bytesToWrite(bytes))', '0'],
   'values take no space': [preallocator, 'return bytesPerKey + bytes', 'return 0'],
@@ -12,6 +12,11 @@ export const wrongEstimates = {
     'storage/lmdb/environment.ts',
     'this.#stagedBytes + bytes',
     'bytes',
+  ],
+  'a group relies on the room that an earlier one found': [
+    'storage/lmdb/environment.ts',
+    'this.#staged.size === 0 || ',
+    '',
   ],
   'every page is free': [preallocator, 'if (fitsAtEnd && spareBytes + freeBytes', 'if (2 ** 40'],
   'the file seems twice as large': [

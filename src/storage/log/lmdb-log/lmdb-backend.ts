@@ -305,15 +305,16 @@ export class LmdbBackend implements LogBackend {
 
   stage(writes: LogWrites, operation: string, durability: Durability): void {
     const { environment } = this.#deps
-    const transaction = { log: this.name, operation, sites: this.#sites }
     if (durability === 'background') {
       const staged = this.#staged ?? this.#createStaged()
-      if (environment.stage({ ...transaction, ...this.#estimate(staged.batch, writes) }, staged)) {
+      const { bytes } = this.#estimate(staged.batch, writes)
+      if (environment.stage({ log: this.name, operation, sites: this.#sites, bytes }, staged)) {
         staged.batch.add(writes)
         this.#staged = staged
         return
       }
     }
+    const transaction = { log: this.name, operation, sites: this.#sites }
     // In a transaction of its own, the commit can be rejected without affecting those that are visible.
     environment.flushSync(transaction)
     const batch = this.#newBatch()
@@ -420,7 +421,7 @@ export class LmdbBackend implements LogBackend {
   }
 
   /** Estimates the file space for adding `writes` to `batch`. */
-  #estimate(batch: Batch, writes: LogWrites): SpaceEstimate {
+  #estimate(batch: Batch, writes: LogWrites): { bytes: number; contiguousBytes: number } {
     try {
       const stale = this.#staleWithin(writes.cursor, Math.min(batch.cursor.end, writes.truncateFrom))
       const freeListBytes = stale.reduce((sum, index) => sum + bytesToFree(this.#sizeOf(index)), 0)
@@ -474,7 +475,7 @@ export class LmdbBackend implements LogBackend {
   /** Writes `batch` inside a transaction, and deletes some of the stale and the trimmed entries. */
   #write(batch: Batch, limit: RemovalLimit): Stored {
     const { environment, database, databaseName } = this.#deps
-    const { first, end } = batch.cursor
+    const { first, denseFrom, end, floor } = batch.cursor
     const { staleEnd } = this.#stored.cursor
     for (const index of this.#staleWithin(batch.cursor, batch.keptEnd)) database.remove(entryKey(index))
     const hasStale = this.#indexesOnDisk(end, staleEnd, 1).length > 0
@@ -487,7 +488,8 @@ export class LmdbBackend implements LogBackend {
     }
     const stamp = environment.stamps.set(databaseName)
     const seal = { stamp, salt: this.#salt, metaChecksum, lastChecksum: this.#lastChecksum(batch.cursor) }
-    const cursor = { ...batch.cursor, staleEnd: hasStale ? staleEnd : end, seal }
+    // List the fields, because in V8 a spread with further fields costs as much as several inserts.
+    const cursor = { first, denseFrom, end, floor, staleEnd: hasStale ? staleEnd : end, seal }
     database.put(cursorKey, encodeFrame(cursorKey, encodeCursor(cursor)))
     const removed = { entries: limit.entries + batch.entries.size, bytes: limit.bytes + batch.entryBytes }
     this.#remove(end, cursor.staleEnd, removed)

@@ -3,9 +3,11 @@ import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { SimulatedDisk } from '../../../src/base/disk/index.ts'
-import { Path } from '../../../src/base/files/index.ts'
+import { decorate, nodeFileSystem, type OpenFile, Path } from '../../../src/base/files/index.ts'
 import { listSegments, segmentName } from '../../../src/storage/journal/index.ts'
 import { type LogStore, openLog } from '../../../src/storage/log/index.ts'
+import { fastDirectory } from '../../support/temporary-directory.ts'
+import { thrownBy } from '../../support/thrown-by.ts'
 
 const kibibyte = 1024
 const mebibyte = 1024 * kibibyte
@@ -209,9 +211,63 @@ test('a segment is filled in the background with little data in each flush', asy
     if (syscall === 'fsync') flushedBytes.push(bytes)
     return undefined
   }
-  for (const index of [0, 1]) await log.write([{ kind: 'append', entries: [entry(index, 3 * mebibyte)] }])
+  while (log.nextIndex < 50) await log.write([{ kind: 'append', entries: [entry(0, 100 * kibibyte)] }])
   await disk.idle()
   expect(flushedBytes).toEqual(Array.from({ length: 16 }, (_, step) => (step + 1) * 256 * kibibyte))
+})
+
+test.each([
+  ['not flushed', Number.POSITIVE_INFINITY, false],
+  ['flushed on a nearly full disk', 60 * mebibyte, true],
+])('the zeros that large commits overwrite are %s', async (_, capacityBytes, isFlushed) => {
+  const disk = new SimulatedDisk({ capacityBytes })
+  const log = open(disk, 4 * mebibyte)
+  const calls: string[] = []
+  disk.onCall = ({ syscall, path }) => void (path.includes('/new-') && calls.push(syscall))
+  while (log.nextIndex < 5) await log.write([{ kind: 'append', entries: [entry(0, mebibyte)] }])
+  await disk.idle()
+  expect(calls).toContain('write')
+  expect(calls.join().includes('write,fsync')).toBe(isFlushed)
+})
+
+test('hundreds of logs keep at most 128 files open for reads, and none once they are trimmed', () => {
+  const reading = new Set<OpenFile>()
+  const fileSystem = decorate(nodeFileSystem, {
+    openSync(path, mode) {
+      const file = nodeFileSystem.openSync(path, mode)
+      if (mode === 'read') reading.add(file)
+      return decorate(file, {
+        closeSync() {
+          reading.delete(file)
+          file.closeSync()
+        },
+      })
+    },
+  })
+  const root = fastDirectory()
+  const logs = Array.from({ length: 200 }, (_, at) =>
+    openLog(`${root}/${at}`, { fileSystem, create: true, segmentBytes: 4096 }),
+  )
+  for (const log of logs) onTestFinished(() => log.close())
+  for (const log of logs) while (log.nextIndex < 3) append(log, 3000)
+  for (const log of [...logs, ...logs])
+    for (const index of [1, 0]) expect(entry(index, 3000).compare(log.get(index) as Uint8Array)).toBe(0)
+  expect(reading.size).toBeGreaterThan(1)
+  expect(reading.size).toBeLessThanOrEqual(128)
+  for (const log of logs) log.writeSync([{ kind: 'trim', upTo: 2 }])
+  expect(reading.size).toBe(0)
+})
+
+test.each([1000, 20_000])('transferring an entry of %i bytes leaves the others intact', (bytes) => {
+  const log = open(new SimulatedDisk())
+  append(log, bytes, 15)
+  const entries = log.read(0, 10)
+  const last = entries.pop()
+  // If it is shared, Node.js 20 copies the buffer, and later versions refuse to transfer it.
+  thrownBy(() => structuredClone(last, { transfer: [last?.buffer as ArrayBuffer] }))
+  const indexes = Array.from({ length: 15 }, (_, index) => index).filter((index) => index !== 9)
+  const expected = Buffer.concat(indexes.map((index) => entry(index, bytes)))
+  expect(Buffer.concat([...entries, ...log.read(10, 15)]).equals(expected)).toBe(true)
 })
 
 test.each([100, 300])('reads of at most %i KiB fetch each large entry once', (limit) => {

@@ -49,7 +49,7 @@ const hasRecycledFile = (directory: Path): boolean =>
 const segmentSize = fc.constantFrom(4096, 16_384, 65_536)
 const steps = <T>(step: fc.Arbitrary<T>, maxLength: number) => fc.array(step, { maxLength, size: 'max' })
 
-test('a read returns the latest write, regardless of earlier reads', () => {
+test('a read returns the latest write as a copy, regardless of earlier reads', () => {
   const step = fc.record({
     kind: fc.constantFrom(
       'append',
@@ -72,6 +72,7 @@ test('a read returns the latest write, regardless of earlier reads', () => {
       const disk = new SimulatedDisk()
       using log = openLog('/log', { fileSystem: disk, segmentBytes, create: true })
       const model: string[] = []
+      const returned: { values: Uint8Array[]; expected: string[] }[] = []
       let position = 0
       for (const [at, { kind, count }] of history.entries()) {
         const back = Math.max(log.firstIndex, model.length - count)
@@ -80,11 +81,10 @@ test('a read returns the latest write, regardless of earlier reads', () => {
         else if (kind === 'seek' || kind === 'readOn') {
           if (kind === 'seek' || position < log.firstIndex || position > model.length) position = back
           const expected = model.slice(position, position + count)
-          expect(
-            log
-              .read(position, position + expected.length)
-              .map((value) => Buffer.from(value).toString().trim()),
-          ).toEqual(expected)
+          const values = log.read(position, position + expected.length)
+          expect(values.map((value) => textOf([value]))).toEqual(expected)
+          if (at % 2 === 0) returned.push({ values, expected })
+          else for (const value of values) value.fill(0xff)
           position += expected.length
         } else {
           const from = kind === 'append' ? model.length : back
@@ -98,6 +98,11 @@ test('a read returns the latest write, regardless of earlier reads', () => {
           model.splice(from, model.length, ...added)
         }
       }
+      const all = log.read(log.firstIndex, model.length)
+      returned.push({ values: all, expected: model.slice(log.firstIndex) })
+      log.get(log.firstIndex)
+      for (const { values, expected } of returned)
+        expect(values.map((value) => textOf([value]))).toEqual(expected)
       // After a restart or a salvage, segments have no index. Reading backwards makes each read a search.
       using reopened = openLog('/log', { fileSystem: disk.kill(), segmentBytes })
       using salvaged = openCorruptLog(new Path('/log', disk.kill())).view
@@ -570,6 +575,68 @@ test('a recycled segment yields none of its old records', async () => {
   })
   await assertReaching(property, propertyParameters(10), () =>
     reached.size > 0 ? [] : ['a crash with a recycled file'],
+  )
+})
+
+test('large commits on a growing log survive a crash at any call, and a full disk rejects them', async () => {
+  const step = fc.record({
+    // The largest needs a file that has not been prepared.
+    bytes: fc.constantFrom(100, 140_000, 300_000, 600_000),
+    method: fc.constantFrom('write', 'writeSync'),
+    fault: fc.constantFrom('none', 'none', 'crash', 'kill', 'full'),
+    calls: fc.nat(60),
+  })
+  const property = fc.asyncProperty(fc.nat(), steps(step, 16), async (seed, history) => {
+    let disk = new SimulatedDisk({ seed })
+    const open = () => openLog('/log', { fileSystem: disk, segmentBytes: 512 * 1024, create: true })
+    let log = open()
+    const model: Buffer[] = []
+    for (const [at, { bytes, method, fault, calls }] of history.entries()) {
+      const [running, value] = [disk, Buffer.alloc(bytes, `${at},`)]
+      const write = async () => await log[method]([{ kind: 'append', entries: [value] }])
+      if (fault === 'full') {
+        disk.capacityBytes = 0
+        const error = await write().catch((thrown) => thrown)
+        if (error === undefined) model.push(value)
+        else expect(error).toMatchObject({ reason: 'no_space', inDoubt: false })
+        await log.write([setMeta('vote', 10)])
+        await disk.idle()
+        disk.capacityBytes = Number.POSITIVE_INFINITY
+        continue
+      }
+      let [count, acknowledged] = [0, model.length]
+      running.onCall = () => {
+        if (fault !== 'none' && count++ === calls) disk = running[fault]()
+        return undefined
+      }
+      await write()
+      model.push(value)
+      if (disk === running) acknowledged += 1
+      await running.idle()
+      running.onCall = undefined
+      if (fault === 'none') continue
+      if (disk === running) disk = running[fault]()
+      log.abort()
+      log = open()
+      expect(log.nextIndex).toBeGreaterThanOrEqual(acknowledged)
+      model.splice(log.nextIndex)
+    }
+    expect(log.nextIndex).toBe(model.length)
+    expect(Buffer.concat(log.read(0, model.length)).equals(Buffer.concat(model))).toBe(true)
+    log.close()
+  })
+  await fc.assert(
+    property,
+    propertyParameters(10, [
+      // Finds 'size of a cached file not flushed'.
+      [
+        94954502,
+        [
+          { bytes: 600_000, method: 'write', fault: 'none', calls: 0 },
+          { bytes: 100, method: 'write', fault: 'crash', calls: 17 },
+        ],
+      ],
+    ]),
   )
 })
 

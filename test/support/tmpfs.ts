@@ -36,18 +36,12 @@ function mount(directory: string, sizeMib: number): boolean {
   return spawnSync('mount', ['-t', 'tmpfs', '-o', `size=${sizeMib}m`, 'tmpfs', directory]).status === 0
 }
 
-/** No test cuts the power, so the image need not be flushed. */
-const images = {
-  ext4: { format: ['-m', '0', '-E', 'lazy_journal_init'], options: 'loop,nobarrier,noinit_itable' },
-  xfs: { format: [], options: 'loop' },
-} as const
-
-/** Mounts a new file system for the duration of the test, and returns its directory. Its image is a sparse file. */
-export function mountImage(type: keyof typeof images, sizeGib: number): string {
+/** Mounts a new ext4 for the duration of the test, and returns its directory. Its image is a sparse file. */
+export function mountExt4(sizeGib: number): string {
   const [image, directory] = [join(temporaryDirectory(), 'image'), temporaryDirectory()]
-  execFileSync('truncate', ['--size', `${sizeGib}G`, image])
-  execFileSync(`mkfs.${type}`, ['-q', ...images[type].format, image])
-  execFileSync('mount', ['-o', images[type].options, image, directory])
+  execFileSync('mkfs.ext4', ['-q', '-m', '0', '-E', 'lazy_journal_init', image, `${sizeGib}G`])
+  // No test cuts the power, so the image need not be flushed.
+  execFileSync('mount', ['-o', 'loop,nobarrier,noinit_itable', image, directory])
   onTestFinished(() => void execFileSync('umount', ['--lazy', directory]))
   return directory
 }

@@ -1,7 +1,7 @@
 /**
  * Provides the file for the next segment ahead of time, and recycles or deletes obsolete segments.
  *
- * A new file must be filled with zeros first, which copies every byte twice. So obsolete segments are kept as
+ * A new file must be filled with zeros first, which writes every byte twice. So obsolete segments are kept as
  * spares, and later segments overwrite them. See `record.ts` for why their old records are never read.
  */
 import assert from 'node:assert/strict'
@@ -17,7 +17,7 @@ import {
 } from '../../base/files/index.ts'
 import { classifyWriteFailure, hitSite } from '../../base/index.ts'
 import { Reserve, type WritePriority } from './reserve.ts'
-import { allocateFileSync, fillFile, SegmentFile, temporaryPath, type Zeros } from './segment-file.ts'
+import { allocateFileSync, fillFile, SegmentFile, temporaryPath } from './segment-file.ts'
 import { segmentName } from './segment-header.ts'
 
 interface AllocatorOptions {
@@ -27,8 +27,6 @@ interface AllocatorOptions {
   readonly reserveBytes: number
   /** Returns the size for the next segment. */
   readonly fileBytes: () => number
-  /** Returns the size of the last commit that needed a new segment, or 0. */
-  readonly commitBytes: () => number
   /** The obsolete segments that an earlier owner left. */
   readonly obsolete: readonly number[]
   readonly failpoints: FailpointRegistry | undefined
@@ -58,9 +56,7 @@ interface NextFile {
   nameFlush?: Promise<void> | undefined
 }
 
-/** From this size on, a commit allocates its blocks faster than it could write them twice. */
-const largeCommitBytes = 128 * 1024
-/** With free space for this many segments, deletion can be left to the thread pool, and zeros to the page cache. */
+/** With free space for this many segments, deletion can be left to the thread pool. */
 const ampleSegments = 16
 /** Spare segments never occupy more than this share of the free space. */
 const maxSpareShare = 1 / 8
@@ -306,12 +302,6 @@ export class SegmentAllocator {
     return this.#nextBytes()
   }
 
-  #zerosFor(bytes: number): Zeros {
-    const { directory, commitBytes } = this.#options
-    if (commitBytes() < largeCommitBytes || this.#isShortOfSpace) return 'flushed'
-    return directory.space().freeBytes > ampleSegments * bytes ? 'cached' : 'flushed'
-  }
-
   #allocateSync(bytes: number): void {
     this.#lastAllocation = 'failed'
     allocateFileSync(this.#nextPath, bytes)
@@ -323,12 +313,7 @@ export class SegmentAllocator {
   #fill(bytes: number, replaces: boolean): Promise<void> {
     const sequence = this.#nextSequence
     const path = temporaryPath(this.#options.directory)
-    const filled = fillFile(
-      path,
-      bytes,
-      this.#zerosFor(bytes),
-      () => this.#awaitedSequence === this.#nextSequence,
-    )
+    const filled = fillFile(path, bytes, () => this.#awaitedSequence === this.#nextSequence)
       .then(() => {
         this.#lastAllocation = 'succeeded'
         if (this.#isClosed) return

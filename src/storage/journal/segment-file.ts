@@ -100,19 +100,7 @@ export function allocateFileSync(target: Path, bytes: number, prefix?: Uint8Arra
 }
 
 /**
- * What becomes of the zeros in a new file. Either way, a crash leaves a file of zeros with the right size.
- *
- * - `flushed`: they are written to the disk, so that a commit only overwrites blocks.
- * - `cached`: only the size is flushed. Commits replace most of the zeros in the page cache, so each byte reaches
- *   the disk once. But a commit then allocates its blocks, which only a large one can afford.
- *
- * Cached zeros serve to reserve the space, which ext4 and XFS do at a buffered write. Elsewhere, a full disk may
- * fail a commit in doubt. A power failure turns them into holes, which `claimPreallocatedFiles` fills.
- */
-export type Zeros = 'flushed' | 'cached'
-
-/**
- * Creates a durable file of `bytes` zeros.
+ * Creates a zero-filled file of length `bytes`, and flushes it.
  *
  * Commits share the thread pool and the disk with it. So it makes one call at a time, and flushes in steps, which
  * is all that a commit can queue behind.
@@ -122,7 +110,6 @@ export type Zeros = 'flushed' | 'cached'
 export async function fillFile(
   path: Path,
   bytes: number,
-  kind: Zeros = 'flushed',
   isAwaited: () => boolean = () => true,
 ): Promise<void> {
   assertSpace(path.parent, bytes)
@@ -130,16 +117,12 @@ export async function fillFile(
   const stepBytes = Math.max(minFillStepBytes, roundUpToPage(bytes / fillSteps))
   const file = path.open('create-new')
   try {
-    if (kind === 'cached') {
-      await file.truncate(bytes)
-      await file.flush()
-    }
     for (let from = 0; from < bytes; from += stepBytes) {
       const to = Math.min(bytes, from + stepBytes)
       const chunks: Buffer[] = []
       for (let at = from; at < to; at += zeros.length) chunks.push(zeros.subarray(0, to - at))
       await writeFully(file, chunks, from)
-      if (kind === 'flushed' && (to === bytes || !isAwaited())) await file.flush()
+      if (to === bytes || !isAwaited()) await file.flush()
     }
   } finally {
     file.closeSync()

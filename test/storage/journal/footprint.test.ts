@@ -216,20 +216,6 @@ test('a segment is filled in the background with little data in each flush', asy
   expect(flushedBytes).toEqual(Array.from({ length: 16 }, (_, step) => (step + 1) * 256 * kibibyte))
 })
 
-test.each([
-  ['not flushed', Number.POSITIVE_INFINITY, false],
-  ['flushed on a nearly full disk', 60 * mebibyte, true],
-])('the zeros that large commits overwrite are %s', async (_, capacityBytes, isFlushed) => {
-  const disk = new SimulatedDisk({ capacityBytes })
-  const log = open(disk, 4 * mebibyte)
-  const calls: string[] = []
-  disk.onCall = ({ syscall, path }) => void (path.includes('/new-') && calls.push(syscall))
-  while (log.nextIndex < 5) await log.write([{ kind: 'append', entries: [entry(0, mebibyte)] }])
-  await disk.idle()
-  expect(calls).toContain('write')
-  expect(calls.join().includes('write,fsync')).toBe(isFlushed)
-})
-
 test('hundreds of logs keep at most 128 files open for reads, and none once they are trimmed', () => {
   const reading = new Set<OpenFile>()
   const fileSystem = decorate(nodeFileSystem, {

@@ -18,7 +18,7 @@ import type { SourceEdit } from '../../support/mutation.ts'
 import { compileProgram, type Program } from '../../support/program.ts'
 import { testSeed } from '../../support/property-parameters.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
-import { canMountExt4, fillUp, mountImage } from '../../support/tmpfs.ts'
+import { canMountExt4, fillUp, mountExt4 } from '../../support/tmpfs.ts'
 import { bytesOf, type StoreKind, type Write } from './expected.ts'
 import type { History, Message, Outcome, Request } from './worker.ts'
 import type { Round, Shape, Workload } from './workloads.ts'
@@ -80,7 +80,7 @@ class Worker {
 class LargeRun {
   readonly #options: LargeRunOptions
   readonly #program: Program
-  readonly #volume = canFillDisk ? mountImage('ext4', 16) : temporaryDirectory()
+  readonly #volume = canFillDisk ? mountExt4(16) : temporaryDirectory()
   readonly #directory = join(this.#volume, 'stores')
   readonly #draw = new Draw(seeded(testSeed))
   readonly #workload: Workload

@@ -1,15 +1,12 @@
 import { spawnSync } from 'node:child_process'
-import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { describe, expect, onTestFinished, test, vi } from 'vitest'
-import { type LogOp, openLog } from '../../../src/api/holdfast.ts'
+import { describe, expect, onTestFinished, test } from 'vitest'
+import type { LogOp } from '../../../src/api/holdfast.ts'
 import { LmdbEnvironment, openLmdbLog, openLmdbLogIn, removeLmdbLog } from '../../../src/api/lmdb.ts'
-import { isTemporaryName } from '../../../src/storage/journal/segment-file.ts'
-import { canCrash } from '../../base/disk/real-crashes.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
 import { errorOf } from '../../support/thrown-by.ts'
-import { canMount, fillUp, mountImage, mountTmpfs } from '../../support/tmpfs.ts'
+import { canMount, fillUp, mountTmpfs } from '../../support/tmpfs.ts'
 import { type ChildRun, runChild } from './run-child.ts'
 
 /** Returns a command prefix that limits the size of written files (RLIMIT_FSIZE). */
@@ -48,38 +45,6 @@ describe('on a full disk', () => {
     const directory = join(mountTmpfs(temporaryDirectory(), 4), 'log')
     expectUsable(runChild('fill', [directory, '7', '5000', '8']), 7)
   })
-
-  test.for([
-    ['ext4', 'write'],
-    ['ext4', 'writeSync'],
-    ['xfs', 'write'],
-    ['xfs', 'writeSync'],
-  ] as const)(
-    '%s keeps the space of cached zeros for %s (needs permission to mount)',
-    async ([type, method], { skip }) => {
-      skip(!canCrash(type))
-      const root = mountImage(type, 1)
-      const entryAt = (index: number) => Buffer.alloc(2 ** 20, `${index},`)
-      let log = openLog(join(root, 'log'), { create: true })
-      onTestFinished(() => log.abort())
-      const append = async () => await log[method]([{ kind: 'append', entries: [entryAt(log.nextIndex)] }])
-      while (log.nextIndex < 20) await append()
-      // An allocation that loses its space while it runs is another case.
-      await vi.waitUntil(() => !readdirSync(join(root, 'log')).some(isTemporaryName), 60_000)
-      fillUp(root)
-      await expect(async () => {
-        for (;;) await append()
-      }).rejects.toMatchObject({ reason: 'no_space', inDoubt: false })
-      const { nextIndex } = log
-      expect(nextIndex).toBeGreaterThan(20)
-      for (let vote = 0; vote < 600; vote++)
-        await log[method]([{ kind: 'setMeta', key: 'vote', value: new Uint8Array(4000) }])
-      log.close()
-      log = openLog(join(root, 'log'))
-      expect(log.nextIndex).toBe(nextIndex)
-      for (const { index, value } of log.entries()) expect(entryAt(index).equals(value)).toBe(true)
-    },
-  )
 
   test.skipIf(!canMount())('runs `holdfast verify` (needs permission to mount)', () => {
     const directory = join(mountTmpfs(temporaryDirectory(), 4), 'log')

@@ -578,68 +578,6 @@ test('a recycled segment yields none of its old records', async () => {
   )
 })
 
-test('large commits on a growing log survive a crash at any call, and a full disk rejects them', async () => {
-  const step = fc.record({
-    // The largest needs a file that has not been prepared.
-    bytes: fc.constantFrom(100, 140_000, 300_000, 600_000),
-    method: fc.constantFrom('write', 'writeSync'),
-    fault: fc.constantFrom('none', 'none', 'crash', 'kill', 'full'),
-    calls: fc.nat(60),
-  })
-  const property = fc.asyncProperty(fc.nat(), steps(step, 16), async (seed, history) => {
-    let disk = new SimulatedDisk({ seed })
-    const open = () => openLog('/log', { fileSystem: disk, segmentBytes: 512 * 1024, create: true })
-    let log = open()
-    const model: Buffer[] = []
-    for (const [at, { bytes, method, fault, calls }] of history.entries()) {
-      const [running, value] = [disk, Buffer.alloc(bytes, `${at},`)]
-      const write = async () => await log[method]([{ kind: 'append', entries: [value] }])
-      if (fault === 'full') {
-        disk.capacityBytes = 0
-        const error = await write().catch((thrown) => thrown)
-        if (error === undefined) model.push(value)
-        else expect(error).toMatchObject({ reason: 'no_space', inDoubt: false })
-        await log.write([setMeta('vote', 10)])
-        await disk.idle()
-        disk.capacityBytes = Number.POSITIVE_INFINITY
-        continue
-      }
-      let [count, acknowledged] = [0, model.length]
-      running.onCall = () => {
-        if (fault !== 'none' && count++ === calls) disk = running[fault]()
-        return undefined
-      }
-      await write()
-      model.push(value)
-      if (disk === running) acknowledged += 1
-      await running.idle()
-      running.onCall = undefined
-      if (fault === 'none') continue
-      if (disk === running) disk = running[fault]()
-      log.abort()
-      log = open()
-      expect(log.nextIndex).toBeGreaterThanOrEqual(acknowledged)
-      model.splice(log.nextIndex)
-    }
-    expect(log.nextIndex).toBe(model.length)
-    expect(Buffer.concat(log.read(0, model.length)).equals(Buffer.concat(model))).toBe(true)
-    log.close()
-  })
-  await fc.assert(
-    property,
-    propertyParameters(10, [
-      // Finds 'size of a cached file not flushed'.
-      [
-        94954502,
-        [
-          { bytes: 600_000, method: 'write', fault: 'none', calls: 0 },
-          { bytes: 100, method: 'write', fault: 'crash', calls: 17 },
-        ],
-      ],
-    ]),
-  )
-})
-
 // Records of exactly one sector line up with discarded ones, and survive a crash independently.
 test('a discarded commit never reappears, even if recovery itself fails', async () => {
   const round = fc.record({ writes: fc.integer({ min: 1, max: 4 }), failingFlush: fc.nat(6) })

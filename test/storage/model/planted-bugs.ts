@@ -25,7 +25,6 @@ const wholeCommits = ['journal', 'salvage applies exactly'] as const
 const manyRanges = ['journal', 'replacements that split'] as const
 const fullDisk = ['journal', 'a full disk never blocks'] as const
 const copied = ['copies', 'opening makes'] as const
-const growing = ['journal', 'large commits on a growing log'] as const
 const usage = ['journal', 'disk usage'] as const
 const discarded = ['journal', 'a discarded commit'] as const
 const recycled = ['journal', 'a recycled segment'] as const
@@ -154,12 +153,6 @@ export const plantedBugs: Readonly<Record<string, Bug>> = {
     'storage/log/journal-log/entry-reader.ts',
     'Buffer.from(bytes)',
     'bytes',
-  ],
-  'size of a cached file not flushed': [
-    growing,
-    'storage/journal/segment-file.ts',
-    'await file.truncate(bytes)\n      await file.flush()',
-    'await file.truncate(bytes)',
   ],
   'copied files keep their shared blocks': [
     fullDisk,
@@ -334,7 +327,7 @@ export const plantedBugs: Readonly<Record<string, Bug>> = {
     "#forAsyncWrites = path.open('write-durable')",
     "#forAsyncWrites = path.open('write')",
   ],
-  'allocation not flushed': [log, 'storage/journal/segment-file.ts', ')) await file.flush()', ')) {}'],
+  'allocation not flushed': [log, 'storage/journal/segment-file.ts', 'await file.flush()', '{}'],
   'segment name not flushed': [
     log,
     'storage/journal/segment-allocator.ts',

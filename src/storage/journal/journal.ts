@@ -364,6 +364,8 @@ export class Journal {
     const open = this.#open.find((segment) => segment.sequence === sequence)
     if (open !== undefined && from >= open.imageFrom) return open.image
     const storedTo = Math.min(to, open?.imageFrom ?? to)
+    // An idle journal releases the reader's files and buffer.
+    this.#idleTimer.schedule()
     const stored = this.#reader.read(sequence, from, storedTo)
     if (open === undefined || storedTo === to) return stored
     // The records that were added after an idle period may not be in the file yet.

@@ -3,9 +3,10 @@ import { bestEffort, type Clock, type OpenFile, type Path, readFullySync } from 
 import { type SegmentBytes, wrapSegment } from './record.ts'
 import { segmentName, segmentSeed } from './segment-header.ts'
 
-/** The limit for all journals together. It is lower if the process has few descriptors to spare. */
+/** The limit for all journals together. */
 const maxOpenFiles = 128
-const maxShareOfDescriptors = 1 / 16
+/** So small that a process which needs these descriptors would run out of them anyway. */
+const maxShareOfDescriptors = 1 / 256
 /** A larger read gets a buffer of its own. */
 const maxBufferBytes = 128 * 1024
 

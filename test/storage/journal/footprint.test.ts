@@ -244,6 +244,26 @@ test('hundreds of logs keep at most 128 files open for reads, and none once they
   expect(reading.size).toBe(0)
 })
 
+test('an entry of 4 KiB shares no memory with its neighbors', () => {
+  const log = open(new SimulatedDisk())
+  append(log, 4096, 6)
+  expect(log.read(0, 6).map(({ buffer }) => buffer.byteLength)).toEqual(Array(6).fill(4096))
+})
+
+test('an idle log closes the file of a read', async () => {
+  const disk = new SimulatedDisk()
+  const log = open(disk, 4096)
+  while (log.nextIndex < 3) append(log, 3000)
+  await disk.idle()
+  disk.advanceTime(60_000)
+  await disk.idle()
+  const before = disk.openFiles
+  log.get(0)
+  expect(disk.openFiles).toBe(before + 1)
+  disk.advanceTime(2000)
+  expect(disk.openFiles).toBe(before)
+})
+
 test.each([1000, 20_000])('transferring an entry of %i bytes leaves the others intact', (bytes) => {
   const log = open(new SimulatedDisk())
   append(log, bytes, 15)

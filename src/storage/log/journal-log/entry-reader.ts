@@ -52,6 +52,8 @@ interface ReadCursor {
 
 /** How much a sequential read fetches at once. A random read fetches only the records around its entry. */
 const readAheadBytes = 96 * 1024
+/** From this size on, an entry owns its memory, as a `Buffer` does. */
+const minUnsharedBytes = 4096
 
 export class EntryReader {
   readonly #log: string
@@ -202,5 +204,6 @@ function takeEntry(cursor: ReadCursor, start: number, length: number): Uint8Arra
   const { buffer, byteOffset } = cursor.copy
   cursor.next = start + length
   assert(cursor.next <= cursor.copyBytes, 'the entry lies in a verified record')
-  return new Uint8Array(buffer, byteOffset + start, length)
+  const entry = new Uint8Array(buffer, byteOffset + start, length)
+  return length >= minUnsharedBytes && length < cursor.copyBytes ? entry.slice() : entry
 }

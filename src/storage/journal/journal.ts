@@ -119,6 +119,8 @@ export class Journal {
   #summaryBytes: number
   /** The largest commit that has started a segment since the journal was opened. */
   #largestCommitBytes = 0
+  /** The last commit that has needed a new segment. It is probably of the size that fills most of the space. */
+  #rotatingCommitBytes = 0
   /** Reused for the next image, because allocating megabytes triggers garbage collection pauses. */
   #spareBuffer: Buffer | undefined
   readonly #prerequisites: Prerequisite[] = []
@@ -173,6 +175,7 @@ export class Journal {
               ),
             roundUpToPage(3 * this.#summaryBytes),
           ),
+        commitBytes: () => this.#rotatingCommitBytes,
         obsolete: older.filter((number) => !needed.has(number)),
         failpoints: options.failpoints,
         removeSite: options.sites.removeSegment,
@@ -476,6 +479,7 @@ export class Journal {
     this.#summaryBytes = segmentHeaderBytes + recordBytes(segmentSummary.length)
     const minBytes = this.#summaryBytes + bytes + trailerBytes
     const preferredBytes = Math.max(minBytes, 2 * this.#summaryBytes)
+    this.#rotatingCommitBytes = bytes
     const { file, fileBytes } = this.#nextFile({ minBytes, preferredBytes, priority }, durability)
     assert(fileBytes >= minBytes, 'the new segment holds the summary and the commit')
     this.#largestCommitBytes = Math.max(this.#largestCommitBytes, bytes)

@@ -27,6 +27,8 @@ interface AllocatorOptions {
   readonly reserveBytes: number
   /** Returns the size for the next segment. */
   readonly fileBytes: () => number
+  /** Returns the size of the last commit that needed a new segment, or 0. */
+  readonly commitBytes: () => number
   /** The obsolete segments that an earlier owner left. */
   readonly obsolete: readonly number[]
   readonly failpoints: FailpointRegistry | undefined
@@ -313,7 +315,12 @@ export class SegmentAllocator {
   #fill(bytes: number, replaces: boolean): Promise<void> {
     const sequence = this.#nextSequence
     const path = temporaryPath(this.#options.directory)
-    const filled = fillFile(path, bytes, () => this.#awaitedSequence === this.#nextSequence)
+    const filled = fillFile(
+      path,
+      bytes,
+      () => this.#awaitedSequence === this.#nextSequence,
+      this.#options.commitBytes(),
+    )
       .then(() => {
         this.#lastAllocation = 'succeeded'
         if (this.#isClosed) return

@@ -106,15 +106,18 @@ export function allocateFileSync(target: Path, bytes: number, prefix?: Uint8Arra
  * is all that a commit can queue behind.
  *
  * @param isAwaited Whether commits are waiting for this file. It then skips those flushes.
+ * @param commitBytes The expected size of the commits that run meanwhile.
  */
 export async function fillFile(
   path: Path,
   bytes: number,
   isAwaited: () => boolean = () => true,
+  commitBytes = 0,
 ): Promise<void> {
   assertSpace(path.parent, bytes)
-  // The number of steps is fixed, because each waits for a tick of a busy event loop.
-  const stepBytes = Math.max(minFillStepBytes, roundUpToPage(bytes / fillSteps))
+  // A step takes two ticks of a busy event loop, and a commit one. Smaller steps would fall behind the commits,
+  // and the one that needs this file would wait for the rest.
+  const stepBytes = roundUpToPage(Math.max(minFillStepBytes, bytes / fillSteps, 2 * commitBytes))
   const file = path.open('create-new')
   try {
     for (let from = 0; from < bytes; from += stepBytes) {

@@ -216,6 +216,19 @@ test('a segment is filled in the background with little data in each flush', asy
   expect(flushedBytes).toEqual(Array.from({ length: 16 }, (_, step) => (step + 1) * 256 * kibibyte))
 })
 
+test('the fill of a segment keeps pace with large commits', async () => {
+  const disk = new SimulatedDisk()
+  const log = open(disk, 4 * mebibyte)
+  let flushes = 0
+  disk.onCall = ({ syscall, path }) => {
+    if (syscall === 'fsync' && path.includes('/new-')) flushes += 1
+    return undefined
+  }
+  while (log.nextIndex < 5) await log.write([{ kind: 'append', entries: [entry(0, mebibyte)] }])
+  await disk.idle()
+  expect(flushes).toBe(2)
+})
+
 test('hundreds of logs keep at most 128 files open for reads, and none once they are trimmed', () => {
   const reading = new Set<OpenFile>()
   const fileSystem = decorate(nodeFileSystem, {

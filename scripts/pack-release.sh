@@ -24,13 +24,15 @@ cd "$project"
 echo '{ "private": true }' >package.json
 npm install --silent --ignore-scripts --no-audit --no-fund "$directory"/holdfast-*.tgz
 node_modules/.bin/holdfast-conformance --version
+node_modules/.bin/holdfast init raft
+node_modules/.bin/holdfast init paxos
 node --input-type=module -e "
   import { openKeyValue } from 'holdfast/cluster'
   import { MemoryNetwork } from 'holdfast/simulation'
   for (const protocol of ['raft', 'paxos']) {
     const transport = new MemoryNetwork().transport()
     const options = { protocol, transport, directory: protocol, id: 1, members: { 1: 'a:1' } }
-    const kv = await openKeyValue({ ...options, backend: 'lmdb', create: 'if-cluster-is-new' })
+    const kv = await openKeyValue({ ...options, backend: 'lmdb' })
     await kv.put('key', 'value')
     await kv.close()
     console.log(protocol, 'works')

@@ -1,4 +1,5 @@
 /** `holdfast status` and `holdfast members`, against a member in this process. */
+
 import { existsSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, onTestFinished } from 'vitest'
@@ -8,6 +9,7 @@ import { forEachProtocol } from '../cluster/engines/engine-test.ts'
 import { Puts } from '../cluster/puts.ts'
 import { recordedWarnings } from '../cluster/tcp/transports.ts'
 import { freeAddress } from '../support/free-ports.ts'
+import { initStore } from '../support/init-store.ts'
 import { temporaryDirectory } from '../support/temporary-directory.ts'
 import { run } from './command.ts'
 
@@ -17,11 +19,10 @@ async function open(protocol: Protocol, members: Record<number, string>) {
   const directory = join(temporaryDirectory(), process.platform === 'linux' ? 'n'.repeat(120) : 'n')
   const member = await openMember({
     protocol,
-    directory,
+    directory: initStore(directory),
     id: 1,
     members,
     machine: new Puts(),
-    create: 'if-cluster-is-new',
   })
   onTestFinished(() => member.close())
   const holdfast = async (command: string, ...words: readonly string[]): Promise<string> => {

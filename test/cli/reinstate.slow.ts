@@ -1,4 +1,5 @@
 /** `holdfast reinstate`, on a member that a stranger has retired. */
+
 import { cpSync, readdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, onTestFinished, vi } from 'vitest'
@@ -8,6 +9,7 @@ import { MemoryNetwork } from '../../src/network/index.ts'
 import { forEachProtocol } from '../cluster/engines/engine-test.ts'
 import { Puts } from '../cluster/puts.ts'
 import { recordedWarnings } from '../cluster/tcp/transports.ts'
+import { initStore } from '../support/init-store.ts'
 import { temporaryDirectory } from '../support/temporary-directory.ts'
 import { run } from './command.ts'
 
@@ -34,12 +36,11 @@ forEachProtocol((protocol, test) => {
     const open = async (name: string, id: number, members: Record<number, string>) => {
       const member = await openMember({
         protocol,
-        directory: join(root, name),
+        directory: initStore(join(root, name)),
         id,
         members,
         machine: new Puts(),
         transport: network.transport(),
-        create: 'if-cluster-is-new',
         timeoutMs: 60_000,
       })
       onTestFinished(() => member.close())

@@ -1,4 +1,5 @@
 /** Backs up and restores members on real files and an in-memory network. Only the wall clock is faked. */
+
 import { cpSync, existsSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, onTestFinished, vi } from 'vitest'
@@ -8,6 +9,7 @@ import { createBackup } from '../../src/cli/cluster/backup.ts'
 import { restoreBackup } from '../../src/cli/cluster/restore.ts'
 import { type KeyValue, openKeyValue, openMember } from '../../src/cluster/index.ts'
 import { MemoryNetwork } from '../../src/network/index.ts'
+import { initStore } from '../support/init-store.ts'
 import { temporaryDirectory } from '../support/temporary-directory.ts'
 import { forEachProtocol } from './engines/engine-test.ts'
 
@@ -21,12 +23,11 @@ function createSite(protocol: Protocol) {
   const optionsOf = (id: number, founders: readonly number[]) => ({
     protocol,
     id,
-    directory: path(id).absolute,
+    directory: initStore(path(id).absolute),
     cluster: `founded-by-${founders[0]}`,
     members: Object.fromEntries(founders.map((founder) => [founder, `member-${founder}:1`])),
     address: `member-${id}:1`,
     transport: network.transport(),
-    create: 'if-cluster-is-new' as const,
     timeoutMs,
   })
   async function open(id: number, founders = [id], snapshotAfterBytes?: number): Promise<KeyValue> {

@@ -1,4 +1,5 @@
 /** Tests of the public API with on-disk stores and TCP. */
+
 import { spawnSync } from 'node:child_process'
 import { cpSync, existsSync, rmSync, symlinkSync } from 'node:fs'
 import { join, resolve } from 'node:path'
@@ -29,6 +30,7 @@ import { PaxosStorage } from '../../src/storage/paxos/index.ts'
 import { RaftStorage } from '../../src/storage/raft/index.ts'
 import { failuresIn, valueIn } from '../metrics/scrape.ts'
 import { freeAddress } from '../support/free-ports.ts'
+import { initStore } from '../support/init-store.ts'
 import { temporaryDirectory } from '../support/temporary-directory.ts'
 import { engineTest, forEachProtocol, paxosTest } from './engines/engine-test.ts'
 import { type Put, Puts } from './puts.ts'
@@ -55,9 +57,8 @@ function inMemoryNetwork(protocol: Protocol, ids: readonly number[]) {
     const { member } = await open({
       protocol,
       id,
-      directory: directory(id),
+      directory: initStore(directory(id)),
       members,
-      create: 'if-cluster-is-new',
       transport: network.transport(),
       electionTimeoutMs: 300,
       timeoutMs: 100_000,
@@ -148,6 +149,24 @@ forEachProtocol((protocol, test) => {
     const error = await caught(open(options))
     expect(error).toBeInstanceOf(LogNotFoundError)
     expect(String(error)).toContain("create: 'if-cluster-is-new'")
+  })
+
+  test('a sole founder that has lost its volume does not start over', async () => {
+    const directory = join(temporaryDirectory(), 'node')
+    const members = { 1: await freeAddress() }
+    const options = { protocol, directory, id: 1, members, create: 'if-cluster-is-new' } as const
+    initStore(directory)
+    const { member } = await open(options)
+    await member.propose(put)
+    await member.close()
+    rmSync(directory, { recursive: true })
+
+    for (const start of [open, openKeyValue]) {
+      const error = await caught(start(options))
+      expect(error).toBeInstanceOf(LogNotFoundError)
+      expect(String(error)).toContain('A sole founder needs `holdfast init`')
+    }
+    expect(existsSync(directory)).toBe(false)
   })
 
   test('excludes a member that restarts with an empty store from the quorum', async () => {
@@ -245,7 +264,7 @@ forEachProtocol((protocol, test) => {
     const script = `
     import { openMember } from 'holdfast/cluster'
     const machine = { apply() {}, save: () => [], load() {} }
-    const options = { directory: 'node', id: 1, members: { 1: 'a:1' }, create: 'if-cluster-is-new' }
+    const options = { directory: 'node', id: 1, members: { 1: 'a:1', 2: 'b:1' }, create: 'if-cluster-is-new' }
     await openMember({ ...options, protocol: '${protocol}', machine })`
     const advice = {
       raft: /FeatureDisabledError: .*Install Go/,

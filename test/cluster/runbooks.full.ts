@@ -6,6 +6,7 @@ import type { Protocol } from '../../src/base/index.ts'
 import { openMember } from '../../src/cluster/index.ts'
 import { MemoryNetwork } from '../../src/network/index.ts'
 import { run } from '../cli/command.ts'
+import { initStore } from '../support/init-store.ts'
 import { temporaryDirectory } from '../support/temporary-directory.ts'
 import { forEachProtocol } from './engines/engine-test.ts'
 import { Puts } from './puts.ts'
@@ -20,14 +21,13 @@ function createSite(protocol: Protocol) {
     const member = await openMember({
       protocol,
       id,
-      directory,
+      directory: initStore(directory),
       address,
       machine,
       timeoutMs,
       cluster: `founded-by-${founders[0]}`,
       members: Object.fromEntries(founders.map((founder) => [founder, `member-${founder}:1`])),
       transport: network.transport(),
-      create: 'if-cluster-is-new',
       onEvent() {},
     })
     onTestFinished(() => member.close())

@@ -28,7 +28,8 @@ export interface MemberTuning extends ReplicaTuning {
   /**
    * Creates a missing store. Safe in a start script: the store stays inactive until all founders confirm that
    * the cluster is new, or until the cluster adds this id. If every founder's volume is empty, a total loss
-   * is indistinguishable from a first start.
+   * is indistinguishable from a first start. A sole founder has no peer to ask, so it rejects with
+   * `LogNotFoundError` until `holdfast init` has created its store.
    */
   readonly create?: 'if-cluster-is-new' | undefined
   /**

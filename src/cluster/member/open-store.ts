@@ -7,6 +7,9 @@ import { PaxosStore } from '../paxos/store.ts'
 import { RaftStore } from '../raft/store.ts'
 import type { MemberStore } from '../replication/driver-setup.ts'
 
+const createAdvice =
+  "`create: 'if-cluster-is-new'`. A sole founder needs `holdfast init`, because it has no peer to ask whether the cluster is new"
+
 /**
  * @throws {LogNotFoundError} If `directory` has no store, and none may be created.
  * @throws {IdentityMismatchError} If the other protocol has written the store.
@@ -26,7 +29,6 @@ export function openStore(protocol: Protocol, directory: string, settings: Store
     }
     if (!(error instanceof LogNotFoundError)) throw error
     // The store's message recommends `create: true`, which is not a valid option for a member.
-    const message = error.message.replace('create: true', "create: 'if-cluster-is-new'")
-    throw new LogNotFoundError(settings.name, message)
+    throw new LogNotFoundError(settings.name, error.message.replace('`create: true`', createAdvice))
   }
 }

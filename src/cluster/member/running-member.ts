@@ -38,8 +38,6 @@ import { Reads } from '../replication/reads.ts'
 import { Reconfiguration } from '../replication/reconfiguration.ts'
 import { type MemberStatus, StatusReporter } from './member-status.ts'
 
-/** A sole founder listens for at least twice the longest interval at which the TCP transport redials. */
-const minListenTicks = 10
 /** A request consists of one number: the lowest index that the snapshot may have. */
 const repairRequestBytes = 8
 
@@ -114,7 +112,7 @@ export class RunningMember<C, R> implements TransportReceiver {
 
   /** Begins work once the transport has started. */
   start(): void {
-    const { store, identity } = this.#context
+    const { store } = this.#context
     notify(() =>
       this.#deps.observer?.onOpen?.({
         log: store.logStore.name,
@@ -124,9 +122,7 @@ export class RunningMember<C, R> implements TransportReceiver {
     )
     this.#peers.addresses.update()
     this.#input(() => {
-      // A sole founder has nobody to ask whether its cluster is new. If the store was created unattended, it
-      // listens for an election timeout first, because members that it added earlier would be dialing it.
-      if (this.#deps.create === undefined || identity.current.clusterId !== undefined) this.#startAlone()
+      this.#startAlone()
       this.#peers.broadcastReport()
     })
   }
@@ -183,7 +179,6 @@ export class RunningMember<C, R> implements TransportReceiver {
     context.ticks += 1
     this.#input(() => {
       if (context.identity.current.clusterId !== undefined) this.#driver.tick(this.#stalls.tick())
-      else if (context.ticks >= Math.max(context.electionTicks, minListenTicks)) this.#startAlone()
       for (const part of [
         context.replica,
         this.#reads,

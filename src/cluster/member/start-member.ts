@@ -34,10 +34,12 @@ type RunSettings<C, R> = MemberSettings<C, R> & MemberDeps & RunRequest & { read
 
 /** Starts a member without a timer, so that a simulation can supply the ticks. */
 export function startMember<C, R>(settings: MemberSettings<C, R>): Promise<Supervisor<C, R>> {
-  const { id, transport, runtime, observer, onEvent, onFailed } = settings
+  const { id, members, transport, runtime, observer, onEvent, onFailed } = settings
+  // No peer can tell a sole founder that it has lost its volume, so it would start its cluster over.
+  const mayCreate = settings.create !== undefined && !(members.size === 1 && members.has(id))
   let previous: RunningMember<C, R> | undefined
   const open = async (request: RunRequest): Promise<RunningMember<C, R> | RepairRun> => {
-    const store = settings.openStore(settings.create !== undefined && !request.isReopening)
+    const store = settings.openStore(mayCreate && !request.isReopening)
     try {
       // A machine that has applied entries must be restored from a snapshot. Its store was purged by then.
       if (previous && previous.status.applied > 0 && store.replicaLog.purgeBoundary.index === 0)

@@ -4,7 +4,13 @@
  */
 
 import type { DiskCall, DiskFault } from '../../base/disk/index.ts'
-import { FormatVersionError, findStorageFailure, LogLockedError, messageOf } from '../../base/index.ts'
+import {
+  FormatVersionError,
+  findStorageFailure,
+  LogLockedError,
+  LogNotFoundError,
+  messageOf,
+} from '../../base/index.ts'
 import type { Transport } from '../../network/index.ts'
 import {
   Host,
@@ -66,6 +72,10 @@ export class MemberHost extends Host<MemberWorld, MemberProcess> {
   /** The member's status, or `undefined` unless it is running. */
   get status(): MemberStatus | undefined {
     return this.process?.serving?.status
+  }
+
+  get isSoleFounder(): boolean {
+    return this.members.size === 1 && this.members.has(this.id)
   }
 
   machineDelay(): Promise<void> | undefined {
@@ -306,8 +316,10 @@ class MemberProcess implements HostProcess {
       members: host.members,
       // Like an operator, set the address only where it is required.
       address: host.members.get(id) === host.address ? undefined : host.address,
-      openStore: (create) => {
+      openStore: (mayCreate) => {
         const { segmentBytes, tuning } = world.schedule
+        // The operator runs `holdfast init` for a sole founder, but only on its own volume.
+        const create = mayCreate || (host.isSoleFounder && !volume.isWrong)
         const settings = { name: 'log', fileSystem: disk, create, segmentBytes, failpoints }
         volume.spareLastWrite()
         this.store = openStore(tuning.protocol, storeDirectory, settings)
@@ -452,7 +464,7 @@ class MemberProcess implements HostProcess {
 
   #isExplained(error: unknown): boolean {
     const { volume, world } = this.#host
-    if (error instanceof StaleStoreError) return volume.isWrong
+    if (error instanceof StaleStoreError || error instanceof LogNotFoundError) return volume.isWrong
     if (error instanceof MemberTimeoutError) return this.#wasFaulty
     // A running member must outlive a disk error. Only its first start and its shutdown may report one.
     const mayReportDiskError = this.#member === undefined || this.#isClosing

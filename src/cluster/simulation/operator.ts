@@ -192,12 +192,12 @@ export class Operator {
 
   /**
    * Mounts wrong volumes, but only if the cluster can detect it: all members must have met, and one must keep
-   * its volume.
+   * its volume. A sole founder can detect only an empty one.
    */
   async #swapVolumes({ ids, isEmpty, durationSteps }: Action<'wrong volume'>): Promise<void> {
     const { hosts } = this.#world
     const victims = [...hosts.values()].filter(({ id }) => ids.includes(id))
-    if (victims.length === 0 || victims.length === hosts.size) return
+    if (victims.length === 0 || (victims.length === hosts.size && !(isEmpty && hosts.size === 1))) return
     if (!(await this.#beginSwap())) return
     await Promise.all(
       victims.map((host) =>

@@ -187,6 +187,11 @@ export const clusterBugs: Readonly<Record<string, ClusterBug>> = {
     violation: /did not stay out of service/,
     search: { members: 3, faults: ['divergence'] },
   },
+  'a sole founder starts over on an empty volume': {
+    edits: [['cluster/member/start-member.ts', 'members.size === 1 && members.has(id)', 'false']],
+    violation: /emptied or rolled-back store/,
+    search: { members: 1, faults: ['wrong volume'] },
+  },
   'a closing leader does not hand over': {
     edits: [['cluster/member/running-member.ts', 'await this.#drain()', ';']],
     violation: /without handing over/,

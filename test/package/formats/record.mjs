@@ -53,7 +53,8 @@ function recordEntryKinds(storage) {
 
 async function recordKeyValue(backend) {
   const transport = new MemoryNetwork().transport()
-  const member = { directory: `raft-${backend}`, id: 1, members: { 1: 'a:1' }, create: 'if-cluster-is-new' }
+  const member = { directory: `raft-${backend}`, id: 1, members: { 1: 'a:1' } }
+  openLog(member.directory, { create: true }).close()
   const kv = await openKeyValue({ ...member, backend, transport, clock: 'uptime' })
   await kv.put('in-snapshot', 'a', { idempotencyKey: 'first' })
   await kv.put('deleted', 'b')

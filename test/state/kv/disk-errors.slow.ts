@@ -7,6 +7,7 @@ import { describe, expect } from 'vitest'
 import { engineTest } from '../../cluster/engines/engine-test.ts'
 import { userProject } from '../../support/document-examples.ts'
 import { freeAddress } from '../../support/free-ports.ts'
+import { initStore } from '../../support/init-store.ts'
 import { isStraceMissing, strace } from '../../support/strace.ts'
 
 /** Creates the store, or else writes until the member has reopened it, and then checks the acknowledged keys. */
@@ -21,7 +22,6 @@ const program = `
     id: 1,
     members: { 1: address },
     backend: 'lmdb',
-    create: 'if-cluster-is-new',
     timeoutMs: 60_000,
     onEvent: (event) => events.push(event),
   })
@@ -45,6 +45,7 @@ describe.skipIf(isStraceMissing)('with strace', () => {
     const cwd = userProject()
     const node = [process.execPath, '--input-type=module', '-e', program, await freeAddress()]
     const run = ([command = '', ...args]: readonly string[]) => promisify(execFile)(command, args, { cwd })
+    initStore(join(cwd, 'member'))
     await run([...node, 'create'])
     const names = readdirSync(join(cwd, 'member'), { recursive: true, encoding: 'utf8' })
     const path = join(cwd, 'member', names.find((name) => name.endsWith(file)) ?? '')

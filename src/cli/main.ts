@@ -65,7 +65,7 @@ command('restore <file> <dir>', 'create the first member of a new cluster from a
     finish((await import('./cluster/restore.ts')).restore(from, to, flags.newCluster)),
   )
 
-command('reinstate <dir>', 'show why a stopped member is marked as stale, suspended or removed')
+command('reinstate <dir>', 'show why a stopped member is marked as stale, suspended, diverged or removed')
   .option('--store-is-current', 'remove the marks; this can lose data if they are right', false)
   .action(async (directory, flags) =>
     finish((await import('./cluster/reinstate.ts')).reinstate(directory, flags.storeIsCurrent)),

@@ -2,7 +2,7 @@
 import { json } from 'node:stream/consumers'
 import { Registry } from 'prom-client'
 import { expect } from 'vitest'
-import { MemberFailedError } from '../../src/cluster/index.ts'
+import { MemberFailedError, StateDivergedError } from '../../src/cluster/index.ts'
 import { createMetrics } from '../../src/metrics/index.ts'
 import type { SimpleMachine } from '../../src/state/replica/index.ts'
 import { forEachProtocol } from './engines/engine-test.ts'
@@ -42,7 +42,7 @@ forEachProtocol((protocol, test) => {
   }
 
   test.for(['leader', 'follower'] as const)(
-    'a diverged %s leaves service, and again after a restart',
+    'a diverged %s leaves service, and does not start again',
     async (role) => {
       const { cluster, other, [role]: node } = await startThree()
       node.machine.count += 100
@@ -55,14 +55,24 @@ forEachProtocol((protocol, test) => {
 
       await cluster.until(node.supervisor.close())
       const registry = new Registry()
-      await node.start({ observer: createMetrics({ registry }) })
-      await cluster.ticks(60)
-      expectDiverged(node)
+      await expect(node.start({ observer: createMetrics({ registry }) })).rejects.toThrow(StateDivergedError)
       const scraped = await registry.metrics()
       expect(scraped).toContain('holdfast_failed{log="node",store="member"} 1')
       expect(scraped).toMatch(/^holdfast_failures_total\{.*reason="corrupt".*\} 1$/m)
     },
   )
+
+  test('keeps a diverged state in memory even if the store cannot be marked', async () => {
+    const { cluster, leader, follower } = await startThree()
+    follower.machine.count += 100
+    await cluster.write(leader.id)
+    await cluster.ticks(3)
+    follower.failpoints.arm('log.commit.before', 'return(EIO)')
+    await cluster.ticks(60)
+    expectDiverged(follower)
+    expect(follower.machine.count).toBe(102)
+    await follower.restart()
+  })
 
   test('finds a divergence under a load that never pauses', async () => {
     const { cluster, leader, follower } = await startThree()

@@ -57,8 +57,9 @@ function inMemoryNetwork(protocol: Protocol, ids: readonly number[]) {
     const { member } = await open({
       protocol,
       id,
-      directory: initStore(directory(id)),
+      directory: directory(id),
       members,
+      create: 'if-cluster-is-new',
       transport: network.transport(),
       electionTimeoutMs: 300,
       timeoutMs: 100_000,
@@ -212,6 +213,7 @@ forEachProtocol((protocol, test) => {
 
   test('rejects the store of another member, cluster or protocol, and loses nothing', async () => {
     const { directory, start } = inMemoryNetwork(protocol, [1])
+    initStore(directory(1))
     const member = await start(1)
     await member.propose(put)
     await expect(start(1)).rejects.toThrow(LogLockedError)
@@ -228,6 +230,7 @@ forEachProtocol((protocol, test) => {
 
   test('rejects the store of another program, and leaves it unlocked', async () => {
     const { directory, start } = inMemoryNetwork(protocol, [1])
+    initStore(directory(1))
     writeForeignEntry(protocol, directory(1))
     await expect(start(1)).rejects.toThrow('another program')
     openLog(directory(1)).close()
@@ -275,7 +278,9 @@ forEachProtocol((protocol, test) => {
 })
 
 engineTest('runs Raft by default, which accepts blockingWrites', async () => {
-  const member = await inMemoryNetwork('raft', [1]).start(1, { protocol: undefined, blockingWrites: false })
+  const { directory, start } = inMemoryNetwork('raft', [1])
+  initStore(directory(1))
+  const member = await start(1, { protocol: undefined, blockingWrites: false })
   expect(member.status.protocol).toBe('raft')
 })
 

@@ -3,7 +3,7 @@ import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, onTestFinished, vi } from 'vitest'
 import type { Protocol } from '../../src/base/index.ts'
-import { openMember } from '../../src/cluster/index.ts'
+import { openMember, StateDivergedError } from '../../src/cluster/index.ts'
 import { MemoryNetwork } from '../../src/network/index.ts'
 import { run } from '../cli/command.ts'
 import { initStore } from '../support/init-store.ts'
@@ -81,6 +81,8 @@ forEachProtocol((protocol, test) => {
       command.split(' ').map((word) => values[word] ?? word),
     )
     await victim.member.close()
+    await expect(open(3)).rejects.toThrow(StateDivergedError)
+    expect(await holdfast(2, 'reinstate', victim.directory)).toContain('diverged: a majority had')
     await holdfast(0, ...remove)
     const successor = await open(4)
     await holdfast(0, ...add)

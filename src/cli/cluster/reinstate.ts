@@ -8,7 +8,8 @@ import { writeLines } from '../write-lines.ts'
 const warning =
   'Reinstate it only if this is the volume on which the member last ran, and the peers that reported this ran ' +
   'on wrong volumes or belong to another cluster. If the store really is empty or old, its vote can lose ' +
-  'acknowledged writes or start a second cluster. To proceed, repeat the command with --store-is-current'
+  'acknowledged writes or start a second cluster. If its state has diverged, it serves that state until it ' +
+  'meets the majority again. To proceed, repeat the command with --store-is-current'
 
 /** The member must be stopped, which the lock of its store enforces. */
 export async function reinstate(directory: string, isConfirmed: boolean): Promise<ExitCode> {

@@ -33,7 +33,7 @@ export class QuorumLossError extends HoldfastError {
 
 /**
  * The member's state differs from that of a majority of the voters. It stays `failed` until it is closed, and keeps
- * its files and its machine's state, because the majority may be wrong.
+ * its files and its machine's state, because the majority may be wrong. Its store is marked, and does not open again.
  */
 export class StateDivergedError extends HoldfastError {
   readonly code = 'HOLDFAST_STATE_DIVERGED'

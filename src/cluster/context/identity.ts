@@ -6,7 +6,7 @@ import { FormatVersionError, IdentityMismatchError, InvalidArgumentError } from 
 import { encodeRevisionJump, type MachineTraits, type ReplicaRuntime } from '../../state/replica/index.ts'
 import type { LogStore } from '../../storage/log/index.ts'
 import type { ProtocolStore } from './driver.ts'
-import { MemberRemovedError, StaleStoreError } from './errors.ts'
+import { MemberRemovedError, StaleStoreError, StateDivergedError } from './errors.ts'
 import type { Clock } from './member-tuning.ts'
 import { type ClusterMembership, formatMemberList } from './membership.ts'
 import type { MemberRun, PeerRecord } from './peer-report.ts'
@@ -21,6 +21,7 @@ const maxRunIds = 32
 export type Retirement =
   | { readonly kind: 'removed' }
   | { readonly kind: 'stale'; readonly witness: number; readonly evidence: string }
+  | { readonly kind: 'diverged'; readonly index: number }
 
 /** A run of a peer whose evidence against this store has suspended the member. */
 export interface Suspension extends Pick<PeerRecord, 'storageId' | 'starts' | 'runId'> {
@@ -100,6 +101,7 @@ export class StoredIdentity {
 
 function retirementError(id: number, retirement: Retirement): Error {
   if (retirement.kind === 'removed') return new MemberRemovedError(id)
+  if (retirement.kind === 'diverged') return new StateDivergedError(id, retirement.index)
   return new StaleStoreError(id, `according to member ${retirement.witness}, ${retirement.evidence}`)
 }
 
@@ -116,6 +118,8 @@ export function readIdentity(log: LogStore): MemberIdentity | undefined {
 export function listMarks({ retirement, suspensions = [] }: MemberIdentity): string[] {
   const marks = suspensions.map(({ id, evidence }) => `suspended: according to member ${id}, ${evidence}`)
   if (retirement?.kind === 'removed') marks.push('removed from the cluster')
+  if (retirement?.kind === 'diverged')
+    marks.push(`diverged: a majority had another checksum at index ${retirement.index}`)
   if (retirement?.kind === 'stale')
     marks.push(`stale: according to member ${retirement.witness}, ${retirement.evidence}`)
   return marks
@@ -153,6 +157,7 @@ interface ClaimOptions extends Pick<MemberIdentity, 'cluster' | 'id' | 'clock'> 
  *   cluster name, or if this member is not its only initial member.
  * @throws {MemberRemovedError} If the member has learned of its removal.
  * @throws {StaleStoreError} If its peers have found the store to be stale.
+ * @throws {StateDivergedError} If its state had diverged in an earlier run.
  */
 export async function claimStore(options: ClaimOptions): Promise<StoredIdentity> {
   const { store, random } = options

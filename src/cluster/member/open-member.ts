@@ -168,6 +168,7 @@ export interface Member<C, R> {
  * @throws {MemberDamagedError} If the store is damaged, and the member cannot repair it.
  * @throws {MemberRemovedError} If the member has learned of its removal.
  * @throws {StaleStoreError} If its peers have found that the store was emptied or rolled back.
+ * @throws {StateDivergedError} If its state had diverged from the majority's in an earlier run.
  * @throws {FeatureDisabledError} If the WebAssembly build of the protocol's engine is missing.
  */
 export async function openMember<C, R>(options: MemberOptions<C, R>): Promise<Member<C, R>> {

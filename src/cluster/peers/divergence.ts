@@ -2,7 +2,7 @@
  * Compares this member's state checksums with those in the reports of the voters.
  *
  * A majority does not prove which state is correct, because its members may have loaded the same faulty snapshot.
- * So the result is never stored, and never causes a repair.
+ * So a divergence only takes the member out of service until an operator decides, and never causes a repair.
  */
 import type { StateChecksum } from '../../state/replica/index.ts'
 import { StateDivergedError } from '../context/errors.ts'
@@ -56,9 +56,20 @@ export class DivergenceDetector {
         .map(voteOf)
         .find((vote) => vote !== undefined && hasQuorum(membership, (voter) => voteOf(voter) === vote))
       if (winner === own) break
-      if (winner !== undefined) throw new StateDivergedError(id, index)
+      if (winner !== undefined) throw this.#retire(index)
       if (others.length > 0) difference ??= { index, peers: others }
     }
     return difference
+  }
+
+  /** Marks the store, because after a restart the member would serve until it has compared a new checksum. */
+  #retire(index: number): Error {
+    const { id, identity } = this.#context
+    try {
+      return identity.retire({ kind: 'diverged', index })
+    } catch {
+      // The log reports its own failure. Passing it on would reopen the store, and overwrite the state in memory.
+      return new StateDivergedError(id, index)
+    }
   }
 }

@@ -31,6 +31,7 @@ import {
 } from '../context/errors.ts'
 import type { MemberEvent } from '../context/events.ts'
 import { findDamage } from '../context/failures.ts'
+import { identityCodec, identityKey, readIdentity } from '../context/identity.ts'
 import { type ConsensusEngine, EtcdRaftFactory, type EtcdRaftOptions } from '../engines/index.ts'
 import type { MemberStatus } from '../member/member-status.ts'
 import { openStore } from '../member/open-store.ts'
@@ -61,6 +62,10 @@ export class MemberHost extends Host<MemberWorld, MemberProcess> {
   isStateRepairable = false
   /** The end of the log when the member last ran. */
   lastIndex = 0
+  /** The volume whose state was found to have diverged, until the operator attends to it. */
+  divergedVolume: Volume | undefined
+  /** Whether the member has refused to start with a diverged state, which the operator then corrects. */
+  needsReinstating = false
 
   constructor(world: MemberWorld, id: number, address: string, members: ReadonlyMap<number, string>) {
     super(world, id)
@@ -142,7 +147,7 @@ interface PendingCall {
 const slowFlushMs = 3
 /** Time for which the operator waits for a repair that no peer can serve. */
 const hopelessRepairSteps = 200
-/** Time until the operator attends to a diverged member. A member that reopened its store would do so sooner. */
+/** Time until a diverged member is restarted. A member that reopened its store would do so sooner. */
 const divergedSteps = 40
 const checksumAdvice =
   'Check that applying is deterministic, and that `checksum` depends only on the commands'
@@ -219,9 +224,12 @@ class MemberProcess implements HostProcess {
   }
 
   async start(): Promise<void> {
+    const host = this.#host
     try {
       this.#member = await this.#open()
       if (!this.#isAlive) this.abandon()
+      else if (host.divergedVolume === host.volume && !host.volume.hasRotted)
+        host.world.history.fail(`member ${host.id} started again after it had diverged`)
     } catch (error) {
       this.#exit(error)
     }
@@ -323,6 +331,7 @@ class MemberProcess implements HostProcess {
         const settings = { name: 'log', fileSystem: disk, create, segmentBytes, failpoints }
         volume.spareLastWrite()
         this.store = openStore(tuning.protocol, storeDirectory, settings)
+        if (host.needsReinstating) this.#reinstate(this.store)
         this.#logMonitor = new LogMonitor(host, this.store)
         return this.store
       },
@@ -419,17 +428,29 @@ class MemberProcess implements HostProcess {
     if (host.volume.repair()) host.world.report.manualRepairs += 1
   }
 
-  /** The operator corrects the state and restarts the member, which leaves the membership as it was scheduled. */
+  /** Restarts the member after a while, as a process manager might. */
   #onDiverged(error: unknown): void {
     const host = this.#host
     this.#onFailure(error)
     this.#hasDiverged = true
+    // A failing disk may have refused the mark.
+    if (!this.hasSeenDiskError) host.divergedVolume = host.volume
     host.world.timeline.after(divergedSteps, () => {
-      if (!this.#isAlive) return
-      host.halt(false)
-      host.volume.hasDiverged = false
-      host.world.report.manualRepairs += 1
+      if (this.#isAlive) host.halt(false)
     })
+  }
+
+  /** The operator corrects the state and removes the mark, which leaves the membership as it was scheduled. */
+  #reinstate({ logStore }: MemberStore): void {
+    const host = this.#host
+    host.needsReinstating = false
+    const identity = readIdentity(logStore)
+    if (identity?.retirement?.kind !== 'diverged') return
+    const { retirement, ...unmarked } = identity
+    if (host.divergedVolume === host.volume) host.divergedVolume = undefined
+    host.volume.hasDiverged = false
+    host.world.report.manualRepairs += 1
+    logStore.writeSync([{ kind: 'setMeta', key: identityKey, value: identityCodec.encode(unmarked) }])
   }
 
   #startRaft(options: EtcdRaftOptions): Promise<ConsensusEngine> {
@@ -455,6 +476,7 @@ class MemberProcess implements HostProcess {
     if (!this.#isAlive) return
     host.inject('down', restartSteps)
     host.halt(false)
+    if (error instanceof StateDivergedError) host.needsReinstating = true
     if (error instanceof MemberRemovedError && host.isLeaving) host.retire()
     else if (!this.#isExplained(error))
       host.world.history.fail(
@@ -471,7 +493,7 @@ class MemberProcess implements HostProcess {
     if (findStorageFailure(error)) return this.hasSeenDiskError && mayReportDiskError
     // A member that is closing reports the damage, and repairs it at its next start.
     if (this.#isClosing && findDamage(error)) return volume.hasRotted
-    if (this.#isClosing && error instanceof StateDivergedError) return this.#mayDiverge
+    if (error instanceof StateDivergedError) return this.#mayDiverge
     if (!(error instanceof MemberDamagedError || error instanceof FormatVersionError) || !volume.repair())
       return false
     world.report.manualRepairs += 1

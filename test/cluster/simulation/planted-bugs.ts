@@ -187,6 +187,11 @@ export const clusterBugs: Readonly<Record<string, ClusterBug>> = {
     violation: /did not stay out of service/,
     search: { members: 3, faults: ['divergence'] },
   },
+  'a diverged member serves again after a restart': {
+    edits: [['cluster/peers/divergence.ts', 'this.#retire(index)', 'new StateDivergedError(id, index)']],
+    violation: /started again after it had diverged/,
+    search: { members: 3, faults: ['divergence'] },
+  },
   'a sole founder starts over on an empty volume': {
     edits: [['cluster/member/start-member.ts', 'members.size === 1 && members.has(id)', 'false']],
     violation: /emptied or rolled-back store/,

@@ -34,7 +34,14 @@ test.each([
   const { id, replay = '' } = withData[0]?.[0] ?? {}
   for (const [at, findings] of withData.entries())
     expect(findings, runs[at]?.output).toMatchObject([{ id, cause: expect.stringMatching(cause) }])
-  expect(crashTest([target, `--replay=${replay.split(' ').at(-1)}`]).findings).toMatchObject([{ id }])
+  // Not the ID: the steps of a replay may be too few to show which calls write a file routinely.
+  const { findings } = crashTest([target, `--replay=${replay.split(' ').at(-1)}`])
+  expect(findings).toMatchObject([{ cause: expect.stringMatching(cause) }])
+})
+
+test('a bug that needs no crash is not blamed on a torn write that leaves the data for it', () => {
+  const { findings, output } = powerLoss(journal('open-drops-key'), '--seed=225683838')
+  expect(findings, output).toMatchObject([{ cause: 'missing data' }])
 })
 
 test('a bug that depends on chance is blamed on no crash', () => {

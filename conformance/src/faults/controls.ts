@@ -30,7 +30,7 @@ export async function findFailingControl(target: Target, trial: Trial): Promise<
     const erratic = erraticFailures.get(trial.history)
     if (isAlike(erratic?.violation, violation)) return erratic
   }
-  for (const control of listControls(trial.events, trial.needsLoss)) {
+  for (const control of listControls(trial.events)) {
     const result = await replay(target, control)
     if (result.violation && describeMismatch(result.violation) === describeMismatch(violation)) return result
   }
@@ -62,10 +62,9 @@ const withReopens = (events: readonly Event[]): Control => [
   true,
 ]
 
-function* listControls(events: readonly Event[], needsLoss = false): Generator<Control> {
-  // If it needs a loss, the history has already passed with all of its writes.
-  if (!needsLoss && toSteps(events).length <= maxObservedSteps) yield [toSteps(events), false]
-  if (!needsLoss) yield withReopens(events)
+function* listControls(events: readonly Event[]): Generator<Control> {
+  if (toSteps(events).length <= maxObservedSteps) yield [toSteps(events), false]
+  yield withReopens(events)
   // The crash may have undone the call that it interrupted.
   const steady = events.filter(({ kind }) => kind !== 'part-durable')
   const completed = steady.filter(({ kind }, at) => kind !== 'started' || steady[at + 1]?.kind !== 'crashed')

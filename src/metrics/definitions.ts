@@ -17,7 +17,7 @@ import type { FailureCounter, LogCounters } from './log-counters.ts'
 import { memberDefinitions } from './member-definitions.ts'
 import { packageVersion } from './version.ts'
 
-/** All metrics, in the order of `docs/appendix/metrics.md`. */
+/** All metrics, in the order of `docs/appendix/metrics.md` and `docs/cluster/metrics.md`. */
 export const metricDefinitions: readonly MetricDefinition[] = [
   {
     ...gauge('failed', 'max', ['log', 'store']),

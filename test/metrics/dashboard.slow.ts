@@ -127,7 +127,7 @@ describe.skipIf(spawnSync('promtool', ['--version']).status !== 0)('with promtoo
 
   test('every query returns data from the documented series', () => {
     const series: Record<string, string> = { [`up{${target(1)}}`]: '1x9' }
-    const table = read('docs/appendix/metrics.md').matchAll(
+    const table = (read('docs/appendix/metrics.md') + read('docs/cluster/metrics.md')).matchAll(
       /^\| `(\w+)` \| (counter|gauge|histogram) \|(.*?)\|/gm,
     )
     for (const [, name, type, names = ''] of table) {

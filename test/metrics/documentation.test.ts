@@ -11,11 +11,11 @@ test('packageVersion is the version in package.json', () => {
   expect(packageVersion).toBe(JSON.parse(text('package.json')).version)
 })
 
-test('the table in docs/appendix/metrics.md matches the definitions', () => {
+test('the tables of metrics match the definitions', () => {
   const rows = metricDefinitions.map(
     ({ name, type, labels, help }) => `| \`${name}\` | ${type} | ${labels.join(', ')} | ${help} |`,
   )
-  const found = text('docs/appendix/metrics.md').match(/^\| `\w+` \| (counter|gauge|histogram) \|.*$/gm)
+  const found = (text('docs/appendix/metrics.md') + text('docs/cluster/metrics.md')).match(/^\| `\w+` \| (counter|gauge|histogram) \|.*$/gm)
   expect(found).toStrictEqual(rows)
 })
 

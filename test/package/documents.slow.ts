@@ -149,8 +149,8 @@ describe('the entry points', () => {
     expect(values).toEqual([...new Set(values)])
   })
 
-  test('export only errors that the guide to errors explains', () => {
-    const guide = read('docs/errors.md')
+  test('export only errors that the guides to errors explain', () => {
+    const guide = read('docs/errors.md') + read('docs/cluster/errors.md')
     expect(values.filter((value) => value.endsWith('Error') && !guide.includes(`\`${value}\``))).toEqual([])
   })
 

@@ -122,7 +122,8 @@ describe('the README', () => {
 })
 
 test('the files and folders that the documentation names exist', () => {
-  const others = ['ARCHITECTURE.md', 'CONTRIBUTING.md', 'SECURITY.md', 'src/cluster/README.md']
+  const internals = ['cluster', 'storage', 'state/kv'].map((folder) => `src/${folder}/README.md`)
+  const others = ['ARCHITECTURE.md', 'CONTRIBUTING.md', 'SECURITY.md', ...internals]
   const pattern =
     /[` ]((?:\.ci|\.github|conformance|docs|engines|examples|monitoring|scripts|src|test)\/[\w./-]*\w)/g
   const text = [...documents, ...others].map(read).join('')

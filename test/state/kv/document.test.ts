@@ -1,4 +1,4 @@
-/** Checks the example in docs/appendix/formats.md against the implementation, byte for byte. */
+/** Checks the example in src/state/kv/README.md against the implementation, byte for byte. */
 import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import { exportSnapshot } from '../../../conformance/src/holdfast/subjects/state-machine-driver.ts'
@@ -6,7 +6,7 @@ import { type Command, encodeCommand, resultCodes } from '../../../src/state/kv/
 import { fileAdapter, startStore } from './adapters.ts'
 import { bytes, put } from './file-state/fixtures.ts'
 
-const document = readFileSync(new URL('../../../docs/appendix/formats.md', import.meta.url), 'utf8')
+const document = readFileSync(new URL('../../../src/state/kv/README.md', import.meta.url), 'utf8')
 const hex = (data: Uint8Array): string => Buffer.from(data).toString('hex')
 const commands: readonly Command[] = [
   put('a', 'b', 100),

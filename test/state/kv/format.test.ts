@@ -1,4 +1,4 @@
-/** Checks the encodings against an independent implementation of docs/appendix/formats.md. */
+/** Checks the encodings against an independent implementation of src/state/kv/README.md. */
 import { crc32 } from 'node:zlib'
 import { expect, test } from 'vitest'
 import { exportSnapshot } from '../../../conformance/src/holdfast/subjects/state-machine-driver.ts'

@@ -1,4 +1,4 @@
-/** Key-value commands and their encoding in the log. See `docs/appendix/formats.md`. */
+/** Key-value commands and their encoding in the log. See `src/state/kv/README.md`. */
 import { isUint8Array } from 'node:util/types'
 import { type Codec, readU32, readU64, writeU32, writeU64 } from '../../../base/codec/index.ts'
 import { checkIndex, findUnknownField, formatValue, InvalidArgumentError } from '../../../base/index.ts'

@@ -4,11 +4,17 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { builtInSites } from '../failpoints/index.ts'
 
 const path = new URL('../docs/appendix/failpoints.md', import.meta.url)
-const header = '| site | where | effect of `return` | can hold |\n| --- | --- | --- | --- |\n'
-const rows = builtInSites.map(
-  ({ name, description, onReturn, canHold }) =>
-    `| \`${name}\` | ${description} | ${onReturn} | ${canHold ? 'yes' : 'no'} |\n`,
-)
+const header = '| site | where | effect of `return` |\n| --- | --- | --- |\n'
+/** The page defines a word for this effect. */
+const usualEffect = 'WriteFailedError, usable, change lost.'
+
+/** Sites that differ only in their names share a row. */
+const namesByCells = new Map<string, string[]>()
+for (const { name, description, onReturn, canHold } of builtInSites) {
+  const cells = `${description}${canHold ? ' **Can hold.**' : ''} | ${onReturn.replace(usualEffect, 'Rejected.')}`
+  namesByCells.set(cells, [...(namesByCells.get(cells) ?? []), `\`${name}\``])
+}
+const rows = Array.from(namesByCells, ([cells, names]) => `| ${names.join(', ')} | ${cells} |\n`)
 
 const current = readFileSync(path, 'utf8')
 const start = current.indexOf(header)

@@ -101,15 +101,11 @@ etcd (\`scripts/third-party/go/etcd-wal/main.go\`) and
 tidwall/wal (\`scripts/third-party/go/tidwall-wal/main.go\`) do. Without it, call \`runtime.LockOSThread()\`,
 because faults are aimed by counting the system calls of a thread.
 
-## Rust
+## Templates
 
-Copy the example (\`holdfast-conformance/examples/rust/src/main.rs\`) and replace its \`Store\`. Pass the built program
-rather than \`cargo run\`, because it is started hundreds of times.
-
-\`\`\`sh
-cargo build --release
-npx holdfast-conformance --command target/release/holdfast-example
-\`\`\`
+Copy one from \`holdfast-conformance/examples\`, and replace its store. \`log.py\` is a minimal crash-safe log in
+Python, \`raft.mjs\` a Raft store in Node.js, and \`rust\` a Cargo project. Pass a built program rather than
+\`cargo run\`, because it is started hundreds of times.
 
 ## Calls
 
@@ -129,27 +125,6 @@ ${Object.entries(storageKinds)
 | \`server\` | A numeric server ID, or \`null\` |
 | \`entries\` | An array of objects with \`index\`, \`term\` and \`data\` (a string) |
 | \`ballot\` | An object with \`configId\`, \`n\`, \`priority\` and \`pid\`, or \`null\` |
-
-## A log in Python
-
-\`holdfast-conformance/examples/log.py\`, shown below, is a minimal crash-safe log.
-\`holdfast-conformance/examples/raft.mjs\` is a Raft store in Node.js.
-
-\`\`\`python
-${example('log.py')}
-\`\`\`
-
-## How to sync
-
-| Language | Call before replying |
-| --- | --- |
-| C | \`fsync(fd)\`; on macOS \`fcntl(fd, F_FULLFSYNC)\` |
-| Go | \`file.Sync()\` |
-| Java | \`channel.force(true)\` |
-| Python | \`file.flush()\`, then \`os.fsync(file.fileno())\` |
-| Rust | \`file.sync_all()?\` |
-
-After creating or renaming a file, also sync its parent directory.
 `
 
 test('docs/appendix/line-protocol.md is up to date', async () => {

@@ -15,7 +15,9 @@ test('the tables of metrics match the definitions', () => {
   const rows = metricDefinitions.map(
     ({ name, type, labels, help }) => `| \`${name}\` | ${type} | ${labels.join(', ')} | ${help} |`,
   )
-  const found = (text('docs/appendix/metrics.md') + text('docs/cluster/metrics.md')).match(/^\| `\w+` \| (counter|gauge|histogram) \|.*$/gm)
+  const found = (text('docs/appendix/metrics.md') + text('docs/cluster/metrics.md')).match(
+    /^\| `\w+` \| (counter|gauge|histogram) \|.*$/gm,
+  )
   expect(found).toStrictEqual(rows)
 })
 

@@ -137,25 +137,28 @@ forEachProtocol((protocol, test) => {
     expect(old.member(1).status.clusterId).not.toBe(old.member(2).status.clusterId)
   })
 
-  test('a removed sole founder that starts on a copy from before it had peers stops', async () => {
-    const cluster = new TestCluster(protocol, [1])
-    await cluster.add(1)
-    await cluster.write(1)
-    const founder = cluster.node(1)
-    const disk = founder.disk.crash()
-    for (const id of [2, 3]) {
-      await cluster.add(id)
-      await cluster.change(1, { kind: 'add', id, address: `${id}` })
-    }
-    await cluster.change(2, { kind: 'remove', id: 1 })
-    founder.powerOff(disk)
-    for (const id of [2, 3]) await cluster.node(id).restart()
-    await cluster.ticks(50)
-    await founder.start()
-    await cluster.ticks(30)
-    expect(founder.member.status.state).toBe('removed')
-    expect(founder.count('cluster-joined')).toBe(1)
-    expect(await caught(founder.restart())).toBeInstanceOf(MemberRemovedError)
-    expect(await cluster.write(2)).toBe(2)
-  })
+  test.for(['an empty store', 'a copy from before it had peers'])(
+    'a removed sole founder that starts on %s stops',
+    async (store) => {
+      const cluster = new TestCluster(protocol, [1], { create: 'if-cluster-is-new' })
+      await cluster.add(1)
+      await cluster.write(1)
+      const founder = cluster.node(1)
+      const disk = store === 'an empty store' ? new SimulatedDisk() : founder.disk.crash()
+      for (const id of [2, 3]) {
+        await cluster.add(id)
+        await cluster.change(1, { kind: 'add', id, address: `${id}` })
+      }
+      await cluster.change(2, { kind: 'remove', id: 1 })
+      founder.powerOff(disk)
+      for (const id of [2, 3]) await cluster.node(id).restart()
+      await cluster.ticks(50)
+      await founder.start()
+      await cluster.ticks(30)
+      expect(founder.member.status.state).toBe('removed')
+      expect(founder.count('cluster-joined')).toBe(1)
+      expect(await caught(founder.restart())).toBeInstanceOf(MemberRemovedError)
+      expect(await cluster.write(2)).toBe(2)
+    },
+  )
 })

@@ -72,6 +72,16 @@ forEachProtocol((protocol, test) => {
     }
   })
 
+  test('an emptied sole founder listens for the members that it added', async () => {
+    const cluster = await TestCluster.start(protocol, 1)
+    await cluster.add(2)
+    await cluster.change(1, { kind: 'add', id: 2, address: '2' })
+    cluster.node(1).powerOff(new SimulatedDisk())
+    await cluster.node(1).start({ create: 'if-cluster-is-new' })
+    await expect(cluster.write(1)).rejects.toThrow(NotCommittedError)
+    expect(cluster.node(1).failure).toBeInstanceOf(StaleStoreError)
+  })
+
   test('rejects a copy from before a restart for good, however often the copy has started', async () => {
     const cluster = await TestCluster.start(protocol, 1, 2, 3)
     const [leader, copied, witness] = await cluster.ready()
@@ -124,6 +134,18 @@ forEachProtocol((protocol, test) => {
     await cluster.ticks(20)
     expect(cluster.node(1).count('cluster-joined')).toBe(1)
     expect(cluster.node(1).count('peer-rejected')).toBe(0)
+  })
+
+  test('a short election timeout leaves peers time to redial an emptied sole founder', async () => {
+    const cluster = new TestCluster(protocol, [1], { create: 'if-cluster-is-new', electionTimeoutMs: 300 })
+    for (const id of [1, 2]) await cluster.add(id)
+    await cluster.change(1, { kind: 'add', id: 2, address: '2' })
+    cluster.network.isolate(1)
+    await cluster.node(1).restart(new SimulatedDisk())
+    await cluster.ticks(5)
+    cluster.network.heal()
+    await cluster.ticks(10)
+    expect(cluster.node(1).failure).toBeInstanceOf(StaleStoreError)
   })
 })
 

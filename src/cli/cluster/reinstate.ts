@@ -5,11 +5,12 @@ import { CliUsageError } from '../errors.ts'
 import { type ExitCode, exitCodes } from '../exit-codes.ts'
 import { writeLines } from '../write-lines.ts'
 
-const warning =
+const proceed = 'To proceed, repeat the command with --store-is-current'
+const staleWarning =
   'Reinstate it only if this is the volume on which the member last ran, and the peers that reported this ran ' +
   'on wrong volumes or belong to another cluster. If the store really is empty or old, its vote can lose ' +
-  'acknowledged writes or start a second cluster. If its state has diverged, it serves that state until it ' +
-  'meets the majority again. To proceed, repeat the command with --store-is-current'
+  `acknowledged writes or start a second cluster. ${proceed}`
+const divergedWarning = `Reinstate only a copy, in order to read its state. Without the mark, it serves that state. ${proceed}`
 
 /** The member must be stopped, which the lock of its store enforces. */
 export async function reinstate(directory: string, isConfirmed: boolean): Promise<ExitCode> {
@@ -24,6 +25,8 @@ export async function reinstate(directory: string, isConfirmed: boolean): Promis
       await writeLines([`The store of member ${identity.id} has no mark: nothing was changed.`])
       return exitCodes.success
     }
+    const hasDiverged = identity.retirement?.kind === 'diverged'
+    const warning = hasDiverged ? divergedWarning : staleWarning
     if (!isConfirmed)
       throw new CliUsageError([`The store of member ${identity.id} is marked:`, ...marks, warning].join('\n'))
     const value = identityCodec.encode(withoutMarks(identity))
@@ -31,7 +34,9 @@ export async function reinstate(directory: string, isConfirmed: boolean): Promis
     await writeLines([
       `Removed these marks from the store of member ${identity.id}:`,
       ...marks,
-      'Stop every member that runs on a wrong volume before you start this one, or it is marked again.',
+      hasDiverged
+        ? 'Start it only where it has neither peers nor clients.'
+        : 'Stop every member that runs on a wrong volume before you start this one, or it is marked again.',
     ])
     return exitCodes.success
   } finally {

@@ -162,8 +162,9 @@ export interface Member<C, R> {
  * Opens a cluster member and recovers its state from disk. If a peer can replace what is damaged or lost, it
  * resolves with a member that is `repairing`.
  *
- * @throws {LogNotFoundError} If `directory` has no store. For a new member, pass `create`. Otherwise,
- *   check that the disk is mounted. If the data is lost, remove the member and add one with a new id.
+ * @throws {LogNotFoundError} If `directory` has no store. For a new member, pass `create`, or run `holdfast init`
+ *   if it is a sole founder. Otherwise, check that the disk is mounted. If the data is lost, remove the member and
+ *   add one with a new id.
  * @throws {IdentityMismatchError} If the store belongs to another member, cluster or protocol.
  * @throws {MemberDamagedError} If the store is damaged, and the member cannot repair it.
  * @throws {MemberRemovedError} If the member has learned of its removal.

@@ -8,7 +8,8 @@ import { RaftStore } from '../raft/store.ts'
 import type { MemberStore } from '../replication/driver-setup.ts'
 
 const createAdvice =
-  "`create: 'if-cluster-is-new'`. A sole founder needs `holdfast init`, because it has no peer to ask whether the cluster is new"
+  "`create: 'if-cluster-is-new'`, which never creates that of a sole founder. If this member has ever run, do " +
+  'neither: replace it with a member that has a new id, or restore a backup'
 
 /**
  * @throws {LogNotFoundError} If `directory` has no store, and none may be created.

@@ -38,6 +38,8 @@ import { Reads } from '../replication/reads.ts'
 import { Reconfiguration } from '../replication/reconfiguration.ts'
 import { type MemberStatus, StatusReporter } from './member-status.ts'
 
+/** A sole founder listens for at least twice the longest interval at which the TCP transport redials. */
+const minListenTicks = 10
 /** A request consists of one number: the lowest index that the snapshot may have. */
 const repairRequestBytes = 8
 
@@ -112,7 +114,7 @@ export class RunningMember<C, R> implements TransportReceiver {
 
   /** Begins work once the transport has started. */
   start(): void {
-    const { store } = this.#context
+    const { store, identity } = this.#context
     notify(() =>
       this.#deps.observer?.onOpen?.({
         log: store.logStore.name,
@@ -122,7 +124,9 @@ export class RunningMember<C, R> implements TransportReceiver {
     )
     this.#peers.addresses.update()
     this.#input(() => {
-      this.#startAlone()
+      // An operator may have run `holdfast init` after a sole founder lost its volume. Under a start script, it
+      // therefore listens for an election timeout first, because members that it added earlier would be dialing it.
+      if (this.#deps.create === undefined || identity.current.clusterId !== undefined) this.#startAlone()
       this.#peers.broadcastReport()
     })
   }
@@ -179,6 +183,7 @@ export class RunningMember<C, R> implements TransportReceiver {
     context.ticks += 1
     this.#input(() => {
       if (context.identity.current.clusterId !== undefined) this.#driver.tick(this.#stalls.tick())
+      else if (context.ticks >= Math.max(context.electionTicks, minListenTicks)) this.#startAlone()
       for (const part of [
         context.replica,
         this.#reads,

@@ -123,8 +123,8 @@ export class AddressBook {
   }
 
   /**
-   * Includes a sole founder after its removal, for as long as the `members` option names it. If it starts on
-   * a copy from before it had peers, only a peer that dials it can stop that second cluster.
+   * Includes a sole founder after its removal, for as long as the `members` option names it. If it starts
+   * again on an empty or early store, only a peer that dials it keeps it from founding a second cluster.
    */
   #listedPeers(): Map<number, string> {
     const { id, membership, configuredMembers } = this.#context

@@ -3,6 +3,7 @@ import type { Socket } from 'node:net'
 import { Outbox } from './outbox.ts'
 
 const minBackoffMs = 50
+/** Must stay below one second, the shortest time that a sole founder listens for an existing cluster. */
 const maxBackoffMs = 500
 /** Consecutive failures tolerated without a warning. A few are normal while a peer starts or restarts. */
 const unreportedFailures = 3

@@ -83,18 +83,10 @@ go build -o adapter ./crashtest
 npx holdfast-conformance --command ./adapter
 \`\`\`
 
-The \`kvstore\` package tests any key-value store. Wrap yours in a type with these methods, as the adapter for
+The \`kvstore\` package tests any key-value store. Give yours the methods of \`kvstore.Store\`, as the adapter for
 bbolt (\`scripts/third-party/go/bbolt/main.go\`) does, and call \`kvstore.Serve("my store", open)\`. Like the
-function above, \`open\` takes the directory and the segment size. It returns your type, not an interface.
-
-| Method | Required | Description |
-| --- | --- | --- |
-| \`Set(key string, value []byte) error\` | yes | Sets a key durably. The value may be empty. |
-| \`ReadAll() (map[string][]byte, error)\` | yes | Returns all keys and their values. |
-| \`Close() error\` | yes | Closes the store. |
-| \`Delete(key string) error\` | no | Deletes an existing key durably. |
-| \`SetAll(values map[string][]byte) error\` | no | Sets several keys durably and atomically. |
-| \`Get(key string) ([]byte, error)\` | no | Returns the value of an existing key. |
+function above, \`open\` takes the directory and the segment size. It returns your type, not an interface, so that
+its optional methods are found.
 
 For other interfaces, use the \`protocol\` package, as the adapters for
 etcd (\`scripts/third-party/go/etcd-wal/main.go\`) and

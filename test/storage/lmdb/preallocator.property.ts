@@ -9,6 +9,8 @@ import { fastDirectory } from '../../support/temporary-directory.ts'
 const work = fc.record({
   kind: fc.constantFrom('append', 'append', 'replace', 'trim', 'vote', 'put', 'remove'),
   logs: fc.constantFrom(1, 100),
+  /** A steady load tests what the estimates remember from earlier transactions. */
+  repeats: fc.constantFrom(1, 1, 4),
   count: fc.constantFrom(1, 20, 1000),
   bytes: fc.oneof(
     fc.integer({ min: 0, max: 200 }),
@@ -25,7 +27,7 @@ function change({ firstIndex, nextIndex }: LogStore, kind: string, entries: Uint
 }
 
 test('leaves the reserve unused after every transaction', async () => {
-  const history = fc.noBias(fc.array(work, { minLength: 1, maxLength: 20, size: 'max' }))
+  const history = fc.noBias(fc.array(work, { minLength: 1, maxLength: 12, size: 'max' }))
   const property = fc.asyncProperty(history, async (steps) => {
     using environment = LmdbEnvironment.open(fastDirectory(), { create: true })
     const database = environment.openDatabase('keys', { create: true })
@@ -35,7 +37,8 @@ test('leaves the reserve unused after every transaction', async () => {
       log.writeSync([{ kind: 'append', entries: Array(450).fill(new Uint8Array(1500)) }])
     // A reader keeps LMDB from reusing pages, so that every copy takes new space.
     const pin = environment.pin([])
-    for (const { kind, logs: logCount, count, bytes } of steps) {
+    const repeated = steps.flatMap((step) => Array<typeof step>(step.repeats).fill(step))
+    for (const { kind, logs: logCount, count, bytes } of repeated) {
       const value = new Uint8Array(bytes)
       if (kind === 'put' || kind === 'remove')
         environment.transact(() => {

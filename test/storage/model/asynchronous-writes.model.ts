@@ -147,6 +147,10 @@ test('votes and purges work under a quota, which the free space does not show', 
   }
 })
 
+/** The deferred writes with which a Paxos engine may continue a batch. */
+const laterCalls = ['setDecidedIdx', 'setCompactedIdx', 'trim'] as const
+type LaterCall = (typeof laterCalls)[number]
+
 /** Each handles a request for the given round, and resolves to the round that it would acknowledge. */
 const nodes = {
   Raft(fileSystem: FileSystem) {
@@ -172,7 +176,7 @@ const nodes = {
   'a Paxos node that receives snapshots'(fileSystem: FileSystem) {
     const storage = PaxosStorage.open<never, number>('/node', { fileSystem, create: true })
     const round = () => storage.getSnapshot() ?? 0
-    const handle = (index: number): Promise<number> =>
+    const handle = (index: number, calls: readonly LaterCall[]): Promise<number> =>
       storage.batch(() => {
         if (index > round())
           storage.writeAtomically([
@@ -180,6 +184,7 @@ const nodes = {
             { kind: 'setCompactedIdx', index },
             { kind: 'setDecidedIdx', index },
           ])
+        for (const call of calls) storage[call](round())
         return round()
       })
     return { storage, round, handle }
@@ -189,13 +194,17 @@ const nodes = {
 test.each(Object.entries(nodes))(
   '%s acknowledges only durable state, even if it only read it',
   async (_, open) => {
-    const step = fc.record({ isRepeated: fc.boolean(), ticks: fc.nat(2) })
+    const step = fc.record({
+      isRepeated: fc.boolean(),
+      ticks: fc.nat(2),
+      calls: fc.subarray([...laterCalls]),
+    })
     const property = fc.asyncProperty(fc.nat(), steps(step), async (seed, history) => {
       const disk = new SimulatedDisk({ seed, delayTicks: 3 })
       const node = open(disk)
       const replies: Promise<{ round: number; crashed: SimulatedDisk }>[] = []
-      for (const { isRepeated, ticks } of history) {
-        const reply = node.handle(node.round() + (isRepeated ? 0 : 1))
+      for (const { isRepeated, ticks, calls } of history) {
+        const reply = node.handle(node.round() + (isRepeated ? 0 : 1), calls)
         replies.push(reply.then((round) => ({ round, crashed: disk.crash() })))
         for (let tick = 0; tick < ticks; tick++) await setImmediate()
       }

@@ -82,6 +82,9 @@ test('Paxos compaction in separate calls keeps every decided entry, in any order
         index,
         index,
       ])
+      // Nothing has been decided since this snapshot, so one that arrives alone after a restart must be older.
+      if (crashAfter !== undefined && index > 0 && storage.getDecidedIdx() === index)
+        expect(() => calls.snapshot(storage, index - 1)).toThrow(InvalidArgumentError)
     }
   })
   fc.assert(property, propertyParameters(100))

@@ -34,6 +34,8 @@ const opens = ['tools', 'verify passes exactly'] as const
 const damagedBackup = ['backup', 'reject a backup'] as const
 const failures = ['failures', 'a failure is reported once'] as const
 const gaps = ['tools', 'dump prints'] as const
+const oneFaultInLog = ['single-faults', 'the log survives'] as const
+const oneFaultInSnapshot = ['single-faults', 'the snapshot store survives'] as const
 
 export const plantedBugs: Readonly<Record<string, Bug>> = {
   // Each of these reverts the fix of a real bug.
@@ -531,6 +533,36 @@ export const plantedBugs: Readonly<Record<string, Bug>> = {
     'base/files/owner-lock.ts',
     'names.includes(unfinishedRestoreName)',
     'false',
+  ],
+  'a failed background flush of the directory is retried': [
+    oneFaultInLog,
+    'storage/journal/segment-allocator.ts',
+    'next.nameFlush = undefined\n        this.#reportFlushFailure(error)',
+    'next.nameFlush = undefined',
+  ],
+  'a failed allocation for a visible commit is forgotten': [
+    oneFaultInLog,
+    'storage/journal/journal.ts',
+    'this.#fileOf(segment)\n    } catch (cause) {\n      this.fail(cause)',
+    'this.#fileOf(segment)\n    } catch (cause) {',
+  ],
+  'a failed intermediate flush is ignored': [
+    oneFaultInSnapshot,
+    'base/files/growing-file.ts',
+    'this.#bytes\n      await this.#file.flush()',
+    'this.#bytes\n      await this.#file.flush().catch(() => undefined)',
+  ],
+  'a later deferred write hides the snapshot of a batch': [
+    ['asynchronous-writes', 'receives snapshots'],
+    'storage/paxos/paxos-storage.ts',
+    'this.#hasDeferredSnapshot ||=',
+    'this.#hasDeferredSnapshot =',
+  ],
+  'an older snapshot is accepted at the decided index': [
+    ['paxos-compaction', 'in separate calls'],
+    'storage/paxos/snapshot-pairing.ts',
+    'stored.decidedIdx <= position',
+    'stored.decidedIdx < position',
   ],
 }
 

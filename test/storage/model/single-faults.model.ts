@@ -1,0 +1,157 @@
+/**
+ * Runs a short history once for each of its system calls, and fails only that call. Random faults rarely reach
+ * the calls that a store makes in the background or only for large data, and an earlier fault usually hides them.
+ */
+import { buffer } from 'node:stream/consumers'
+import { setImmediate } from 'node:timers/promises'
+import fc from 'fast-check'
+import { expect, test } from 'vitest'
+import { SimulatedDisk } from '../../../src/api/disk.ts'
+import { HoldfastError, openLog, type StoreObserver } from '../../../src/api/holdfast.ts'
+import { FileStateMachine } from '../../../src/api/kv.ts'
+import { SnapshotStore } from '../../../src/api/raft.ts'
+import { propertyParameters } from '../../support/property-parameters.ts'
+
+interface Step {
+  readonly bytes: number
+  /** Selects one of the store's ways to write. */
+  readonly variant: number
+  readonly pause: 'none' | 'tick' | 'durable'
+}
+
+interface Store {
+  /** Resolves once `value` is durable. */
+  write(at: number, value: Buffer, variant: number): Promise<unknown>
+  /** Returns all values, in any order. */
+  read(keys: readonly number[]): Promise<(Uint8Array | undefined)[]>
+  close(): unknown
+}
+
+interface Options {
+  readonly fileSystem: SimulatedDisk
+  readonly observer?: StoreObserver
+}
+
+interface Subject {
+  /** On both sides of the sizes at which the store takes another path. */
+  readonly sizes: readonly number[]
+  readonly examples?: [Step[]][]
+  open(options: Options): Promise<Store>
+}
+
+const subjects: Record<string, Subject> = {
+  log: {
+    sizes: [10, 3000, 5000, 5000],
+    // Finds 'a failed allocation for a visible commit is forgotten'.
+    examples: [[[2, 3, 0].map((variant) => ({ bytes: 5000, variant, pause: 'none' }))]],
+    async open(options) {
+      const log = openLog('/store', { ...options, segmentBytes: 4096, create: true })
+      return {
+        write: async (at, value, variant) =>
+          log[variant & 1 ? 'writeSync' : 'write']([
+            variant & 2 ? { kind: 'setMeta', key: `${at}`, value } : { kind: 'append', entries: [value] },
+          ]),
+        read: async (keys) => [...log.read(0, log.nextIndex), ...keys.map((at) => log.getMeta(`${at}`))],
+        close: () => log.close(),
+      }
+    },
+  },
+  'snapshot store': {
+    sizes: [10, 1_100_000],
+    async open(options) {
+      const store = SnapshotStore.open('/store', options)
+      return {
+        write: async (at, value) =>
+          await store
+            .create({ index: at + 1, term: 1 })
+            .end(value)
+            .finish(),
+        read: () => Promise.all(store.list().map(({ id }) => buffer(store.open(id)))),
+        close: () => store.close(),
+      }
+    },
+  },
+  'file state machine': {
+    sizes: [10, 5000],
+    async open(options) {
+      const store = new FileStateMachine('/store', { ...options, segmentBytes: 4096, create: true })
+      await store.start()
+      return {
+        async write(at, value, variant) {
+          await store.execute([{ kind: 'put', key: Uint8Array.of(at), value }])
+          await (variant & 1 ? store.checkpoint() : store.flush())
+        },
+        read: async (keys) => keys.map((at) => store.get(Uint8Array.of(at))?.value),
+        close: () => store.close(),
+      }
+    },
+  },
+}
+
+const failingCalls = ['write', 'fsync', 'rename']
+
+/** Fails the call with the number `failing`. Returns false if the history makes fewer calls. */
+async function run(open: Subject['open'], history: readonly Step[], failing: number) {
+  const disk = new SimulatedDisk()
+  const reported: unknown[] = []
+  const report = (error: unknown): void => {
+    if (!(error instanceof HoldfastError)) throw error
+    reported.push(error)
+  }
+  const store = await open({ fileSystem: disk, observer: { onFailure: ({ error }) => reported.push(error) } })
+  let calls = 0
+  let fault: { readonly syscall: string; readonly path: string; isRepeated?: boolean } | undefined
+  disk.onCall = ({ syscall, path }) => {
+    if (fault?.syscall === syscall && fault.path === path) fault.isRepeated = true
+    if (!failingCalls.includes(syscall) || calls++ !== failing) return undefined
+    fault = { syscall, path }
+    return { kind: 'error', code: 'EIO' }
+  }
+  const acknowledged = new Map<number, Buffer>()
+  const writes: Promise<unknown>[] = []
+  for (const [at, { bytes, variant, pause }] of history.entries()) {
+    const value = Buffer.alloc(bytes, at + 1)
+    writes.push(store.write(at, value, variant).then(() => acknowledged.set(at, value), report))
+    if (pause === 'tick') await setImmediate()
+    else if (pause === 'durable') await Promise.all(writes)
+  }
+  await Promise.all(writes)
+  await disk.idle()
+  disk.onCall = undefined
+  const crashed = disk.crash({ unsynced: 'lost' })
+  // A failure in the background may show only at the next write.
+  await store.write(history.length, Buffer.of(0), 0).catch(report)
+  const recovered = await open({ fileSystem: crashed })
+  const values = await recovered.read([...acknowledged.keys()])
+  const lost = [...acknowledged].filter(([, value]) => !values.some((found) => found && value.equals(found)))
+  await Promise.allSettled([recovered, store].map(async ({ close }) => close()))
+
+  const description = `after a failed ${fault?.syscall} of ${fault?.path}`
+  expect(
+    Array.from(lost, ([at]) => at),
+    `lost writes ${description}`,
+  ).toEqual([])
+  const isSilentRetry = fault?.syscall === 'fsync' && fault.isRepeated === true && reported.length === 0
+  expect(isSilentRetry, `an unreported retry ${description}`).toBe(false)
+  return fault !== undefined
+}
+
+test.each(Object.entries(subjects))(
+  'the %s survives the failure of any one call',
+  async (_, { sizes, open, examples }) => {
+    const step = fc.record({
+      bytes: fc.constantFrom(...sizes),
+      variant: fc.nat(3),
+      pause: fc.constantFrom('none', 'none', 'tick', 'durable'),
+    })
+    // A history of megabytes is slow to repeat.
+    const maxLength = Math.max(...sizes) > 1_000_000 ? 2 : 6
+    const history = fc.noBias(fc.array(step, { minLength: 1, maxLength, size: 'max' }))
+    const property = fc.asyncProperty(history, async (steps) => {
+      let failing = 0
+      while (await run(open, steps, failing)) failing += 1
+      expect(failing).toBeGreaterThan(0)
+    })
+    await fc.assert(property, propertyParameters(10, examples))
+  },
+)

@@ -33,7 +33,7 @@ const causes: Record<string, RegExp> = {
   'Paxos: longer stale tail kept in a new round':
     /could leave (node \d).*\1 writes [^\n]*as its accepted round/s,
   'Paxos: repeated accept appended again':
-    /applied (\S+) twice.*(node \d) writes index[^\n]*\1.*\2 writes index[^\n]*\1/s,
+    /applied (\S+) twice.*(node \d) writes [^\n]*index[^\n]*\1.*\2 writes [^\n]*index[^\n]*\1/s,
   'Paxos: swallowed error': /fails to write.*sends/s,
   'Paxos: accept compared with the accepted round': /receives .*'accept'.*is already in ballot/,
   'Paxos: accepted round not loaded': /starts with .*sends .*'promise'/s,

@@ -6,7 +6,9 @@ import { keyWorkload, logWorkload } from './workloads.ts'
 
 test('the large run finds zeros that are written over committed pages', async () => {
   const options = largeRuns(1)['1,000 logs in one LMDB environment']
-  await expect(runLarge({ ...options, edits: zerosOverPages })).rejects.toThrow(/SIG|corrupt|lost an ack/i)
+  // The estimate is only slightly low, so one pass can miss it. The full run has as many passes as this one.
+  const run = runLarge({ ...options, passes: 2, edits: zerosOverPages })
+  await expect(run).rejects.toThrow(/SIG|corrupt|lost an ack/i)
 })
 
 describe.skipIf(!canFillDisk)('a wrong estimate loses nothing (needs permission to mount)', () => {

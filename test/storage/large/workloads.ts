@@ -76,7 +76,11 @@ export function logWorkload(draw: Draw, { logs, longestLog, maxOtherLog, canReti
       const size = drawSize(draw, shape)
       const maxActive = Math.min(states.length, countThatFits(maxRoundBytes, size))
       const active = shape.isWide || shape.isHeavy ? maxActive : magnitude(draw, maxActive)
-      const maxCount = magnitude(draw, Math.min(20_000 / active, countThatFits(maxRoundBytes / active, size)))
+      // The generous estimate for many entries would hide a low one for the pages that each log copies.
+      const countLimit = shape.isWide
+        ? 1
+        : Math.min(20_000 / active, countThatFits(maxRoundBytes / active, size))
+      const maxCount = magnitude(draw, countLimit)
       const drawKind = () =>
         draw.weighted({ append: 8, replace: 3, trim: 3, vote: 3, retire: canRetire ? 1 : 0 })
       // Groups often do the same at once, as after a heartbeat or an election.

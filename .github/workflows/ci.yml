@@ -16,7 +16,11 @@ permissions:
 jobs:
   test:
     runs-on: ubuntu-24.04
-    timeout-minutes: ${{ inputs.full && 180 || 45 }}
+    timeout-minutes: ${{ inputs.full && 90 || 45 }}
+    strategy:
+      fail-fast: false
+      matrix:
+        part: ${{ fromJSON(inputs.full && '["checks", "histories", "bugs"]' || '["checks"]') }}
     steps:
       - uses: actions/checkout@v5
         with:
@@ -29,7 +33,7 @@ jobs:
         with:
           go-version-file: engines/etcd-raft/go.mod
           cache-dependency-path: "**/go.sum"
-      - run: .ci/run ${{ inputs.full && '--full' || '' }}
+      - run: .ci/run ${{ inputs.full && format('--full {0}', matrix.part) || '' }}
 
   macos:
     runs-on: macos-15

@@ -1,7 +1,7 @@
 apiVersion: v1
 kind: ConfigMap
 metadata: { name: shop-ids }
-data: { shop-0: '1', shop-1: '2', shop-2: '3' }
+data: { shop-0: "1", shop-1: "2", shop-2: "3" }
 ---
 apiVersion: v1
 kind: Service
@@ -31,17 +31,17 @@ spec:
       containers:
         - name: member
           image: shop:1 # your application
-          command: [sh, -c, 'export MEMBER_ID=`cat /ids/$POD`; exec node service.ts']
+          command: [sh, -c, "export MEMBER_ID=`cat /ids/$POD`; exec node service.ts"]
           env:
             - { name: POD, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
-            - { name: ADDRESS, value: '$(POD).shop:7001' }
-            - { name: LISTEN, value: '0.0.0.0:7001' }
+            - { name: ADDRESS, value: "$(POD).shop:7001" }
+            - { name: LISTEN, value: "0.0.0.0:7001" }
             - name: FOUNDERS
               value: '{"1":"shop-0.shop:7001","2":"shop-1.shop:7001","3":"shop-2.shop:7001"}'
             - { name: STATE_DIRECTORY, value: /data/store }
             - { name: TLS_DIRECTORY, value: /tls }
             - { name: METRICS_HOST, value: 0.0.0.0 }
-            - { name: METRICS_PORT, value: '9464' }
+            - { name: METRICS_PORT, value: "9464" }
           ports: [{ name: metrics, containerPort: 9464 }]
           readinessProbe:
             httpGet: { path: /ready, port: metrics }

@@ -12,6 +12,11 @@ const minPageSize = 512
 const maxPageSize = 65_536
 const magicWord = 0xbeefc0de
 const formatVersion = 2
+/**
+ * A healthy file ends before its last page only by as much as a transaction has outgrown its estimate. Far more
+ * means that the page number is damaged, and the next write would fill the disk with zeros up to it.
+ */
+const maxMissingBytes = 256 * 1024 * 1024
 
 /** Offsets in any page, in a meta page, in a node of a tree, and in the record that describes a tree. */
 const page = { transaction: 8, flags: 18, nodeTableBytes: 20, nodeTable: 24 } as const
@@ -54,7 +59,8 @@ export function checkDataFile(path: Path, log: string = path.absolute): DataFile
   const { pageCount, pageSize, transaction, roots } = dataFile
   path.withFile('read', (file) => {
     const [actualBytes, expectedBytes] = [file.statSync().size, pageCount * pageSize]
-    if (actualBytes < expectedBytes && !hasEveryUsedPage(file, dataFile)) {
+    const missingBytes = expectedBytes - actualBytes
+    if (missingBytes > maxMissingBytes || (missingBytes > 0 && !hasEveryUsedPage(file, dataFile))) {
       const detail = `the data file is truncated: expected at least ${expectedBytes} bytes, found ${actualBytes}`
       throw new CorruptionError({ log, actualBytes, expectedBytes }, detail)
     }

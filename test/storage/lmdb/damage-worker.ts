@@ -37,6 +37,8 @@ function observe(damage?: Damage): string {
   cpSync(join(original, 'holdfast.lock'), join(scratch, 'holdfast.lock'))
   // With `create`, a log that seems to be missing would start again without its vote.
   using environment = LmdbEnvironment.open(scratch, { create: true })
+  // Stop here, because the next write would fill the file with zeros up to that size, and so fill the disk.
+  if (environment.stats().usedBytes > 2 ** 30) return 'a last page far beyond the end of the file'
   const logs = names.map((name) => openLmdbLogIn(environment, name, { create: true }))
   const seen = logs.map(describe)
   const isIntact = expected === undefined || expected.startsWith(seen.join('\n'))

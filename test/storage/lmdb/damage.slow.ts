@@ -5,11 +5,17 @@ import { testSeed } from '../../support/property-parameters.ts'
 import { expectNoWrongAnswer, flips, subjects } from './damage.ts'
 import { pageSizeOf } from './page-size.ts'
 
-/** Flips every bit of the meta pages' nonzero bytes, and a random bit of the others. The full tier flips all. */
+/** The fields of a meta page. Their zeros matter too, as the high bytes of numbers. */
+const metaBytes = 160
+
+/** Flips every bit of the meta pages' nonzero bytes, and a random bit of other data. The full tier flips all. */
 test.each(Object.entries(subjects))('no flipped bit rolls back %s', (_, subject) => {
   const draw = seeded(testSeed)
   return expectNoWrongAnswer(subject, (file) =>
-    flips(file, (offset) => file[offset] !== 0 && (offset < 2 * pageSizeOf(file) || draw(8) === 0)),
+    flips(file, (offset) => {
+      const isMeta = offset < 2 * pageSizeOf(file) && offset % pageSizeOf(file) < metaBytes
+      return file[offset] === 0 ? isMeta && draw(8) === 0 : isMeta || draw(8) === 0
+    }),
   )
 })
 

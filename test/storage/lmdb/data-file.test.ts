@@ -61,6 +61,20 @@ test('a file may end before its last page if only free pages are missing, but no
   expect(() => openLmdbLog(directory)).toThrow(CorruptionError)
 })
 
+test('refuses a last page far beyond the end of the file, instead of filling the disk up to it', () => {
+  const directory = fastDirectory()
+  const file = join(directory, 'data.mdb')
+  {
+    using log = openLmdbLog(directory, create)
+    log.writeSync(append(10))
+  }
+  const bytes = readFileSync(file)
+  // One bit in the number of the last page, in both meta pages.
+  for (const page of [0, pageSizeOf(bytes)]) bytes[page + 146] = 0x80
+  writeFileSync(file, bytes)
+  expect(() => LmdbEnvironment.open(directory).close()).toThrow(CorruptionError)
+})
+
 test('opens after the meta page write of its first commit has failed', () => {
   const directory = fastDirectory()
   const [root, file] = [openRoot(directory), join(directory, 'data.mdb')]

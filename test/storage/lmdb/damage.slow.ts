@@ -5,17 +5,18 @@ import { testSeed } from '../../support/property-parameters.ts'
 import { expectNoWrongAnswer, flips, subjects } from './damage.ts'
 import { pageSizeOf } from './page-size.ts'
 
-/** The fields of a meta page. Their zeros matter too, as the high bytes of numbers. */
-const metaBytes = 160
-
-/** Flips every bit of the meta pages' nonzero bytes, and a random bit of other data. The full tier flips all. */
+/**
+ * Flips every bit of the meta pages' numbers, including two of their leading zero bytes, and a random bit of the other
+ * nonzero bytes. The full tier flips all.
+ */
 test.each(Object.entries(subjects))('no flipped bit rolls back %s', (_, subject) => {
   const draw = seeded(testSeed)
   return expectNoWrongAnswer(subject, (file) =>
-    flips(file, (offset) => {
-      const isMeta = offset < 2 * pageSizeOf(file) && offset % pageSizeOf(file) < metaBytes
-      return file[offset] === 0 ? isMeta && draw(8) === 0 : isMeta || draw(8) === 0
-    }),
+    flips(file, (offset) =>
+      offset < 2 * pageSizeOf(file)
+        ? file.subarray(Math.max(0, offset - 2), offset + 1).some(Boolean)
+        : file[offset] !== 0 && draw(8) === 0,
+    ),
   )
 })
 

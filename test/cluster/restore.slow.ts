@@ -6,6 +6,7 @@ import { openKeyValue, openMember } from '../../src/cluster/index.ts'
 import { openLog } from '../../src/storage/log/index.ts'
 import { run } from '../cli/command.ts'
 import { freeAddress } from '../support/free-ports.ts'
+import { initStore } from '../support/init-store.ts'
 import { temporaryDirectory } from '../support/temporary-directory.ts'
 import { forEachProtocol } from './engines/engine-test.ts'
 import { KeyValueProcess } from './key-value-process.ts'
@@ -20,8 +21,8 @@ async function startProcesses(protocol: Protocol, backends: readonly ('file' | '
   const addresses = await Promise.all(backends.map(() => freeAddress()))
   const founders = Object.fromEntries(addresses.map((address, at) => [at + 1, address]))
   const members = backends.map((backend, at) => {
-    const options = { protocol, directory: join(home, `${at + 1}`), id: at + 1, members: founders, backend }
-    return new KeyValueProcess({ ...options, create: 'if-cluster-is-new' }, abort)
+    const directory = initStore(join(home, `${at + 1}`))
+    return new KeyValueProcess({ protocol, directory, id: at + 1, members: founders, backend }, abort)
   })
   const killAll = async (): Promise<void> => {
     abort.abort()

@@ -35,6 +35,8 @@ interface Options {
 interface Subject {
   /** On both sides of the sizes at which the store takes another path. */
   readonly sizes: readonly number[]
+  /** The steps of a history. Its cost is quadratic in its number of calls. */
+  readonly maxLength: number
   readonly examples?: [Step[]][]
   open(options: Options): Promise<Store>
 }
@@ -42,6 +44,7 @@ interface Subject {
 const subjects: Record<string, Subject> = {
   log: {
     sizes: [10, 3000, 5000, 5000],
+    maxLength: 6,
     // Finds 'a failed allocation for a visible commit is forgotten'.
     examples: [[[2, 3, 0].map((variant) => ({ bytes: 5000, variant, pause: 'none' }))]],
     async open(options) {
@@ -58,6 +61,7 @@ const subjects: Record<string, Subject> = {
   },
   'snapshot store': {
     sizes: [10, 1_100_000],
+    maxLength: 2,
     async open(options) {
       const store = SnapshotStore.open('/store', options)
       return {
@@ -73,6 +77,7 @@ const subjects: Record<string, Subject> = {
   },
   'file state machine': {
     sizes: [10, 5000],
+    maxLength: 3,
     async open(options) {
       const store = new FileStateMachine('/store', { ...options, segmentBytes: 4096, create: true })
       await store.start()
@@ -138,14 +143,12 @@ async function run(open: Subject['open'], history: readonly Step[], failing: num
 
 test.each(Object.entries(subjects))(
   'the %s survives the failure of any one call',
-  async (_, { sizes, open, examples }) => {
+  async (_, { sizes, maxLength, open, examples }) => {
     const step = fc.record({
       bytes: fc.constantFrom(...sizes),
       variant: fc.nat(3),
       pause: fc.constantFrom('none', 'none', 'tick', 'durable'),
     })
-    // A history of megabytes is slow to repeat.
-    const maxLength = Math.max(...sizes) > 1_000_000 ? 2 : 6
     const history = fc.noBias(fc.array(step, { minLength: 1, maxLength, size: 'max' }))
     const property = fc.asyncProperty(history, async (steps) => {
       let failing = 0

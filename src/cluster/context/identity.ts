@@ -8,7 +8,7 @@ import type { LogStore } from '../../storage/log/index.ts'
 import type { ProtocolStore } from './driver.ts'
 import { MemberRemovedError, StaleStoreError, StateDivergedError } from './errors.ts'
 import type { Clock } from './member-tuning.ts'
-import { type ClusterMembership, formatMemberList } from './membership.ts'
+import { type ClusterMembership, formatMemberList, isSoleFounder } from './membership.ts'
 import type { MemberRun, PeerRecord } from './peer-report.ts'
 import { revisionFloor } from './revision-floor.ts'
 
@@ -219,7 +219,7 @@ async function prepareRestored(
 ): Promise<void> {
   if (stored.cluster === cluster)
     throw bootstrapError('cluster', `"${cluster}" is the name of the old cluster. Choose a new name`)
-  if (!(members.size === 1 && members.has(id)))
+  if (!isSoleFounder(members, id))
     throw bootstrapError(
       'members',
       `\`members\` must list only member ${id}. Add the others with empty stores once it is running`,

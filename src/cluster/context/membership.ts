@@ -101,3 +101,7 @@ export function formatMemberList(members: ReadonlyMap<number, string>): string {
     .map(([id, address]) => `${id}=${address}`)
     .join(',')
 }
+
+export function isSoleFounder(founders: ReadonlyMap<number, string>, id: number): boolean {
+  return founders.size === 1 && founders.has(id)
+}

@@ -12,7 +12,7 @@ import { findDamage } from '../context/failures.ts'
 import { claimStore, type StoredIdentity } from '../context/identity.ts'
 import type { MemberLocation } from '../context/member-context.ts'
 import { resolveMemberLimits } from '../context/member-tuning.ts'
-import { decodeMemberIds, membershipCodec, reduceMembership } from '../context/membership.ts'
+import { decodeMemberIds, isSoleFounder, membershipCodec, reduceMembership } from '../context/membership.ts'
 import type { DriverSettings, MemberStore } from '../replication/driver-setup.ts'
 import { RepairRun } from './repair-run.ts'
 import { type MemberDeps, RunningMember } from './running-member.ts'
@@ -36,7 +36,7 @@ type RunSettings<C, R> = MemberSettings<C, R> & MemberDeps & RunRequest & { read
 export function startMember<C, R>(settings: MemberSettings<C, R>): Promise<Supervisor<C, R>> {
   const { id, members, transport, runtime, observer, onEvent, onFailed } = settings
   // No peer can tell a sole founder that it has lost its volume, so it would start its cluster over.
-  const mayCreate = settings.create !== undefined && !(members.size === 1 && members.has(id))
+  const mayCreate = settings.create !== undefined && !isSoleFounder(members, id)
   let previous: RunningMember<C, R> | undefined
   const open = async (request: RunRequest): Promise<RunningMember<C, R> | RepairRun> => {
     const store = settings.openStore(mayCreate && !request.isReopening)

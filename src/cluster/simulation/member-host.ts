@@ -32,6 +32,7 @@ import {
 import type { MemberEvent } from '../context/events.ts'
 import { findDamage } from '../context/failures.ts'
 import { identityCodec, identityKey, readIdentity } from '../context/identity.ts'
+import { isSoleFounder } from '../context/membership.ts'
 import { type ConsensusEngine, EtcdRaftFactory, type EtcdRaftOptions } from '../engines/index.ts'
 import type { MemberStatus } from '../member/member-status.ts'
 import { openStore } from '../member/open-store.ts'
@@ -77,10 +78,6 @@ export class MemberHost extends Host<MemberWorld, MemberProcess> {
   /** The member's status, or `undefined` unless it is running. */
   get status(): MemberStatus | undefined {
     return this.process?.serving?.status
-  }
-
-  get isSoleFounder(): boolean {
-    return this.members.size === 1 && this.members.has(this.id)
   }
 
   machineDelay(): Promise<void> | undefined {
@@ -327,7 +324,7 @@ class MemberProcess implements HostProcess {
       openStore: (mayCreate) => {
         const { segmentBytes, tuning } = world.schedule
         // The operator runs `holdfast init` for a sole founder, but only on its own volume.
-        const create = mayCreate || (host.isSoleFounder && !volume.isWrong)
+        const create = mayCreate || (isSoleFounder(host.members, id) && !volume.isWrong)
         const settings = { name: 'log', fileSystem: disk, create, segmentBytes, failpoints }
         volume.spareLastWrite()
         this.store = openStore(tuning.protocol, storeDirectory, settings)

@@ -193,7 +193,7 @@ export const clusterBugs: Readonly<Record<string, ClusterBug>> = {
     search: { members: 3, faults: ['divergence'] },
   },
   'a sole founder starts over on an empty volume': {
-    edits: [['cluster/member/start-member.ts', 'members.size === 1 && members.has(id)', 'false']],
+    edits: [['cluster/member/start-member.ts', 'isSoleFounder(members, id)', 'false']],
     violation: /emptied or rolled-back store/,
     search: { members: 1, faults: ['wrong volume'] },
   },

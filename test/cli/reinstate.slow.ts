@@ -1,5 +1,4 @@
-/** `holdfast reinstate`, on a member that its peers have retired. */
-
+/** `holdfast reinstate`, on a member that a stranger has retired. */
 import { cpSync, readdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, onTestFinished, vi } from 'vitest'
@@ -33,8 +32,7 @@ forEachProtocol((protocol, test) => {
   test('removes a mark only from a stopped member, and only when confirmed', async () => {
     recordedWarnings()
     const [root, network] = [temporaryDirectory(), new MemoryNetwork()]
-    const members = { 1: 'a:1', 2: 'b:1', 3: 'c:1' }
-    const open = async (name: string, id: number) => {
+    const open = async (name: string, id: number, members: Record<number, string>) => {
       const member = await openMember({
         protocol,
         directory: initStore(join(root, name)),
@@ -42,6 +40,7 @@ forEachProtocol((protocol, test) => {
         members,
         machine: new Puts(),
         transport: network.transport(),
+        create: 'if-cluster-is-new',
         timeoutMs: 60_000,
       })
       onTestFinished(() => member.close())
@@ -51,20 +50,22 @@ forEachProtocol((protocol, test) => {
       const { code, stdout, stderr } = await run(['reinstate', join(root, 'new'), ...flags])
       return `${code} ${stdout}${stderr}`
     }
-    const [former, ...peers] = [await open('1', 1), await open('2', 2), await open('3', 3)] as const
-    await Promise.all(peers.map((peer) => peer.read(() => undefined)))
+    const founders = { 1: 'a:1', 2: 'b:1' }
+    const [former, stranger] = [await open('1', 1, founders), await open('2', 2, founders)]
+    await stranger.read(() => undefined)
     await former.close()
-    const retired = await open('new', 1)
+    const retired = await open('new', 1, { 1: 'a:1' })
     await vi.waitUntil(() => retired.status.state === 'stopped', { timeout: 60_000 })
-    await Promise.all([retired, ...peers].map((member) => member.close()))
+    await Promise.all([retired.close(), stranger.close()])
 
-    expect(await reinstate()).toMatch(/^2 .*stale: according to member [23].*--store-is-current/s)
-    await expect(open('new', 1)).rejects.toThrow(StaleStoreError)
+    expect(await reinstate()).toMatch(/^2 .*stale: according to member 2.*--store-is-current/s)
+    await expect(open('new', 1, { 1: 'a:1' })).rejects.toThrow(StaleStoreError)
     const damaged = copyWithLostSegment(join(root, 'new'))
     expect(await run(['reinstate', damaged, '--store-is-current'])).toMatchObject({ code: 0, stderr: '' })
     expect(await reinstate('--store-is-current')).toMatch(/^0 Removed these marks/)
     expect(await reinstate()).toMatch(/^0 .*has no mark/)
-    expect((await open('new', 1)).status.state).toBe('no-leader')
+    const reinstated = await open('new', 1, { 1: 'a:1' })
+    expect(await reinstated.propose({ key: 'a', value: 'a' })).toBe(1)
     expect(await reinstate('--store-is-current')).toMatch(/^3 /)
   })
 })

@@ -230,7 +230,6 @@ forEachProtocol((protocol, test) => {
 
   test('rejects the store of another program, and leaves it unlocked', async () => {
     const { directory, start } = inMemoryNetwork(protocol, [1])
-    initStore(directory(1))
     writeForeignEntry(protocol, directory(1))
     await expect(start(1)).rejects.toThrow('another program')
     openLog(directory(1)).close()

@@ -34,9 +34,11 @@ test.each([
   const { id, replay = '' } = withData[0]?.[0] ?? {}
   for (const [at, findings] of withData.entries())
     expect(findings, runs[at]?.output).toMatchObject([{ id, cause: expect.stringMatching(cause) }])
-  // Not the ID: the steps of a replay may be too few to show which calls write a file routinely.
   const { findings } = crashTest([target, `--replay=${replay.split(' ').at(-1)}`])
   expect(findings).toMatchObject([{ cause: expect.stringMatching(cause) }])
+  // Other IDs depend on which calls write a file routinely, and a replay may be too short to show that.
+  if (!/^(no directory sync|set leaves)/.test(findings[0]?.cause ?? ''))
+    expect(findings).toMatchObject([{ id }])
 })
 
 test('a bug that needs no crash is not blamed on a torn write that leaves the data for it', () => {

@@ -11,6 +11,7 @@ export {
   markRestored,
   readIdentity,
   withoutMarks,
+  writeIdentity,
 } from './context/identity.ts'
 export type { MemberTuning } from './context/member-tuning.ts'
 export type { CallOptions } from './context/waits.ts'

@@ -6,7 +6,7 @@ import {
   IdentityMismatchError,
   InvalidArgumentError,
 } from '../../src/base/index.ts'
-import { identityCodec, identityKey } from '../../src/cluster/context/identity.ts'
+import { writeIdentity } from '../../src/cluster/context/identity.ts'
 import { startEtcdRaft } from '../../src/cluster/engines/index.ts'
 import type { RaftStore } from '../../src/cluster/raft/store.ts'
 import { decodeEnvelope, encodeEnvelope } from '../../src/state/replica/envelope.ts'
@@ -289,7 +289,7 @@ forEachProtocol((protocol, test) => {
 
   test('rejects a store with an older cluster format', async () => {
     const node = (await TestCluster.start(protocol, 1)).node(1)
-    const value = identityCodec.encode({
+    writeIdentity(node.store.logStore, {
       protocol,
       cluster: 'simulated',
       id: 1,
@@ -299,7 +299,6 @@ forEachProtocol((protocol, test) => {
       runIds: [1],
       startIndexes: [0],
     })
-    node.store.logStore.writeSync([{ kind: 'setMeta', key: identityKey, value }])
     node.powerOff()
     expect(await caught(node.start())).toMatchObject({ code: 'HOLDFAST_FORMAT_VERSION', found: 1 })
   })

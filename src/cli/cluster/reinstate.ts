@@ -1,5 +1,5 @@
 /** `holdfast reinstate`: removes the marks with which a member has taken its own store out of service. */
-import { identityCodec, identityKey, listMarks, readIdentity, withoutMarks } from '../../cluster/index.ts'
+import { listMarks, readIdentity, withoutMarks, writeIdentity } from '../../cluster/index.ts'
 import { openLog } from '../../storage/log/index.ts'
 import { CliUsageError } from '../errors.ts'
 import { type ExitCode, exitCodes } from '../exit-codes.ts'
@@ -29,8 +29,7 @@ export async function reinstate(directory: string, isConfirmed: boolean): Promis
     const warning = hasDiverged ? divergedWarning : staleWarning
     if (!isConfirmed)
       throw new CliUsageError([`The store of member ${identity.id} is marked:`, ...marks, warning].join('\n'))
-    const value = identityCodec.encode(withoutMarks(identity))
-    log.writeSync([{ kind: 'setMeta', key: identityKey, value }])
+    writeIdentity(log, withoutMarks(identity))
     await writeLines([
       `Removed these marks from the store of member ${identity.id}:`,
       ...marks,

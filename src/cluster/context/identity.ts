@@ -85,7 +85,7 @@ export class StoredIdentity {
   /** The changes are durable when the call returns. */
   update(changes: Partial<MemberIdentity>): void {
     const next = { ...this.#current, ...changes }
-    this.#log.writeSync([{ kind: 'setMeta', key: identityKey, value: identityCodec.encode(next) }])
+    writeIdentity(this.#log, next)
     this.#current = next
   }
 
@@ -114,6 +114,11 @@ export function readIdentity(log: LogStore): MemberIdentity | undefined {
   return stored
 }
 
+/** The identity is durable when the call returns. */
+export function writeIdentity(log: LogStore, identity: MemberIdentity): void {
+  log.writeSync([{ kind: 'setMeta', key: identityKey, value: identityCodec.encode(identity) }])
+}
+
 /** Describes each mark that retires or suspends the member. */
 export function listMarks({ retirement, suspensions = [] }: MemberIdentity): string[] {
   const marks = suspensions.map(({ id, evidence }) => `suspended: according to member ${id}, ${evidence}`)
@@ -136,8 +141,7 @@ export type BackupOrigin = Pick<MemberIdentity, 'protocol' | 'clock' | 'cluster'
 export async function markRestored(store: ProtocolStore, origin: BackupOrigin): Promise<void> {
   await store.adoptSnapshot()
   const noRuns = { storageId: 0, starts: 0, runIds: [], startIndexes: [] }
-  const value = identityCodec.encode({ ...origin, ...noRuns, formatVersion, isRestored: true })
-  store.logStore.writeSync([{ kind: 'setMeta', key: identityKey, value }])
+  writeIdentity(store.logStore, { ...origin, ...noRuns, formatVersion, isRestored: true })
 }
 
 interface ClaimOptions extends Pick<MemberIdentity, 'cluster' | 'id' | 'clock'> {

@@ -31,7 +31,7 @@ import {
 } from '../context/errors.ts'
 import type { MemberEvent } from '../context/events.ts'
 import { findDamage } from '../context/failures.ts'
-import { identityCodec, identityKey, readIdentity } from '../context/identity.ts'
+import { readIdentity, writeIdentity } from '../context/identity.ts'
 import { isSoleFounder } from '../context/membership.ts'
 import { type ConsensusEngine, EtcdRaftFactory, type EtcdRaftOptions } from '../engines/index.ts'
 import type { MemberStatus } from '../member/member-status.ts'
@@ -447,7 +447,7 @@ class MemberProcess implements HostProcess {
     if (host.divergedVolume === host.volume) host.divergedVolume = undefined
     host.volume.hasDiverged = false
     host.world.report.manualRepairs += 1
-    logStore.writeSync([{ kind: 'setMeta', key: identityKey, value: identityCodec.encode(unmarked) }])
+    writeIdentity(logStore, unmarked)
   }
 
   #startRaft(options: EtcdRaftOptions): Promise<ConsensusEngine> {

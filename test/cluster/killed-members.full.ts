@@ -10,8 +10,8 @@ import { setTimeout } from 'node:timers/promises'
 import { expect, onTestFinished } from 'vitest'
 import { SeededRandom } from '../../failpoints/index.ts'
 import type { Protocol } from '../../src/base/index.ts'
-import { openLog } from '../../src/storage/log/index.ts'
 import { freeAddress } from '../support/free-ports.ts'
+import { initStore } from '../support/init-store.ts'
 import { effort, testSeed } from '../support/property-parameters.ts'
 import { temporaryDirectory } from '../support/temporary-directory.ts'
 import { forEachProtocol } from './engines/engine-test.ts'
@@ -176,8 +176,7 @@ class ChaosCluster {
   }
 
   #open(id: number, address: string, disk: string | undefined): void {
-    const directory = join(disk ?? this.#directory, `${id}`)
-    openLog(directory, { create: true }).close()
+    const directory = initStore(join(disk ?? this.#directory, `${id}`))
     const member = new MemberProcess({
       protocol: this.#protocol,
       id,

@@ -89,7 +89,7 @@ forEachProtocol((protocol, test) => {
   test('three members replicate over TCP, and a reopened member catches up', async () => {
     const directory = temporaryDirectory()
     const members = { 1: await freeAddress(), 2: await freeAddress(), 3: await freeAddress() }
-    for (const id of [1, 2, 3]) openLog(join(directory, `${id}`), { create: true }).close()
+    for (const id of [1, 2, 3]) initStore(join(directory, `${id}`))
     const start = (id: number) => open({ protocol, directory: join(directory, `${id}`), id, members })
     const all = await Promise.all([1, 2, 3].map(start))
     const results = await Promise.all(
@@ -174,7 +174,7 @@ forEachProtocol((protocol, test) => {
     const warnings = recordedWarnings()
     const directory = temporaryDirectory()
     const members = { 1: await freeAddress(), 2: await freeAddress(), 3: await freeAddress() }
-    const create = (id: number) => openLog(join(directory, `${id}`), { create: true }).close()
+    const create = (id: number) => initStore(join(directory, `${id}`))
     const start = (id: number) =>
       open({ protocol, directory: join(directory, `${id}`), id, members, timeoutMs: 30_000 })
     for (const id of [1, 2, 3]) create(id)

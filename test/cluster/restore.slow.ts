@@ -3,7 +3,6 @@ import { join } from 'node:path'
 import { expect, onTestFinished } from 'vitest'
 import type { Protocol } from '../../src/base/index.ts'
 import { openKeyValue, openMember } from '../../src/cluster/index.ts'
-import { openLog } from '../../src/storage/log/index.ts'
 import { run } from '../cli/command.ts'
 import { freeAddress } from '../support/free-ports.ts'
 import { initStore } from '../support/init-store.ts'
@@ -99,7 +98,7 @@ forEachProtocol((protocol, test) => {
       onTestFinished(() => member.close())
       return { member, machine }
     }
-    for (const id of [1, 2, 3, 12]) openLog(join(home, `${id}`), { create: true }).close()
+    for (const id of [1, 2, 3, 12]) initStore(join(home, `${id}`))
     const old = await Promise.all([1, 2, 3].map((id) => start(id, membership(1, 2, 3), 'old')))
     await old[0]?.member.propose({ key: 'a', value: 'b' })
     // The new cluster must not replay this membership change.

@@ -3,8 +3,8 @@ import { join } from 'node:path'
 import { onTestFinished, vi } from 'vitest'
 import { type KeyValue, type KeyValueOptions, openKeyValue } from '../../../src/cluster/index.ts'
 import { MemoryNetwork } from '../../../src/network/index.ts'
-import { openLog } from '../../../src/storage/log/index.ts'
 import { skipIdleTime } from '../../state/kv/skip-idle-time.ts'
+import { initStore } from '../../support/init-store.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
 
 /** Creates the stores of a cluster in which members with odd IDs use LMDB by default. */
@@ -13,7 +13,7 @@ export function createCluster(ids: readonly number[], options: Partial<KeyValueO
   const home = temporaryDirectory()
   const network = new MemoryNetwork()
   const members = Object.fromEntries(ids.map((id) => [id, `member-${id}:1`]))
-  for (const id of ids) openLog(join(home, `${id}`), { create: true }).close()
+  for (const id of ids) initStore(join(home, `${id}`))
   async function open(id = 1, own: Partial<KeyValueOptions> = {}): Promise<KeyValue> {
     const backend = id % 2 === 1 ? 'lmdb' : 'file'
     const kv = await openKeyValue({

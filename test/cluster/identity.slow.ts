@@ -77,7 +77,7 @@ forEachProtocol((protocol, test) => {
     await cluster.add(2)
     await cluster.change(1, { kind: 'add', id: 2, address: '2' })
     cluster.node(1).powerOff(new SimulatedDisk())
-    await cluster.node(1).start({ create: 'if-cluster-is-new' })
+    await cluster.node(1).start()
     await expect(cluster.write(1)).rejects.toThrow(NotCommittedError)
     expect(cluster.node(1).failure).toBeInstanceOf(StaleStoreError)
   })
@@ -137,7 +137,7 @@ forEachProtocol((protocol, test) => {
   })
 
   test('a short election timeout leaves peers time to redial an emptied sole founder', async () => {
-    const cluster = new TestCluster(protocol, [1], { create: 'if-cluster-is-new', electionTimeoutMs: 300 })
+    const cluster = new TestCluster(protocol, [1], { electionTimeoutMs: 300 })
     for (const id of [1, 2]) await cluster.add(id)
     await cluster.change(1, { kind: 'add', id: 2, address: '2' })
     cluster.network.isolate(1)

@@ -124,9 +124,9 @@ export class RunningMember<C, R> implements TransportReceiver {
     )
     this.#peers.addresses.update()
     this.#input(() => {
-      // An operator may have run `holdfast init` after a sole founder lost its volume. Under a start script, it
-      // therefore listens for an election timeout first, because members that it added earlier would be dialing it.
-      if (this.#deps.create === undefined || identity.current.clusterId !== undefined) this.#startAlone()
+      // An operator may have run `holdfast init` after a sole founder lost its volume. A new one therefore listens
+      // for an election timeout first, because members that it added earlier would be dialing it.
+      if (identity.current.clusterId !== undefined) this.#startAlone()
       this.#peers.broadcastReport()
     })
   }

@@ -93,12 +93,12 @@ export class Bootstrap {
   #checkOwnId(from: number, { standing, record }: PeerReport, clusterId: string): string | undefined {
     const { identity, membership } = this.#context
     const { addresses, eligibility } = this.#deps
-    const isSoleFounder = this.founders !== undefined && membership.members.size === 1
+    const isAlone = this.founders !== undefined && membership.members.size === 1
     if (addresses.isAsConfigured(from)) this.#configuredClusterId = clusterId
     // A peer that still dials a sole founder knows it, even if it cannot confirm its removal yet.
-    const isKnown = standing === 'voter' || (isSoleFounder && standing === 'unknown')
+    const isKnown = standing === 'voter' || (isAlone && standing === 'unknown')
     const evidence = isKnown ? 'its peers know a different store' : findRollback(identity.run, record)
-    if (isSoleFounder || clusterId === this.#configuredClusterId)
+    if (isAlone || clusterId === this.#configuredClusterId)
       return eligibility.countWitness(from, standing === 'removed', evidence)
     if (evidence === undefined && standing !== 'removed') return undefined
     return `its cluster ${clusterId} has used this member's id, but has no member at the addresses in \`members\`. If that is this member's cluster, delete this store and join with a new id`

@@ -165,7 +165,7 @@ forEachProtocol((protocol, test) => {
     for (const start of [open, openKeyValue]) {
       const error = await caught(start(options))
       expect(error).toBeInstanceOf(LogNotFoundError)
-      expect(String(error)).toContain('never creates that of a sole founder')
+      expect(String(error)).toContain('unless it is a sole founder')
     }
     expect(existsSync(directory)).toBe(false)
   })

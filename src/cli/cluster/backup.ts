@@ -63,7 +63,7 @@ export async function createBackup(
           `${error.message}. If no member can be backed up this way, pass --allow-stale`,
         )
       warnings.push(`no new snapshot was taken. ${error.message}`)
-      return openStored(source, snapshots, warnings)
+      return openStored(source, snapshots, identity, warnings)
     })
     const { protocol, clock, cluster, id } = identity
     const written = { origin: { protocol, clock, cluster, id }, snapshot: reader.info }
@@ -145,16 +145,20 @@ async function openFresh(
 async function openStored(
   directory: Path,
   snapshots: SnapshotStore,
+  { retirement }: MemberIdentity,
   warnings: string[],
 ): Promise<SnapshotReader> {
   const { info, unusable } = await snapshots.latestUsable()
   warnings.push(...unusable.map(({ error }) => error.message))
   // A founder's first snapshot is empty. With a state on disk, it can remain the only one for a long time.
   if (info !== undefined && info.index > 1) return snapshots.open(info.id)
+  const advice = retirement
+    ? 'It cannot start again, so do not stop it before you have exported a state in memory. For a state on disk, start a copy after "holdfast reinstate"'
+    : 'Start it: it needs no quorum to take one'
   throw (
     unusable[0]?.error ??
     new InconclusiveError(
-      `The member in ${directory} has no stored snapshot with data, and ${warnings.at(-1)}. Start it: it needs no quorum to take one`,
+      `The member in ${directory} has no stored snapshot with data, and ${warnings.at(-1)}. ${advice}`,
     )
   )
 }

@@ -34,7 +34,7 @@ export async function reinstate(directory: string, isConfirmed: boolean): Promis
       `Removed these marks from the store of member ${identity.id}:`,
       ...marks,
       hasDiverged
-        ? 'Start it only where it has neither peers nor clients.'
+        ? 'It dials its old peers, so start it only on a host that cannot reach them, and without clients.'
         : 'Stop every member that runs on a wrong volume before you start this one, or it is marked again.',
     ])
     return exitCodes.success

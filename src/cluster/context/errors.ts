@@ -42,10 +42,10 @@ export class StateDivergedError extends HoldfastError {
   constructor(id: number, index: number) {
     super(
       `The state of member ${id} has diverged: a majority of the voters has another checksum at index ${index}. ` +
-        'Nothing was discarded. If the machine has a bug, this may be the only correct state, so compare the states ' +
-        'before you restart any member. If the majority is right, stop this member, ' +
-        `run "holdfast members DIR remove ${id}" on a healthy one, start a member with a new id and an empty ` +
-        'directory, and run "holdfast members DIR add ID HOST:PORT"',
+        'Nothing was discarded, but this store cannot be started again. If the machine has a bug, this may be the ' +
+        'only correct state, so compare the states before you stop any member. If the majority is right, stop ' +
+        `this one, run "holdfast members DIR remove ${id}" on a healthy one, start a member with a new id ` +
+        'and an empty directory, and run "holdfast members DIR add ID HOST:PORT"',
     )
   }
 }

@@ -8,8 +8,8 @@ import { RaftStore } from '../raft/store.ts'
 import type { MemberStore } from '../replication/driver-setup.ts'
 
 const createAdvice =
-  "`create: 'if-cluster-is-new'`, which never creates that of a sole founder. If this member has ever run, do " +
-  'neither: replace it with a member that has a new id, or restore a backup'
+  "`create: 'if-cluster-is-new'` unless it is a sole founder. If this member has ever run, do neither: replace " +
+  'it with a member that has a new id, or restore a backup if the others have no quorum'
 
 /**
  * @throws {LogNotFoundError} If `directory` has no store, and none may be created.

@@ -15,7 +15,7 @@ import { exitCodeForChecks, verifyStores } from '../../../src/cli/check-stores.t
 import { createBackup } from '../../../src/cli/cluster/backup.ts'
 import { restoreBackup } from '../../../src/cli/cluster/restore.ts'
 import { exitCodeForError, exitCodes } from '../../../src/cli/exit-codes.ts'
-import { openStore } from '../../../src/cluster/index.ts'
+import { openStore, readIdentity, writeIdentity } from '../../../src/cluster/index.ts'
 import { forEachProtocol } from '../../cluster/engines/engine-test.ts'
 import { TestCluster } from '../../cluster/test-cluster.ts'
 import { propertyParameters } from '../../support/property-parameters.ts'
@@ -146,7 +146,16 @@ forEachProtocol((protocol, test) => {
     const cluster = await TestCluster.start(protocol, 1)
     await cluster.write(1)
     cluster.node(1).powerOff()
-    await expect(backUp(cluster.node(1).disk)).rejects.toThrow('no stored snapshot with data')
+    await expect(backUp(cluster.node(1).disk)).rejects.toThrow(/no stored snapshot with data.*Start it/)
+  })
+
+  test('a stale backup does not advise starting a diverged member', async () => {
+    const node = (await TestCluster.start(protocol, 1)).node(1)
+    const { logStore } = node.store
+    const identity = readIdentity(logStore) ?? expect.unreachable()
+    writeIdentity(logStore, { ...identity, retirement: { kind: 'diverged', index: 1 } })
+    node.powerOff()
+    await expect(backUp(node.disk)).rejects.toThrow('It cannot start again')
   })
 
   test('a stale backup needs no intact log, and reports its damage', async () => {

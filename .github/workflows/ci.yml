@@ -20,7 +20,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        part: ${{ fromJSON(inputs.full && '["checks", "histories", "bugs"]' || '["checks"]') }}
+        part: ${{ fromJSON(inputs.full && '["checks", "histories", "crashes", "bugs"]' || '["checks"]') }}
     steps:
       - uses: actions/checkout@v5
         with:

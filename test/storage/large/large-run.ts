@@ -110,6 +110,8 @@ class LargeRun {
 
   async run(): Promise<void> {
     const { kind, passes = 1 } = this.#options
+    // The worker answers once it has created the store. After an earlier kill, there would be none to open.
+    await this.#write([])
     const killedRound = this.#draw.below(10)
     for (let at = 0, round = this.#grow(); round.length > 0; at++, round = this.#grow())
       await (at === killedRound ? this.#kill(round) : this.#write(round))

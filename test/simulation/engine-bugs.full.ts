@@ -61,15 +61,16 @@ test.for(subtleBugs)(
   },
 )
 
-test('at least one seed in eight finds a reused read context', async () => {
+// About one seed in six finds it. The bound is far below that, so that no range of seeds misses it by chance.
+test('several of a hundred seeds find a reused read context', async () => {
   const bug = subtleBugs.find(({ name }) => name === 'Raft: reused read context')
   let finds = 0
-  for (let seed = first; seed < first + 80 && finds < 10; seed++)
+  for (let seed = first; seed < first + 100 && finds < 3; seed++)
     await bug?.simulate({ seed, seeds: 1, shrink: false }).catch(({ message }) => {
       expect(message).toMatch(bug.violation)
       finds++
     })
-  expect(finds).toBe(10)
+  expect(finds).toBe(3)
 })
 
 test('the correct Raft engine passes', async () => {

@@ -61,7 +61,7 @@ test.for(subtleBugs)(
   },
 )
 
-// About one seed in six finds it. The bound is far below that, so that no range of seeds misses it by chance.
+// About one seed in five finds it. The bound is far below that, so that no range of seeds misses it by chance.
 test('several of a hundred seeds find a reused read context', async () => {
   const bug = subtleBugs.find(({ name }) => name === 'Raft: reused read context')
   let finds = 0

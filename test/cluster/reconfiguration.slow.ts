@@ -182,6 +182,7 @@ forEachProtocol((protocol, test) => {
 
   test('catches up from a leader outside its member list, even after a silent period', async () => {
     const cluster = await TestCluster.start(protocol, 1)
+    await cluster.ready()
     await cluster.add(2, { members: new Map() })
     const added = cluster.member(1).change({ kind: 'add', id: 2, address: '2' })
     while (cluster.member(2).status.clusterId === undefined) await cluster.deliver()

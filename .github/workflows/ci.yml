@@ -20,7 +20,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        part: ${{ fromJSON(inputs.full && '["checks", "histories", "crashes", "bugs"]' || '["checks"]') }}
+        part: ${{ fromJSON(inputs.full && '["checks", "histories", "crashes", "stores", "bugs"]' || '["checks"]') }}
     steps:
       - uses: actions/checkout@v5
         with:

@@ -4,10 +4,10 @@ import { Registry } from 'prom-client'
 import { expect, onTestFinished, vi } from 'vitest'
 import { FailpointRegistry } from '../../failpoints/index.ts'
 import { openMember } from '../../src/cluster/index.ts'
-import { openStore } from '../../src/cluster/member/open-store.ts'
 import { createMetrics } from '../../src/metrics/index.ts'
 import { failuresIn, scrape } from '../metrics/scrape.ts'
 import { freeAddress } from '../support/free-ports.ts'
+import { initStore } from '../support/init-store.ts'
 import { temporaryDirectory } from '../support/temporary-directory.ts'
 import { forEachProtocol } from './engines/engine-test.ts'
 import { type Put, Puts } from './puts.ts'
@@ -20,8 +20,7 @@ forEachProtocol((protocol, test) => {
     const home = temporaryDirectory()
     const members = { 1: await freeAddress(), 2: await freeAddress(), 3: await freeAddress() }
     const open = async (id: number) => {
-      const directory = join(home, `${id}`)
-      openStore(protocol, directory, { name: 'new', create: true }).close()
+      const directory = initStore(join(home, `${id}`))
       const onFailed = () => undefined
       const options = {
         protocol,
@@ -90,8 +89,8 @@ forEachProtocol((protocol, test) => {
   })
 
   test('counts a failed write once, and keeps its counters when the member reopens', async () => {
-    const [registry, failpoints, directory] = [new Registry(), new FailpointRegistry(), temporaryDirectory()]
-    openStore(protocol, directory, { name: 'new', create: true }).close()
+    const [registry, failpoints] = [new Registry(), new FailpointRegistry()]
+    const directory = initStore(join(temporaryDirectory(), '1'))
     const member = await openMember<Put, number>({
       protocol,
       directory,

@@ -7,8 +7,8 @@ import { setTimeout } from 'node:timers/promises'
 import { expect, onTestFailed, onTestFinished } from 'vitest'
 import { builtInSites, SeededRandom } from '../../failpoints/index.ts'
 import type { LogStats } from '../../src/base/index.ts'
-import { RaftStorage } from '../../src/storage/raft/index.ts'
 import { freeAddress } from '../support/free-ports.ts'
+import { initStore } from '../support/init-store.ts'
 import { testSeed } from '../support/property-parameters.ts'
 import { temporaryDirectory } from '../support/temporary-directory.ts'
 import { engineTest } from './engines/engine-test.ts'
@@ -115,8 +115,7 @@ async function startCluster(): Promise<KeyValueProcess[]> {
   const home = temporaryDirectory()
   const members = { 1: await freeAddress(), 2: await freeAddress(), 3: await freeAddress() }
   const processes = (['file', 'lmdb', 'lmdb'] as const).map((backend, at) => {
-    const directory = join(home, `${at + 1}`)
-    RaftStorage.open(directory, { create: true }).close()
+    const directory = initStore(join(home, `${at + 1}`))
     return new KeyValueProcess({ directory, id: at + 1, members, backend }, abort)
   })
   onTestFinished(async () => {

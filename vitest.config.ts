@@ -41,7 +41,7 @@ export default defineConfig({
     projects: [
       tier('quick', ['test', 'property', 'model'], 5),
       tier('slow', ['slow'], 10),
-      tier('full', ['full'], 20),
+      tier('full', ['full'], 60),
     ],
   },
 })

@@ -8,7 +8,8 @@
  * 4. A decided entry is never replaced.
  * 5. A decided stop sign stays the end of the log, unless the same write promises a round of a later configuration.
  * 6. The compacted index never decreases. It passes the decided index only together with a snapshot.
- * 7. Only decided or compacted entries are trimmed. See snapshot-pairing.ts for how their snapshot is replaced.
+ * 7. Only decided or compacted entries are trimmed. Their snapshot is not cleared, and not replaced by one whose
+ *    index in the same write shows that it is older.
  */
 import { InvalidArgumentError } from '../../base/index.ts'
 import { type Ballot, compareBallots, formatBallot } from './ballot.ts'
@@ -21,6 +22,7 @@ type Ops = readonly PaxosOp<unknown, unknown>[]
 export interface StoredPaxos {
   /** Log name used in errors. */
   readonly log: string
+  readonly firstIndex: number
   readonly nextIndex: number
   readonly compactedIdx: number
   readonly decidedIdx: number
@@ -49,6 +51,7 @@ export function checkOperations(stored: StoredPaxos, ops: Ops): void {
   checkDecidedStopsign(stored, ops, nextIndex)
   checkDecided(stored, ops, decidedIdx, nextIndex)
   checkCompaction(stored, ops, compactedIdx, decidedIdx)
+  checkSnapshot(stored, ops, compactedIdx)
 }
 
 function checkNotDecided(stored: StoredPaxos, from: number): void {
@@ -142,6 +145,31 @@ function checkCompaction(stored: StoredPaxos, ops: Ops, compactedIdx: number, de
       'index',
       `Cannot compact log "${log}" up to index ${compactedIdx}: its decided index is ${decidedIdx}. ` +
         "Compact only decided entries, or store a leader's snapshot in the same writeAtomically() call",
+    )
+}
+
+/** A snapshot is opaque, so only an index in the same write tells its age. */
+function checkSnapshot(stored: StoredPaxos, ops: Ops, compactedIdx: number): void {
+  const change = ops.findLast((op) => op.kind === 'setSnapshot')
+  if (change === undefined) return
+  const { log, firstIndex } = stored
+  if (change.snapshot === undefined) {
+    const trims = ops.flatMap((op) => (op.kind === 'trim' ? [op.upTo] : []))
+    const coveredIdx = Math.max(firstIndex, compactedIdx, ...trims)
+    if (coveredIdx > 0 && stored.hasSnapshot())
+      throw new InvalidArgumentError(
+        'snapshot',
+        `Cannot clear the snapshot of log "${log}": it stands for the entries before index ${coveredIdx}. Replace it with a newer one`,
+      )
+  } else if (
+    compactedIdx < firstIndex &&
+    ops.some((op) => op.kind === 'setCompactedIdx') &&
+    stored.hasSnapshot()
+  )
+    throw new InvalidArgumentError(
+      'index',
+      `Cannot replace the snapshot of log "${log}" with one of index ${compactedIdx}: the entries before index ${firstIndex} are trimmed. ` +
+        'Ignore a snapshot that is older than logStore.firstIndex',
     )
 }
 

@@ -13,7 +13,6 @@ import {
 import { type Codec, createTransientCborCodec, readU64, writeU64 } from '../../base/codec/index.ts'
 import type { StoreObserver } from '../../base/index.ts'
 import {
-  ClosedError,
   CompactedError,
   checkBoolean,
   checkDirectory,
@@ -23,7 +22,6 @@ import {
   formatValue,
   InvalidArgumentError,
   isThenable,
-  PoisonedError,
   paxosEngineSites,
   reportOpenFailure,
   WriteFailedError,
@@ -42,7 +40,6 @@ import { describeTermlessLog, SnapshotStore } from '../snapshots/index.ts'
 import { type Ballot, decodeBallot, encodeBallot } from './ballot.ts'
 import { checkOperations, type StoredPaxos } from './check-operations.ts'
 import { isDeferred, mayInstallSnapshot, opFields, type PaxosOp } from './operations.ts'
-import { type PairedWrite, SnapshotPairing } from './snapshot-pairing.ts'
 import { decodeStopSign, encodeStopSign, type StopSign } from './stop-sign.ts'
 
 /** The codecs and instrumentation of {@link PaxosStorage}. */
@@ -96,8 +93,7 @@ export class PaxosStorage<T, S = unknown> {
   readonly #engineLog: EngineLog
   readonly #entryCodec: StoredCodec<T>
   readonly #snapshotCodec: StoredCodec<S>
-  /** Present only in strict mode. */
-  readonly #pairing: SnapshotPairing | undefined
+  readonly #isStrict: boolean
   #snapshots: SnapshotStore | undefined
   /** The running `batch()` callback, with the error of its first failed write. */
   #batch: { hasWritten?: true; failure?: { readonly error: unknown } } | undefined
@@ -125,7 +121,7 @@ export class PaxosStorage<T, S = unknown> {
     assertOwnLog(log, 'Paxos')
     this.#entryCodec = new StoredCodec(log, paxosMetaKeys.entryCodec, 'entryCodec', entryCodec)
     this.#snapshotCodec = new StoredCodec(log, paxosMetaKeys.snapshotCodec, 'snapshotCodec', snapshotCodec)
-    this.#pairing = strict ? new SnapshotPairing(log) : undefined
+    this.#isStrict = strict
   }
 
   /**
@@ -260,7 +256,7 @@ export class PaxosStorage<T, S = unknown> {
     this.#engineLog.assertReadable(from)
     const entries = Array.from(this.#log.entries(from), ({ index, value }) => this.#decodeEntry(index, value))
     const { name, firstIndex, compactedIndex, nextIndex } = this.#log
-    if (this.#pairing === undefined || from + entries.length >= nextIndex) return entries
+    if (!this.#isStrict || from + entries.length >= nextIndex) return entries
     throw new CompactedError(
       { index: from, firstIndex, compactedIndex },
       `Cannot read the suffix from index ${from} of log "${name}": entries before index ${Math.max(firstIndex, compactedIndex)} are missing. ` +
@@ -295,8 +291,10 @@ export class PaxosStorage<T, S = unknown> {
   }
 
   /**
-   * Stores the snapshot of the entries below the compacted index. `undefined` clears it. Deferred. If the next call
-   * is a `setCompactedIdx` that is refused as too low, the snapshot is discarded as an older one.
+   * Stores the snapshot of the entries below the compacted index. `undefined` clears it. Deferred.
+   *
+   * The snapshot is stored as given, because Holdfast cannot look inside it. To have an outdated one refused,
+   * write it together with its index in one {@link writeAtomically} call.
    */
   setSnapshot(snapshot: S | undefined): void {
     this.#writeOne({ kind: 'setSnapshot', snapshot })
@@ -304,8 +302,6 @@ export class PaxosStorage<T, S = unknown> {
 
   /** Returns the stored snapshot, if any. */
   getSnapshot(): S | undefined {
-    const held = this.#pairing?.held.find(setsSnapshot)
-    if (held !== undefined) return this.#snapshotCodec.decode(new Uint8Array(held.value))
     return this.#readMeta(paxosMetaKeys.snapshot, (bytes) => this.#snapshotCodec.decode(bytes))
   }
 
@@ -372,13 +368,11 @@ export class PaxosStorage<T, S = unknown> {
 
   /** Resolves when all earlier writes are durable, including deferred ones. */
   async flush(): Promise<void> {
-    this.#writeHeldSnapshot()
     await this.#log.flush()
   }
 
   /** Flushes like {@link flush}, but blocks until the writes are durable. */
   flushSync(): void {
-    this.#writeHeldSnapshot()
     this.#log.flushSync()
   }
 
@@ -386,10 +380,6 @@ export class PaxosStorage<T, S = unknown> {
   close(): void {
     try {
       this.#snapshots?.close()
-      this.#writeHeldSnapshot()
-    } catch (error) {
-      // Like the log, close without an error if it has failed or is closed already.
-      if (!(error instanceof PoisonedError || error instanceof ClosedError)) throw error
     } finally {
       this.#log.close()
     }
@@ -398,11 +388,6 @@ export class PaxosStorage<T, S = unknown> {
   /** Releases the resource at the end of a `using` block. */
   [Symbol.dispose](): void {
     this.close()
-  }
-
-  /** Passes a snapshot that awaits its index to the log, as a deferred write. */
-  #writeHeldSnapshot(): void {
-    if (this.#pairing?.held.length) this.#write(paxosOperationNames.setSnapshot, [])
   }
 
   #writeOne(op: PaxosOp<T, S>): number {
@@ -414,7 +399,6 @@ export class PaxosStorage<T, S = unknown> {
   async #finishBatch(failure: { readonly error: unknown } | undefined): Promise<void> {
     try {
       const label = { operation: 'batch', parts: [] }
-      this.#writeHeldSnapshot()
       if (this.#hasDeferredSnapshot) this.#log.stage([], label)
       this.#hasDeferredSnapshot = false
       if (this.#log.hasPendingWrites) await this.#log.flush(label)
@@ -428,16 +412,14 @@ export class PaxosStorage<T, S = unknown> {
     const batch = this.#batch
     const durability = ops.every(isDeferred) ? 'deferred' : batch === undefined ? 'blocking' : 'background'
     try {
-      const { logOps, accepted } = this.#prepare(operation, ops)
+      const logOps = this.#prepare(operation, ops)
       const parts =
         operation === paxosAtomicWriteName
           ? [...new Set(ops.map(({ kind }) => paxosOperationNames[kind]))]
           : undefined
       this.#engineLog.write(operation, durability, logOps, parts)
-      accepted()
       if (batch !== undefined) batch.hasWritten = true
-      this.#hasDeferredSnapshot ||=
-        durability === 'deferred' && (mayInstallSnapshot(ops) || logOps.some(setsSnapshot))
+      this.#hasDeferredSnapshot ||= durability === 'deferred' && mayInstallSnapshot(ops)
     } catch (error) {
       if (batch?.hasWritten && error instanceof WriteFailedError && !error.inDoubt)
         error.message += '. The earlier writes of this batch are kept'
@@ -447,16 +429,13 @@ export class PaxosStorage<T, S = unknown> {
     }
   }
 
-  #prepare(operation: string, ops: readonly PaxosOp<T, S>[]): PairedWrite {
+  #prepare(operation: string, ops: readonly PaxosOp<T, S>[]): LogOp[] {
     try {
-      const translated = ops.map((op) => this.#translate(op))
+      const logOps = ops.flatMap((op) => this.#translate(op))
       for (const op of ops) checkFields('ops', op, opFields[op.kind])
-      if (this.#pairing === undefined) return { logOps: translated.flat(), accepted: () => undefined }
-      const stored = this.#stored()
-      checkOperations(stored, ops)
-      return this.#pairing.pair(stored, ops, translated)
+      if (this.#isStrict) checkOperations(this.#stored(), ops)
+      return logOps
     } catch (error) {
-      if (error instanceof InvalidArgumentError) this.#pairing?.refused(ops, error)
       throw this.#engineLog.reportRejection(operation, error)
     }
   }
@@ -465,6 +444,7 @@ export class PaxosStorage<T, S = unknown> {
     const log = this.#engineLog
     return {
       log: this.#log.name,
+      firstIndex: this.#log.firstIndex,
       nextIndex: this.#log.nextIndex,
       compactedIdx: this.#log.compactedIndex,
       decidedIdx: log.readMeta(paxosMetaKeys.decidedIdx, decodeIndex) ?? 0,
@@ -556,10 +536,6 @@ export class PaxosStorage<T, S = unknown> {
 
 function setMeta(key: string, value: Uint8Array | undefined): LogOp {
   return value === undefined ? { kind: 'deleteMeta', key } : { kind: 'setMeta', key, value }
-}
-
-function setsSnapshot(op: LogOp): op is Extract<LogOp, { kind: 'setMeta' }> {
-  return op.kind === 'setMeta' && op.key === paxosMetaKeys.snapshot
 }
 
 function encodeIndex(index: number): Uint8Array {

@@ -28,13 +28,22 @@ const round = fc.record({
   hasExtraSnapshot: fc.nat(5).map((draw) => draw === 5),
 })
 
+function compactAtomically(storage: Storage, index: number): void {
+  storage.writeAtomically([
+    { kind: 'setSnapshot', snapshot: index },
+    { kind: 'setCompactedIdx', index },
+    { kind: 'trim', upTo: index },
+  ])
+}
+
 test('Paxos compaction in separate calls keeps every decided entry, in any order', () => {
   const rounds = fc.array(round, { maxLength: 12, size: 'max' })
   const property = fc.property(order, rounds, (names, history) => {
     let log = new MemoryLog()
     let storage: Storage = new PaxosStorage(log)
     let compacted = 0
-    const crash = (): void => {
+    const restart = (): void => {
+      storage.flushSync()
       log = log.crash()
       storage = new PaxosStorage(log)
     }
@@ -51,43 +60,43 @@ test('Paxos compaction in separate calls keeps every decided entry, in any order
         for (const name of names.slice(0, count)) calls[name](storage, index)
       }
       if (advance < 0) {
-        expect(call).toThrow(InvalidArgumentError)
-        expectNothingLost()
+        expect(() => compactAtomically(storage, index)).toThrow(InvalidArgumentError)
+        expect(() => calls.index(storage, index)).toThrow(InvalidArgumentError)
+        expect(storage.getSnapshot()).toBe(compacted)
         continue
       }
-      if (advance > 0 && hasExtraSnapshot) {
-        storage.setSnapshot(index)
-        storage.flushSync()
-      }
-      if (advance > 0 && crashAfter !== undefined) {
+      if (hasExtraSnapshot) storage.setSnapshot(index)
+      if (crashAfter !== undefined) {
         call(crashAfter)
-        storage.flushSync()
-        crash()
+        restart()
         const made = names.slice(0, crashAfter)
         if (made.includes('snapshot')) expect(storage.getSnapshot()).toBe(index)
         if (made.includes('snapshot') || !made.includes('trim')) expectNothingLost()
+        // Even if the crash has kept the compacted index low, the trim shows that this snapshot is too old.
+        if (made.includes('snapshot') && made.includes('trim') && index > 0)
+          expect(() => compactAtomically(storage, index - 1)).toThrow(InvalidArgumentError)
       }
-      try {
-        call()
-      } catch (error) {
-        // A snapshot is refused if no entry has been decided since the same one was stored.
-        expect([storage.getSnapshot(), margin], String(error)).toEqual([index, 0])
-        storage.setCompactedIdx(index)
-      }
+      call()
       compacted = index
-      if (crashAfter !== undefined || hasExtraSnapshot) storage.flushSync()
-      if (crashAfter !== undefined) crash()
+      if (crashAfter !== undefined) restart()
       expect([storage.getSnapshot(), storage.getCompactedIdx(), log.firstIndex]).toEqual([
         index,
         index,
         index,
       ])
-      // Nothing has been decided since this snapshot, so one that arrives alone after a restart must be older.
-      if (crashAfter !== undefined && index > 0 && storage.getDecidedIdx() === index)
-        expect(() => calls.snapshot(storage, index - 1)).toThrow(InvalidArgumentError)
     }
   })
   fc.assert(property, propertyParameters(100))
+})
+
+test('a separate snapshot is stored as given, even if its index is then refused', () => {
+  const storage: Storage = new PaxosStorage(new MemoryLog())
+  storage.appendEntries([0, 1])
+  storage.setDecidedIdx(2)
+  compactAtomically(storage, 2)
+  storage.setSnapshot(1)
+  expect(() => storage.setCompactedIdx(1)).toThrow(InvalidArgumentError)
+  expect(storage.getSnapshot()).toBe(1)
 })
 
 test.each<[string, (storage: Storage) => unknown]>([
@@ -95,7 +104,7 @@ test.each<[string, (storage: Storage) => unknown]>([
   ['batch', (storage) => storage.batch(() => undefined)],
   ['a durable write', (storage) => storage.appendEntry(2)],
   ['close', (storage) => storage.close()],
-])('%s makes a snapshot durable that awaits its index', async (_, finish) => {
+])('%s makes a snapshot durable that precedes its index', async (_, finish) => {
   const disk = new SimulatedDisk()
   const storage: Storage = PaxosStorage.open('node', { create: true, fileSystem: disk })
   storage.appendEntries([0, 1])

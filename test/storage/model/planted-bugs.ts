@@ -558,11 +558,11 @@ export const plantedBugs: Readonly<Record<string, Bug>> = {
     'this.#hasDeferredSnapshot ||=',
     'this.#hasDeferredSnapshot =',
   ],
-  'an older snapshot is accepted at the decided index': [
+  'an older snapshot is accepted just below the first entry': [
     ['paxos-compaction', 'in separate calls'],
-    'storage/paxos/snapshot-pairing.ts',
-    'stored.decidedIdx <= position',
-    'stored.decidedIdx < position',
+    'storage/paxos/check-operations.ts',
+    'compactedIdx < firstIndex',
+    'compactedIdx + 1 < firstIndex',
   ],
 }
 

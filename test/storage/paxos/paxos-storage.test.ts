@@ -90,12 +90,6 @@ const decideStopsign: Op[] = [
 ]
 
 test.each<[string, before: Op[], refused: Op[], RegExp]>([
-  [
-    'a snapshot without its index',
-    snapshotAt(8),
-    [{ kind: 'setSnapshot', snapshot: 4 }],
-    /replace the snapshot/,
-  ],
   ['an older snapshot', snapshotAt(8), snapshotAt(4), /lower the compacted index .* from 8 to 4/],
   [
     'clearing a needed snapshot',

@@ -86,29 +86,6 @@ function nextWrites(log: ModelLog, draw: Draw, stepId: number): Write[] {
   }
 }
 
-const isCompacted = (log: ModelLog): boolean => log.floor > 0 || modelFirstIndex(log) > 0
-
-function movesCompaction(log: ModelLog, writes: readonly Write[]): boolean {
-  return writes.some(
-    (write) =>
-      write.kind === 'setCompactedIdx' ||
-      (write.kind === 'trim' && write.upTo > Math.max(modelFirstIndex(log), log.floor)),
-  )
-}
-
-/**
- * Adds the index to a snapshot that replaces a needed one. Whether the storage accepts it alone depends on
- * earlier calls, and not only on the state of the log. `test/storage/model/paxos-compaction.model.ts` covers those orders.
- */
-function withIndex(log: ModelLog, writes: readonly Write[]): readonly Write[] {
-  const isHeld =
-    writes.findLast((write) => write.kind === 'setSnapshot')?.snapshot !== undefined &&
-    'snapshot' in log.meta &&
-    (isCompacted(log) || movesCompaction(log, writes)) &&
-    !writes.some(({ kind }) => kind === 'setCompactedIdx')
-  return isHeld ? [...writes, { kind: 'setCompactedIdx', index: log.floor }] : writes
-}
-
 const snapshotAt = (index: number, snapshot: string): Write[] => [
   { kind: 'setSnapshot', snapshot },
   { kind: 'setCompactedIdx', index },
@@ -140,11 +117,16 @@ function keepsInvariants(before: ModelLog, writes: readonly Write[], after: Mode
     decided <= next ||
       (modelNextIndex(after) === next && after.meta['stop sign'] === before.meta['stop sign']),
     after.floor <= Math.max(before.floor, decidedOf(after)) || (has('setSnapshot') && hasSnapshot),
-    !has('setSnapshot') ||
-      (hasSnapshot && has('setCompactedIdx')) ||
-      before.meta['snapshot'] === undefined ||
-      !(isCompacted(before) || movesCompaction(before, writes)),
+    !has('setSnapshot') || !('snapshot' in before.meta) || keepsSnapshot(before, writes, after),
   ].every(Boolean)
+}
+
+/** Returns whether `writes` neither clear a needed snapshot, nor replace it with one whose index is too low. */
+function keepsSnapshot(before: ModelLog, writes: readonly Write[], after: ModelLog): boolean {
+  if ('snapshot' in after.meta)
+    return after.floor >= modelFirstIndex(before) || !writes.some(({ kind }) => kind === 'setCompactedIdx')
+  const trims = writes.some((write) => write.kind === 'trim' && write.upTo > 0)
+  return modelFirstIndex(before) === 0 && after.floor === 0 && !trims
 }
 
 /** Returns the state after one atomic write, or the name of the error that rejects it. */
@@ -209,7 +191,7 @@ export const paxosModel: Model<ModelLog, Call> = {
       flush: 1,
     })
     if (kind === 'one') {
-      const ops = withIndex(log, nextWrites(log, draw, stepId))
+      const ops = nextWrites(log, draw, stepId)
       return ops.length === 1 ? (ops[0] as Write) : { kind: 'writeAtomically', ops }
     }
     if (kind === 'flush') return { kind }
@@ -225,7 +207,7 @@ export const paxosModel: Model<ModelLog, Call> = {
     }
     // Avoid invalid batches, because an engine is discarded once a call in its batch is rejected.
     if (kind === 'batch' && typeof applyEach(log, ops) !== 'string') return { kind, ops }
-    return { kind: 'writeAtomically', ops: withIndex(log, ops) }
+    return { kind: 'writeAtomically', ops }
   },
   apply(log, call): Transition<ModelLog> {
     const read = (returned: unknown) => ({ state: log, result: { returned }, isDurable: false })

@@ -1,13 +1,5 @@
-import {
-  bestEffort,
-  DirectReads,
-  findOwner,
-  manifestName,
-  type Path,
-  readLockFile,
-} from '../base/files/index.ts'
+import { bestEffort, DirectReads, findOwner, type Path, readLockFile } from '../base/files/index.ts'
 import type { DiscardedTail } from '../base/index.ts'
-import { verifyManifest } from './cluster/backup-directory.ts'
 import { describeBackup, readBackup } from './cluster/backup-file.ts'
 import { type ExitCode, exitCodes } from './exit-codes.ts'
 import { noProgress, type Progress } from './progress.ts'
@@ -60,9 +52,6 @@ export async function verifyStores(
     root.stat()?.kind === 'file'
       ? [checkBackup(badSectors.root, progress)]
       : await withCapture(badSectors.root, log, (capture) => checkStores(capture, progress))
-  const mismatch =
-    root.join(manifestName).exists() && tryRead(() => verifyManifest(badSectors.root, progress))
-  if (mismatch) checks[0]?.errors.push(mismatch)
   checks[0]?.errors.push(...badSectors.errors())
   const directories = checks.map(({ directory }) => badSectors.root.join(directory))
   checks[0]?.warnings.push(...describeCachedReads(direct, directories, root.absolute))

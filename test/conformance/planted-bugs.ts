@@ -88,8 +88,8 @@ const files: Bugs = {
 const paxos: Bugs = {
   'a promise is stored as an accepted round': [
     'storage/paxos/paxos-storage.ts',
-    '[setMeta(paxosMetaKeys.promise, encodeBallot(op.ballot))]',
-    '[setMeta(paxosMetaKeys.acceptedRound, encodeBallot(op.ballot))]',
+    '[writeReserved(paxosMetaKeys.promise, encodeBallot(op.ballot))]',
+    '[writeReserved(paxosMetaKeys.acceptedRound, encodeBallot(op.ballot))]',
   ],
   'the log length is measured from firstIndex instead of the compaction floor': [
     'storage/paxos/paxos-storage.ts',

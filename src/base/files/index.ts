@@ -14,7 +14,6 @@ export {
   hasStoreId,
   type LockContent,
   lockFileName,
-  manifestName,
   readLockFile,
   unfinishedRestoreName,
 } from './lock-file.ts'

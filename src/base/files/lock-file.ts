@@ -14,8 +14,6 @@ import { readFullySync, writeFully, writeFullySync } from './read-write.ts'
 export const lockFileName = 'holdfast.lock'
 /** The subdirectory in which `holdfast restore` builds a store. */
 export const unfinishedRestoreName = 'holdfast.restoring'
-/** The file that describes a backup in the earlier format, which is a directory. */
-export const manifestName = 'holdfast.manifest'
 /** A record fills exactly one sector, so that an update is atomic and needs no free space. */
 const sectorBytes = 512
 
@@ -37,8 +35,6 @@ export interface LockContent {
   readonly flushedAtMs?: number | undefined
   /** Set once the store was given up. Whatever remains of its files must be deleted before a new one is created. */
   readonly isDiscarded?: true | undefined
-  /** Present in a backup directory: its creation time in ISO 8601. */
-  readonly backup?: string | undefined
 }
 
 type Progress = Pick<LockContent, 'store' | 'durableEnd' | 'flushedAtMs'>

@@ -13,7 +13,6 @@ import {
   type DurableEnd,
   type LockContent,
   lockFileName,
-  manifestName,
   readLockContent,
   readLockFile,
   unfinishedRestoreName,
@@ -54,27 +53,23 @@ export class OwnerLock {
    *
    * @param options `allowUnlocked` proceeds where locks are not supported.
    * @throws {LogLockedError} If the directory has an owner.
-   * @throws {InvalidArgumentError} If the directory is a backup, or holds an unfinished restore.
+   * @throws {InvalidArgumentError} If the directory holds an unfinished restore.
    * @throws {WriteFailedError} If the lock file is not writable.
    * @throws {FeatureDisabledError} If locks are not supported.
    */
   static acquire(directory: Path, options: { readonly allowUnlocked?: boolean | undefined } = {}): OwnerLock {
     const { allowUnlocked } = options
     const path = directory.join(lockFileName)
-    const names = directory.names()
-    if (names.includes(unfinishedRestoreName))
+    if (directory.names().includes(unfinishedRestoreName))
       throw new InvalidArgumentError(
         'directory',
         `Cannot open ${directory}: "holdfast restore" has not finished. If it was interrupted, empty the directory and repeat it`,
       )
-    // The lock file marks a backup too, but an operator may have deleted it.
-    if (names.includes(manifestName)) throw backupError(directory, readLockFile(directory).backup)
     const file = openLockFile(path)
     try {
       const isLocked = allowUnlocked ? tryLockIfSupported(file, 'exclusive') : file.tryLock('exclusive')
       const content = readLockContent(file)
       if (isLocked === false) throw new LogLockedError(directory.absolute, content.owner)
-      if (content.backup !== undefined) throw backupError(directory, content.backup)
       const lock = new OwnerLock(path, file, content)
       bestEffort(() => lock.#update({ owner: thisProcess() }))
       return lock
@@ -222,15 +217,6 @@ function pidNamespace(): number | undefined {
   } catch {
     return undefined
   }
-}
-
-function backupError(directory: Path, time: string | undefined): InvalidArgumentError {
-  return new InvalidArgumentError(
-    'directory',
-    `Cannot open ${directory}: it is a backup${time === undefined ? '' : `, taken at ${time}`}. A node started from it would lack ` +
-      'votes and entries that its peers rely on. To replace one node, start it with an empty directory ' +
-      'and a new id. To start a new cluster, use "holdfast restore"',
-  )
 }
 
 /** Returns the current owner of `directory`. Takes no lock, and works across users and containers. */

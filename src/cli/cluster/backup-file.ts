@@ -108,7 +108,7 @@ function parse(path: Path, progress: Progress): ReturnType<typeof readBackup> {
 }
 
 /** Yields a file from `offset` on. Throws `InvalidBackupError` unless that part has the given size and hash. */
-export function* readVerified(
+function* readVerified(
   path: Path,
   offset: number,
   { bytes, sha256 }: Pick<SnapshotInfo, 'bytes' | 'sha256'>,

@@ -10,12 +10,13 @@ import {
 } from '../../base/files/index.ts'
 import type { BackupOrigin } from '../../cluster/index.ts'
 import { markRestored, openStore } from '../../cluster/index.ts'
+import { listSegments } from '../../storage/journal/index.ts'
+import { openLogView } from '../../storage/log/index.ts'
 import { SnapshotReceiver } from '../../storage/snapshots/index.ts'
 import { CliUsageError } from '../errors.ts'
 import { type ExitCode, exitCodes } from '../exit-codes.ts'
 import { noProgress, type Progress, withProgress } from '../progress.ts'
 import { writeLines } from '../write-lines.ts'
-import { unpackDirectory } from './backup-directory.ts'
 import { readBackup } from './backup-file.ts'
 
 export async function restore(from: string, to: string, isNewCluster: boolean): Promise<ExitCode> {
@@ -48,6 +49,12 @@ export async function restoreBackup(
   const kind = source.stat()?.kind
   if (kind === undefined)
     throw new CliUsageError(`${source} does not exist: specify a file from "holdfast backup"`)
+  if (kind === 'directory') {
+    // A store in an unsupported format gets the same error as from every other command.
+    if (listSegments(source).length > 0)
+      openLogView(source.absolute, { fileSystem: source.fileSystem }).abort()
+    throw new CliUsageError(`${source} is a directory: specify a file from "holdfast backup"`)
+  }
   const isNew = !target.exists()
   if (!isNew && (target.stat()?.kind !== 'directory' || target.names().some((name) => name !== 'lost+found')))
     throw new CliUsageError(`${target} is not an empty directory: specify a new or empty one`)
@@ -59,7 +66,7 @@ export async function restoreBackup(
   let origin: BackupOrigin
   try {
     flushDirectorySync(target)
-    origin = await (kind === 'directory' ? unpackDirectory : unpackFile)(source, staging, progress)
+    origin = await unpackFile(source, staging, progress)
   } catch (error) {
     bestEffort(() => removeTree(staging))
     if (isNew) bestEffort(() => target.rmdir())

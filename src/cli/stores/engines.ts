@@ -5,7 +5,7 @@ import type { LogId } from '../../base/index.ts'
 import { CorruptionError } from '../../base/index.ts'
 import type { ReplicaEntry } from '../../state/replica/index.ts'
 import type { LogEntry, LogView } from '../../storage/log/index.ts'
-import { readCodecName } from '../../storage/log/index.ts'
+import { kindKey, readCodecName } from '../../storage/log/index.ts'
 import { PaxosStorage, paxosMetaKeys as paxosKeys } from '../../storage/paxos/index.ts'
 import {
   committedIndex,
@@ -21,6 +21,7 @@ import {
 } from '../../storage/raft/index.ts'
 import { describeTermlessLog, type LogTermView } from '../../storage/snapshots/index.ts'
 import { readOwner } from '../cluster/store-owner.ts'
+import { InconclusiveError } from '../errors.ts'
 import { decodeReplicaEntry, type ReplicaRecords, readReplicaRecords } from './replica-records.ts'
 import { type Item, isIntegrityError, readMeta, tryRead } from './store.ts'
 
@@ -33,8 +34,6 @@ export interface LogPositions extends LogTermView {
 
 export interface EngineAdapter {
   readonly kind: string
-  /** The prefix of its metadata keys. */
-  readonly prefix: string
   readonly summary: Readonly<Record<string, () => unknown>>
   /** Whether every index within the bounds must have an entry. */
   readonly isDense: boolean
@@ -50,18 +49,20 @@ export interface EngineAdapter {
   item(entry: LogEntry): Item
 }
 
-export function detectEngine(view: LogView, isCorrupt: boolean): EngineAdapter {
-  // A member that is waiting for its first snapshot has an identity, but no metadata of its engine yet.
-  const owner = readOwner(view)
-  const uses = (protocol: string): boolean =>
-    owner?.protocol === protocol || view.metaKeys().some((key) => key.startsWith(`${protocol}.`))
-  return uses('raft') ? raft(view, isCorrupt) : uses('paxos') ? paxos(view) : plain(view)
+/** @throws {InconclusiveError} If the log has recorded a kind that this version does not know. */
+export function openEngine(view: LogView, isCorrupt: boolean): EngineAdapter {
+  const kind = readMeta(view, kindKey, (bytes) => Buffer.from(bytes).toString())
+  if (kind === undefined) return plain(view)
+  if (kind === 'raft') return raft(view, isCorrupt)
+  if (kind === 'paxos') return paxos(view)
+  throw new InconclusiveError(
+    `Log "${view.name}" is of the unknown kind ${JSON.stringify(kind)}. Use the version of Holdfast that wrote it`,
+  )
 }
 
 function plain(view: LogView): EngineAdapter {
   return {
     kind: 'log',
-    prefix: '',
     summary: {
       firstIndex: () => view.firstIndex,
       nextIndex: () => view.nextIndex,
@@ -97,7 +98,6 @@ function raft(view: LogView, isCorrupt: boolean): EngineAdapter {
   }
   return {
     kind: 'Raft storage',
-    prefix: 'raft.',
     isDense: true,
     replica,
     raft: state,
@@ -151,22 +151,23 @@ function paxos(view: LogView): EngineAdapter {
   })
   const common = plain(view)
   const owner = readOwner(view)
+  const isCbor = readCodecName(view, paxosKeys.entryCodec) === cbor.name
+  const dataOf = (value: Uint8Array): Uint8Array => (isCbor ? (cbor.decode(value) as Uint8Array) : value)
   const replica = readReplicaRecords(view)
   const decidedIndex = Math.min(readMeta(view, paxosKeys.decidedIdx, decodeNumber) ?? 0, view.nextIndex)
   return {
     ...common,
     ...(replica && {
       replica,
-      item: ({ index, value }) => ({ index, ...decodeReplicaEntry(paxosEntryData(value), view.name, index) }),
+      item: ({ index, value }) => ({ index, ...decodeReplicaEntry(dataOf(value), view.name, index) }),
     }),
     kind: 'Paxos storage',
-    prefix: 'paxos.',
     isDense: owner !== undefined,
     hasOwnSnapshot: view.metaKeys().includes(paxosKeys.snapshot),
     positions: {
       ...describeTermlessLog(view, decidedIndex),
       indexAfter: ({ index }) => index,
-      toEntry: ({ index, value }) => ({ index: index + 1, term: 0, data: paxosEntryData(value) }),
+      toEntry: ({ index, value }) => ({ index: index + 1, term: 0, data: dataOf(value) }),
     },
     summary: {
       promise: () => storage.getPromise(),
@@ -180,15 +181,6 @@ function paxos(view: LogView): EngineAdapter {
 }
 
 const cbor = createCborCodec<unknown>()
-/** The lowest first byte of a CBOR byte string. The first byte of a replica's entry is always lower. */
-const cborByteString = 0x40
-
-/** Returns a replica's entry, whether the storage uses `bytesCodec` or its default CBOR codec. */
-function paxosEntryData(value: Uint8Array): Uint8Array {
-  const decoded = (value[0] ?? 0) < cborByteString ? value : cbor.decode(value)
-  return decoded instanceof Uint8Array ? decoded : value
-}
-
 const entriesPerStep = 1000
 
 /** Searches backwards in blocks, because the log reads much faster forwards. */

@@ -3,12 +3,12 @@
 import type { Path } from '../../base/files/index.ts'
 import { CorruptionError } from '../../base/index.ts'
 import type { LmdbView } from '../../storage/lmdb/index.ts'
-import { type LogView, openCorruptLog, openLogView } from '../../storage/log/index.ts'
+import { type LogView, openCorruptLog, openLogView, reservedPrefix } from '../../storage/log/index.ts'
 import { openLmdbLogView } from '../../storage/log/lmdb-log/index.ts'
 import type { Progress } from '../progress.ts'
-import { detectEngine, type EngineAdapter } from './engines.ts'
+import { type EngineAdapter, openEngine } from './engines.ts'
 import { scanEntries } from './entries.ts'
-import { replicaPrefix, summarizeReplica } from './replica-records.ts'
+import { summarizeReplica } from './replica-records.ts'
 import {
   type IndexRange,
   type IntegrityError,
@@ -19,6 +19,9 @@ import {
   tryRead,
 } from './store.ts'
 
+/** The metadata that `inspect` shows as fields of its own. */
+const interpretedPrefixes = ['kind', 'raft.', 'paxos.', 'replica.'].map((name) => reservedPrefix + name)
+
 export class LogOnDisk implements Store {
   readonly unit = 'entries'
   readonly view: LogView
@@ -28,7 +31,7 @@ export class LogOnDisk implements Store {
 
   constructor(view: LogView, backend: 'journal' | 'lmdb', openErrors: readonly IntegrityError[] = []) {
     this.view = view
-    this.engine = detectEngine(view, openErrors.length > 0)
+    this.engine = openEngine(view, openErrors.length > 0)
     this.openErrors = openErrors
     this.#backend = backend
   }
@@ -49,9 +52,8 @@ export class LogOnDisk implements Store {
     const { view, engine } = this
     const { entries, sizeBytes, usedBytes } = view.stats()
     const isInterpreted = (key: string): boolean =>
-      engine.prefix !== '' &&
-      (key.startsWith(engine.prefix) ||
-        (key.startsWith(replicaPrefix) && !isIntegrityError(tryRead(() => view.getMeta(key)))))
+      interpretedPrefixes.some((prefix) => key.startsWith(prefix)) &&
+      !isIntegrityError(tryRead(() => view.getMeta(key)))
     const others = view.metaKeys().filter((key) => !isInterpreted(key))
     return {
       ...readSummary(engine.summary),

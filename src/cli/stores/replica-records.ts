@@ -21,11 +21,9 @@ export interface ReplicaRecords {
   readonly compactionIndex: number | undefined
 }
 
-export const replicaPrefix = 'replica.'
-
 /** Returns `undefined` if no replica has opened the log. */
 export function readReplicaRecords(view: LogView): ReplicaRecords | undefined {
-  if (!view.metaKeys().some((key) => key.startsWith(replicaPrefix))) return undefined
+  if (!view.metaKeys().includes(replicaStoreIdKey)) return undefined
   return {
     storeId: readMeta(view, replicaStoreIdKey, (bytes) => Buffer.from(bytes).toString()),
     controlRecord: readMeta(view, controlRecordKey, (bytes) => ({

@@ -4,7 +4,7 @@ import { type Codec, createCborCodec } from '../../base/codec/index.ts'
 import type { Protocol } from '../../base/index.ts'
 import { FormatVersionError, IdentityMismatchError, InvalidArgumentError } from '../../base/index.ts'
 import { encodeRevisionJump, type MachineTraits, type ReplicaRuntime } from '../../state/replica/index.ts'
-import type { LogStore } from '../../storage/log/index.ts'
+import { type LogStore, recordKind, writeReserved } from '../../storage/log/index.ts'
 import type { ProtocolStore } from './driver.ts'
 import { MemberRemovedError, StaleStoreError, StateDivergedError } from './errors.ts'
 import type { Clock } from './member-tuning.ts'
@@ -30,8 +30,8 @@ export interface Suspension extends Pick<PeerRecord, 'storageId' | 'starts' | 'r
 }
 
 export interface MemberIdentity extends Pick<MemberRun, 'starts' | 'runIds' | 'startIndexes'> {
-  /** Format version of the store's cluster records. Absent in version 1. */
-  readonly formatVersion?: number
+  /** Format version of the store's cluster records. */
+  readonly formatVersion: number
   readonly protocol: Protocol
   readonly clock: Clock
   readonly cluster: string
@@ -53,8 +53,8 @@ export interface MemberIdentity extends Pick<MemberRun, 'starts' | 'runIds' | 's
   readonly bootstrapMembership?: ClusterMembership
 }
 
-export const identityKey = 'cluster.member'
-export const peerRecordsKey = 'cluster.peers'
+export const identityKey = 'holdfast.cluster.member'
+export const peerRecordsKey = 'holdfast.cluster.peers'
 export const identityCodec: Codec<MemberIdentity> = createCborCodec<MemberIdentity>()
 
 /** The identity of an open store. */
@@ -110,13 +110,16 @@ export function readIdentity(log: LogStore): MemberIdentity | undefined {
   const bytes = log.getMeta(identityKey)
   const stored = bytes && identityCodec.decode(bytes)
   if (stored !== undefined && stored.formatVersion !== formatVersion)
-    throw new FormatVersionError(log.name, stored.formatVersion ?? 1, formatVersion, 'the cluster metadata')
+    throw new FormatVersionError(log.name, stored.formatVersion, formatVersion, 'the cluster metadata')
   return stored
 }
 
-/** The identity is durable when the call returns. */
+/**
+ * The identity is durable when the call returns. It comes with the kind of the store, because a member that waits for
+ * its first snapshot has not written to its engine's storage yet.
+ */
 export function writeIdentity(log: LogStore, identity: MemberIdentity): void {
-  log.writeSync([{ kind: 'setMeta', key: identityKey, value: identityCodec.encode(identity) }])
+  log.writeSync([recordKind(identity.protocol), writeReserved(identityKey, identityCodec.encode(identity))])
 }
 
 /** Describes each mark that retires or suspends the member. */
@@ -163,7 +166,7 @@ interface ClaimOptions extends Pick<MemberIdentity, 'cluster' | 'id' | 'clock'> 
  * @throws {StaleStoreError} If its peers have found the store to be stale.
  * @throws {StateDivergedError} If its state had diverged in an earlier run.
  */
-export async function claimStore(options: ClaimOptions): Promise<StoredIdentity> {
+export function claimStore(options: ClaimOptions): StoredIdentity {
   const { store, random } = options
   const stored = readIdentity(store.logStore)
   if (stored !== undefined && stored.clock !== options.clock)
@@ -171,7 +174,7 @@ export async function claimStore(options: ClaimOptions): Promise<StoredIdentity>
       'clock',
       `Cannot change \`clock\` to "${options.clock}": this store's cluster uses "${stored.clock}", and every TTL depends on it. Pass \`clock: '${stored.clock}'\``,
     )
-  if (stored?.isRestored) await prepareRestored(options, stored)
+  if (stored?.isRestored) prepareRestored(options, stored)
   const isNew = stored === undefined ? store.replicaLog.lastIndex === 0 : stored.isRestored
   return new StoredIdentity(
     store,
@@ -217,10 +220,10 @@ function verifyIdentity(
   )
 }
 
-async function prepareRestored(
+function prepareRestored(
   { store, cluster, id, members, machine, runtime }: ClaimOptions,
   stored: MemberIdentity,
-): Promise<void> {
+): void {
   if (stored.cluster === cluster)
     throw bootstrapError('cluster', `"${cluster}" is the name of the old cluster. Choose a new name`)
   if (!isSoleFounder(members, id))
@@ -228,11 +231,9 @@ async function prepareRestored(
       'members',
       `\`members\` must list only member ${id}. Add the others with empty stores once it is running`,
     )
-  // Earlier versions of `holdfast restore` left this to the first start.
-  await store.adoptSnapshot()
   store.beginRestored(encodeRevisionJump(revisionFloor(runtime.wallTime()), machine.minVersion))
   // The new cluster may reuse the old member ids.
-  store.logStore.writeSync([{ kind: 'deleteMeta', key: peerRecordsKey }])
+  store.logStore.writeSync([writeReserved(peerRecordsKey, undefined)])
 }
 
 function bootstrapError(argument: string, detail: string): InvalidArgumentError {

@@ -73,7 +73,7 @@ export function startMember<C, R>(settings: MemberSettings<C, R>): Promise<Super
 async function startRunOrRepair<C, R>(settings: RunSettings<C, R>): Promise<RunningMember<C, R> | RepairRun> {
   const { runtime } = settings
   const { clock } = resolveMemberLimits(settings)
-  const identity = await claimStore({ ...settings, clock, random: () => runtime.random() })
+  const identity = claimStore({ ...settings, clock, random: () => runtime.random() })
   if (settings.damage) return await startRepair(settings, identity, settings.damage)
   try {
     return await startRun(settings, identity)

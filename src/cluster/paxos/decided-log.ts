@@ -19,6 +19,7 @@
  */
 import assert from 'node:assert/strict'
 import { createCborCodec } from '../../base/codec/index.ts'
+import { writeReserved } from '../../storage/log/index.ts'
 import {
   type Ballot,
   compareBallots,
@@ -57,7 +58,7 @@ export interface Piece {
 
 /** The cost of an entry apart from its bytes, so that a limit in bytes also bounds the number of entries. */
 const entryOverheadBytes = 512
-const startsKey = 'paxos.configurations'
+const startsKey = 'holdfast.cluster.configurations'
 const startsCodec = createCborCodec<Start[]>()
 
 export class DecidedLog {
@@ -97,10 +98,7 @@ export class DecidedLog {
 
   /** Begins a cluster: decides the whole log and `entry`, which then precede a new configuration. */
   begin(entry: Uint8Array): void {
-    const { nextIndex } = this.storage
-    // An earlier version of `holdfast restore` may have cut the log before the start of its last configurations.
-    this.#starts = this.#starts.filter(({ index }) => index <= nextIndex)
-    this.#endConfiguration(nextIndex + 1, [{ kind: 'appendEntry', entry }])
+    this.#endConfiguration(this.storage.nextIndex + 1, [{ kind: 'appendEntry', entry }])
   }
 
   /** If the stop sign is decided, replaces it with the entry that it carries and enters the next configuration. */
@@ -217,7 +215,7 @@ export class DecidedLog {
     const isNeeded = (_: Start, position: number): boolean =>
       (this.#starts[position + 1]?.index ?? Number.POSITIVE_INFINITY) > storage.logStore.firstIndex
     const starts = [...this.#starts.filter(isNeeded), start]
-    storage.logStore.defer([{ kind: 'setMeta', key: startsKey, value: startsCodec.encode(starts) }])
+    storage.logStore.defer([writeReserved(startsKey, startsCodec.encode(starts))])
     storage.writeAtomically([
       ...writes,
       { kind: 'setStopsign', stopsign: undefined },

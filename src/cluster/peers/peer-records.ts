@@ -2,6 +2,7 @@
 
 import { createCborCodec } from '../../base/codec/index.ts'
 import { WriteFailedError } from '../../base/index.ts'
+import { writeReserved } from '../../storage/log/index.ts'
 import { peerRecordsKey } from '../context/identity.ts'
 import type { PeerContext } from '../context/member-context.ts'
 import type { MemberRun, PeerRecord, PeerReport } from '../context/peer-report.ts'
@@ -90,9 +91,7 @@ export class PeerRecords {
     this.#isDirty = false
     this.#writes += 1
     try {
-      await store.logStore.write([
-        { kind: 'setMeta', key: peerRecordsKey, value: codec.encode(this.#records) },
-      ])
+      await store.logStore.write([writeReserved(peerRecordsKey, codec.encode(this.#records))])
     } catch (error) {
       this.#isDirty = true
       if (!(error instanceof WriteFailedError) || error.inDoubt) this.#context.fail(error)

@@ -10,6 +10,7 @@ import {
   reportFailure,
   SnapshotError,
 } from '../../base/index.ts'
+import { writeReserved } from '../../storage/log/index.ts'
 import {
   type OutgoingSnapshot,
   offerSnapshot,
@@ -28,7 +29,7 @@ import { matchingSnapshots } from './recovery.ts'
 import { type Awaitable, type MachineSnapshot, withMinVersion } from './state-machine.ts'
 
 /** The log metadata key of the index and cumulative log size at the last compaction. */
-export const replicaCompactionKey = 'replica.compaction'
+export const replicaCompactionKey = 'holdfast.replica.compaction'
 const retainedSnapshots = 2
 /** A snapshot that fails may first have filled the disk, so do not try it too often. */
 const maxRetryMs = 60_000
@@ -168,7 +169,7 @@ export class Compactor {
     hitFailpoint('replica.control_record.captured')
     await callMachine(index, () => machine.disk?.flush())
     hitFailpoint('replica.control_record.synced')
-    log.metadata.defer([{ kind: 'setMeta', key: controlRecordKey, value: record }])
+    log.metadata.defer([writeReserved(controlRecordKey, record)])
     this.#controlRecordIndex = index
     hitFailpoint('replica.control_record.written')
     notify(() =>
@@ -243,9 +244,7 @@ export class Compactor {
     }
     const index = this.coveredIndex
     this.#lastCompaction = { index, logBytes }
-    log.metadata.defer([
-      { kind: 'setMeta', key: replicaCompactionKey, value: encodeFields([index, logBytes]) },
-    ])
+    log.metadata.defer([writeReserved(replicaCompactionKey, encodeFields([index, logBytes]))])
     const through = Math.min(previous, index)
     this.purge(Math.min(through, this.#deps.limitPurge(through, logBytes)))
     await this.#removeObsoleteSnapshots()

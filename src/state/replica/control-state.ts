@@ -66,7 +66,7 @@ const recordCodec = createCborCodec<ControlRecord>()
 const framingBytes = 64
 
 /** The log metadata key of an on-disk machine's latest control record. */
-export const controlRecordKey = 'replica.control'
+export const controlRecordKey = 'holdfast.replica.control'
 
 /** @throws {FormatVersionError} If another version of Holdfast wrote the record. */
 export function decodeControlRecord(bytes: Uint8Array, log: string): ControlRecord {

@@ -1,6 +1,7 @@
 /** Reconciles the machine, the control state and the log after a restart or a snapshot install. */
 import assert from 'node:assert/strict'
 import { CorruptionError, checkIndex, ReplicaMismatchError } from '../../base/index.ts'
+import { writeReserved } from '../../storage/log/index.ts'
 import {
   canReplay,
   type LogTermView,
@@ -27,7 +28,7 @@ export interface ReplicaSnapshot extends SnapshotInfo {
 }
 
 /** The log metadata key of the ID that is passed to `MachineDisk.open`. */
-export const replicaStoreIdKey = 'replica.store_id'
+export const replicaStoreIdKey = 'holdfast.replica.store_id'
 
 const replayBytes = 1024 * 1024
 
@@ -36,7 +37,7 @@ export async function loadStoreId({ log, runtime }: ReplicaSettings): Promise<st
   const stored = log.metadata.getMeta(replicaStoreIdKey)
   if (stored !== undefined) return Buffer.from(stored).toString()
   const storeId = runtime.random().toString(16)
-  log.metadata.defer([{ kind: 'setMeta', key: replicaStoreIdKey, value: Buffer.from(storeId) }])
+  log.metadata.defer([writeReserved(replicaStoreIdKey, Buffer.from(storeId))])
   await log.flush(0)
   return storeId
 }
@@ -102,7 +103,7 @@ export async function recoverMachine(settings: ReplicaSettings, owner: MachineOw
  * durable after the next flush.
  */
 export function discardControlRecord(log: ReplicaLog): void {
-  log.metadata.defer([{ kind: 'deleteMeta', key: controlRecordKey }])
+  log.metadata.defer([writeReserved(controlRecordKey, undefined)])
 }
 
 /**

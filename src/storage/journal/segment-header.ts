@@ -19,7 +19,7 @@ import { CorruptionError, FormatVersionError } from '../../base/index.ts'
 export const segmentHeaderBytes = 64
 export const journalIdBytes = 16
 const magic = Buffer.from('HOLDFAST')
-const version = 3
+const version = 4
 
 const journalKinds = ['log', 'state machine'] as const
 export type JournalKind = (typeof journalKinds)[number]
@@ -82,8 +82,12 @@ export function decodeSegmentHeader(log: string, bytes: Buffer): SegmentHeader |
   if (magic.compare(bytes, 0, magic.length) !== 0) return undefined
   const found = bytes.readUInt32LE(8)
   if (found !== version) throw new FormatVersionError(log, found, version, 'a segment')
+  const kindNumber = bytes.readUInt32LE(12)
+  const kind = journalKinds[kindNumber]
+  if (kind === undefined)
+    throw new FormatVersionError(log, kindNumber, journalKinds.length - 1, 'the kind of a segment')
   return {
-    kind: journalKinds[bytes.readUInt32LE(12)] ?? 'log',
+    kind,
     journalId: Buffer.from(bytes.subarray(16, 32)),
     sequence: Number(bytes.readBigUInt64LE(32)),
     fileBytes: Number(bytes.readBigUInt64LE(40)),

@@ -2,6 +2,7 @@
 import { types } from 'node:util'
 import { checkFields, checkIndex, formatValue, InvalidArgumentError } from '../../base/index.ts'
 import type { LogOp } from './log-store.ts'
+import { checkNotReserved } from './reserved-keys.ts'
 
 /** Largest entry or metadata value, in bytes. */
 export const maxLogValueBytes: number = 256 * 1024 * 1024
@@ -68,10 +69,12 @@ function checkOp(op: LogOp): void {
       break
     case 'setMeta':
       checkMetaKey(op.key)
+      checkNotReserved(op)
       checkValue('value', op.value)
       break
     case 'deleteMeta':
       checkMetaKey(op.key)
+      checkNotReserved(op)
       break
     default:
       throw new InvalidArgumentError(

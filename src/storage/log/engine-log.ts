@@ -1,9 +1,9 @@
 /**
- * The log wrapper shared by Raft and Paxos storage. It evaluates failpoints before each call, reports writes
- * that fail before they reach the log, and converts decode errors to `CorruptionError`.
+ * The log wrapper shared by Raft and Paxos storage. It records the kind of the store, evaluates failpoints before
+ * each call, reports writes that fail before they reach the log, and converts decode errors to `CorruptionError`.
  */
 import type { FailpointRegistry } from '../../../failpoints/index.ts'
-import type { Durability, EngineSites } from '../../base/index.ts'
+import type { Durability, EngineSites, Protocol } from '../../base/index.ts'
 import {
   CorruptionError,
   checkObject,
@@ -17,8 +17,10 @@ import {
   silentObserver,
 } from '../../base/index.ts'
 import type { DeferrableOp, LabeledLog, LogOp, LogStore } from './log-store.ts'
+import { readKind, recordKind } from './reserved-keys.ts'
 
 interface EngineLogOptions {
+  readonly kind: Protocol
   readonly failpoints: FailpointRegistry | undefined
   /** The observer for failures in this wrapper. The log reports its own failures to its own observer. */
   readonly observer: StoreObserver | undefined
@@ -36,13 +38,17 @@ export class EngineLog {
   readonly #failpoints: FailpointRegistry
   readonly #observer: StoreObserver
   readonly #sites: EngineSites
+  /** The kind that the first write must record. Opening writes nothing, so that it also works on a view. */
+  #unrecordedKind: Protocol | undefined
 
-  constructor(log: LogStore, { failpoints, observer, sites }: EngineLogOptions) {
+  /** @throws {InvalidArgumentError} If `log` is another kind of store. */
+  constructor(log: LogStore, { kind, failpoints, observer, sites }: EngineLogOptions) {
     checkObject('log', log, 'a log store, such as the result of `openLog`')
     this.log = log
     this.#failpoints = resolveFailpoints(failpoints)
     this.#observer = observer ?? silentObserver
     this.#sites = sites
+    this.#unrecordedKind = isUnclaimed(log, kind) ? kind : undefined
   }
 
   /**
@@ -59,9 +65,12 @@ export class EngineLog {
       throw this.reportRejection(operation, error, parts)
     }
     const label = { operation, parts }
-    if (durability === 'blocking') this.log.writeSync(ops, label)
-    else if (durability === 'background') this.log.stage(ops, label)
-    else this.log.defer(ops as readonly DeferrableOp[], label)
+    const kind = ops.length > 0 ? this.#unrecordedKind : undefined
+    const all = kind === undefined ? ops : [recordKind(kind), ...ops]
+    if (durability === 'blocking') this.log.writeSync(all, label)
+    else if (durability === 'background') this.log.stage(all, label)
+    else this.log.defer(all as readonly DeferrableOp[], label)
+    if (kind !== undefined) this.#unrecordedKind = undefined
   }
 
   /** Reports a write that failed before it reached the log, and returns `error` for the caller to throw. */
@@ -118,18 +127,18 @@ export class EngineLog {
   }
 }
 
-/** Metadata keys that identify an engine: each is written early, and by that engine only. */
-const identifyingKeys = {
-  Raft: ['raft.head', 'raft.vote'],
-  Paxos: ['paxos.promise', 'paxos.accepted_round'],
-} as const
-
-/** @throws {InvalidArgumentError} If another engine has written to `log`. */
-export function assertOwnLog(log: LogStore, engine: keyof typeof identifyingKeys): void {
-  for (const [other, keys] of Object.entries(identifyingKeys))
-    if (other !== engine && keys.some((key) => log.getMeta(key) !== undefined))
-      throw new InvalidArgumentError(
-        'log',
-        `Cannot use log "${log.name}" for ${engine}: it belongs to a ${other} node. Use a separate log for each engine`,
-      )
+/**
+ * Returns whether `log` has yet to record its kind.
+ * @throws {InvalidArgumentError} If it has recorded another, or has entries without one.
+ */
+function isUnclaimed(log: LogStore, kind: Protocol): boolean {
+  const recorded = readKind(log)
+  if (recorded === kind) return false
+  if (recorded === undefined && log.nextIndex === 0) return true
+  const found =
+    recorded === undefined ? 'it is a plain log that is in use' : `it belongs to a ${recorded} node`
+  throw new InvalidArgumentError(
+    'log',
+    `Cannot use log "${log.name}" for ${kind}: ${found}. Use a separate log for each engine`,
+  )
 }

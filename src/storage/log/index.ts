@@ -1,5 +1,5 @@
 export { maxLogValueBytes } from './check-arguments.ts'
-export { assertOwnLog, EngineLog } from './engine-log.ts'
+export { EngineLog } from './engine-log.ts'
 export { openCorruptLog } from './journal-log/corrupt-log.ts'
 export { LostEntriesError } from './journal-log/entry-index.ts'
 export { type LogView, type LogViewOptions, openLogView } from './journal-log/log-view.ts'
@@ -21,5 +21,6 @@ export type {
   TrimOp,
 } from './log-store.ts'
 export { MemoryLog, type MemoryLogOptions } from './memory-log.ts'
+export { kindKey, readKind, recordKind, reservedPrefix, writeReserved } from './reserved-keys.ts'
 export { checkCodec, readCodecName, StoredCodec } from './stored-codec.ts'
 export type { StoredLog, StoredLogOptions } from './stored-log.ts'

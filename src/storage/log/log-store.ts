@@ -44,7 +44,7 @@ export interface CompactOp {
   readonly index: number
 }
 
-/** Stores `value` (up to 256 MiB) under `key` (1 to 255 bytes of UTF-8). */
+/** Stores `value` (up to 256 MiB) under `key` (1 to 255 bytes of UTF-8). The prefix `holdfast.` is reserved. */
 export interface SetMetaOp {
   readonly kind: 'setMeta'
   readonly key: string

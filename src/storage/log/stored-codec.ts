@@ -12,13 +12,14 @@ import {
   messageOf,
 } from '../../base/index.ts'
 import type { LogOp, LogStore } from './log-store.ts'
+import { type ReservedKey, writeReserved } from './reserved-keys.ts'
 
 const defaultName = 'custom'
 const maxNameBytes = 255
 
 export class StoredCodec<T> {
   readonly #log: LogStore
-  readonly #key: string
+  readonly #key: ReservedKey
   readonly #codec: Codec<T>
   readonly #name: string
   #isRecorded: boolean
@@ -28,7 +29,7 @@ export class StoredCodec<T> {
    * @param option The name of the option that supplied `codec`, for errors.
    * @throws {InvalidArgumentError} If `codec` is invalid, or the log was written with another.
    */
-  constructor(log: LogStore, key: string, option: string, codec: Codec<T>) {
+  constructor(log: LogStore, key: ReservedKey, option: string, codec: Codec<T>) {
     checkCodec(option, codec)
     this.#log = log
     this.#key = key
@@ -47,7 +48,7 @@ export class StoredCodec<T> {
   /** Returns the operations that must accompany encoded values: none once the name is stored. */
   recordingOps(): LogOp[] {
     this.#isRecorded ||= readCodecName(this.#log, this.#key) !== undefined
-    return this.#isRecorded ? [] : [{ kind: 'setMeta', key: this.#key, value: Buffer.from(this.#name) }]
+    return this.#isRecorded ? [] : [writeReserved(this.#key, Buffer.from(this.#name))]
   }
 
   /**

@@ -29,12 +29,12 @@ import {
 import type { StoreOptions } from '../journal/index.ts'
 import type { LabeledLog, LogOp, LogStore } from '../log/index.ts'
 import {
-  assertOwnLog,
   checkCodec,
   EngineLog,
   openLog,
   openLogOptionNames,
   StoredCodec,
+  writeReserved,
 } from '../log/index.ts'
 import { describeTermlessLog, SnapshotStore } from '../snapshots/index.ts'
 import { type Ballot, decodeBallot, encodeBallot } from './ballot.ts'
@@ -65,13 +65,13 @@ export interface OpenPaxosStorageOptions<T, S> extends PaxosStorageOptions<T, S>
 }
 
 export const paxosMetaKeys = {
-  promise: 'paxos.promise',
-  acceptedRound: 'paxos.accepted_round',
-  decidedIdx: 'paxos.decided_idx',
-  snapshot: 'paxos.snapshot',
-  stopsign: 'paxos.stopsign',
-  entryCodec: 'paxos.entry_codec',
-  snapshotCodec: 'paxos.snapshot_codec',
+  promise: 'holdfast.paxos.promise',
+  acceptedRound: 'holdfast.paxos.accepted_round',
+  decidedIdx: 'holdfast.paxos.decided_idx',
+  snapshot: 'holdfast.paxos.snapshot',
+  stopsign: 'holdfast.paxos.stopsign',
+  entryCodec: 'holdfast.paxos.entry_codec',
+  snapshotCodec: 'holdfast.paxos.snapshot_codec',
 } as const
 
 /**
@@ -117,8 +117,7 @@ export class PaxosStorage<T, S = unknown> {
     } = options
     checkBoolean('strict', strict)
     this.#log = log
-    this.#engineLog = new EngineLog(log, { failpoints, observer, sites: paxosEngineSites })
-    assertOwnLog(log, 'Paxos')
+    this.#engineLog = new EngineLog(log, { kind: 'paxos', failpoints, observer, sites: paxosEngineSites })
     this.#entryCodec = new StoredCodec(log, paxosMetaKeys.entryCodec, 'entryCodec', entryCodec)
     this.#snapshotCodec = new StoredCodec(log, paxosMetaKeys.snapshotCodec, 'snapshotCodec', snapshotCodec)
     this.#isStrict = strict
@@ -179,7 +178,7 @@ export class PaxosStorage<T, S = unknown> {
     )
   }
 
-  /** Underlying log store. Do not modify its entries or its `paxos.*` metadata directly. */
+  /** Underlying log store. Do not modify its entries directly. */
   get logStore(): LogStore {
     return this.#log
   }
@@ -470,18 +469,18 @@ export class PaxosStorage<T, S = unknown> {
           ...this.#recordEntryCodec(op),
         ]
       case 'setPromise':
-        return [setMeta(paxosMetaKeys.promise, encodeBallot(op.ballot))]
+        return [writeReserved(paxosMetaKeys.promise, encodeBallot(op.ballot))]
       case 'setAcceptedRound':
-        return [setMeta(paxosMetaKeys.acceptedRound, encodeBallot(op.ballot))]
+        return [writeReserved(paxosMetaKeys.acceptedRound, encodeBallot(op.ballot))]
       case 'setStopsign':
         return [
-          setMeta(
+          writeReserved(
             paxosMetaKeys.stopsign,
             op.stopsign === undefined ? undefined : encodeStopSign(op.stopsign),
           ),
         ]
       case 'setDecidedIdx':
-        return [setMeta(paxosMetaKeys.decidedIdx, encodeIndex(op.index))]
+        return [writeReserved(paxosMetaKeys.decidedIdx, encodeIndex(op.index))]
       case 'setCompactedIdx':
         checkIndex('index', op.index)
         return [{ kind: 'compact', index: op.index }]
@@ -489,9 +488,9 @@ export class PaxosStorage<T, S = unknown> {
         checkIndex('upTo', op.upTo)
         return [{ kind: 'trim', upTo: op.upTo }]
       case 'setSnapshot':
-        if (op.snapshot === undefined) return [setMeta(paxosMetaKeys.snapshot, undefined)]
+        if (op.snapshot === undefined) return [writeReserved(paxosMetaKeys.snapshot, undefined)]
         return [
-          setMeta(paxosMetaKeys.snapshot, this.#encodeSnapshot(op.snapshot)),
+          writeReserved(paxosMetaKeys.snapshot, this.#encodeSnapshot(op.snapshot)),
           ...this.#snapshotCodec.recordingOps(),
         ]
       default:
@@ -532,10 +531,6 @@ export class PaxosStorage<T, S = unknown> {
     this.#engineLog.assertReadable()
     return this.#engineLog.readMeta(key, decode)
   }
-}
-
-function setMeta(key: string, value: Uint8Array | undefined): LogOp {
-  return value === undefined ? { kind: 'deleteMeta', key } : { kind: 'setMeta', key, value }
 }
 
 function encodeIndex(index: number): Uint8Array {

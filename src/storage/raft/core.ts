@@ -5,13 +5,12 @@ import type { Durability, LogId, RaftOperation, StoreObserver } from '../../base
 import {
   checkStoreOptions,
   FormatVersionError,
-  InvalidArgumentError,
   messageOf,
   PurgeRefusedError,
   raftEngineSites,
 } from '../../base/index.ts'
 import type { LabeledLog, LogOp, LogStore } from '../log/index.ts'
-import { assertOwnLog, EngineLog, StoredCodec } from '../log/index.ts'
+import { EngineLog, StoredCodec, writeReserved } from '../log/index.ts'
 import { Arena } from './arena.ts'
 import {
   decodeEntryHeader,
@@ -70,8 +69,8 @@ export class RaftCore<T> {
     const { codec = bytesCodec as Codec<unknown> as Codec<T>, failpoints, observer } = options
     this.log = log
     this.#coveredIndex = coveredIndex
-    this.#engineLog = new EngineLog(log, { failpoints, observer, sites: raftEngineSites })
-    this.#assertRaftLog()
+    this.#engineLog = new EngineLog(log, { kind: 'raft', failpoints, observer, sites: raftEngineSites })
+    this.#assertBounds()
     this.#assertTermIndex()
     this.#codec = new StoredCodec(log, raftMetaKeys.codec, 'codec', codec)
   }
@@ -187,11 +186,11 @@ export class RaftCore<T> {
     if (boundary.index > before.boundary.index) this.#assertCovered(state)
     const ops: LogOp[] = []
     if (hardState && !isSameVote(before.hardState, hardState))
-      ops.push({ kind: 'setMeta', key: raftMetaKeys.vote, value: encodeVote(hardState) })
+      ops.push(writeReserved(raftMetaKeys.vote, encodeVote(hardState)))
     if (hardState?.commit !== undefined && hardState.commit !== before.hardState?.commit)
-      ops.push({ kind: 'setMeta', key: raftMetaKeys.commit, value: encodeNumber(hardState.commit) })
+      ops.push(writeReserved(raftMetaKeys.commit, encodeNumber(hardState.commit)))
     if (boundary !== before.boundary || terms !== before.terms)
-      ops.push({ kind: 'setMeta', key: raftMetaKeys.logMetadata, value: encodeRaftLogMetadata(state) })
+      ops.push(writeReserved(raftMetaKeys.logMetadata, encodeRaftLogMetadata(state)))
     // Removing the entry at the boundary too keeps the log's `durableIndex` below it until this write is durable.
     if (discardsLog) ops.push({ kind: 'replaceSuffix', from: boundary.index, entries: [] })
     const begin = boundary.index + 1
@@ -237,19 +236,14 @@ export class RaftCore<T> {
     )
   }
 
-  #assertRaftLog(): void {
-    assertOwnLog(this.log, 'Raft')
-    const { name, firstIndex, nextIndex, compactedIndex } = this.log
+  #assertBounds(): void {
+    const { firstIndex, nextIndex, compactedIndex } = this.log
     const { boundary } = this.#readLogMetadata()
     const begin = boundary.index + 1
     if (compactedIndex === begin && firstIndex === begin) return
     if (boundary.index === 0 && nextIndex === 0) return
     const found = `its first index is ${firstIndex} and its compacted index is ${compactedIndex}`
-    if (boundary.index > 0) throw this.#engineLog.reportCorruption({}, `${found}, expected ${begin} for both`)
-    throw new InvalidArgumentError(
-      'log',
-      `Cannot use log "${name}" as a Raft log: ${found}, expected 1 for both. Use a separate log for each engine`,
-    )
+    throw this.#engineLog.reportCorruption({}, `${found}, expected ${begin} for both`)
   }
 
   #assertTermIndex(): void {

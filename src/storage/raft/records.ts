@@ -4,10 +4,10 @@ import { readU64, writeU64 } from '../../base/codec/index.ts'
 import type { LogId } from '../../base/index.ts'
 
 export const raftMetaKeys = {
-  logMetadata: 'raft.head',
-  vote: 'raft.vote',
-  commit: 'raft.commit',
-  codec: 'raft.codec',
+  logMetadata: 'holdfast.raft.head',
+  vote: 'holdfast.raft.vote',
+  commit: 'holdfast.raft.commit',
+  codec: 'holdfast.raft.codec',
 } as const
 
 /** Purge boundary and term index of a Raft log. */

@@ -17,7 +17,7 @@ interface ClusterBug {
 }
 
 const syncMachine = 'await callMachine(index, () => machine.disk?.flush())'
-const writeRecord = "log.metadata.defer([{ kind: 'setMeta', key: controlRecordKey, value: record }])"
+const writeRecord = 'log.metadata.defer([writeReserved(controlRecordKey, record)])'
 const notDurable = /before (they were|that .* was) durable/
 
 export const clusterBugs: Readonly<Record<string, ClusterBug>> = {

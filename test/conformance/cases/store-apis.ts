@@ -136,10 +136,10 @@ const paxos: StoreApi = {
   deferred: ['setDecidedIdx', 'setCompactedIdx', 'trim', 'setSnapshot'],
   noOps: [['writeAtomically', []], ['appendEntries', []], ['appendOnPrefix', 9, []], ['flushSync']],
   records: {
-    'paxos.promise': 'getPromise',
-    'paxos.accepted_round': 'getAcceptedRound',
-    'paxos.decided_idx': 'getDecidedIdx',
-    'paxos.stopsign': 'getStopsign',
+    'holdfast.paxos.promise': 'getPromise',
+    'holdfast.paxos.accepted_round': 'getAcceptedRound',
+    'holdfast.paxos.decided_idx': 'getDecidedIdx',
+    'holdfast.paxos.stopsign': 'getStopsign',
   },
   openFailpoint: 'log.open',
   inDoubtFailpoint: 'log.commit.inside',
@@ -188,7 +188,7 @@ const raft: StoreApi = {
     truncateSync: 'truncate',
     installSnapshotSync: 'install_snapshot',
   },
-  records: { 'raft.vote': 'readHardState', 'raft.commit': 'readHardState' },
+  records: { 'holdfast.raft.vote': 'readHardState', 'holdfast.raft.commit': 'readHardState' },
   openFailpoint: 'log.open',
   inDoubtFailpoint: 'log.commit.inside',
 }

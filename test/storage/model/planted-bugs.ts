@@ -482,8 +482,8 @@ export const plantedBugs: Readonly<Record<string, Bug>> = {
   'R3: purge behind the machine without a record': [
     replica,
     'state/replica/compactor.ts',
-    'key: controlRecordKey',
-    "key: 'unused'",
+    'writeReserved(controlRecordKey',
+    "writeReserved('holdfast.unused'",
   ],
   'R4: restore before the log is durable': [
     replica,

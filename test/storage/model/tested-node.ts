@@ -1,4 +1,5 @@
 /** Test nodes of every kind, for `verify` and `dump`. Each log entry puts two new keys. */
+
 import { text } from 'node:stream/consumers'
 import fc from 'fast-check'
 import { expect } from 'vitest'
@@ -15,6 +16,7 @@ import {
   replicaStoreIdKey,
   type StateMachine,
 } from '../../../src/state/replica/index.ts'
+import { writeReserved } from '../../../src/storage/log/index.ts'
 import { PaxosStorage } from '../../../src/storage/paxos/index.ts'
 import { RaftStorage } from '../../../src/storage/raft/index.ts'
 import { SnapshotStore } from '../../../src/storage/snapshots/index.ts'
@@ -93,7 +95,7 @@ export class TestedNode {
     const node = new TestedNode(fileSystem, root, shape, true)
     const storeId = cloneOf?.log.getMeta(replicaStoreIdKey)
     if (storeId) {
-      node.log.writeSync([{ kind: 'setMeta', key: replicaStoreIdKey, value: storeId }])
+      node.log.writeSync([writeReserved(replicaStoreIdKey, storeId)])
       node.#clockSkewMs = 1000
     }
     await node.#openReplica()

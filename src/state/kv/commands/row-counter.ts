@@ -39,13 +39,22 @@ export class RowCounter implements StoredCounts {
   }
 
   #change({ bytes, expireAt, modRevision }: RowSummary, sign: 1 | -1): void {
-    // Large odd factors keep a change of one field from cancelling a change of the other.
-    const hash = Math.imul(modRevision, 0x9e3779b1) + Math.imul(expireAt ?? 0, 0x85ebca6b)
+    const hash = mix(mix(modRevision) + (expireAt ?? 0))
     this.versionSum = (this.versionSum + sign * hash) >>> 0
     this.keys += sign
     this.bytes += sign * bytes
     if (expireAt !== undefined) this.expiringKeys += sign
   }
+}
+
+/**
+ * Scrambles the low 32 bits of an integer, with the finalizer of MurmurHash3. It is not linear, so that opposite changes
+ * to two rows do not cancel out in a sum.
+ */
+function mix(value: number): number {
+  const first = Math.imul(value ^ (value >>> 16), 0x85ebca6b)
+  const second = Math.imul(first ^ (first >>> 13), 0xc2b2ae35)
+  return (second ^ (second >>> 16)) >>> 0
 }
 
 export const countsBytes = 24

@@ -6,8 +6,11 @@ import { newProject, read, root, toJavaScript } from './document-examples.ts'
 import { nodeWithEdits, type SourceEdit } from './mutation.ts'
 
 export interface Program {
-  /** Descriptors 0 to 3 are pipes. The last one is free of whatever a native library prints. */
-  spawn(args: readonly string[]): ChildProcess
+  /**
+   * Descriptors 0 to 3 are pipes. The last one is free of whatever a native library prints.
+   * @param prefix A wrapper command for `node`, such as `['strace', '-f']`.
+   */
+  spawn(args: readonly string[], prefix?: readonly string[]): ChildProcess
 }
 
 /** Compiles the files of one directory, the first of which is the program. `edits` change Holdfast's source. */
@@ -21,10 +24,9 @@ export async function compileProgram(
   for (const file of files) writeFileSync(compiled(file), toJavaScript(read(file)))
   const { options, env } = await nodeWithEdits(edits)
   return {
-    spawn: (args) =>
-      spawn(process.execPath, [...options, compiled(files[0]), ...args], {
-        env,
-        stdio: Array(4).fill('pipe'),
-      }),
+    spawn(args, prefix = []) {
+      const [command = '', ...rest] = [...prefix, process.execPath, ...options, compiled(files[0]), ...args]
+      return spawn(command, rest, { env, stdio: Array(4).fill('pipe') })
+    },
   }
 }

@@ -71,11 +71,6 @@ export function decodeFrameInPlace(key: Uint8Array, frame: Uint8Array): FrameRes
     : checkFrame(key, frame, frame.subarray(frameOverheadBytes))
 }
 
-/** Returns the checksum that a frame states, without validating it, or 0 if the frame is too short. */
-export function storedChecksum(frame: Uint8Array): number {
-  return frame.length < frameOverheadBytes ? 0 : readU32(frame, 1)
-}
-
 function truncated({ length }: Uint8Array): FrameResult {
   return { error: { kind: 'truncated', expectedBytes: frameOverheadBytes, actualBytes: length } }
 }

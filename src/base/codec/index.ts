@@ -7,10 +7,10 @@ export {
   decodeFrameInPlace,
   encodeFrame,
   encodeFrameInPlace,
+  type FrameError,
   formatFrameError,
   frameOverheadBytes,
   frameVersion,
-  storedChecksum,
 } from './frame.ts'
 export { GrowingBuffer } from './growing-buffer.ts'
 export { readU16, readU32, readU64, writeU16, writeU32, writeU64 } from './integers.ts'

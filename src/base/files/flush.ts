@@ -1,25 +1,36 @@
+import type { OpenMode } from './file-system.ts'
 import type { Path } from './path.ts'
 
 /**
  * Makes the directory's entries durable: the files created, renamed and removed in it, but not their content.
  */
-export async function flushDirectory(path: Path): Promise<void> {
-  const directory = path.open('directory')
-  try {
-    await directory.flush()
-  } finally {
-    directory.closeSync()
-  }
+export function flushDirectory(path: Path): Promise<void> {
+  return openAndFlush(path, 'directory')
 }
 
 export function flushDirectorySync(path: Path): void {
   path.withFile('directory', (directory) => directory.flushSync())
 }
 
+/** Only Windows needs write access to flush a file. */
+const fileMode: OpenMode = process.platform === 'win32' ? 'write' : 'read'
+
 /** Makes the file's content and size durable, including writes through other descriptors. */
+export function flushFile(path: Path): Promise<void> {
+  return openAndFlush(path, fileMode)
+}
+
 export function flushFileSync(path: Path): void {
-  // Only Windows needs write access for this.
-  path.withFile(process.platform === 'win32' ? 'write' : 'read', (file) => file.flushSync())
+  path.withFile(fileMode, (file) => file.flushSync())
+}
+
+async function openAndFlush(path: Path, mode: OpenMode): Promise<void> {
+  const file = path.open(mode)
+  try {
+    await file.flush()
+  } finally {
+    file.closeSync()
+  }
 }
 
 /**

@@ -14,15 +14,17 @@ import { maxOpenFiles } from './process-limits.ts'
 const { O_CREAT, O_DIRECT, O_DIRECTORY, O_DSYNC, O_EXCL, O_RDONLY, O_RDWR } = fs.constants
 const isWindows = process.platform === 'win32'
 const hasRangeLocks = isWindows || process.platform === 'linux'
-// On macOS, O_DSYNC leaves the data in the drive's cache. Only fsync, which Node maps to F_FULLFSYNC, is
-// durable.
-const hasDsync = process.platform === 'linux'
+/**
+ * Whether a write through an `O_DSYNC` descriptor is durable. On macOS, it leaves the data in the drive's cache. Only
+ * fsync, which Node maps to `F_FULLFSYNC`, is durable there.
+ */
+export const isDsyncDurable: boolean = process.platform === 'linux'
 
 const openFlags: Readonly<Record<OpenMode, number>> = {
   read: O_RDONLY,
   'read-direct': O_RDONLY | O_DIRECT,
   write: O_RDWR,
-  'write-durable': O_RDWR | (hasDsync ? O_DSYNC : 0),
+  'write-durable': O_RDWR | (isDsyncDurable ? O_DSYNC : 0),
   create: O_RDWR | O_CREAT,
   'create-new': O_RDWR | O_CREAT | O_EXCL,
   directory: O_RDONLY | O_DIRECTORY,
@@ -79,7 +81,7 @@ class NodeFile implements OpenFile {
 
   constructor(path: string, mode: OpenMode) {
     this.#descriptor = fs.openSync(path, openFlags[mode])
-    this.#flushesWrites = mode === 'write-durable' && !hasDsync
+    this.#flushesWrites = mode === 'write-durable' && !isDsyncDurable
     // Windows cannot flush a directory; NTFS journals directory changes in order.
     this.#canFlush = !(isWindows && mode === 'directory')
   }

@@ -1,84 +1,115 @@
 /**
- * Detects outdated pages. LMDB leaves the previous copies of a page in the file, and their values have valid
- * checksums. So a damaged page number could bring back an earlier state of a log, with an earlier vote.
+ * Records what each database of an environment is, and detects outdated pages.
  *
- * Each commit of a log therefore has a stamp, which counts up, and is written into trees that must agree:
+ * LMDB leaves the previous copies of a page in the file, and their values have valid checksums. So a damaged page
+ * number could bring back an earlier state of a log, with an earlier vote. Each commit of a log therefore has a
+ * stamp, which counts up, and is written into trees that must agree:
  *
- *     meta page ──> root database ──> marker            the last stamp
- *                                 ──> a log             its cursor has the stamp of its last commit
- *                                 ──> stamps database   the last stamp, and that of each log
+ *     meta page ──> root database ──> marker     the last stamp
+ *                                 ──> a log      its cursor has the stamp of its last commit
+ *                                 ──> catalog    the last stamp, and that of each log
  *
- * The marker and the stamps database are the first and the last key of the root database. They share a page only
- * if it is the root page, which `checkDataFile` compares with the meta page.
+ * The marker and the catalog are the first and the last key of the root database. They share a page only if it is
+ * the root page, which `checkDataFile` compares with the meta page.
+ *
+ * The catalog maps the name of each database, including its own, to a frame with this payload:
+ *
+ *     u8   kind: an index into `databaseKinds`
+ *     u8   1 if the database may hold garbage (see collector.ts), otherwise 0
+ *     u64  stamp
  */
 
 import { decodeFrame, encodeFrame, readU64, writeU64 } from '../../base/codec/index.ts'
 import type { LockContent } from '../../base/files/index.ts'
 import { CorruptionError } from '../../base/index.ts'
 import { LmdbDatabase } from './database.ts'
-import { checkMarker, writeMarker } from './marker.ts'
-import { type NativeRoot, openNamed, stampsName } from './native.ts'
+import { type EnvironmentKind, readMarker, writeMarker } from './marker.ts'
+import { catalogName, type NativeRoot, openNamed } from './native.ts'
 
-/** The stamps of an environment. Change them only inside a transaction. */
-export class Stamps {
+/** A removed log no longer exists, but its database stays until the collector has emptied it. */
+const databaseKinds = ['catalog', 'application', 'log', 'removed log'] as const
+export type DatabaseKind = (typeof databaseKinds)[number]
+
+export interface CatalogRecord {
+  readonly kind: DatabaseKind
+  readonly hasGarbage: boolean
+  readonly stamp: number
+}
+
+/** The catalog of an environment. Change it only inside a transaction. */
+export class Catalog {
+  readonly environmentKind: EnvironmentKind
   readonly #root: NativeRoot
-  /** Missing until the first transaction, and in a view of an environment of version 1. */
+  /** Missing until the first transaction. */
   #database: LmdbDatabase | undefined
-  #current: number
+  #lastStamp: number
 
-  /** Validates the marker and the last stamp. Throws like {@link checkMarker}. */
-  constructor(directory: string, root: NativeRoot, lock: LockContent) {
-    const expected = checkMarker(directory, root, lock)
+  /**
+   * Validates the marker and the last stamp. Throws like {@link readMarker}.
+   *
+   * @param kindIfNew The kind of an environment that has no transaction yet.
+   */
+  constructor(directory: string, root: NativeRoot, lock: LockContent, kindIfNew: EnvironmentKind) {
+    const marker = readMarker(directory, root, lock)
+    this.environmentKind = marker?.kind ?? kindIfNew
     this.#root = root
     this.#database = this.#open(false)
-    const found = this.get(stampsName)
-    if (found !== expected) {
-      const detail = `the marker has stamp ${expected ?? 'none'}, but the last one is ${found ?? 'missing'}`
+    const found = this.get(catalogName)?.stamp
+    if (found !== marker?.stamp) {
+      const detail = `the marker has stamp ${marker?.stamp ?? 'none'}, but the last one is ${found ?? 'missing'}`
       throw new CorruptionError({ log: directory }, detail)
     }
-    this.#current = found ?? 0
+    this.#lastStamp = found ?? 0
   }
 
-  /** The last stamp that was issued. */
-  get last(): number {
-    return this.#current
+  /** Returns a stamp that is higher than all earlier ones. */
+  nextStamp(): number {
+    return ++this.#lastStamp
   }
 
   /** Gives the current transaction a stamp of its own, after all others in it. */
   advance(): void {
+    const stamp = this.nextStamp()
     this.#database ??= this.#open(true)
-    writeMarker(this.#root, this.set(stampsName))
+    this.set(catalogName, { kind: 'catalog', hasGarbage: false, stamp })
+    writeMarker(this.#root, { kind: this.environmentKind, stamp })
   }
 
-  /** Records that the current transaction changes the database `name`, and returns its new stamp. */
-  set(name: string): number {
-    const [key, payload] = [Buffer.from(name), new Uint8Array(8)]
-    writeU64(payload, 0, ++this.#current)
+  set(name: string, { kind, hasGarbage, stamp }: CatalogRecord): void {
+    const [key, payload] = [Buffer.from(name), new Uint8Array(10)]
+    payload[0] = databaseKinds.indexOf(kind)
+    payload[1] = Number(hasGarbage)
+    writeU64(payload, 2, stamp)
     this.#database?.put(key, encodeFrame(key, payload))
-    return this.#current
   }
 
   delete(name: string): void {
     this.#database?.remove(Buffer.from(name))
   }
 
-  /** Returns `undefined` if the stamp is missing or damaged, which the stamp in the database then contradicts. */
-  get(name: string): number | undefined {
+  /** Returns `undefined` if the record is missing or damaged. If the database exists, that is corruption. */
+  get(name: string): CatalogRecord | undefined {
     const key = Buffer.from(name)
     const stored = this.#database?.peek(key)
     const payload = stored && decodeFrame(key, stored).payload
-    return payload && readU64(payload, 0)
+    const kind = payload && databaseKinds[payload[0] ?? -1]
+    return payload && kind && { kind, hasGarbage: payload[1] === 1, stamp: readU64(payload, 2) }
   }
 
-  /** Returns the names of the databases that have a stamp. */
+  /** Returns the names that have an intact record, without that of the catalog. */
   names(): string[] {
-    const range = { from: Uint8Array.of(0), to: Buffer.from(stampsName) }
+    const range = { from: Uint8Array.of(0), to: Buffer.from(catalogName) }
     const names = this.#database?.keys(range, Number.POSITIVE_INFINITY, (key) => String(Buffer.from(key)))
     return names?.filter((name) => this.get(name) !== undefined) ?? []
   }
 
+  /** Returns the number of databases, without the catalog. */
+  count(): number {
+    return this.#database === undefined ? 0 : this.#database.count() - 1
+  }
+
   #open(create: boolean): LmdbDatabase | undefined {
-    const opened = openNamed(this.#root, stampsName, create)
+    const opened = openNamed(this.#root, catalogName, create)
     return opened && new LmdbDatabase(opened, { beforeWrite: () => undefined })
   }
 }

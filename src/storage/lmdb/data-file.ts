@@ -29,8 +29,8 @@ const meta = {
   lastPage: 144,
   id: 152,
 } as const
-const node = { flags: 4, keyBytes: 6, key: 8 } as const
-const tree = { branchPages: 8, leafPages: 16, overflowPages: 24, root: 40, bytes: 48 } as const
+const node = { valueBytes: 0, flags: 4, keyBytes: 6, key: 8 } as const
+const tree = { root: 40 } as const
 const flags = { branchPage: 1, overflowNode: 1, treeNode: 2 } as const
 /** The root of an empty tree. */
 const noPage = 2 ** 64
@@ -72,6 +72,11 @@ export function checkDataFile(path: Path, log: string = path.absolute): DataFile
       throw new CorruptionError({ log }, `the root page ${main} is not that of transaction ${transaction}`)
   })
   return dataFile
+}
+
+/** Returns whether `path` is a file that begins like an LMDB data file. */
+export function isDataFile(path: Path): boolean {
+  return path.stat()?.kind === 'file' && readHeader(path).header.readUInt32LE(meta.magic) === magicWord
 }
 
 /** Reads and validates only the meta pages, which is possible beside an owner. Throws like {@link checkDataFile}. */
@@ -134,11 +139,8 @@ function hasEveryUsedPage(file: OpenFile, { pageSize, roots }: DataFile): boolea
     // A damaged tree can have a cycle.
     if (number >= filePages || ++visited > filePages) return false
     const bytes = readPage(file, number, pageSize)
-    for (let slot = 0; slot < bytes.readUInt16LE(page.nodeTableBytes); slot += 2) {
-      const at = page.nodeTable + bytes.readUInt16LE(page.nodeTable + slot)
-      const nodeFlags = bytes.readUInt16LE(at + node.flags)
-      const value = at + node.key + bytes.readUInt16LE(at + node.keyBytes)
-      if (bytes.readUInt16LE(page.flags) & flags.branchPage) pending.push(bytes.readUIntLE(at, 6))
+    for (const { child, nodeFlags, value } of nodesOf(bytes)) {
+      if (child !== undefined) pending.push(child)
       else if (nodeFlags & flags.treeNode) pending.push(readU64(bytes, value + tree.root))
       // A large value is stored as its first page, a transaction ID and its number of pages.
       else if (
@@ -151,13 +153,67 @@ function hasEveryUsedPage(file: OpenFile, { pageSize, roots }: DataFile): boolea
   return true
 }
 
-/** Returns the pages of the database that a value of the root database describes, or 0 for any other value. */
-export function countPagesOfRecord(value: Uint8Array): number {
-  if (value.length !== tree.bytes) return 0
-  const record = Buffer.from(value)
-  return (
-    readU64(record, tree.branchPages) + readU64(record, tree.leafPages) + readU64(record, tree.overflowPages)
-  )
+/** The pages on the free list. */
+export interface FreePages {
+  /** The pages that the next transaction can use, unless a reader still needs them. */
+  readonly reusable: number
+  /** The pages that the last transaction has freed. They become reusable after one more. */
+  readonly recent: number
+}
+
+/** Reads the free list between two transactions. Stops once it has found `enough` reusable pages. */
+export function countFreePages(path: Path, enough: number): FreePages {
+  const { pageSize, pageCount, transaction, roots } = readMetaPages(path)
+  const counts = { reusable: 0, recent: 0 }
+  path.withFile('read', (file) => {
+    // The keys are the IDs of the transactions that freed the pages, so this visits the most recent leaf first.
+    const pending = [roots[0]]
+    for (let visited = 0; counts.reusable < enough && visited < pageCount; visited++) {
+      const number = pending.pop() ?? noPage
+      if (number >= pageCount) return
+      const bytes = readPage(file, number, pageSize)
+      for (const { child, nodeFlags, key, value, valueBytes } of nodesOf(bytes)) {
+        if (child !== undefined) {
+          pending.push(child)
+          continue
+        }
+        const length = Math.min(valueBytes, 16 * pageCount)
+        const list =
+          nodeFlags & flags.overflowNode
+            ? readFullySync(file, Buffer.alloc(length), readU64(bytes, value) * pageSize + page.nodeTable)
+            : bytes.subarray(value, value + length)
+        counts[readU64(bytes, key) < transaction ? 'reusable' : 'recent'] += countListedPages(list)
+      }
+    }
+  })
+  return counts
+}
+
+/** A list is its number of items, and then the items: 0 for nothing, a page, or minus a count and its first page. */
+function countListedPages(list: Buffer): number {
+  const end = list.length < 8 ? 0 : Math.min(list.length - 7, 8 * (readU64(list, 0) + 1))
+  let pages = 0
+  for (let at = 8; at < end; at += 8) {
+    const item = Number(list.readBigInt64LE(at))
+    pages += item < 0 ? -item : Math.sign(item)
+    if (item < 0) at += 8
+  }
+  return pages
+}
+
+/** Yields the nodes of a page. Those of a branch have a `child` page, and those of a leaf the offset of a `value`. */
+function* nodesOf(bytes: Buffer) {
+  const isBranch = (bytes.readUInt16LE(page.flags) & flags.branchPage) !== 0
+  for (let slot = 0; slot < bytes.readUInt16LE(page.nodeTableBytes); slot += 2) {
+    const at = page.nodeTable + bytes.readUInt16LE(page.nodeTable + slot)
+    yield {
+      child: isBranch ? bytes.readUIntLE(at, 6) : undefined,
+      nodeFlags: bytes.readUInt16LE(at + node.flags),
+      key: at + node.key,
+      value: at + node.key + bytes.readUInt16LE(at + node.keyBytes),
+      valueBytes: bytes.readUInt32LE(at + node.valueBytes),
+    }
+  }
 }
 
 /** Pads the page with zeros, so that no offset in a damaged page is out of bounds. */

@@ -4,7 +4,7 @@
  */
 import { AssertionError } from 'node:assert/strict'
 import { ClosedError, CorruptionError } from '../../base/index.ts'
-import type { NativeDatabase, NativeTransaction, NativeTree } from './native.ts'
+import type { NativeDatabase, NativeTransaction } from './native.ts'
 
 /** A half-open range of keys. */
 export interface LmdbKeyRange {
@@ -104,6 +104,15 @@ export class LmdbDatabase {
     return Array.from(keys, (key) => decode(key))
   }
 
+  /**
+   * Yields the keys of `range` in ascending order. Each is valid until the next. Finish or close the iterator in the
+   * same tick.
+   * @internal
+   */
+  keysAscending(range: LmdbKeyRange): Iterable<Uint8Array> {
+    return closingOnError(this.#database.getKeys({ start: range.from, end: range.to, ...this.#readOptions }))
+  }
+
   /** Yields copies of the keys in descending order. Finish or close the iterator in the same tick. */
   *keysDescending(range: LmdbKeyRange): Generator<Uint8Array, void, undefined> {
     // Without an explicit `end`, lmdb-js skips keys whose first byte is less than 5.
@@ -136,8 +145,7 @@ export class LmdbDatabase {
     range: LmdbKeyRange,
     visit: (key: Uint8Array, value: Uint8Array | undefined) => boolean,
   ): Uint8Array | undefined {
-    const keys = this.#database.getKeys({ start: range.from, end: range.to, ...this.#readOptions })
-    for (const key of closingOnError(keys)) {
+    for (const key of this.keysAscending(range)) {
       if (!visit(key, this.peek(key))) return copyKey(key)
     }
     return undefined
@@ -146,15 +154,6 @@ export class LmdbDatabase {
   /** Returns the number of keys. */
   count(): number {
     return this.#database.getStats().entryCount
-  }
-
-  /**
-   * Returns the size of the database's pages.
-   * @internal
-   */
-  sizeBytes(): number {
-    const stats = this.#database.getStats()
-    return countPages(stats) * stats.pageSize
   }
 
   /**
@@ -190,10 +189,6 @@ function* closingOnError<T>(cursor: Iterable<T>): Generator<T, void, undefined> 
   } finally {
     iterator.return?.()
   }
-}
-
-export function countPages(tree: NativeTree): number {
-  return tree.treeBranchPageCount + tree.treeLeafPageCount + tree.overflowPages
 }
 
 function copyKey(key: Uint8Array): Uint8Array {

@@ -12,7 +12,10 @@ import { setImmediate } from 'node:timers/promises'
 import type { FailpointRegistry } from '../../../failpoints/index.ts'
 import {
   bestEffort,
+  flushFile,
+  flushFileSync,
   freeBytesReader,
+  isDsyncDurable,
   OwnerLock,
   Path,
   readLockFile,
@@ -21,11 +24,13 @@ import {
 } from '../../base/files/index.ts'
 import {
   ClosedError,
+  CorruptionError,
   checkDirectory,
   checkStoreOptions,
   classifyWriteFailure,
   DiskChangedError,
   hitSite,
+  IdentityMismatchError,
   InvalidArgumentError,
   LogLockedError,
   notify,
@@ -39,19 +44,29 @@ import {
   WriteGuard,
   withOpenErrors,
 } from '../../base/index.ts'
+import { Catalog } from './catalog.ts'
+import { type Collection, Collector, type Loan, stepEstimate } from './collector.ts'
 import { LmdbDatabase } from './database.ts'
 import { toCorruptionError } from './lmdb-errors.ts'
+import { type EnvironmentKind, storeIdOf } from './marker.ts'
 import {
   listDatabaseNames,
   maxDatabases,
+  type NativeDatabase,
   type NativeRoot,
   type NativeTransaction,
   openNamed,
   openRoot,
 } from './native.ts'
-import { bytesToInsert, bytesToWrite, Preallocator, type SpaceEstimate } from './preallocator.ts'
+import {
+  bytesPerRange,
+  NoSpaceError,
+  Preallocator,
+  type Priority,
+  type SpaceEstimate,
+  WriteTally,
+} from './preallocator.ts'
 import { checkDatabaseName, dataFilePath, prepareDataFile, prepareDirectory } from './prepare-files.ts'
-import { Stamps } from './stamps.ts'
 import { type EnvironmentStats, readEnvironmentStats } from './stats.ts'
 
 /** Options of {@link LmdbEnvironment.open}. */
@@ -68,11 +83,16 @@ export interface LmdbEnvironmentOptions {
 }
 
 /** Describes a write transaction, for error reports and space accounting. */
-export interface Transaction extends SpaceEstimate {
+export interface Transaction {
   /** Name of the log or store, used in errors. */
   readonly log: string
   readonly operation: string
   readonly sites?: TransactionSites
+  /**
+   * Estimates the file space. It is called again after garbage has been deleted to make room. Default: the
+   * transaction needs none, so that a full disk does not reject it.
+   */
+  readonly estimate?: () => SpaceEstimate
 }
 
 /** The failpoints that are hit before, inside and after a transaction. */
@@ -116,7 +136,9 @@ export class LmdbEnvironment {
   /** Absolute path of the environment. */
   readonly directory: string
   /** @internal */
-  readonly stamps: Stamps
+  readonly catalog: Catalog
+  /** @internal */
+  readonly collector: Collector
   readonly #root: NativeRoot
   readonly #lock: OwnerLock
   readonly #observer: StoreObserver | undefined
@@ -134,7 +156,7 @@ export class LmdbEnvironment {
   /** The room that this group last found in the file. If it is wrong, a full disk fails the group in doubt. */
   #roomBytes = 0
   /** The writes of the current transaction, for one that cannot estimate its space in advance. */
-  #written = { keys: 0, bytes: 0 }
+  #written = new WriteTally()
   /** ID of this owner's last commit, used to detect other writers. */
   #lastTransactionId: number
   /** The first in-doubt failure. Once set, calls are rejected until the environment is reopened. */
@@ -142,6 +164,8 @@ export class LmdbEnvironment {
   #isClosed = false
   /** Number of pins and background transactions. Closing LMDB while any is active crashes the process. */
   #pins = 0
+  /** Number of pins alone. */
+  #readers = 0
   /** Keeps pages from being reused while another process copies the data file. */
   #copyGuard: NativeTransaction | undefined
   #resolveClosed: () => void = () => undefined
@@ -160,12 +184,20 @@ export class LmdbEnvironment {
    * @throws {LogLockedError} If the environment already has an owner.
    * @throws {LogNotFoundError} If it does not exist and `create` is false, or another program created it.
    * @throws {InvalidArgumentError} If `directory` is a file.
+   * @throws {IdentityMismatchError} If it belongs to a key-value store.
    * @throws {CorruptionError} If the data file is missing, truncated or overwritten.
-   * @throws {FormatVersionError} If a newer version wrote the data file.
+   * @throws {FormatVersionError} If another version wrote the data file.
    * @throws {WriteFailedError} If the directory is not writable.
    * @throws {FeatureDisabledError} If the host lacks owner locks (see `allowUnlocked`) or an lmdb binary.
    */
-  static open(directory: string, options: LmdbEnvironmentOptions = {}): LmdbEnvironment {
+  static open(directory: string, options?: LmdbEnvironmentOptions): LmdbEnvironment
+  /** @internal */
+  static open(directory: string, options: LmdbEnvironmentOptions, kind: EnvironmentKind): LmdbEnvironment
+  static open(
+    directory: string,
+    options: LmdbEnvironmentOptions = {},
+    kind: EnvironmentKind = 'logs',
+  ): LmdbEnvironment {
     checkStoreOptions(options, ['create', 'allowUnlocked', 'observer'])
     const { observer } = options
     checkDirectory(directory)
@@ -173,7 +205,7 @@ export class LmdbEnvironment {
     const path = resolve(directory)
     const context = { log: path, store: 'environment' } as const
     try {
-      const environment = LmdbEnvironment.#open(path, options)
+      const environment = LmdbEnvironment.#open(path, options, kind)
       const stats = () => ({ ...environment.stats(), isPoisoned: environment.isPoisoned })
       notify(() => observer?.onOpen?.({ ...context, stats }))
       return environment
@@ -182,14 +214,14 @@ export class LmdbEnvironment {
     }
   }
 
-  static #open(path: string, options: LmdbEnvironmentOptions): LmdbEnvironment {
+  static #open(path: string, options: LmdbEnvironmentOptions, kind: EnvironmentKind): LmdbEnvironment {
     const { create = false, allowUnlocked = false, observer } = options
     return withOpenErrors(path, () => {
       prepareDirectory(path, create)
       const lock = OwnerLock.acquire(new Path(path), { allowUnlocked })
       try {
         prepareDataFile(path, create, lock)
-        return new LmdbEnvironment(path, lock, observer)
+        return new LmdbEnvironment(path, kind, lock, observer)
       } catch (error) {
         lock.release()
         throw toCorruptionError(path, error)
@@ -197,22 +229,35 @@ export class LmdbEnvironment {
     })
   }
 
-  private constructor(directory: string, lock: OwnerLock, observer: StoreObserver | undefined) {
+  private constructor(
+    directory: string,
+    kind: EnvironmentKind,
+    lock: OwnerLock,
+    observer: StoreObserver | undefined,
+  ) {
     this.#observer = observer
     this.directory = directory
     this.#lock = lock
     this.#guard = new WriteGuard({ location: `in ${directory}`, activity: 'transactions' })
     this.#dataFile = dataFilePath(directory)
     this.#identity = statSync(this.#dataFile)
-    this.#root = openRoot(directory)
+    this.#root = openRoot(directory, { hasLargeValues: kind === 'state machine' })
     this.#lastTransactionId = this.#root.env.info().lastTxnId
     this.#preallocator = new Preallocator(this.#dataFile, this.#root)
     try {
-      this.stamps = new Stamps(directory, this.#root, readLockFile(new Path(directory)))
+      this.catalog = new Catalog(directory, this.#root, readLockFile(new Path(directory)), kind)
+      const found = this.catalog.environmentKind
+      if (found !== kind)
+        throw new IdentityMismatchError(
+          `the LMDB environment in ${directory}`,
+          `its kind is "${found}", expected "${kind}". Check the path`,
+        )
+      this.collector = new Collector(directory, this.catalog, (name) => this.#borrow(name))
+      this.#preallocator.databaseCount = this.catalog.count()
       // The last commit may exist only in the page cache, or a failed commit may be on disk but invisible. In
       // both cases a power failure would change the visible state. A new commit rules out both.
       this.writeSync({ log: directory, operation: 'open' }, () => undefined)
-      if (lock.store === undefined) lock.recordStoreId('LMDB')
+      if (lock.store === undefined) lock.recordStoreId(storeIdOf(kind))
     } catch (error) {
       this.#releaseResources()
       throw error
@@ -238,6 +283,7 @@ export class LmdbEnvironment {
    * database is durable on return.
    *
    * @throws {InvalidArgumentError} If the name is invalid or 1,024 databases are already open.
+   * @throws {CorruptionError} If the database is lost.
    * @throws {WriteFailedError} If creation fails. If `inDoubt` is set, the environment is poisoned.
    */
   openDatabase(name: string, options: { readonly create: boolean }): LmdbDatabase | undefined {
@@ -250,24 +296,59 @@ export class LmdbEnvironment {
         'name',
         `Cannot open "${name}": ${maxDatabases} logs and databases are already open. Close a log first`,
       )
-    let opened = openNamed(this.#root, name)
-    if (opened === undefined && options.create) {
-      this.#writeAndReport(
-        { log: `${this.directory}#${name}`, operation: 'create', bytes: bytesToWrite(0), contiguousBytes: 0 },
-        () => {
-          opened = openNamed(this.#root, name, true)
-        },
-      )
-    }
-    if (opened === undefined) return undefined
-    const beforeWrite = (bytes: number): void => {
-      assert(this.#guard.isInside, 'database writes must run inside LmdbEnvironment.transact')
-      this.#written.keys += 1
-      this.#written.bytes += bytesToInsert(bytes)
-    }
-    const database = new LmdbDatabase(opened, { beforeWrite })
+    const kind = this.catalog.get(name)?.kind
+    const opened = kind === 'removed log' ? undefined : openNamed(this.#root, name)
+    if (opened !== undefined) return this.#keepOpen(name, this.#wrap(opened))
+    if (kind !== undefined && kind !== 'removed log')
+      throw new CorruptionError({ log: `${this.directory}#${name}` }, 'its database is missing')
+    if (!options.create) return undefined
+    return this.createDatabase(name, () =>
+      this.catalog.set(name, { kind: 'application', hasGarbage: false, stamp: 0 }),
+    )
+  }
+
+  /**
+   * Creates and opens a database that {@link openDatabase} has not found. `initialize` runs in the same transaction,
+   * and must add it to the catalog.
+   * @internal
+   */
+  createDatabase(name: string, initialize: (database: LmdbDatabase) => void): LmdbDatabase {
+    const estimate = () => ({ bytes: bytesPerRange, contiguousBytes: 0 })
+    const transaction = { log: `${this.directory}#${name}`, operation: 'create', estimate }
+    let database: LmdbDatabase | undefined
+    this.#reportingFailure(transaction, () => {
+      while (this.catalog.get(name)?.kind === 'removed log')
+        this.#run(transaction, () => {
+          this.#makeRoom(() => stepEstimate)
+          this.#commit(this.collector.planStepIn(name))
+        })
+      this.writeSync(transaction, () => {
+        database = this.#wrap(openNamed(this.#root, name, true) ?? assert.fail('LMDB creates the database'))
+        initialize(database)
+      })
+    })
+    this.#preallocator.databaseCount = this.catalog.count()
+    return this.#keepOpen(name, database ?? assert.fail('the transaction has run'))
+  }
+
+  #keepOpen(name: string, database: LmdbDatabase): LmdbDatabase {
     this.#databases.set(name, database)
     return database
+  }
+
+  #wrap(opened: NativeDatabase): LmdbDatabase {
+    const beforeWrite = (bytes: number): void => {
+      assert(this.#guard.isInside, 'database writes must run inside LmdbEnvironment.transact')
+      this.#written.add(bytes)
+    }
+    return new LmdbDatabase(opened, { beforeWrite })
+  }
+
+  #borrow(name: string): Loan | undefined {
+    const database = this.#databases.get(name)
+    if (database !== undefined) return { database, isTemporary: false }
+    const opened = openNamed(this.#root, name)
+    return opened && { database: this.#wrap(opened), isTemporary: true }
   }
 
   /**
@@ -277,20 +358,6 @@ export class LmdbEnvironment {
   databaseNames(): string[] {
     this.assertUsable(this.directory, 'list the logs')
     return listDatabaseNames(this.#root)
-  }
-
-  /**
-   * Calls `read` with an existing database, which is open only during the call unless it was open before.
-   * @internal
-   */
-  examine<T>(name: string, read: (database: LmdbDatabase | undefined) => T): T {
-    if (this.#databases.has(name)) return read(this.#databases.get(name))
-    const opened = openNamed(this.#root, name)
-    try {
-      return read(opened && new LmdbDatabase(opened))
-    } finally {
-      void opened?.close()
-    }
   }
 
   /**
@@ -312,16 +379,22 @@ export class LmdbEnvironment {
   }
 
   /**
-   * Deletes the open database `name` and its stamp, in a transaction that is durable on return.
+   * Removes the log `name` in a transaction that is durable on return, and leaves its records to the collector.
    *
    * @throws {WriteFailedError} As {@link transact} does.
    * @internal
    */
-  dropDatabase(transaction: Transaction, name: string): void {
+  removeLog(transaction: Transaction, name: string): void {
+    const estimate = (): SpaceEstimate => ({
+      bytes: bytesPerRange,
+      contiguousBytes: 0,
+      priority: 'essential',
+    })
     try {
-      this.writeSync(transaction, () => {
-        this.#databases.get(name)?.drop()
-        this.stamps.delete(name)
+      this.writeSync({ ...transaction, estimate }, () => {
+        const { stamp } = this.catalog.get(name) ?? assert.fail('an open log is in the catalog')
+        this.catalog.set(name, { kind: 'removed log', hasGarbage: true, stamp })
+        this.collector.enqueue(name)
       })
     } finally {
       this.#closeDatabase(name)
@@ -341,20 +414,39 @@ export class LmdbEnvironment {
    *   environment is poisoned. Otherwise nothing was written.
    */
   transact(work: () => void): void {
-    this.#writeAndReport({ log: this.directory, operation: 'transact' }, () => {
-      this.#written = { keys: 0, bytes: 0 }
-      work()
-      // LMDB keeps the pages in memory until the commit.
-      this.#preallocator.require({
-        bytes: this.#preallocator.bytesToCopy(this.#written.keys) + this.#written.bytes,
-      })
-    })
+    const transaction = { log: this.directory, operation: 'transact' }
+    this.#reportingFailure(transaction, () => this.#run(transaction, () => this.#transact(work)))
   }
 
-  /** Like {@link writeSync}, for a write that no log reports. */
-  #writeAndReport(transaction: Transaction, work: () => void): void {
+  /** The space of `work` is known only once it has run. LMDB keeps its pages in memory until the commit. */
+  #transact(work: () => void): void {
+    let refused: SpaceEstimate | undefined
+    this.#prepare()
+    const share = this.#planShare(0)
     try {
-      this.writeSync(transaction, work)
+      this.#commit(share, () => {
+        this.#written = new WriteTally()
+        work()
+        const { addedBytes } = this.#written
+        const priority = addedBytes > 0 ? 'normal' : 'essential'
+        const estimate = { ...this.#preallocator.estimate(this.#written), priority } as const
+        this.collector.charge(0, addedBytes)
+        if (this.#hasRoom({ ...estimate, bytes: estimate.bytes + (share?.bytes ?? 0) })) return
+        refused = estimate
+        throw new NoSpaceError(estimate)
+      })
+    } catch (error) {
+      // `work` must not run twice, so the room is made for the caller's next attempt.
+      const estimate = refused
+      if (estimate !== undefined) this.#makeRoom(() => estimate)
+      throw error
+    }
+  }
+
+  /** Tells the observer if `write` fails, for a write that no log reports. */
+  #reportingFailure(transaction: Transaction, write: () => void): void {
+    try {
+      write()
     } catch (error) {
       if (!(error instanceof WriteFailedError)) throw error
       const { operation } = transaction
@@ -367,24 +459,79 @@ export class LmdbEnvironment {
    * @internal
    */
   writeSync(transaction: Transaction, work: () => void): void {
-    const { log, operation, bytes, sites } = transaction
-    this.assertUsable(log, operation)
-    this.flushSync(transaction)
-    let isCommitted = false
-    this.#guard.enter(operation)
-    try {
+    const { estimate, sites } = transaction
+    this.#run(transaction, () => {
       hit(sites, 'before')
-      this.#commit(() => {
-        if (bytes !== undefined) this.#preallocator.require(transaction)
+      let share: Collection | undefined
+      if (estimate === undefined) this.#prepare()
+      else share = this.#planShare(this.#makeRoom(estimate))
+      this.#commit(share, () => {
         work()
         hit(sites, 'inside')
       })
-      isCommitted = true
-      hit(sites, 'after')
+      this.#afterCommit(() => hit(sites, 'after'))
+    })
+  }
+
+  /** Commits the staged changes, calls `write`, and classifies its errors. */
+  #run(transaction: Transaction, write: () => void): void {
+    const { log, operation } = transaction
+    this.assertUsable(log, operation)
+    this.flushSync(transaction)
+    this.#guard.enter(operation)
+    try {
+      write()
     } catch (cause) {
-      throw this.#toWriteError(transaction, cause, isCommitted)
+      throw this.#toWriteError(transaction, cause)
     } finally {
       this.#guard.leave()
+    }
+  }
+
+  /**
+   * Prepares a transaction, and returns the file space that it needs. On a full disk, first deletes garbage in
+   * transactions of their own, until there is room.
+   *
+   * @throws {NoSpaceError} If there is still no room.
+   */
+  #makeRoom(estimate: () => SpaceEstimate): number {
+    for (let hasWaited = false; ; ) {
+      this.#prepare()
+      const needed = estimate()
+      if (this.#hasRoom(needed)) return needed.bytes
+      if (this.#hasReaders) throw new NoSpaceError(needed)
+      const step =
+        this.collector.hasWork && this.#hasRoom(stepEstimate) ? this.collector.planStep() : undefined
+      // Without a step, an empty transaction can still make the pages reusable that the last one has freed.
+      if (step === undefined && (hasWaited || !this.#preallocator.hasRecentlyFreedPages()))
+        throw new NoSpaceError(needed)
+      hasWaited = step === undefined
+      this.#commit(step)
+    }
+  }
+
+  #hasRoom(estimate: SpaceEstimate): boolean {
+    return this.#preallocator.hasRoom(estimate, !this.#hasReaders)
+  }
+
+  /** A reader keeps LMDB from reusing the pages that were freed after it began. */
+  get #hasReaders(): boolean {
+    return this.#readers > 0 || this.#copyGuard !== undefined
+  }
+
+  /**
+   * Returns the garbage to delete in a transaction that needs `bytes` for itself. On a full disk there is none, so
+   * that it cannot take the space of a vote. {@link #makeRoom} deletes it then.
+   */
+  #planShare(bytes: number): Collection | undefined {
+    if (!this.collector.startTransaction() || !this.#preallocator.allocate(bytes)) return undefined
+    const share = this.collector.planShare()
+    let isAllocated = false
+    try {
+      isAllocated = share !== undefined && this.#preallocator.allocate(bytes + share.bytes)
+      return isAllocated ? share : undefined
+    } finally {
+      if (!isAllocated) share?.release()
     }
   }
 
@@ -396,9 +543,9 @@ export class LmdbEnvironment {
    * @internal
    */
   stage(transaction: Transaction, changes: StagedChanges): boolean {
-    const { log, operation, bytes = 0, sites } = transaction
+    const { log, operation, estimate, sites } = transaction
     this.assertUsable(log, operation)
-    const stagedBytes = this.#stagedBytes + bytes
+    const stagedBytes = this.#stagedBytes + (estimate?.().bytes ?? 0)
     this.#guard.enter(operation)
     try {
       if (stagedBytes > maxStagedBytes) return false
@@ -408,7 +555,7 @@ export class LmdbEnvironment {
       hit(sites, 'before')
       hit(sites, 'inside')
     } catch (cause) {
-      throw this.#toWriteError(transaction, cause, false)
+      throw this.#toWriteError(transaction, cause)
     } finally {
       this.#guard.leave()
     }
@@ -438,7 +585,8 @@ export class LmdbEnvironment {
     try {
       if (this.#poison) throw this.#poison.cause
       if (this.#isClosed) throw new Error('the environment was closed before its logs')
-      this.#commit(() => {
+      this.#prepare()
+      this.#commit(this.#planShare(this.#stagedBytes), () => {
         for (const changes of this.#staged) changes.write()
       })
       for (const changes of this.#staged) {
@@ -454,13 +602,30 @@ export class LmdbEnvironment {
     }
   }
 
-  #commit(work: () => void): void {
-    this.#prepare()
-    this.#root.transactionSync(() => {
-      work()
-      this.stamps.advance()
-    })
+  /** Runs one durable transaction. Call {@link #prepare} first. */
+  #commit(collection: Collection | undefined, work?: () => void): void {
+    try {
+      this.#root.transactionSync(() => {
+        collection?.write()
+        work?.()
+        this.catalog.advance()
+      })
+    } finally {
+      collection?.release()
+    }
+    // LMDB writes its meta page through an `O_DSYNC` descriptor, and flushes nothing after it.
+    if (!isDsyncDurable) this.#afterCommit(() => flushFileSync(new Path(this.#dataFile)))
     this.#recordCommit()
+  }
+
+  /** A transaction that is visible cannot be rejected any more, so every failure of `action` is in doubt. */
+  #afterCommit(action: () => void): void {
+    try {
+      action()
+    } catch (cause) {
+      this.#poison ??= { cause }
+      throw cause
+    }
   }
 
   /** A damaged ID in a meta page looks like a commit that never finished, unless the lock file proves that it did. */
@@ -470,10 +635,10 @@ export class LmdbEnvironment {
   }
 
   /** Poisons the environment if the outcome is in doubt. */
-  #toWriteError({ log, operation }: Transaction, cause: unknown, isCommitted: boolean): unknown {
+  #toWriteError({ log, operation }: Transaction, cause: unknown): unknown {
     const failure = classifyWriteFailure(cause)
-    if (failure === undefined && !isCommitted) return cause
-    const inDoubt = isCommitted || failure?.inDoubt === true || isLmdbError(cause)
+    if (failure === undefined && !this.isPoisoned) return cause
+    const inDoubt = this.isPoisoned || failure?.inDoubt === true || isLmdbError(cause)
     if (inDoubt) this.#poison ??= { cause }
     return new WriteFailedError({ log, operation, cause, reason: failure?.reason ?? 'other', inDoubt })
   }
@@ -488,7 +653,7 @@ export class LmdbEnvironment {
    * @internal
    */
   async write(
-    { log, operation }: Pick<Transaction, 'log' | 'operation'>,
+    { log, operation, priority }: Pick<Transaction, 'log' | 'operation'> & { readonly priority: Priority },
     writes: readonly LmdbWrite[],
     holdAt?: (step: 'write' | 'flush') => Promise<void> | undefined,
   ): Promise<void> {
@@ -496,29 +661,32 @@ export class LmdbEnvironment {
     let committed: Promise<unknown> | undefined
     this.#pins += 1
     try {
-      this.#prepare()
-      const bytes = writes.reduce((sum, { value }) => sum + bytesToWrite(value?.length ?? 0), 0)
+      const tally = new WriteTally()
+      for (const { key, value } of writes) tally.add(value === undefined ? 0 : key.length + value.length)
+      const estimate = { ...this.#preallocator.estimate(tally), priority }
       const slice = new TimeSlice()
       // Extend the file in steps, so that writing the zeros does not block the event loop for long.
-      for (let step = stepBytes; step < bytes && this.#preallocator.allocate(step); step += stepBytes)
+      for (
+        let step = stepBytes;
+        step < estimate.bytes && this.#preallocator.allocate(step);
+        step += stepBytes
+      )
         if (slice.isOver) await slice.next()
-      this.#preallocator.require({ bytes })
+      this.#makeRoom(() => estimate)
       const writeHold = holdAt?.('write')
       if (writeHold !== undefined) await writeHold.then(() => this.assertUsable(log, operation))
       committed = this.#root.batch(() => {
         for (const { database, key, value } of writes) database.queueWrite(key, value)
       })
       await committed
+      if (!isDsyncDurable) await flushFile(new Path(this.#dataFile))
       this.#recordCommit()
       const flushHold = holdAt?.('flush')
       if (flushHold !== undefined) await flushHold.then(() => this.assertUsable(log, operation))
     } catch (error) {
       const cause = await unwrapCommitError(error)
-      const failure = classifyWriteFailure(cause)
-      const inDoubt = committed !== undefined || failure?.inDoubt === true
-      if (inDoubt) this.#poison ??= { cause }
-      else if (failure === undefined) throw cause
-      throw new WriteFailedError({ log, operation, cause, reason: failure?.reason ?? 'other', inDoubt })
+      if (committed !== undefined) this.#poison ??= { cause }
+      throw this.#toWriteError({ log, operation }, cause)
     } finally {
       this.#unpin()
     }
@@ -534,6 +702,7 @@ export class LmdbEnvironment {
     const transaction = this.#root.useReadTransaction()
     let isReleased = false
     this.#pins += 1
+    this.#readers += 1
     const databases = names.map((name) => {
       const opened = openNamed(this.#root, name)
       assert(
@@ -546,6 +715,7 @@ export class LmdbEnvironment {
       if (isReleased) return
       isReleased = true
       transaction.done()
+      this.#readers -= 1
       this.#unpin()
     }
     return { databases, release }

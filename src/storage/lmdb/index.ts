@@ -3,6 +3,7 @@
  * conditions under which LMDB crashes the process.
  */
 
+export { isDataFile } from './data-file.ts'
 export { LmdbDatabase, type LmdbEntry, type LmdbKeyRange } from './database.ts'
 export type { StagedChanges } from './environment.ts'
 export {
@@ -13,6 +14,15 @@ export {
   type TransactionSites,
 } from './environment.ts'
 export { toCorruptionError } from './lmdb-errors.ts'
-export { bytesToFree, bytesToInsert, bytesToWrite, NoSpaceError, type SpaceEstimate } from './preallocator.ts'
+export * from './log-records.ts'
+export { storeIdOf } from './marker.ts'
+export {
+  bytesPerRange,
+  bytesToFree,
+  bytesToInsert,
+  bytesToWrite,
+  type Priority,
+  type SpaceEstimate,
+} from './preallocator.ts'
 export type { EnvironmentStats } from './stats.ts'
 export { LmdbView } from './view.ts'

@@ -1,33 +1,50 @@
 /**
- * Key layout of a log in an ordered key-value store. Each key starts with a one-byte tag. Entries have the
- * highest tag, so that an append always inserts at the end of the key space.
+ * The records in the database of a log. Each key starts with a one-byte tag. Entries have the highest tag, so that
+ * an append always inserts at the end of the key space.
  *
  *     01                    the cursor: first, denseFrom, end, floor, staleEnd and stamp as u64,
- *                           then salt, metaChecksum and lastChecksum as u32
+ *                           then salt, metaDigest and lastDigest as u32
  *     02 name (UTF-8)       metadata
  *     03 index (u64)        an entry
  *
- * The cursors of earlier versions end after floor, or after staleEnd.
  * Every value is framed (codec/frame.ts) with a checksum that also covers its key. That of metadata and
  * entries includes the salt.
+ *
+ * A frame is stored in chunks of up to 4,072 bytes, which is what one page holds. The first chunk has the key above,
+ * and the others add the byte FF and their number, a u32 that starts at 1. LMDB would store a larger value in adjacent
+ * pages, which it may fail to find among any number of free ones. In chunks, every free page can be used again.
  */
-import { readU32, readU64, writeU32, writeU64 } from '../../base/codec/index.ts'
-import type { Cursor } from './cursor.ts'
+import { hash } from 'node:crypto'
+import {
+  decodeFrame,
+  encodeFrame,
+  type FrameError,
+  formatFrameError,
+  frameVersion,
+  GrowingBuffer,
+  readU32,
+  readU64,
+  writeU32,
+  writeU64,
+} from '../../base/codec/index.ts'
+import { CorruptionError, FormatVersionError } from '../../base/index.ts'
+import type { LmdbDatabase, LmdbKeyRange } from './database.ts'
 
 const tags = { cursor: 0x01, meta: 0x02, entry: 0x03 } as const
-interface Range {
-  readonly from: Uint8Array
-  readonly to: Uint8Array
-}
-
 const entryKeyBytes = 9
 const cursorBytes = 60
-const earlierCursorBytes = [32, 40]
+
+const chunkBytes = 4072
+/** No name contains this byte, because UTF-8 does not use it. */
+const chunkTag = 0xff
+const chunkSuffixBytes = 5
 
 export const cursorKey: Uint8Array = Uint8Array.of(tags.cursor)
-/** Half-open key ranges. */
-export const metaKeyRange: Range = { from: Uint8Array.of(tags.meta), to: Uint8Array.of(tags.entry) }
-export const entryKeyRange: Range = { from: Uint8Array.of(tags.entry), to: Uint8Array.of(tags.entry + 1) }
+export const metaKeyRange: LmdbKeyRange = { from: Uint8Array.of(tags.meta), to: Uint8Array.of(tags.entry) }
+export const entryKeyRange: LmdbKeyRange = {
+  from: Uint8Array.of(tags.entry),
+  to: Uint8Array.of(tags.entry + 1),
+}
 
 export function entryKey(index: number): Uint8Array {
   return writeEntryKey(Buffer.allocUnsafe(entryKeyBytes), index)
@@ -40,6 +57,14 @@ export function writeEntryKey(key: Uint8Array, index: number): Uint8Array {
   return key
 }
 
+/** Returns the keys of the entries in `[from, to)`, with all their chunks. */
+export function keysOfEntries(from: number, to: number): LmdbKeyRange {
+  return {
+    from: from === 0 ? entryKeyRange.from : entryKey(from),
+    to: to >= Number.MAX_SAFE_INTEGER ? entryKeyRange.to : entryKey(to),
+  }
+}
+
 export function metaKey(name: string): Uint8Array {
   return Buffer.concat([metaKeyRange.from, Buffer.from(name, 'utf8')])
 }
@@ -48,9 +73,9 @@ export function metaNameOf(key: Uint8Array): string {
   return Buffer.from(key.subarray(1)).toString()
 }
 
-/** Returns the index in an entry key, or `undefined` if `key` is not a valid entry key. */
+/** Returns the index of the entry to which `key` belongs, or `undefined` if it is not a valid key of one. */
 export function indexOfKey(key: Uint8Array): number | undefined {
-  if (key.length !== entryKeyBytes || key[0] !== tags.entry) return undefined
+  if (key[0] !== tags.entry || (key.length !== entryKeyBytes && !isLaterChunk(key))) return undefined
   const index = readU64(key, 1)
   return Number.isSafeInteger(index) ? index : undefined
 }
@@ -59,26 +84,97 @@ export function isMetaKey(key: Uint8Array): boolean {
   return key[0] === tags.meta && key.length > 1
 }
 
-export interface StoredCursor extends Cursor {
+/** Returns whether `key` is that of any chunk of a value but the first. */
+export function isLaterChunk(key: Uint8Array): boolean {
+  const suffixAt = key.length - chunkSuffixBytes
+  return key[suffixAt] === chunkTag && (key[0] === tags.entry ? suffixAt === entryKeyBytes : suffixAt > 1)
+}
+
+function chunkKey(key: Uint8Array, number: number): Uint8Array {
+  const extended = Buffer.allocUnsafe(key.length + chunkSuffixBytes)
+  extended.set(key)
+  extended[key.length] = chunkTag
+  writeU32(extended, key.length + 1, number)
+  return extended
+}
+
+/** Returns the frame under `key`, which is valid until the next call into LMDB. A lost chunk fails its checksum. */
+export function peekFrame(database: LmdbDatabase, key: Uint8Array): Uint8Array | undefined {
+  let chunk = database.peek(key)
+  if (chunk?.length !== chunkBytes) return chunk
+  const frame = new GrowingBuffer(4 * chunkBytes)
+  for (let number = 1; chunk !== undefined; number++) {
+    frame.append(chunk)
+    chunk = chunk.length === chunkBytes ? database.peek(chunkKey(key, number)) : undefined
+  }
+  return frame.bytes
+}
+
+/** Calls `put` with the key and the bytes of each chunk of `frame`, in ascending order. */
+export function putFrame(
+  key: Uint8Array,
+  frame: Uint8Array,
+  put: (key: Uint8Array, chunk: Uint8Array) => void,
+): void {
+  put(key, frame.length > chunkBytes ? frame.subarray(0, chunkBytes) : frame)
+  for (let number = 1; number * chunkBytes < frame.length; number++)
+    put(chunkKey(key, number), frame.subarray(number * chunkBytes, (number + 1) * chunkBytes))
+}
+
+export function removeLaterChunks(database: LmdbDatabase, key: Uint8Array): void {
+  for (let number = 1; database.remove(chunkKey(key, number)); number++);
+}
+
+/**
+ * Returns the first four bytes of the SHA-256 of `frame`, or 0 for none. It tells two versions of a value apart.
+ * Their CRCs would not, because a CRC is linear: it is the same for all values that end in their own CRC, and equal
+ * changes to two values cancel out when their CRCs are combined.
+ */
+export function digestOf(frame: Uint8Array | undefined): number {
+  return frame === undefined ? 0 : Number.parseInt(hash('sha256', frame).slice(0, 8), 16)
+}
+
+/** Where a value is stored, for errors. */
+export interface ValueLocation {
+  readonly log: string
+  readonly index?: number | undefined
+  readonly description: string
+}
+
+export function toFrameError(location: ValueLocation, frameBytes: number, error: FrameError): Error {
+  const { log, index, description } = location
+  if (error.kind === 'version') return new FormatVersionError(log, error.found, frameVersion, description)
+  const expectedBytes = error.kind === 'truncated' ? error.expectedBytes : undefined
+  return new CorruptionError(
+    { log, index, expectedBytes, actualBytes: frameBytes },
+    `${description}, ${frameBytes} bytes with its frame, has ${formatFrameError(error)}`,
+  )
+}
+
+/** The bounds of a log (see log/cursor.ts), and what the database holds besides its entries. */
+export interface StoredCursor {
+  readonly first: number
+  readonly denseFrom: number
+  readonly end: number
+  readonly floor: number
   /** Entries that are stored in `[end, staleEnd)` have been truncated, and await deletion. */
   readonly staleEnd: number
-  /** Missing in a cursor of an earlier version. */
-  readonly seal?: Seal
+  readonly seal: Seal
 }
 
 /** What reveals a page that is outdated, or belongs to another log, although its values are intact. */
 export interface Seal {
-  /** The stamp of the commit that wrote the cursor. See lmdb/stamps.ts. */
+  /** The stamp of the commit that wrote the cursor. See catalog.ts. */
   readonly stamp: number
-  /** Unique in the environment, except that it is 0 in all logs that an earlier version created. */
+  /** Unique in the environment. */
   readonly salt: number
-  /** The XOR of the checksums of all metadata. */
-  readonly metaChecksum: number
-  /** The checksum of the last entry, or 0. */
-  readonly lastChecksum: number
+  /** The sum of the digests of all metadata, modulo 2^32. */
+  readonly metaDigest: number
+  /** The digest of the last entry, or 0. */
+  readonly lastDigest: number
 }
 
-export function encodeCursor(cursor: Required<StoredCursor>): Uint8Array {
+export function putCursor(database: LmdbDatabase, cursor: StoredCursor): void {
   const bytes = new Uint8Array(cursorBytes)
   writeU64(bytes, 0, cursor.first)
   writeU64(bytes, 8, cursor.denseFrom)
@@ -87,28 +183,35 @@ export function encodeCursor(cursor: Required<StoredCursor>): Uint8Array {
   writeU64(bytes, 32, cursor.staleEnd)
   writeU64(bytes, 40, cursor.seal.stamp)
   writeU32(bytes, 48, cursor.seal.salt)
-  writeU32(bytes, 52, cursor.seal.metaChecksum)
-  writeU32(bytes, 56, cursor.seal.lastChecksum)
-  return bytes
+  writeU32(bytes, 52, cursor.seal.metaDigest)
+  writeU32(bytes, 56, cursor.seal.lastDigest)
+  database.put(cursorKey, encodeFrame(cursorKey, bytes))
 }
 
-/** Returns `undefined` if `bytes` has the wrong length. The caller validates the bounds. */
-export function decodeCursor(bytes: Uint8Array): StoredCursor | undefined {
-  if (bytes.length !== cursorBytes && !earlierCursorBytes.includes(bytes.length)) return undefined
-  const end = readU64(bytes, 16)
+/**
+ * Reads the cursor, and checks that it is the latest. The caller validates the bounds.
+ *
+ * @param stamp The stamp that the catalog has for the log.
+ * @throws {CorruptionError} If the cursor is missing, damaged or outdated.
+ */
+export function readCursor(database: LmdbDatabase, log: string, stamp: number | undefined): StoredCursor {
+  const frame = database.peek(cursorKey)
+  if (frame === undefined) throw new CorruptionError({ log }, 'the cursor is missing')
+  const { payload: bytes, error } = decodeFrame(cursorKey, frame)
+  if (error) throw toFrameError({ log, description: 'the cursor' }, frame.length, error)
+  if (bytes.length !== cursorBytes)
+    throw new CorruptionError({ log, actualBytes: bytes.length }, 'the cursor is invalid')
+  const found = readU64(bytes, 40)
+  if (found !== stamp) {
+    const detail = `the cursor has stamp ${found}, but that of the last commit is ${stamp ?? 'missing'}`
+    throw new CorruptionError({ log }, detail)
+  }
   return {
     first: readU64(bytes, 0),
     denseFrom: readU64(bytes, 8),
-    end,
+    end: readU64(bytes, 16),
     floor: readU64(bytes, 24),
-    staleEnd: bytes.length > 32 ? readU64(bytes, 32) : end,
-    ...(bytes.length === cursorBytes && {
-      seal: {
-        stamp: readU64(bytes, 40),
-        salt: readU32(bytes, 48),
-        metaChecksum: readU32(bytes, 52),
-        lastChecksum: readU32(bytes, 56),
-      },
-    }),
+    staleEnd: readU64(bytes, 32),
+    seal: { stamp, salt: readU32(bytes, 48), metaDigest: readU32(bytes, 52), lastDigest: readU32(bytes, 56) },
   }
 }

@@ -1,4 +1,10 @@
-/** The marker record in the root database, which identifies a data file as Holdfast's. */
+/**
+ * The marker record in the root database, which identifies a data file as Holdfast's. It is a frame with this payload:
+ *
+ *     u32  format version
+ *     u64  the stamp of the last transaction
+ *     u8   kind of environment: an index into `environmentKinds`
+ */
 
 import {
   decodeFrame,
@@ -16,27 +22,40 @@ import type { NativeRoot } from './native.ts'
 
 /** The leading NUL avoids collisions with the other root keys, which are database names. */
 const markerKey = Buffer.from('\0holdfast')
-/** Version 1 had no stamps. */
-const environmentVersion = 2
+const environmentVersion = 3
 
-/** Writes the marker, with the stamp of the current transaction. */
-export function writeMarker(root: NativeRoot, stamp: number): void {
-  const payload = new Uint8Array(12)
+/** An environment holds either logs and the application's databases, or one generation of a key-value store. */
+const environmentKinds = ['logs', 'state machine'] as const
+export type EnvironmentKind = (typeof environmentKinds)[number]
+
+export interface Marker {
+  readonly kind: EnvironmentKind
+  readonly stamp: number
+}
+
+/** Returns the store ID in the lock file, which tells the kind of an environment even if its data file is lost. */
+export function storeIdOf(kind: EnvironmentKind): string {
+  return `LMDB ${kind}`
+}
+
+export function writeMarker(root: NativeRoot, { kind, stamp }: Marker): void {
+  const payload = new Uint8Array(13)
   writeU32(payload, 0, environmentVersion)
   writeU64(payload, 4, stamp)
+  payload[12] = environmentKinds.indexOf(kind)
   root.putSync(markerKey, encodeFrame(markerKey, payload))
 }
 
 /**
- * Validates the marker, and checks that no commit which the lock file records is missing. Returns the marker's
- * stamp, if it has one.
+ * Validates the marker, and checks that no commit which the lock file records is missing. Returns `undefined`
+ * if the file has no transaction yet.
  *
  * @param lock The content of the lock file, read before the data file.
  * @throws {LogNotFoundError} If another program created the data file.
  * @throws {CorruptionError} If the marker is corrupt or missing, or commits were lost.
- * @throws {FormatVersionError} If a newer version wrote the data file.
+ * @throws {FormatVersionError} If another version wrote the data file.
  */
-export function checkMarker(directory: string, root: NativeRoot, lock: LockContent): number | undefined {
+export function readMarker(directory: string, root: NativeRoot, lock: LockContent): Marker | undefined {
   const { lastTxnId } = root.env.info()
   const [committed] = lock.durableEnd ?? [0]
   if (lastTxnId < committed) {
@@ -57,7 +76,9 @@ export function checkMarker(directory: string, root: NativeRoot, lock: LockConte
   if (error && error.kind !== 'version')
     throw new CorruptionError({ log: directory }, `the environment's marker has ${formatFrameError(error)}`)
   const version = error ? error.found : readU32(payload, 0)
-  if (error || version > environmentVersion)
+  if (error || version !== environmentVersion)
     throw new FormatVersionError(directory, version, environmentVersion, 'the data file')
-  return version === 1 ? undefined : readU64(payload, 4)
+  const kind = environmentKinds[payload[12] ?? -1]
+  if (kind === undefined) throw new CorruptionError({ log: directory }, "the environment's marker is invalid")
+  return { kind, stamp: readU64(payload, 4) }
 }

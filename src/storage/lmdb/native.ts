@@ -55,17 +55,8 @@ export interface NativeDatabase {
   close(): unknown
 }
 
-/** Page and key counts of one B+ tree. */
-export interface NativeTree {
-  readonly treeBranchPageCount: number
-  readonly treeLeafPageCount: number
-  readonly overflowPages: number
+interface NativeStats {
   readonly entryCount: number
-}
-
-interface NativeStats extends NativeTree {
-  readonly root: NativeTree
-  readonly free: NativeTree
   readonly pageSize: number
 }
 
@@ -90,16 +81,31 @@ const explicitBatching = { eventTurnBatching: false, batchStartThreshold: 2 ** 3
 
 /** lmdb-js checks its cached free list in every commit, in quadratic time. Its default allows for seconds. */
 const maxCachedFreeRanges = 2000
+/**
+ * How much of the free list lmdb-js searches for adjacent pages, before it extends the file instead. A long search
+ * also takes quadratic time, and is repeated in every commit. Logs block the event loop, and their values need no
+ * adjacent pages, so they get a short one. The large values of a key-value store would then make its file grow without
+ * limit. It commits on a thread of its own, and gets the default.
+ */
+const maxLoadedFreeRanges = { small: 1000, large: 50_000 } as const
 /** Initial map size. lmdb-js enlarges the map automatically. */
 const mapBytes = 2 ** 34
 /** Maximum number of open named databases per environment. */
 export const maxDatabases = 1024
-/** Handles for the stamps, and for a database that is open only while it is examined. */
-const internalHandles = 2
+/** Maximum number of closed logs whose garbage one transaction deletes. Each needs a handle meanwhile. */
+export const maxBorrowedDatabases = 64
+/** The catalog needs one too. */
+const internalHandles = maxBorrowedDatabases + 1
 /** Tools open all logs of a view at once, including those that the owner keeps closed. */
 const maxDatabasesOfView = 65_536
-/** The name of the stamps database. It is not a valid name for any other, and sorts after all valid ones. */
-export const stampsName = '~stamps'
+/** The name of the catalog. It is not a valid name for any other, and sorts after all valid ones. */
+export const catalogName = '~catalog'
+
+interface RootOptions {
+  readonly readOnly?: boolean
+  /** Whether it has many values that need adjacent pages. */
+  readonly hasLargeValues?: boolean
+}
 
 /**
  * Opens the environment with every commit flushed. Unflushed commits are unsafe: they reuse pages that the
@@ -107,7 +113,10 @@ export const stampsName = '~stamps'
  *
  * @throws {FeatureDisabledError} If the host has no lmdb binary or limits the address space.
  */
-export function openRoot(directory: string, readOnly = false): NativeRoot {
+export function openRoot(
+  directory: string,
+  { readOnly = false, hasLargeValues = false }: RootOptions = {},
+): NativeRoot {
   // If lmdb-js cannot enlarge the map, it reports intact pages as corrupt.
   if (maxAddressSpace() !== Number.POSITIVE_INFINITY)
     throw new FeatureDisabledError(
@@ -119,6 +128,7 @@ export function openRoot(directory: string, readOnly = false): NativeRoot {
     noSubdir: false,
     overlappingSync: false,
     maxDbs: (readOnly ? maxDatabasesOfView : maxDatabases) + internalHandles,
+    maxFreeSpaceToLoad: maxLoadedFreeRanges[hasLargeValues ? 'large' : 'small'],
     maxFreeSpaceToRetain: maxCachedFreeRanges,
     ...explicitBatching,
   }
@@ -140,7 +150,7 @@ export function openNamed(root: NativeRoot, name: string, create = false): Nativ
 export function listDatabaseNames(root: NativeRoot): string[] {
   // lmdb-js terminates names with NUL. The key that starts with NUL is the marker record.
   const names = Array.from(root.getKeys(), (key) => Buffer.from(key).toString().replace(/\0$/, ''))
-  return names.filter((name) => !name.startsWith('\0') && name !== stampsName).sort()
+  return names.filter((name) => !name.startsWith('\0') && name !== catalogName).sort()
 }
 
 function load(): { open(options: object): NativeRoot; readonly allDbs: Map<string, unknown> } {

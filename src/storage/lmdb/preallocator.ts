@@ -4,20 +4,39 @@
  *
  *     | pages in use, and free ones | estimate of the next transaction | reserve |
  *
+ * Once the file cannot grow, its free pages count as room too, so the space of deleted entries can be used again.
+ *
  * Every size here is an estimate of what LMDB will do, and may be wrong. That can only cause an error: the file
  * is opened with `O_APPEND`, so the kernel puts the zeros after whatever LMDB has written, on any thread.
  *
  * The reserve needs a file system that overwrites in place, unlike Btrfs.
  */
 import { closeSync, constants, fstatSync, openSync, writeSync } from 'node:fs'
-import { hasCode } from '../../base/files/index.ts'
+import { hasCode, Path } from '../../base/files/index.ts'
+import { countFreePages } from './data-file.ts'
 import type { NativeRoot } from './native.ts'
-import { unusedBytes } from './stats.ts'
 
-/** Space that is withheld from transactions that add data. */
-const reserveBytes = 1024 * 1024
-/** The part of it that is withheld from small transactions too, for the free list and for reopening. */
-const minReserveBytes = 256 * 1024
+/**
+ * How much of the reserve a transaction may use on a full disk. Each must leave room for those below it:
+ *
+ * - `normal` adds entries or other bulk data.
+ * - `metadata` adds little, and may be what allows a trim, as a small snapshot does.
+ * - `firstVote` adds one of the first few small values of a log.
+ * - `essential` adds nothing, like a later vote, a promise or a trim.
+ * - `collection` deletes garbage. It is last, so that a trim is a way out even if the others have taken too much.
+ */
+export type Priority = 'normal' | 'metadata' | 'firstVote' | 'essential' | 'collection'
+
+/** The room that a transaction must leave. The last of it is for the free list and for reopening. */
+const reserveKib = { normal: 1024, metadata: 768, firstVote: 512, essential: 256, collection: 64 } as const
+/** What the first two also leave for each database. A first vote may split a page, and add a parent. */
+const reserveBytesPerDatabase = 2 * 4096
+/** The part of the reserve that must be at the end of the file, for a free list that needs adjacent pages. */
+const reserveBytesAtEnd = 256 * 1024
+/** A larger value takes several adjacent pages. */
+const maxBytesInPage = 4000
+/** Even an empty transaction frees a few pages. */
+const maxNegligiblePages = 16
 const zeros = new Uint8Array(256 * 1024)
 /** The pages that LMDB copies or splits to change one key, if the transaction shares the upper levels. */
 const bytesPerKey = 3 * 4096
@@ -26,6 +45,12 @@ const bytesPerKey = 3 * 4096
 export function bytesToWrite(bytes: number): number {
   return bytesPerKey + bytes
 }
+
+/**
+ * The space for any change at one or two places of a log. LMDB copies the paths to them, in a tree of up to four
+ * levels, and may split or merge pages along both.
+ */
+export const bytesPerRange: number = 4 * bytesToWrite(0)
 
 /** Estimates the space for one of a series of adjacent keys, which has `bytes` together with its value. */
 export function bytesToInsert(bytes: number): number {
@@ -39,29 +64,48 @@ export function bytesToFree(bytes: number): number {
 }
 
 export interface SpaceEstimate {
-  /** The file space that a transaction needs. Default: none, so that a full disk does not reject it. */
-  readonly bytes?: number
+  /** The file space that a transaction needs. */
+  readonly bytes: number
   /** The part of it that needs adjacent pages, as a value larger than a page does. Default: all. */
   readonly contiguousBytes?: number
-  /**
-   * Whether the transaction adds almost no data. Small transactions may use the reserve that keeps votes and
-   * deletions possible on a full disk. Default: false.
-   */
-  readonly isSmall?: boolean
+  /** Default: `normal`. */
+  readonly priority?: Priority
+}
+
+/** Counts writes at any places of the trees. */
+export class WriteTally {
+  keys = 0
+  addedBytes = 0
+  contiguousBytes = 0
+
+  /** @param bytes The size of a key with its value, or 0 for a deletion. */
+  add(bytes: number): void {
+    this.keys += 1
+    if (bytes > 0) this.addedBytes += bytesToInsert(bytes)
+    if (bytes > maxBytesInPage) this.contiguousBytes += bytesToInsert(bytes)
+  }
 }
 
 /** A transaction was rejected because it might need more space than is available. Nothing was written. */
 export class NoSpaceError extends Error {
   readonly code = 'ENOSPC'
+
+  constructor({ bytes }: SpaceEstimate) {
+    super(`ENOSPC: cannot reserve ${Math.ceil(bytes)} bytes in the data file because the disk is full`)
+  }
 }
 
 export class Preallocator {
+  /** The number of databases, on which the size of the reserve depends. */
+  databaseCount = 0
+  readonly #path: Path
   readonly #root: NativeRoot
   readonly #pageBytes: number
   readonly #descriptor: number
 
   /** @param path The data file that `root` has open. */
   constructor(path: string, root: NativeRoot) {
+    this.#path = new Path(path)
     this.#root = root
     this.#pageBytes = root.getStats().pageSize
     this.#descriptor = openSync(path, constants.O_WRONLY | constants.O_APPEND)
@@ -80,7 +124,7 @@ export class Preallocator {
   extend(bytes: number): number {
     // Even an empty write reports a read-only file system.
     writeSync(this.#descriptor, zeros, 0, 0)
-    let missingBytes = bytes + reserveBytes - this.#spareBytes()
+    let missingBytes = bytes + this.#reserveBytes('normal') - this.#spareBytes()
     try {
       while (missingBytes > 0) missingBytes -= writeSync(this.#descriptor, zeros)
     } catch (error) {
@@ -90,32 +134,45 @@ export class Preallocator {
   }
 
   /**
-   * Like {@link allocate}, but on a full disk it counts free pages too, and lets a small transaction use the
-   * reserve.
+   * Like {@link allocate}, but on a full disk it counts free pages too, and the part of the reserve that the
+   * transaction may use.
    *
-   * @throws {NoSpaceError} If there is still no room.
+   * @param canReusePages False while a reader may keep LMDB from reusing free pages.
    */
-  require({ bytes = 0, contiguousBytes = bytes, isSmall = false }: SpaceEstimate): void {
-    if (this.allocate(bytes)) return
-    // Recently freed pages cannot be reused yet, so only half of all count. They may be scattered, and so hold
-    // nothing contiguous. The limit keeps the transaction within the file even if none can be reused.
-    const freeBytes = unusedBytes(this.#root) / 2
-    const newBytes = Math.max(contiguousBytes, bytes - Math.min(freeBytes, minReserveBytes))
+  hasRoom(
+    { bytes, contiguousBytes = bytes, priority = 'normal' }: SpaceEstimate,
+    canReusePages: boolean,
+  ): boolean {
+    if (this.allocate(bytes)) return true
     const spareBytes = this.#spareBytes()
-    const fitsAtEnd = newBytes === 0 || spareBytes - newBytes >= (isSmall ? 0 : minReserveBytes)
-    if (fitsAtEnd && spareBytes + freeBytes - bytes >= (isSmall ? minReserveBytes : reserveBytes)) return
-    throw new NoSpaceError(
-      `ENOSPC: cannot reserve ${Math.ceil(bytes)} bytes in the data file because the disk is full`,
+    // Free pages may be scattered, so only the end of the file is certain to have adjacent ones.
+    const keptAtEnd = priority === 'essential' ? 0 : reserveBytesAtEnd
+    if (contiguousBytes > 0 && spareBytes - contiguousBytes < keptAtEnd) return false
+    const missingPages = Math.ceil((bytes + this.#reserveBytes(priority) - spareBytes) / this.#pageBytes)
+    return (
+      missingPages <= 0 ||
+      (canReusePages && countFreePages(this.#path, missingPages).reusable >= missingPages)
     )
   }
 
-  /** Estimates the space for `keys` writes at any places, which cannot copy more pages than exist. */
-  bytesToCopy(keys: number): number {
-    return Math.min(keys * bytesPerKey, this.#usedBytes())
+  /** Returns whether another transaction, even an empty one, would make more pages reusable. */
+  hasRecentlyFreedPages(): boolean {
+    return countFreePages(this.#path, 1).recent > maxNegligiblePages
+  }
+
+  /** Estimates the space for the writes of `tally`, which cannot copy more pages than exist. */
+  estimate({ keys, addedBytes, contiguousBytes }: WriteTally): SpaceEstimate {
+    const copiedBytes = Math.min(keys * bytesPerKey, this.#usedBytes())
+    return { bytes: bytesPerRange + copiedBytes + addedBytes, contiguousBytes }
   }
 
   close(): void {
     closeSync(this.#descriptor)
+  }
+
+  #reserveBytes(priority: Priority): number {
+    const databases = priority === 'normal' || priority === 'metadata' ? this.databaseCount : 0
+    return reserveKib[priority] * 1024 + databases * reserveBytesPerDatabase
   }
 
   /** Returns the size of the file beyond LMDB's last page. */

@@ -11,6 +11,7 @@ import {
   makeDirectoryDurable,
   type OwnerLock,
   Path,
+  parseNumberedNames,
   publishFile,
 } from '../../base/files/index.ts'
 import { CorruptionError, formatValue, InvalidArgumentError, LogNotFoundError } from '../../base/index.ts'
@@ -68,7 +69,7 @@ export function prepareDataFile(directory: string, create: boolean, lock: OwnerL
 /**
  * Returns whether `directory` contains a data file.
  *
- * @throws {CorruptionError} If the file is missing, but a dangling link, another `.mdb` file or the store
+ * @throws {CorruptionError} If the file is missing, but a dangling link, `lock.mdb` or the store
  *   marker in the lock file shows that it once existed.
  * @throws {LogNotFoundError} If the directory contains a file-based store.
  */
@@ -76,12 +77,12 @@ export function hasDataFile(directory: string): boolean {
   if (new Path(dataFilePath(directory)).exists()) return true
   if (!statSync(directory, { throwIfNoEntry: false })?.isDirectory()) return false
   const names = readdirSync(directory)
-  if (names.some((name) => name.startsWith('segment-')))
+  if (parseNumberedNames('segment', names).length > 0)
     throw new LogNotFoundError(
       directory,
       `${directory} contains a file-based log, not an LMDB data file. Open it with \`openLog\``,
     )
-  const leftover = names.find((name) => name.endsWith('.mdb'))
+  const leftover = names.find((name) => name === 'data.mdb' || name === 'lock.mdb')
   if (leftover === undefined && !hasStoreId(new Path(directory))) return false
   const detail = `the data file is missing, but ${leftover ?? 'the store marker'} exists (check that the volume is mounted)`
   throw new CorruptionError({ log: directory }, detail)

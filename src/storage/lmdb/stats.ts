@@ -2,8 +2,6 @@
 
 import { statSync } from 'node:fs'
 import { knownFreeBytes, Path } from '../../base/files/index.ts'
-import { countPagesOfRecord } from './data-file.ts'
-import { countPages } from './database.ts'
 import type { NativeRoot } from './native.ts'
 import { dataFilePath } from './prepare-files.ts'
 
@@ -35,14 +33,4 @@ export function readEnvironmentStats(
     filesystemAvailBytes: knownFreeBytes(new Path(directory)),
     openReadTransactions,
   }
-}
-
-/** Returns the total size of the free pages. Takes time linear in the number of databases. */
-export function unusedBytes(root: NativeRoot): number {
-  const { pageSize, root: names, free } = root.getStats()
-  const metaPages = 2
-  let usedPages = metaPages + countPages(names) + countPages(free)
-  // The root database has a record for each of the others, which is much faster to read than to open them.
-  for (const { value } of root.getRange()) usedPages += countPagesOfRecord(value)
-  return (root.env.info().lastPageNumber + 1 - usedPages) * pageSize
 }

@@ -22,19 +22,19 @@ import {
 } from '../../base/files/index.ts'
 import {
   ClosedError,
+  CorruptionError,
   checkDirectory,
   LogLockedError,
   LogNotFoundError,
-  WriteFailedError,
   withOpenErrors,
 } from '../../base/index.ts'
+import { Catalog } from './catalog.ts'
 import { checkDataFile, readMetaPages } from './data-file.ts'
 import { LmdbDatabase } from './database.ts'
-import type { Transaction } from './environment.ts'
 import { toCorruptionError } from './lmdb-errors.ts'
+import { cursorKey, entryKeyRange, readCursor } from './log-records.ts'
 import { listDatabaseNames, type NativeRoot, openNamed, openRoot } from './native.ts'
 import { dataFilePath, hasDataFile } from './prepare-files.ts'
-import { Stamps } from './stamps.ts'
 import { type EnvironmentStats, readEnvironmentStats } from './stats.ts'
 
 /** Number of attempts to obtain a consistent copy while the owner is writing. */
@@ -45,7 +45,7 @@ const copyChunkBytes = 1024 * 1024
 export class LmdbView {
   readonly directory: string
   readonly isPoisoned = false
-  readonly stamps: Stamps
+  readonly catalog: Catalog
   readonly #root: NativeRoot
   #isClosed = false
 
@@ -55,7 +55,7 @@ export class LmdbView {
    * @throws {LogNotFoundError} If the directory has no Holdfast data file.
    * @throws {LogLockedError} If the owner's writes invalidated every copy attempt.
    * @throws {CorruptionError} If the data file is truncated or overwritten.
-   * @throws {FormatVersionError} If a newer version wrote the data file.
+   * @throws {FormatVersionError} If another version wrote the data file.
    * @throws {WriteFailedError} If there is no space for the copy.
    */
   static open(directory: string): LmdbView {
@@ -70,7 +70,7 @@ export class LmdbView {
     const lock = readLockFile(new Path(directory))
     this.#root = openCopy(directory)
     try {
-      this.stamps = new Stamps(directory, this.#root, lock)
+      this.catalog = new Catalog(directory, this.#root, lock, 'logs')
     } catch (error) {
       this.close()
       throw toCorruptionError(directory, error)
@@ -88,23 +88,29 @@ export class LmdbView {
     return opened && new LmdbDatabase(opened)
   }
 
-  examine<T>(name: string, read: (database: LmdbDatabase | undefined) => T): T {
-    return read(this.openDatabase(name))
+  /**
+   * Reads what removed logs have left. No log leads there, but the owner's collector does.
+   * @throws {CorruptionError} If it is damaged.
+   */
+  checkRemovedLogs(): void {
+    for (const name of this.catalog.names()) {
+      const { kind, stamp } = this.catalog.get(name) ?? {}
+      if (kind !== 'removed log') continue
+      const log = `${this.directory}#${name}`
+      try {
+        const database = this.openDatabase(name)
+        if (database === undefined) throw new CorruptionError({ log }, 'its database is missing')
+        readCursor(database, log, stamp)
+        database.forEach({ from: cursorKey, to: entryKeyRange.to }, () => true)
+      } catch (error) {
+        throw toCorruptionError(log, error)
+      }
+    }
   }
 
   /** Throws `ClosedError` if the view is closed. */
   assertUsable(log: string, operation: string): void {
     if (this.#isClosed) throw new ClosedError('store', log, { operation })
-  }
-
-  /** @throws {WriteFailedError} Always, with reason `read_only`. */
-  writeSync({ log, operation }: Transaction): never {
-    const cause = new Error('the view is read-only')
-    throw new WriteFailedError({ log, operation, cause, reason: 'read_only', inDoubt: false })
-  }
-
-  stage(transaction: Transaction): never {
-    return this.writeSync(transaction)
   }
 
   unstage(): void {}
@@ -136,7 +142,7 @@ function openCopy(directory: string): NativeRoot {
     for (let attempt = 0; attempt < maxCopyAttempts; attempt++) {
       if (!copyDataFile(original, copy)) continue
       checkDataFile(new Path(copy), original)
-      return openRoot(copyDirectory, true)
+      return openRoot(copyDirectory, { readOnly: true })
     }
     throw new LogLockedError(directory, findOwner(new Path(directory)))
   } finally {

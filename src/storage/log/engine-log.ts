@@ -136,9 +136,13 @@ function isUnclaimed(log: LogStore, kind: Protocol): boolean {
   if (recorded === kind) return false
   if (recorded === undefined && log.nextIndex === 0) return true
   const found =
-    recorded === undefined ? 'it is a plain log that is in use' : `it belongs to a ${recorded} node`
+    recorded === undefined ? 'it is a plain log that is in use' : `it belongs to a ${titleOf(recorded)} node`
   throw new InvalidArgumentError(
     'log',
-    `Cannot use log "${log.name}" for ${kind}: ${found}. Use a separate log for each engine`,
+    `Cannot use log "${log.name}" for ${titleOf(kind)}: ${found}. Use a separate log for each engine`,
   )
+}
+
+function titleOf(kind: string): string {
+  return kind.charAt(0).toUpperCase() + kind.slice(1)
 }

@@ -21,6 +21,6 @@ export type {
   TrimOp,
 } from './log-store.ts'
 export { MemoryLog, type MemoryLogOptions } from './memory-log.ts'
-export { kindKey, readKind, recordKind, reservedPrefix, writeReserved } from './reserved-keys.ts'
+export { kindKey, recordKind, reservedPrefix, writeReserved } from './reserved-keys.ts'
 export { checkCodec, readCodecName, StoredCodec } from './stored-codec.ts'
 export type { StoredLog, StoredLogOptions } from './stored-log.ts'

@@ -129,8 +129,8 @@ export interface LogStore {
 
   /**
    * Makes `ops` visible now, and adds them to the next commit or flush. Atomic; the bytes are copied.
-   * Metadata that would need new disk space, such as a value above 4 KiB, is written at once instead, so that
-   * a full disk rejects this call and not a later vote.
+   * Metadata that would need new disk space, such as a value above 4 KiB or, in LMDB, any that grows, is written at
+   * once instead, so that a full disk rejects this call and not a later vote.
    */
   defer(ops: readonly DeferrableOp[]): void
 

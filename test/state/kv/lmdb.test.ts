@@ -48,7 +48,7 @@ const bootIdFile = '/proc/sys/kernel/random/boot_id'
 
 /** Modifies the LMDB database `name` directly, bypassing the store. */
 function tamper(directory: string, name: string, key: Uint8Array, value: Uint8Array | undefined): void {
-  using environment = LmdbEnvironment.open(generation(directory))
+  using environment = LmdbEnvironment.open(generation(directory), {}, 'state machine')
   const database = environment.openDatabase(name, { create: false })
   environment.transact(() => {
     if (value === undefined) database?.remove(key)

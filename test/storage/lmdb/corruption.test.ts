@@ -1,6 +1,7 @@
 /** Corruption of an LMDB log must raise a specific error and must never be returned as data. */
 import { linkSync, mkdirSync, readFileSync, truncateSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { crc32 } from 'node:zlib'
 import { open, type RootDatabase } from 'lmdb'
 import { describe, expect, test } from 'vitest'
 import {
@@ -8,12 +9,20 @@ import {
   FormatVersionError,
   InvalidArgumentError,
   LogNotFoundError,
+  type LogOp,
   type LogStore,
 } from '../../../src/api/holdfast.ts'
 import { encodeFrame } from '../../../src/base/codec/index.ts'
+import { Path } from '../../../src/base/files/index.ts'
+import { verifyStores } from '../../../src/cli/check-stores.ts'
 import { LmdbEnvironment } from '../../../src/storage/lmdb/index.ts'
-import { openLmdbLog, openLmdbLogIn } from '../../../src/storage/log/lmdb-log/index.ts'
-import { entryKey } from '../../../src/storage/log/records.ts'
+import { entryKey, metaKey } from '../../../src/storage/lmdb/log-records.ts'
+import {
+  listLmdbLogs,
+  openLmdbLog,
+  openLmdbLogIn,
+  removeLmdbLog,
+} from '../../../src/storage/log/lmdb-log/index.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
 import { errorOf } from '../../support/thrown-by.ts'
 import { pageSizeOf } from './page-size.ts'
@@ -229,6 +238,126 @@ describe('unexpected keys and values', () => {
   })
 })
 
+describe('outdated values', () => {
+  /** Writes `earlier` and then `later`, and puts back the records of `earlier`, as an outdated page would. */
+  function rollBack(earlier: LogOp[], later: LogOp[], keys: Uint8Array[]): string {
+    const directory = temporaryDirectory()
+    const write = (ops: LogOp[]): void => {
+      using log = openLmdbLog(directory, { create: true })
+      log.writeSync(ops)
+    }
+    let records: [Buffer, Buffer][] = []
+    write(earlier)
+    tamper(directory, (_, log) => {
+      records = keys.map((key) => [Buffer.from(key), Buffer.from(log.getBinary(key as Buffer) ?? [])])
+    })
+    write(later)
+    tamper(directory, (_, log) => {
+      for (const [key, value] of records) log.putSync(key, value)
+    })
+    return directory
+  }
+
+  /** All such values of one length have the same CRC-32. */
+  function withOwnChecksum(text: string): Buffer {
+    const value = Buffer.from(`${text}....`)
+    value.writeUInt32LE(crc32(text), text.length)
+    return value
+  }
+
+  const setMeta = (key: string, value: Uint8Array): LogOp => ({ kind: 'setMeta', key, value })
+
+  test.each<[string, (round: string) => LogOp[], Uint8Array[]]>([
+    [
+      'two values that have changed in the same way',
+      (round) => [setMeta('promise', bytes(round)), setMeta('accepted', bytes(round))],
+      [metaKey('promise'), metaKey('accepted')],
+    ],
+    [
+      'a value that ends in its own CRC',
+      (round) => [setMeta('vote', withOwnChecksum(round))],
+      [metaKey('vote')],
+    ],
+    [
+      'a last entry that ends in its own CRC',
+      (round) => [{ kind: 'replaceSuffix', from: 0, entries: [withOwnChecksum(round)] }],
+      [entryKey(0)],
+    ],
+  ])('notices the rollback of %s', (_, opsOf, keys) => {
+    const directory = rollBack(opsOf('round 1'), opsOf('round 2'), keys)
+    expect(errorOf(() => openLmdbLog(directory))).toMatchObject({
+      code: 'HOLDFAST_CORRUPTION',
+      message: expect.stringContaining('outdated'),
+    })
+  })
+
+  test('does not let a damaged value excuse an outdated one, even after that value is replaced', () => {
+    const opsOf = (round: string) => [
+      setMeta('promise', bytes(round)),
+      setMeta('snapshot', Buffer.alloc(9000, round)),
+    ]
+    // Only the first chunk of the snapshot is on the outdated page.
+    const directory = rollBack(opsOf('round 1'), opsOf('round 2'), [metaKey('promise'), metaKey('snapshot')])
+    {
+      using log = openLmdbLog(directory)
+      expect(() => log.getMeta('promise')).toThrow(CorruptionError)
+      log.writeSync([setMeta('snapshot', bytes('new'))])
+      expect(() => log.getMeta('promise')).toThrow(CorruptionError)
+    }
+    expect(() => openLmdbLog(directory)).toThrow(CorruptionError)
+  })
+})
+
+test.each([1, 2])('reports a large entry whose chunk %i is lost', (number) => {
+  const directory = temporaryDirectory()
+  {
+    using log = openLmdbLog(directory, { create: true })
+    log.writeSync([{ kind: 'append', entries: [new Uint8Array(10_000)] }])
+  }
+  const key = Buffer.concat([entryKey(0), Buffer.of(0xff, 0, 0, 0, number)])
+  tamper(directory, (_, log) => expect(log.removeSync(key)).toBe(true))
+  using log = openLmdbLog(directory)
+  expect(() => log.get(0)).toThrow(CorruptionError)
+})
+
+test('a log whose record in the catalog is lost is listed, and reported as corrupt', () => {
+  const directory = createLog()
+  tamper(directory, (root) =>
+    root.openDB({ name: '~catalog', keyEncoding: 'binary' }).removeSync(Buffer.from('log')),
+  )
+  using environment = LmdbEnvironment.open(directory)
+  expect(listLmdbLogs(environment)).toEqual(['log'])
+  expect(() => openLmdbLogIn(environment, 'log', { create: true })).toThrow(CorruptionError)
+})
+
+test('the garbage of a damaged log is left alone, and fails no write of another', () => {
+  const directory = temporaryDirectory()
+  {
+    using log = openLmdbLog(directory, { create: true })
+    log.writeSync([
+      { kind: 'append', entries: Array(1000).fill(bytes(needle)) },
+      { kind: 'setMeta', key: 'vote', value: bytes('') },
+    ])
+    log.writeSync([{ kind: 'trim', upTo: 1000 }])
+  }
+  tamper(directory, (_, log) => log.putSync(Buffer.of(1), Buffer.from('damaged')))
+  using environment = LmdbEnvironment.open(directory)
+  using other = openLmdbLogIn(environment, 'other', { create: true })
+  for (let count = 0; count < 10; count++) other.writeSync([{ kind: 'append', entries: [bytes(needle)] }])
+  expect(environment.openDatabase('log', { create: false })?.count()).toBe(1002)
+})
+
+test('verify reads what a removed log has left', async () => {
+  const directory = createLog()
+  {
+    using environment = LmdbEnvironment.open(directory)
+    openLmdbLogIn(environment, 'other', { create: true }).close()
+    removeLmdbLog(environment, 'log')
+  }
+  tamper(directory, (_, log) => log.putSync(Buffer.of(1), Buffer.from('damaged')))
+  await expect(verifyStores(new Path(directory))).rejects.toMatchObject({ reason: 'corrupt' })
+})
+
 describe('newer format versions', () => {
   const newer = (key: Uint8Array): Buffer => {
     const frame = Buffer.from(encodeFrame(key, bytes('from the future')))
@@ -251,11 +380,11 @@ describe('newer format versions', () => {
     const directory = createLog()
     const marker = Buffer.from('\0holdfast')
     tamper(directory, (root) =>
-      root.putSync(marker, Buffer.from(encodeFrame(marker, Uint8Array.of(0, 0, 0, 3)))),
+      root.putSync(marker, Buffer.from(encodeFrame(marker, Uint8Array.of(0, 0, 0, 4)))),
     )
     const error = errorOf(() => openLmdbLog(directory))
     expect(error).toBeInstanceOf(FormatVersionError)
-    expect(error).toMatchObject({ found: 3, supported: 2 })
+    expect(error).toMatchObject({ found: 4, supported: 3 })
   })
 })
 

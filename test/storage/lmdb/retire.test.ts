@@ -32,6 +32,30 @@ test('lists open and closed logs, but not the databases of the application', () 
   expect(errorOf(() => listLmdbLogs(environment))).toMatchObject({ code: 'HOLDFAST_CLOSED' })
 })
 
+test('an empty database of the application is not taken for a new log', () => {
+  using environment = LmdbEnvironment.open(fastDirectory(), create)
+  environment.openDatabase('settings', create)
+  expect(errorOf(() => createLog(environment, 'settings'))).toMatchObject({
+    code: 'HOLDFAST_INVALID_ARGUMENT',
+  })
+})
+
+test("the application's transactions free the space of a closed log, even if no log is opened", () => {
+  const directory = fastDirectory()
+  {
+    using environment = LmdbEnvironment.open(directory, create)
+    using log = openLmdbLogIn(environment, 'log', create)
+    log.writeSync([{ kind: 'append', entries: Array(4000).fill(new Uint8Array(1000)) }])
+    log.writeSync([{ kind: 'trim', upTo: 4000 }])
+  }
+  using environment = LmdbEnvironment.open(directory)
+  const { usedBytes } = environment.stats()
+  const settings = environment.openDatabase('settings', create)
+  for (let count = 0; count < 1000; count++)
+    environment.transact(() => settings?.put(Buffer.from(`${count}`), new Uint8Array(3000)))
+  expect(environment.stats().usedBytes).toBeLessThan(1.1 * usedBytes)
+})
+
 describe('removeLmdbLog()', () => {
   test('deletes the entries and the vote for good, and keeps the pending writes of other logs', async () => {
     const environment = LmdbEnvironment.open(fastDirectory(), create)
@@ -45,6 +69,14 @@ describe('removeLmdbLog()', () => {
     expect(openLmdbLogIn(reopened, 'other').nextIndex).toBe(100)
     const again = openLmdbLogIn(reopened, 'retired', create)
     expect([again.nextIndex, again.getMeta('vote')]).toEqual([0, undefined])
+  })
+
+  test('frees the name for the application at once', () => {
+    using environment = LmdbEnvironment.open(fastDirectory(), create)
+    createLog(environment, 'retired')
+    removeLmdbLog(environment, 'retired')
+    expect(environment.openDatabase('retired', { create: false })).toBeUndefined()
+    expect(environment.openDatabase('retired', create)?.count()).toBe(0)
   })
 
   test('lets new logs reuse the pages', () => {
@@ -65,7 +97,7 @@ describe('removeLmdbLog()', () => {
     expect(remove('open')).toMatchObject({ code: 'HOLDFAST_LOG_LOCKED' })
     expect(remove('missing')).toMatchObject({ code: 'HOLDFAST_LOG_NOT_FOUND' })
     expect(remove('settings')).toMatchObject({ code: 'HOLDFAST_INVALID_ARGUMENT' })
-    expect(remove('~stamps')).toMatchObject({ code: 'HOLDFAST_INVALID_ARGUMENT' })
+    expect(remove('~catalog')).toMatchObject({ code: 'HOLDFAST_INVALID_ARGUMENT' })
     log.writeSync(content)
     expect(settings?.get(key)).toHaveLength(3)
   })

@@ -3,6 +3,7 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import type { LogOp } from '../../../src/api/holdfast.ts'
+import { LmdbStateMachine } from '../../../src/api/kv.ts'
 import { LmdbEnvironment, openLmdbLog, openLmdbLogIn, removeLmdbLog } from '../../../src/api/lmdb.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
 import { errorOf } from '../../support/thrown-by.ts'
@@ -68,6 +69,13 @@ describe.skipIf(!canMount())(
     const truncate: LogOp = { kind: 'replaceSuffix', from: 1, entries: [] }
     const vote: LogOp = { kind: 'setMeta', key: 'vote', value: new Uint8Array(10) }
 
+    function untilRefused(write: (count: number) => void): void {
+      const repeat = (): never => {
+        for (let count = 0; ; count++) write(count)
+      }
+      expect(errorOf(repeat)).toMatchObject({ reason: 'no_space', inDoubt: false })
+    }
+
     function openLogs(mebibytes: number) {
       const directory = join(mountTmpfs(temporaryDirectory(), mebibytes), 'logs')
       const environment = LmdbEnvironment.open(directory, { create: true })
@@ -84,14 +92,109 @@ describe.skipIf(!canMount())(
       await Promise.all([...logs.map((log) => log.write([{ kind: 'trim', upTo: 16 }])), b.write([vote])])
     })
 
-    test('a write that must delete many stale entries is not left in doubt', async () => {
+    test('a write that must delete many stale entries does so in steps that fit', async () => {
       const { directory, a, b } = openLogs(24)
       while (a.nextIndex < 150_000) a.writeSync([append(1000, 1)])
       a.writeSync([truncate])
       fillUp(directory)
-      const written = a.write([{ kind: 'compact', index: 150_000 }, append(1, 1)])
-      await expect(written).rejects.toMatchObject({ reason: 'no_space', inDoubt: false })
+      await a.write([{ kind: 'compact', index: 150_000 }, append(1, 1)])
       await b.write([vote])
+      expect(Array.from(a.entries(), ({ index }) => index)).toEqual([0, 150_000])
+    })
+
+    test('every log can cast its first vote, whatever metadata the others have added', async () => {
+      const { open, a, b } = openLogs(24)
+      const logs = Array.from({ length: 600 }, (_, at) => open(`${at}`))
+      // The vote does not fit into the only page of such a log.
+      await Promise.all(logs.map((log) => log.write([append(3, 1290)])))
+      untilRefused(() => a.writeSync([append(1, 100_000)]))
+      untilRefused(() => a.writeSync([append(1, 1000)]))
+      for (const bytes of [4000, 300])
+        untilRefused((count) =>
+          b.defer([{ kind: 'setMeta', key: `${bytes} ${count}`, value: new Uint8Array(bytes) }]),
+        )
+      for (let round = 0; round < 2; round++)
+        await Promise.all(logs.map((log) => log.write([{ ...vote, value: new Uint8Array(200).fill(round) }])))
+    })
+
+    test('votes and trims still work after the logs have used up the space for first votes', async () => {
+      const { open, a } = openLogs(16)
+      const logs = Array.from({ length: 300 }, (_, at) => open(`${at}`))
+      await Promise.all(logs.map((log) => log.write([vote])))
+      untilRefused(() => a.writeSync([append(1, 3000)]))
+      untilRefused((count) => {
+        for (const log of logs)
+          log.writeSync([{ kind: 'setMeta', key: `${count}`, value: new Uint8Array(320) }])
+      })
+      await Promise.all(logs.map((log) => log.write([{ ...vote, value: new Uint8Array(45) }])))
+      await a.write([{ kind: 'trim', upTo: a.nextIndex }])
+      await a.write([append(100, 3000)])
+    })
+
+    test('a value that shrinks from a large size is written at once, so that no vote has to carry it', () => {
+      const { a } = openLogs(8)
+      a.writeSync([{ kind: 'setMeta', key: 'snapshot', value: new Uint8Array(100_000) }])
+      a.defer([{ kind: 'setMeta', key: 'snapshot', value: new Uint8Array(1) }])
+      expect(a.stats().deferredOps).toBe(0)
+    })
+
+    test('a key-value store can delete its keys, and then use their space again', async () => {
+      const volume = mountTmpfs(temporaryDirectory(), 16)
+      await using store = new LmdbStateMachine(join(volume, 'state'), { create: true })
+      await store.start()
+      const write = async (kind: 'put' | 'delete', batch: number): Promise<void> => {
+        const keys = Array.from({ length: 20 }, (_, at) => Buffer.from(`${batch} ${at}`))
+        await store.execute(
+          keys.map((key) => (kind === 'put' ? { kind, key, value: new Uint8Array(3000) } : { kind, key })),
+        )
+        await store.flush()
+      }
+      for (let batch = 0; batch < 100; batch++) await write('put', batch)
+      fillUp(volume)
+      for (let batch = 0; batch < 100; batch++) await write('delete', batch)
+      for (let batch = 0; batch < 50; batch++) await write('put', batch)
+    })
+
+    test('entries of any size keep reusing scattered pages', async () => {
+      const { environment, a, b } = openLogs(64)
+      const appendToBoth = () => Promise.allSettled([a, b].map((log) => log.write([append(1, 3000)])))
+      while ((await appendToBoth()).some(({ status }) => status === 'fulfilled'));
+      a.close()
+      removeLmdbLog(environment, 'a')
+      // Twenty times the free space, of which no two pages are adjacent.
+      for (let round = 0; round < 40; round++)
+        for (const op of [
+          append(1, 8 * 2 ** 20),
+          append(16, 256 * 1024),
+          append(1000, 1000),
+          append(1, 5000),
+        ]) {
+          const from = b.nextIndex
+          await b.write([op])
+          await b.write([{ kind: 'replaceSuffix', from, entries: [] }, vote])
+        }
+    })
+
+    test('a large log can be removed, and created again', () => {
+      const { environment, open, a } = openLogs(256)
+      untilRefused(() => a.writeSync([append(4, 2 ** 20)]))
+      untilRefused(() => a.writeSync([append(1, 3000)]))
+      a.close()
+      removeLmdbLog(environment, 'a')
+      open('a').writeSync([append(100, 2 ** 20)])
+    })
+
+    test('a refused transaction of the application makes room for its next attempt', () => {
+      const { environment, a } = openLogs(8)
+      const database = environment.openDatabase('application', { create: true })
+      untilRefused(() => a.writeSync([append(1, 3000)]))
+      a.writeSync([{ kind: 'trim', upTo: a.nextIndex }])
+      const put = () =>
+        environment.transact(() => {
+          for (let key = 0; key < 100; key++) database?.put(Uint8Array.of(key), new Uint8Array(3000))
+        })
+      expect(errorOf(put)).toMatchObject({ reason: 'no_space', inDoubt: false })
+      put()
     })
 
     test('a wrong estimate costs an error, and the logs reopen and vote on the full disk', () => {
@@ -101,7 +204,7 @@ describe.skipIf(!canMount())(
       fillUp(directory)
       const put = () => database?.put(Uint8Array.of(1), new Uint8Array(4_000_000))
       expect(errorOf(() => environment.transact(put))).toMatchObject({ reason: 'no_space', inDoubt: false })
-      const wrong = { log: 'application', operation: 'put', bytes: 0, isSmall: true }
+      const wrong = { log: 'application', operation: 'put' }
       expect(errorOf(() => environment.writeSync(wrong, put))).toMatchObject({ inDoubt: true })
       environment.close()
       using reopened = LmdbEnvironment.open(directory)
@@ -118,23 +221,6 @@ describe.skipIf(!canMount())(
       a.close()
       removeLmdbLog(environment, 'a')
       for (let count = 0; count < 100; count++) await b.write([append(20, 1000)])
-    })
-
-    test('small appends and removals work once large values have used up the end of the file', async () => {
-      const { environment, open, a, b } = openLogs(24)
-      // Interleaved, so that removing one log leaves no two free pages side by side.
-      const appendToBoth = () => Promise.allSettled([a, b].map((log) => log.write([append(1, 3000)])))
-      while ((await appendToBoth()).some(({ status }) => status === 'fulfilled'));
-      a.close()
-      removeLmdbLog(environment, 'a')
-      const fillEnd = () => {
-        for (;;) b.writeSync([append(1, 20_000)])
-      }
-      expect(errorOf(fillEnd)).toMatchObject({ reason: 'no_space', inDoubt: false })
-      b.close()
-      removeLmdbLog(environment, 'b')
-      const log = open('c')
-      for (let count = 0; count < 100; count++) await log.write([append(20, 256)])
     })
 
     test.each([truncate, { kind: 'trim', upTo: 1e6 } as const])(

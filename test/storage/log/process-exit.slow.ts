@@ -17,7 +17,7 @@ const text = (bytes: Uint8Array | undefined): string | undefined => bytes && new
 function expectCommitted(log: LogStore): void {
   expect(log.read(0, 2).map(text)).toEqual(['one', 'two'])
   expect(text(log.getMeta('promise'))).toBe('7')
-  expect(log.getMeta('decided')).toBeUndefined()
+  expect(text(log.getMeta('decided'))).toBe('1')
   expect(log.audit()).toEqual([])
 }
 

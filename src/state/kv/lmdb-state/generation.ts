@@ -78,7 +78,11 @@ export class LmdbGeneration {
   static #openEnvironment(context: GenerationContext, number: number, options: OpenOptions): LmdbGeneration {
     const directory = join(context.directory, generationName(number))
     const { allowUnlocked } = context
-    const environment = LmdbEnvironment.open(directory, { create: options.create, allowUnlocked })
+    const environment = LmdbEnvironment.open(
+      directory,
+      { create: options.create, allowUnlocked },
+      'state machine',
+    )
     try {
       return new LmdbGeneration(context, number, environment, options)
     } catch (error) {
@@ -120,12 +124,14 @@ export class LmdbGeneration {
   async write({ applied, counts, rows }: FlushBatch, closing: AbortSignal | undefined): Promise<void> {
     const { meta } = this.tables
     const writes = await this.#encodeWrites(rows)
+    // Deletions may use the reserve, because they are the way out of a full disk.
+    const priority = writes.some(({ value }) => value !== undefined) ? 'normal' : 'essential'
     writes.push(framedWrite(meta, stateMetaKeys.applied, encodeAppliedRecord(applied, counts)))
     const transaction = { log: this.#context.name, operation: 'apply' }
     const { failpoints } = this.#context
     hitFailpoint(failpoints, 'state.lmdb.commit.before', transaction)
     try {
-      await this.environment.write(transaction, writes, (step) =>
+      await this.environment.write({ ...transaction, priority }, writes, (step) =>
         holdAtSite(failpoints, `state.lmdb.commit.${step}`, closing),
       )
     } catch (error) {
@@ -210,8 +216,8 @@ export class LmdbGeneration {
 
   /** Commits `work`, which writes the metadata and rows with an estimated size of `rowBytes`. */
   #build(rowBytes: number, work: () => void): void {
-    const bytes = rowBytes + bytesToWrite(0)
-    this.environment.writeSync({ log: this.#context.name, operation: 'build', bytes }, work)
+    const estimate = () => ({ bytes: rowBytes + bytesToWrite(0) })
+    this.environment.writeSync({ log: this.#context.name, operation: 'build', estimate }, work)
   }
 
   async #encodeWrites(pending: FlushBatch['rows']): Promise<LmdbWrite[]> {

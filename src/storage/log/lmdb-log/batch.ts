@@ -1,16 +1,17 @@
 import { encodeFrame } from '../../../base/codec/index.ts'
-import { bytesToInsert, bytesToWrite } from '../../lmdb/index.ts'
+import {
+  bytesPerRange,
+  bytesToInsert,
+  bytesToWrite,
+  entryKey,
+  metaKey,
+  writeEntryKey,
+} from '../../lmdb/index.ts'
 import { firstChangedIndex, type LogWrites } from '../backend.ts'
 import type { Cursor } from '../cursor.ts'
-import { entryKey, metaKey, writeEntryKey } from '../records.ts'
 
-/**
- * The space that any change of a log needs. LMDB copies the paths to the cursor and to the end, in a tree of up
- * to four levels, and may split or merge pages along both.
- */
-export const bytesPerBatch: number = 4 * bytesToWrite(0)
-/** A larger value takes several adjacent pages. */
-const maxBytesInPage = 4000
+/** Splitting a value into chunks adds their keys, and the unused ends of their pages. */
+const chunkOverhead = 1 + 1 / 16
 
 /** The net effect of the commits that share a transaction. Values are framed, and thereby copied. */
 export class Batch {
@@ -49,22 +50,12 @@ export class Batch {
     return this
   }
 
-  get entryBytes(): number {
-    let bytes = 0
-    for (const frame of this.entries.values()) bytes += frame.length
-    return bytes
-  }
-
   /** Estimates the file space for adding `writes`. */
-  estimate({ runs, meta }: LogWrites): { bytes: number; contiguousBytes: number } {
-    let bytes = this.undurableFrom === Number.POSITIVE_INFINITY ? bytesPerBatch : 0
-    let contiguousBytes = 0
-    const add = (length: number, needed: number): void => {
-      bytes += needed
-      if (length > maxBytesInPage) contiguousBytes += needed
-    }
-    for (const { entries } of runs) for (const { length } of entries) add(length, bytesToInsert(length))
-    for (const value of meta.values()) add(value?.length ?? 0, bytesToWrite(value?.length ?? 0))
-    return { bytes, contiguousBytes }
+  bytesToAdd({ runs, meta }: LogWrites): number {
+    let bytes = this.undurableFrom === Number.POSITIVE_INFINITY ? bytesPerRange : 0
+    for (const { entries } of runs)
+      for (const { length } of entries) bytes += bytesToInsert(length * chunkOverhead)
+    for (const value of meta.values()) bytes += bytesToWrite((value?.length ?? 0) * chunkOverhead)
+    return bytes
   }
 }

@@ -2,26 +2,15 @@
  * A log in a named database of an LMDB environment.
  *
  * Staged commits wait in a {@link Batch}, which reads consult first, and share one transaction (group commit).
- * LMDB deletes one key at a time, so a trim or truncation only moves the cursor, and each transaction deletes a
- * few of the entries outside it:
- *
- *     storedFrom        first            end         staleEnd
- *         |   trimmed     |     live      |   stale     |
+ * A trim or truncation only moves the cursor. The environment's collector deletes the entries outside it later.
  */
+import assert from 'node:assert/strict'
 import type { FailpointRegistry } from '../../../../failpoints/index.ts'
-import {
-  decodeFrame,
-  encodeFrame,
-  formatFrameError,
-  frameOverheadBytes,
-  frameVersion,
-  storedChecksum,
-} from '../../../base/codec/index.ts'
+import { decodeFrame, frameOverheadBytes } from '../../../base/codec/index.ts'
 import {
   ClosedError,
   CorruptionError,
   type Durability,
-  FormatVersionError,
   hitSite,
   InvalidArgumentError,
   LogNotFoundError,
@@ -31,49 +20,52 @@ import {
 } from '../../../base/index.ts'
 import {
   bytesToFree,
+  cursorKey,
+  digestOf,
+  entryKey,
+  entryKeyRange,
+  indexOfKey,
+  isLaterChunk,
+  isMetaKey,
+  keysOfEntries,
   type LmdbDatabase,
   LmdbEnvironment,
   type LmdbView,
-  NoSpaceError,
+  metaKey,
+  metaKeyRange,
+  metaNameOf,
+  type Priority,
+  peekFrame,
+  putCursor,
+  putFrame,
+  readCursor,
+  removeLaterChunks,
   type SpaceEstimate,
   type StagedChanges,
+  type StoredCursor,
   type Transaction,
   type TransactionSites,
   toCorruptionError,
+  toFrameError,
+  writeEntryKey,
 } from '../../lmdb/index.ts'
 import { describeReadError } from '../audit.ts'
 import type { BackendStats, LogBackend, LogWrites } from '../backend.ts'
 import { type Cursor, emptyCursor, isValidCursor } from '../cursor.ts'
 import type { AuditFinding } from '../log-store.ts'
-import {
-  cursorKey,
-  decodeCursor,
-  encodeCursor,
-  entryKey,
-  entryKeyRange,
-  indexOfKey,
-  isMetaKey,
-  metaKey,
-  metaKeyRange,
-  metaNameOf,
-  type StoredCursor,
-  writeEntryKey,
-} from '../records.ts'
-import { Batch, bytesPerBatch } from './batch.ts'
+import { Batch } from './batch.ts'
 
 const everyKey = { from: new Uint8Array(1), to: new Uint8Array(16).fill(0xff) } as const
 const noLimit = Number.MAX_SAFE_INTEGER
 
-/** Bounds the deletion of trimmed or of stale entries, which takes time, and space in the free list. */
-interface RemovalLimit {
-  readonly entries: number
-  readonly bytes: number
-}
-
-/** What a transaction deletes, in addition to as much as it appends. */
-const removedPerCommit: RemovalLimit = { entries: 16, bytes: 2 * 1024 * 1024 }
-/** What it deletes to reclaim space on a full disk. */
-const removedWhenFull: RemovalLimit = { entries: 10_000, bytes: 32 * 1024 * 1024 }
+// The limits that decide how much of the reserve a change of metadata may use on a full disk.
+/** A vote changes its size with the ID in it. Up to this size, that does not count as growth. */
+const ordinaryVoteBytes = 64
+/** A first vote is a value of this size, in a log with this many keys. */
+const maxFirstVote = { bytes: 320, keys: 16 } as const
+const maxGrownValueBytes = 4096
+/** Deferred changes are copied in the transaction of the next vote, so they must be few. */
+const maxDeferred = { keys: 8, bytes: 32 * 1024 } as const
 
 interface OpenOptions {
   /** The log's name in errors. */
@@ -85,21 +77,23 @@ interface OpenOptions {
 }
 
 interface LmdbBackendDeps extends OpenOptions {
-  readonly environment: Pick<
-    LmdbEnvironment,
-    'stamps' | 'isPoisoned' | 'assertUsable' | 'writeSync' | 'stage' | 'unstage' | 'flushSync' | 'stats'
-  >
+  readonly environment: LmdbEnvironment | LmdbView
   readonly database: LmdbDatabase
   readonly databaseName: string
 }
 
-/** The state after a transaction. */
-interface Stored {
+/** Identifies the stored version of a metadata value. */
+interface MetaVersion {
+  readonly digest: number
+  /** The size of the value, without its frame. */
+  readonly bytes: number
+}
+
+/** The effect of a transaction on the log. */
+interface Written {
   readonly cursor: StoredCursor
-  /** The checksum of the metadata that is actually stored. */
-  readonly metaChecksum: number
-  /** No entry is stored below this index. */
-  readonly storedFrom: number
+  /** `undefined` is a deleted key. */
+  readonly meta: ReadonlyMap<string, MetaVersion | undefined>
 }
 
 interface Staged extends StagedChanges {
@@ -108,19 +102,17 @@ interface Staged extends StagedChanges {
   turnEnded?: Promise<void>
 }
 
-/** The open logs of each environment, whose trimmed and stale entries take space from all of them. */
-const openLogs = new WeakMap<LmdbBackendDeps['environment'], Set<LmdbBackend>>()
-
 export class LmdbBackend implements LogBackend {
   readonly name: string
   readonly #deps: LmdbBackendDeps
   readonly #sites: TransactionSites
-  #stored: Stored = { cursor: { ...emptyCursor, staleEnd: 0 }, metaChecksum: 0, storedFrom: 0 }
-  /** The checksum of each stored metadata value, so that a page that is damaged later cannot hide or revert it. */
-  readonly #metaChecksums = new Map<string, number>()
-  #salt = 0
+  /** The cursor of the last transaction. The collector may have changed its stamp since. */
+  #cursor: StoredCursor
+  /** The version of each stored metadata value, so that a page that is damaged later cannot hide or revert it. */
+  readonly #meta = new Map<string, MetaVersion>()
   #staged: Staged | undefined
   #isReleased = false
+  #isMetaSuspect = false
   #areKeysAudited = false
   #lastStats: BackendStats | undefined
 
@@ -138,29 +130,22 @@ export class LmdbBackend implements LogBackend {
     const { name, create } = options
     try {
       let database = environment.openDatabase(databaseName, { create: false })
-      const stamp = environment.stamps.get(databaseName)
-      const isNew = stamp === undefined && !isLog(database)
-      // An empty database is accepted, because a crash during the creation of a log can leave one.
-      if (isNew && database?.keys(everyKey, 1).length)
+      const kind = environment.catalog.get(databaseName)?.kind
+      if (kind === 'application')
         throw new InvalidArgumentError(
           'name',
           `The database "${databaseName}" in ${environment.directory} is not a log. Check the name`,
         )
-      if (isNew && !create)
-        throw new LogNotFoundError(
-          name,
-          `Log "${databaseName}" not found in ${environment.directory}. Check the name, or pass \`create: true\` on the first start`,
-        )
-      if (isNew) database = environment.openDatabase(databaseName, { create })
+      if (kind === 'removed log' || (kind === undefined && database === undefined)) {
+        if (!create || !(environment instanceof LmdbEnvironment))
+          throw new LogNotFoundError(
+            name,
+            `Log "${databaseName}" not found in ${environment.directory}. Check the name, or pass \`create: true\` on the first start`,
+          )
+        database = createLog(environment, databaseName)
+      }
       if (database === undefined) throw new CorruptionError({ log: name }, 'its database is missing')
-      const backend = new LmdbBackend({ ...options, environment, database, databaseName })
-      if (isNew) backend.#initialize()
-      else backend.#recover(stamp)
-      // Seal a log of an earlier version now, because an idle one might not be written for a long time.
-      if (!isNew && stamp === undefined && environment instanceof LmdbEnvironment)
-        backend.#commit({ log: name, operation: 'open' }, backend.#newBatch(), removedPerCommit)
-      openLogs.set(environment, (openLogs.get(environment) ?? new Set()).add(backend))
-      return backend
+      return new LmdbBackend({ ...options, environment, database, databaseName })
     } catch (error) {
       throw toCorruptionError(name, error)
     }
@@ -175,49 +160,41 @@ export class LmdbBackend implements LogBackend {
       inside: 'log.commit.inside',
       after: 'log.commit.after',
     }
+    this.#cursor = this.#readCursor()
+    this.#recoverMeta()
+    this.#checkLastEntry()
   }
 
-  #initialize(): void {
-    const transaction = { log: this.name, operation: 'create', bytes: bytesPerBatch, contiguousBytes: 0 }
-    this.#salt = this.#deps.environment.stamps.last >>> 0
-    this.#commit(transaction, this.#newBatch(), removedPerCommit)
-  }
-
-  #recover(stamp: number | undefined): void {
-    const cursor = this.#readCursor()
-    const { seal } = cursor
-    if (seal?.stamp !== stamp) {
-      const detail = `the cursor has stamp ${seal?.stamp ?? 'none'}, but that of the last commit is ${stamp ?? 'missing'}`
-      throw new CorruptionError({ log: this.name }, detail)
+  #recoverMeta(): void {
+    let metaDigest = 0
+    for (const key of this.#storedMetaKeys()) {
+      const version = versionOf(peekFrame(this.#deps.database, key) ?? Uint8Array.of())
+      this.#meta.set(metaNameOf(key), version)
+      metaDigest = (metaDigest + version.digest) >>> 0
     }
-    this.#salt = seal?.salt ?? 0
-    const { database } = this.#deps
-    let metaChecksum = 0
-    for (const key of database.keys(metaKeyRange, noLimit)) {
-      const checksum = storedChecksum(database.peek(key) ?? Uint8Array.of())
-      this.#metaChecksums.set(metaNameOf(key), checksum)
-      metaChecksum = xor(metaChecksum, checksum)
-    }
-    this.#stored = { cursor, metaChecksum, storedFrom: 0 }
-    if (seal === undefined) return
-    // If a damaged key or value explains a difference, reading it fails, and the rest stays readable.
-    if (metaChecksum !== seal.metaChecksum && this.auditKeys().length === 0)
+    if (metaDigest === this.#cursor.seal.metaDigest) return
+    if (this.auditKeys().length === 0)
       throw new CorruptionError({ log: this.name }, 'a metadata key is missing or outdated')
-    const index = cursor.end - 1
-    if (this.#lastChecksum(cursor) === seal.lastChecksum) return
-    const frame = database.peek(entryKey(index))
-    if (frame !== undefined && decodeFrame(entryKey(index), frame, this.#salt).error === undefined)
+    // A damaged value explains the difference, but may also hide an outdated one: an outdated page has the chunks of
+    // earlier values too. So the entries stay readable, and only the tools may read the other metadata.
+    this.#isMetaSuspect = this.#deps.environment instanceof LmdbEnvironment
+  }
+
+  /** A missing or damaged last entry is reported when it is read, but an outdated one would look intact. */
+  #checkLastEntry(): void {
+    const { end, seal } = this.#cursor
+    const [index, frame] = [end - 1, this.#peekLastFrame(this.#cursor)]
+    if (frame === undefined || digestOf(frame) === seal.lastDigest) return
+    if (decodeFrame(entryKey(index), frame, seal.salt).error === undefined)
       throw new CorruptionError({ log: this.name, index }, `entry ${index} is an outdated version`)
   }
 
-  /** Returns the checksum that the last entry has in the current transaction, or 0. */
-  #lastChecksum({ first, end }: Cursor): number {
-    const frame = first < end ? this.#deps.database.peek(entryKey(end - 1)) : undefined
-    return frame === undefined ? 0 : storedChecksum(frame)
+  #peekLastFrame({ first, end }: Cursor): Uint8Array | undefined {
+    return first < end ? peekFrame(this.#deps.database, entryKey(end - 1)) : undefined
   }
 
   #newBatch(): Batch {
-    return new Batch(this.#stored.cursor, this.#salt)
+    return new Batch(this.#cursor, this.#cursor.seal.salt)
   }
 
   get isPoisoned(): boolean {
@@ -239,13 +216,10 @@ export class LmdbBackend implements LogBackend {
   }
 
   #readCursor(): StoredCursor {
-    const payload = this.#load(cursorKey, undefined, 'the cursor')
-    const cursor = payload && decodeCursor(payload)
-    if (cursor && isValidCursor(cursor)) return cursor
-    throw new CorruptionError(
-      { log: this.name, actualBytes: payload?.length },
-      payload === undefined ? 'the cursor is missing' : 'the cursor is invalid',
-    )
+    const { environment, database, databaseName } = this.#deps
+    const cursor = readCursor(database, this.name, environment.catalog.get(databaseName)?.stamp)
+    if (isValidCursor(cursor)) return cursor
+    throw new CorruptionError({ log: this.name }, 'the cursor is invalid')
   }
 
   entry(index: number): Uint8Array | undefined {
@@ -255,10 +229,11 @@ export class LmdbBackend implements LogBackend {
   }
 
   meta(key: string): Uint8Array | undefined {
+    if (this.#isMetaSuspect) this.#assertKeysIntact()
     const staged = this.#staged?.batch.meta.get(key)
     if (staged === undefined && this.#staged?.batch.meta.has(key)) return undefined
-    const frame = staged ?? this.#deps.database.peek(metaKey(key))
-    if (staged === undefined && (frame && storedChecksum(frame)) !== this.#metaChecksums.get(key))
+    const frame = staged ?? peekFrame(this.#deps.database, metaKey(key))
+    if (staged === undefined && (frame && digestOf(frame)) !== this.#meta.get(key)?.digest)
       throw new CorruptionError(
         { log: this.name },
         `metadata "${key}" is missing or has an unexpected checksum`,
@@ -276,12 +251,17 @@ export class LmdbBackend implements LogBackend {
     if (this.#areKeysAudited) return
     const [error] = this.auditKeys()
     if (error) throw new CorruptionError({ log: this.name }, 'detail' in error ? error.detail : error.kind)
+    if (this.#isMetaSuspect) throw new CorruptionError({ log: this.name }, 'a metadata key may be outdated')
     this.#areKeysAudited = true
   }
 
   /** Ignores staged commits, because only read-only views list their keys. */
   metaKeys(): string[] {
-    return this.#deps.database.keys(metaKeyRange, noLimit, metaNameOf)
+    return this.#storedMetaKeys().map(metaNameOf)
+  }
+
+  #storedMetaKeys(): Uint8Array[] {
+    return this.#deps.database.keys(metaKeyRange, noLimit).filter((key) => !isLaterChunk(key))
   }
 
   storedIndexes(from: number, to: number, limit: number): number[] {
@@ -289,7 +269,7 @@ export class LmdbBackend implements LogBackend {
     const kept = this.#indexesOnDisk(from, Math.min(to, this.#keptEnd), limit)
     const staged = [...(batch?.entries.keys() ?? [])].filter((index) => from <= index && index < to)
     // A healthy log has nothing there, which the audit checks.
-    const beyond = this.#indexesOnDisk(Math.max(from, this.#stored.cursor.staleEnd), to, limit)
+    const beyond = this.#indexesOnDisk(Math.max(from, this.#cursor.staleEnd), to, limit)
     return [...kept, ...staged, ...beyond].slice(0, limit)
   }
 
@@ -305,44 +285,72 @@ export class LmdbBackend implements LogBackend {
 
   stage(writes: LogWrites, operation: string, durability: Durability): void {
     const { environment } = this.#deps
+    if (!(environment instanceof LmdbEnvironment)) {
+      const cause = new Error('the view is read-only')
+      throw new WriteFailedError({ log: this.name, operation, cause, reason: 'read_only', inDoubt: false })
+    }
+    const transaction = { log: this.name, operation, sites: this.#sites }
     if (durability === 'background') {
-      const staged = this.#staged ?? this.#createStaged()
-      const { bytes } = this.#estimate(staged.batch, writes)
-      if (environment.stage({ log: this.name, operation, sites: this.#sites, bytes }, staged)) {
+      const staged = this.#staged ?? this.#createStaged(environment)
+      if (
+        environment.stage({ ...transaction, estimate: () => this.#estimate(staged.batch, writes) }, staged)
+      ) {
         staged.batch.add(writes)
         this.#staged = staged
+        charge(environment, writes)
         return
       }
     }
-    const transaction = { log: this.name, operation, sites: this.#sites }
     // In a transaction of its own, the commit can be rejected without affecting those that are visible.
     environment.flushSync(transaction)
-    const batch = this.#newBatch()
-    const isSmall = writes.runs.length === 0 && isSmallChange(writes.meta, 2)
-    const alone = { ...transaction, ...this.#estimate(batch, writes), isSmall }
-    batch.add(writes)
-    try {
-      this.#commit(alone, batch, removedPerCommit)
-    } catch (error) {
-      const isFull = error instanceof WriteFailedError && error.cause instanceof NoSpaceError
-      const collectable = [...(openLogs.get(environment) ?? [])].filter((log) => log.#hasGarbage)
-      if (!isFull || collectable.length === 0) throw error
-      const collection = { ...transaction, ...estimateFreeing(removedWhenFull.bytes) }
-      // Commit twice, because LMDB reuses a page only two commits after freeing it.
-      for (const log of [...collectable, ...collectable])
-        log.#commit(collection, log.#newBatch(), removedWhenFull)
-      this.#commit(alone, batch, removedPerCommit)
-    }
+    const batch = this.#newBatch().add(writes)
+    const estimate = () => ({
+      ...this.#estimate(this.#newBatch(), writes),
+      priority: this.#priorityOf(writes),
+    })
+    let written: Written | undefined
+    charge(environment, writes)
+    environment.writeSync({ ...transaction, estimate }, () => {
+      written = this.#write(environment, batch)
+    })
+    this.#committed(written)
   }
 
-  /** Describes the transaction that deletes the whole log. */
+  /** Describes the transaction that removes the log. */
   removal(): Transaction {
-    const estimate = estimateFreeing(this.#deps.database.sizeBytes())
-    return { log: this.name, operation: 'remove', sites: this.#sites, ...estimate }
+    return { log: this.name, operation: 'remove', sites: this.#sites }
   }
 
+  /** Only what a full disk cannot reject may be deferred, because the next vote has to carry it. */
   canDefer(meta: LogWrites['meta']): boolean {
-    return isSmallChange(meta, 1)
+    let bytes = 0
+    for (const [name, value] of meta) bytes += Math.max(value?.length ?? 0, this.#bytesOf(name) ?? 0)
+    const isFew = meta.size <= maxDeferred.keys && bytes <= maxDeferred.bytes
+    return isFew && this.#priorityOf({ runs: [], meta }) === 'essential'
+  }
+
+  #priorityOf({ runs, meta }: Pick<LogWrites, 'runs' | 'meta'>): Priority {
+    if (runs.length > 0) return 'normal'
+    let [largestGrownBytes, newKeys] = [-1, 0]
+    for (const [name, value] of meta) {
+      const previousBytes = this.#bytesOf(name)
+      if (value === undefined) continue
+      if (previousBytes === undefined) newKeys += 1
+      else if (value.length <= Math.max(previousBytes, ordinaryVoteBytes)) continue
+      largestGrownBytes = Math.max(largestGrownBytes, value.length)
+    }
+    if (largestGrownBytes < 0) return 'essential'
+    if (largestGrownBytes <= maxFirstVote.bytes && this.#meta.size + newKeys <= maxFirstVote.keys)
+      return 'firstVote'
+    return largestGrownBytes <= maxGrownValueBytes ? 'metadata' : 'normal'
+  }
+
+  /** Returns the size of a metadata value, including staged changes. */
+  #bytesOf(name: string): number | undefined {
+    const staged = this.#staged?.batch.meta
+    if (!staged?.has(name)) return this.#meta.get(name)?.bytes
+    const frame = staged.get(name)
+    return frame && frame.length - frameOverheadBytes
   }
 
   flushSync(operation: string): void {
@@ -365,7 +373,7 @@ export class LmdbBackend implements LogBackend {
     for (const key of this.#deps.database.keys({ from: everyKey.from, to: metaKeyRange.from }, noLimit)) {
       if (key.length !== 1 || key[0] !== cursorKey[0]) findings.push(malformed(key))
     }
-    for (const key of this.#deps.database.keys(metaKeyRange, noLimit)) {
+    for (const key of this.#storedMetaKeys()) {
       if (!isMetaKey(key)) findings.push(malformed(key))
       const detail = describeReadError(() => this.#load(key, undefined, `metadata "${metaNameOf(key)}"`))
       if (detail !== undefined) findings.push({ kind: 'corrupt', index: undefined, detail })
@@ -390,164 +398,141 @@ export class LmdbBackend implements LogBackend {
     if (this.#isReleased) return
     this.#isReleased = true
     if (this.#staged !== undefined) this.#deps.environment.unstage(this.#staged)
-    openLogs.get(this.#deps.environment)?.delete(this)
     this.#deps.release()
   }
 
   /** The end of the entries on disk that have not been truncated. */
   get #keptEnd(): number {
-    return this.#staged?.batch.keptEnd ?? this.#stored.cursor.end
+    return this.#staged?.batch.keptEnd ?? this.#cursor.end
   }
 
-  get #hasGarbage(): boolean {
-    const { cursor, storedFrom } = this.#stored
-    return storedFrom < cursor.first || cursor.end < cursor.staleEnd
+  /** Returns the stale keys from `keptEnd` on that the log grows over. They would show through a hole. */
+  #staleWithin({ first, end }: Cursor, keptEnd: number): Uint8Array[] {
+    return this.#keysOnDisk(Math.max(first, keptEnd), Math.min(end, this.#cursor.staleEnd), noLimit)
   }
 
-  /** Returns the stale entries from `keptEnd` on that the log grows over. They would show through a hole. */
-  #staleWithin({ first, end }: Cursor, keptEnd: number): number[] {
-    return this.#indexesOnDisk(Math.max(first, keptEnd), Math.min(end, this.#stored.cursor.staleEnd), noLimit)
+  #keysOnDisk(from: number, to: number, limit: number): Uint8Array[] {
+    return from < to ? this.#deps.database.keys(keysOfEntries(from, to), limit) : []
   }
 
   #isStale(index: number): boolean {
-    return this.#keptEnd <= index && index < this.#stored.cursor.staleEnd
+    return this.#keptEnd <= index && index < this.#cursor.staleEnd
   }
 
   #indexesOnDisk(from: number, to: number, limit: number): number[] {
-    if (from >= to) return []
-    const lower = from === 0 ? entryKeyRange.from : entryKey(from)
-    const upper = to >= Number.MAX_SAFE_INTEGER ? entryKeyRange.to : entryKey(to)
-    return this.#deps.database.keys({ from: lower, to: upper }, limit, (key) => this.#decodeIndex(key))
+    const indexes: number[] = []
+    if (from >= to || limit === 0) return indexes
+    for (const key of this.#deps.database.keysAscending(keysOfEntries(from, to)))
+      if (!isLaterChunk(key) && indexes.push(this.#decodeIndex(key)) === limit) break
+    return indexes
   }
 
   /** Estimates the file space for adding `writes` to `batch`. */
-  #estimate(batch: Batch, writes: LogWrites): { bytes: number; contiguousBytes: number } {
+  #estimate(batch: Batch, writes: LogWrites): SpaceEstimate {
+    let freeListBytes = 0
     try {
-      const stale = this.#staleWithin(writes.cursor, Math.min(batch.cursor.end, writes.truncateFrom))
-      const freeListBytes = stale.reduce((sum, index) => sum + bytesToFree(this.#sizeOf(index)), 0)
-      const { bytes, contiguousBytes } = batch.estimate(writes)
-      // A short free list fits in one page.
-      return {
-        bytes: bytes + freeListBytes,
-        contiguousBytes: contiguousBytes + (freeListBytes > 4096 ? freeListBytes : 0),
-      }
+      for (const key of this.#staleWithin(writes.cursor, Math.min(batch.cursor.end, writes.truncateFrom)))
+        freeListBytes += bytesToFree(this.#deps.database.peek(key)?.length ?? 0)
     } catch (error) {
       throw toReadError(this.name, error)
     }
+    for (const name of writes.meta.keys()) freeListBytes += bytesToFree(this.#meta.get(name)?.bytes ?? 0)
+    // The list of the pages that a transaction frees is one value. A short one fits in one page.
+    return {
+      bytes: batch.bytesToAdd(writes) + freeListBytes,
+      contiguousBytes: freeListBytes > 4096 ? freeListBytes : 0,
+    }
   }
 
-  #sizeOf(index: number): number {
-    return this.#deps.database.peek(entryKey(index))?.length ?? 0
-  }
-
-  #createStaged(): Staged {
+  #createStaged(environment: LmdbEnvironment): Staged {
     const batch = this.#newBatch()
-    let stored = this.#stored
+    let written: Written | undefined
     return {
       batch,
       write: () => {
-        stored = this.#write(batch, removedPerCommit)
+        written = this.#write(environment, batch)
       },
       committed: () => {
         hitSite(this.#deps.failpoints, this.#sites.after)
-        this.#committed(batch, stored)
+        this.#committed(written)
         this.#staged = undefined
       },
     }
   }
 
-  #commit(transaction: Transaction, batch: Batch, limit: RemovalLimit): void {
-    let stored = this.#stored
-    this.#deps.environment.writeSync(transaction, () => {
-      stored = this.#write(batch, limit)
-    })
-    this.#committed(batch, stored)
-  }
-
-  #committed(batch: Batch, stored: Stored): void {
-    this.#stored = stored
-    for (const [name, frame] of batch.meta) {
-      if (frame === undefined) this.#metaChecksums.delete(name)
-      else this.#metaChecksums.set(name, storedChecksum(frame))
+  #committed(written: Written | undefined): void {
+    assert(written !== undefined, 'a committed batch has been written')
+    this.#cursor = written.cursor
+    for (const [name, version] of written.meta) {
+      if (version === undefined) this.#meta.delete(name)
+      else this.#meta.set(name, version)
     }
   }
 
-  /** Writes `batch` inside a transaction, and deletes some of the stale and the trimmed entries. */
-  #write(batch: Batch, limit: RemovalLimit): Stored {
-    const { environment, database, databaseName } = this.#deps
+  /** Writes `batch` inside a transaction. */
+  #write({ catalog, collector }: LmdbEnvironment, batch: Batch): Written {
+    const { database, databaseName } = this.#deps
     const { first, denseFrom, end, floor } = batch.cursor
-    const { staleEnd } = this.#stored.cursor
-    for (const index of this.#staleWithin(batch.cursor, batch.keptEnd)) database.remove(entryKey(index))
-    const hasStale = this.#indexesOnDisk(end, staleEnd, 1).length > 0
-    const metaChecksum = this.#writeMeta(batch)
-    const key = entryKey(0)
-    for (const [index, frame] of batch.entries) {
-      if (index < first || database.insert(writeEntryKey(key, index), frame, !hasStale)) continue
+    const before = this.#cursor
+    for (const key of this.#staleWithin(batch.cursor, batch.keptEnd)) database.remove(key)
+    const hasStale = this.#keysOnDisk(end, before.staleEnd, 1).length > 0
+    const { meta, metaDigest } = this.#writeMeta(batch)
+    this.#writeEntries(batch, !hasStale)
+    const stamp = catalog.nextStamp()
+    const seal = { stamp, salt: before.seal.salt, metaDigest, lastDigest: this.#lastDigestAfter(batch) }
+    // List the fields, because in V8 a spread with further fields costs as much as several inserts.
+    const cursor = { first, denseFrom, end, floor, staleEnd: hasStale ? before.staleEnd : end, seal }
+    putCursor(database, cursor)
+    if (hasStale || first > before.first) collector.enqueue(databaseName)
+    catalog.set(databaseName, { kind: 'log', hasGarbage: collector.has(databaseName), stamp })
+    return { cursor, meta }
+  }
+
+  #writeMeta(batch: Batch): { meta: Written['meta']; metaDigest: number } {
+    const { database } = this.#deps
+    const meta = new Map<string, MetaVersion | undefined>()
+    let { metaDigest } = this.#cursor.seal
+    for (const [name, frame] of batch.meta) {
+      const [key, previous, version] = [metaKey(name), this.#meta.get(name), frame && versionOf(frame)]
+      removeLaterChunks(database, key)
+      if (frame === undefined) database.remove(key)
+      else putFrame(key, frame, (key, chunk) => database.put(key, chunk))
+      meta.set(name, version)
+      metaDigest = (metaDigest - (previous?.digest ?? 0) + (version?.digest ?? 0)) >>> 0
+    }
+    return { meta, metaDigest }
+  }
+
+  /** @param areLast Whether the entries sort after all stored keys. */
+  #writeEntries({ entries, cursor }: Batch, areLast: boolean): void {
+    const insert = (key: Uint8Array, chunk: Uint8Array): void => {
+      if (this.#deps.database.insert(key, chunk, areLast)) return
+      const index = indexOfKey(key)
       const description = `cannot append entry ${index} because an equal or greater key exists`
       throw new CorruptionError({ log: this.name, index }, description)
     }
-    const stamp = environment.stamps.set(databaseName)
-    const seal = { stamp, salt: this.#salt, metaChecksum, lastChecksum: this.#lastChecksum(batch.cursor) }
-    // List the fields, because in V8 a spread with further fields costs as much as several inserts.
-    const cursor = { first, denseFrom, end, floor, staleEnd: hasStale ? staleEnd : end, seal }
-    database.put(cursorKey, encodeFrame(cursorKey, encodeCursor(cursor)))
-    const removed = { entries: limit.entries + batch.entries.size, bytes: limit.bytes + batch.entryBytes }
-    this.#remove(end, cursor.staleEnd, removed)
-    return { cursor, metaChecksum, storedFrom: this.#remove(this.#stored.storedFrom, first, removed) }
+    const key = entryKey(0)
+    for (const [index, frame] of entries)
+      if (index >= cursor.first) putFrame(writeEntryKey(key, index), frame, insert)
   }
 
-  /** Returns the new checksum of all metadata. */
-  #writeMeta(batch: Batch): number {
-    const { database } = this.#deps
-    let checksum = this.#stored.metaChecksum
-    for (const [name, frame] of batch.meta) {
-      checksum = xor(xor(checksum, this.#metaChecksums.get(name)), frame && storedChecksum(frame))
-      if (frame === undefined) database.remove(metaKey(name))
-      else database.put(metaKey(name), frame)
-    }
-    return checksum
-  }
-
-  /** Deletes entries in `[from, to)` until it reaches `limit`. Returns the index at which to resume. */
-  #remove(from: number, to: number, limit: RemovalLimit): number {
-    const indexes = this.#indexesOnDisk(from, to, limit.entries)
-    let bytes = 0
-    for (const index of indexes) {
-      const size = this.#sizeOf(index)
-      if (bytes >= limit.bytes || (size > limit.bytes && !this.#hasSpare(bytesToFree(size)))) return index
-      bytes += size
-      this.#deps.database.remove(entryKey(index))
-    }
-    return indexes.length < limit.entries ? to : (indexes.at(-1) ?? 0) + 1
-  }
-
-  #hasSpare(bytes: number): boolean {
-    const { sizeBytes, usedBytes } = this.#deps.environment.stats()
-    return sizeBytes - usedBytes >= bytes
+  /** Returns the digest of the last entry, without reading it again if it is new or unchanged. */
+  #lastDigestAfter({ cursor, entries, keptEnd }: Batch): number {
+    if (cursor.first === cursor.end) return 0
+    if (cursor.end === this.#cursor.end && keptEnd === cursor.end) return this.#cursor.seal.lastDigest
+    return digestOf(entries.get(cursor.end - 1) ?? this.#peekLastFrame(cursor))
   }
 
   #load(
     key: Uint8Array,
     index: number | undefined,
     description: string,
-    frame?: Uint8Array,
+    frame = peekFrame(this.#deps.database, key),
   ): Uint8Array | undefined {
-    const stored = frame ?? this.#deps.database.peek(key)
-    if (stored === undefined) return undefined
-    const storedBytes = stored.length
-    const { payload, error } = decodeFrame(key, stored, key === cursorKey ? 0 : this.#salt)
+    if (frame === undefined) return undefined
+    const { payload, error } = decodeFrame(key, frame, this.#cursor.seal.salt)
     if (error === undefined) return payload
-    if (error.kind === 'version')
-      throw new FormatVersionError(this.name, error.found, frameVersion, description)
-    throw new CorruptionError(
-      {
-        log: this.name,
-        index,
-        expectedBytes: error.kind === 'truncated' ? error.expectedBytes : undefined,
-        actualBytes: storedBytes,
-      },
-      `${description}, ${storedBytes} bytes with its frame, has ${formatFrameError(error)}`,
-    )
+    throw toFrameError({ log: this.name, index, description }, frame.length, error)
   }
 
   #decodeIndex(key: Uint8Array): number {
@@ -560,10 +545,24 @@ export class LmdbBackend implements LogBackend {
   }
 }
 
-/** Estimates a transaction that only deletes `bytes` of a log. The free list records them in one value. */
-function estimateFreeing(bytes: number): SpaceEstimate {
-  const contiguousBytes = bytesToFree(bytes)
-  return { bytes: bytesPerBatch + contiguousBytes, contiguousBytes, isSmall: true }
+/** Creates the database of an empty log. Its first stamp serves as its salt. */
+function createLog(environment: LmdbEnvironment, name: string): LmdbDatabase {
+  return environment.createDatabase(name, (database) => {
+    const stamp = environment.catalog.nextStamp()
+    const seal = { stamp, salt: stamp >>> 0, metaDigest: 0, lastDigest: 0 }
+    putCursor(database, { ...emptyCursor, staleEnd: 0, seal })
+    environment.catalog.set(name, { kind: 'log', hasGarbage: false, stamp })
+  })
+}
+
+/** Makes the next transaction delete garbage in proportion to `writes`. */
+function charge({ collector }: LmdbEnvironment, { runs, meta }: LogWrites): void {
+  for (const { entries, bytes } of runs) collector.charge(entries.length, bytes)
+  for (const value of meta.values()) collector.charge(1, value?.length ?? 0)
+}
+
+function versionOf(frame: Uint8Array): MetaVersion {
+  return { digest: digestOf(frame), bytes: frame.length - frameOverheadBytes }
 }
 
 /** Returns the name for errors and metrics, which tells logs of the same name in two environments apart. */
@@ -571,30 +570,6 @@ export function nameIn({ directory }: LmdbEnvironment | LmdbView, name: string):
   return `${directory}#${String(name)}`
 }
 
-/** Recognizes a log without a stamp. Its cursor and the records after it each suffice, in case one is damaged. */
-export function isLog(database: LmdbDatabase | undefined): boolean {
-  const cursor = database?.peek(cursorKey)
-  if (cursor !== undefined && decodeCursor(cursor.subarray(frameOverheadBytes)) !== undefined) return true
-  const isFramed = (key: Uint8Array): boolean =>
-    decodeFrame(key, database?.peek(key) ?? Uint8Array.of()).error === undefined
-  return database?.keys({ from: cursorKey, to: entryKeyRange.to }, 2).some(isFramed) ?? false
-}
-
-/** Adds a checksum to the checksum of a set, or removes it. */
-function xor(combined: number, checksum = 0): number {
-  return (combined ^ checksum) >>> 0
-}
-
 function malformed(key: Uint8Array): AuditFinding {
   return { kind: 'malformedKey', detail: `key ${Buffer.from(key).toString('hex')} is not a valid log key` }
-}
-
-/**
- * Returns whether `meta` fits in `shares` shares of the file's reserve. The reserve has one share for
- * deferred changes and one for a vote.
- */
-function isSmallChange(meta: LogWrites['meta'], shares: number): boolean {
-  let bytes = 0
-  for (const value of meta.values()) bytes += value?.length ?? 0
-  return meta.size <= 8 * shares && bytes <= 32 * 1024 * shares
 }

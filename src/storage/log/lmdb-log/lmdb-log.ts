@@ -17,7 +17,7 @@ import {
 } from '../../lmdb/index.ts'
 import type { LogStore } from '../log-store.ts'
 import { StoredLog, type StoredLogOptions } from '../stored-log.ts'
-import { isLog, LmdbBackend, nameIn } from './lmdb-backend.ts'
+import { LmdbBackend, nameIn } from './lmdb-backend.ts'
 
 /** Options of {@link openLmdbLogIn}. */
 export interface LmdbLogInOptions extends StoredLogOptions {
@@ -40,7 +40,7 @@ export interface LmdbLogOptions extends StoredLogOptions, LmdbEnvironmentOptions
  *   the data file.
  * @throws {InvalidArgumentError} If `directory` is a file or an option is out of range.
  * @throws {CorruptionError} If the data file is corrupt or truncated. Rebuild this node.
- * @throws {FormatVersionError} If a newer version wrote the log. Open it with that version.
+ * @throws {FormatVersionError} If another version wrote the log. Open it with that version.
  * @throws {WriteFailedError} If the directory is not writable.
  * @throws {FeatureDisabledError} If the host does not support owner locks. See `allowUnlocked`.
  */
@@ -98,7 +98,7 @@ export function listLmdbLogs(environment: LmdbEnvironment): string[] {
 
 /**
  * Deletes the closed log `name` with all its entries and metadata, in one transaction that is durable on return.
- * The other logs can reuse its space. Snapshots are stored elsewhere, so delete them yourself.
+ * Later transactions free its pages a few at a time. Snapshots are stored elsewhere, so delete them yourself.
  *
  * **The vote is deleted too.** Remove a log only once this node has left its group for good.
  *
@@ -119,7 +119,7 @@ export function removeLmdbLog(
   let backend: LmdbBackend | undefined
   try {
     backend = openBackend(environment, name, { name: log, failpoints: options.failpoints })
-    environment.dropDatabase(backend.removal(), name)
+    environment.removeLog(backend.removal(), name)
   } catch (error) {
     throw reportFailure(options.observer, { log, store: 'log', operation: 'remove', error })
   } finally {
@@ -130,10 +130,10 @@ export function removeLmdbLog(
 /** Separates the logs from the application's own databases. A log that is lost or damaged is still found. */
 export function findLogs(environment: LmdbEnvironment | LmdbView): string[] {
   try {
-    const databases = environment.databaseNames()
-    const logs = new Set(environment.stamps.names())
-    for (const name of databases) if (!logs.has(name) && environment.examine(name, isLog)) logs.add(name)
-    return [...logs].sort()
+    const { catalog } = environment
+    const names = new Set([...environment.databaseNames(), ...catalog.names()])
+    // A database without an intact record may be a log, so it is listed, and opening it reports the damage.
+    return [...names].filter((name) => (catalog.get(name)?.kind ?? 'log') === 'log').sort()
   } catch (error) {
     throw toCorruptionError(environment.directory, error)
   }

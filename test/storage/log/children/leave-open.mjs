@@ -9,6 +9,7 @@ let log = openLmdbLog(directory, { create: true })
 log.writeSync([
   { kind: 'append', entries: [bytes('one'), bytes('two')] },
   { kind: 'setMeta', key: 'promise', value: bytes('7') },
+  { kind: 'setMeta', key: 'decided', value: bytes('1') },
 ])
 log.defer([{ kind: 'setMeta', key: 'decided', value: bytes('2') }])
 

@@ -35,7 +35,7 @@ const maxHeaderBytes = 32 * 1024 * 1024
 const chunkBytes = 1024 * 1024
 const codec = createCborCodec<Backup>()
 
-export class InvalidBackupError extends HoldfastError {
+class InvalidBackupError extends HoldfastError {
   readonly code = 'HOLDFAST_INVALID_BACKUP'
   readonly reason = 'corrupt'
 

@@ -76,6 +76,7 @@ async function captureOnce(
     return opened.slice(first)
   }
   const locations = findStores(root, firstViews, log)
+  if (log === undefined) firstViews.checkRemovedLogs()
   const logLocations = locations.filter(({ role }) => role === 'log')
   const before = await open(logLocations)
   const states = await open(locations.filter(({ role }) => role === 'state'))

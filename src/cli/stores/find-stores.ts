@@ -1,6 +1,6 @@
 /** Discovers stores by their files. */
 
-import { join } from 'node:path'
+import { basename, join } from 'node:path'
 import {
   hasStoreId,
   lockFileName,
@@ -11,6 +11,7 @@ import {
 import { CorruptionError } from '../../base/index.ts'
 import { generationName, listGenerations, readCurrent } from '../../state/kv/index.ts'
 import { identifyJournal } from '../../storage/journal/index.ts'
+import { isDataFile } from '../../storage/lmdb/index.ts'
 import { findLogs } from '../../storage/log/lmdb-log/index.ts'
 import { parseSnapshotId } from '../../storage/snapshots/index.ts'
 import { CliUsageError, InconclusiveError } from '../errors.ts'
@@ -71,27 +72,35 @@ function snapshotsIn({ directory, relativePath, names }: Listing): StoreLocation
   return [{ directory, relativePath, role: 'snapshots', open: () => openSnapshots(directory) }]
 }
 
-function storesIn({ directory, relativePath, names }: Listing, views: LmdbViews): StoreLocation[] {
+function storesIn(
+  { directory, relativePath, names, isLmdbState }: Listing,
+  views: LmdbViews,
+): StoreLocation[] {
   const at = { directory, relativePath }
-  const has = (pattern: RegExp): boolean => names.some((name) => pattern.test(name))
+  // Where a store is expected, files that say nothing are damaged. Anywhere else, they belong to another program.
+  const isExpected =
+    names.includes(lockFileName) || relativePath === '.' || basename(relativePath) === 'state'
   if (parseNumberedNames('segment', names).length > 0) {
     const identity = tryRead(() => identifyJournal(directory))
-    const isState =
-      identity === undefined || isIntegrityError(identity) ? has(/^checkpoint-/) : identity.kind !== 'log'
+    if (identity === undefined && !isExpected) return []
     return [
-      isState
+      !isIntegrityError(identity) && identity?.kind === 'state machine'
         ? { ...at, role: 'state', open: () => openStateInFiles(directory) }
         : { ...at, role: 'log', open: () => openFileLog(directory) },
     ]
   }
-  // LevelDB and RocksDB also have a file called CURRENT.
-  if (has(/^gen-\d{8}$/) || (has(/^CURRENT$/) && names.includes(lockFileName)))
+  if (isLmdbState)
     return [{ ...at, role: 'state', open: () => openStateInLmdb(currentGeneration(directory.absolute)) }]
-  if (has(/^(data|lock)\.mdb$/)) {
-    if (/[\\/]gen-\d{8}$/.test(directory.absolute))
-      return [{ ...at, role: 'state', open: () => openStateInLmdb(directory.absolute) }]
+  if (
+    isExpected
+      ? names.includes('data.mdb') || names.includes('lock.mdb')
+      : isDataFile(directory.join('data.mdb'))
+  ) {
     try {
-      return findLogs(views.of(directory)).map((log) => ({
+      const view = views.of(directory)
+      if (view.catalog.environmentKind === 'state machine')
+        return [{ ...at, role: 'state', open: () => openStateInLmdb(directory.absolute) }]
+      return findLogs(view).map((log) => ({
         ...at,
         role: 'log',
         log,

@@ -12,6 +12,11 @@ export class LmdbViews {
     return view
   }
 
+  /** Throws like `LmdbView.checkRemovedLogs`. */
+  checkRemovedLogs(): void {
+    for (const view of this.#views.values()) view.checkRemovedLogs()
+  }
+
   close(): void {
     for (const view of this.#views.values()) view.close()
   }

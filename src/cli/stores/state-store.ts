@@ -1,7 +1,7 @@
 /** Adapts a file or LMDB state machine to the {@link Store} interface. */
 
 import type { Path } from '../../base/files/index.ts'
-import { CorruptionError } from '../../base/index.ts'
+import { CorruptionError, LogNotFoundError } from '../../base/index.ts'
 import type { StateOnDisk } from '../../state/kv/index.ts'
 import { openFileState, openLmdbState, salvageFileState } from '../../state/kv/index.ts'
 import { type IntegrityError, isIntegrityError, type Store } from './store.ts'
@@ -22,7 +22,12 @@ export async function openStateInFiles(directory: Path): Promise<Store> {
 
 /** Opens the LMDB state in a generation directory, such as `gen-00000001`. */
 export async function openStateInLmdb(directory: string): Promise<Store> {
-  return toStore(openLmdbState(directory), 'state machine on LMDB')
+  try {
+    return toStore(openLmdbState(directory), 'state machine on LMDB')
+  } catch (cause) {
+    if (!(cause instanceof LogNotFoundError)) throw cause
+    throw new CorruptionError({ log: directory }, 'the data of this generation is missing', { cause })
+  }
 }
 
 function toStore(state: StateOnDisk, kind: string): Store {

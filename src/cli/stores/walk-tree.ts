@@ -1,6 +1,7 @@
 /** Lists the directories that may hold stores, at any depth and through symbolic links. */
 import { join } from 'node:path'
 import { type DirectoryEntry, hasCode, lockFileName, type Path } from '../../base/files/index.ts'
+import { holdsLmdbState } from '../../state/kv/index.ts'
 import { isTemporaryName } from '../../storage/journal/index.ts'
 import { parseSnapshotId, stripStateSuffix } from '../../storage/snapshots/index.ts'
 
@@ -10,6 +11,8 @@ export interface Listing {
   readonly relativePath: string
   /** The entries that a store created. */
   readonly names: readonly string[]
+  /** Whether the directory is an `LmdbStateMachine`. Its generations are then not listed as stores of their own. */
+  readonly isLmdbState: boolean
 }
 
 export function walkTree(root: Path): Listing[] {
@@ -34,10 +37,13 @@ export function walkTree(root: Path): Listing[] {
     }
     if (entries === undefined) continue
     visited.add(id)
-    const names = entries.filter(isStoreEntry).map(({ name }) => name)
-    listings.push({ directory, relativePath, names })
+    const isLmdbState = holdsLmdbState(directory)
+    const isOwn = (entry: DirectoryEntry) =>
+      isStoreEntry(entry) || (isLmdbState && /^gen-\d{8}$/.test(entry.name))
+    const names = entries.filter(isOwn).map(({ name }) => name)
+    listings.push({ directory, relativePath, names, isLmdbState })
     for (const entry of entries) {
-      if (entry.kind === 'file' || isStoreEntry(entry) || entry.name === 'lost+found') continue
+      if (entry.kind === 'file' || isOwn(entry) || entry.name === 'lost+found') continue
       const path = join(relativePath, entry.name)
       // These names identify the parts of a node, so they take precedence even as links.
       if (entry.kind === 'other' && names.length > 0 && ['snapshots', 'state'].includes(entry.name))
@@ -55,8 +61,7 @@ export function walkTree(root: Path): Listing[] {
 
 /** Returns whether Holdfast creates directory entries of this name and kind. */
 function isStoreEntry({ name, kind }: DirectoryEntry): boolean {
-  if (/^(gen-\d{8}|holdfast\.staging)$/.test(name) || parseSnapshotId(stripStateSuffix(name)) !== undefined)
-    return true
+  if (name === 'holdfast.staging' || parseSnapshotId(stripStateSuffix(name)) !== undefined) return true
   const pattern =
     /^((segment|value|reserve|checkpoint)-\d{10,}|CURRENT(\.new)?|(data|lock)\.mdb|holdfast\.lock)$/
   return kind !== 'directory' && (pattern.test(name) || isTemporaryName(name))

@@ -11,9 +11,12 @@ import {
   flushFileSync,
   lockFileName,
   Path,
+  readFileSync as readFilePart,
+  readLockFile,
   removeTree,
 } from '../../../base/files/index.ts'
 import { CorruptionError } from '../../../base/index.ts'
+import { storeIdOf } from '../../../storage/lmdb/index.ts'
 
 export const currentFileName = 'CURRENT'
 const newFileName = 'CURRENT.new'
@@ -73,12 +76,25 @@ export function readCurrent(name: string, directory: string): number | undefined
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined
     throw error
   }
-  const [, digits] = generationPattern.exec(text.slice(0, 12)) ?? []
-  if (digits !== undefined && text === formatLine(Number(digits))) return Number(digits)
+  const number = parseLine(text)
+  if (number !== undefined) return number
   throw new CorruptionError(
     { log: name, actualBytes: text.length },
     'the CURRENT file is malformed or has a checksum mismatch',
   )
+}
+
+/**
+ * Returns whether `directory` says that it holds a state, in an intact CURRENT file or in the lock file of a generation.
+ * The names alone do not, because LevelDB has a file called CURRENT too, and a log may have any name.
+ */
+export function holdsLmdbState(directory: Path): boolean {
+  return directory.entries().some(({ name, kind }) => {
+    const path = directory.join(name)
+    if (generationPattern.test(name)) return readLockFile(path).store === storeIdOf('state machine')
+    if (name !== currentFileName || kind !== 'file') return false
+    return parseLine(String(readFilePart(path, 0, formatLine(0).length))) !== undefined
+  })
 }
 
 /** Writes CURRENT.new. The file and the generation's directory entry are both durable on return. */
@@ -100,6 +116,11 @@ export function syncCurrent(directory: string): void {
 
 export function discardPreparedCurrent(directory: string): void {
   rmSync(join(directory, newFileName), { force: true })
+}
+
+function parseLine(text: string): number | undefined {
+  const [, digits] = generationPattern.exec(text.slice(0, 12)) ?? []
+  return digits !== undefined && text === formatLine(Number(digits)) ? Number(digits) : undefined
 }
 
 function formatLine(number: number): string {

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest'
 import { clusterBugs } from '../cluster/simulation/planted-bugs.ts'
 import { plantedBugs as conformanceBugs } from '../conformance/planted-bugs.ts'
-import { wrongEstimates, zerosOverPages } from '../storage/large/planted-bugs.ts'
+import { wastefulBugs, wrongEstimates, zerosOverPages } from '../storage/large/planted-bugs.ts'
 import { plantedBugs as modelBugs } from '../storage/model/planted-bugs.ts'
 import { applyEdits, type SourceEdit } from '../support/mutation.ts'
 
@@ -13,6 +13,7 @@ const mutations: { name: string; edits: readonly SourceEdit[] }[] = [
   ),
   ...Object.entries(clusterBugs).map(([name, { edits }]) => ({ name, edits })),
   ...Object.entries(wrongEstimates).map(([name, edit]) => ({ name, edits: [edit] })),
+  ...Object.entries(wastefulBugs).map(([name, [edit]]) => ({ name, edits: [edit] })),
   { name: 'zeros over pages', edits: zerosOverPages },
 ]
 

@@ -4,9 +4,22 @@ import { crc32 } from 'node:zlib'
 
 export type StoreKind = 'LMDB logs' | 'journals' | 'file state' | 'LMDB state'
 
-/** One atomic write. It concerns `count` entries from the index `from`, or `count` keys, `stride` apart. */
+/**
+ * One atomic write. It concerns `count` entries from the index `from`, or `count` keys, `stride` apart. `compact` is a
+ * trim together with a snapshot. After `close`, a log stays closed until it is written again.
+ */
 export interface Write {
-  readonly kind: 'create' | 'append' | 'replace' | 'trim' | 'vote' | 'retire' | 'put' | 'delete'
+  readonly kind:
+    | 'create'
+    | 'append'
+    | 'replace'
+    | 'trim'
+    | 'compact'
+    | 'vote'
+    | 'close'
+    | 'retire'
+    | 'put'
+    | 'delete'
   readonly from: number
   readonly count: number
   readonly stride: number
@@ -41,6 +54,7 @@ export interface LogState {
   /** The writes that added entries, newest first. An entry belongs to the first one that starts at or before it. */
   readonly sources: readonly Write[]
   readonly vote: number | undefined
+  readonly snapshot: number | undefined
 }
 
 /** Returns `undefined` if the log does not exist. */
@@ -48,10 +62,11 @@ export function logAfter(writes: readonly Write[]): LogState | undefined {
   if (writes.length === 0 || writes.at(-1)?.kind === 'retire') return undefined
   const sources = writes.filter(({ kind }) => kind === 'append' || kind === 'replace').reverse()
   return {
-    first: writes.findLast(({ kind }) => kind === 'trim')?.from ?? 0,
+    first: writes.findLast(({ kind }) => kind === 'trim' || kind === 'compact')?.from ?? 0,
     next: (sources[0]?.from ?? 0) + (sources[0]?.count ?? 0),
     sources,
     vote: writes.findLast(({ kind }) => kind === 'vote')?.generation,
+    snapshot: writes.findLast(({ kind }) => kind === 'compact')?.generation,
   }
 }
 
@@ -69,4 +84,39 @@ export function keysAfter(writes: readonly Write[]): Uint32Array {
   for (const write of writes)
     for (const key of keysOf(write)) generations[key] = write.kind === 'put' ? write.generation : 0
   return generations
+}
+
+/** Tracks the size of the entries, or of the keys and values, that one directory must hold. */
+export class LiveData {
+  bytes = 0
+  peakBytes = 0
+  /** The size of each entry of a log, by index. */
+  readonly #logs = new Map<string, Map<number, number>>()
+  #keys: Uint32Array | undefined
+
+  apply(name: string, write: Write): void {
+    const { kind, from, count, generation } = write
+    if (kind === 'put' || kind === 'delete')
+      for (const key of keysOf(write)) {
+        this.#keys ??= new Uint32Array(keySpace)
+        const bytes = kind === 'put' ? keyOf(key).length + bytesOf(name, key, generation).length : 0
+        this.bytes += bytes - (this.#keys[key] ?? 0)
+        this.#keys[key] = bytes
+      }
+    const sizes = this.#logs.get(name) ?? new Map<number, number>()
+    this.#logs.set(name, sizes)
+    if (['replace', 'trim', 'compact', 'retire'].includes(kind))
+      for (const [index, bytes] of sizes)
+        if (kind === 'retire' || (kind === 'replace' ? index >= from : index < from)) {
+          sizes.delete(index)
+          this.bytes -= bytes
+        }
+    if (kind === 'append' || kind === 'replace')
+      for (let index = from; index < from + count; index++) {
+        const { length } = bytesOf(name, index, generation)
+        sizes.set(index, length)
+        this.bytes += length
+      }
+    this.peakBytes = Math.max(this.peakBytes, this.bytes)
+  }
 }

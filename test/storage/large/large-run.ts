@@ -1,11 +1,12 @@
 /**
- * Grows real stores to the size that the docs recommend them for, in a worker process. It then runs the tools,
- * fills the disk and kills the worker, and checks every acknowledged write after each restart.
+ * Runs real stores in a worker process. First they get an uneven load and a full disk. Then they grow to the size that
+ * the docs recommend them for, and the run uses the tools, fills the disk again and kills the worker. It checks the size
+ * on disk after each round, and every acknowledged write after each restart.
  */
 import assert from 'node:assert/strict'
 import { type ChildProcess, execFile } from 'node:child_process'
 import { once } from 'node:events'
-import { readdirSync, rmSync } from 'node:fs'
+import { readdirSync, rmSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import type { Readable } from 'node:stream'
@@ -19,7 +20,7 @@ import { compileProgram, type Program } from '../../support/program.ts'
 import { testSeed } from '../../support/property-parameters.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
 import { canMountExt4, fillUp, mountExt4 } from '../../support/tmpfs.ts'
-import { bytesOf, type StoreKind, type Write } from './expected.ts'
+import { bytesOf, LiveData, type SizeClass, type StoreKind, type Write } from './expected.ts'
 import type { History, Message, Outcome, Request } from './worker.ts'
 import type { Round, Shape, Workload } from './workloads.ts'
 
@@ -30,8 +31,12 @@ export interface LargeRunOptions {
   readonly states: readonly string[]
   /** How often each fault occurs at least. Default: once. */
   readonly passes?: number
-  /** Bugs in the space accounting. On a full disk, any write may then fail with a typed error. */
+  /** The files of each directory may take `multiple` times the peak of the live data, plus `fixedBytes`. */
+  readonly space: { readonly multiple: number; readonly fixedBytes: number }
+  /** Bugs to plant. */
   readonly edits?: readonly SourceEdit[]
+  /** Whether the bugs are in the space accounting. On a full disk, any write may then fail with a typed error. */
+  readonly hasWrongEstimates?: boolean
 }
 
 /** Without a file system of its own, a run cannot fill the disk. */
@@ -85,6 +90,8 @@ class LargeRun {
   readonly #draw = new Draw(seeded(testSeed))
   readonly #workload: Workload
   readonly #histories = new Map<string, History>()
+  /** By directory. Each journal has its own. */
+  readonly #live = new Map<string, LiveData>()
   readonly #unreached: Set<string>
   #worker: Worker
   #filler: string | undefined
@@ -99,7 +106,7 @@ class LargeRun {
       'a value of several MiB',
       'a kill during a write',
       'a write beside inspect',
-      'a write beside verify',
+      'a write beside verify --external-state',
       ...(canFillDisk ? ['an error on a full disk'] : []),
       ...(options.kind.startsWith('LMDB') ? ['a pinned file that grows'] : []),
       ...options.states,
@@ -112,13 +119,16 @@ class LargeRun {
     const { kind, passes = 1 } = this.#options
     // The worker answers once it has created the store. After an earlier kill, there would be none to open.
     await this.#write([])
+    for (const round of this.#workload.bursts(this.#histories)) await this.#write(round)
+    if (canFillDisk && !this.#options.hasWrongEstimates && !kind.endsWith('state'))
+      await this.#outlastFullDisk()
     const killedRound = this.#draw.below(10)
     for (let at = 0, round = this.#grow(); round.length > 0; at++, round = this.#grow())
       await (at === killedRound ? this.#kill(round) : this.#write(round))
     const faults = [
       () => this.#kill(this.#next()),
       () => this.#runTool('inspect'),
-      () => this.#runTool('verify'),
+      () => this.#runTool('verify --external-state'),
       ...(canFillDisk ? [() => this.#fillDisk()] : []),
     ]
     for (let pass = 0; pass < passes || this.#unreached.size > 0; pass++) {
@@ -156,13 +166,38 @@ class LargeRun {
       outcomes.push(message.outcome)
     }
     this.#roundMs = performance.now() - startedAt
+    if (outcomes.length === round.length)
+      for (const directory of new Set(round.map(([name]) => this.#directoryOf(name))))
+        this.#checkSize(directory)
     return outcomes
+  }
+
+  #directoryOf(name: string): string {
+    return this.#options.kind === 'journals' ? join(this.#directory, name) : this.#directory
+  }
+
+  #addToLiveData(name: string, write: Write): void {
+    const directory = this.#directoryOf(name)
+    const live = this.#live.get(directory) ?? new LiveData()
+    this.#live.set(directory, live)
+    live.apply(name, write)
+  }
+
+  #checkSize(directory: string): void {
+    const { multiple, fixedBytes } = this.#options.space
+    const [bytes, peakBytes] = [sizeOfFiles(directory), this.#live.get(directory)?.peakBytes ?? 0]
+    const [found, peak, fixed] = [bytes, peakBytes, fixedBytes].map((size) => Math.round(size / 2 ** 20))
+    assert(
+      bytes <= multiple * peakBytes + fixedBytes,
+      `The files take ${found} MiB, expected at most ${multiple} times the peak of ${peak} MiB of live data, plus ${fixed} MiB`,
+    )
   }
 
   #record(name: string, outcome: Outcome, error: string | undefined): void {
     const history = this.#histories.get(name) as History
     const write = history.writes.at(-1) as Write
     const isFull = this.#filler !== undefined
+    if (outcome === 'durable' || outcome === 'visible') this.#addToLiveData(name, write)
     if (outcome === 'durable') {
       history.acknowledged = history.writes.length
       this.#unreached.delete(isFull ? `${write.kind} on a full disk` : write.kind)
@@ -172,10 +207,10 @@ class LargeRun {
         if (length > 2 * 2 ** 20) this.#unreached.delete('a value of several MiB')
       }
     } else if (outcome !== 'visible') {
-      const { kind, edits } = this.#options
-      const isEssential = write.kind === 'vote' || write.kind === 'trim'
+      const { kind, hasWrongEstimates } = this.#options
+      const isEssential = ['vote', 'trim', 'retire'].includes(write.kind)
       // Journals do not know of each other, so one can take the space that another has counted on.
-      const isAllowed = edits !== undefined || (outcome === 'failed' ? kind === 'journals' : !isEssential)
+      const isAllowed = hasWrongEstimates || (outcome === 'failed' ? kind === 'journals' : !isEssential)
       assert(
         isFull && isAllowed,
         `${write.kind} in ${name} failed${isFull ? ' on a full disk' : ''}: ${error}`,
@@ -210,7 +245,7 @@ class LargeRun {
     let isRunning = true
     const tool = promisify(execFile)(process.execPath, [
       join(root, 'dist/src/cli/main.js'),
-      command,
+      ...command.split(' '),
       this.#directory,
     ])
       .then(
@@ -249,6 +284,39 @@ class LargeRun {
     }
   }
 
+  /** The disk stays full, and only the logs themselves can free space. */
+  async #outlastFullDisk(): Promise<void> {
+    const write = async (...shape: [kind: NonNullable<Shape['kind']>, size?: SizeClass, bytes?: number]) => {
+      const outcomes = await this.#write(this.#workload.everywhere(this.#histories, ...shape))
+      if (outcomes.includes('failed')) await this.#restart()
+      return outcomes
+    }
+    // The trim below frees at least this much, in addition to what the stores hold without need.
+    for (const size of [1, 2, 3, 4] as const) await write('append', size, 16 * 2 ** 20)
+    this.#filler = fillUp(this.#volume)
+    // Large entries first, so that small ones take what remains.
+    for (const size of [4, 3, 2] as const)
+      for (
+        let count = 0;
+        count < 200 && (await write('append', size, 8 * 2 ** 20)).includes('durable');
+        count++
+      );
+    for (const kind of ['compact', 'vote', 'compact', 'vote'] as const) await write(kind)
+    await this.#restart()
+    for (const kind of ['vote', 'trim'] as const) await write(kind)
+    for (let count = 0; count < 3; count++)
+      for (const size of [0, 1, 2, 3, 4] as const) {
+        const outcomes = await write('append', size, 2 * 2 ** 20)
+        const refused = outcomes.filter((outcome) => outcome !== 'durable').length
+        assert(
+          refused === 0,
+          `After a trim on a full disk, ${refused} of ${outcomes.length} appends of size class ${size} failed`,
+        )
+        await write('trim')
+      }
+    this.#freeDisk()
+  }
+
   async #fillDisk(): Promise<void> {
     this.#filler = fillUp(this.#volume)
     // The stores may have much free space of their own, which appends must use up first.
@@ -263,7 +331,7 @@ class LargeRun {
       if (outcomes.includes('failed')) break
       outcomes = await this.#write(this.#next({ kind }))
     }
-    if (this.#options.edits) this.#freeDisk()
+    if (this.#options.hasWrongEstimates) this.#freeDisk()
     await (outcomes.includes('failed') ? this.#restart() : this.#kill(this.#next()))
     this.#freeDisk()
   }
@@ -279,6 +347,8 @@ class LargeRun {
     for await (const message of this.#worker.ask({ kind: 'recover', histories: [...this.#histories] })) {
       assert(message.kind === 'recovered')
       const history = this.#histories.get(message.name) as History
+      for (const write of history.writes.slice(history.acknowledged, message.writes))
+        this.#addToLiveData(message.name, write)
       // What a restart has shown must not disappear later.
       history.writes.length = history.acknowledged = message.writes
     }
@@ -287,6 +357,15 @@ class LargeRun {
   #spawn(mode: 'create' | 'open'): Worker {
     return new Worker(this.#program.spawn([this.#options.kind, this.#directory, mode]))
   }
+}
+
+/** The stores may be deleting files meanwhile. */
+function sizeOfFiles(directory: string): number {
+  const names = readdirSync(directory, { recursive: true, encoding: 'utf8' })
+  return names.reduce(
+    (sum, name) => sum + (statSync(join(directory, name), { throwIfNoEntry: false })?.size ?? 0),
+    0,
+  )
 }
 
 export async function runLarge(options: LargeRunOptions): Promise<void> {

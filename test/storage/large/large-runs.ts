@@ -2,8 +2,13 @@ import { test } from 'vitest'
 import { canFillDisk, type LargeRunOptions, runLarge } from './large-run.ts'
 import { keyWorkload, logWorkload } from './workloads.ts'
 
-const logStates = ['append', 'replace', 'trim', 'vote']
+const logStates = ['append', 'replace', 'trim', 'compact', 'vote', 'close']
 const fullDiskStates = canFillDisk ? ['vote on a full disk', 'trim on a full disk'] : []
+
+/** LMDB preallocates for its largest transaction, and each journal keeps segments of up to 32 MiB ready. */
+const spaceOfLogs = { multiple: 3, fixedBytes: 128 * 2 ** 20 }
+/** On files, it keeps several segments between checkpoints. On LMDB, it preallocates three pages for each changed key. */
+const spaceOfState = { multiple: 3, fixedBytes: 384 * 2 ** 20 }
 
 /** `scale` multiplies the data of the logs. */
 export function largeRuns(scale: number) {
@@ -13,22 +18,26 @@ export function largeRuns(scale: number) {
       workload: (draw) =>
         logWorkload(draw, { logs: 1000, longestLog: 100_000, maxOtherLog: 700 * scale, canRetire: true }),
       states: [...logStates, ...fullDiskStates, 'retire', 'a tree of 3 levels', 'a tree of 4 levels'],
+      space: spaceOfLogs,
     },
     '100 journals in one process': {
       kind: 'journals',
       workload: (draw) =>
         logWorkload(draw, { logs: 100, longestLog: 30_000, maxOtherLog: 1500 * scale, canRetire: false }),
       states: [...logStates, ...fullDiskStates],
+      space: spaceOfLogs,
     },
     'a million keys on files': {
       kind: 'file state',
       workload: (draw) => keyWorkload(draw, 1_000_000),
       states: ['put', 'delete'],
+      space: spaceOfState,
     },
     'a million keys on LMDB': {
       kind: 'LMDB state',
       workload: (draw) => keyWorkload(draw, 1_000_000),
       states: ['put', 'delete'],
+      space: spaceOfState,
     },
   } satisfies Record<string, LargeRunOptions>
 }

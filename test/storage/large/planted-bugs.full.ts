@@ -1,15 +1,21 @@
 import { describe, expect, test } from 'vitest'
 import { canFillDisk, runLarge } from './large-run.ts'
 import { largeRuns } from './large-runs.ts'
-import { wrongEstimates, zerosOverPages } from './planted-bugs.ts'
+import { wastefulBugs, wrongEstimates, zerosOverPages } from './planted-bugs.ts'
 import { keyWorkload, logWorkload } from './workloads.ts'
 
+const { '1,000 logs in one LMDB environment': logs, 'a million keys on LMDB': keys } = largeRuns(1)
+
 test('the large run finds zeros that are written over committed pages', async () => {
-  const options = largeRuns(1)['1,000 logs in one LMDB environment']
   // The estimate is only slightly low, so one pass can miss it. The full run has as many passes as this one.
-  const run = runLarge({ ...options, passes: 2, edits: zerosOverPages })
+  const run = runLarge({ ...logs, passes: 2, edits: zerosOverPages, hasWrongEstimates: true })
   await expect(run).rejects.toThrow(/SIG|corrupt|lost an ack/i)
 })
+
+test.skipIf(!canFillDisk).each(Object.entries(wastefulBugs))(
+  'the large run finds that %s (needs permission to mount)',
+  (_, [edit, failure]) => expect(runLarge({ ...logs, edits: [edit] })).rejects.toThrow(failure),
+)
 
 describe.skipIf(!canFillDisk)('a wrong estimate loses nothing (needs permission to mount)', () => {
   // These make LMDB itself meet the full disk. The others may still be covered by the reserve.
@@ -17,7 +23,8 @@ describe.skipIf(!canFillDisk)('a wrong estimate loses nothing (needs permission 
 
   test.each(Object.entries(wrongEstimates))('in logs, if %s', (bug, edit) =>
     runLarge({
-      kind: 'LMDB logs',
+      ...logs,
+      hasWrongEstimates: true,
       workload: (draw) =>
         logWorkload(draw, { logs: 200, longestLog: 5000, maxOtherLog: 700, canRetire: true }),
       states: statesOf(bug),
@@ -29,7 +36,8 @@ describe.skipIf(!canFillDisk)('a wrong estimate loses nothing (needs permission 
     'in a key-value store, if %s',
     (bug) =>
       runLarge({
-        kind: 'LMDB state',
+        ...keys,
+        hasWrongEstimates: true,
         workload: (draw) => keyWorkload(draw, 100_000),
         states: statesOf(bug),
         edits: [wrongEstimates[bug]],

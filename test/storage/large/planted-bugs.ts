@@ -5,20 +5,20 @@ const preallocator = 'storage/lmdb/preallocator.ts'
 
 export const wrongEstimates = {
   'nothing is preallocated': [preallocator, 'return bytes - missingBytes', 'return Infinity'],
-  'copied pages take no space': ['storage/log/lmdb-log/batch.ts', '4 * bytesToWrite(0)', '0'],
+  'copied pages take no space': [preallocator, '4 * bytesToWrite(0)', '0'],
   'entries take no space': [preallocator, 'Math.min(4 * (bytes + 64), bytesToWrite(bytes))', '0'],
   'values take no space': [preallocator, 'return bytesPerKey + bytes', 'return 0'],
   'a group needs only the space of its last commit': [
     'storage/lmdb/environment.ts',
-    'this.#stagedBytes + bytes',
-    'bytes',
+    'this.#stagedBytes + (estimate',
+    '(estimate',
   ],
   'a group relies on the room that an earlier one found': [
     'storage/lmdb/environment.ts',
     'this.#staged.size === 0 || ',
     '',
   ],
-  'every page is free': [preallocator, 'if (fitsAtEnd && spareBytes + freeBytes', 'if (2 ** 40'],
+  'every page is free': [preallocator, 'missingPages <= 0', 'true'],
   'the file seems twice as large': [
     preallocator,
     'fstatSync(this.#descriptor).size',
@@ -28,7 +28,7 @@ export const wrongEstimates = {
 
 /** The loss that this accounting once caused: a low estimate, and zeros at the end that the file had before. */
 export const zerosOverPages: readonly SourceEdit[] = [
-  ['storage/log/lmdb-log/batch.ts', '4 * bytesToWrite(0)', 'bytesToWrite(0)'],
+  [preallocator, '4 * bytesToWrite(0)', 'bytesToWrite(0)'],
   [preallocator, 'constants.O_WRONLY | constants.O_APPEND', 'constants.O_WRONLY'],
   [preallocator, 'fstatSync(this.#descriptor).size', '(this.size ??= fstatSync(this.#descriptor).size)'],
   [
@@ -37,3 +37,27 @@ export const zerosOverPages: readonly SourceEdit[] = [
     '{ const bytes = writeSync(this.#descriptor, zeros, 0, zeros.length, this.size); this.size += bytes; missingBytes -= bytes }',
   ],
 ]
+
+/** Bugs that lose no data, but waste space or leave the disk full. Each has the failure that it must cause. */
+export const wastefulBugs = {
+  'a closed log keeps its garbage': [
+    [
+      'storage/lmdb/collector.ts',
+      'deletion = this.#findGarbage(',
+      'deletion = loan.isTemporary ? undefined : this.#findGarbage(',
+    ],
+    /The files take/,
+  ],
+  'metadata that grows is deferred': [
+    [
+      'storage/log/lmdb-log/lmdb-backend.ts',
+      "isFew && this.#priorityOf({ runs: [], meta }) === 'essential'",
+      'isFew',
+    ],
+    /failed on a full disk/,
+  ],
+  'free pages do not count as room': [
+    [preallocator, 'canReusePages &&', 'false &&'],
+    /After a trim on a full disk/,
+  ],
+} as const satisfies Record<string, readonly [SourceEdit, RegExp]>

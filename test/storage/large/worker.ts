@@ -4,6 +4,7 @@ import { readdirSync, writeSync } from 'node:fs'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import {
+  bytesCodec,
   HoldfastError,
   LogNotFoundError,
   type LogOp,
@@ -13,6 +14,7 @@ import {
 } from 'holdfast'
 import { FileStateMachine, LmdbStateMachine } from 'holdfast/kv'
 import { LmdbEnvironment, listLmdbLogs, openLmdbLogIn, removeLmdbLog } from 'holdfast/lmdb'
+import { type PaxosOp, PaxosStorage } from 'holdfast/paxos'
 import { open } from 'lmdb'
 import { bytesOf, keyOf, keysAfter, keysOf, logAfter, type StoreKind, type Write } from './expected.ts'
 
@@ -48,30 +50,95 @@ const create = mode === 'create'
 /** Blocks, so that a kill cannot lose an acknowledgement. */
 const send = (message: Message): void => void writeSync(3, `${JSON.stringify(message)}\n`)
 
-function opsOf(name: string, { kind, from, count, generation }: Write): LogOp[] {
-  if (kind === 'trim') return [{ kind, upTo: from }]
-  if (kind === 'vote') return [{ kind: 'setMeta', key: 'vote', value: bytesOf(name, -1, generation) }]
-  const entries = Array.from({ length: count }, (_, at) => bytesOf(name, from + at, generation))
-  return [kind === 'append' ? { kind, entries } : { kind: 'replaceSuffix', from, entries }]
+/** A log, as its engine uses it. */
+interface Group {
+  readonly log: LogStore
+  /** Resolves once the write is durable. */
+  write(write: Write): unknown
+  hasVote(generation: number | undefined): boolean
+  snapshot(): Uint8Array | undefined
 }
 
-/** Describes how `log` differs from the result of `writes`, if it does. */
+const entriesOf = (name: string, { from, count, generation }: Write): Buffer[] =>
+  Array.from({ length: count }, (_, at) => bytesOf(name, from + at, generation))
+
+/** Compares a stored value with the one that the write of `generation` has set, if there was one. */
+function isValueOf(name: string, generation: number | undefined, found: Uint8Array | undefined): boolean {
+  return generation === undefined
+    ? found === undefined
+    : bytesOf(name, -1, generation).equals(found ?? Buffer.of())
+}
+
+function plainGroup(name: string, log: LogStore): Group {
+  const opsOf = (write: Write): LogOp[] => {
+    const { kind, from, generation } = write
+    const value = bytesOf(name, -1, generation)
+    if (kind === 'vote') return [{ kind: 'setMeta', key: 'vote', value }]
+    if (kind === 'trim') return [{ kind, upTo: from }]
+    if (kind === 'compact')
+      return [
+        { kind: 'setMeta', key: 'snapshot', value },
+        { kind: 'trim', upTo: from },
+      ]
+    const entries = entriesOf(name, write)
+    return [kind === 'append' ? { kind, entries } : { kind: 'replaceSuffix', from, entries }]
+  }
+  return {
+    log,
+    write: (write) => log[write.isBlocking ? 'writeSync' : 'write'](opsOf(write)),
+    hasVote: (generation) => isValueOf(name, generation, log.getMeta('vote')),
+    snapshot: () => log.getMeta('snapshot'),
+  }
+}
+
+/** Defers its trims and compactions. It is not strict, because the workload decides no entries. */
+function paxosGroup(name: string, log: LogStore): Group {
+  const storage = new PaxosStorage(log, { entryCodec: bytesCodec, snapshotCodec: bytesCodec, strict: false })
+  const opsOf = (write: Write): PaxosOp<Uint8Array, Uint8Array>[] => {
+    const { kind, from, generation } = write
+    if (kind === 'vote')
+      return [{ kind: 'setPromise', ballot: { configId: 1, n: generation, priority: 0, pid: 1 } }]
+    if (kind === 'trim') return [{ kind, upTo: from }]
+    if (kind !== 'compact') return [{ kind: 'appendOnPrefix', from, entries: entriesOf(name, write) }]
+    return [
+      { kind: 'setSnapshot', snapshot: bytesOf(name, -1, generation) },
+      { kind: 'setCompactedIdx', index: from },
+      { kind: 'trim', upTo: from },
+    ]
+  }
+  return {
+    log,
+    async write(write) {
+      const work = () => storage.writeAtomically(opsOf(write))
+      await (write.isBlocking ? work() : storage.batch(work))
+      // What has been accepted as deferred must not be refused now, because every later promise has to carry it.
+      await storage.flush().catch((error) => {
+        throw isRejection(error) ? new WriteFailedError({ ...error, inDoubt: true, cause: error }) : error
+      })
+    },
+    hasVote: (generation) => storage.getPromise()?.n === generation,
+    snapshot: () => storage.getSnapshot(),
+  }
+}
+
+/** Describes how `group` differs from the result of `writes`, if it does. */
 function findDifference(
   name: string,
-  log: LogStore | undefined,
+  group: Group | undefined,
   writes: readonly Write[],
 ): string | undefined {
+  const log = group?.log
   const state = logAfter(writes)
   const expected = state ? `entries ${state.first} to ${state.next}` : 'no log'
   const found = log ? `entries ${log.firstIndex} to ${log.nextIndex}` : 'no log'
   if (found !== expected) return `expected ${expected}, found ${found}`
-  if (log === undefined || state === undefined) return undefined
-  const vote = state.vote === undefined ? Buffer.of() : bytesOf(name, -1, state.vote)
-  if (!vote.equals(log.getMeta('vote') ?? Buffer.of())) return 'the vote differs'
+  if (group === undefined || state === undefined) return undefined
+  if (!group.hasVote(state.vote)) return 'the vote differs'
+  if (!isValueOf(name, state.snapshot, group.snapshot())) return 'the snapshot differs'
   let end = state.next
   for (const { from, generation } of state.sources) {
     for (let index = Math.max(from, state.first); index < end; index++)
-      if (!bytesOf(name, index, generation).equals(log.get(index) ?? Buffer.of()))
+      if (!bytesOf(name, index, generation).equals(group.log.get(index) ?? Buffer.of()))
         return `entry ${index} differs`
     end = Math.min(end, from)
   }
@@ -79,12 +146,14 @@ function findDifference(
 }
 
 function openLogs(environment?: LmdbEnvironment): Stores {
-  const logs = new Map<string, LogStore>()
-  const openOne = (name: string, options: { readonly create: boolean }): void => {
-    logs.set(
-      name,
-      environment ? openLmdbLogIn(environment, name, options) : openLog(join(directory, name), options),
-    )
+  const logs = new Map<string, Group>()
+  const openOne = (name: string, options: { readonly create: boolean }): Group => {
+    const log = environment
+      ? openLmdbLogIn(environment, name, options)
+      : openLog(join(directory, name), options)
+    const group = (name.startsWith('paxos') ? paxosGroup : plainGroup)(name, log)
+    logs.set(name, group)
+    return group
   }
   const listed = environment && listLmdbLogs(environment)
   return {
@@ -102,22 +171,16 @@ function openLogs(environment?: LmdbEnvironment): Stores {
       }
     },
     async write(name, write) {
-      const log = logs.get(name)
-      if (log === undefined) openOne(name, { create: true })
-      else if (write.kind === 'retire' && environment) {
-        log.close()
-        try {
-          removeLmdbLog(environment, name)
-          logs.delete(name)
-        } catch (error) {
-          if (!environment.isPoisoned) openOne(name, { create: false })
-          throw error
-        }
-      } else await log[write.isBlocking ? 'writeSync' : 'write'](opsOf(name, write))
+      const group = logs.get(name) ?? openOne(name, { create: write.kind === 'create' })
+      if (write.kind === 'close' || write.kind === 'retire') {
+        logs.delete(name)
+        group.log.close()
+        if (write.kind === 'retire' && environment) removeLmdbLog(environment, name)
+      } else if (write.kind !== 'create') await group.write(write)
       return 'durable'
     },
     close() {
-      for (const log of logs.values()) log.close()
+      for (const { log } of logs.values()) log.close()
       environment?.close()
     },
   }

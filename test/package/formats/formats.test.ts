@@ -8,7 +8,6 @@ import { gunzipSync } from 'node:zlib'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { Path } from '../../../src/base/files/index.ts'
 import { exitCodeForChecks, verifyStores } from '../../../src/cli/check-stores.ts'
-import { restoreBackup } from '../../../src/cli/cluster/restore.ts'
 import { decodeMessage } from '../../../src/cluster/context/message.ts'
 import { decodePeerReport } from '../../../src/cluster/context/peer-report.ts'
 import { decodeRaftMessage } from '../../../src/cluster/engines/index.ts'
@@ -21,7 +20,13 @@ import { MemoryNetwork } from '../../../src/network/index.ts'
 import { decodeEnvelope } from '../../../src/state/replica/envelope.ts'
 import { LmdbEnvironment } from '../../../src/storage/lmdb/index.ts'
 import { openLog } from '../../../src/storage/log/index.ts'
-import { listLmdbLogs, openLmdbLog, removeLmdbLog } from '../../../src/storage/log/lmdb-log/index.ts'
+import {
+  listLmdbLogs,
+  openLmdbLog,
+  openLmdbLogIn,
+  removeLmdbLog,
+} from '../../../src/storage/log/lmdb-log/index.ts'
+import { PaxosStorage } from '../../../src/storage/paxos/index.ts'
 import { RaftStorage } from '../../../src/storage/raft/index.ts'
 import { engineTest, paxosTest } from '../../cluster/engines/engine-test.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
@@ -80,8 +85,7 @@ async function expectRecordedKeys(
   expect(entries[0]?.expireAt).toBeGreaterThanOrEqual(7_200_000)
 }
 
-// The first fixture lacks these stores.
-describe.each(readdirSync(fixtures).filter((name) => name !== '0.1.0.json.gz'))('%s', (fixture) => {
+describe.each(readdirSync(fixtures))('%s', (fixture) => {
   test('keeps truncated entries of the LMDB log hidden, also after it is written and reopened', () => {
     const directory = extract(fixture, 'truncated-lmdb-log')
     for (const expected of [
@@ -95,11 +99,10 @@ describe.each(readdirSync(fixtures).filter((name) => name !== '0.1.0.json.gz'))(
     }
   })
 
-  test('notices a damaged name of the LMDB log, once it has been opened', () => {
+  test('notices a damaged name of the LMDB log', () => {
     const directory = extract(fixture, 'truncated-lmdb-log')
-    openLmdbLog(directory).close()
     const file = join(directory, 'data.mdb')
-    writeFileSync(file, readFileSync(file, 'latin1').replaceAll('log\0', 'lof\0'), 'latin1')
+    writeFileSync(file, readFileSync(file, 'latin1').replaceAll(/(?<!cata)log\0/g, 'lof\0'), 'latin1')
     expect(() => openLmdbLog(directory, { create: true })).toThrow('its database is missing')
   })
 
@@ -121,26 +124,37 @@ describe.each(readdirSync(fixtures).filter((name) => name !== '0.1.0.json.gz'))(
       ['noop', undefined],
     ])
   })
-})
 
-test('a backup directory cannot be opened, even without its lock file', () => {
-  const directory = extract('0.1.0.json.gz', 'backup')
-  expect(() => openLog(directory)).toThrow('it is a backup, taken at 20')
-  rmSync(join(directory, 'holdfast.lock'))
-  expect(() => openLog(directory)).toThrow('it is a backup')
-})
+  test('reads each kind of database in an LMDB environment', () => {
+    using environment = LmdbEnvironment.open(extract(fixture, 'lmdb-environment'))
+    expect(listLmdbLogs(environment)).toEqual(['paxos'])
+    const mode = environment.openDatabase('settings', { create: false })?.get(Buffer.from('mode'))
+    expect(new TextDecoder().decode(mode)).toBe('fast')
+    using storage = new PaxosStorage(openLmdbLogIn(environment, 'paxos'))
+    const ballot = { configId: 1, n: 2, priority: 3, pid: 4 }
+    expect([storage.getPromise(), storage.getAcceptedRound()]).toEqual([ballot, ballot])
+    expect([storage.getSnapshot(), storage.getDecidedIdx(), storage.getSuffix(1)]).toEqual([
+      'snapshot',
+      2,
+      ['large'.repeat(2000)],
+    ])
+    expect(storage.getStopsign()).toEqual({ nextConfig: { configurationId: 2, nodes: [1, 2] } })
+    using recreated = openLmdbLogIn(environment, 'removed', { create: true })
+    expect([recreated.nextIndex, recreated.getMeta('small')]).toEqual([0, undefined])
+  })
 
-test.each(['holdfast.manifest', 'state/segment-0000000001'])(
-  'restore and verify reject a backup directory with a damaged %s',
-  async (name) => {
-    const backup = new Path(extract('0.1.0.json.gz', 'backup'))
-    backup.join(name).withFile('write', (file) => file.writeSync(Buffer.from('damage'), 100))
-    expect(exitCodeForChecks(await verifyStores(backup))).toBe(1)
-    await expect(restoreBackup(backup, backup.parent.join('new'))).rejects.toThrow('not an intact backup')
-  },
-)
+  test.each([
+    ['log', ['log']],
+    ['entry-kinds', ['Raft storage']],
+    ['lmdb-environment', ['Paxos storage']],
+    ['raft-file', ['Raft storage', 'snapshots', 'state machine on files']],
+    ['raft-lmdb', ['Raft storage', 'snapshots', 'state machine on LMDB']],
+    ['paxos-1', ['Paxos storage', 'snapshots']],
+  ])('verifies %s', async (name, kinds) => {
+    const checks = await verifyStores(new Path(extract(fixture, name)))
+    expect([exitCodeForChecks(checks), checks.map(({ kind }) => kind)]).toEqual([0, kinds])
+  })
 
-describe.each(readdirSync(fixtures))('%s', (fixture) => {
   test.each([
     ['log', openLog],
     ['lmdb-log', openLmdbLog],

@@ -3,6 +3,8 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { gzipSync } from 'node:zlib'
 import { openLog } from '../../../dist/src/api/holdfast.js'
+import { LmdbEnvironment, openLmdbLogIn, removeLmdbLog } from '../../../dist/src/api/lmdb.js'
+import { PaxosStorage } from '../../../dist/src/api/paxos.js'
 import { RaftStorage } from '../../../dist/src/api/raft.js'
 import { MemoryNetwork } from '../../../dist/src/api/simulation.js'
 import { backup } from '../../../dist/src/cli/cluster/backup.js'
@@ -34,6 +36,30 @@ function recordTruncatedLog(log) {
   log.writeSync([{ kind: 'append', entries: Array.from({ length: 100 }, (_, index) => Buffer.of(index)) }])
   log.writeSync([{ kind: 'replaceSuffix', from: 2, entries: [] }])
   log.close()
+}
+
+/** Has each kind of database, an entry of several chunks, and garbage that awaits the collector. */
+function recordEnvironment() {
+  const create = { create: true }
+  const environment = LmdbEnvironment.open('lmdb-environment', create)
+  const settings = environment.openDatabase('settings', create)
+  environment.transact(() => settings.put(Buffer.from('mode'), Buffer.from('fast')))
+  const storage = new PaxosStorage(openLmdbLogIn(environment, 'paxos', create))
+  const ballot = { configId: 1, n: 2, priority: 3, pid: 4 }
+  storage.writeAtomically([
+    { kind: 'setPromise', ballot },
+    { kind: 'setAcceptedRound', ballot },
+    { kind: 'appendEntries', entries: ['trimmed', 'large'.repeat(2000)] },
+    { kind: 'setStopsign', stopsign: { nextConfig: { configurationId: 2, nodes: [1, 2] } } },
+    { kind: 'setDecidedIdx', index: 2 },
+    { kind: 'setSnapshot', snapshot: 'snapshot' },
+    { kind: 'setCompactedIdx', index: 1 },
+    { kind: 'trim', upTo: 1 },
+  ])
+  storage.close()
+  recordLog(openLmdbLogIn(environment, 'removed', create))
+  removeLmdbLog(environment, 'removed')
+  environment.close()
 }
 
 function recordEntryKinds(storage) {
@@ -189,6 +215,7 @@ try {
   recordLog(openLog('log', { create: true, segmentBytes: 4096 }))
   recordLog(openLmdbLog('lmdb-log', { create: true }))
   recordTruncatedLog(openLmdbLog('truncated-lmdb-log', { create: true }))
+  recordEnvironment()
   recordEntryKinds(RaftStorage.open('entry-kinds', { create: true }))
   await recordKeyValue('file')
   await recordKeyValue('lmdb')

@@ -290,6 +290,7 @@ forEachProtocol((protocol, test) => {
   test('rejects a store with an older cluster format', async () => {
     const node = (await TestCluster.start(protocol, 1)).node(1)
     writeIdentity(node.store.logStore, {
+      formatVersion: 1,
       protocol,
       cluster: 'simulated',
       id: 1,

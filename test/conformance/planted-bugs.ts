@@ -98,8 +98,8 @@ const paxos: Bugs = {
   ],
   'a snapshot is never cleared': [
     'storage/paxos/paxos-storage.ts',
-    "value === undefined ? { kind: 'deleteMeta', key }",
-    "value === undefined ? { kind: 'compact', index: 0 }",
+    '[writeReserved(paxosMetaKeys.snapshot, undefined)]',
+    "[{ kind: 'compact', index: 0 }]",
   ],
   'a ballot is read without its configuration': [
     'storage/paxos/ballot.ts',

@@ -1,7 +1,9 @@
 /** Generic rules that apply across the methods of several storage kinds. Each is checked by a function. */
+
 import { deepEqual, equal } from 'node:assert/strict'
 import type { LogStore } from 'holdfast'
 import type { Kind } from '../../../conformance/src/core/adapter.ts'
+import { type ReservedKey, writeReserved } from '../../../src/storage/log/reserved-keys.ts'
 import type { Fixture } from './fixture.ts'
 import type { MethodCall } from './store-apis.ts'
 
@@ -188,7 +190,7 @@ export const rules: readonly Rule[] = [
       for (const call of fixture.api.setup) await storage.call(call)
       for (const [key, method] of Object.entries(fixture.api.records ?? {}))
         for (const length of [0, 7, 33]) {
-          log.writeSync([{ kind: 'setMeta', key, value: new Uint8Array(length).fill(0xff) }])
+          log.writeSync([writeReserved(key as ReservedKey, new Uint8Array(length).fill(0xff))])
           const reader = await fixture.wrap(log)
           await reader.expectError([method], 'CorruptionError')
         }

@@ -16,6 +16,8 @@ const readOnlyBatch = ['asynchronous-writes', 'Paxos acknowledges'] as const
 const paxos = ['stores', 'the Paxos storage matches'] as const
 const durable = ['asynchronous-writes', 'durable entry survives'] as const
 const lmdbLog = ['lmdb-log', 'read their staged commits'] as const
+const lmdbRecords = 'storage/lmdb/log-records.ts'
+const lmdbCollector = 'storage/lmdb/collector.ts'
 const snapshots = ['stores', 'the snapshot store matches'] as const
 const retention = ['retention', 'removal spares'] as const
 const replica = ['replica', 'a replica recovers'] as const
@@ -316,7 +318,31 @@ export const plantedBugs: Readonly<Record<string, Bug>> = {
     'batch.keptEnd))',
     '[...batch.entries.keys()][0] ?? end))',
   ],
-  'LMDB forgets its stale entries': [lmdbLog, 'storage/log/records.ts', 'bytes.length > 32', 'false'],
+  'LMDB forgets its stale entries': [
+    lmdbLog,
+    lmdbRecords,
+    'staleEnd: readU64(bytes, 32)',
+    'staleEnd: readU64(bytes, 16)',
+  ],
+  'LMDB keeps the later chunks of a shorter value': [
+    lmdbLog,
+    'storage/log/lmdb-log/lmdb-backend.ts',
+    'removeLaterChunks(database, key)',
+    '',
+  ],
+  'LMDB collects the first live entry': [
+    lmdbLog,
+    lmdbCollector,
+    '(0, cursor.first)',
+    '(0, cursor.first + 1)',
+  ],
+  'LMDB collects stale entries after they are replaced': [
+    lmdbLog,
+    'storage/lmdb/environment.ts',
+    'collection?.write()\n        work?.()',
+    'work?.()\n        collection?.write()',
+  ],
+  'LMDB forgets its garbage in a restart': [lmdbLog, lmdbCollector, 'catalog.get(name)?.hasGarbage', 'false'],
   'synchronous writes not durable': [
     log,
     'storage/journal/segment-file.ts',
@@ -466,7 +492,7 @@ export const plantedBugs: Readonly<Record<string, Bug>> = {
     'structuredClone(info)',
     'info',
   ],
-  'asynchronous directory flush skipped': [snapshots, 'base/files/flush.ts', 'await directory.flush()', ''],
+  'asynchronous directory flush skipped': [snapshots, 'base/files/flush.ts', 'await file.flush()', ''],
   'R1: entries applied before they are durable': [
     replica,
     'state/replica/replica-log.ts',
@@ -531,7 +557,7 @@ export const plantedBugs: Readonly<Record<string, Bug>> = {
   'unfinished restore opened': [
     interrupted,
     'base/files/owner-lock.ts',
-    'names.includes(unfinishedRestoreName)',
+    'directory.names().includes(unfinishedRestoreName)',
     'false',
   ],
   'a failed background flush of the directory is retried': [

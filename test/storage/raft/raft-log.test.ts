@@ -8,7 +8,7 @@ import {
   LogGapError,
   UnavailableError,
 } from '../../../src/base/index.ts'
-import { MemoryLog } from '../../../src/storage/log/index.ts'
+import { MemoryLog, recordKind } from '../../../src/storage/log/index.ts'
 import { encodeEntry } from '../../../src/storage/raft/entry.ts'
 import type { HardState, RaftLog, RaftStorage } from '../../../src/storage/raft/index.ts'
 import { commands, MemoryNode, nodeWith, publish } from './fixtures.ts'
@@ -154,6 +154,7 @@ test('reports corruption if a log has entries but no term index', () => {
   const store = new MemoryLog()
   const entries = [1, 1, 4].map((term) => encodeEntry({ term, kind: 'command' }, new Uint8Array(1)))
   store.writeSync([
+    recordKind('raft'),
     { kind: 'compact', index: 1 },
     { kind: 'replaceSuffix', from: 1, entries },
   ])

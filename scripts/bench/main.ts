@@ -9,10 +9,12 @@ import { benchCluster, libraries, loads } from './cluster.ts'
 import { benchFootprint } from './footprint.ts'
 import { benchGroups, benchLogs, groupStores, stores, workloads } from './logs.ts'
 import { publish } from './publish.ts'
+import { benchRemovals } from './removals.ts'
 
 const parts = {
   logs: () => benchLogs(root, print, { storeNames, workloadNames, turnSeconds: Number(options.turn), setup }),
   groups: () => benchGroups(root, print, storeNames, Number(options.saves)),
+  removals: () => benchRemovals(root, print),
   footprint: () => benchFootprint(root, print),
   cluster: () =>
     benchCluster(root, print, { loadNames, libraryNames, warmUpSeconds: Number(options['warm-up']) }),

@@ -103,9 +103,9 @@ export class Catalog {
     return names?.filter((name) => this.get(name) !== undefined) ?? []
   }
 
-  /** Returns the number of databases, without the catalog. */
+  /** Returns the number of databases that exist. LMDB's own count has no checksum, so this counts their records. */
   count(): number {
-    return this.#database === undefined ? 0 : this.#database.count() - 1
+    return this.names().filter((name) => this.get(name)?.kind !== 'removed log').length
   }
 
   #open(create: boolean): LmdbDatabase | undefined {

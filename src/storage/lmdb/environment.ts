@@ -327,7 +327,7 @@ export class LmdbEnvironment {
         initialize(database)
       })
     })
-    this.#preallocator.databaseCount = this.catalog.count()
+    this.#preallocator.databaseCount += 1
     return this.#keepOpen(name, database ?? assert.fail('the transaction has run'))
   }
 
@@ -396,6 +396,7 @@ export class LmdbEnvironment {
         this.catalog.set(name, { kind: 'removed log', hasGarbage: true, stamp })
         this.collector.enqueue(name)
       })
+      this.#preallocator.databaseCount -= 1
     } finally {
       this.#closeDatabase(name)
     }

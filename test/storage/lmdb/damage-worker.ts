@@ -1,5 +1,5 @@
 /** Opens damaged copies of an environment, and reports what each one shows. LMDB may crash this process. */
-import { cpSync, readFileSync, rmSync, writeFileSync, writeSync } from 'node:fs'
+import { cpSync, readFileSync, rmSync, statSync, writeFileSync, writeSync } from 'node:fs'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { CorruptionError, type LogStore, WriteFailedError } from 'holdfast'
@@ -43,6 +43,7 @@ function observe(damage?: Damage): string {
   const seen = logs.map(describe)
   const isIntact = expected === undefined || expected.startsWith(seen.join('\n'))
   for (const log of isIntact ? logs : []) log.writeSync([{ kind: 'append', entries: [Buffer.from('next')] }])
+  if (statSync(join(scratch, 'data.mdb')).size >= 2 ** 28) return 'a file that has grown to the limit'
   return [...seen, ...(isIntact ? logs.map(describe) : [])].join('\n')
 }
 

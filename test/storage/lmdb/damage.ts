@@ -63,6 +63,9 @@ async function create({ logs, commits, ending }: Subject): Promise<Pick<Job, 'or
   return { original, names: written.map(({ name }) => name.replace(/.*#/, '')) }
 }
 
+/** A damaged number could make the worker fill the disk, or in a tmpfs all memory. */
+const underFileSizeLimit = ['bash', '-c', 'ulimit -f 262144; exec "$@"', 'bash']
+
 /** @param select Returns the damages to try, each on a copy of `file`. */
 export async function expectNoWrongAnswer(
   subject: Subject,
@@ -73,7 +76,7 @@ export async function expectNoWrongAnswer(
   const damages = select(readFileSync(join(job.original, 'data.mdb')))
   const outcomes: string[] = []
   while (outcomes.length < damages.length) {
-    const worker = program.spawn([])
+    const worker = program.spawn([], process.platform === 'win32' ? [] : underFileSizeLimit)
     const closed = once(worker, 'close')
     worker.stderr?.resume()
     worker.stdin?.end(JSON.stringify({ ...job, damages: damages.slice(outcomes.length) } satisfies Job))

@@ -75,6 +75,20 @@ test('refuses a last page far beyond the end of the file, instead of filling the
   expect(() => LmdbEnvironment.open(directory).close()).toThrow(CorruptionError)
 })
 
+test('does not size its reserve by a count in the pages of LMDB, which has no checksum', () => {
+  const directory = fastDirectory()
+  const file = join(directory, 'data.mdb')
+  openLmdbLog(directory, create).close()
+  const [bytes, name] = [readFileSync(file), '~catalog\0']
+  // The number of keys in the catalog. A higher bit would fill any disk.
+  for (let at = bytes.indexOf(name); at >= 0; at = bytes.indexOf(name, at + 1))
+    bytes[at + name.length + 33] = 0x10
+  writeFileSync(file, bytes)
+  using log = openLmdbLog(directory)
+  log.writeSync(append(10))
+  expect(log.stats().sizeBytes).toBeLessThan(4 * 2 ** 20)
+})
+
 test('opens after the meta page write of its first commit has failed', () => {
   const directory = fastDirectory()
   const [root, file] = [openRoot(directory), join(directory, 'data.mdb')]

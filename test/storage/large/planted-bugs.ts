@@ -26,8 +26,12 @@ export const wrongEstimates = {
   ],
 } as const satisfies Record<string, SourceEdit>
 
-/** The loss that this accounting once caused: a low estimate, and zeros at the end that the file had before. */
+/**
+ * The loss that this accounting once caused: a low estimate, a reserve that does not cover it, and zeros at the end
+ * that the file had before.
+ */
 export const zerosOverPages: readonly SourceEdit[] = [
+  [preallocator, 'reserveBytesPerDatabase = 2 * 4096', 'reserveBytesPerDatabase = 0'],
   [preallocator, '4 * bytesToWrite(0)', 'bytesToWrite(0)'],
   [preallocator, 'constants.O_WRONLY | constants.O_APPEND', 'constants.O_WRONLY'],
   [preallocator, 'fstatSync(this.#descriptor).size', '(this.size ??= fstatSync(this.#descriptor).size)'],

@@ -8,7 +8,7 @@ import type { Print } from './publish.ts'
 import { formatFigure, quantileOf } from './statistics.ts'
 
 const groups = 100
-/** Each log gets 4 MiB, two pages at a time. */
+/** Each log gets 4 MiB, a few pages at a time. */
 const fill = { rounds: 512, entries: Array(8).fill(Buffer.alloc(1000, 1)) }
 const shapes = {
   '10 × 256 B': Array(10).fill(Buffer.alloc(256, 1)),

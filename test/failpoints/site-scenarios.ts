@@ -56,8 +56,8 @@ const closing = {
 
 const logCalls = { ...closing, probe: (log: LogStore) => log.nextIndex }
 const append = (entry = bytes) => [{ kind: 'append', entries: [entry] }] as const
-const defer = (log: LogStore) => log.defer([{ kind: 'setMeta', key: 'a', value: bytes }])
-const hasMeta = (log: LogStore) => log.getMeta('a') !== undefined
+const defer = (log: LogStore) => log.defer([{ kind: 'compact', index: 1 }])
+const isCompacted = (log: LogStore) => log.compactedIndex === 1
 const hasEntry = (log: LogStore) => log.nextIndex === 1
 const anyLog: Record<string, Steps<LogStore>> = {
   'log.open': {},
@@ -65,9 +65,9 @@ const anyLog: Record<string, Steps<LogStore>> = {
     act: (log) => log.writeSync(append()),
     hasChange: hasEntry,
   },
-  'log.defer': { act: defer, hasChange: hasMeta },
-  'log.flush': { prepare: defer, act: (log) => log.flushSync(), hasChange: hasMeta },
-  'log.close': { prepare: defer, act: (log) => log.close(), hasChange: hasMeta },
+  'log.defer': { act: defer, hasChange: isCompacted },
+  'log.flush': { prepare: defer, act: (log) => log.flushSync(), hasChange: isCompacted },
+  'log.close': { prepare: defer, act: (log) => log.close(), hasChange: isCompacted },
   'log.read': { prepare: (log) => log.writeSync(append()), act: (log) => log.get(0) },
 }
 function journalLog(failpoints: FailpointRegistry): Fixture<LogStore> {

@@ -4,6 +4,7 @@
  */
 import { AssertionError } from 'node:assert/strict'
 import { ClosedError, CorruptionError } from '../../base/index.ts'
+import { isInvalidLength, toCorruptionError } from './lmdb-errors.ts'
 import type { NativeDatabase, NativeTransaction } from './native.ts'
 
 /** A half-open range of keys. */
@@ -101,7 +102,7 @@ export class LmdbDatabase {
     if (limit === 0) return []
     const bound = limit > 0xffff_ffff ? {} : { limit }
     const keys = this.#database.getKeys({ start: range.from, end: range.to, ...bound, ...this.#readOptions })
-    return Array.from(keys, (key) => decode(key))
+    return Array.from(this.#iterate(keys), (key) => decode(key))
   }
 
   /**
@@ -110,14 +111,14 @@ export class LmdbDatabase {
    * @internal
    */
   keysAscending(range: LmdbKeyRange): Iterable<Uint8Array> {
-    return closingOnError(this.#database.getKeys({ start: range.from, end: range.to, ...this.#readOptions }))
+    return this.#iterate(this.#database.getKeys({ start: range.from, end: range.to, ...this.#readOptions }))
   }
 
   /** Yields copies of the keys in descending order. Finish or close the iterator in the same tick. */
   *keysDescending(range: LmdbKeyRange): Generator<Uint8Array, void, undefined> {
     // Without an explicit `end`, lmdb-js skips keys whose first byte is less than 5.
     const bounds = { start: range.to, end: range.from, inclusiveEnd: true, reverse: true }
-    for (const key of this.#database.getKeys({ ...bounds, ...this.#readOptions })) {
+    for (const key of this.#iterate(this.#database.getKeys({ ...bounds, ...this.#readOptions }))) {
       if (Buffer.compare(key, range.to) < 0) yield copyKey(key)
     }
   }
@@ -132,7 +133,7 @@ export class LmdbDatabase {
     const offset = reverse && this.peek(start) !== undefined ? 1 : 0
     // An explicit `end` keeps lmdb-js from skipping keys whose first byte is less than 5.
     const bounds = { start, end: undefined, reverse, offset }
-    return closingOnError(this.#database.getRange({ ...bounds, ...this.#readOptions }))
+    return this.#iterate(this.#database.getRange({ ...bounds, ...this.#readOptions }))
   }
 
   /**
@@ -174,20 +175,23 @@ export class LmdbDatabase {
     this.#handle = undefined
   }
 
+  /** lmdb-js leaves a cursor open if moving it fails, which would keep its read transaction from ending. */
+  *#iterate<T>(cursor: Iterable<T>): Generator<T, void, undefined> {
+    const iterator = cursor[Symbol.iterator]()
+    try {
+      for (let step = iterator.next(); step.done !== true; step = iterator.next()) yield step.value
+    } catch (error) {
+      // Callers classify errors by their code, which this one lacks.
+      throw isInvalidLength(error) ? toCorruptionError(this.#name, error) : error
+    } finally {
+      iterator.return?.()
+    }
+  }
+
   /** LMDB gives a freed handle to the next database, so a stale one would access that database. */
   get #database(): NativeDatabase {
     if (this.#handle === undefined) throw new ClosedError('store', this.#name)
     return this.#handle
-  }
-}
-
-/** lmdb-js leaves a cursor open if moving it fails, which would keep its read transaction from ending. */
-function* closingOnError<T>(cursor: Iterable<T>): Generator<T, void, undefined> {
-  const iterator = cursor[Symbol.iterator]()
-  try {
-    for (let step = iterator.next(); step.done !== true; step = iterator.next()) yield step.value
-  } finally {
-    iterator.return?.()
   }
 }
 

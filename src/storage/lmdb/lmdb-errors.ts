@@ -4,8 +4,11 @@ import { CorruptionError, classifyWriteFailure, messageOf, WriteFailedError } fr
 /** Converts an LMDB error that means a corrupt data file, and returns other errors unchanged. */
 export function toCorruptionError(log: string, error: unknown): unknown {
   const cause = error instanceof WriteFailedError ? error.cause : error
-  // lmdb-js reports an impossible length of a key or value without a code.
-  const hasInvalidLength = /^Invalid (key size|typed array length)/.test(messageOf(cause))
-  if (classifyWriteFailure(cause)?.reason !== 'corrupt' && !hasInvalidLength) return error
+  if (classifyWriteFailure(cause)?.reason !== 'corrupt' && !isInvalidLength(cause)) return error
   return new CorruptionError({ log }, `LMDB found an invalid page (${messageOf(cause)})`, { cause })
+}
+
+/** lmdb-js reports an impossible length of a key or value without a code. */
+export function isInvalidLength(error: unknown): boolean {
+  return /^Invalid (key size|typed array length)/.test(messageOf(error))
 }

@@ -96,16 +96,20 @@ export class Catalog {
     return payload && kind && { kind, hasGarbage: payload[1] === 1, stamp: readU64(payload, 2) }
   }
 
-  /** Returns the names that have an intact record, without that of the catalog. */
-  names(): string[] {
+  /** Returns the names whose records are intact and match `filter`, without that of the catalog. */
+  names(filter: (record: CatalogRecord) => boolean): string[] {
     const range = { from: Uint8Array.of(0), to: Buffer.from(catalogName) }
-    const names = this.#database?.keys(range, Number.POSITIVE_INFINITY, (key) => String(Buffer.from(key)))
-    return names?.filter((name) => this.get(name) !== undefined) ?? []
+    const names =
+      this.#database?.keys(range, Number.POSITIVE_INFINITY, (key) => String(Buffer.from(key))) ?? []
+    return names.filter((name) => {
+      const record = this.get(name)
+      return record !== undefined && filter(record)
+    })
   }
 
   /** Returns the number of databases that exist. LMDB's own count has no checksum, so this counts their records. */
   count(): number {
-    return this.names().filter((name) => this.get(name)?.kind !== 'removed log').length
+    return this.names(({ kind }) => kind !== 'removed log').length
   }
 
   #open(create: boolean): LmdbDatabase | undefined {

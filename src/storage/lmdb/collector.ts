@@ -75,7 +75,7 @@ export class Collector {
     this.#directory = directory
     this.#catalog = catalog
     this.#borrow = borrow
-    this.#queue = new Set(catalog.names().filter((name) => catalog.get(name)?.hasGarbage))
+    this.#queue = new Set(catalog.names((record) => record.hasGarbage))
   }
 
   /** Whether any log may have garbage. */

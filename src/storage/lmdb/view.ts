@@ -93,14 +93,12 @@ export class LmdbView {
    * @throws {CorruptionError} If it is damaged.
    */
   checkRemovedLogs(): void {
-    for (const name of this.catalog.names()) {
-      const { kind, stamp } = this.catalog.get(name) ?? {}
-      if (kind !== 'removed log') continue
+    for (const name of this.catalog.names(({ kind }) => kind === 'removed log')) {
       const log = `${this.directory}#${name}`
       try {
         const database = this.openDatabase(name)
         if (database === undefined) throw new CorruptionError({ log }, 'its database is missing')
-        readCursor(database, log, stamp)
+        readCursor(database, log, this.catalog.get(name)?.stamp)
         database.forEach({ from: cursorKey, to: entryKeyRange.to }, () => true)
       } catch (error) {
         throw toCorruptionError(log, error)

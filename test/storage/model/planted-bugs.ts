@@ -342,7 +342,7 @@ export const plantedBugs: Readonly<Record<string, Bug>> = {
     'collection?.write()\n        work?.()',
     'work?.()\n        collection?.write()',
   ],
-  'LMDB forgets its garbage in a restart': [lmdbLog, lmdbCollector, 'catalog.get(name)?.hasGarbage', 'false'],
+  'LMDB forgets its garbage in a restart': [lmdbLog, lmdbCollector, 'record.hasGarbage', 'false'],
   'synchronous writes not durable': [
     log,
     'storage/journal/segment-file.ts',

@@ -131,9 +131,9 @@ export function removeLmdbLog(
 export function findLogs(environment: LmdbEnvironment | LmdbView): string[] {
   try {
     const { catalog } = environment
-    const names = new Set([...environment.databaseNames(), ...catalog.names()])
     // A database without an intact record may be a log, so it is listed, and opening it reports the damage.
-    return [...names].filter((name) => (catalog.get(name)?.kind ?? 'log') === 'log').sort()
+    const unrecorded = environment.databaseNames().filter((name) => catalog.get(name) === undefined)
+    return [...new Set([...unrecorded, ...catalog.names(({ kind }) => kind === 'log')])].sort()
   } catch (error) {
     throw toCorruptionError(environment.directory, error)
   }

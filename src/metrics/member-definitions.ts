@@ -77,6 +77,12 @@ export const memberDefinitions: readonly MetricDefinition[] = [
     read: ({ clockOffsetMs }) => (clockOffsetMs === undefined ? undefined : Math.abs(clockOffsetMs) / 1000),
   }),
   memberGauge({
+    name: 'member_certificate_expiry_seconds',
+    aggregator: 'min',
+    help: "Time at which the member's TLS certificate or its authority expires, in seconds since the Unix epoch. Absent without TLS.",
+    read: ({ certificateExpiresAtMs }) => certificateExpiresAtMs && certificateExpiresAtMs / 1000,
+  }),
+  memberGauge({
     name: 'member_voters',
     aggregator: 'max',
     help: 'Voters in the membership, as this member knows it.',

@@ -8,6 +8,8 @@ import type { IncomingSnapshot } from '../storage/snapshots/index.ts'
  * reports every process that dials it to {@link TransportReceiver.greeted}.
  */
 export interface Transport {
+  /** When peers will stop accepting this member's certificate, in Unix milliseconds. It is exported as a metric. */
+  readonly certificateExpiresAtMs?: number | undefined
   /**
    * Starts receiving. If `self.address` is `undefined`, the member accepts no connections. A member that
    * reopens its store calls this again, with a new receiver, after {@link close} has resolved.

@@ -188,6 +188,7 @@ test('a failed member keeps its series, and its counters continue after a reopen
     isStalled: false,
     isRepairing: false,
     isStateDisputed: false,
+    certificateExpiresAtMs: undefined,
     clockOffsetMs: undefined,
     voters: 3,
     hasQuorum: true,

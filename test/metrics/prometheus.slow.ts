@@ -1,6 +1,7 @@
 import { rmSync } from 'node:fs'
 import { expect } from 'vitest'
-import { forEachProtocol } from '../cluster/engines/engine-test.ts'
+import { engineTest, forEachProtocol } from '../cluster/engines/engine-test.ts'
+import { Authority } from '../cluster/tcp/certificates.ts'
 import { limitFileSize, MonitoredCluster, oneFailed, soon, survivesFullDisk } from './monitored-cluster.ts'
 
 forEachProtocol((protocol, test) => {
@@ -30,4 +31,13 @@ forEachProtocol((protocol, test) => {
     deployment.process(3).signal('SIGTERM')
     expect(await deployment.process(3).exited).toBe(78)
   })
+})
+
+engineTest('a certificate that expires soon raises an alert, which its renewal clears', async () => {
+  const [cluster, authority] = [await MonitoredCluster.create('raft'), new Authority()]
+  await cluster.deployment.installTls(authority.identity('127.0.0.1', 13))
+  await cluster.startAll()
+  await cluster.fires(...[1, 2, 3].map((id) => `HoldfastCertificateExpiring ${id}`))
+  await cluster.deployment.installTls(authority.identity('127.0.0.1', 15))
+  await soon(async () => expect(await cluster.alerts()).toEqual([]))
 })

@@ -1,5 +1,7 @@
 /** Describes a member for its application and its observer. */
+
 import type { FailureReason, MemberStats, Protocol } from '../../base/index.ts'
+import type { Transport } from '../../network/index.ts'
 import type { MemberEvent } from '../context/events.ts'
 import type { MemberContext, PeerContext } from '../context/member-context.ts'
 import { hasQuorum, isVoter } from '../context/membership.ts'
@@ -91,8 +93,8 @@ export function describeIdleMember(
   }
 }
 
-/** Returns the statistics that follow from `status`. */
-export function toMemberStats(status: MemberStatus): MemberStats {
+/** Returns the statistics that follow from `status` and the member's transport. */
+export function toMemberStats(status: MemberStatus, { certificateExpiresAtMs }: Transport): MemberStats {
   const { id, state, role, leader, term, progress, isStalled, isStateDisputed, members, learners } = status
   const last = Math.max(...Object.values(progress))
   const followerLags = new Map(
@@ -112,6 +114,7 @@ export function toMemberStats(status: MemberStatus): MemberStats {
     isStateDisputed,
     voters: Object.keys(members).length - learners.length,
     hasQuorum: false,
+    certificateExpiresAtMs,
     clockOffsetMs: undefined,
     learners: learners.length,
     unreachablePeers: status.unreachable.length,
@@ -160,7 +163,7 @@ export class StatusReporter {
     const { clock, runtime, isClosing } = this.#context
     const majority = clock === 'wall' ? majorityTime(this.#context, this.#peers) : undefined
     return {
-      ...toMemberStats(this.status),
+      ...toMemberStats(this.status, this.#context.transport),
       ...this.#counts,
       hasQuorum: !isClosing && this.#hasQuorum,
       clockOffsetMs: majority === undefined ? undefined : runtime.wallTime() - majority,

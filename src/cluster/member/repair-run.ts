@@ -111,8 +111,8 @@ export class RepairRun implements TransportReceiver {
 
   /** Begins work once the transport has started. */
   start(): void {
-    const { store, observer } = this.#deps
-    const stats = (): MemberStats => toMemberStats(this.status)
+    const { store, observer, transport } = this.#deps
+    const stats = (): MemberStats => toMemberStats(this.status, transport)
     notify(() => observer?.onOpen?.({ log: store.logStore.name, store: 'member', stats }))
     this.#peers.addresses.update()
     this.#guard(() => this.#peers.broadcastReport())
@@ -233,6 +233,7 @@ export class RepairRun implements TransportReceiver {
     notify(() => observer?.onOperation?.({ log: logStore.name, kind: 'repair', durationMs }))
     this.#end('repaired')
     onRepaired(peer, index)
+    // The store reports its own failure to close.
     this.close().catch(() => undefined)
   }
 
@@ -247,6 +248,7 @@ export class RepairRun implements TransportReceiver {
     if (this.#outcome !== undefined) return
     this.#end('failed')
     this.#deps.onStopped(error)
+    // The store reports its own failure to close.
     this.close().catch(() => undefined)
   }
 

@@ -373,6 +373,7 @@ export class RunningMember<C, R> implements TransportReceiver {
   #fail(error: unknown): void {
     if (this.#stopped) return
     this.#stop(error)
+    // The cause has been reported, and the stores report their own failures to close.
     this.close().catch(() => undefined)
   }
 

@@ -6,7 +6,7 @@ import type { TransportMember } from '../../network/index.ts'
 import { checkAdvertisedAddress } from './address.ts'
 import type { Hello } from './handshake.ts'
 import type { Peer } from './peer.ts'
-import { checkPeerCertificate } from './tls-identity.ts'
+import { checkPeerHost } from './tls-identity.ts'
 
 /**
  * Validates the handshake received on `socket`, and returns the address that the peer advertises.
@@ -52,6 +52,6 @@ export function checkProcess(hello: Hello, socket: Socket, { address, processId 
 }
 
 function checkCertificate(id: number, socket: Socket, address: string): void {
-  const reason = checkPeerCertificate(socket, address)
+  const reason = checkPeerHost(socket, address)
   if (reason !== undefined) throw new Error(`invalid certificate for member ${id} at ${address}: ${reason}`)
 }

@@ -27,6 +27,8 @@ export interface DialOptions {
   readonly initialFrames: readonly Uint8Array[]
   /** Signal that closes the connection, during or after the handshake. */
   readonly signal: AbortSignal
+  /** Receives the socket as soon as it exists. */
+  readonly onSocket: (socket: Socket) => void
 }
 
 /**
@@ -70,11 +72,15 @@ export async function subscribeToPeer(
   await once(socket, 'close')
 }
 
-function connectTo({ address, tls, initialFrames, signal }: DialOptions, onread?: OnReadOpts): Socket {
+function connectTo(
+  { address, tls, initialFrames, signal, onSocket }: DialOptions,
+  onread?: OnReadOpts,
+): Socket {
   const options = { ...parseAddress(address), noDelay: true, ...(onread && { onread }) }
   const socket =
     tls === undefined ? connect(options) : connectTls({ ...options, ...tls, minVersion: 'TLSv1.3' })
   addAbortSignal(signal, socket)
+  onSocket(socket)
   socket.setTimeout(idleTimeoutMs, () =>
     socket.destroy(new Error(`connection was idle for ${idleTimeoutMs} ms`)),
   )

@@ -67,10 +67,11 @@ export class Listener {
     })
   }
 
-  /** Replaces the credentials for new connections. */
+  /** Replaces the credentials, and closes the connections whose handshake could still complete with the old ones. */
   setTls(tls: TlsIdentity): void {
     assert(this.#server instanceof TlsServer, 'the listener must have been created with TLS')
     this.#server.setSecureContext({ ...tls, minVersion: 'TLSv1.3' })
+    for (const socket of this.#unauthenticated.keys()) this.#evict(socket)
   }
 
   /** Marks a connection as authenticated and cancels its handshake timer. */

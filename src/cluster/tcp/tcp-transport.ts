@@ -10,17 +10,18 @@
  */
 import { randomUUID } from 'node:crypto'
 import type { Socket } from 'node:net'
+import { TLSSocket } from 'node:tls'
 import { checkOptions, InvalidArgumentError, messageOf } from '../../base/index.ts'
 import type { PeerAddress, Transport, TransportMember, TransportReceiver } from '../../network/index.ts'
 import { checkAdvertisedAddress, parseAddress } from './address.ts'
 import { checkGreeting, checkProcess, checkRecipient } from './admission.ts'
-import { dial, subscribeToPeer } from './dial.ts'
+import { type DialOptions, dial, subscribeToPeer } from './dial.ts'
 import { maxMessageBytes, readFrames, toFrame, toSharedFrame } from './frames.ts'
 import { encodeHandshake, type Hello, maxHandshakeBytes, parseReply, readHello } from './handshake.ts'
 import { Listener } from './listener.ts'
 import { Peer } from './peer.ts'
 import { type IncomingConnection, receiveData, sendData } from './snapshot-transfer.ts'
-import { checkTlsIdentity, type TlsIdentity } from './tls-identity.ts'
+import { assertAuthorized, Credentials, type TlsIdentity } from './tls-identity.ts'
 
 const warningPeriodMs = 10 * 60 * 1000
 const maxWarnings = 50
@@ -50,9 +51,11 @@ export interface TcpTransportOptions {
 /** A transport over TCP, with optional mutual TLS. */
 export interface TcpTransport extends Transport {
   /**
-   * Replaces the credentials for new connections. Established connections stay open.
+   * Replaces the credentials. An established connection stays open, unless no authority in the new `ca` has signed
+   * the certificate with which its peer opened it.
    *
-   * @throws {InvalidArgumentError} If they are invalid, or the transport has no TLS. Nothing is changed.
+   * @throws {InvalidArgumentError} If the credentials are malformed, the certificate is expired, not valid yet or not
+   *   signed by an authority in `ca`, or the transport has no TLS. Nothing is changed.
    */
   setTls(tls: TlsIdentity): void
 }
@@ -60,15 +63,18 @@ export interface TcpTransport extends Transport {
 /** Creates a TCP transport. It reports problems as process warnings named `HoldfastTransportWarning`. */
 export function tcpTransport(options: TcpTransportOptions = {}): TcpTransport {
   checkOptions(options, ['tls'])
-  if (options.tls !== undefined) checkTlsIdentity(options.tls)
-  return new SocketTransport(options.tls)
+  return new SocketTransport(options.tls === undefined ? undefined : new Credentials(options.tls))
 }
 
 class SocketTransport implements TcpTransport {
-  #tls: TlsIdentity | undefined
+  #credentials: Credentials | undefined
+  /** The connections in both directions, whose peers a new authority may no longer vouch for. */
+  readonly #tlsSockets = new Set<TLSSocket>()
   readonly #processId = randomUUID()
   readonly #peers = new Map<number, Peer>()
   readonly #warnings = new Warnings()
+  /** Anyone who reaches the port can use these up. */
+  readonly #strangerWarnings = new Warnings()
   #addresses: ReadonlyMap<number, PeerAddress> = new Map()
   /** Set from {@link start} until {@link close}. */
   #listener: Listener | undefined
@@ -76,18 +82,22 @@ class SocketTransport implements TcpTransport {
   #self!: TransportMember
   #receiver!: TransportReceiver
 
-  constructor(tls: TlsIdentity | undefined) {
-    this.#tls = tls
+  constructor(credentials: Credentials | undefined) {
+    this.#credentials = credentials
+  }
+
+  get certificateExpiresAtMs(): number | undefined {
+    return this.#credentials?.expiresAtMs
   }
 
   async start(self: TransportMember, receiver: TransportReceiver): Promise<void> {
     this.#self = self
     this.#receiver = receiver
     this.#listener = new Listener(
-      this.#tls,
+      this.#credentials?.tls,
       (socket) => void this.#serve(socket),
       ({ message }) =>
-        this.#warnings.warn(
+        this.#strangerWarnings.warn(
           `TLS handshake failed: ${message}. Check that the peer trusts this member's certificate`,
         ),
     )
@@ -108,14 +118,16 @@ class SocketTransport implements TcpTransport {
   }
 
   setTls(tls: TlsIdentity): void {
-    if (this.#tls === undefined)
+    if (this.#credentials === undefined)
       throw new InvalidArgumentError(
         'tls',
         'Cannot enable TLS on a running transport. Pass `tls` to tcpTransport()',
       )
-    checkTlsIdentity(tls)
+    const credentials = new Credentials(tls)
+    credentials.assertAcceptable()
     this.#listener?.setTls(tls)
-    this.#tls = tls
+    this.#credentials = credentials
+    for (const socket of this.#tlsSockets) if (!credentials.hasSigned(socket)) socket.destroy()
   }
 
   setPeers(peers: ReadonlyMap<number, PeerAddress>): void {
@@ -143,12 +155,7 @@ class SocketTransport implements TcpTransport {
     if (peer === undefined) throw new Error(`Cannot send a snapshot to unknown member ${to}`)
     const hello = this.#hello(to, bytes)
     const initialFrames = [hello, toFrame(message)]
-    const connection = await dial({
-      address: peer.address,
-      tls: this.#tls,
-      signal: peer.signal,
-      initialFrames,
-    })
+    const connection = await dial(this.#dialOptions(peer.address, peer.signal, initialFrames))
     try {
       await sendData(connection, bytes, read)
     } finally {
@@ -188,18 +195,31 @@ class SocketTransport implements TcpTransport {
     onReply: (processId: string) => void,
   ): Promise<void> {
     let isHandshakeDone = false
-    return subscribeToPeer(
-      { address, tls: this.#tls, signal, initialFrames: [this.#hello(id, undefined)] },
-      (frame) => {
-        if (isHandshakeDone) {
-          this.#receiver.message(id, frame)
-          return
-        }
-        onReply(parseReply(frame).processId)
-        isHandshakeDone = true
-        this.#receiver.connected?.(id)
-      },
-    )
+    return subscribeToPeer(this.#dialOptions(address, signal, [this.#hello(id, undefined)]), (frame) => {
+      if (isHandshakeDone) {
+        this.#receiver.message(id, frame)
+        return
+      }
+      onReply(parseReply(frame).processId)
+      isHandshakeDone = true
+      this.#receiver.connected?.(id)
+    })
+  }
+
+  #dialOptions(address: string, signal: AbortSignal, initialFrames: readonly Uint8Array[]): DialOptions {
+    return {
+      address,
+      tls: this.#credentials?.tls,
+      signal,
+      initialFrames,
+      onSocket: (socket) => this.#track(socket),
+    }
+  }
+
+  #track(socket: Socket): void {
+    if (!(socket instanceof TLSSocket)) return
+    this.#tlsSockets.add(socket)
+    socket.once('close', () => this.#tlsSockets.delete(socket))
   }
 
   #hello(to: number, snapshotBytes: number | undefined): Uint8Array {
@@ -219,22 +239,25 @@ class SocketTransport implements TcpTransport {
     const { remoteAddress } = socket
     const limit = { maxPayloadBytes: maxHandshakeBytes }
     const frames = readFrames(socket, limit)
+    this.#track(socket)
+    let isStranger = true
     try {
+      assertAuthorized(socket)
+      // Without TLS, only its admission tells a peer from a stranger.
+      isStranger = this.#credentials === undefined
       const hello = await readHello(frames)
       const peer = this.#admit(hello, socket)
+      isStranger = false
       limit.maxPayloadBytes = maxMessageBytes
       if (hello.snapshotBytes === undefined) this.#attachOutbox(hello.from, peer, socket)
       else await this.#receiveSnapshot(peer, hello, { socket, frames })
     } catch (error) {
-      this.#warnClosed(remoteAddress, error)
+      const warnings = isStranger ? this.#strangerWarnings : this.#warnings
+      warnings.warn(`Closed a connection from ${remoteAddress}: ${messageOf(error)}`)
       socket.end(this.#reply(0, messageOf(error)))
     }
     // Drain until the peer closes. Closing with unread data resets the connection, which can lose the reply.
     await readToEnd(frames)
-  }
-
-  #warnClosed(address: string | undefined, error: unknown): void {
-    this.#warnings.warn(`Closed a connection from ${address}: ${messageOf(error)}`)
   }
 
   #admit(hello: Hello, socket: Socket): Peer {

@@ -8,34 +8,126 @@ import { parseAddress } from './address.ts'
 /** TLS credentials of a member, in PEM format. */
 export interface TlsIdentity {
   readonly key: string | Buffer
-  /** Certificate for the host in this member's address, valid for both server and client authentication. */
+  /**
+   * Certificate for the host in this member's address, valid for both server and client authentication. Any
+   * intermediate certificates follow it.
+   */
   readonly cert: string | Buffer
-  /** Certificate of the cluster's CA. The CA should sign member certificates only. */
+  /** Certificate of the cluster's CA, or of several while one replaces another. A CA should sign members only. */
   readonly ca: string | Buffer
 }
 
-/**
- * Checks the peer's certificate against the CA and the host in `address`. Returns the reason for rejecting
- * it, or `undefined` if it is valid or the socket does not use TLS.
- */
-export function checkPeerCertificate(socket: Socket, address: string): string | undefined {
-  if (!(socket instanceof TLSSocket)) return undefined
-  if (!socket.authorized) return `not trusted by the cluster's CA (${socket.authorizationError})`
-  const certificate = socket.getPeerCertificate()
-  // Node reports a resumed TLS 1.3 session as authorized even if the client never sent a certificate.
-  if (certificate.raw === undefined) return "not trusted by the cluster's CA (the peer sent no certificate)"
-  return checkServerIdentity(parseAddress(address).host, certificate)?.message
+/** A certificate, followed by those that may have issued it. */
+type Presented = readonly [X509Certificate, ...X509Certificate[]]
+
+/** Limits the work for a peer that presents many certificates which issue each other. */
+const maxPeerCertificates = 6
+
+/** A {@link TlsIdentity} that is well-formed. */
+export class Credentials {
+  readonly tls: TlsIdentity
+  /** When the first certificate of the chain expires, in Unix milliseconds. */
+  readonly expiresAtMs: number
+  readonly #own: Presented
+  readonly #authorities: readonly X509Certificate[]
+
+  /** @throws {InvalidArgumentError} If a part is missing or malformed, or the key does not match. */
+  constructor(tls: TlsIdentity) {
+    try {
+      // Node accepts empty values, and without a CA it would trust the public ones.
+      if (!tls.key?.length) throw new Error('the key is empty')
+      this.#own = parseCertificates(tls.cert)
+      this.#authorities = parseCertificates(tls.ca)
+      createSecureContext(tls)
+    } catch (cause) {
+      const message = `Invalid TLS credentials: ${messageOf(cause)}. Pass a matching key, cert and ca in PEM format`
+      throw new InvalidArgumentError('tls', message, { cause })
+    }
+    this.tls = tls
+    const expiries = this.#chainsOf(this.#own).map((chain) => Math.min(...chain.map(expiryOf)))
+    this.expiresAtMs = expiries.length > 0 ? Math.max(...expiries) : expiryOf(this.#own[0])
+  }
+
+  /** @throws {InvalidArgumentError} If a peer with the same authorities would reject the certificate now. */
+  assertAcceptable(): void {
+    const refuse = (problem: string) =>
+      new InvalidArgumentError(
+        'tls',
+        `Cannot use the new certificate, so the old one stays in use: ${problem}`,
+      )
+    const validFromMs = Date.parse(this.#own[0].validFrom)
+    if (this.#chainsOf(this.#own).length === 0)
+      throw refuse('no authority in `ca` has signed it. Add its authority to `ca` on every member first')
+    if (this.expiresAtMs < Date.now())
+      throw refuse(`it or its authority expired at ${new Date(this.expiresAtMs).toISOString()}. Renew it`)
+    if (validFromMs > Date.now())
+      throw refuse(
+        `it is not valid before ${new Date(validFromMs).toISOString()}. Check the clocks, and retry then`,
+      )
+  }
+
+  /**
+   * Returns whether the peer has presented a certificate that one of the authorities has signed. Expiry does not
+   * count, because the peer may be the next to be renewed.
+   */
+  hasSigned(socket: TLSSocket): boolean {
+    const presented: X509Certificate[] = []
+    // The result is empty during the handshake, and null once the socket is closed.
+    let peer = socket.getPeerCertificate(true)
+    while (peer?.raw !== undefined && presented.length < maxPeerCertificates) {
+      presented.push(new X509Certificate(peer.raw))
+      if (peer.issuerCertificate === peer) break
+      peer = peer.issuerCertificate
+    }
+    const [certificate, ...intermediates] = presented
+    return certificate !== undefined && this.#chainsOf([certificate, ...intermediates]).length > 0
+  }
+
+  /** Returns each chain of signatures from the first certificate to a root among the authorities. */
+  #chainsOf([certificate, ...intermediates]: Presented): X509Certificate[][] {
+    // An old root may lack the extension that marks an authority.
+    const mayIssue = (issuer: X509Certificate) => issuer.ca || this.#authorities.includes(issuer)
+    const extend = (last: X509Certificate, unused: readonly X509Certificate[]): X509Certificate[][] => {
+      const isRoot = last.subject === last.issuer && this.#authorities.some(({ raw }) => raw.equals(last.raw))
+      if (isRoot) return [[last]]
+      return unused
+        .filter((issuer) => mayIssue(issuer) && last.checkIssued(issuer) && last.verify(issuer.publicKey))
+        .flatMap((issuer) =>
+          extend(
+            issuer,
+            unused.filter((other) => other !== issuer),
+          ),
+        )
+        .map((chain) => [last, ...chain])
+    }
+    return extend(certificate, [...intermediates, ...this.#authorities])
+  }
 }
 
-/** @throws {InvalidArgumentError} If a part is missing or malformed, or the key does not match. */
-export function checkTlsIdentity(tls: TlsIdentity): void {
-  try {
-    // Node accepts empty values, and without a CA it would trust the public ones.
-    if (!tls.key?.length) throw new Error('the key is empty')
-    for (const pem of [tls.cert, tls.ca]) new X509Certificate(pem)
-    createSecureContext(tls)
-  } catch (cause) {
-    const message = `Invalid TLS credentials: ${messageOf(cause)}. Pass a matching key, cert and ca in PEM format`
-    throw new InvalidArgumentError('tls', message, { cause })
-  }
+function parseCertificates(pem: string | Buffer): Presented {
+  const [first = pem, ...others] =
+    String(pem).match(/-----BEGIN [^-]*CERTIFICATE-----[^-]*-----END [^-]*-----/g) ?? []
+  return [new X509Certificate(first), ...others.map((text) => new X509Certificate(text))]
+}
+
+function expiryOf({ validTo }: X509Certificate): number {
+  return Date.parse(validTo)
+}
+
+/** @throws {Error} If the socket uses TLS, and the handshake has not verified a certificate of the peer. */
+export function assertAuthorized(socket: Socket): void {
+  if (!(socket instanceof TLSSocket)) return
+  // Node reports a resumed TLS 1.3 session as authorized even if the client never sent a certificate.
+  if (socket.authorized && socket.getPeerCertificate().raw !== undefined) return
+  const reason = socket.authorizationError ?? 'the peer sent no certificate'
+  throw new Error(`invalid certificate: not trusted by the cluster's CA (${reason})`)
+}
+
+/**
+ * Checks an authorized peer's certificate against the host in `address`. Returns the reason for rejecting it, or
+ * `undefined` if it is valid or the socket does not use TLS.
+ */
+export function checkPeerHost(socket: Socket, address: string): string | undefined {
+  if (!(socket instanceof TLSSocket)) return undefined
+  return checkServerIdentity(parseAddress(address).host, socket.getPeerCertificate())?.message
 }

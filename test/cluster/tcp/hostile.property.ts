@@ -147,7 +147,7 @@ test('admits the unmodified handshake, so that its mutations reach admission', a
   })
   const initialFrames = [toFrame(Buffer.from(JSON.stringify(handshake)))]
   const { signal } = new AbortController()
-  const { socket, reply } = await dial({ address, tls: undefined, initialFrames, signal })
+  const { socket, reply } = await dial({ address, tls: undefined, onSocket() {}, initialFrames, signal })
   onTestFinished(() => void socket.destroy())
   assert.equal(reply.received, 0)
 })
@@ -196,7 +196,7 @@ test('an outbound connection terminates on any server response', async () => {
       response = bytes
       const { signal } = new AbortController()
       try {
-        const to = { address, tls: undefined, initialFrames: [toFrame(bytes)], signal }
+        const to = { address, tls: undefined, onSocket() {}, initialFrames: [toFrame(bytes)], signal }
         await subscribeToPeer(to, parseReply).catch((error) => assert.ok(error instanceof Error))
         const { socket, frames } = await dial(to)
         for await (const _ of frames);

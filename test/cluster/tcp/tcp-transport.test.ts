@@ -215,6 +215,112 @@ tlsTest(
   },
 )
 
+const dayMs = 86_400_000
+
+tlsTest('a reload refuses a certificate that peers would not accept, and keeps the old one', () => {
+  const authority = new Authority({ days: 20 })
+  const [old, tls] = [authority.identity('127.0.0.1', 10), authority.identity('127.0.0.1', 30)]
+  const transport = tcpTransport({ tls: old })
+  const now = Date.now()
+  const daysLeft = () => Math.round(((transport.certificateExpiresAtMs ?? 0) - now) / dayMs)
+  const clock = vi.spyOn(Date, 'now')
+  onTestFinished(() => clock.mockRestore())
+  // The other authority has the same name, so only the signature tells them apart.
+  expect(() => transport.setTls({ ...new Authority().identity('127.0.0.1'), ca: tls.ca })).toThrow(
+    'no authority',
+  )
+  for (const [credentials, days, problem] of [
+    [old, 11, 'expired at'],
+    [tls, 21, 'expired at'],
+    [tls, -1, 'not valid before'],
+  ] as const) {
+    clock.mockReturnValue(now + days * dayMs)
+    expect(() => transport.setTls(credentials)).toThrow(problem)
+  }
+  clock.mockRestore()
+  expect(daysLeft()).toBe(10)
+  transport.setTls(tls)
+  expect(daysLeft()).toBe(20)
+  transport.setTls(new Authority({ days: 5, parent: authority }).identity('127.0.0.1'))
+  expect(daysLeft()).toBe(5)
+})
+
+tlsTest('replacing the authority closes the links of the old one, and only those', async () => {
+  recordedWarnings()
+  const members = await addresses(3)
+  const stolen = new Authority().identity('127.0.0.1')
+  const fresh = new Authority({ parent: new Authority() }).identity('127.0.0.1')
+  const ca = `${stolen.ca}${fresh.ca}`
+  const member1 = await startMember({ id: 1, members, tls: { ...fresh, ca } })
+  const member2 = await startMember({ id: 2, members, tls: { ...fresh, ca } })
+  const thief = await startMember({ id: 3, members, tls: { ...stolen, ca } })
+  for (const [other, id] of [
+    [member2, 2],
+    [thief, 3],
+  ] as const) {
+    await expectToReach(member1, other, id)
+    await expectToReach(other, member1, 1)
+  }
+  // A connection that is verified with the old authority, but has not sent its greeting yet.
+  const waiting = connectTls({ ...parseAddress(members.get(1) ?? ''), ...stolen, ca }).on('error', () => {})
+  const closed = once(waiting.resume(), 'close').catch(() => undefined)
+  await once(waiting, 'secureConnect')
+  for (const { links } of [member1, member2, thief]) links.length = 0
+
+  member1.transport.setTls(fresh)
+  waiting.write(
+    encodeHandshake({
+      cluster: 'test',
+      from: 9,
+      to: 1,
+      address: '127.0.0.1:9',
+      processId: 'p',
+      snapshotBytes: undefined,
+    }),
+  )
+  await closed
+  await eventually(() => expect([member1.links[0], thief.links[0]]).toEqual(['3 down', '1 down']))
+  thief.transport.send([1], [Buffer.from('forged')])
+  await expectToReach(member2, member1, 1)
+  await expectToReach(member1, member2, 2)
+  expect(member1.received).not.toContain('3: forged')
+  expect(member1.greetings).not.toContain('9 at 127.0.0.1:9')
+  expect([member1.links.includes('2 down'), member2.links.includes('1 down')]).toEqual([false, false])
+})
+
+test.for(['plain TCP', 'TLS'])(
+  'strangers do not use up the warnings about peers over %s',
+  async (protocol, { skip }) => {
+    skip(protocol === 'TLS' && isOpensslMissing)
+    const warnings = recordedWarnings()
+    const tls = protocol === 'TLS' ? new Authority().identity('127.0.0.1') : undefined
+    const members = await addresses(2)
+    const member1 = await startMember({
+      id: 1,
+      members: new Map([...members].slice(0, 1)),
+      ...(tls && { tls }),
+    })
+    const address = parseAddress(members.get(1) ?? '')
+    for (let count = 0; count < 60; count++) {
+      const socket = tls ? connectTls({ ...address, ca: tls.ca }) : connect(address)
+      socket.write(
+        encodeHandshake({
+          cluster: `name-${count}`,
+          from: 2,
+          to: 1,
+          address: undefined,
+          processId: 'p',
+          snapshotBytes: undefined,
+        }),
+      )
+      await once(socket.resume(), 'close')
+    }
+    expect(warnings.filter((text) => text.startsWith('Closed'))).toHaveLength(tls ? 1 : 50)
+    member1.transport.setPeers(peersOf(1, members))
+    await eventually(() => expect(warnings.join()).toContain('No connection to member 2'))
+  },
+)
+
 test('accepts a newer peer only if the protocol ranges overlap', () => {
   const reply = (minProtocol: number) =>
     parseReply(

@@ -9,6 +9,7 @@
  */
 export const failureReasons = [
   'no_space',
+  'no_descriptors',
   'map_full',
   'io',
   'read_only',
@@ -356,6 +357,7 @@ export class WriteFailedError extends HoldfastError {
 
 const remedies: Partial<Record<FailureReason, string>> = {
   no_space: '. Free disk space or raise the limit, then retry',
+  no_descriptors: '. Close other files or raise the limit on open files, then retry',
   map_full: '. Raise the address space limit, then retry',
   read_only: '. Make the directory writable, then reopen the store',
 }

@@ -12,6 +12,7 @@ import {
   PoisonedError,
   reasonOf,
 } from './errors.ts'
+import { toRecoverableError } from './write-failure.ts'
 
 /**
  * When a write to a log becomes durable. It is always visible on return.
@@ -124,6 +125,8 @@ export interface MemberStats {
   readonly isRepairing: boolean
   /** Whether the state checksums of the voters differ, and none has a majority. */
   readonly isStateDisputed: boolean
+  /** When this member's TLS certificate, or one that it depends on, expires, in Unix milliseconds. */
+  readonly certificateExpiresAtMs: number | undefined
   /** The time by which this member's wall clock is ahead of the majority's, if replicated time follows it. */
   readonly clockOffsetMs: number | undefined
   /** The replication lag in entries, by member ID. Empty unless this member is the leader. */
@@ -173,6 +176,11 @@ export interface CloseEvent {
   readonly wasOpening?: boolean
   /** Returns the space that is now available on the log's file system, if known. Stays valid after the event. */
   readonly readFreeBytes?: (() => number | undefined) | undefined
+}
+
+/** A log has been deleted for good. */
+export interface RemoveEvent {
+  readonly log: string
 }
 
 /** An operation that has succeeded. */
@@ -247,9 +255,12 @@ export interface StoreObserver {
   onOperation?(event: OperationEvent): void
   /**
    * Called once per failure, by the lowest store that detects it. Not called if the caller aborts, or if a
-   * call is refused because the store is closed or already poisoned.
+   * call is refused because the store is closed or already poisoned. Also called for the work that a store does in
+   * the background, such as `allocate`, `clean_up` and `record_durable_end`, even if no call fails.
    */
   onFailure?(event: FailureEvent): void
+  /** Called after `removeLmdbLog` has deleted a log. */
+  onRemove?(event: RemoveEvent): void
 }
 
 /** The default observer, which ignores all events. */
@@ -275,6 +286,36 @@ export function reportFailure(
     return observer.onFailure?.({ ...failure, reason: reasonOf(error) })
   })
   return error
+}
+
+/**
+ * The work of a store for which no caller waits:
+ * - `allocate`: creating a file before a commit needs it.
+ * - `background_write`: an asynchronous write whose commits a blocking one has already made durable.
+ * - `clean_up`: sealing, recycling or deleting a file that is full or obsolete.
+ * - `record_durable_end`: noting in the lock file how much of the store is durable.
+ */
+export const backgroundOperations = [
+  'allocate',
+  'background_write',
+  'clean_up',
+  'record_durable_end',
+] as const
+
+export type BackgroundOperation = (typeof backgroundOperations)[number]
+
+export type BackgroundReporter = (operation: BackgroundOperation, cause: unknown) => void
+
+/** Returns a function that tells `observer` of an error that no caller will see. */
+export function backgroundReporter(
+  observer: StoreObserver | undefined,
+  { log, store }: Pick<FailureEvent, 'log' | 'store'>,
+): BackgroundReporter {
+  return (operation, cause) => {
+    const error = toRecoverableError({ log, operation }, cause)
+    // Leave the stack first, because an observer may call the store, which is in the middle of a step.
+    void Promise.resolve().then(() => reportFailure(observer, { log, store, operation, error }))
+  }
 }
 
 /** Using a closed store is no failure of that store. A stopped replica or member may be the result of one. */

@@ -15,6 +15,7 @@ import {
   ReadFailedError,
   WriteFailedError,
 } from './errors.ts'
+import { errnoOf, hasCode } from './system-errors.ts'
 
 interface WriteFailure {
   readonly reason: FailureReason
@@ -38,12 +39,14 @@ const lmdbCorruptionCodes = [
   -30779, // MDB_PROBLEM
 ]
 
-const { EIO, ENOENT, ENOMEM, ENOSPC, EFBIG, EDQUOT, EROFS, EACCES, EPERM } = constants.errno
+const { EIO, ENOENT, ENOMEM, ENOSPC, EFBIG, EDQUOT, EMFILE, ENFILE, EROFS, EACCES, EPERM } = constants.errno
 
 const failures = new Map<number, WriteFailure>([
   [ENOSPC, { reason: 'no_space', inDoubt: false }],
   [EFBIG, { reason: 'no_space', inDoubt: false }],
   [EDQUOT, { reason: 'no_space', inDoubt: false }],
+  [EMFILE, { reason: 'no_descriptors', inDoubt: false }],
+  [ENFILE, { reason: 'no_descriptors', inDoubt: false }],
   [EROFS, { reason: 'read_only', inDoubt: false }],
   [EACCES, { reason: 'read_only', inDoubt: false }],
   [EPERM, { reason: 'read_only', inDoubt: false }],
@@ -107,15 +110,20 @@ export function holdAtSite(
 export function classifyWriteFailure(error: unknown): WriteFailure | undefined {
   if (error instanceof FailpointError) return { reason: 'injected', inDoubt: false }
   if (error instanceof DiskChangedError) return { reason: 'io', inDoubt: true }
-  const code = systemCode(error)
+  const code = errnoOf(error)
   if (error instanceof InjectedFailure) {
     return (code === undefined ? undefined : failures.get(code)) ?? { reason: 'injected', inDoubt: false }
   }
   return code === undefined ? undefined : (failures.get(code) ?? { reason: 'other', inDoubt: true })
 }
 
+/** Returns whether a file could not be opened for lack of a descriptor. Unlike a failed flush, that can be retried. */
+export function isOutOfDescriptors(error: unknown): boolean {
+  return classifyWriteFailure(error)?.reason === 'no_descriptors'
+}
+
 /** The errors of a failing or full disk, which an application's state machine may pass on unwrapped. */
-const diskErrorCodes: readonly unknown[] = ['EIO', 'ENOSPC', 'EDQUOT', 'EFBIG', 'EROFS']
+const diskErrorCodes = ['EIO', 'ENOSPC', 'EDQUOT', 'EFBIG', 'EROFS']
 /** A limit, because a chain of causes can have a cycle. */
 const maxCauses = 16
 
@@ -134,19 +142,9 @@ export function findStorageFailure(error: unknown): Error | undefined {
   for (const current of causesOf(error)) {
     if (current instanceof CorruptionError) return undefined
     if (current instanceof WriteFailedError || current instanceof ReadFailedError) return current
-    if ('code' in current && diskErrorCodes.includes(current.code)) return current
+    if (hasCode(current, ...diskErrorCodes)) return current
   }
   return undefined
-}
-
-/** Returns the numeric errno or LMDB code of `error`. lmdb reports numbers, while Node.js reports names. */
-function systemCode(error: unknown): number | undefined {
-  // Under Jest, the errors of Node's own modules belong to another realm and fail `instanceof Error`.
-  if (!isNativeError(error) || !('code' in error)) return undefined
-  const { code } = error
-  if (typeof code === 'number') return code
-  const byName: Readonly<Record<string, number>> = constants.errno
-  return typeof code === 'string' ? byName[code] : undefined
 }
 
 /**

@@ -3,7 +3,7 @@
  * holes, and on XFS share the blocks with the original, which then needs space for overwrites too.
  * None of this work changes a byte, so a crash during it is harmless.
  */
-import { hasCode } from './file-system.ts'
+import { hasCode } from '../index.ts'
 import { flushDirectorySync, flushFileSync } from './flush.ts'
 import type { Path } from './path.ts'
 import { readFullySync, writeFullySync } from './read-write.ts'

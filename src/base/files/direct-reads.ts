@@ -1,4 +1,5 @@
-import { decorate, type FileSystem, hasCode, type OpenFile } from './file-system.ts'
+import { hasCode } from '../index.ts'
+import { decorate, type FileSystem, type OpenFile } from './file-system.ts'
 import { Path } from './path.ts'
 
 /**

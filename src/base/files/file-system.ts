@@ -130,17 +130,16 @@ export interface FileSystemOptions {
   readonly fileSystem?: FileSystem | undefined
 }
 
-/** Returns whether `error` is a system error with one of `codes`. */
-export function hasCode(error: unknown, ...codes: readonly string[]): boolean {
-  return codes.includes((error as NodeJS.ErrnoException | undefined)?.code ?? '')
-}
-
-/** Runs optional I/O, such as cleanup that the next open repeats. Only system errors are ignored. */
-export function bestEffort(work: () => void): void {
+/**
+ * Runs optional I/O, such as cleanup that the next open repeats. Only system errors are caught. Pass them to the
+ * store's observer through `report`, or say why nobody needs to hear of them.
+ */
+export function bestEffort(work: () => void, report?: (error: unknown) => void): void {
   try {
     work()
   } catch (error) {
     if ((error as NodeJS.ErrnoException | undefined)?.syscall === undefined) throw error
+    report?.(error)
   }
 }
 

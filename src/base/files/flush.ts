@@ -4,8 +4,13 @@ import type { Path } from './path.ts'
 /**
  * Makes the directory's entries durable: the files created, renamed and removed in it, but not their content.
  */
-export function flushDirectory(path: Path): Promise<void> {
-  return openAndFlush(path, 'directory')
+export async function flushDirectory(path: Path): Promise<void> {
+  const directory = path.open('directory')
+  try {
+    await directory.flush()
+  } finally {
+    directory.closeSync()
+  }
 }
 
 export function flushDirectorySync(path: Path): void {
@@ -16,21 +21,8 @@ export function flushDirectorySync(path: Path): void {
 const fileMode: OpenMode = process.platform === 'win32' ? 'write' : 'read'
 
 /** Makes the file's content and size durable, including writes through other descriptors. */
-export function flushFile(path: Path): Promise<void> {
-  return openAndFlush(path, fileMode)
-}
-
 export function flushFileSync(path: Path): void {
   path.withFile(fileMode, (file) => file.flushSync())
-}
-
-async function openAndFlush(path: Path, mode: OpenMode): Promise<void> {
-  const file = path.open(mode)
-  try {
-    await file.flush()
-  } finally {
-    file.closeSync()
-  }
 }
 
 /**

@@ -57,6 +57,7 @@ export class GrowingFile {
    * file. Call it exactly once.
    */
   async close(): Promise<void> {
+    // The caller of `append` or `seal` gets the error.
     await this.#inFlight.catch(() => undefined)
     await this.#file.close()
   }

@@ -7,7 +7,8 @@
  */
 import { crc32 } from 'node:zlib'
 import type { LockOwner } from '../index.ts'
-import { hasCode, type OpenFile } from './file-system.ts'
+import { hasCode } from '../index.ts'
+import type { OpenFile } from './file-system.ts'
 import type { Path } from './path.ts'
 import { readFullySync, writeFully, writeFullySync } from './read-write.ts'
 

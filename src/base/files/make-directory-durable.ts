@@ -1,5 +1,5 @@
-import { InvalidArgumentError } from '../index.ts'
-import { bestEffort, hasCode } from './file-system.ts'
+import { hasCode, InvalidArgumentError } from '../index.ts'
+import { bestEffort } from './file-system.ts'
 import { flushDirectorySync } from './flush.ts'
 import type { Path } from './path.ts'
 
@@ -44,6 +44,7 @@ function createLevel(directory: Path, requested: Path): void {
     flushDirectorySync(directory.parent)
   } catch (error) {
     // A failed flush cannot be retried, so the next attempt must create the directory again.
+    // The caller gets the error of the flush.
     bestEffort(() => directory.rmdir())
     throw error
   }

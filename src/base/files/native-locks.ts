@@ -1,6 +1,5 @@
 /** Loads the lock addon on first use, so that Holdfast can be imported on hosts without a binary for it. */
-import { FeatureDisabledError, requireInstalled } from '../index.ts'
-import { hasCode } from './file-system.ts'
+import { FeatureDisabledError, hasCode, requireInstalled } from '../index.ts'
 
 /** The part of `fs-native-extensions` in use. The package has no type declarations. */
 interface NativeLocks {

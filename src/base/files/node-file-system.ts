@@ -1,13 +1,7 @@
 import * as fs from 'node:fs'
 import { promisify } from 'node:util'
-import {
-  type FileStats,
-  type FileSystem,
-  hasCode,
-  type LockMode,
-  type OpenFile,
-  type OpenMode,
-} from './file-system.ts'
+import { hasCode } from '../index.ts'
+import type { FileStats, FileSystem, LockMode, OpenFile, OpenMode } from './file-system.ts'
 import { loadLocks, locksUnavailable } from './native-locks.ts'
 import { maxOpenFiles } from './process-limits.ts'
 

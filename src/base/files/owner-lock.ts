@@ -5,9 +5,9 @@
  */
 import { readFileSync, readlinkSync } from 'node:fs'
 import { hostname } from 'node:os'
-import { InvalidArgumentError, type LockOwner, LogLockedError, WriteFailedError } from '../index.ts'
+import { hasCode, InvalidArgumentError, type LockOwner, LogLockedError, WriteFailedError } from '../index.ts'
 import { flushFilesSync, flushParentsSync } from './copied-files.ts'
-import { bestEffort, hasCode, type OpenFile } from './file-system.ts'
+import { bestEffort, type OpenFile } from './file-system.ts'
 import {
   clearProgress,
   type DurableEnd,
@@ -71,6 +71,7 @@ export class OwnerLock {
       const content = readLockContent(file)
       if (isLocked === false) throw new LogLockedError(directory.absolute, content.owner)
       const lock = new OwnerLock(path, file, content)
+      // The owner's name only improves messages. The lock itself is the kernel's.
       bestEffort(() => lock.#update({ owner: thisProcess() }))
       return lock
     } catch (error) {
@@ -112,6 +113,7 @@ export class OwnerLock {
   /** Durably records the store's id. */
   recordStoreId(store: string): void {
     this.#update({ store })
+    // Without this sector, it is `recordDurableEnd` that fails.
     bestEffort(() => clearProgress(this.#file))
     this.#file.flushSync()
   }
@@ -139,17 +141,15 @@ export class OwnerLock {
     }
   }
 
-  /** Ignores I/O errors: an outdated record only weakens corruption detection. */
+  /** Blocking form of {@link recordDurableEnd}. */
   recordDurableEndSync(durableEnd: DurableEnd): void {
-    bestEffort(() => {
-      this.#update({ durableEnd })
-      this.#file.flushSync()
-    })
+    this.noteDurableEnd(durableEnd)
+    this.#file.flushSync()
   }
 
   /** Like {@link recordDurableEndSync}, but leaves the flush to the kernel, so it is cheap enough for each commit. */
   noteDurableEnd(durableEnd: DurableEnd): void {
-    bestEffort(() => this.#update({ durableEnd }))
+    this.#update({ durableEnd })
   }
 
   recordIgnoredPin(): void {
@@ -160,6 +160,7 @@ export class OwnerLock {
   release(): void {
     if (this.#isReleased) return
     this.#isReleased = true
+    // A killed owner leaves its name too, so `findOwner` does not rely on it.
     bestEffort(() => this.#update({ owner: undefined }))
     for (const file of this.#written) file.closeSync()
     this.#file.closeSync()

@@ -1,14 +1,6 @@
 import { dirname, join, resolve } from 'node:path'
-import { DiskChangedError, InvalidArgumentError } from '../index.ts'
-import {
-  type DirectoryEntry,
-  type DiskSpace,
-  type FileStats,
-  type FileSystem,
-  hasCode,
-  type OpenFile,
-  type OpenMode,
-} from './file-system.ts'
+import { DiskChangedError, hasCode, InvalidArgumentError } from '../index.ts'
+import type { DirectoryEntry, DiskSpace, FileStats, FileSystem, OpenFile, OpenMode } from './file-system.ts'
 import { nodeFileSystem } from './node-file-system.ts'
 
 /** A location on a particular {@link FileSystem}. All methods are synchronous. */

@@ -2,8 +2,8 @@
  * A reader pins a file by holding it open with a shared lock. The owner may delete a pinned file, but does
  * not overwrite or truncate it. Pinning needs only read access, and works across processes and containers.
  */
-import { FeatureDisabledError, ReadFailedError } from '../index.ts'
-import { decorate, hasCode, type LockMode, type OpenFile } from './file-system.ts'
+import { FeatureDisabledError, hasCode, ReadFailedError } from '../index.ts'
+import { decorate, type LockMode, type OpenFile } from './file-system.ts'
 import { Path } from './path.ts'
 
 /** Like `tryLock`, but returns `undefined` where locks are not supported. */

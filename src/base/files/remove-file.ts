@@ -23,6 +23,7 @@ export function unlinkFile(path: Path): () => void {
     throw error
   }
   return () => {
+    // The steps only spread the cost. If one fails, closing the file frees the rest.
     if (file !== undefined) freeSpace(file).catch(() => undefined)
   }
 }

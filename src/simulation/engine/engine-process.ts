@@ -1,7 +1,9 @@
 /** One run of a node of a user's engine, on the real store and the host's simulated disk. */
+
 import { deserialize, serialize } from 'node:v8'
 import { SeededRandom } from '../../../failpoints/index.ts'
 import {
+  backgroundOperations,
   checkBoolean,
   checkFunction,
   checkIndex,
@@ -528,6 +530,8 @@ export class EngineProcess implements HostProcess {
   }
 
   #onStoreFailure({ reason, operation, error }: FailureEvent): void {
+    // The engine cannot know of such a failure.
+    if (backgroundOperations.some((name) => name === operation)) return
     if (reason === 'no_space') this.#onDiskError(`ENOSPC from ${operation}`)
     if (reason === 'invalid' && operation !== 'read') this.#onRefusal(operation, error)
   }

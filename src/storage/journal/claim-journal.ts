@@ -13,7 +13,7 @@ import {
   openAsWriter,
   type Path,
 } from '../../base/files/index.ts'
-import { CorruptionError, LogNotFoundError } from '../../base/index.ts'
+import { type BackgroundReporter, CorruptionError, LogNotFoundError } from '../../base/index.ts'
 import { flushStore } from './copied-store.ts'
 import { encodeSegmentSummary, listSegments } from './find-journal.ts'
 import { recordBytes, recordHeaderBytes, sealRecord, wrapSegment } from './record.ts'
@@ -41,6 +41,7 @@ interface ClaimOptions {
   readonly segmentBytes: number | undefined
   /** Returns the body of the segment summary for an empty store. */
   readonly segmentSummary: () => Uint8Array
+  readonly report: BackgroundReporter
 }
 
 /**
@@ -58,7 +59,10 @@ export function claimJournal(directory: Path, options: ClaimOptions): OwnerLock 
   try {
     assertNoWriter(directory)
     for (const name of directory.names().filter(isTemporaryName))
-      bestEffort(() => directory.join(name).unlink())
+      bestEffort(
+        () => directory.join(name).unlink(),
+        (error) => options.report('clean_up', error),
+      )
     flushStore(lock)
     if (create) {
       assertJournalExists(directory, options, create)

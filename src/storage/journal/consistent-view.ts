@@ -1,5 +1,5 @@
-import { findOwner, hasCode, type Path, PinLostError, PinnedFiles } from '../../base/files/index.ts'
-import { CorruptionError, LogLockedError } from '../../base/index.ts'
+import { findOwner, type Path, PinLostError, PinnedFiles } from '../../base/files/index.ts'
+import { CorruptionError, hasCode, LogLockedError } from '../../base/index.ts'
 
 const maxAttempts = 1000
 const repeatsToConfirm = 3

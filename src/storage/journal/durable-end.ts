@@ -1,4 +1,5 @@
 import type { Clock, OwnerLock } from '../../base/files/index.ts'
+import type { BackgroundReporter } from '../../base/index.ts'
 
 const delayMs = 500
 
@@ -13,6 +14,7 @@ const delayMs = 500
 export class DurableEndRecorder {
   readonly #lock: OwnerLock
   readonly #clock: Clock
+  readonly #report: BackgroundReporter
   #sequence = 0
   #offset = 0
   #isOutdated = false
@@ -20,9 +22,10 @@ export class DurableEndRecorder {
   /** Set from scheduling until the flush completes, so that only one flush is ever in flight. */
   #cancelTimer: (() => void) | undefined
 
-  constructor(lock: OwnerLock, clock: Clock) {
+  constructor(lock: OwnerLock, clock: Clock, report: BackgroundReporter) {
     this.#lock = lock
     this.#clock = clock
+    this.#report = report
   }
 
   /** Later commits do not postpone the timer, so a steady trickle of them is covered too. */
@@ -46,8 +49,9 @@ export class DurableEndRecorder {
     this.#isOutdated = false
     try {
       await this.#lock.recordDurableEnd([this.#sequence, this.#offset])
-    } catch {
+    } catch (error) {
       this.#isOutdated = true
+      if (!this.#isStopped) this.#report('record_durable_end', error)
     }
     this.#cancelTimer = undefined
     if (this.#isOutdated && !this.#isStopped) this.#schedule()

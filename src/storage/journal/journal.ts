@@ -6,14 +6,25 @@
  * - Each segment starts with a summary of the older ones, so recovery replays only the last.
  * - A segment is deleted or recycled only after the commit that made it obsolete is durable.
  * - After a failed flush, nothing more is written or acknowledged.
+ * - A lack of file descriptors rejects a commit, or delays one that is already visible. It poisons nothing.
  *
  * Assumes that a completed `O_DSYNC` write is durable, and that a torn write changes no byte outside its
  * range, and none that already has the value being written.
  */
 import assert from 'node:assert/strict'
+import { scheduler } from 'node:timers/promises'
 import type { FailpointRegistry } from '../../../failpoints/index.ts'
 import { bestEffort, type Clock, type OwnerLock, type Path, writeFullySync } from '../../base/files/index.ts'
-import { type Durability, hitSite, nextTurn } from '../../base/index.ts'
+import {
+  type BackgroundOperation,
+  type BackgroundReporter,
+  classifyWriteFailure,
+  type Durability,
+  hitSite,
+  isOutOfDescriptors,
+  nextTurn,
+  WriteFailedError,
+} from '../../base/index.ts'
 import { CommitGroup } from './commit-group.ts'
 import { DurableEndRecorder } from './durable-end.ts'
 import { encodeSegmentSummary, type FoundJournal, type SealedSegment } from './find-journal.ts'
@@ -29,8 +40,8 @@ import {
   wrapSegment,
 } from './record.ts'
 import { defaultReserveBytes, type WritePriority } from './reserve.ts'
-import { SegmentAllocator, type SegmentRequest, tryTo } from './segment-allocator.ts'
-import { roundUpToPage, SegmentFile } from './segment-file.ts'
+import { SegmentAllocator, type SegmentRequest } from './segment-allocator.ts'
+import { canOpenSegment, roundUpToPage, SegmentFile } from './segment-file.ts'
 import {
   encodeIdentity,
   encodeSegmentHeader,
@@ -62,9 +73,13 @@ interface JournalOptions {
   readonly onIdle?: () => void
   readonly failpoints: FailpointRegistry | undefined
   readonly sites: JournalSites
+  readonly report: BackgroundReporter
 }
 
-/** I/O that must complete before the records that follow it are written. */
+/**
+ * I/O that must complete before the records that follow it are written. It is repeated if it finds no descriptor for
+ * a file.
+ */
 interface Prerequisite {
   /** The disk space that it needs. */
   readonly bytes: number
@@ -83,7 +98,7 @@ interface SpaceRequest {
    * Determines how the commit gets the new files that it needs:
    * - `blocking` (the default): at once, so that a failure rejects the commit and leaves the journal usable.
    * - `background`: during the next flush, off the event loop. A failure then poisons the journal, so the
-   *   journal allocates at once instead whenever the disk may be too full.
+   *   journal allocates at once instead unless it {@link Journal.canAllocateLater}.
    */
   readonly durability?: Durability
 }
@@ -99,6 +114,8 @@ const trailerBytes = 2 * recordHeaderBytes
 
 /** The limit on spare segments, unless the journal has more live ones. */
 const minSpareLimit = 32
+
+const descriptorRetryMs = 20
 
 export class Journal {
   readonly failpoints: JournalFailpoints
@@ -140,7 +157,7 @@ export class Journal {
    * @throws {CorruptionError} If a needed segment is missing.
    */
   constructor(found: FoundJournal, options: JournalOptions) {
-    const { directory, log, kind, lock, needed, segmentBytes } = options
+    const { directory, log, kind, lock, needed, segmentBytes, report } = options
     const { segment: image, sequence, end, older, journalId } = found
     for (const [number, sealed] of found.segmentSummary.sealed)
       if (needed.has(number)) this.#sealed.set(number, sealed)
@@ -180,17 +197,24 @@ export class Journal {
         failpoints: options.failpoints,
         removeSite: options.sites.removeSegment,
         onFailure: (cause) => this.fail(cause),
+        report: (operation, cause) => this.#report(operation, cause),
       })
       if (lock.store === undefined) {
         // The id can also be missing from a store with data, which must open even on a full disk.
-        bestEffort(() => this.#allocator.prepareSync())
-        bestEffort(() => lock.recordStoreId(encodeIdentity({ kind, journalId })))
+        bestEffort(
+          () => this.#allocator.prepareSync(),
+          (error) => report('allocate', error),
+        )
+        bestEffort(
+          () => lock.recordStoreId(encodeIdentity({ kind, journalId })),
+          (error) => report('record_durable_end', error),
+        )
       }
     } catch (error) {
       file.close()
       throw error
     }
-    this.#durableEnd = new DurableEndRecorder(lock, this.#clock)
+    this.#durableEnd = new DurableEndRecorder(lock, this.#clock, report)
     this.#durableEnd.advance(sequence, end)
     this.#idleTimer.schedule()
     this.#cleanUp()
@@ -231,6 +255,8 @@ export class Journal {
    */
   reserveSpace({ bytes, priority, reserveBytes = 0, durability = 'blocking' }: SpaceRequest): void {
     checkCommitSize(this.#options.log, bytes, reserveBytes)
+    // Its flush would have to, but could no longer reject this commit.
+    if (durability === 'blocking') this.allocatePendingSync()
     const { reserve } = this.#allocator
     if (!reserve.admits(priority) || reserve.fileBytes < reserveBytes)
       this.#growReserve(reserveBytes, durability)
@@ -239,12 +265,15 @@ export class Journal {
     if (this.#failure !== undefined) throw this.#failure.cause
   }
 
-  /** Returns whether `bytes` more can be allocated later with little risk that the disk is full by then. */
-  hasAmpleSpace(bytes: number): boolean {
+  /**
+   * Returns whether the next flush will probably find the space and the descriptors for another file of `bytes`. If
+   * it finds no descriptors after all, it waits for them.
+   */
+  canAllocateLater(bytes: number): boolean {
     let promised = bytes
     for (const prerequisite of this.#prerequisites) promised += prerequisite.bytes
     for (const { file, fileBytes } of this.#open) if (file === undefined) promised += fileBytes
-    return this.#allocator.hasAmpleSpace(promised)
+    return this.#allocator.hasAmpleSpace(promised) && canOpenSegment(this.#options.directory)
   }
 
   /** Makes the next flush run `prerequisite` before it writes the records added from now on. */
@@ -254,14 +283,15 @@ export class Journal {
 
   /**
    * Completes the background allocations. Call it before a blocking one, which could take their space. Their
-   * commits are already visible and cannot be rejected, so a failure poisons the journal.
+   * commits are already visible and cannot be rejected, so a failure poisons the journal. Without a descriptor,
+   * however, the allocations just remain pending.
    */
   allocatePendingSync(): void {
     try {
-      for (const prerequisite of this.#prerequisites.splice(0)) prerequisite.runSync()
+      for (; this.#prerequisites.length > 0; this.#prerequisites.shift()) this.#prerequisites[0]?.runSync()
       for (const segment of this.#open) this.#fileOf(segment)
     } catch (cause) {
-      this.fail(cause)
+      if (!isOutOfDescriptors(cause)) this.fail(cause)
       throw cause
     }
   }
@@ -392,7 +422,9 @@ export class Journal {
         this.add(0, 'last', () => undefined)
         this.flushSync()
       }
-      this.#options.lock.recordDurableEndSync([this.#tail.sequence, this.#tail.end])
+      this.#allocator.tryTo('record_durable_end', () =>
+        this.#options.lock.recordDurableEndSync([this.#tail.sequence, this.#tail.end]),
+      )
       this.#allocator.giveUpSpares()
       this.#allocator.reclaim()
     } finally {
@@ -408,10 +440,12 @@ export class Journal {
     // A write in flight cannot be cancelled. Complete it, so that it cannot overwrite the next owner's
     // records.
     else if (this.#inFlight !== undefined && !this.#isEnded)
-      tryTo(
-        () => this.flushSync(),
-        (bug) => this.fail(bug),
-      )
+      try {
+        this.flushSync()
+      } catch (cause) {
+        // The callers who wait for the write get the error.
+        this.fail(cause)
+      }
     this.#end()
   }
 
@@ -431,10 +465,20 @@ export class Journal {
     return !this.#isEnded && this.#failure === undefined
   }
 
+  #report(operation: BackgroundOperation, cause: unknown): void {
+    const { log, report } = this.#options
+    const reason = classifyWriteFailure(cause)?.reason ?? 'other'
+    const hasPoisoned = this.#failure?.cause === cause
+    report(
+      operation,
+      hasPoisoned ? new WriteFailedError({ log, operation, cause, reason, inDoubt: true }) : cause,
+    )
+  }
+
   #growReserve(minBytes: number, durability: Durability): void {
     const { reserve } = this.#allocator
     const bytes = reserve.bytesToEnlarge(minBytes)
-    if (durability === 'background' && this.hasAmpleSpace(bytes)) {
+    if (durability === 'background' && this.canAllocateLater(bytes)) {
       this.require({
         bytes,
         run: () => reserve.enlarge(minBytes, () => this.#isWritable),
@@ -455,7 +499,7 @@ export class Journal {
     if (durability === 'background' && isReady) return allocator.take(request)
     // A failure in the background cannot fall back to the reserve, so a vote needs more evidence than statfs.
     const isSafe = request.priority !== 'essential' || allocator.isLikelyAvailable(fileBytes)
-    if (durability === 'background' && isSafe && this.hasAmpleSpace(fileBytes))
+    if (durability === 'background' && isSafe && this.canAllocateLater(fileBytes))
       return { file: undefined, fileBytes }
     this.allocatePendingSync()
     return allocator.take(request)
@@ -471,6 +515,7 @@ export class Journal {
     // Without a reserve file, recovery learns the reserve's size from the tail's header.
     if (this.#allocator.reserve.isAlmostEmpty && this.#tail.durableEnd === 0) {
       this.failpoints.assertCanBlock()
+      this.allocatePendingSync()
       this.flushSync()
     }
     const previous = { end: this.#tail.end, fileBytes: this.#tail.fileBytes }
@@ -513,11 +558,12 @@ export class Journal {
       const startedAtMs = this.#clock.now()
       try {
         this.#checkLinks()
-        if (this.#prerequisites.length > 0) await this.#runPrerequisites()
+        if (this.#prerequisites.length > 0) await this.#whenDescriptorsAllow(() => this.#runPrerequisites())
         const writeHold = this.#isWritable ? this.failpoints.hit('write') : undefined
         if (writeHold !== undefined) await writeHold
         for (const { segment, to } of ranges) {
-          if (segment.file === undefined && this.#isWritable) await this.#allocate(segment)
+          if (segment.file === undefined && this.#isWritable)
+            await this.#whenDescriptorsAllow(() => this.#allocate(segment))
           if (segment.durableEnd < to && this.#isWritable)
             await this.#fileOf(segment).write(segment.image.bytes, segment.durableEnd, to)
           const flushHold = segment === last && this.#isWritable ? this.failpoints.hit('flush') : undefined
@@ -526,7 +572,9 @@ export class Journal {
           this.#markDurable(segment, to)
         }
       } catch (cause) {
+        const isAwaited = group.awaitedSinceMs !== undefined
         this.fail(cause)
+        if (!isAwaited && !this.#isEnded) this.#report('background_write', cause)
       }
       this.#inFlight = undefined
       this.#lastWriteMs = this.#clock.now() - startedAtMs
@@ -535,6 +583,23 @@ export class Journal {
     if (this.#isEnded) this.#closeFiles()
     // If no records were added during the last write, that write also satisfies the waiting flushes.
     else if (this.isDurable && this.#isWritable) this.#acknowledge(this.#takeWaiting())
+  }
+
+  /**
+   * Repeats `allocate` until it finds descriptors, because its commits are visible and cannot be rejected. The wait
+   * ends with the journal, like that for a slow disk.
+   */
+  async #whenDescriptorsAllow(allocate: () => Promise<void>): Promise<void> {
+    for (let isFirst = true; this.#isWritable; isFirst = false) {
+      try {
+        return await allocate()
+      } catch (error) {
+        if (!isOutOfDescriptors(error)) throw error
+        if (isFirst) this.#report('allocate', error)
+      }
+      // Unlike a timer of the file system's clock, this keeps the process alive for the callers who wait.
+      await scheduler.wait(descriptorRetryMs)
+    }
   }
 
   /** Each stays in the list until it is complete, so that {@link allocatePendingSync} can take it over. */
@@ -547,6 +612,8 @@ export class Journal {
   }
 
   async #allocate(segment: OpenSegment): Promise<void> {
+    // However many segments a group fills, it needs the descriptors of only two at a time.
+    this.#sealFinished()
     await this.#allocator.makeReady(segment.sequence, segment.fileBytes)
     if (!this.#isWritable) return
     this.#fileOf(segment)
@@ -584,12 +651,16 @@ export class Journal {
   /** Seals finished segments and disposes of obsolete ones, but never while a write is in flight. */
   #cleanUp(): void {
     if (this.#inFlight !== undefined || !this.#isWritable) return
-    while ((this.#open[1]?.durableEnd ?? 0) > 0) this.#seal(this.#open.shift() as OpenSegment)
+    this.#sealFinished()
     const maxSpares = this.#idleTimer.isLongIdle ? 0 : Math.max(minSpareLimit, this.#sealed.size)
     // One deletion per tick, so that a large purge does not block the event loop.
     if (this.#allocator.collect(maxSpares)) void nextTurn().then(() => this.#cleanUp())
     else this.#allocator.prepare()
     if (this.#allocator.hasSpares) this.#idleTimer.schedule()
+  }
+
+  #sealFinished(): void {
+    while ((this.#open[1]?.durableEnd ?? 0) > 0) this.#seal(this.#open.shift() as OpenSegment)
   }
 
   /** Hands an obsolete segment to the allocator, or leaves that to {@link #seal} if its file is still open. */
@@ -634,12 +705,10 @@ export class Journal {
       startsCommit: false,
     })
     file.close()
-    tryTo(
-      () =>
-        file.path.withFile('write', (buffered) =>
-          writeFullySync(buffered, image.bytes.subarray(offset, end), offset),
-        ),
-      (bug) => this.fail(bug),
+    this.#allocator.tryTo('clean_up', () =>
+      file.path.withFile('write', (buffered) =>
+        writeFullySync(buffered, image.bytes.subarray(offset, end), offset),
+      ),
     )
     this.#spareBuffer = image.bytes
     if (segment.isObsolete) this.#allocator.retire(segment.sequence)

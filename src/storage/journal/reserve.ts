@@ -92,6 +92,7 @@ export class Reserve {
       for (const path of this.#present) allocateFileSync(path, fileBytes)
       flushDirectorySync(this.#directory)
     } catch (error) {
+      // The caller gets the first error, and `moveTo` equalizes again before it uses a file.
       bestEffort(() => this.#equalize())
       throw error
     }
@@ -103,7 +104,10 @@ export class Reserve {
     return filesToKeep.normal * enlargedBytes(minBytes)
   }
 
-  /** Enlarges the files off the event loop. Changes nothing once `isOwner` returns false. */
+  /**
+   * Enlarges the files off the event loop. Changes nothing once `isOwner` returns false. May be repeated if it could
+   * not open a file.
+   */
   async enlarge(minBytes: number, isOwner: () => boolean): Promise<void> {
     const fileBytes = enlargedBytes(minBytes)
     const isNeeded = (): boolean => isOwner() && this.#fileBytes < minBytes
@@ -114,13 +118,15 @@ export class Reserve {
         filled.push(path)
         await fillFile(path, fileBytes)
       }
-      if (!isNeeded()) return
-      for (const path of this.#present) filled.pop()?.renameTo(path)
-      this.#fileBytes = fileBytes
+      if (isNeeded()) {
+        for (const path of this.#present) filled.pop()?.renameTo(path)
+        this.#fileBytes = fileBytes
+      }
     } finally {
+      // The next open deletes a file that remains, or reports that it cannot.
       for (const path of filled) bestEffort(() => path.unlink())
     }
-    await flushDirectory(this.#directory)
+    if (isOwner()) await flushDirectory(this.#directory)
   }
 
   moveTo(target: Path): void {

@@ -15,7 +15,12 @@ import {
   removeFile,
   tryLockIfSupported,
 } from '../../base/files/index.ts'
-import { classifyWriteFailure, hitSite } from '../../base/index.ts'
+import {
+  type BackgroundOperation,
+  type BackgroundReporter,
+  classifyWriteFailure,
+  hitSite,
+} from '../../base/index.ts'
 import { Reserve, type WritePriority } from './reserve.ts'
 import { allocateFileSync, fillFile, SegmentFile, temporaryPath } from './segment-file.ts'
 import { segmentName } from './segment-header.ts'
@@ -36,6 +41,7 @@ interface AllocatorOptions {
   readonly removeSite: string
   /** Poisons the journal. */
   readonly onFailure: (cause: unknown) => void
+  readonly report: BackgroundReporter
 }
 
 export interface SegmentRequest {
@@ -127,8 +133,9 @@ export class SegmentAllocator {
   canAffordSpares(count: number = this.#spares.length): boolean {
     if (count === 0) return true
     if (this.#isShortOfSpace) return false
-    const { directory, fileBytes, onFailure } = this.#options
-    return tryTo(() => count * fileBytes() <= maxSpareShare * directory.space().freeBytes, onFailure) === true
+    const { directory, fileBytes } = this.#options
+    const freeBytes = this.tryTo('clean_up', () => directory.space().freeBytes)
+    return freeBytes !== undefined && count * fileBytes() <= maxSpareShare * freeBytes
   }
 
   /** Makes the spares obsolete again, so that none is recycled. Changes no file. */
@@ -140,9 +147,9 @@ export class SegmentAllocator {
   prepare(): void {
     // An incomplete reserve has first claim on free space.
     if (this.#next || this.#filling || this.#isClosed || !this.reserve.admits('normal')) return
-    bestEffort(() => {
+    this.tryTo('allocate', () => {
       if (this.#nextOrRecycledBytes() === 0)
-        this.#fill(this.#options.fileBytes(), false).catch(() => undefined)
+        this.#fill(this.#options.fileBytes(), false).catch((error) => this.#report('allocate', error))
     })
   }
 
@@ -178,6 +185,7 @@ export class SegmentAllocator {
       else
         await this.#fill(bytes, true).catch((error) => {
           if (sequence === this.#nextSequence) throw error
+          this.#report('allocate', error)
         })
     }
   }
@@ -202,6 +210,7 @@ export class SegmentAllocator {
         this.reserve.moveTo(this.#nextPath)
         this.#next = undefined
       }
+      this.#report('allocate', error)
     }
     const fileBytes = this.#nextBytes()
     return { file: this.takeExactly(this.#nextSequence, fileBytes), fileBytes }
@@ -214,7 +223,7 @@ export class SegmentAllocator {
     try {
       if (!this.#next?.isNameDurable) flushDirectorySync(this.#options.directory)
     } catch (error) {
-      this.#reportFlushFailure(error)
+      this.#failIfFlushFailed(error)
       throw error
     }
     const file = new SegmentFile(this.#nextPath)
@@ -225,25 +234,41 @@ export class SegmentAllocator {
 
   close(): void {
     this.#isClosed = true
+    // The next open deletes a file that remains, or reports that it cannot.
     bestEffort(() => this.#filling?.path.unlink())
+  }
+
+  /** Runs work for which no caller waits, and reports an I/O error. Any other error is a bug, and poisons the journal. */
+  tryTo<T>(operation: BackgroundOperation, work: () => T): T | undefined {
+    try {
+      return work()
+    } catch (error) {
+      if (classifyWriteFailure(error) === undefined) this.#options.onFailure(error)
+      this.#report(operation, error)
+      return undefined
+    }
+  }
+
+  /** After the close, the application may have deleted the directory. */
+  #report(operation: BackgroundOperation, error: unknown): void {
+    if (!this.#isClosed) this.#options.report(operation, error)
   }
 
   /** Keeps an obsolete segment if it has the right size for a later file, but is not needed yet. */
   #keepAsSpare(sequence: number): boolean {
     if (!this.canAffordSpares(this.#spares.length + 1)) return false
-    const { directory, fileBytes, onFailure } = this.#options
-    const bytes = tryTo(() => {
+    const { directory, fileBytes } = this.#options
+    const bytes = this.tryTo('clean_up', () => {
       const size = directory.join(segmentName(sequence)).stat()?.size
       const hasNext = this.#nextBytes() > 0 || this.#filling !== undefined
       return hasNext && size === fileBytes() ? size : undefined
-    }, onFailure)
+    })
     if (bytes !== undefined) this.#spares.push({ sequence, bytes })
     return bytes !== undefined
   }
 
   #dispose(sequence: number): void {
-    if (!tryTo(() => this.#recycleOrDelete(sequence), this.#options.onFailure))
-      this.#undisposed.push(sequence)
+    if (!this.tryTo('clean_up', () => this.#recycleOrDelete(sequence))) this.#undisposed.push(sequence)
   }
 
   /** Returns false if the reserve needs the segment but it is still pinned. */
@@ -330,6 +355,7 @@ export class SegmentAllocator {
       })
       .catch((error) => {
         this.#lastAllocation = 'failed'
+        // The caller gets the first error, and the next open deletes a file that remains.
         bestEffort(() => path.unlink())
         throw error
       })
@@ -344,7 +370,7 @@ export class SegmentAllocator {
   #install(path: Path, bytes: number): void {
     path.renameTo(this.#nextPath)
     this.#next = { bytes, isNameDurable: false }
-    this.#flushName(this.#next).catch(() => undefined)
+    this.#flushName(this.#next).catch((error) => this.#report('allocate', error))
   }
 
   #flushName(next: NextFile): Promise<void> {
@@ -354,7 +380,7 @@ export class SegmentAllocator {
       },
       (error) => {
         next.nameFlush = undefined
-        this.#reportFlushFailure(error)
+        this.#failIfFlushFailed(error)
         throw error
       },
     )
@@ -362,17 +388,7 @@ export class SegmentAllocator {
   }
 
   /** Failing to open the directory is harmless, but a failed flush cannot be retried. */
-  #reportFlushFailure(error: unknown): void {
+  #failIfFlushFailed(error: unknown): void {
     if ((error as NodeJS.ErrnoException).syscall !== 'open' && !this.#isClosed) this.#options.onFailure(error)
-  }
-}
-
-/** Ignores I/O errors. Any other error is a bug that may have no caller to catch it, and goes to `onBug`. */
-export function tryTo<T>(work: () => T, onBug: (error: unknown) => void): T | undefined {
-  try {
-    return work()
-  } catch (error) {
-    if (classifyWriteFailure(error) === undefined) onBug(error)
-    return undefined
   }
 }

@@ -1,4 +1,5 @@
 /** Segment files are preallocated, so that a commit changes neither their size nor their block allocation. */
+
 import { randomUUID } from 'node:crypto'
 import {
   assertSpace,
@@ -10,6 +11,7 @@ import {
   writeFully,
   writeFullySync,
 } from '../../base/files/index.ts'
+import { isOutOfDescriptors } from '../../base/index.ts'
 
 /**
  * Files are zeroed in small chunks, because Linux caches a large write as one folio (a group of pages). It
@@ -70,6 +72,16 @@ export class SegmentFile {
   }
 }
 
+/** Returns whether the two descriptors of a {@link SegmentFile} are available now. */
+export function canOpenSegment(directory: Path): boolean {
+  try {
+    return directory.withFile('directory', () => directory.withFile('directory', () => true))
+  } catch (error) {
+    if (isOutOfDescriptors(error)) return false
+    throw error
+  }
+}
+
 /** Returns a unique path, because a previous owner in this process may still be writing its own file. */
 export function temporaryPath(directory: Path): Path {
   return directory.join(`new-${randomUUID()}`)
@@ -94,6 +106,7 @@ export function allocateFileSync(target: Path, bytes: number, prefix?: Uint8Arra
     })
     temporary.renameTo(target)
   } catch (error) {
+    // The caller gets the first error, and the next open deletes a file that remains.
     bestEffort(() => temporary.unlink())
     throw error
   }

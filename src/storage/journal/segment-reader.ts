@@ -54,6 +54,7 @@ export class SegmentReader {
     if (cached === undefined) return
     this.#files.delete(sequence)
     this.#cache.files.delete(cached)
+    // The file was only read, and even a failed close releases its descriptor.
     bestEffort(() => cached.file.closeSync())
   }
 

@@ -12,10 +12,9 @@ import { setImmediate } from 'node:timers/promises'
 import type { FailpointRegistry } from '../../../failpoints/index.ts'
 import {
   bestEffort,
-  flushFile,
-  flushFileSync,
   freeBytesReader,
   isDsyncDurable,
+  type OpenFile,
   OwnerLock,
   Path,
   readLockFile,
@@ -23,6 +22,8 @@ import {
   tryLockIfSupported,
 } from '../../base/files/index.ts'
 import {
+  type BackgroundReporter,
+  backgroundReporter,
   ClosedError,
   CorruptionError,
   checkDirectory,
@@ -78,8 +79,17 @@ export interface LmdbEnvironmentOptions {
    * exclusive access. Default: false.
    */
   readonly allowUnlocked?: boolean | undefined
-  /** The receiver of the failures of `open`, `openDatabase` and `transact`. Each log has its own. Default: none. */
+  /**
+   * The receiver of the failures of `open`, `openDatabase`, `transact` and the work in the background, and of the
+   * removals of logs. Each log has its own. Default: none.
+   */
   readonly observer?: StoreObserver | undefined
+}
+
+/** A store that has an environment to itself, and reports for it. */
+export interface EnvironmentOwner {
+  readonly kind: EnvironmentKind
+  readonly report: BackgroundReporter
 }
 
 /** Describes a write transaction, for error reports and space accounting. */
@@ -139,10 +149,14 @@ export class LmdbEnvironment {
   readonly catalog: Catalog
   /** @internal */
   readonly collector: Collector
+  /** @internal */
+  readonly observer: StoreObserver | undefined
   readonly #root: NativeRoot
   readonly #lock: OwnerLock
-  readonly #observer: StoreObserver | undefined
+  readonly #report: BackgroundReporter
   readonly #dataFile: string
+  /** Stays open, so that a transaction that is visible needs no descriptor for its flush. */
+  readonly #fileToFlush: OpenFile | undefined
   /** Device and inode of the opened data file, used to detect its replacement. */
   readonly #identity: Stats
   readonly #preallocator: Preallocator
@@ -192,11 +206,11 @@ export class LmdbEnvironment {
    */
   static open(directory: string, options?: LmdbEnvironmentOptions): LmdbEnvironment
   /** @internal */
-  static open(directory: string, options: LmdbEnvironmentOptions, kind: EnvironmentKind): LmdbEnvironment
+  static open(directory: string, options: LmdbEnvironmentOptions, owner: EnvironmentOwner): LmdbEnvironment
   static open(
     directory: string,
     options: LmdbEnvironmentOptions = {},
-    kind: EnvironmentKind = 'logs',
+    owner?: EnvironmentOwner,
   ): LmdbEnvironment {
     checkStoreOptions(options, ['create', 'allowUnlocked', 'observer'])
     const { observer } = options
@@ -205,7 +219,11 @@ export class LmdbEnvironment {
     const path = resolve(directory)
     const context = { log: path, store: 'environment' } as const
     try {
-      const environment = LmdbEnvironment.#open(path, options, kind)
+      const environment = LmdbEnvironment.#open(
+        path,
+        options,
+        owner ?? { kind: 'logs', report: backgroundReporter(observer, context) },
+      )
       const stats = () => ({ ...environment.stats(), isPoisoned: environment.isPoisoned })
       notify(() => observer?.onOpen?.({ ...context, stats }))
       return environment
@@ -214,14 +232,14 @@ export class LmdbEnvironment {
     }
   }
 
-  static #open(path: string, options: LmdbEnvironmentOptions, kind: EnvironmentKind): LmdbEnvironment {
+  static #open(path: string, options: LmdbEnvironmentOptions, owner: EnvironmentOwner): LmdbEnvironment {
     const { create = false, allowUnlocked = false, observer } = options
     return withOpenErrors(path, () => {
       prepareDirectory(path, create)
       const lock = OwnerLock.acquire(new Path(path), { allowUnlocked })
       try {
         prepareDataFile(path, create, lock)
-        return new LmdbEnvironment(path, kind, lock, observer)
+        return new LmdbEnvironment(path, owner, lock, observer)
       } catch (error) {
         lock.release()
         throw toCorruptionError(path, error)
@@ -231,11 +249,12 @@ export class LmdbEnvironment {
 
   private constructor(
     directory: string,
-    kind: EnvironmentKind,
+    { kind, report }: EnvironmentOwner,
     lock: OwnerLock,
     observer: StoreObserver | undefined,
   ) {
-    this.#observer = observer
+    this.observer = observer
+    this.#report = report
     this.directory = directory
     this.#lock = lock
     this.#guard = new WriteGuard({ location: `in ${directory}`, activity: 'transactions' })
@@ -245,6 +264,7 @@ export class LmdbEnvironment {
     this.#lastTransactionId = this.#root.env.info().lastTxnId
     this.#preallocator = new Preallocator(this.#dataFile, this.#root)
     try {
+      this.#fileToFlush = isDsyncDurable ? undefined : new Path(this.#dataFile).open('write')
       this.catalog = new Catalog(directory, this.#root, readLockFile(new Path(directory)), kind)
       const found = this.catalog.environmentKind
       if (found !== kind)
@@ -451,7 +471,7 @@ export class LmdbEnvironment {
     } catch (error) {
       if (!(error instanceof WriteFailedError)) throw error
       const { operation } = transaction
-      throw reportFailure(this.#observer, { log: this.directory, store: 'environment', operation, error })
+      throw reportFailure(this.observer, { log: this.directory, store: 'environment', operation, error })
     }
   }
 
@@ -615,7 +635,7 @@ export class LmdbEnvironment {
       collection?.release()
     }
     // LMDB writes its meta page through an `O_DSYNC` descriptor, and flushes nothing after it.
-    if (!isDsyncDurable) this.#afterCommit(() => flushFileSync(new Path(this.#dataFile)))
+    this.#afterCommit(() => this.#fileToFlush?.flushSync())
     this.#recordCommit()
   }
 
@@ -632,7 +652,10 @@ export class LmdbEnvironment {
   /** A damaged ID in a meta page looks like a commit that never finished, unless the lock file proves that it did. */
   #recordCommit(): void {
     this.#lastTransactionId = this.#root.env.info().lastTxnId
-    this.#lock.noteDurableEnd([this.#lastTransactionId, 0])
+    bestEffort(
+      () => this.#lock.noteDurableEnd([this.#lastTransactionId, 0]),
+      (error) => this.#report('record_durable_end', error),
+    )
   }
 
   /** Poisons the environment if the outcome is in doubt. */
@@ -680,7 +703,7 @@ export class LmdbEnvironment {
         for (const { database, key, value } of writes) database.queueWrite(key, value)
       })
       await committed
-      if (!isDsyncDurable) await flushFile(new Path(this.#dataFile))
+      await this.#fileToFlush?.flush()
       this.#recordCommit()
       const flushHold = holdAt?.('flush')
       if (flushHold !== undefined) await flushHold.then(() => this.assertUsable(log, operation))
@@ -741,11 +764,15 @@ export class LmdbEnvironment {
     if (this.#isClosed) return
     this.#guard.assertOutside('close')
     this.#isClosed = true
-    if (!this.isPoisoned) this.#lock.recordDurableEndSync([this.#lastTransactionId, 0])
+    if (!this.isPoisoned)
+      bestEffort(
+        () => this.#lock.recordDurableEndSync([this.#lastTransactionId, 0]),
+        (error) => this.#report('record_durable_end', error),
+      )
     if (this.#pins === 0) this.#releaseResources()
     const { directory: log, isPoisoned: hasFailed } = this
     const readFreeBytes = freeBytesReader(log)
-    notify(() => this.#observer?.onClose?.({ log, store: 'environment', hasFailed, readFreeBytes }))
+    notify(() => this.observer?.onClose?.({ log, store: 'environment', hasFailed, readFreeBytes }))
   }
 
   /** Releases the resource at the end of a `using` block. */
@@ -763,6 +790,7 @@ export class LmdbEnvironment {
       this.#copyGuard?.done()
       void this.#root.close()
       this.#preallocator.close()
+      this.#fileToFlush?.closeSync()
     } finally {
       this.#lock.release()
       this.#resolveClosed()
@@ -782,6 +810,7 @@ export class LmdbEnvironment {
   /** Holds a read transaction on behalf of any `LmdbView` that has pinned the data file. */
   #guardCopies(): void {
     let isPinned: boolean | undefined
+    // If this fails, the pin is recorded as ignored, and a reader makes its copy again.
     bestEffort(() => {
       isPinned = new Path(this.#dataFile).withFile(
         'write',

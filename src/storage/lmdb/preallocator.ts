@@ -12,7 +12,8 @@
  * The reserve needs a file system that overwrites in place, unlike Btrfs.
  */
 import { closeSync, constants, fstatSync, openSync, writeSync } from 'node:fs'
-import { hasCode, Path } from '../../base/files/index.ts'
+import { Path } from '../../base/files/index.ts'
+import { hasCode } from '../../base/index.ts'
 import { countFreePages } from './data-file.ts'
 import type { NativeRoot } from './native.ts'
 
@@ -122,10 +123,10 @@ export class Preallocator {
 
   /** Like {@link allocate}, but returns the room beyond the reserve. It lasts until the next transaction. */
   extend(bytes: number): number {
-    // Even an empty write reports a read-only file system.
-    writeSync(this.#descriptor, zeros, 0, 0)
     let missingBytes = bytes + this.#reserveBytes('normal') - this.#spareBytes()
     try {
+      // Even an empty write reports a read-only file system.
+      writeSync(this.#descriptor, zeros, 0, 0)
       while (missingBytes > 0) missingBytes -= writeSync(this.#descriptor, zeros)
     } catch (error) {
       if (!hasCode(error, 'ENOSPC', 'EDQUOT', 'EFBIG')) throw error

@@ -19,11 +19,18 @@ export class MemoryLog extends StoredLog {
   /** @throws {LogLockedError} If the log on `disk` is open. */
   constructor(options: MemoryLogOptions = {}) {
     checkStoreOptions(options, ['name', 'disk', 'failpoints', 'observer'])
-    const { disk = new SimulatedDisk(), name = 'log' } = options
+    const { disk = new SimulatedDisk(), name = 'log', observer } = options
     const failpoints = resolveFailpoints(options.failpoints)
     const startedAt = performance.now()
     super(
-      openJournalBackend('/log', { name, failpoints, fileSystem: disk, create: true, segmentBytes: 65_536 }),
+      openJournalBackend('/log', {
+        name,
+        failpoints,
+        observer,
+        fileSystem: disk,
+        create: true,
+        segmentBytes: 65_536,
+      }),
       { ...options, failpoints },
       startedAt,
       freeBytesReader('/log', disk),

@@ -3,7 +3,8 @@
  * `data` and `metadata`. The name ends in `.staging` during writing and in `.removed` during removal; such
  * directories are deleted on open. Unrelated files are never modified.
  */
-import { hasCode, type Path, unlinkFile } from '../../base/files/index.ts'
+import { type Path, unlinkFile } from '../../base/files/index.ts'
+import { hasCode } from '../../base/index.ts'
 import { isAbsent } from './snapshot-errors.ts'
 import { parseSnapshotId } from './snapshot-id.ts'
 

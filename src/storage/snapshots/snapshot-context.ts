@@ -63,8 +63,8 @@ export class SnapshotContext {
   }
 
   /** Reports a failure. If `error` shows that stored data is unreadable, the operation is `read`. */
-  reportFailure(error: unknown): void {
-    const operation = isUnusableSnapshotError(error) || error instanceof ReadFailedError ? 'read' : 'snapshot'
+  reportFailure(error: unknown, otherwise: 'snapshot' | 'clean_up' = 'snapshot'): void {
+    const operation = isUnusableSnapshotError(error) || error instanceof ReadFailedError ? 'read' : otherwise
     reportFailure(this.#observer, { log: this.name, store: 'snapshots', operation, error })
   }
 }

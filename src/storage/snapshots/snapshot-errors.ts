@@ -1,7 +1,6 @@
 /** Creates and classifies snapshot errors. */
 
-import { hasCode } from '../../base/files/index.ts'
-import { FormatVersionError, SnapshotError } from '../../base/index.ts'
+import { FormatVersionError, hasCode, SnapshotError } from '../../base/index.ts'
 import type { UnusableSnapshot } from './snapshot-info.ts'
 
 /** Creates the error for a snapshot that exists but is corrupt or incomplete. */

@@ -125,6 +125,8 @@ export class SnapshotWriter extends Writable {
     this.#cause = error
     this.#releaseHolds.abort()
     const problem = this.#discard()
+    // Only `abort` passes this error on.
+    if (problem !== undefined) this.#deps.context.reportFailure(problem, 'clean_up')
     void this.#staged.close().then(() => {
       this.#end(problem)
       done(error ?? problem)

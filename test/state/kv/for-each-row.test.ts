@@ -26,6 +26,7 @@ async function onLmdb(): Promise<PinnedState> {
     directory,
     failpoints: undefined,
     allowUnlocked: false,
+    report: () => expect.unreachable(),
   })
   onTestFinished(() => backend.close())
   backend.recover({ create: true, storeId: '' })

@@ -48,7 +48,11 @@ const bootIdFile = '/proc/sys/kernel/random/boot_id'
 
 /** Modifies the LMDB database `name` directly, bypassing the store. */
 function tamper(directory: string, name: string, key: Uint8Array, value: Uint8Array | undefined): void {
-  using environment = LmdbEnvironment.open(generation(directory), {}, 'state machine')
+  using environment = LmdbEnvironment.open(
+    generation(directory),
+    {},
+    { kind: 'state machine', report: () => expect.unreachable() },
+  )
   const database = environment.openDatabase(name, { create: false })
   environment.transact(() => {
     if (value === undefined) database?.remove(key)
@@ -188,7 +192,13 @@ test.skipIf(!existsSync(bootIdFile))('preserves the state across a reboot', asyn
 test('releases the read transaction of a pin whose position is unreadable', async () => {
   const directory = await directoryWith('v')
   const opened = LmdbGeneration.open(
-    { name: 'state', directory, failpoints: undefined, allowUnlocked: false },
+    {
+      name: 'state',
+      directory,
+      failpoints: undefined,
+      allowUnlocked: false,
+      report: () => expect.unreachable(),
+    },
     1,
   )
   opened.environment.transact(() => opened.tables.meta.remove(bytes('applied')))

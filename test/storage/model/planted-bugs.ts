@@ -36,6 +36,7 @@ const opens = ['tools', 'verify passes exactly'] as const
 const damagedBackup = ['backup', 'reject a backup'] as const
 const failures = ['failures', 'a failure is reported once'] as const
 const gaps = ['tools', 'dump prints'] as const
+const descriptors = ['descriptors', 'a lack of descriptors'] as const
 const oneFaultInLog = ['single-faults', 'the log survives'] as const
 const oneFaultInSnapshot = ['single-faults', 'the snapshot store survives'] as const
 
@@ -125,19 +126,19 @@ export const plantedBugs: Readonly<Record<string, Bug>> = {
   'segment filled on the event loop': [
     eventLoop,
     'storage/journal/journal.ts',
-    'isSafe && this.hasAmpleSpace(fileBytes)',
+    'isSafe && this.canAllocateLater(fileBytes)',
     'false',
   ],
   'reserve enlarged on the event loop': [
     eventLoop,
     'storage/journal/journal.ts',
-    'this.hasAmpleSpace(bytes)',
+    'this.canAllocateLater(bytes)',
     'false',
   ],
   'value written on the event loop': [
     eventLoop,
     'storage/log/journal-log/journal-backend.ts',
-    'journal.hasAmpleSpace(value.length)',
+    'journal.canAllocateLater(value.length)',
     'false',
   ],
   'background value not flushed': [
@@ -563,14 +564,38 @@ export const plantedBugs: Readonly<Record<string, Bug>> = {
   'a failed background flush of the directory is retried': [
     oneFaultInLog,
     'storage/journal/segment-allocator.ts',
-    'next.nameFlush = undefined\n        this.#reportFlushFailure(error)',
+    'next.nameFlush = undefined\n        this.#failIfFlushFailed(error)',
     'next.nameFlush = undefined',
   ],
   'a failed allocation for a visible commit is forgotten': [
     oneFaultInLog,
     'storage/journal/journal.ts',
-    'this.#fileOf(segment)\n    } catch (cause) {\n      this.fail(cause)',
-    'this.#fileOf(segment)\n    } catch (cause) {',
+    'if (!isOutOfDescriptors(cause)) this.fail(cause)',
+    '',
+  ],
+  'a pending allocation without a descriptor poisons the journal': [
+    descriptors,
+    'storage/journal/journal.ts',
+    'if (!isOutOfDescriptors(cause)) this.fail(cause)',
+    'this.fail(cause)',
+  ],
+  'a visible commit does not wait for descriptors': [
+    descriptors,
+    'storage/journal/journal.ts',
+    'if (!isOutOfDescriptors(error)) throw error',
+    'throw error',
+  ],
+  'a blocking commit is visible before the pending allocations are made': [
+    descriptors,
+    'storage/journal/journal.ts',
+    "if (durability === 'blocking') this.allocatePendingSync()",
+    '',
+  ],
+  'a failure to record the durable end is not reported': [
+    oneFaultInLog,
+    'storage/journal/durable-end.ts',
+    'if (!this.#isStopped) this.#report',
+    'if (false) this.#report',
   ],
   'a failed intermediate flush is ignored': [
     oneFaultInSnapshot,

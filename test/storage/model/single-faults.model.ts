@@ -46,7 +46,11 @@ const subjects: Record<string, Subject> = {
     sizes: [10, 3000, 5000, 5000],
     maxLength: 6,
     // Finds 'a failed allocation for a visible commit is forgotten'.
-    examples: [[[2, 3, 0].map((variant) => ({ bytes: 5000, variant, pause: 'none' }))]],
+    examples: [
+      [[2, 3, 0].map((variant) => ({ bytes: 5000, variant, pause: 'none' }))],
+      // A blocking write overtakes an asynchronous one, which then fails.
+      [[0, 1].map((variant) => ({ bytes: 10, variant, pause: 'tick' }))],
+    ],
     async open(options) {
       const log = openLog('/store', { ...options, segmentBytes: 4096, create: true })
       return {
@@ -78,6 +82,8 @@ const subjects: Record<string, Subject> = {
   'file state machine': {
     sizes: [10, 5000],
     maxLength: 3,
+    // The flush of the directory fails in the call that starts a segment.
+    examples: [[[5000, 10].map((bytes) => ({ bytes, variant: 0, pause: 'none' }))]],
     async open(options) {
       const store = new FileStateMachine('/store', { ...options, segmentBytes: 4096, create: true })
       await store.start()
@@ -93,15 +99,16 @@ const subjects: Record<string, Subject> = {
   },
 }
 
-const failingCalls = ['write', 'fsync', 'rename']
+const failingCalls = ['write', 'fsync', 'rename', 'unlink']
 
 /** Fails the call with the number `failing`. Returns false if the history makes fewer calls. */
 async function run(open: Subject['open'], history: readonly Step[], failing: number) {
   const disk = new SimulatedDisk()
   const reported: unknown[] = []
-  const report = (error: unknown): void => {
+  let hasRejected = false
+  const reject = (error: unknown): void => {
     if (!(error instanceof HoldfastError)) throw error
-    reported.push(error)
+    hasRejected = true
   }
   const store = await open({ fileSystem: disk, observer: { onFailure: ({ error }) => reported.push(error) } })
   let calls = 0
@@ -116,16 +123,18 @@ async function run(open: Subject['open'], history: readonly Step[], failing: num
   const writes: Promise<unknown>[] = []
   for (const [at, { bytes, variant, pause }] of history.entries()) {
     const value = Buffer.alloc(bytes, at + 1)
-    writes.push(store.write(at, value, variant).then(() => acknowledged.set(at, value), report))
+    writes.push(store.write(at, value, variant).then(() => acknowledged.set(at, value), reject))
     if (pause === 'tick') await setImmediate()
     else if (pause === 'durable') await Promise.all(writes)
   }
   await Promise.all(writes)
+  // Long enough for the work on timers, such as recording the durable end.
+  disk.advanceTime(1000)
   await disk.idle()
   disk.onCall = undefined
   const crashed = disk.crash({ unsynced: 'lost' })
   // A failure in the background may show only at the next write.
-  await store.write(history.length, Buffer.of(0), 0).catch(report)
+  await store.write(history.length, Buffer.of(0), 0).catch(reject)
   const recovered = await open({ fileSystem: crashed })
   const values = await recovered.read([...acknowledged.keys()])
   const lost = [...acknowledged].filter(([, value]) => !values.some((found) => found && value.equals(found)))
@@ -136,13 +145,15 @@ async function run(open: Subject['open'], history: readonly Step[], failing: num
     Array.from(lost, ([at]) => at),
     `lost writes ${description}`,
   ).toEqual([])
-  const isSilentRetry = fault?.syscall === 'fsync' && fault.isRepeated === true && reported.length === 0
-  expect(isSilentRetry, `an unreported retry ${description}`).toBe(false)
+  // The lock file's sector is written again before each flush, so only that retry is safe.
+  const isRetried = fault?.syscall === 'fsync' && fault.isRepeated === true && !fault.path.endsWith('.lock')
+  expect(isRetried && !hasRejected, `a silent retry ${description}`).toBe(false)
+  if (fault !== undefined) expect(reported, `reports ${description}`).not.toEqual([])
   return fault !== undefined
 }
 
 test.each(Object.entries(subjects))(
-  'the %s survives the failure of any one call',
+  'the %s survives and reports the failure of any one call',
   async (_, { sizes, maxLength, open, examples }) => {
     const step = fc.record({
       bytes: fc.constantFrom(...sizes),

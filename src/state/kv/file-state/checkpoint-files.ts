@@ -13,7 +13,6 @@ import {
   bestEffort,
   flushDirectory,
   GrowingFile,
-  hasCode,
   numberedName,
   type OpenFile,
   openPinned,
@@ -22,7 +21,14 @@ import {
   readFully,
   removeFile,
 } from '../../../base/files/index.ts'
-import { CorruptionError, FormatVersionError, holdAtSite, SnapshotError } from '../../../base/index.ts'
+import {
+  type BackgroundReporter,
+  CorruptionError,
+  FormatVersionError,
+  hasCode,
+  holdAtSite,
+  SnapshotError,
+} from '../../../base/index.ts'
 import { type AppliedState, encodeApplied } from '../commands/values.ts'
 import { readState } from '../snapshot/decode-state.ts'
 import { encodeState } from '../snapshot/encode-state.ts'
@@ -36,6 +42,7 @@ export class CheckpointFiles {
   readonly #log: string
   readonly #failpoints: FailpointRegistry | undefined
   readonly #closing: AbortSignal | undefined
+  readonly #report: BackgroundReporter | undefined
   #lastNumber = 0
 
   constructor(
@@ -43,7 +50,9 @@ export class CheckpointFiles {
     log: string,
     failpoints: FailpointRegistry | undefined,
     closing?: AbortSignal,
+    report?: BackgroundReporter,
   ) {
+    this.#report = report
     this.#closing = closing
     this.#directory = directory
     this.#log = log
@@ -120,9 +129,12 @@ export class CheckpointFiles {
     throw new CorruptionError(location, `${location.file} is not the checkpoint that the journal references`)
   }
 
-  /** Removes a checkpoint file. Ignores errors, because the next open removes leftover files. */
+  /** Removes a checkpoint file. An error is only reported, because the next open removes leftover files. */
   remove({ number }: Pick<Checkpoint, 'number'>): void {
-    bestEffort(() => removeFile(this.#filePath(number)))
+    bestEffort(
+      () => removeFile(this.#filePath(number)),
+      (error) => this.#report?.('clean_up', error),
+    )
   }
 
   #filePath(number: number): Path {

@@ -9,6 +9,8 @@
 import type { FailpointRegistry } from '../../../../failpoints/index.ts'
 import { guardDirectory, type OwnerLock, Path } from '../../../base/files/index.ts'
 import {
+  type BackgroundReporter,
+  backgroundReporter,
   ClosedError,
   checkDirectory,
   IdentityMismatchError,
@@ -61,6 +63,7 @@ export class FilesBackend implements StateBackend {
   readonly name: string
   readonly directory: Path
   readonly #options: FilesBackendOptions
+  readonly #report: BackgroundReporter
   #checkpoints!: CheckpointFiles
   /** Aborted on close, to cancel a checkpoint in progress. */
   readonly #closing = new AbortController()
@@ -88,6 +91,7 @@ export class FilesBackend implements StateBackend {
     this.directory = new Path(directory, options.fileSystem)
     this.name = name ?? this.directory.absolute
     this.#options = options
+    this.#report = backgroundReporter(options.observer, { log: this.name, store: 'state' })
   }
 
   get applied(): AppliedState {
@@ -122,6 +126,7 @@ export class FilesBackend implements StateBackend {
         segmentBytes: this.#options.segmentBytes,
         segmentSummary: () =>
           encodeRecoveryPoint({ version: fileStateVersion, storeId, from: { sequence: 1, offset: 0 } }),
+        report: this.#report,
       })
       try {
         return { isNew, ...(await this.#recover(lock, closing)) }
@@ -212,9 +217,11 @@ export class FilesBackend implements StateBackend {
     this.#stop()
     await this.#waitForCheckpoint()
     try {
-      await this.#flush('close')
+      await this.#journal.flush('close')
+      this.#durable = this.#state.applied
       this.#journal.close()
-    } catch {
+    } catch (error) {
+      this.#onFailure?.('state_flush', error)
       // Unflushed batches are reapplied from the consensus log after a restart.
       this.#journal.abort()
     }
@@ -230,11 +237,18 @@ export class FilesBackend implements StateBackend {
     const log = this.name
     const directory = guardDirectory(this.directory)
     const { failpoints } = this.#options
-    this.#checkpoints = new CheckpointFiles(directory, log, failpoints, closing)
+    this.#checkpoints = new CheckpointFiles(directory, log, failpoints, closing, this.#report)
     const context = { directory, log, checkpoints: this.#checkpoints }
     const recovered = await recoverState(context, findJournal(directory, { log, kind: 'state machine' }))
     const { segmentBytes } = this.#options
-    this.#journal = new StateJournal(recovered, { ...context, lock, segmentBytes, failpoints, closing })
+    this.#journal = new StateJournal(recovered, {
+      ...context,
+      lock,
+      segmentBytes,
+      failpoints,
+      closing,
+      report: this.#report,
+    })
     this.#isOpen = true
     this.#state = recovered.state
     this.#durable = recovered.state.applied
@@ -264,7 +278,7 @@ export class FilesBackend implements StateBackend {
   #flushInBackground(): void {
     this.#cancelFlushTimer?.()
     this.#cancelFlushTimer = undefined
-    // The journal records a failure and reports it to the next write.
+    // A failure has been reported, and the journal refuses the next write.
     this.#flushing = this.#flush('flush').catch(() => undefined)
   }
 
@@ -275,6 +289,7 @@ export class FilesBackend implements StateBackend {
   async #onSegmentFilled(): Promise<void> {
     const segments = this.#journal.end.sequence - this.#lastCheckpointSegment
     const isDue = segments >= minSegmentsPerCheckpoint && this.#journal.usedBytes > this.#checkpointBytes
+    // A checkpoint reports its own failure.
     if (isDue && this.#checkpointing === undefined) this.#startCheckpoint().catch(() => undefined)
     const previousFlush = this.#flushing
     this.#flushInBackground()

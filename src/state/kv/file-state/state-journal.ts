@@ -3,6 +3,7 @@
 import type { FailpointRegistry } from '../../../../failpoints/index.ts'
 import type { OwnerLock, Path } from '../../../base/files/index.ts'
 import {
+  type BackgroundReporter,
   classifyWriteFailure,
   PoisonedError,
   toRecoverableError,
@@ -26,6 +27,7 @@ interface StateJournalOptions {
   readonly segmentBytes: number | undefined
   readonly failpoints: FailpointRegistry | undefined
   readonly closing: AbortSignal | undefined
+  readonly report: BackgroundReporter
 }
 
 const sites = {
@@ -77,7 +79,7 @@ export class StateJournal {
   /**
    * Appends a batch of encoded entries. It becomes durable with the next flush.
    *
-   * @throws {WriteFailedError} If space cannot be reserved. The journal is unchanged.
+   * @throws {WriteFailedError} If space cannot be reserved. The journal is unchanged, unless `inDoubt` is set.
    */
   addBatch(encoded: readonly Uint8Array[]): void {
     this.#add('apply', encoded, 'normal')
@@ -112,14 +114,11 @@ export class StateJournal {
    * @throws {WriteFailedError} If the flush fails. `inDoubt` is set and the journal is poisoned.
    */
   async flush(operation: string): Promise<void> {
-    const { log } = this.#options
     this.#assertUsable(operation)
     try {
       await this.#journal.flush()
     } catch (cause) {
-      this.#journal.fail(cause)
-      const reason = classifyWriteFailure(cause)?.reason ?? 'other'
-      throw new WriteFailedError({ log, operation, cause, reason, inDoubt: true })
+      throw this.#failInDoubt(cause, operation)
     }
   }
 
@@ -128,8 +127,13 @@ export class StateJournal {
     return this.#journal.nextReady()
   }
 
+  /** @throws {WriteFailedError} If the close marker cannot be written. The files are closed regardless. */
   close(): void {
-    this.#journal.close()
+    try {
+      this.#journal.close()
+    } catch (cause) {
+      throw this.#failInDoubt(cause, 'close')
+    }
   }
 
   abort(): void {
@@ -142,7 +146,7 @@ export class StateJournal {
     try {
       this.#journal.reserveSpace({ bytes: recordBytes(bytes), priority })
     } catch (cause) {
-      this.#assertUsable(operation)
+      if (this.#journal.failure !== undefined) throw this.#failInDoubt(cause, operation)
       throw toRecoverableError({ log: this.#options.log, operation }, cause)
     }
     this.#journal.add(bytes, 'last', ({ bytes: buffer }, at) => {
@@ -152,6 +156,12 @@ export class StateJournal {
         to += chunk.length
       }
     })
+  }
+
+  #failInDoubt(cause: unknown, operation: string): WriteFailedError {
+    this.#journal.fail(cause)
+    const reason = classifyWriteFailure(cause)?.reason ?? 'other'
+    return new WriteFailedError({ log: this.#options.log, operation, cause, reason, inDoubt: true })
   }
 
   #assertUsable(operation: string): void {

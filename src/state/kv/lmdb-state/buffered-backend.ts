@@ -161,7 +161,7 @@ export class BufferedBackend implements StateBackend {
   }
 
   async close(): Promise<void> {
-    // Ignore flush errors, because unflushed entries are replayed from the log.
+    // A flush reports its own failure, and unflushed entries are replayed from the log.
     if (this.#state !== undefined) await this.flush().catch(() => undefined)
     this.#markClosed()
     await this.#disk.close()
@@ -226,7 +226,7 @@ export class BufferedBackend implements StateBackend {
   }
 
   #flushInBackground(): void {
-    // Recoverable failures are retried by the timer. Other failures are thrown by the next write.
+    // A failure has been reported. The timer retries a recoverable one, and the next write throws any other.
     this.#flush().catch(() => undefined)
   }
 

@@ -1,4 +1,5 @@
 /** A generation is an LMDB environment that holds one complete state. */
+
 import assert from 'node:assert/strict'
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -6,6 +7,7 @@ import type { FailpointRegistry } from '../../../../failpoints/index.ts'
 import { encodeFrame } from '../../../base/codec/index.ts'
 import { Path } from '../../../base/files/index.ts'
 import {
+  type BackgroundReporter,
   CorruptionError,
   hitFailpoint,
   holdAtSite,
@@ -43,6 +45,7 @@ export interface GenerationContext {
   readonly directory: string
   readonly failpoints: FailpointRegistry | undefined
   readonly allowUnlocked: boolean
+  readonly report: BackgroundReporter
 }
 
 export class LmdbGeneration {
@@ -77,11 +80,11 @@ export class LmdbGeneration {
 
   static #openEnvironment(context: GenerationContext, number: number, options: OpenOptions): LmdbGeneration {
     const directory = join(context.directory, generationName(number))
-    const { allowUnlocked } = context
+    const { allowUnlocked, report } = context
     const environment = LmdbEnvironment.open(
       directory,
       { create: options.create, allowUnlocked },
-      'state machine',
+      { kind: 'state machine', report },
     )
     try {
       return new LmdbGeneration(context, number, environment, options)

@@ -14,6 +14,7 @@ import {
 import {
   CorruptionError,
   checkDirectory,
+  hitSite,
   IdentityMismatchError,
   LogNotFoundError,
   withOpenErrors,
@@ -189,9 +190,11 @@ export class LmdbStateDisk implements StateDisk {
   async #remove(old: LmdbGeneration): Promise<void> {
     await old.close()
     try {
-      if (this.#context.failpoints?.hit('state.lmdb.remove_generation') === undefined) await old.remove()
-    } catch {
+      hitSite(this.#context.failpoints, 'state.lmdb.remove_generation')
+      await old.remove()
+    } catch (error) {
       // CURRENT no longer references the generation, so the next open removes it.
+      this.#context.report('clean_up', error)
     }
   }
 

@@ -1,5 +1,10 @@
 import { resolve } from 'node:path'
-import { checkDirectory, checkStoreOptions, resolveFailpoints } from '../../../base/index.ts'
+import {
+  backgroundReporter,
+  checkDirectory,
+  checkStoreOptions,
+  resolveFailpoints,
+} from '../../../base/index.ts'
 import { KeyValueStore } from '../key-value-store.ts'
 import { type StateMachineOptions, stateMachineOptionNames } from '../store/options.ts'
 import { BufferedBackend } from './buffered-backend.ts'
@@ -27,7 +32,8 @@ export class LmdbStateMachine extends KeyValueStore {
     checkDirectory(directory)
     const { name = resolve(directory), allowUnlocked = false } = options
     const failpoints = resolveFailpoints(options.failpoints)
-    const diskOptions = { name, directory, failpoints, allowUnlocked }
+    const report = backgroundReporter(options.observer, { log: name, store: 'state' })
+    const diskOptions = { name, directory, failpoints, allowUnlocked, report }
     super(() => new BufferedBackend(new LmdbStateDisk(diskOptions)), options)
   }
 }

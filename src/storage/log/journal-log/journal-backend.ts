@@ -85,6 +85,11 @@ export class JournalBackend extends ContentBackend {
   override flushSync(operation: string): void {
     this.#deps.journal.failpoints.assertCanBlock()
     try {
+      this.#deps.journal.allocatePendingSync()
+    } catch (cause) {
+      throw this.#toWriteError(cause, operation)
+    }
+    try {
       this.#deps.journal.flushSync()
       hitSite(this.#deps.failpoints, 'log.commit.after')
     } catch (cause) {
@@ -146,7 +151,7 @@ export class JournalBackend extends ContentBackend {
     // that does not grow may be stored inline. In the background, a full disk would be noticed too late.
     const previous = content.meta.get(key)
     const mayBeInline = value.length <= (isFile(previous) ? previous.bytes : (previous?.length ?? 0))
-    const isBackground = durability === 'background' && journal.hasAmpleSpace(value.length)
+    const isBackground = durability === 'background' && journal.canAllocateLater(value.length)
     if (isBackground && mayBeInline && fitsReserve(content, new Map([[key, value]]), journal.reserveBytes))
       return new Uint8Array(value)
     if (!isBackground) journal.allocatePendingSync()

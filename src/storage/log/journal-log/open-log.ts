@@ -2,6 +2,7 @@
 
 import { freeBytesReader, guardDirectory, Path } from '../../../base/files/index.ts'
 import {
+  backgroundReporter,
   checkDirectory,
   checkStoreOptions,
   reportOpenFailure,
@@ -87,6 +88,7 @@ export function openJournalBackend(directory: string, options: BackendOptions): 
 
 function recover(directory: Path, options: BackendOptions): JournalBackend {
   const { name, create = false, allowUnlocked, segmentBytes, failpoints } = options
+  const report = backgroundReporter(options.observer, { log: name, store: 'log' })
   const lock = claimJournal(directory, {
     log: name,
     kind: 'log',
@@ -94,10 +96,11 @@ function recover(directory: Path, options: BackendOptions): JournalBackend {
     allowUnlocked,
     segmentBytes,
     segmentSummary: () => emptyLogSummary,
+    report,
   })
   try {
     const path = guardDirectory(directory)
-    const values = new ValueFiles(path, name)
+    const values = new ValueFiles(path, name, report)
     const found = findJournal(path, { log: name, kind: 'log' })
     const content = recoverLogContent(name, (...range) => journal.read(...range), found)
     const journal: Journal = new Journal(found, {
@@ -112,6 +115,7 @@ function recover(directory: Path, options: BackendOptions): JournalBackend {
       onIdle: () => content.resetReadCursor(),
       failpoints,
       sites: journalLogSites,
+      report,
     })
     try {
       // This must follow the rewrite of the tail. Until then, a crash could revert to an older value file.

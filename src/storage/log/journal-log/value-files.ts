@@ -1,11 +1,11 @@
 /** Large metadata values have their own files, so that segment summaries do not repeat them. */
+
 import { crc32 } from 'node:zlib'
 import {
   assertSpace,
   bestEffort,
   flushDirectory,
   flushDirectorySync,
-  hasCode,
   numberedName,
   type Path,
   parseNumberedNames,
@@ -14,7 +14,7 @@ import {
   writeFully,
   writeFullySync,
 } from '../../../base/files/index.ts'
-import { CorruptionError } from '../../../base/index.ts'
+import { type BackgroundReporter, CorruptionError, hasCode } from '../../../base/index.ts'
 import { isFile, type MetaValue, type ValueFile } from './change.ts'
 
 export const maxInlineBytes = 4096
@@ -26,15 +26,18 @@ export function valueFileName(number: number): string {
 export class ValueFiles {
   readonly #directory: Path
   readonly #log: string
+  readonly #report: BackgroundReporter | undefined
   /** The values whose files are not durable yet, by file number. */
   readonly #unwritten = new Map<number, Uint8Array>()
   /** The unverified contents of the files passed to {@link load}, by file number. */
   readonly #loaded = new Map<number, Uint8Array | undefined>()
   #last = 0
 
-  constructor(directory: Path, log: string) {
+  /** @param report Needed by the owner, who removes files. */
+  constructor(directory: Path, log: string, report?: BackgroundReporter) {
     this.#directory = directory
     this.#log = log
+    this.#report = report
   }
 
   /**
@@ -85,7 +88,12 @@ export class ValueFiles {
 
   remove({ number }: Pick<ValueFile, 'number'>): void {
     this.#unwritten.delete(number)
-    bestEffort(() => removeFile(this.#directory.join(valueFileName(number))))
+    const path = this.#directory.join(valueFileName(number))
+    // The value of a rejected commit may have no file.
+    bestEffort(
+      () => path.exists() && removeFile(path),
+      (error) => this.#report?.('clean_up', error),
+    )
   }
 
   /** Keeps a file in memory, so that a view can read the value after the owner has replaced it. */

@@ -1,10 +1,14 @@
 /** A durable log on LMDB. */
+
 import { resolve } from 'node:path'
 import { freeBytesReader } from '../../../base/files/index.ts'
 import {
+  backgroundReporter,
   checkDirectory,
   checkStoreOptions,
   InvalidArgumentError,
+  LogNotFoundError,
+  notify,
   reportFailure,
   reportOpenFailure,
   resolveFailpoints,
@@ -51,7 +55,8 @@ export function openLmdbLog(directory: string, options: LmdbLogOptions = {}): Lo
   const startedAt = performance.now()
   let environment: LmdbEnvironment | undefined
   try {
-    const opened = LmdbEnvironment.open(directory, { create, allowUnlocked })
+    const report = backgroundReporter(options.observer, { log: name, store: 'log' })
+    const opened = LmdbEnvironment.open(directory, { create, allowUnlocked }, { kind: 'logs', report })
     environment = opened
     return openIn(opened, 'log', { ...options, name }, () => opened.close(), startedAt)
   } catch (error) {
@@ -81,6 +86,9 @@ export function openLmdbLogIn(
   try {
     return openIn(environment, name, { ...options, name: log }, () => undefined, performance.now())
   } catch (error) {
+    // The volume is mounted, and has no such log. So no store is out of service, and none could be reopened.
+    if (error instanceof LogNotFoundError)
+      throw reportFailure(options.observer, { log, store: 'log', operation: 'open', error })
     const readFreeBytes = freeBytesReader(environment.directory)
     throw reportOpenFailure(options.observer, { log, store: 'log', readFreeBytes }, error)
   }
@@ -99,6 +107,7 @@ export function listLmdbLogs(environment: LmdbEnvironment): string[] {
 /**
  * Deletes the closed log `name` with all its entries and metadata, in one transaction that is durable on return.
  * Later transactions free its pages a few at a time. Snapshots are stored elsewhere, so delete them yourself.
+ * The metrics in `options.observer`, and those of the environment, drop the log's series.
  *
  * **The vote is deleted too.** Remove a log only once this node has left its group for good.
  *
@@ -125,6 +134,8 @@ export function removeLmdbLog(
   } finally {
     backend?.end()
   }
+  for (const observer of new Set([options.observer, environment.observer]))
+    notify(() => observer?.onRemove?.({ log }))
 }
 
 /** Separates the logs from the application's own databases. A log that is lost or damaged is still found. */

@@ -1,0 +1,98 @@
+/** Changes the limit on open files while a log is busy. That may reject or delay a write, but never poison the log. */
+import { setImmediate } from 'node:timers/promises'
+import fc from 'fast-check'
+import { expect, test } from 'vitest'
+import { SimulatedDisk } from '../../../src/api/disk.ts'
+import { type LogOp, openLog } from '../../../src/api/holdfast.ts'
+import { assertReaching, propertyParameters } from '../../support/property-parameters.ts'
+
+/** What docs/log.md says. */
+const descriptors = { atRest: 3, busy: 10, toProceed: 2 }
+
+const step = fc.record({
+  method: fc.constantFrom('write', 'write', 'write', 'writeSync', 'stage', 'flushSync'),
+  /** Many small keys enlarge the reserve, and a large value needs a file of its own. */
+  content: fc.constantFrom('entry', 'entry', 'value', 'keys'),
+  bytes: fc.constantFrom(10, 3000, 5000),
+  /** The descriptors that the rest of the process leaves free from now on. */
+  free: fc.option(fc.constantFrom(0, 0, 1, 2, 3, 100), { freq: 2 }),
+  ticks: fc.constantFrom(0, 0, 1, 3, 30),
+})
+
+type Step = typeof step extends fc.Arbitrary<infer T> ? T : never
+
+function opsOf({ content, bytes }: Step, at: number): LogOp[] {
+  const value = Buffer.alloc(bytes, at)
+  const marker = { kind: 'setMeta', key: `${at}`, value: Uint8Array.of(at) } as const
+  if (content === 'entry') return [marker, { kind: 'append', entries: [value] }]
+  const count = content === 'keys' ? 4 : 1
+  return [
+    marker,
+    ...Array.from({ length: count }, (_, key) => ({ kind: 'setMeta', key: `${at}.${key}`, value }) as const),
+  ]
+}
+
+test('a lack of descriptors rejects or delays a write, and poisons nothing', async () => {
+  const unreached = new Set(['rejected', 'delayed'])
+  const history = fc.noBias(fc.array(step, { maxLength: 30, size: 'max' }))
+  const property = fc.asyncProperty(fc.nat(), history, async (seed, steps) => {
+    const disk = new SimulatedDisk({ seed, delayTicks: seed % 3 })
+    const log = openLog('/log', { fileSystem: disk, segmentBytes: 4096, create: true })
+    let limit = Number.POSITIVE_INFINITY
+    disk.onCall = ({ syscall }) =>
+      syscall === 'open' && disk.openFiles >= limit ? { kind: 'error', code: 'EMFILE' } : undefined
+    const accepted = new Set<number>()
+    const writes: Promise<void>[] = []
+    for (const [at, step] of steps.entries()) {
+      const { method, free, ticks } = step
+      if (free !== null) limit = disk.openFiles + free
+      const write = async (): Promise<void> => {
+        await (method === 'flushSync' ? log.flushSync() : log[method](opsOf(step, at)))
+        if (method !== 'flushSync') accepted.add(at)
+      }
+      writes.push(
+        write().catch((error) => {
+          expect(error).toMatchObject({ reason: 'no_descriptors', inDoubt: false })
+          unreached.delete('rejected')
+        }),
+      )
+      for (let tick = 0; tick < ticks; tick++) await setImmediate()
+      if (ticks === 30) disk.advanceTime(500)
+    }
+    const flushed = log.flush()
+    await disk.idle()
+    for (let tick = 0; tick < 5; tick++) await setImmediate().then(() => disk.idle())
+    if (log.hasPendingWrites) unreached.delete('delayed')
+    limit = disk.openFiles + descriptors.toProceed
+    await Promise.all([...writes, flushed])
+
+    using recovered = openLog('/log', { fileSystem: disk.crash({ unsynced: 'lost' }) })
+    const stored = [...steps.keys()].filter((at) => recovered.getMeta(`${at}`) !== undefined)
+    expect(stored).toEqual([...accepted].sort((a, b) => a - b))
+    expect(recovered.audit()).toEqual([])
+    log.close()
+  })
+  await assertReaching(property, propertyParameters(30), () => [...unreached])
+})
+
+test('a burst that fills 100 segments needs no more descriptors than the docs say', async () => {
+  const disk = new SimulatedDisk()
+  using log = openLog('/log', { fileSystem: disk, segmentBytes: 4096, create: true })
+  let peak = 0
+  disk.onCall = ({ syscall }) => {
+    if (syscall === 'open') peak = Math.max(peak, disk.openFiles + 1)
+    return undefined
+  }
+  const value = Buffer.alloc(5000)
+  await Promise.all(
+    Array.from({ length: 100 }, (_, at) =>
+      log.write([
+        { kind: 'append', entries: [value] },
+        { kind: 'setMeta', key: `${at % 2}`, value },
+      ]),
+    ),
+  )
+  await disk.idle()
+  expect(peak).toBeLessThanOrEqual(descriptors.busy)
+  expect(disk.openFiles).toBe(descriptors.atRest)
+})

@@ -6,7 +6,7 @@ groups:
       - alert: HoldfastMemberUnavailable
         expr: |
           (holdfast_member_leader == 0 or holdfast_member_stalled > 0)
-          unless on (job, instance) ALERTS{alertname=~"HoldfastStoreFailing|HoldfastStalled"}
+          unless on (job, instance, log) (holdfast:failing or ALERTS{alertname="HoldfastStalled"})
         for: 1m
         labels:
           severity: critical
@@ -38,7 +38,7 @@ groups:
       - alert: HoldfastRedundancyLow
         expr: |
           (holdfast_member_unreachable_peers > 0 or holdfast_follower_lag_entries > 1000)
-          unless on (job, instance) ALERTS{alertname="HoldfastStoreFailing"}
+          unless on (job, instance, log) holdfast:failing
         for: 5m
         labels:
           severity: warning
@@ -46,6 +46,16 @@ groups:
           summary: Member {{ $labels.log }} on {{ $labels.instance }} has an unreachable or lagging peer
           description: The cluster may not tolerate the loss of another member.
           runbook_url: docs/cluster/alerts.md#holdfastredundancylow
+
+      # Established links outlast their certificates, so an expiry shows only at the next restart.
+      - alert: HoldfastCertificateExpiring
+        expr: holdfast_member_certificate_expiry_seconds < time() + 14 * 86400
+        labels:
+          severity: warning
+        annotations:
+          summary: The certificate of {{ $labels.log }} on {{ $labels.instance }} needs to be renewed
+          description: It is valid until {{ $value | humanizeTimestamp }}. After that, no new connection works.
+          runbook_url: docs/cluster/alerts.md#holdfastcertificateexpiring
 
       - alert: HoldfastClockSkew
         expr: holdfast_member_clock_skew_seconds > 2

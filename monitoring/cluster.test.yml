@@ -113,6 +113,21 @@ tests:
             value: 1
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 4m
+  - name: fires from two weeks before a certificate expires until it is renewed
+    interval: 1m
+    input_series:
+      - series: 'holdfast_member_certificate_expiry_seconds{job="node", instance="a:1", log="cluster-1"}'
+        values: 1209750x5 9e6x3
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 2m
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 3m
+        exp_samples:
+          - labels: '{alertname="HoldfastCertificateExpiring"}'
+            value: 1
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 7m
   - name: fires only while a clock has been wrong for long
     interval: 1m
     input_series:

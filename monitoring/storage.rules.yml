@@ -3,16 +3,15 @@
 #
 # Scrape at least every 30 seconds. The windows of one minute bridge the moments in which a failing store has
 # just been reopened or its process is restarting. The clauses with `up == 0` keep a failure visible for up to
-# a day after its process has exited. Alerts about symptoms are silent while HoldfastStoreFailing fires.
+# a day after its process has exited. Alerts about the symptoms of a log are silent while that log is failing.
 groups:
   - name: holdfast-storage
     rules:
-      # One alert per process, because one full disk fails several operations of several stores.
       # Uses the age because increase() misses failures that precede the first scrape of a series.
       # Each kind of write has its own `op`, so the selector lists the operations that have other alerts.
-      - alert: HoldfastStoreFailing
+      - record: holdfast:failing
         expr: |
-          group without (log, store, op, reason) (
+          group without (store, op, reason) (
             max_over_time(holdfast_failed[1m]) > 0
             or min_over_time(holdfast_last_failure_age_seconds{op!~"snapshot|install|checkpoint|replica_control_record|task", reason!~"invalid|corrupt"}[1m]) < 60
             or (
@@ -20,6 +19,10 @@ groups:
               or last_over_time(holdfast_last_failure_age_seconds{op!~"snapshot|install|checkpoint|replica_control_record|task", reason!~"invalid|corrupt"}[1d]) < 300
             ) and on (job, instance) up == 0
           )
+
+      # One alert per process, because one full disk fails several operations of several stores.
+      - alert: HoldfastStoreFailing
+        expr: group without (log) (holdfast:failing)
         labels:
           severity: critical
         annotations:
@@ -53,7 +56,7 @@ groups:
               and holdfast_replica_applied_index == holdfast_replica_applied_index offset 5m
             )
           )
-          unless on (job, instance) ALERTS{alertname="HoldfastStoreFailing"}
+          unless on (job, instance, log) holdfast:failing
         labels:
           severity: critical
         annotations:

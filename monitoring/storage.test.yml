@@ -289,6 +289,25 @@ tests:
             value: 1
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 7m
+  - name: a failed log silences its own stall, but not that of another log
+    interval: 1m
+    input_series:
+      - series: 'holdfast_failed{job="node", instance="a:1", log="orders", store="log"}'
+        values: 1x3 stale
+      - series: 'holdfast_longest_commit_seconds{job="node", instance="a:1", log="orders"}'
+        values: 45x3 stale
+      - series: 'holdfast_longest_commit_seconds{job="node", instance="a:1", log="users"}'
+        values: 45x3 0x5
+    promql_expr_test:
+      - expr: count by (alertname, log) (ALERTS{alertstate="firing"})
+        eval_time: 2m
+        exp_samples:
+          - labels: '{alertname="HoldfastStoreFailing"}'
+            value: 1
+          - labels: '{alertname="HoldfastStalled", log="users"}'
+            value: 1
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 6m
   - name: fires when 10% of commits take one second
     interval: 1m
     input_series:

@@ -50,6 +50,7 @@ export {
   PurgeRefusedError,
   ReadFailedError,
   type Recovered,
+  type RemoveEvent,
   type ReplicaMismatch,
   ReplicaMismatchError,
   type ReplicaStats,

@@ -1,7 +1,13 @@
 /** Connects store events to a prom-client registry. */
 
+import { resolve, sep } from 'node:path'
 import { Counter, Gauge, Histogram, type Metric } from 'prom-client'
-import { InvalidArgumentError, type OperationEvent, type StoreObserver } from '../base/index.ts'
+import {
+  InvalidArgumentError,
+  invalidArgument,
+  type OperationEvent,
+  type StoreObserver,
+} from '../base/index.ts'
 import type { MetricDefinition } from './collectors.ts'
 import { metricDefinitions } from './definitions.ts'
 import { LogCounters } from './log-counters.ts'
@@ -27,6 +33,20 @@ export interface MetricsOptions {
   readonly perLog?: boolean | undefined
 }
 
+/** The observer that updates the metrics. */
+export interface MetricsObserver extends StoreObserver {
+  /**
+   * Drops the series of a store that the application has closed and deleted, and so clears its alerts. Holdfast
+   * cannot tell that from a lost volume by itself. With `perLog: false`, the counts of its failures stay in the totals.
+   *
+   * @param store The store's `name` option, or else its directory. A directory also stands for all stores in it that
+   *   have no name.
+   * @returns Whether anything was known of the store.
+   * @throws {InvalidArgumentError} If the store is open. Nothing is dropped.
+   */
+  forget(store: string): boolean
+}
+
 /** The value of the `log` label when `perLog` is false. */
 const allLogs = '_all'
 
@@ -37,7 +57,8 @@ const durationBuckets = [0.001, 0.005, 0.01, 0.025, 0.1, 0.25, 0.5, 1, 2.5, 10]
  * Registers Holdfast's metrics and returns the observer that updates them. Pass the observer to every store
  * and to the layers above it. Repeated calls with the same registry and prefix share one set of metrics.
  *
- * A log's series are exported while it is open. After a failure, they remain until the process exits.
+ * A log's series are exported while it is open. After a failure, they remain until the log is removed: see
+ * {@link MetricsObserver.forget}.
  *
  * @throws {InvalidArgumentError} If `registry` or `prefix` is invalid, or another metric already uses one of
  *   the names. Nothing is registered.
@@ -46,7 +67,7 @@ export function createMetrics({
   registry,
   prefix = 'holdfast_',
   perLog = true,
-}: MetricsOptions): StoreObserver {
+}: MetricsOptions): MetricsObserver {
   checkRegistry(registry)
   checkPrefix(prefix)
   const shared = sharedMetrics(registry)
@@ -92,11 +113,11 @@ class LogMetrics {
     for (const [name, metric] of missing) registry.registerMetric(Object.assign(metric, { name }) as never)
   }
 
-  observer(perLog: boolean): StoreObserver {
+  observer(perLog: boolean): MetricsObserver {
     return perLog ? this.#observers.perLog : this.#observers.all
   }
 
-  #createObserver(label: string | undefined): StoreObserver {
+  #createObserver(label: string | undefined): MetricsObserver {
     return {
       onOpen: (event) => this.#countersFor(label ?? event.log).recordOpen(event),
       onClose: (event) => this.#countersFor(label ?? event.log).recordClose(event),
@@ -106,7 +127,30 @@ class LogMetrics {
         for (const { histogram, observes } of this.#histograms)
           if (observes(event)) histogram.observe(event.durationMs / 1000)
       },
+      onRemove: (event) => void this.#forget((log) => log === event.log),
+      forget: (store) => {
+        if (typeof store !== 'string' || store === '')
+          throw invalidArgument('store', 'a name or a directory', store)
+        const directory = resolve(store)
+        const prefixes = [directory + sep, `${directory}#`]
+        return this.#forget(
+          (log) => log === store || log === directory || prefixes.some((prefix) => log.startsWith(prefix)),
+        )
+      },
     }
+  }
+
+  #forget(isGone: (log: string) => boolean): boolean {
+    const all = [...this.#counters.values()]
+    const open = all
+      .flatMap(({ stores }) => Object.values(stores).flatMap(({ openNames }) => openNames))
+      .find(isGone)
+    if (open !== undefined)
+      throw new InvalidArgumentError('store', `Cannot forget the store "${open}": it is open. Close it first`)
+    const dropped = all.filter(({ log }) => log !== allLogs && isGone(log))
+    for (const { log } of dropped) this.#counters.delete(log)
+    const wasInTotals = this.#counters.get(allLogs)?.forget(isGone) ?? false
+    return wasInTotals || dropped.length > 0
   }
 
   #countersFor(label: string): LogCounters {

@@ -21,7 +21,7 @@ import { packageVersion } from './version.ts'
 export const metricDefinitions: readonly MetricDefinition[] = [
   {
     ...gauge('failed', 'max', ['log', 'store']),
-    help: '1 if the store has failed or could not be opened, otherwise 0. Stays 1 until the store is reopened.',
+    help: '1 if the store has failed or could not be opened, otherwise 0. Stays 1 until the store is reopened, removed or forgotten.',
     collect: (logs) =>
       logs.flatMap(({ log, stores }) =>
         Object.entries(stores)
@@ -31,7 +31,7 @@ export const metricDefinitions: readonly MetricDefinition[] = [
   },
   {
     ...counter('failures_total', ['log', 'op', 'reason']),
-    help: 'Failures by operation and error.reason. A series appears at its first failure and remains until the process exits.',
+    help: 'Failures by operation and error.reason. A series appears at its first failure and remains until its store is removed or forgotten.',
     collect: collectFailures(({ count }) => count),
   },
   {

@@ -1,3 +1,8 @@
 /** Prometheus metrics through prom-client, which the application installs. See `docs/metrics.md`. */
 
-export { createMetrics, type MetricsOptions, type MetricsRegistry } from './create-metrics.ts'
+export {
+  createMetrics,
+  type MetricsObserver,
+  type MetricsOptions,
+  type MetricsRegistry,
+} from './create-metrics.ts'

@@ -140,6 +140,13 @@ export class LogCounters {
     return readings.reduce((sum, { stats }) => sum + (stats?.[name] ?? 0), this.#memberCounts[name])
   }
 
+  /** Forgets the closed stores that `isGone` selects. Returns whether any of them had failed. */
+  forget(isGone: (log: string) => boolean): boolean {
+    const names = [...this.#freeBytesReaders.keys()].filter(isGone)
+    for (const name of names) this.#freeBytesReaders.delete(name)
+    return Object.values(this.stores).filter((tracker) => tracker.forget(isGone)).length + names.length > 0
+  }
+
   recordOpen(event: OpenEvent): void {
     const tracker = this.stores[event.store] as StoreTracker<unknown>
     tracker.opened(event)

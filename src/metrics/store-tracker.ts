@@ -45,6 +45,18 @@ export class StoreTracker<Stats> {
     )
   }
 
+  /** The names of the stores that are open. */
+  get openNames(): string[] {
+    return this.#open.map(({ log }) => log)
+  }
+
+  /** Stops exporting the failed stores that `isGone` selects. Returns whether there were any. */
+  forget(isGone: (log: string) => boolean): boolean {
+    const names = [...this.#down.keys()].filter(isGone)
+    for (const name of names) this.#down.delete(name)
+    return names.length > 0
+  }
+
   opened(store: OpenStore<Stats>): void {
     this.#open.push(store)
     this.#down.delete(store.log)

@@ -1,4 +1,5 @@
 /** Checks that a failure remains visible to later scrapes, even if the store is closed right away. */
+
 import { rmSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import { Registry } from 'prom-client'
@@ -7,13 +8,14 @@ import { FailpointRegistry } from '../../failpoints/index.ts'
 import { ReadFailedError } from '../../src/base/index.ts'
 import { createMetrics } from '../../src/metrics/index.ts'
 import { FileStateMachine } from '../../src/state/kv/index.ts'
+import { LmdbEnvironment } from '../../src/storage/lmdb/index.ts'
 import { type LogStore, MemoryLog, openLog } from '../../src/storage/log/index.ts'
-import { openLmdbLog } from '../../src/storage/log/lmdb-log/index.ts'
+import { openLmdbLog, openLmdbLogIn, removeLmdbLog } from '../../src/storage/log/lmdb-log/index.ts'
 import { RaftStorage } from '../../src/storage/raft/index.ts'
 import { SnapshotStore } from '../../src/storage/snapshots/index.ts'
 import { temporaryDirectory } from '../support/temporary-directory.ts'
 import { openEvent, writeEvent } from './events.ts'
-import { failuresIn, seriesWith, valueIn } from './scrape.ts'
+import { failuresIn, scrape, seriesWith, valueIn } from './scrape.ts'
 
 function createFixture() {
   const registry = new Registry()
@@ -201,4 +203,58 @@ test('failure series are absent until the first failure', async () => {
   const { registry, observer } = createFixture()
   observer.onOpen?.(openEvent('orders'))
   expect(await seriesWith(registry, 'failure')).toStrictEqual([])
+})
+
+describe.each([true, false])('a log that is gone (perLog: %s)', (perLog) => {
+  const failedSeries = async (registry: Registry) =>
+    [...(await scrape(registry))].filter(([name, value]) => name.startsWith('failed{') && value > 0).length
+
+  function breakLog(log: LogStore, failpoints: FailpointRegistry): void {
+    using _armed = failpoints.arm('log.commit.after', 'return(EIO)')
+    expect(() => log.writeSync(appendOne)).toThrow()
+  }
+
+  test('is forgotten by its name or its directory, and only when it is closed', async () => {
+    const [registry, failpoints, home] = [new Registry(), new FailpointRegistry(), temporaryDirectory()]
+    const observer = createMetrics({ registry, perLog })
+    const logs = [undefined, undefined, 'named'].map((name, at) =>
+      openLog(join(home, ['group-1/log', 'group-10', 'other'][at] ?? ''), {
+        name,
+        create: true,
+        observer,
+        failpoints,
+      }),
+    )
+    for (const log of logs) breakLog(log, failpoints)
+    expect(() => observer.forget('named')).toThrow('it is open')
+    for (const log of logs) log.close()
+    expect([join(home, 'group-1'), 'named', 'named'].map(observer.forget)).toEqual([true, true, false])
+    expect(await failedSeries(registry)).toBe(1)
+    observer.forget(join(home, 'group-10'))
+    expect(await failedSeries(registry)).toBe(0)
+    if (perLog) expect(await seriesWith(registry, 'log=')).toEqual([])
+  })
+
+  test.each(['environment', 'call'])(
+    'is dropped by removeLmdbLog, with the observer of the %s',
+    async (place) => {
+      const [registry, failpoints] = [new Registry(), new FailpointRegistry()]
+      const observer = createMetrics({ registry, perLog })
+      using environment = LmdbEnvironment.open(temporaryDirectory(), {
+        create: true,
+        ...(place === 'environment' && { observer }),
+      })
+      openLmdbLogIn(environment, 'group', { create: true }).close()
+      failpoints.arm('log.open', '1*return(EIO)')
+      expect(() => openLmdbLogIn(environment, 'group', { observer, failpoints })).toThrow()
+      expect(await failedSeries(registry)).toBe(1)
+      removeLmdbLog(environment, 'group', place === 'call' ? { observer } : {})
+      expect([await failedSeries(registry), await seriesWith(registry, '#group')]).toEqual([0, []])
+
+      // A late message for the group is counted, but puts no store out of service.
+      expect(() => openLmdbLogIn(environment, 'group', { observer })).toThrow()
+      expect(await failuresIn(registry)).toContain('1 open missing')
+      expect(await failedSeries(registry)).toBe(0)
+    },
+  )
 })

@@ -1,6 +1,7 @@
 import { bestEffort, DirectReads, findOwner, type Path, readLockFile } from '../base/files/index.ts'
 import type { DiscardedTail } from '../base/index.ts'
 import { describeBackup, readBackup } from './cluster/backup-file.ts'
+import { checkMarks } from './cluster/store-owner.ts'
 import { type ExitCode, exitCodes } from './exit-codes.ts'
 import { noProgress, type Progress } from './progress.ts'
 import { BadSectors } from './stores/bad-sectors.ts'
@@ -72,7 +73,7 @@ export function describeCachedReads(
   directories: readonly Path[],
   subject: string,
 ): string[] {
-  // An LMDB view makes its own direct copy, so the lock file stands in for the data file.
+  // An LMDB view makes its own direct copy, so the lock file stands in for the data file. The result does not matter.
   for (const directory of directories) bestEffort(() => readLockFile(directory))
   return direct.isComplete
     ? []
@@ -107,6 +108,9 @@ async function checkStores({ stores, nodes }: Capture, progress: Progress): Prom
   // Find the nodes again, now that corrupt snapshots are known: they cover nothing.
   for (const node of findNodes(stores)) {
     const check = checks[stores.findIndex(({ store }) => store === node.log)] as StoreCheck
+    const marks = checkMarks(node.log.view)
+    check.errors.push(...marks.errors)
+    check.warnings.push(...marks.warnings)
     const { isRacing } = nodes.find(({ log }) => log === node.log) ?? {}
     if (isRacing)
       check.warnings.push('the log was trimmed during the check, so it was not compared with its state')

@@ -1,11 +1,14 @@
 /** `holdfast dump`: prints the contents of a store, one item per line. */
 
+import { join } from 'node:path'
 import { Path } from '../base/files/index.ts'
-import { loadDecoder } from './decoder.ts'
+import { decodeCommand } from '../state/kv/index.ts'
+import { type Decoder, loadDecoder } from './decoder.ts'
 import { CliUsageError } from './errors.ts'
 import { type ExitCode, exitCodes } from './exit-codes.ts'
 import { formatInline, toJson } from './format.ts'
 import type { InspectOptions } from './inspect.ts'
+import { writeError, writeLines } from './output.ts'
 import { noProgress } from './progress.ts'
 import { BadSectors } from './stores/bad-sectors.ts'
 import { findStores, type StoreLocation } from './stores/find-stores.ts'
@@ -17,7 +20,6 @@ import {
   isIntegrityError,
   type Store,
 } from './stores/store.ts'
-import { writeLines } from './write-lines.ts'
 
 /**
  * Prints every readable item, also beyond corruption, and a line for each gap. Returns exit code 1 if there is one.
@@ -36,7 +38,7 @@ export async function dump(directory: string, options: InspectOptions & IndexRan
   }
   await writeLines(lines())
   if (!hasErrors) return exitCodes.success
-  process.stderr.write('holdfast: some data is unreadable; run "holdfast verify" for details\n')
+  writeError('some data is unreadable; run "holdfast verify" for details')
   return exitCodes.checkFailed
 }
 
@@ -49,10 +51,15 @@ export async function* readItems(
   const views = new LmdbViews()
   let store: Store | undefined
   try {
-    store = await selectStore(root, findStores(badSectors.root, views, log)).open(views)
+    const locations = findStores(badSectors.root, views, log)
+    const location = selectStore(root, locations)
+    store = await location.open(views)
+    // A replica records no codec, but the key-value store has only one.
+    const decoder = hasKeyValueState(location, locations) ? decodeCommand : undefined
     const range = from === undefined && to === undefined ? undefined : { from, to }
     for await (const item of store.items(noProgress, range))
-      yield* isIntegrityError(item) ? [item] : splitItem(item)
+      yield* isIntegrityError(item) ? [item] : splitItem(item, decoder)
+    if (range === undefined) yield* store.metadata?.() ?? []
     yield* [...store.openErrors, ...badSectors.errors()]
   } finally {
     store?.close()
@@ -72,6 +79,13 @@ function selectStore(directory: Path, locations: readonly StoreLocation[]): Stor
   return location
 }
 
-function splitItem({ parts = [{}], ...common }: Item): Item[] {
-  return parts.map((part) => ({ ...common, ...part }))
+function hasKeyValueState({ relativePath }: StoreLocation, locations: readonly StoreLocation[]): boolean {
+  return locations.some(
+    (other) => other.role === 'state' && other.relativePath === join(relativePath, 'state'),
+  )
+}
+
+/** @param decoder Decodes the proposals of a replica. */
+function splitItem({ parts, ...common }: Item, decoder: Decoder | undefined): Item[] {
+  return parts?.map((part) => ({ ...common, ...part, decoder })) ?? [common]
 }

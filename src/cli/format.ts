@@ -1,34 +1,117 @@
-/** Converts results to JSON, and formats that JSON as text. */
+/**
+ * Converts reports to JSON, and formats that JSON as text.
+ *
+ * Stored bytes always appear whole, as `base64`. Whatever else is shown of them is an aid to the reader: `text` if
+ * they are printable UTF-8, or `data` if their codec is known.
+ */
+import { isUtf8 } from 'node:buffer'
 import type { CorruptionError } from '../base/index.ts'
-import { messageOf } from '../base/index.ts'
-import { autoDecode, type Decoder, decodePrintableText, formatHexPreview } from './decoder.ts'
-import { isIntegrityError, type ReportFields } from './stores/store.ts'
+import { HoldfastError, messageOf } from '../base/index.ts'
+import type { Decoder } from './decoder.ts'
+import type { Item, ReportFields } from './stores/store.ts'
 
-type Json = string | number | boolean | null | readonly Json[] | { readonly [name: string]: Json }
+type Json = string | number | boolean | null | readonly Json[] | JsonObject
+interface JsonObject {
+  readonly [name: string]: Json
+}
+
+type Decoded = { readonly data?: Json; readonly decodeError?: string }
+
+/** The objects that are formatted in a way of their own. Tracked by identity, because user data can have any shape. */
+const textForms = new WeakMap<object, (separator: string) => string>()
+
+/** Larger bytes get no aid, with which their line could exceed the longest possible string. */
+const maxReadableBytes = 16 * 1024 * 1024
+const previewBytes = 32
 
 /**
- * Integrity errors converted by {@link toJson}. Tracked by identity, because user data can have any shape.
+ * Converts a report to JSON. The payload of an {@link Item} gains the fields `bytes` and `base64`.
+ *
+ * @param decode The user's decoder, which takes the place of each item's own.
  */
-const convertedErrors = new WeakSet<object>()
-
-/** Converts `value` to JSON. A binary `data` field is decoded, and gains `bytes` and `base64` siblings. */
-export function toJson(value: unknown, decode: Decoder): Json {
-  if (value === undefined || value === null) return null
-  if (isIntegrityError(value)) {
-    const { code, message, file, offset, index } = value as CorruptionError
-    const json = toJson({ error: code, message, file, offset, index }, decode)
-    convertedErrors.add(json as object)
-    return json
+export function toJson(report: unknown, decode?: Decoder): Json {
+  if (report instanceof HoldfastError) {
+    const { code, message, file, offset, index } = report as CorruptionError
+    const json = toJson({ error: code, message, file, offset, index }) as JsonObject
+    return withTextForm(json, () => `unreadable: ${message}`)
   }
-  if (value instanceof Uint8Array) return bytesToJson(value, decode)
-  if (typeof value === 'bigint') return `${value}n`
-  if (Array.isArray(value) || value instanceof Set) return [...value].map((child) => toJson(child, decode))
-  if (typeof value !== 'object') return value as string | number | boolean
-  const { data, ...rest } = (value instanceof Map ? Object.fromEntries(value) : value) as ReportFields
-  const fields = Object.entries(data === undefined ? rest : { ...rest, ...decodePayload(data, rest, decode) })
-  return Object.fromEntries(
-    fields.filter(([, child]) => child !== undefined).map(([name, child]) => [name, toJson(child, decode)]),
+  if (Array.isArray(report)) return report.map((child) => toJson(child, decode))
+  if (typeof report !== 'object' || report === null || report instanceof Uint8Array)
+    return valueToJson(report)
+  const { data, decoder, ...context } = report as Item
+  const fields = Object.fromEntries(
+    definedFields(context).map(([name, child]) => [name, toJson(child, decode)]),
   )
+  return data === undefined ? fields : withPayload(fields, data, context, decode ?? decoder)
+}
+
+function withPayload(
+  fields: JsonObject,
+  data: Uint8Array,
+  context: ReportFields,
+  decode: Decoder | undefined,
+): Json {
+  const { base64, text } = encodeBytes(data)
+  const decoded: Decoded =
+    decode && data.length <= maxReadableBytes ? tryDecode(() => decode(data, context)) : {}
+  const head = { ...fields, bytes: data.length }
+  const json = {
+    ...head,
+    base64,
+    ...(text !== undefined && decoded.data === undefined && { text }),
+    ...decoded,
+  }
+  return withTextForm(json, (separator) => {
+    const shown = decoded.data === undefined ? formatBytes(data, text) : formatNested(decoded.data)
+    return formatObject({ ...head, ...decoded, data: shown }, separator)
+  })
+}
+
+function tryDecode(decode: () => unknown): Decoded {
+  try {
+    return { data: valueToJson(decode()) }
+  } catch (error) {
+    return { decodeError: messageOf(error) }
+  }
+}
+
+/** Converts a stored or decoded value, in which no field has a meaning of its own. */
+function valueToJson(value: unknown): Json {
+  if (value === undefined || value === null) return null
+  if (typeof value === 'bigint') return `${value}n`
+  if (typeof value === 'number') return Number.isFinite(value) ? value : String(value)
+  if (typeof value === 'string' || typeof value === 'boolean') return value
+  if (value instanceof Uint8Array) {
+    const json = encodeBytes(value)
+    return withTextForm(json, () => formatBytes(value, json.text))
+  }
+  if (value instanceof Date) return value.toJSON()
+  // A map becomes a list of pairs, because its keys can be of any type.
+  if (Array.isArray(value) || value instanceof Set || value instanceof Map)
+    return Array.from(value, valueToJson)
+  return Object.fromEntries(definedFields(value).map(([name, child]) => [name, valueToJson(child)]))
+}
+
+function encodeBytes({ buffer, byteOffset, length }: Uint8Array): { base64: string; text?: string } {
+  const bytes = Buffer.from(buffer, byteOffset, length)
+  const text = length <= maxReadableBytes && isUtf8(bytes) ? bytes.toString() : undefined
+  const isPrintable = text !== undefined && !/[^\P{C}\n\t]/u.test(text)
+  return { base64: bytes.toString('base64'), ...(isPrintable && { text }) }
+}
+
+function formatBytes(bytes: Uint8Array, text: string | undefined): string {
+  if (text !== undefined) return JSON.stringify(text)
+  const preview = Buffer.from(bytes.subarray(0, previewBytes)).toString('hex')
+  return bytes.length > previewBytes ? `0x${preview}... (${bytes.length} bytes)` : `0x${preview}`
+}
+
+function definedFields(object: object): [string, unknown][] {
+  return Object.entries(object).filter(([, child]) => child !== undefined)
+}
+
+function withTextForm(json: JsonObject, format: (separator: string) => string): Json {
+  textForms.set(json, format)
+  return json
 }
 
 /** Formats one aligned line per field, such as "  committed index  1203". */
@@ -44,39 +127,28 @@ export function formatFields(fields: Json): string[] {
 export function formatInline(value: Json, separator = ', '): string {
   if (value === null) return 'none'
   if (typeof value !== 'object') return String(value)
-  if (Array.isArray(value)) return JSON.stringify(value)
-  const { base64: _, ...fields } = value as Record<string, Json>
-  if (convertedErrors.has(value)) return `unreadable: ${fields['message']}`
+  if (Array.isArray(value)) return formatNested(value)
+  return textForms.get(value)?.(separator) ?? formatObject(value as JsonObject, separator)
+}
+
+function formatObject(fields: JsonObject, separator: string): string {
   return Object.entries(fields)
     .map(
       ([name, child]) =>
-        `${formatFieldName(name)} ${typeof child === 'object' ? JSON.stringify(child) : child}`,
+        `${formatFieldName(name)} ${typeof child === 'object' ? formatNested(child) : child}`,
     )
     .join(separator)
 }
 
-function decodePayload(data: unknown, item: ReportFields, decode: Decoder): ReportFields {
-  if (!(data instanceof Uint8Array)) return { data }
-  const bytes = { bytes: data.length, base64: Buffer.from(data).toString('base64') }
-  try {
-    return { ...bytes, data: decode(data, item) }
-  } catch (error) {
-    return { ...bytes, data: `undecodable: ${messageOf(error)}` }
-  }
-}
-
-/**
- * Formats a key or metadata value. Accepts a guessed decoding only if it is an object, because short byte
- * strings are often valid CBOR scalars by accident.
- */
-function bytesToJson(bytes: Uint8Array, decode: Decoder): Json {
-  const guessed = autoDecode(bytes)
-  if (typeof guessed === 'object' && guessed !== null) return toJson(guessed, decode)
-  try {
-    return decodePrintableText(bytes)
-  } catch {
-    return formatHexPreview(bytes)
-  }
+/** Like `JSON.stringify`, apart from the objects that have a text form. */
+function formatNested(value: Json): string {
+  if (typeof value !== 'object' || value === null) return JSON.stringify(value)
+  if (Array.isArray(value)) return `[${value.map(formatNested)}]`
+  const format = textForms.get(value)
+  return (
+    format?.(', ') ??
+    `{${Object.entries(value).map(([name, child]) => `${JSON.stringify(name)}:${formatNested(child)}`)}}`
+  )
 }
 
 /** Converts "committedIndex" to "committed index". Leaves quoted metadata keys unchanged. */

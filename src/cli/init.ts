@@ -8,7 +8,7 @@ import { LogNotFoundError } from '../base/index.ts'
 import { openLog } from '../storage/log/index.ts'
 import { CliUsageError } from './errors.ts'
 import { type ExitCode, exitCodes } from './exit-codes.ts'
-import { writeLines } from './write-lines.ts'
+import { writeError, writeLines } from './output.ts'
 
 const remoteWarning =
   'is on a network file system. A store needs the locking and fsync guarantees of a local disk'
@@ -34,7 +34,7 @@ export async function init(directory: string): Promise<ExitCode> {
   openLog(directory, { create: true }).close()
   await writeLines([`Created an empty store in ${directory}. Run this command only once per node.`])
   const warning = findFileSystemWarning(directory)
-  if (warning !== undefined) process.stderr.write(`holdfast: warning: ${directory} ${warning}\n`)
+  if (warning !== undefined) writeError(`warning: ${directory} ${warning}`)
   return exitCodes.success
 }
 

@@ -5,10 +5,10 @@ import { formatLockOwner, type LockOwner } from '../base/index.ts'
 import { loadDecoder } from './decoder.ts'
 import { type ExitCode, exitCodes } from './exit-codes.ts'
 import { formatFields, toJson } from './format.ts'
+import { writeJson, writeLines } from './output.ts'
 import { findStores, type StoreLocation } from './stores/find-stores.ts'
 import { type LmdbViews, withLmdbViews } from './stores/lmdb-views.ts'
 import { isIntegrityError, type ReportFields, tryReadAsync } from './stores/store.ts'
-import { writeLines } from './write-lines.ts'
 
 export interface InspectOptions {
   /** The name of one log in an LMDB environment. */
@@ -30,11 +30,11 @@ export async function inspect(directory: string, options: InspectOptions): Promi
     for (const location of findStores(new Path(directory), views, options.log))
       reports.push(await inspectStore(directory, location, views))
   })
-  await writeLines(
-    options.json
-      ? [JSON.stringify({ directory, stores: toJson(reports, decode) }, undefined, 2)]
-      : reports.flatMap((store) => [formatTitle(store), ...formatFields(toJson(store.summary, decode)), '']),
-  )
+  if (options.json) await writeJson({ directory, stores: toJson(reports, decode) })
+  else
+    await writeLines(
+      reports.flatMap((store) => [formatTitle(store), ...formatFields(toJson(store.summary, decode)), '']),
+    )
   return reports.some(isCorrupt) ? exitCodes.checkFailed : exitCodes.success
 }
 
@@ -71,7 +71,7 @@ function isCorrupt({ summary }: StoreReport): boolean {
 }
 
 function formatTitle({ directory, log, kind, owner }: StoreReport): string {
-  const title = `${directory}${log === undefined ? '' : `, log "${log}"`}: ${kind}`
+  const title = `${directory}${log === undefined ? '' : `, log ${JSON.stringify(log)}`}: ${kind}`
   // A snapshot store has no lock of its own: it belongs to the owner of the log.
   if (kind === 'snapshots') return title
   return owner === undefined

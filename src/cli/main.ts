@@ -1,9 +1,11 @@
 #!/usr/bin/env node
-/** Entry point of the `holdfast` command. Results go to standard output and errors to standard error. */
 import { createRequire } from 'node:module'
+/** Entry point of the `holdfast` command. Results go to standard output and errors to standard error. */
+import { inspect } from 'node:util'
 import { Command, CommanderError, InvalidOptionArgumentError, Option } from 'commander'
 import { messageOf } from '../base/index.ts'
 import { type ExitCode, exitCodeForError, exitCodes } from './exit-codes.ts'
+import { writeError } from './output.ts'
 
 const { version } = createRequire(import.meta.url)('holdfast/package.json') as { readonly version: string }
 
@@ -21,6 +23,7 @@ Exit codes:
 
 const json = new Option('--json', 'print JSON')
 const log = new Option('--log <name>', 'select one log of an LMDB environment')
+const externalState = new Option('--external-state', 'the application manages its own state')
 const decode = new Option('--decode <module>', 'decode payloads with: export default (data, item) => ...')
 
 const program = new Command('holdfast')
@@ -41,11 +44,15 @@ command('inspect <dir>', "show each store's type, indexes and owning process", l
   async (directory, flags) => finish((await import('./inspect.ts')).inspect(directory, flags)),
 )
 
-command('verify <dir>', 'check that a node or a backup is intact, and can start', log, json)
-  .option('--external-state', 'the application manages its own state')
-  .action(async (directory, flags) =>
-    finish((await import('./verify.ts')).verify(directory, flags, flags.externalState)),
-  )
+command(
+  'verify <dir>',
+  'check that a node or a backup is intact, and can start',
+  log,
+  json,
+  externalState,
+).action(async (directory, flags) =>
+  finish((await import('./verify.ts')).verify(directory, flags, flags.externalState)),
+)
 
 command('dump <dir>', 'print the contents, one item per line', log, decode, json)
   .option('--from <index>', 'start at this index', parseIndex)
@@ -55,15 +62,16 @@ command('dump <dir>', 'print the contents, one item per line', log, decode, json
 program.commandsGroup('Commands for a member of the bundled cluster:')
 
 command('backup <dir> <file>', 'write a fresh, verified snapshot of a running member to a file')
-  .option('--allow-stale', 'ask no quorum, and accept the newest snapshot of a stopped member')
   .option('--timeout <seconds>', 'how long to wait for the quorum (default: 10)')
   .action(async (from, to, flags) => finish((await import('./cluster/backup.ts')).backup(from, to, flags)))
 
-command('restore <file> <dir>', 'create the first member of a new cluster from a backup')
+command(
+  'restore <source> <dir>',
+  "create the first member of a new cluster from a backup or a stopped member's directory",
+  externalState,
+)
   .option('--new-cluster', 'confirm that the old cluster is permanently stopped', false)
-  .action(async (from, to, flags) =>
-    finish((await import('./cluster/restore.ts')).restore(from, to, flags.newCluster)),
-  )
+  .action(async (from, to, flags) => finish((await import('./cluster/restore.ts')).restore(from, to, flags)))
 
 command('reinstate <dir>', 'show why a stopped member is marked as stale, suspended, diverged or removed')
   .option('--store-is-current', 'remove the marks; this can lose data if they are right', false)
@@ -104,11 +112,10 @@ function report(error: unknown): ExitCode {
   // Commander has printed its message. Its own code for a usage error is 1, which here means corruption.
   if (error instanceof CommanderError) return error.exitCode === 0 ? exitCodes.success : exitCodes.usage
   const code = exitCodeForError(error)
-  process.stderr.write(
-    code === exitCodes.internalError
-      ? `${error instanceof Error ? error.stack : String(error)}\nThis is a bug in Holdfast. Please report it.\n`
-      : `holdfast: ${messageOf(error)}\n`,
-  )
+  if (code !== exitCodes.internalError) writeError(messageOf(error))
+  else
+    for (const line of [...inspect(error).split('\n'), 'This is a bug in Holdfast. Please report it.'])
+      writeError(line)
   return code
 }
 

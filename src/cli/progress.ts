@@ -1,3 +1,5 @@
+import { escapeControls } from './output.ts'
+
 export interface Progress {
   /** Starts a phase of `total` units of work. */
   begin(label: string, total: number): void
@@ -23,7 +25,7 @@ export async function withProgress<T>(work: (progress: Progress) => Promise<T>):
   try {
     return await work({
       begin(label, total) {
-        phase = { label, total, done: 0 }
+        phase = { label: escapeControls(label), total, done: 0 }
         draw()
       },
       advance(units) {

@@ -3,12 +3,11 @@ import { join } from 'node:path'
 import { Path } from '../base/files/index.ts'
 import { CorruptionError } from '../base/index.ts'
 import { exitCodeForChecks, type StoreCheck, verifyStores } from './check-stores.ts'
-import { autoDecode } from './decoder.ts'
 import type { ExitCode } from './exit-codes.ts'
 import { toJson } from './format.ts'
 import type { InspectOptions } from './inspect.ts'
+import { writeJson, writeLines } from './output.ts'
 import { withProgress } from './progress.ts'
-import { writeLines } from './write-lines.ts'
 
 const corruptionAdvice = 'stop writing to this store, and rebuild the node from its peers or a snapshot'
 
@@ -26,11 +25,8 @@ export async function verify(
     verifyStores(new Path(directory), { progress, log, hasExternalState }),
   )
   const checks = found.map((check) => ({ ...check, directory: join(directory, check.directory) }))
-  await writeLines(
-    json
-      ? [JSON.stringify({ directory, stores: toJson(checks, autoDecode) }, undefined, 2)]
-      : checks.flatMap(render),
-  )
+  if (json) await writeJson({ directory, stores: toJson(checks) })
+  else await writeLines(checks.flatMap(render))
   return exitCodeForChecks(checks)
 }
 
@@ -45,7 +41,7 @@ function render({
   warnings,
   missing,
 }: StoreCheck): string[] {
-  const name = `${directory}${log === undefined ? '' : `, log "${log}"`}: ${kind}`
+  const name = `${directory}${log === undefined ? '' : `, log ${JSON.stringify(log)}`}: ${kind}`
   return [
     errors.length === 0
       ? `${missing ? '?   ' : 'ok  '} ${name}: ${items} ${unit}, no corruption`

@@ -10,6 +10,7 @@ export {
   type MemberIdentity,
   markRestored,
   readIdentity,
+  retirementError,
   withoutMarks,
   writeIdentity,
 } from './context/identity.ts'

@@ -46,7 +46,7 @@ test('inspect prints the vote, indexes and members of a node, as text and as JSO
     'last entry  index 30, term 2',
     'boundary  index 15, term 2',
     'control record  index 30, term 2, time 30, revision 29, version 1, sessions 1',
-    'control record members  index 3, bytes 13, data node-1 node-2',
+    'control record members  index 3, bytes 13, data "node-1 node-2"',
     'newest  index 20, term 2, time 20, revision 19, version 1, sessions 1',
     'applied  index 30, term 2',
   ])
@@ -76,7 +76,7 @@ test('inspect, verify and dump recognize Paxos storage in LMDB and ignore other 
   expect(inspected?.stdout).toMatch(/promise +config id 1, n 2, priority 3, pid 4\n/)
   expect(inspected?.stdout).toMatch(/decided index +1\n/)
   expect(verified?.stdout).toBe(`ok   ${directory}, log "orders": Paxos storage: 2 entries, no corruption\n`)
-  expect(dumped?.stdout).toBe('index 0  bytes 2  data a\nindex 1  bytes 6  data {"b":1}\n')
+  expect(dumped?.stdout).toBe('index 0  bytes 2  data "a"\nindex 1  bytes 6  data {"b":1}\n')
 })
 
 test('verify accepts an LMDB state machine by its own directory or its generation directory', async () => {

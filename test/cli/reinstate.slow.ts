@@ -60,6 +60,10 @@ forEachProtocol((protocol, test) => {
 
     expect(await reinstate()).toMatch(/^2 .*stale: according to member 2.*--store-is-current/s)
     await expect(open('new', 1, { 1: 'a:1' })).rejects.toThrow(StaleStoreError)
+    expect(await run(['verify', join(root, 'new')])).toMatchObject({
+      code: 1,
+      stdout: expect.stringContaining('is stale'),
+    })
     const damaged = copyWithLostSegment(join(root, 'new'))
     expect(await run(['reinstate', damaged, '--store-is-current'])).toMatchObject({ code: 0, stderr: '' })
     expect(await reinstate('--store-is-current')).toMatch(/^0 Removed these marks/)

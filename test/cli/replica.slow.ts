@@ -80,8 +80,8 @@ test.each([{}, { entryCodec: bytesCodec }])(
     const { code, stdout } = await run(['dump', directory])
     expect([code, ...stdout.trimEnd().split('\n')]).toEqual([
       1,
-      'index 0  kind command  time 1  member 1  batch 7-1  proposal 0  bytes 3  data one',
-      'index 0  kind command  time 1  member 1  batch 7-1  proposal 1  bytes 3  data two',
+      'index 0  kind command  time 1  member 1  batch 7-1  proposal 0  bytes 3  data "one"',
+      'index 0  kind command  time 1  member 1  batch 7-1  proposal 1  bytes 3  data "two"',
       'index 1  kind barrier  time 2  member 1  batch 7-2',
       expect.stringMatching(/^unreadable: .*version 9/),
     ])

@@ -6,7 +6,7 @@ import { expect, onTestFinished, vi } from 'vitest'
 import { Path } from '../../src/base/files/index.ts'
 import type { Protocol } from '../../src/base/index.ts'
 import { createBackup } from '../../src/cli/cluster/backup.ts'
-import { restoreBackup } from '../../src/cli/cluster/restore.ts'
+import { restoreStore } from '../../src/cli/cluster/restore.ts'
 import { type KeyValue, openKeyValue, openMember } from '../../src/cluster/index.ts'
 import { MemoryNetwork } from '../../src/network/index.ts'
 import { initStore } from '../support/init-store.ts'
@@ -49,7 +49,7 @@ function createSite(protocol: Protocol) {
   }
   const backUp = (id: number, to: string, options: Parameters<typeof createBackup>[2] = { timeout: '100' }) =>
     createBackup(path(id), path(to), options)
-  const restore = (from: string, id: number) => restoreBackup(path(from), path(id))
+  const restore = (from: string, id: number) => restoreStore(path(from), path(id))
   return { path, optionsOf, open, add, backUp, restore }
 }
 
@@ -66,7 +66,7 @@ async function takeToken(kv: KeyValue): Promise<number> {
 }
 
 forEachProtocol((protocol, test) => {
-  test('backs up a member only if a quorum has confirmed its position, or on request', async () => {
+  test('backs up a member only if a quorum has confirmed its position', async () => {
     const { path, open, add, backUp, restore } = createSite(protocol)
     const first = await open(1)
     const second = await add(first, 2)
@@ -84,36 +84,31 @@ forEachProtocol((protocol, test) => {
 
     await first.put('key', 'later')
     await second.close()
-    await expect(backUp(1, 'stale', { timeout: '0.1' })).rejects.toThrow(/quorum.* --allow-stale/)
-    await expect(backUp(2, 'stale')).rejects.toThrow(/Cannot reach a member.* --allow-stale/)
+    await expect(backUp(1, 'stale', { timeout: '0.1' })).rejects.toThrow(/quorum.*"holdfast restore"/)
+    await expect(backUp(2, 'stale')).rejects.toThrow(/Cannot reach a member.*"holdfast restore"/)
     expect(existsSync(path('stale').absolute)).toBe(false)
-    const { warnings } = await backUp(2, 'stopped', { allowStale: true })
-    expect(warnings.join()).toMatch(/may lack committed writes.*lacks the last \d+ entries/)
-    await restore('stopped', 22)
-    expect(`${(await (await open(22)).get('key'))?.value}`).toBe('committed')
-
-    await backUp(1, 'survivor', { allowStale: true })
-    await restore('survivor', 21)
-    expect(`${(await (await open(21)).get('key'))?.value}`).toBe('later')
   })
 
-  test('backs up a member without a stored snapshot only while it runs, with its idempotency keys', async () => {
-    const { path, open, backUp, restore } = createSite(protocol)
-    const old = await open(1, [1], 1000)
-    await old.put('a', 'first', { idempotencyKey: 'once' })
-    while (path(1).join('snapshots').names().length > 0) await old.put('b', Buffer.alloc(1000))
-    const { sha256 } = await old.digest()
-    await old.close()
-    await expect(backUp(1, 'backup', { allowStale: true })).rejects.toThrow('has no stored snapshot')
-    await open(1)
-    await backUp(1, 'backup')
-    await restore('backup', 12)
-    const kv = await open(12)
-    await expect(kv.put('a', 'again', { idempotencyKey: 'once' })).rejects.toMatchObject({
-      code: 'HOLDFAST_RESULT_LOST',
-    })
-    expect((await kv.digest()).sha256).toBe(sha256)
-  })
+  test.each(['backup', 'directory'])(
+    'a restored %s of a member without a stored snapshot has its idempotency keys',
+    async (source) => {
+      const { path, open, backUp, restore } = createSite(protocol)
+      const old = await open(1, [1], 1000)
+      await old.put('a', 'first', { idempotencyKey: 'once' })
+      while (path(1).join('snapshots').names().length > 0) await old.put('b', Buffer.alloc(1000))
+      const { sha256 } = await old.digest()
+      if (source === 'backup') await backUp(1, 'backup')
+      await old.close()
+      // Only a backup can change the backend.
+      const id = source === 'backup' ? 12 : 11
+      await restore(source === 'backup' ? 'backup' : '1', id)
+      const kv = await open(id)
+      await expect(kv.put('a', 'again', { idempotencyKey: 'once' })).rejects.toMatchObject({
+        code: 'HOLDFAST_RESULT_LOST',
+      })
+      expect((await kv.digest()).sha256).toBe(sha256)
+    },
+  )
 
   test('does not take a disputed state for current', async () => {
     const { optionsOf, backUp } = createSite(protocol)

@@ -57,14 +57,14 @@ async function killBeforeInstall(protocol: Protocol) {
 }
 
 /** Returns the path of a new backup. */
-async function backUp({ options }: KeyValueProcess, ...flags: string[]): Promise<string> {
+async function backUp({ options }: KeyValueProcess): Promise<string> {
   const backup = join(temporaryDirectory(), 'backup')
-  const { code, stderr } = await run(['backup', options.directory, backup, '--timeout', '100', ...flags])
+  const { code, stderr } = await run(['backup', options.directory, backup, '--timeout', '100'])
   expect(code, stderr).toBe(0)
   return backup
 }
 
-/** Starts a new cluster from a backup, and returns its keys. */
+/** Starts a new cluster from a backup or a directory, and returns its keys. */
 async function restoredKeys({ options }: KeyValueProcess, backup: string): Promise<string[]> {
   const { protocol, backend } = options
   const directory = join(temporaryDirectory(), 'restored')
@@ -110,19 +110,27 @@ forEachProtocol((protocol, test) => {
     for (const [message, ...args] of [
       ['already exists', 'backup', join(home, '1'), backup],
       ['No cluster member', 'backup', join(home, '12'), join(home, 'other')],
-      ['two leaders', 'restore', backup, join(home, '11')],
+      ['on one host only', 'restore', backup, join(home, '11')],
       ['not an empty directory', 'restore', backup, join(home, '12'), '--new-cluster'],
-      ['is a directory', 'restore', join(home, '1'), join(home, '11'), '--new-cluster'],
+      ['No cluster member', 'restore', join(home, '12'), join(home, '11'), '--new-cluster'],
+      ['is inside', 'restore', join(home, '1'), join(home, '1', 'new'), '--new-cluster'],
     ] as const)
       expect(await run(args)).toMatchObject({ code: 2, stderr: expect.stringContaining(message) })
+    expect(await run(['restore', join(home, '1'), join(home, '11'), '--new-cluster'])).toMatchObject({
+      code: 3,
+      stderr: expect.stringContaining('has it open'),
+    })
     for (const { member } of old) await member.close()
     expect(await run(['restore', backup, join(home, '11'), '--new-cluster'])).toMatchObject({
       code: 0,
+      stdout: expect.stringContaining('one host only'),
       stderr: '',
     })
 
     expect(String(await caught(start(11, membership(11), 'old')))).toContain('Choose a new name')
-    expect(String(await caught(start(11, membership(11, 12), 'new')))).toContain('must list only member 11')
+    expect(String(await caught(start(11, membership(11, 12), 'new')))).toContain(
+      'must list only member 11. Restore on one host only',
+    )
     const first = await start(11, membership(11), 'new')
     expect(await first.member.propose({ key: 'c', value: 'd' })).toBe(2)
     expect(Object.keys(first.member.status.members).map(Number)).toEqual([11])
@@ -180,6 +188,6 @@ forEachProtocol((protocol, test) => {
 
   test('keeps the writes in a snapshot that was received but not installed', async () => {
     const { victim, keys } = await killBeforeInstall(protocol)
-    expect(await restoredKeys(victim, await backUp(victim, '--allow-stale'))).toEqual(keys)
+    expect(await restoredKeys(victim, victim.options.directory)).toEqual(keys)
   })
 })

@@ -33,11 +33,11 @@ function createSite(protocol: Protocol) {
     onTestFinished(() => member.close())
     return { member, machine, directory, address, put: (value = 'a') => member.propose({ key: 'a', value }) }
   }
-  async function restoreCopy() {
-    await holdfast(0, 'restore', copy, join(home, '11'), '--new-cluster')
+  async function restore(source: string) {
+    await holdfast(0, 'restore', source, join(home, '11'), '--new-cluster')
     return await open(11, [11])
   }
-  return { copy, open, restoreCopy }
+  return { copy, open, restore }
 }
 
 /** Checks the exit code, and returns the output. */
@@ -62,8 +62,8 @@ async function damageLog({ directory, put }: { directory: string; put(value?: st
 }
 
 forEachProtocol((protocol, test) => {
-  test('backs up a diverged member, and rebuilds it with the commands that it prints', async () => {
-    const { copy, open, restoreCopy } = createSite(protocol)
+  test('restores a diverged member, and rebuilds it with the commands that it prints', async () => {
+    const { copy, open, restore } = createSite(protocol)
     const [healthy, , victim] = await Promise.all([open(1), open(2), open(3)])
     await victim.put()
     // Only the checksum that follows the snapshot may differ, or the member could stop before it has one.
@@ -73,8 +73,7 @@ forEachProtocol((protocol, test) => {
     await healthy.put()
     await vi.waitFor(() => expect(victim.member.status.state).toBe('failed'), timeoutMs)
     const advice = await holdfast(1, 'status', victim.directory)
-    expect(await holdfast(3, 'backup', victim.directory, copy)).toMatch(/has diverged.*--allow-stale/s)
-    await holdfast(0, 'backup', victim.directory, copy, '--allow-stale')
+    expect(await holdfast(3, 'backup', victim.directory, copy)).toMatch(/has diverged.*"holdfast restore"/s)
 
     const values: Record<string, string> = { DIR: healthy.directory, ID: '4', 'HOST:PORT': 'member-4:1' }
     const [remove = [], add = []] = [...advice.matchAll(/"holdfast (.*?)"/g)].map(([, command = '']) =>
@@ -83,12 +82,13 @@ forEachProtocol((protocol, test) => {
     await victim.member.close()
     await expect(open(3)).rejects.toThrow(StateDivergedError)
     expect(await holdfast(2, 'reinstate', victim.directory)).toContain('diverged: a majority had')
+    expect(await holdfast(1, 'verify', victim.directory)).toContain('has diverged')
     await holdfast(0, ...remove)
     const successor = await open(4)
     await holdfast(0, ...add)
     expect(await successor.put()).toBe(3)
     expect(Object.keys(successor.member.status.members)).toEqual(['1', '2', '4'])
-    expect((await restoreCopy()).machine.values.get('only here')).toBe('kept')
+    expect((await restore(victim.directory)).machine.values.get('only here')).toBe('kept')
   })
 
   test('replaces a ready member that fails verify', async () => {
@@ -107,11 +107,11 @@ forEachProtocol((protocol, test) => {
   })
 
   test('a backup keeps every write of a sole member that fails verify', async () => {
-    const { copy, open, restoreCopy } = createSite(protocol)
+    const { copy, open, restore } = createSite(protocol)
     const sole = await open(1, [1])
     await damageLog(sole)
     await holdfast(0, 'backup', sole.directory, copy)
     await sole.member.close()
-    expect(await (await restoreCopy()).put()).toBe(11)
+    expect(await (await restore(copy)).put()).toBe(11)
   })
 })

@@ -74,6 +74,7 @@ export async function writeBackup(
     temporary.renameTo(path)
     flushDirectorySync(path.parent)
   } catch (error) {
+    // The command reports the first error, and no command accepts a file that remains.
     bestEffort(() => temporary.unlink())
     throw error
   } finally {

@@ -6,22 +6,17 @@
  */
 import { DirectReads, Path } from '../../base/files/index.ts'
 import { listMarks, type MemberIdentity } from '../../cluster/index.ts'
-import { identifyJournal } from '../../storage/journal/index.ts'
 import { type SnapshotReader, SnapshotStore } from '../../storage/snapshots/index.ts'
 import { describeCachedReads } from '../check-stores.ts'
-import { CliUsageError, InconclusiveError } from '../errors.ts'
+import { InconclusiveError } from '../errors.ts'
 import { type ExitCode, exitCodes } from '../exit-codes.ts'
+import { writeError, writeLines } from '../output.ts'
 import { noProgress, type Progress, withProgress } from '../progress.ts'
-import { BadSectors } from '../stores/bad-sectors.ts'
-import { openFileLog } from '../stores/log-store.ts'
-import { writeLines } from '../write-lines.ts'
 import { assertNewFile, type Backup, describeBackup, writeBackup } from './backup-file.ts'
 import { ask, parseTimeoutMs } from './members.ts'
-import { readOwner } from './store-owner.ts'
+import { readMember } from './read-member.ts'
 
 interface BackupOptions {
-  /** Accepts the member's newest snapshot without asking a quorum. */
-  readonly allowStale?: boolean | undefined
   /** How long to wait for the member and its quorum, in seconds. */
   readonly timeout?: string | undefined
 }
@@ -38,7 +33,7 @@ export async function backup(from: string, to: string, options: BackupOptions): 
     createBackup(new Path(from), new Path(to), options, progress),
   )
   await writeLines([`${to} is a verified ${describeBackup(written)}.`])
-  for (const warning of written.warnings) process.stderr.write(`holdfast: warning: ${warning}\n`)
+  for (const warning of written.warnings) writeError(`warning: ${warning}`)
   return exitCodes.success
 }
 
@@ -46,63 +41,27 @@ export async function backup(from: string, to: string, options: BackupOptions): 
 export async function createBackup(
   source: Path,
   target: Path,
-  { allowStale = false, timeout = '10' }: BackupOptions = {},
+  { timeout = '10' }: BackupOptions = {},
   progress: Progress = noProgress,
 ): Promise<Backup & { readonly warnings: readonly string[] }> {
   const timeoutMs = parseTimeoutMs(timeout)
   assertNewFile(target)
-  const { identity, lastIndex, damage } = readMember(source)
-  const warnings = listMarks(identity).map((mark) => `the member's store is marked as ${mark}`)
-  if (damage) warnings.push(`the member's log may have had more entries. ${damage.message}`)
+  const identity = readMember(source)
   const snapshots = SnapshotStore.view(source.join('snapshots').absolute, { fileSystem: source.fileSystem })
   try {
-    const reader = await openFresh(source, snapshots, { identity, allowStale, timeoutMs }).catch((error) => {
+    const reader = await openFresh(source, snapshots, identity, timeoutMs).catch((error) => {
       if (!(error instanceof InconclusiveError)) throw error
-      if (!allowStale)
-        throw new InconclusiveError(
-          `${error.message}. If no member can be backed up this way, pass --allow-stale`,
-        )
-      warnings.push(`no new snapshot was taken. ${error.message}`)
-      return openStored(source, snapshots, identity, warnings)
+      throw new InconclusiveError(
+        `${error.message}. If the quorum is lost for good, stop the member and pass its directory to "holdfast restore"`,
+      )
     })
     const { protocol, clock, cluster, id } = identity
     const written = { origin: { protocol, clock, cluster, id }, snapshot: reader.info }
     const direct = new DirectReads()
     await writeBackup(direct.of(target), written, reader, progress)
-    warnings.push(...describeCachedReads(direct, [], target.absolute))
-    const { index } = written.snapshot
-    if (allowStale) warnings.push('the backup may lack committed writes, because no quorum has confirmed it')
-    if (allowStale && index < lastIndex)
-      warnings.push(
-        `the backup lacks the last ${lastIndex - index} entries of the member's own log, each of which can hold many acknowledged writes. Keep ${source}: "holdfast dump" shows them`,
-      )
-    return { ...written, warnings }
+    return { ...written, warnings: describeCachedReads(direct, [], target.absolute) }
   } finally {
     snapshots.close()
-  }
-}
-
-/** Tolerates a damaged log, because a snapshot does not depend on it. */
-function readMember(directory: Path): {
-  identity: MemberIdentity
-  lastIndex: number
-  damage: Error | undefined
-} {
-  const { root } = new BadSectors(directory)
-  const hasLog = root.stat()?.kind === 'directory' && identifyJournal(root)?.kind === 'log'
-  const log = hasLog ? openFileLog(root) : undefined
-  try {
-    const identity = log && readOwner(log.view)
-    if (identity)
-      return { identity, lastIndex: log.engine.positions?.lastIndex ?? 0, damage: log.openErrors[0] }
-    throw (
-      log?.openErrors[0] ??
-      new CliUsageError(
-        `No cluster member found in ${directory}: check the path. With an engine of your own, back up its snapshot`,
-      )
-    )
-  } finally {
-    log?.close()
   }
 }
 
@@ -110,16 +69,16 @@ function readMember(directory: Path): {
 async function openFresh(
   directory: Path,
   snapshots: SnapshotStore,
-  { identity, allowStale, timeoutMs }: { identity: MemberIdentity; allowStale: boolean; timeoutMs: number },
+  identity: MemberIdentity,
+  timeoutMs: number,
 ): Promise<SnapshotReader> {
   const refuse = (problem: string) => new InconclusiveError(`The member in ${directory} ${problem}`)
-  const { applied, clusterId, isStalled } = await ask(directory.absolute, {
-    kind: allowStale ? 'status' : 'list',
+  const { applied, clusterId } = await ask(directory.absolute, {
+    kind: 'list',
     timeoutMs,
   })
   const [mark] = listMarks(identity)
-  if (mark !== undefined && !allowStale) throw refuse(`is marked as ${mark}`)
-  if (isStalled && allowStale) throw refuse('has a stalled disk or state machine')
+  if (mark !== undefined) throw refuse(`is marked as ${mark}`)
   if (applied === 0) throw refuse('has no state yet')
   if (identity.clusterId !== undefined && clusterId !== identity.clusterId)
     throw refuse(`answers for cluster ${clusterId}, but the store belongs to ${identity.clusterId}`)
@@ -128,8 +87,7 @@ async function openFresh(
       kind: 'snapshot',
       timeoutMs: Math.max(timeoutMs, snapshotTimeoutMs),
     })
-    if (status.isStateDisputed && !allowStale)
-      throw refuse("may have a wrong state, because it differs from a peer's")
+    if (status.isStateDisputed) throw refuse("may have a wrong state, because it differs from a peer's")
     const [newest] = snapshots.list()
     if (newest === undefined || newest.index < applied) continue
     try {
@@ -139,26 +97,4 @@ async function openFresh(
     }
   }
   throw refuse(`has applied index ${applied}, but no snapshot there reaches it. Retry when it is less busy`)
-}
-
-/** Opens the newest intact snapshot, and adds a warning for each newer one. */
-async function openStored(
-  directory: Path,
-  snapshots: SnapshotStore,
-  { retirement }: MemberIdentity,
-  warnings: string[],
-): Promise<SnapshotReader> {
-  const { info, unusable } = await snapshots.latestUsable()
-  warnings.push(...unusable.map(({ error }) => error.message))
-  // A founder's first snapshot is empty. With a state on disk, it can remain the only one for a long time.
-  if (info !== undefined && info.index > 1) return snapshots.open(info.id)
-  const advice = retirement
-    ? 'It cannot start again, so do not stop it before you have exported a state in memory. For a state on disk, start a copy after "holdfast reinstate"'
-    : 'Start it: it needs no quorum to take one'
-  throw (
-    unusable[0]?.error ??
-    new InconclusiveError(
-      `The member in ${directory} has no stored snapshot with data, and ${warnings.at(-1)}. ${advice}`,
-    )
-  )
 }

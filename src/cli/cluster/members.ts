@@ -4,7 +4,7 @@ import type { MemberStatus } from '../../cluster/index.ts'
 import { type AdminRequest, askMember } from '../../cluster/index.ts'
 import { CliUsageError, InconclusiveError } from '../errors.ts'
 import { type ExitCode, exitCodes } from '../exit-codes.ts'
-import { writeLines } from '../write-lines.ts'
+import { writeLines } from '../output.ts'
 
 interface MemberFlags {
   readonly json?: boolean | undefined

@@ -3,14 +3,14 @@ import { listMarks, readIdentity, withoutMarks, writeIdentity } from '../../clus
 import { openLog } from '../../storage/log/index.ts'
 import { CliUsageError } from '../errors.ts'
 import { type ExitCode, exitCodes } from '../exit-codes.ts'
-import { writeLines } from '../write-lines.ts'
+import { writeLines } from '../output.ts'
 
 const proceed = 'To proceed, repeat the command with --store-is-current'
 const staleWarning =
   'Reinstate it only if this is the volume on which the member last ran, and the peers that reported this ran ' +
   'on wrong volumes or belong to another cluster. If the store really is empty or old, its vote can lose ' +
   `acknowledged writes or start a second cluster. ${proceed}`
-const divergedWarning = `Reinstate only a copy, in order to read its state. Without the mark, it serves that state. ${proceed}`
+const divergedWarning = `Without the mark, the member serves its diverged state. To start a new cluster from that state, use "holdfast restore" instead. ${proceed}`
 
 /** The member must be stopped, which the lock of its store enforces. */
 export async function reinstate(directory: string, isConfirmed: boolean): Promise<ExitCode> {
@@ -20,7 +20,7 @@ export async function reinstate(directory: string, isConfirmed: boolean): Promis
     const identity = readIdentity(log)
     if (identity === undefined)
       throw new CliUsageError(`${directory} is not the store of a cluster member: nothing was changed`)
-    const marks = listMarks(identity).map((mark) => `  ${mark}`)
+    const marks = listMarks(identity)
     if (marks.length === 0) {
       await writeLines([`The store of member ${identity.id} has no mark: nothing was changed.`])
       return exitCodes.success
@@ -28,11 +28,13 @@ export async function reinstate(directory: string, isConfirmed: boolean): Promis
     const hasDiverged = identity.retirement?.kind === 'diverged'
     const warning = hasDiverged ? divergedWarning : staleWarning
     if (!isConfirmed)
-      throw new CliUsageError([`The store of member ${identity.id} is marked:`, ...marks, warning].join('\n'))
+      throw new CliUsageError(
+        `The store of member ${identity.id} is marked as ${marks.join(', and as ')}. ${warning}`,
+      )
     writeIdentity(log, withoutMarks(identity))
     await writeLines([
       `Removed these marks from the store of member ${identity.id}:`,
-      ...marks,
+      ...marks.map((mark) => `  ${mark}`),
       hasDiverged
         ? 'It dials its old peers, so start it only on a host that cannot reach them, and without clients.'
         : 'Stop every member that runs on a wrong volume before you start this one, or it is marked again.',

@@ -1,4 +1,5 @@
-/** `holdfast restore`: creates the store of the first member of a new cluster. */
+/** `holdfast restore`: creates the store of the first member of a new cluster, from a backup or from a survivor. */
+import { sep } from 'node:path'
 import {
   bestEffort,
   flushDirectorySync,
@@ -10,30 +11,41 @@ import {
 } from '../../base/files/index.ts'
 import type { BackupOrigin } from '../../cluster/index.ts'
 import { markRestored, openStore } from '../../cluster/index.ts'
-import { listSegments } from '../../storage/journal/index.ts'
-import { openLogView } from '../../storage/log/index.ts'
 import { SnapshotReceiver } from '../../storage/snapshots/index.ts'
 import { CliUsageError } from '../errors.ts'
 import { type ExitCode, exitCodes } from '../exit-codes.ts'
+import { writeError, writeLines } from '../output.ts'
 import { noProgress, type Progress, withProgress } from '../progress.ts'
-import { writeLines } from '../write-lines.ts'
 import { readBackup } from './backup-file.ts'
+import { copySurvivor, type Restored } from './survivor.ts'
 
-export async function restore(from: string, to: string, isNewCluster: boolean): Promise<ExitCode> {
-  if (!isNewCluster)
+interface RestoreOptions {
+  /** Accepts a member's directory without the state that covers its purged entries. */
+  readonly externalState?: boolean | undefined
+  readonly progress?: Progress
+}
+
+export async function restore(
+  from: string,
+  to: string,
+  { newCluster, externalState }: RestoreOptions & { readonly newCluster: boolean },
+): Promise<ExitCode> {
+  if (!newCluster)
     throw new CliUsageError(
-      'A backup lacks the votes and entries that its member acknowledged later. If it rejoined the cluster, ' +
-        'two leaders could be elected. To replace a member, add an empty one with a new id. If the cluster is lost, ' +
-        'stop its remaining members and pass --new-cluster',
+      'A restored store cannot rejoin its cluster, because it may lack votes and entries that its member acknowledged. ' +
+        'To replace a member, add an empty one with a new id. If the cluster or its quorum is lost, stop its remaining ' +
+        'members, and repeat this command with --new-cluster on one host only',
     )
-  const { protocol, cluster } = await withProgress((progress) =>
-    restoreBackup(new Path(from), new Path(to), progress),
+  const { origin, warnings } = await withProgress((progress) =>
+    restoreStore(new Path(from), new Path(to), { externalState, progress }),
   )
   await writeLines([
-    `${to} is the store of the first member of a new ${protocol} cluster.`,
-    `Open it as the only founder, with a cluster name other than "${cluster}". Then add members with empty stores.`,
+    `${to} is the store of the first member of a new ${origin.protocol} cluster.`,
+    'Restore on this one host only, because each restored store starts a cluster of its own.',
+    `Open it as the only founder, with a cluster name other than ${JSON.stringify(origin.cluster)}. Then add members with empty stores.`,
     'Never start a member of the old cluster again.',
   ])
+  for (const warning of warnings) writeError(`warning: ${warning}`)
   return exitCodes.success
 }
 
@@ -41,20 +53,18 @@ export async function restore(from: string, to: string, isNewCluster: boolean): 
  * Resolves once `target` is durable. The store is built in a subdirectory and then moved up, because `target` may be
  * a mount point. No store opens in `target` while that subdirectory exists, so its removal is the commit point.
  */
-export async function restoreBackup(
+export async function restoreStore(
   source: Path,
   target: Path,
-  progress: Progress = noProgress,
-): Promise<BackupOrigin> {
+  { externalState = false, progress = noProgress }: RestoreOptions = {},
+): Promise<Restored> {
   const kind = source.stat()?.kind
   if (kind === undefined)
-    throw new CliUsageError(`${source} does not exist: specify a file from "holdfast backup"`)
-  if (kind === 'directory') {
-    // A store in an unsupported format gets the same error as from every other command.
-    if (listSegments(source).length > 0)
-      openLogView(source.absolute, { fileSystem: source.fileSystem }).abort()
-    throw new CliUsageError(`${source} is a directory: specify a file from "holdfast backup"`)
-  }
+    throw new CliUsageError(
+      `${source} does not exist: specify a file from "holdfast backup", or the directory of a stopped member`,
+    )
+  if (`${target}${sep}`.startsWith(`${source}${sep}`))
+    throw new CliUsageError(`${target} is inside ${source}, which must not change: specify another directory`)
   const isNew = !target.exists()
   if (!isNew && (target.stat()?.kind !== 'directory' || target.names().some((name) => name !== 'lost+found')))
     throw new CliUsageError(`${target} is not an empty directory: specify a new or empty one`)
@@ -63,11 +73,15 @@ export async function restoreBackup(
   makeDirectoryDurable(target)
   const staging = target.join(unfinishedRestoreName)
   staging.mkdir()
-  let origin: BackupOrigin
+  let restored: Restored
   try {
     flushDirectorySync(target)
-    origin = await unpackFile(source, staging, progress)
+    restored =
+      kind === 'directory'
+        ? await copySurvivor(source, staging, { hasExternalState: externalState, progress })
+        : { origin: await unpackFile(source, staging, progress), warnings: [] }
   } catch (error) {
+    // The command reports the first error, and no store opens beside a staging directory that remains.
     bestEffort(() => removeTree(staging))
     if (isNew) bestEffort(() => target.rmdir())
     throw error
@@ -79,7 +93,7 @@ export async function restoreBackup(
   }
   staging.rmdir()
   flushDirectorySync(target)
-  return origin
+  return restored
 }
 
 async function unpackFile(source: Path, directory: Path, progress: Progress): Promise<BackupOrigin> {

@@ -1,16 +1,14 @@
-import { constants } from 'node:os'
 import { SimulatedDisk } from '../../base/disk/index.ts'
-import { decorate, hasCode, type OpenFile, Path } from '../../base/files/index.ts'
-import { CorruptionError, messageOf } from '../../base/index.ts'
+import { decorate, type OpenFile, Path } from '../../base/files/index.ts'
+import { CorruptionError, errnoOf, hasCode, messageOf } from '../../base/index.ts'
 
 const pageBytes = 4096
 /** `EUCLEAN`, for which Node has no name. */
-const structureNeedsCleaning = -117
+const structureNeedsCleaning = 117
 
 /** Returns whether the disk or the file system reports its own data as bad. */
 function isMediaError(error: unknown): boolean {
-  const { errno = 0 } = (error ?? {}) as NodeJS.ErrnoException
-  return hasCode(error, 'EIO') || [-constants.errno.EBADMSG, structureNeedsCleaning].includes(errno)
+  return hasCode(error, 'EIO', 'EBADMSG') || errnoOf(error) === structureNeedsCleaning
 }
 
 /** Converts a media error, or an error caused by one, into a `CorruptionError`. Rethrows any other error. */

@@ -21,6 +21,7 @@ import {
 } from '../../storage/raft/index.ts'
 import { describeTermlessLog, type LogTermView } from '../../storage/snapshots/index.ts'
 import { readOwner } from '../cluster/store-owner.ts'
+import { type Decoder, decoderFor } from '../decoder.ts'
 import { InconclusiveError } from '../errors.ts'
 import { decodeReplicaEntry, type ReplicaRecords, readReplicaRecords } from './replica-records.ts'
 import { type Item, isIntegrityError, readMeta, tryRead } from './store.ts'
@@ -60,6 +61,11 @@ export function openEngine(view: LogView, isCorrupt: boolean): EngineAdapter {
   )
 }
 
+/** Returns the decoder for the codec whose name is stored under `key`. */
+export function recordedDecoder(view: LogView, key: string): Decoder | undefined {
+  return decoderFor(readMeta(view, key, (bytes) => Buffer.from(bytes).toString()))
+}
+
 function plain(view: LogView): EngineAdapter {
   return {
     kind: 'log',
@@ -92,9 +98,10 @@ function raft(view: LogView, isCorrupt: boolean): EngineAdapter {
     const { term = 0, kind } = decodeEntryHeader(value) ?? {}
     return { index, term, data: kind === 'noop' ? new Uint8Array() : entryData(value) }
   }
+  const decoder = recordedDecoder(view, raftMetaKeys.codec)
   const decodeContent = (entry: LogEntry): Item => {
-    if (replica) return decodeReplicaEntry(toEntry(entry).data, view.name, entry.index)
-    return isBareNoop(entry.value) ? {} : { data: entryData(entry.value) }
+    if (replica) return decodeReplicaEntry(toEntry(entry).data, view.name, entry.index, replica)
+    return isBareNoop(entry.value) ? {} : { data: entryData(entry.value), decoder }
   }
   return {
     kind: 'Raft storage',
@@ -151,15 +158,16 @@ function paxos(view: LogView): EngineAdapter {
   })
   const common = plain(view)
   const owner = readOwner(view)
-  const isCbor = readCodecName(view, paxosKeys.entryCodec) === cbor.name
-  const dataOf = (value: Uint8Array): Uint8Array => (isCbor ? (cbor.decode(value) as Uint8Array) : value)
+  const decoder = recordedDecoder(view, paxosKeys.entryCodec)
+  const dataOf = (value: Uint8Array): Uint8Array => (decoder ? (decoder(value, {}) as Uint8Array) : value)
   const replica = readReplicaRecords(view)
   const decidedIndex = Math.min(readMeta(view, paxosKeys.decidedIdx, decodeNumber) ?? 0, view.nextIndex)
   return {
     ...common,
-    ...(replica && {
-      replica,
-      item: ({ index, value }) => ({ index, ...decodeReplicaEntry(dataOf(value), view.name, index) }),
+    replica,
+    item: ({ index, value }) => ({
+      index,
+      ...(replica ? decodeReplicaEntry(dataOf(value), view.name, index, replica) : { data: value, decoder }),
     }),
     kind: 'Paxos storage',
     isDense: owner !== undefined,
@@ -188,8 +196,10 @@ function newestConfig(view: LogView, decodeContent: (entry: LogEntry) => Item): 
   for (let to = view.nextIndex; to > view.firstIndex; to -= entriesPerStep) {
     let found: Item | undefined
     for (const { index, value } of view.entries(Math.max(0, to - entriesPerStep), to))
-      if (decodeEntryHeader(value)?.kind === 'config')
-        found = { index, data: decodeContent({ index, value }).data }
+      if (decodeEntryHeader(value)?.kind === 'config') {
+        const { data, decoder } = decodeContent({ index, value })
+        found = { index, data, decoder }
+      }
     if (found !== undefined) return found
   }
   return undefined

@@ -5,8 +5,9 @@ import { CorruptionError } from '../../base/index.ts'
 import type { LmdbView } from '../../storage/lmdb/index.ts'
 import { type LogView, openCorruptLog, openLogView, reservedPrefix } from '../../storage/log/index.ts'
 import { openLmdbLogView } from '../../storage/log/lmdb-log/index.ts'
+import { paxosMetaKeys } from '../../storage/paxos/index.ts'
 import type { Progress } from '../progress.ts'
-import { type EngineAdapter, openEngine } from './engines.ts'
+import { type EngineAdapter, openEngine, recordedDecoder } from './engines.ts'
 import { scanEntries } from './entries.ts'
 import { summarizeReplica } from './replica-records.ts'
 import {
@@ -14,6 +15,7 @@ import {
   type IntegrityError,
   type Item,
   isIntegrityError,
+  readMeta,
   readSummary,
   type Store,
   tryRead,
@@ -61,7 +63,7 @@ export class LogOnDisk implements Store {
       entries,
       fileBytes: sizeBytes,
       usedBytes,
-      ...readSummary(Object.fromEntries(others.map((key) => [`"${key}"`, () => view.getMeta(key)]))),
+      ...readSummary(Object.fromEntries(others.map((key) => [JSON.stringify(key), () => view.getMeta(key)]))),
     }
   }
 
@@ -76,6 +78,16 @@ export class LogOnDisk implements Store {
       .map((key) => tryRead(() => this.view.getMeta(key)))
       .filter(isIntegrityError)
     if (this.#backend === 'lmdb') yield* strayRecords(this.view)
+  }
+
+  *metadata(): Generator<Item> {
+    for (const key of this.view.metaKeys()) {
+      const isSnapshot = key === paxosMetaKeys.snapshot
+      const data =
+        isSnapshot || !key.startsWith(reservedPrefix) ? readMeta(this.view, key, (bytes) => bytes) : undefined
+      const decoder = isSnapshot ? recordedDecoder(this.view, paxosMetaKeys.snapshotCodec) : undefined
+      if (data !== undefined) yield { metadata: key, data, decoder }
+    }
   }
 
   close(): void {

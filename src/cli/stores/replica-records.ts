@@ -10,6 +10,8 @@ import {
   replicaStoreIdKey,
 } from '../../state/replica/index.ts'
 import type { LogView } from '../../storage/log/index.ts'
+import { readOwner } from '../cluster/store-owner.ts'
+import { type Decoder, decodeCbor } from '../decoder.ts'
 import type { Item, ReportFields } from './store.ts'
 import { readMeta } from './store.ts'
 
@@ -19,6 +21,8 @@ export interface ReplicaRecords {
   /** The log's control record. Only on-disk machines have one. */
   readonly controlRecord: (ControlRecord & { readonly bytes: Uint8Array }) | undefined
   readonly compactionIndex: number | undefined
+  /** The encoding of a membership and its changes is the engine's, and known only for the bundled cluster. */
+  readonly membershipDecoder: Decoder | undefined
 }
 
 /** Returns `undefined` if no replica has opened the log. */
@@ -31,15 +35,23 @@ export function readReplicaRecords(view: LogView): ReplicaRecords | undefined {
       bytes,
     })),
     compactionIndex: readMeta(view, replicaCompactionKey, decodeCompaction)?.index,
+    membershipDecoder: readOwner(view) && decodeCbor,
   }
 }
 
-export function summarizeReplica({ storeId, controlRecord, compactionIndex }: ReplicaRecords): ReportFields {
+export function summarizeReplica({
+  storeId,
+  controlRecord,
+  compactionIndex,
+  membershipDecoder,
+}: ReplicaRecords): ReportFields {
   const membership = controlRecord?.membership
   return {
     storeId,
     controlRecord: controlRecord && summarizeControl(controlRecord),
-    ...(membership && { controlRecordMembers: { index: membership.index, data: membership.bytes } }),
+    ...(membership && {
+      controlRecordMembers: { index: membership.index, data: membership.bytes, decoder: membershipDecoder },
+    }),
     lastCompaction: compactionIndex,
   }
 }
@@ -54,7 +66,12 @@ export function summarizeControl({ position, clusterId, sessions }: ControlRecor
  * @throws {CorruptionError} If the entry is malformed.
  * @throws {FormatVersionError} If a newer version of Holdfast wrote it.
  */
-export function decodeReplicaEntry(data: Uint8Array, log: string, index: number): Item {
+export function decodeReplicaEntry(
+  data: Uint8Array,
+  log: string,
+  index: number,
+  { membershipDecoder }: ReplicaRecords,
+): Item {
   if (data.length === 0) return { kind: 'noop' }
   const { isConfig, time, agreedVersion, member, session, sequence, proposals, minRevision } = decodeEnvelope(
     data,
@@ -63,7 +80,7 @@ export function decodeReplicaEntry(data: Uint8Array, log: string, index: number)
   )
   if (minRevision !== undefined) return { kind: 'revision jump', minRevision }
   const header = { time, upgradeTo: agreedVersion || undefined, member, batch: `${session}-${sequence}` }
-  if (isConfig) return { kind: 'config', ...header, data: proposals[0]?.payload }
+  if (isConfig) return { kind: 'config', ...header, data: proposals[0]?.payload, decoder: membershipDecoder }
   if (proposals.length === 0) return { kind: 'barrier', ...header }
   const parts = proposals.map(({ key, payload }, proposal) => ({
     proposal,

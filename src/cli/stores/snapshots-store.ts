@@ -1,5 +1,5 @@
-import { hasCode, type Path } from '../../base/files/index.ts'
-import { SnapshotError } from '../../base/index.ts'
+import type { Path } from '../../base/files/index.ts'
+import { hasCode, SnapshotError } from '../../base/index.ts'
 import { decodeControlRecord } from '../../state/replica/index.ts'
 import {
   listSnapshotDirectories,

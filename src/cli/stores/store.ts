@@ -2,6 +2,7 @@ import type { LogId } from '../../base/index.ts'
 import { type DiscardedTail, HoldfastError, ReplicaMismatchError } from '../../base/index.ts'
 import type { LogView } from '../../storage/log/index.ts'
 import type { SnapshotInfo } from '../../storage/snapshots/index.ts'
+import type { Decoder } from '../decoder.ts'
 import type { Progress } from '../progress.ts'
 
 /** The position of an on-disk state machine. */
@@ -33,6 +34,8 @@ export interface Store {
     progress: Progress,
     range?: IndexRange,
   ): AsyncIterable<Item | IntegrityError> | Iterable<Item | IntegrityError>
+  /** Returns the readable metadata that belongs to the application. `items` reports the rest. */
+  metadata?(): Iterable<Item>
   close(): void
 }
 
@@ -51,9 +54,11 @@ export function unreadableStore(error: IntegrityError): Store {
 
 export type ReportFields = Readonly<Record<string, unknown>>
 
-/** An entry, a snapshot or a key. `data` is the payload that is passed to the decoder. */
+/** An entry, a snapshot or a key. `data` is its payload. */
 export interface Item extends ReportFields {
   readonly data?: Uint8Array | undefined
+  /** Decodes `data`, if the store has recorded its codec. */
+  readonly decoder?: Decoder | undefined
   /** The proposals of an entry, which `dump` prints on separate lines. */
   readonly parts?: readonly Item[] | undefined
 }

@@ -1,6 +1,7 @@
 /** Lists the directories that may hold stores, at any depth and through symbolic links. */
 import { join } from 'node:path'
-import { type DirectoryEntry, hasCode, lockFileName, type Path } from '../../base/files/index.ts'
+import { type DirectoryEntry, lockFileName, type Path } from '../../base/files/index.ts'
+import { hasCode } from '../../base/index.ts'
 import { holdsLmdbState } from '../../state/kv/index.ts'
 import { isTemporaryName } from '../../storage/journal/index.ts'
 import { parseSnapshotId, stripStateSuffix } from '../../storage/snapshots/index.ts'

@@ -2,7 +2,12 @@
 
 import { type Codec, createCborCodec } from '../../base/codec/index.ts'
 import type { Protocol } from '../../base/index.ts'
-import { FormatVersionError, IdentityMismatchError, InvalidArgumentError } from '../../base/index.ts'
+import {
+  FormatVersionError,
+  type HoldfastError,
+  IdentityMismatchError,
+  InvalidArgumentError,
+} from '../../base/index.ts'
 import { encodeRevisionJump, type MachineTraits, type ReplicaRuntime } from '../../state/replica/index.ts'
 import { type LogStore, recordKind, writeReserved } from '../../storage/log/index.ts'
 import type { ProtocolStore } from './driver.ts'
@@ -99,7 +104,8 @@ export class StoredIdentity {
   }
 }
 
-function retirementError(id: number, retirement: Retirement): Error {
+/** Returns the error with which a retired store refuses to open. */
+export function retirementError(id: number, retirement: Retirement): HoldfastError {
   if (retirement.kind === 'removed') return new MemberRemovedError(id)
   if (retirement.kind === 'diverged') return new StateDivergedError(id, retirement.index)
   return new StaleStoreError(id, `according to member ${retirement.witness}, ${retirement.evidence}`)
@@ -140,7 +146,10 @@ export function withoutMarks({ retirement, suspensions, ...identity }: MemberIde
 /** The member from which a backup was taken. */
 export type BackupOrigin = Pick<MemberIdentity, 'protocol' | 'clock' | 'cluster' | 'id'>
 
-/** Durably makes a store that has received a backup found a new cluster when a member next opens it. */
+/**
+ * Durably makes a store found a new cluster when a member next opens it. The store has received a backup, or is a
+ * copy of a member's.
+ */
 export async function markRestored(store: ProtocolStore, origin: BackupOrigin): Promise<void> {
   await store.adoptSnapshot()
   const noRuns = { storageId: 0, starts: 0, runIds: [], startIndexes: [] }
@@ -229,7 +238,8 @@ function prepareRestored(
   if (!isSoleFounder(members, id))
     throw bootstrapError(
       'members',
-      `\`members\` must list only member ${id}. Add the others with empty stores once it is running`,
+      `\`members\` must list only member ${id}. Restore on one host only, because each restored store starts a cluster of its own. ` +
+        'Delete any that you restored on other hosts, and add those members with empty stores once this one is running',
     )
   store.beginRestored(encodeRevisionJump(revisionFloor(runtime.wallTime()), machine.minVersion))
   // The new cluster may reuse the old member ids.
@@ -237,7 +247,7 @@ function prepareRestored(
 }
 
 function bootstrapError(argument: string, detail: string): InvalidArgumentError {
-  return new InvalidArgumentError(argument, `Cannot bootstrap a cluster from this backup: ${detail}`)
+  return new InvalidArgumentError(argument, `Cannot bootstrap a cluster from this restored store: ${detail}`)
 }
 
 function formatIdentity({

@@ -9,7 +9,7 @@ import { RaftStorage } from '../../../src/api/raft.ts'
 import { encodeFrame } from '../../../src/base/codec/index.ts'
 import { Path } from '../../../src/base/files/index.ts'
 import { verifyStores } from '../../../src/cli/check-stores.ts'
-import { restoreBackup } from '../../../src/cli/cluster/restore.ts'
+import { restoreStore } from '../../../src/cli/cluster/restore.ts'
 import { openRoot } from '../../../src/storage/lmdb/native.ts'
 import { fastDirectory } from '../../support/temporary-directory.ts'
 
@@ -41,7 +41,7 @@ test('refuses a journal of version 3, whose vote has another key, and a backup t
   segment.writeUInt32LE(crc32(segment.subarray(0, 60)), 60)
   writeFileSync(path, segment)
   await expectRefused(directory, () => RaftStorage.open(directory, create))
-  await expect(restoreBackup(new Path(directory), new Path(fastDirectory()))).rejects.toThrow(
+  await expect(restoreStore(new Path(directory), new Path(fastDirectory()))).rejects.toThrow(
     FormatVersionError,
   )
 })

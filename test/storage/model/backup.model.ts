@@ -1,9 +1,10 @@
-/** Backs up and restores a stopped member on a simulated disk, with power failures, I/O errors and damage. */
+/** Writes backups, and restores them and stopped members on a simulated disk, with power failures, I/O errors and damage. */
 import fc from 'fast-check'
 import { expect } from 'vitest'
 import { seeded } from '../../../conformance/src/core/draw.ts'
 import type { SimulatedDisk } from '../../../src/base/disk/index.ts'
 import {
+  DirectReads,
   decorate,
   type FileSystem,
   makeDirectoryDurable,
@@ -12,10 +13,12 @@ import {
 } from '../../../src/base/files/index.ts'
 import type { Protocol } from '../../../src/base/index.ts'
 import { exitCodeForChecks, verifyStores } from '../../../src/cli/check-stores.ts'
-import { createBackup } from '../../../src/cli/cluster/backup.ts'
-import { restoreBackup } from '../../../src/cli/cluster/restore.ts'
+import { writeBackup } from '../../../src/cli/cluster/backup-file.ts'
+import { restoreStore } from '../../../src/cli/cluster/restore.ts'
 import { exitCodeForError, exitCodes } from '../../../src/cli/exit-codes.ts'
+import { noProgress } from '../../../src/cli/progress.ts'
 import { openStore, readIdentity, writeIdentity } from '../../../src/cluster/index.ts'
+import { SnapshotStore } from '../../../src/storage/snapshots/index.ts'
 import { forEachProtocol } from '../../cluster/engines/engine-test.ts'
 import { TestCluster } from '../../cluster/test-cluster.ts'
 import { propertyParameters } from '../../support/property-parameters.ts'
@@ -29,12 +32,12 @@ function at(fileSystem: FileSystem, path: string): Path {
   return new Path(path, decorate(fileSystem, { statfsSync: () => space }))
 }
 
-/** Returns the disk of a member that took a snapshot after each of its writes. */
-async function stoppedMember(protocol: Protocol): Promise<SimulatedDisk> {
+/** Returns the disk of a member that took a snapshot after each of its first writes. */
+async function stoppedMember(protocol: Protocol, snapshots = writes): Promise<SimulatedDisk> {
   const cluster = await TestCluster.start(protocol, 1)
   for (let count = 0; count < writes; count++) {
     await cluster.write(1, 'value'.repeat(100))
-    await cluster.until(cluster.member(1).takeSnapshot())
+    if (count < snapshots) await cluster.until(cluster.member(1).takeSnapshot())
   }
   cluster.node(1).powerOff()
   return cluster.node(1).disk
@@ -50,10 +53,21 @@ async function start(protocol: Protocol, fileSystem: SimulatedDisk, directory: s
   return count - 1
 }
 
-const backUp = (disk: FileSystem) =>
-  createBackup(at(disk, '/node'), at(disk, '/backups/file'), { allowStale: true })
+/** Does what `holdfast backup` does once the member has written its snapshot. */
+async function backUp(protocol: Protocol, fileSystem: FileSystem): Promise<void> {
+  using snapshots = SnapshotStore.view('/node/snapshots', { fileSystem })
+  const reader = snapshots.open(snapshots.list()[0]?.id ?? '')
+  const backup = {
+    origin: { protocol, clock: 'wall', cluster: 'old', id: 1 },
+    snapshot: reader.info,
+  } as const
+  await writeBackup(new DirectReads().of(at(fileSystem, '/backups/file')), backup, reader, noProgress)
+}
+
+const holds = (path: Path, text: string) => path.stat()?.kind === 'file' && readFileSync(path).includes(text)
+const restoreMember = (disk: FileSystem) => restoreStore(at(disk, '/node'), at(disk, '/new'))
 const restore = (disk: FileSystem, to: string, name = 'file') =>
-  restoreBackup(at(disk, `/backups/${name}`), at(disk, to))
+  restoreStore(at(disk, `/backups/${name}`), at(disk, to))
 const succeeds = (work: Promise<unknown>) =>
   work.then(
     () => true,
@@ -64,7 +78,7 @@ const succeeds = (work: Promise<unknown>) =>
 async function interrupt(disk: SimulatedDisk, seed: number, command: () => Promise<unknown>) {
   const random = seeded(seed)
   const during: SimulatedDisk[] = []
-  let callsBeforeError = random(2) === 0 ? random(150) : -1
+  let callsBeforeError = random(2) === 0 ? random(random(2) === 0 ? 150 : 600) : -1
   disk.onCall = ({ syscall }) => {
     if (['rename', 'rmdir'].includes(syscall) || random(30) === 0) during.push(disk.crash(), disk.kill())
     return callsBeforeError-- === 0 ? { kind: 'error', code: 'EIO' } : undefined
@@ -82,7 +96,7 @@ forEachProtocol((protocol, test) => {
     const original = await stoppedMember(protocol)
     const property = fc.asyncProperty(seed, async (seed) => {
       const disk = original.kill()
-      const { complete, interrupted } = await interrupt(disk, seed, () => backUp(disk))
+      const { complete, interrupted } = await interrupt(disk, seed, () => backUp(protocol, disk))
       for (const crashed of complete) expect(at(crashed, '/backups').names()).toContain('file')
       for (const crashed of [...complete, ...interrupted])
         for (const name of at(crashed, '/backups').names())
@@ -93,27 +107,34 @@ forEachProtocol((protocol, test) => {
 
   test('a restore that is interrupted is either complete or unusable', async () => {
     const original = await stoppedMember(protocol)
-    await backUp(original)
-    const property = fc.asyncProperty(seed, fc.boolean(), async (seed, isVolume) => {
-      const disk = original.kill()
-      if (isVolume) makeDirectoryDurable(at(disk, '/new/lost+found'))
-      const { complete, interrupted } = await interrupt(disk, seed, () => restore(disk, '/new'))
-      for (const crashed of complete) {
-        expect(exitCodeForChecks(await verifyStores(at(crashed, '/new')))).toBe(exitCodes.success)
-        expect(await start(protocol, crashed, '/new')).toBe(writes)
-      }
-      for (const crashed of interrupted)
-        await start(protocol, crashed, '/new').then(
-          (count) => expect(count).toBe(writes),
-          (error) => expect(error.message).toMatch(/No log found|"holdfast restore" has not finished/),
+    await backUp(protocol, original)
+    const property = fc.asyncProperty(
+      seed,
+      fc.boolean(),
+      fc.boolean(),
+      async (seed, isVolume, isDirectory) => {
+        const disk = original.kill()
+        if (isVolume) makeDirectoryDurable(at(disk, '/new/lost+found'))
+        const { complete, interrupted } = await interrupt(disk, seed, () =>
+          isDirectory ? restoreMember(disk) : restore(disk, '/new'),
         )
-    })
+        for (const crashed of complete) {
+          expect(exitCodeForChecks(await verifyStores(at(crashed, '/new')))).toBe(exitCodes.success)
+          expect(await start(protocol, crashed, '/new')).toBe(writes)
+        }
+        for (const crashed of interrupted)
+          await start(protocol, crashed, '/new').then(
+            (count) => expect(count).toBe(writes),
+            (error) => expect(error.message).toMatch(/No log found|"holdfast restore" has not finished/),
+          )
+      },
+    )
     await fc.assert(property, propertyParameters(10))
   })
 
   test('restore and verify reject a backup that is truncated, extended or altered', async () => {
     const original = await stoppedMember(protocol)
-    await backUp(original)
+    await backUp(protocol, original)
     expect(await verifyStores(at(original, '/backups/file'))).toMatchObject([{ errors: [] }])
     const size = at(original, '/backups/file').stat()?.size ?? 0
     const property = fc.asyncProperty(fc.nat(size - 1), async (offset) => {
@@ -138,42 +159,74 @@ forEachProtocol((protocol, test) => {
         return mode === 'read-direct' ? decorate(file, { readSync: (buffer) => buffer.fill(0).length }) : file
       },
     })
-    await expect(backUp(rotting)).rejects.toMatchObject({ code: 'HOLDFAST_INVALID_BACKUP' })
+    await expect(backUp(protocol, rotting)).rejects.toMatchObject({ code: 'HOLDFAST_INVALID_BACKUP' })
     expect(at(disk, '/backups').names()).toEqual([])
   })
 
-  test('a stale backup refuses the empty snapshot of a founder', async () => {
-    const cluster = await TestCluster.start(protocol, 1)
-    await cluster.write(1)
-    cluster.node(1).powerOff()
-    await expect(backUp(cluster.node(1).disk)).rejects.toThrow(/no stored snapshot with data.*Start it/)
+  test('a restored directory has the writes after its last snapshot, and the original is not written', async () => {
+    const disk = await stoppedMember(protocol, 1)
+    disk.onCall = ({ syscall, path }) => {
+      if (path.startsWith('/node')) expect(['open', 'read', 'stat', 'readdir', 'statfs']).toContain(syscall)
+      return undefined
+    }
+    expect((await restoreMember(disk)).warnings).toEqual([])
+    expect(await start(protocol, disk.crash({ unsynced: 'lost' }), '/new')).toBe(writes)
   })
 
-  test('a stale backup does not advise starting a diverged member', async () => {
+  test('verify fails on a diverged store, and restore warns of it', async () => {
     const node = (await TestCluster.start(protocol, 1)).node(1)
     const { logStore } = node.store
     const identity = readIdentity(logStore) ?? expect.unreachable()
     writeIdentity(logStore, { ...identity, retirement: { kind: 'diverged', index: 1 } })
     node.powerOff()
-    await expect(backUp(node.disk)).rejects.toThrow('It cannot start again')
+    const checks = await verifyStores(at(node.disk, '/node'))
+    expect(checks[0]?.errors).toMatchObject([{ code: 'HOLDFAST_STATE_DIVERGED' }])
+    expect(exitCodeForChecks(checks)).toBe(exitCodes.checkFailed)
+    expect((await restoreMember(node.disk)).warnings.join()).toContain('marked as diverged')
   })
 
-  test('a stale backup needs no intact log, and reports its damage', async () => {
-    const disk = await stoppedMember(protocol)
-    const segment = at(disk, '/node/segment-0000000001')
-    disk.flipBit(segment.absolute, readFileSync(segment).indexOf('valuevalue'))
-    expect((await backUp(disk)).warnings.join()).toContain('is corrupt')
-  })
-
-  test('a stale backup passes over a corrupt snapshot, and says what it lacks', async () => {
-    const disk = await stoppedMember(protocol)
-    const [older, newest] = at(disk, '/node/snapshots').names().sort()
-    disk.flipBit(`/node/snapshots/${newest}/data`, 0)
-    const intact = disk.kill()
-    expect((await backUp(intact)).warnings.join()).toMatch(/SHA-256.*lacks the last 1 entries/)
-    await restore(intact, '/new')
-    expect(await start(protocol, intact, '/new')).toBe(writes - 1)
-    disk.flipBit(`/node/snapshots/${older}/data`, 0)
-    await expect(backUp(disk)).rejects.toMatchObject({ reason: 'corrupt' })
+  test('a damaged directory is restored with every write, or refused', async () => {
+    // Entries that fill several segments, of which the last snapshot covers some.
+    const cluster = await TestCluster.start(protocol, 1)
+    const count = 8
+    for (let written = 1; written <= count; written++) {
+      await cluster.write(1, `value ${written};`.repeat(5000))
+      if (written === 2 || written === 4) await cluster.until(cluster.member(1).takeSnapshot())
+    }
+    // Without a later commit or the durable end, damage to the last commit looks like a torn write.
+    const unproven = cluster.node(1).disk.kill()
+    const tail = at(unproven, '/node')
+      .names()
+      .filter((name) => holds(at(unproven, `/node/${name}`), `value ${count};`))
+    for (const name of tail) unproven.flipBit(`/node/${name}`, 10_000)
+    expect((await restoreMember(unproven)).warnings.join()).toContain('was incomplete')
+    await cluster.ticks(20)
+    cluster.node(1).powerOff()
+    const original = cluster.node(1).disk
+    const node = at(original, '/node')
+    const files = [
+      ...node.names().filter((name) => name.startsWith('segment-')),
+      ...node
+        .join('snapshots')
+        .names()
+        .flatMap((id) => [`snapshots/${id}/data`, `snapshots/${id}/metadata`]),
+    ]
+    const outcomes = new Set<string>()
+    for (const name of files) {
+      const [disk, path] = [original.kill(), node.join(name)]
+      const offset = readFileSync(path).indexOf('value')
+      disk.flipBit(path.absolute, offset < 0 ? 20 : offset + 1000 * Number(name.startsWith('segment-')))
+      const restored = await restoreMember(disk).catch((error) => {
+        expect(error, name).toMatchObject({ code: 'HOLDFAST_DAMAGED_SURVIVOR' })
+        expect(at(disk, '/new').exists()).toBe(false)
+      })
+      if (restored) expect(await start(protocol, disk, '/new'), name).toBe(count)
+      outcomes.add(`${name.split(/\W/)[0]} ${restored ? `${restored.warnings.length} warnings` : 'refused'}`)
+    }
+    // A restored Paxos log always starts at its snapshot, so the covered entries are not even read.
+    const covered = `segment ${protocol === 'raft' ? 1 : 0} warnings`
+    expect([...outcomes]).toEqual(
+      expect.arrayContaining([covered, 'segment refused', 'snapshots 1 warnings']),
+    )
   })
 })

@@ -46,7 +46,7 @@ async function dump(root: Path) {
   const dumped = { entries: new Map<number, string>(), report: '' }
   for await (const item of readItems(root)) {
     if (isIntegrityError(item)) dumped.report += `${item.message}\n`
-    else {
+    else if ('index' in item) {
       const index = Number(item['index'])
       dumped.entries.set(index, `${dumped.entries.get(index) ?? ''} ${item['term']} ${item.data?.join()}`)
     }

@@ -1,0 +1,30 @@
+import type { Path } from '../../base/files/index.ts'
+import type { MemberIdentity } from '../../cluster/index.ts'
+import { identifyJournal } from '../../storage/journal/index.ts'
+import { CliUsageError } from '../errors.ts'
+import { BadSectors } from '../stores/bad-sectors.ts'
+import { openFileLog } from '../stores/log-store.ts'
+import { readOwner } from './store-owner.ts'
+
+/**
+ * Returns the member that `directory` belongs to, even if its log is damaged. Writes nothing.
+ *
+ * @throws {CliUsageError} If it is not the directory of a member.
+ */
+export function readMember(directory: Path): MemberIdentity {
+  const { root } = new BadSectors(directory)
+  const hasLog = root.stat()?.kind === 'directory' && identifyJournal(root)?.kind === 'log'
+  const log = hasLog ? openFileLog(root) : undefined
+  try {
+    const identity = log && readOwner(log.view)
+    if (identity) return identity
+    throw (
+      log?.openErrors[0] ??
+      new CliUsageError(
+        `No cluster member found in ${directory}: check the path. With an engine of your own, use its snapshots and its procedures`,
+      )
+    )
+  } finally {
+    log?.close()
+  }
+}

@@ -2,8 +2,11 @@
 # runbook_url with the location of your copy of the documentation.
 #
 # Scrape at least every 30 seconds. The windows of one minute bridge the moments in which a failing store has
-# just been reopened or its process is restarting. The clauses with `up == 0` keep a failure visible for up to
-# a day after its process has exited. Alerts about the symptoms of a log are silent while that log is failing.
+# just been reopened or its process is restarting. The clauses with `up == 0` keep a failure visible for as
+# long as its process is down. They read the rule's own last result, because the last sample of a series may be
+# that of a store which has since been forgotten.
+#
+# Alerts about the symptoms of a log are silent while that log is failing.
 groups:
   - name: holdfast-storage
     rules:
@@ -14,10 +17,7 @@ groups:
           group without (store, op, reason) (
             max_over_time(holdfast_failed[1m]) > 0
             or min_over_time(holdfast_last_failure_age_seconds{op!~"snapshot|install|checkpoint|replica_control_record|task", reason!~"invalid|corrupt"}[1m]) < 60
-            or (
-              last_over_time(holdfast_failed[1d]) > 0
-              or last_over_time(holdfast_last_failure_age_seconds{op!~"snapshot|install|checkpoint|replica_control_record|task", reason!~"invalid|corrupt"}[1d]) < 300
-            ) and on (job, instance) up == 0
+            or (holdfast:failing and on (job, instance) up == 0)
           )
 
       # One alert per process, because one full disk fails several operations of several stores.
@@ -34,10 +34,15 @@ groups:
             {{- end }}
           runbook_url: docs/metrics.md#holdfaststorefailing
 
-      - alert: HoldfastCorruption
+      - record: holdfast:corrupt
         expr: |
-          min_over_time(holdfast_last_failure_age_seconds{reason="corrupt"}[1m]) < 86400
-          or (last_over_time(holdfast_last_failure_age_seconds{reason="corrupt"}[1d]) < 86400 and on (job, instance) up == 0)
+          group without () (
+            min_over_time(holdfast_last_failure_age_seconds{reason="corrupt"}[1m]) < 86400
+            or (holdfast:corrupt and on (job, instance) up == 0)
+          )
+
+      - alert: HoldfastCorruption
+        expr: holdfast:corrupt
         labels:
           severity: critical
         annotations:

@@ -369,3 +369,23 @@ tests:
             value: 1
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 23m
+
+  - name: a store that was forgotten does not alert again when its process is down later
+    interval: 1m
+    input_series:
+      - series: 'holdfast_failed{job="holdfast", instance="a", log="gone", store="log"}'
+        values: 1x3 stale
+      - series: 'holdfast_last_failure_age_seconds{job="holdfast", instance="a", log="gone", op="read", reason="corrupt"}'
+        values: 1x3 stale
+      - series: 'up{job="holdfast", instance="a"}'
+        values: 1x29 0x5
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 3m
+        exp_samples:
+          - { labels: '{alertname="HoldfastStoreFailing"}', value: 1 }
+          - { labels: '{alertname="HoldfastCorruption"}', value: 1 }
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 33m
+        exp_samples:
+          - { labels: '{alertname="HoldfastUnreachable"}', value: 1 }

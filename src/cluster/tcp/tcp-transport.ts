@@ -54,8 +54,8 @@ export interface TcpTransport extends Transport {
    * Replaces the credentials. An established connection stays open, unless no authority in the new `ca` has signed
    * the certificate with which its peer opened it.
    *
-   * @throws {InvalidArgumentError} If the credentials are malformed, the certificate is expired, not valid yet or not
-   *   signed by an authority in `ca`, or the transport has no TLS. Nothing is changed.
+   * @throws {InvalidArgumentError} If the credentials are malformed, the certificate is expired, not valid yet, not
+   *   signed by an authority in `ca`, or meant for another host or use, or the transport has no TLS. Nothing is changed.
    */
   setTls(tls: TlsIdentity): void
 }
@@ -124,7 +124,7 @@ class SocketTransport implements TcpTransport {
         'Cannot enable TLS on a running transport. Pass `tls` to tcpTransport()',
       )
     const credentials = new Credentials(tls)
-    credentials.assertAcceptable()
+    credentials.assertAcceptable(this.#listener && this.#self.address)
     this.#listener?.setTls(tls)
     this.#credentials = credentials
     for (const socket of this.#tlsSockets) if (!credentials.hasSigned(socket)) socket.destroy()

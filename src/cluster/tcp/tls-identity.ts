@@ -23,6 +23,9 @@ type Presented = readonly [X509Certificate, ...X509Certificate[]]
 /** Limits the work for a peer that presents many certificates which issue each other. */
 const maxPeerCertificates = 6
 
+/** The object identifiers of `serverAuth` and `clientAuth`. */
+const requiredUsages = ['1.3.6.1.5.5.7.3.1', '1.3.6.1.5.5.7.3.2']
+
 /** A {@link TlsIdentity} that is well-formed. */
 export class Credentials {
   readonly tls: TlsIdentity
@@ -48,8 +51,8 @@ export class Credentials {
     this.expiresAtMs = expiries.length > 0 ? Math.max(...expiries) : expiryOf(this.#own[0])
   }
 
-  /** @throws {InvalidArgumentError} If a peer with the same authorities would reject the certificate now. */
-  assertAcceptable(): void {
+  /** @throws {InvalidArgumentError} If a peer with the same authorities would now reject the certificate at `address`. */
+  assertAcceptable(address: string | undefined): void {
     const refuse = (problem: string) =>
       new InvalidArgumentError(
         'tls',
@@ -64,6 +67,11 @@ export class Credentials {
       throw refuse(
         `it is not valid before ${new Date(validFromMs).toISOString()}. Check the clocks, and retry then`,
       )
+    const [own] = this.#own
+    if (!requiredUsages.every((usage) => own.keyUsage?.includes(usage) ?? true))
+      throw refuse('its extended key usage must allow both server and client authentication')
+    const mismatch = address && checkServerIdentity(parseAddress(address).host, own.toLegacyObject())
+    if (mismatch) throw refuse(`it is not for the host of this member, ${address} (${mismatch.message})`)
   }
 
   /**

@@ -33,9 +33,10 @@ export class Authority {
   }
 
   /** Issues credentials for `host`, which must be an IP address. */
-  identity(host: string, days = 30): TlsIdentity {
+  identity(host: string, days = 30, extension = ''): TlsIdentity {
     this.#openssl('req', ...newKey, '-subj', '/CN=member', '-keyout', 'member.key', '-out', 'member.csr')
-    const cert = this.#sign('member.csr', `subjectAltName=IP:${host}`, days) + this.#intermediates
+    const cert =
+      this.#sign('member.csr', `subjectAltName=IP:${host}\n${extension}`, days) + this.#intermediates
     return { key: this.#read('member.key'), cert, ca: this.#root }
   }
 

@@ -245,6 +245,19 @@ tlsTest('a reload refuses a certificate that peers would not accept, and keeps t
   expect(daysLeft()).toBe(5)
 })
 
+tlsTest('a reload refuses a certificate for another host or use', async () => {
+  const authority = new Authority()
+  const usedFor = (usage: string) => authority.identity('127.0.0.1', 30, `extendedKeyUsage=${usage}`)
+  const { transport } = await startMember({
+    id: 1,
+    members: await addresses(1),
+    tls: authority.identity('127.0.0.1'),
+  })
+  expect(() => transport.setTls(authority.identity('127.0.0.2'))).toThrow('not for the host of this member')
+  expect(() => transport.setTls(usedFor('serverAuth'))).toThrow('both server and client')
+  transport.setTls(usedFor('serverAuth,clientAuth'))
+})
+
 tlsTest('replacing the authority closes the links of the old one, and only those', async () => {
   recordedWarnings()
   const members = await addresses(3)

@@ -6,8 +6,7 @@
  * It is harmless then: it counts only for the store that it names, and only where it is ahead of the first.
  */
 import { crc32 } from 'node:zlib'
-import type { LockOwner } from '../index.ts'
-import { hasCode } from '../index.ts'
+import { hasCode, type LockOwner } from '../index.ts'
 import type { OpenFile } from './file-system.ts'
 import type { Path } from './path.ts'
 import { readFullySync, writeFully, writeFullySync } from './read-write.ts'

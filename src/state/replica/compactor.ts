@@ -7,6 +7,7 @@ import {
   InvalidArgumentError,
   notify,
   PurgeRefusedError,
+  ReadFailedError,
   reportFailure,
   SnapshotError,
 } from '../../base/index.ts'
@@ -222,7 +223,10 @@ export class Compactor {
     if (this.#isStopped) return
     reportFailure(observer, { log: name, store: 'replica', operation, error })
     const isHarmless =
-      isRecoverable(error) || error instanceof SnapshotError || error instanceof MachineSnapshotError
+      isRecoverable(error) ||
+      (error instanceof ReadFailedError && error.reason === 'no_descriptors') ||
+      error instanceof SnapshotError ||
+      error instanceof MachineSnapshotError
     if (isHarmless) this.#deps.onCompactionFailed(error)
     else this.#deps.onFailed(error)
   }

@@ -6,7 +6,7 @@
  * - Each segment starts with a summary of the older ones, so recovery replays only the last.
  * - A segment is deleted or recycled only after the commit that made it obsolete is durable.
  * - After a failed flush, nothing more is written or acknowledged.
- * - A lack of file descriptors rejects a commit, or delays one that is already visible. It poisons nothing.
+ * - A lack of file descriptors rejects a commit, or delays one that is already visible until the journal closes.
  *
  * Assumes that a completed `O_DSYNC` write is durable, and that a torn write changes no byte outside its
  * range, and none that already has the value being written.

@@ -124,3 +124,16 @@ test('a restart makes room for a verified snapshot by discarding a state that th
   await openTestReplica({ logDisk: follower.logDisk.crash(), machine })
   expect([discarded, machine.commands]).toEqual([[['a']], ['a', 'b']])
 })
+
+test('a lack of descriptors postpones a compaction, and does not stop the replica', async () => {
+  const { run, logDisk, failures, storage, advance } = await openLeader({ snapshotAfterBytes: 1 })
+  let refusals = 0
+  logDisk.onCall = ({ syscall }) =>
+    syscall === 'readdir' && ++refusals ? { kind: 'error', code: 'EMFILE' } : undefined
+  for (const command of ['a', 'b', 'c']) await run(command)
+  expect([refusals > 0, failures]).toEqual([true, []])
+  logDisk.onCall = undefined
+  advance(60_000)
+  for (const command of ['d', 'e', 'f']) await run(command.repeat(1000))
+  expect(storage.log.firstIndex).toBeGreaterThan(1)
+})

@@ -1,4 +1,4 @@
-import { readdirSync, statSync } from 'node:fs'
+import { readdirSync, statSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, onTestFinished } from 'vitest'
 import type { Protocol } from '../../src/base/index.ts'
@@ -107,6 +107,7 @@ forEachProtocol((protocol, test) => {
     expect(await run(['backup', join(home, '1'), backup])).toMatchObject({ code: 0, stderr: '' })
     expect(statSync(backup).mode & 0o777).toBe(0o600)
     expect((await run(['verify', backup])).stdout).toContain(`backup of ${protocol} cluster "old"`)
+    symlinkSync(join(home, '1'), join(home, 'link'), 'junction')
     for (const [message, ...args] of [
       ['already exists', 'backup', join(home, '1'), backup],
       ['No cluster member', 'backup', join(home, '12'), join(home, 'other')],
@@ -114,6 +115,7 @@ forEachProtocol((protocol, test) => {
       ['not an empty directory', 'restore', backup, join(home, '12'), '--new-cluster'],
       ['No cluster member', 'restore', join(home, '12'), join(home, '11'), '--new-cluster'],
       ['is inside', 'restore', join(home, '1'), join(home, '1', 'new'), '--new-cluster'],
+      ['is inside', 'restore', join(home, 'link'), join(home, '1', 'new'), '--new-cluster'],
     ] as const)
       expect(await run(args)).toMatchObject({ code: 2, stderr: expect.stringContaining(message) })
     expect(await run(['restore', join(home, '1'), join(home, '11'), '--new-cluster'])).toMatchObject({

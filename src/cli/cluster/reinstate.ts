@@ -10,7 +10,7 @@ const staleWarning =
   'Reinstate it only if this is the volume on which the member last ran, and the peers that reported this ran ' +
   'on wrong volumes or belong to another cluster. If the store really is empty or old, its vote can lose ' +
   `acknowledged writes or start a second cluster. ${proceed}`
-const divergedWarning = `Without the mark, the member serves its diverged state. To start a new cluster from that state, use "holdfast restore" instead. ${proceed}`
+const divergedWarning = `Without the mark, the member serves its diverged state. To start a new cluster from a diverged state on disk, use "holdfast restore" instead. ${proceed}`
 
 /** The member must be stopped, which the lock of its store enforces. */
 export async function reinstate(directory: string, isConfirmed: boolean): Promise<ExitCode> {

@@ -1,5 +1,4 @@
 /** `holdfast restore`: creates the store of the first member of a new cluster, from a backup or from a survivor. */
-import { sep } from 'node:path'
 import {
   bestEffort,
   flushDirectorySync,
@@ -17,7 +16,7 @@ import { type ExitCode, exitCodes } from '../exit-codes.ts'
 import { writeError, writeLines } from '../output.ts'
 import { noProgress, type Progress, withProgress } from '../progress.ts'
 import { readBackup } from './backup-file.ts'
-import { copySurvivor, type Restored } from './survivor.ts'
+import { copySurvivor, isWithin, type Restored } from './survivor.ts'
 
 interface RestoreOptions {
   /** Accepts a member's directory without the state that covers its purged entries. */
@@ -36,6 +35,8 @@ export async function restore(
         'To replace a member, add an empty one with a new id. If the cluster or its quorum is lost, stop its remaining ' +
         'members, and repeat this command with --new-cluster on one host only',
     )
+  // A survivor's directory may hold secrets, and an existing target may be open to everyone.
+  process.umask(0o077)
   const { origin, warnings } = await withProgress((progress) =>
     restoreStore(new Path(from), new Path(to), { externalState, progress }),
   )
@@ -63,7 +64,7 @@ export async function restoreStore(
     throw new CliUsageError(
       `${source} does not exist: specify a file from "holdfast backup", or the directory of a stopped member`,
     )
-  if (`${target}${sep}`.startsWith(`${source}${sep}`))
+  if (isWithin(target, source))
     throw new CliUsageError(`${target} is inside ${source}, which must not change: specify another directory`)
   const isNew = !target.exists()
   if (!isNew && (target.stat()?.kind !== 'directory' || target.names().some((name) => name !== 'lost+found')))

@@ -116,6 +116,12 @@ async function copyTree(
   flushDirectorySync(to)
 }
 
+/** Compares the directories themselves, because either path may contain a link. */
+export function isWithin(path: Path, directory: Path): boolean {
+  if (idOf(path) === idOf(directory)) return true
+  return path.parent.absolute !== path.absolute && isWithin(path.parent, directory)
+}
+
 function idOf(directory: Path): string {
   const stats = directory.stat()
   return `${stats?.device}:${stats?.inode}`
@@ -169,7 +175,7 @@ async function prepareCopy(copy: Path, origin: BackupOrigin, options: SurvivorOp
   if (error !== undefined) throw error
   if (checks.some(({ missing }) => missing))
     throw new InconclusiveError(
-      `No state or snapshot of member ${origin.id} covers its purged entries. If the application manages its own state, keep that, and pass --external-state`,
+      `No state or snapshot of member ${origin.id} covers its purged entries. If the application manages its own state, keep that, and pass --external-state. Otherwise restore another survivor or a backup`,
     )
   if (isDamaged)
     warnings.push('the member has damaged snapshots or entries, which the new cluster does not need')

@@ -59,6 +59,7 @@ export class MemberDamagedError extends HoldfastError {
     super(
       `Member ${id} cannot repair its store, because ${why}. To replace it, run "holdfast members DIR remove ${id}" ` +
         'on a healthy member, and add a member with a new id and an empty directory. If this is the last copy, ' +
+        'try "holdfast restore" on it. If that refuses, ' +
         `restore a backup, and read what is newer with "holdfast dump" in DIR and DIR/state. Cause: ${messageOf(cause)}`,
       { cause },
     )

@@ -9,7 +9,7 @@ import type { MemberStore } from '../replication/driver-setup.ts'
 
 const createAdvice =
   "`create: 'if-cluster-is-new'` unless it is a sole founder. If this member has ever run, do neither: replace " +
-  'it with a member that has a new id, or restore a backup if the others have no quorum'
+  'it with a member that has a new id, or restore a survivor or a backup if the others have no quorum'
 
 /**
  * @throws {LogNotFoundError} If `directory` has no store, and none may be created.

@@ -84,7 +84,6 @@ export type { StoreOptions } from '../storage/journal/index.ts'
 export {
   type AppendOp,
   type AuditFinding,
-  type CompactOp,
   type DeferrableOp,
   type DeleteMetaOp,
   type LogEntry,
@@ -100,6 +99,7 @@ export {
   openLogView,
   type ReadLimit,
   type ReplaceSuffixOp,
+  type SetCompactedIndexOp,
   type SetMetaOp,
   type StoredLog,
   type StoredLogOptions,

@@ -135,7 +135,7 @@ describe('onOperation()', () => {
 
   test('reports a deferred write', () => {
     const { log, recorder } = observed()
-    log.defer([{ kind: 'compact', index: 1 }])
+    log.defer([{ kind: 'setCompactedIndex', index: 1 }])
     assert.deepEqual(recorder.take(), [
       { kind: 'write', log: 'log', operation: 'defer', durability: 'deferred', ...noCounts },
     ])
@@ -172,7 +172,7 @@ describe('onOperation()', () => {
     log.writeSync([{ kind: 'append', entries: bytes(1, 1) }])
     log.writeSync([{ kind: 'trim', upTo: 1 }])
     recorder.take()
-    log.defer([{ kind: 'compact', index: 1 }])
+    log.defer([{ kind: 'setCompactedIndex', index: 1 }])
     log.close()
     const writes = recorder.take().filter(({ kind }) => kind === 'write')
     assert.deepEqual(
@@ -216,8 +216,8 @@ describe('onFailure() for a write', () => {
   test('reports a lost deferred write', () => {
     const { log, recorder, failpoints } = observed()
     failpoints.arm('log.defer', 'return')
-    const error = errorOf(() => log.defer([{ kind: 'compact', index: 1 }]))
-    assert.deepEqual(recorder.take(), [failure('defer', 'injected', error, ['compact'])])
+    const error = errorOf(() => log.defer([{ kind: 'setCompactedIndex', index: 1 }]))
+    assert.deepEqual(recorder.take(), [failure('defer', 'injected', error, ['set_compacted_index'])])
   })
 
   test('does not report writes refused by a poisoned log', () => {
@@ -232,12 +232,12 @@ describe('onFailure() for a write', () => {
 
   test('reports a failed final flush before the close event', () => {
     const { log, recorder, failpoints } = observed()
-    log.defer([{ kind: 'compact', index: 1 }])
+    log.defer([{ kind: 'setCompactedIndex', index: 1 }])
     recorder.take()
     failpoints.arm('log.close', 'return(ENOSPC)')
     const error = errorOf(() => log.close())
     assert.deepEqual(recorder.take(), [
-      failure('close', 'no_space', error, ['compact']),
+      failure('close', 'no_space', error, ['set_compacted_index']),
       { kind: 'close', log: 'log', hasFailed: false },
     ])
   })
@@ -291,7 +291,7 @@ describe('an observer that throws', () => {
       }
       const log = new MemoryLog({ disk, observer })
       log.writeSync([{ kind: 'append', entries: bytes(1) }])
-      log.defer([{ kind: 'compact', index: 1 }])
+      log.defer([{ kind: 'setCompactedIndex', index: 1 }])
       assert.deepEqual([log.nextIndex, log.compactedIndex], [1, 1])
       log.close()
     })

@@ -99,7 +99,7 @@ const paxos: Bugs = {
   'a snapshot is never cleared': [
     'storage/paxos/paxos-storage.ts',
     '[writeReserved(paxosMetaKeys.snapshot, undefined)]',
-    "[{ kind: 'compact', index: 0 }]",
+    "[{ kind: 'setCompactedIndex', index: 0 }]",
   ],
   'a ballot is read without its configuration': [
     'storage/paxos/ballot.ts',

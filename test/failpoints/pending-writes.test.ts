@@ -9,8 +9,8 @@ import { fastDirectory } from '../support/temporary-directory.ts'
 /** Too large for the rest of the first segment. */
 const append: LogOp[] = [{ kind: 'append', entries: [new Uint8Array(2 ** 20)] }]
 const predecessors: Record<string, (log: LogStore) => void> = {
-  staged: (log) => log.stage([{ kind: 'compact', index: 1 }]),
-  deferred: (log) => log.defer([{ kind: 'compact', index: 1 }]),
+  staged: (log) => log.stage([{ kind: 'setCompactedIndex', index: 1 }]),
+  deferred: (log) => log.defer([{ kind: 'setCompactedIndex', index: 1 }]),
 }
 
 describe.each([

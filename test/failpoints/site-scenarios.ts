@@ -56,7 +56,7 @@ const closing = {
 
 const logCalls = { ...closing, probe: (log: LogStore) => log.nextIndex }
 const append = (entry = bytes) => [{ kind: 'append', entries: [entry] }] as const
-const defer = (log: LogStore) => log.defer([{ kind: 'compact', index: 1 }])
+const defer = (log: LogStore) => log.defer([{ kind: 'setCompactedIndex', index: 1 }])
 const isCompacted = (log: LogStore) => log.compactedIndex === 1
 const hasEntry = (log: LogStore) => log.nextIndex === 1
 const anyLog: Record<string, Steps<LogStore>> = {

@@ -32,7 +32,7 @@ function logCalls(log: LogStore): Calls {
   return [
     () => log.write([{ kind: 'append', entries: [data] }]),
     () => log.writeSync([{ kind: 'setMeta', key: 'large', value: new Uint8Array(5000) }]),
-    () => log.defer([{ kind: 'compact', index: 0 }]),
+    () => log.defer([{ kind: 'setCompactedIndex', index: 0 }]),
     () => [log.get(0), log.getMeta('large')],
     () => log.flush(),
     () => log.close(),

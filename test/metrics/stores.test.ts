@@ -62,7 +62,7 @@ test('closing a healthy log removes its series', async () => {
 test('a wall clock jump does not affect ages', async () => {
   const registry = new Registry()
   using log = new MemoryLog({ name: 'orders', observer: createMetrics({ registry }) })
-  log.defer([{ kind: 'compact', index: 1 }])
+  log.defer([{ kind: 'setCompactedIndex', index: 1 }])
   vi.useFakeTimers({ toFake: ['Date'], now: Date.now() + 3_600_000 })
   onTestFinished(() => void vi.useRealTimers())
   const age = await valueIn(registry, 'oldest_deferred_age_seconds{log="orders"}')

@@ -13,11 +13,11 @@ const opFields: Readonly<Record<LogOp['kind'], readonly string[]>> = {
   append: ['kind', 'entries'],
   replaceSuffix: ['kind', 'from', 'entries'],
   trim: ['kind', 'upTo'],
-  compact: ['kind', 'index'],
+  setCompactedIndex: ['kind', 'index'],
   setMeta: ['kind', 'key', 'value'],
   deleteMeta: ['kind', 'key'],
 }
-const deferrableKinds: readonly string[] = ['trim', 'compact', 'setMeta', 'deleteMeta']
+const deferrableKinds: readonly string[] = ['trim', 'setCompactedIndex', 'setMeta', 'deleteMeta']
 
 export function checkMetaKey(key: unknown): asserts key is string {
   const bytes = typeof key === 'string' ? Buffer.byteLength(key) : 0
@@ -64,7 +64,7 @@ function checkOp(op: LogOp): void {
     case 'trim':
       checkIndex('upTo', op.upTo)
       break
-    case 'compact':
+    case 'setCompactedIndex':
       checkIndex('index', op.index)
       break
     case 'setMeta':

@@ -95,7 +95,7 @@ export function afterTrim(cursor: Cursor, upTo: number): Cursor {
 }
 
 /** Raises or lowers the compaction floor. */
-export function afterCompact(cursor: Cursor, index: number): Cursor {
+export function afterSetCompactedIndex(cursor: Cursor, index: number): Cursor {
   // Normalize -0, which passes validation but prints differently from 0.
   return { ...cursor, floor: Math.max(0, index) }
 }

@@ -7,7 +7,6 @@ export { journalLogSites, type OpenLogOptions, openLog, openLogOptionNames } fro
 export type {
   AppendOp,
   AuditFinding,
-  CompactOp,
   DeferrableOp,
   DeleteMetaOp,
   LabeledLog,
@@ -17,6 +16,7 @@ export type {
   LogStore,
   ReadLimit,
   ReplaceSuffixOp,
+  SetCompactedIndexOp,
   SetMetaOp,
   TrimOp,
 } from './log-store.ts'

@@ -42,7 +42,7 @@ const operationNames: Readonly<Record<LogOp['kind'], string>> = {
   append: 'append',
   replaceSuffix: 'replace_suffix',
   trim: 'trim',
-  compact: 'compact',
+  setCompactedIndex: 'set_compacted_index',
   setMeta: 'set_metadata',
   deleteMeta: 'set_metadata',
 }

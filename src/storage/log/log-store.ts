@@ -30,7 +30,7 @@ export interface ReplaceSuffixOp {
 }
 
 /** An operation that may be deferred, because losing it in a crash never loses an acknowledged entry. */
-export type DeferrableOp = TrimOp | CompactOp | SetMetaOp | DeleteMetaOp
+export type DeferrableOp = TrimOp | SetCompactedIndexOp | SetMetaOp | DeleteMetaOp
 
 /** Removes all entries below `upTo`, which may lie beyond the end of the log. Never moves `nextIndex`. */
 export interface TrimOp {
@@ -39,8 +39,8 @@ export interface TrimOp {
 }
 
 /** Raises or lowers `compactedIndex`, without removing entries. `nextIndex` is never below it. */
-export interface CompactOp {
-  readonly kind: 'compact'
+export interface SetCompactedIndexOp {
+  readonly kind: 'setCompactedIndex'
   readonly index: number
 }
 

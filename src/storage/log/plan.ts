@@ -80,8 +80,8 @@ export function planOps(pending: PendingChanges, ops: readonly LogOp[]): Plan {
         counts.trimmedEntries += cursor.first - before.first
         break
       }
-      case 'compact':
-        cursor = cursors.afterCompact(cursor, op.index)
+      case 'setCompactedIndex':
+        cursor = cursors.afterSetCompactedIndex(cursor, op.index)
         break
       case 'setMeta':
         setMeta(op.key, op.value)

@@ -126,7 +126,7 @@ export class StoredLog implements LogStore {
 
   get durableIndex(): number {
     this.#assertUsable('read the durable index')
-    // A deferred `compact` can move the end of the log in either direction.
+    // A deferred `setCompactedIndex` can move the end of the log in either direction.
     const end = Math.min(cursors.nextIndex(this.#visible.cursor), cursors.nextIndex(this.#staged))
     return Math.min(end, this.#backend.undurableFrom)
   }

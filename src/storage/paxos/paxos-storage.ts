@@ -483,7 +483,7 @@ export class PaxosStorage<T, S = unknown> {
         return [writeReserved(paxosMetaKeys.decidedIdx, encodeIndex(op.index))]
       case 'setCompactedIdx':
         checkIndex('index', op.index)
-        return [{ kind: 'compact', index: op.index }]
+        return [{ kind: 'setCompactedIndex', index: op.index }]
       case 'trim':
         checkIndex('upTo', op.upTo)
         return [{ kind: 'trim', upTo: op.upTo }]

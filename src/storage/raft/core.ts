@@ -196,7 +196,7 @@ export class RaftCore<T> {
     const begin = boundary.index + 1
     // A new log store starts at index 0 but a Raft log starts at 1, so the first write also trims.
     if (this.log.compactedIndex !== begin && (ops.length > 0 || suffix !== undefined))
-      ops.push({ kind: 'trim', upTo: begin }, { kind: 'compact', index: begin })
+      ops.push({ kind: 'trim', upTo: begin }, { kind: 'setCompactedIndex', index: begin })
     if (suffix !== undefined) {
       const entries = suffix.entries.map((entry, position) => this.#encode(entry, position, arena))
       ops.push({ kind: 'replaceSuffix', from: suffix.from, entries })

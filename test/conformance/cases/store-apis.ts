@@ -48,7 +48,7 @@ const [append, replace] = [
 ]
 const deferrable = [
   { kind: 'trim', upTo: 1 },
-  { kind: 'compact', index: 1 },
+  { kind: 'setCompactedIndex', index: 1 },
   { kind: 'setMeta', key: 'a', value },
   { kind: 'deleteMeta', key: 'b' },
 ]

@@ -195,7 +195,7 @@ describe('torn writes and corruption', () => {
     const directory = createLog(3)
     const log = open(directory)
     log.writeSync([
-      { kind: 'compact', index: 5 },
+      { kind: 'setCompactedIndex', index: 5 },
       { kind: 'append', entries: [value(5)] },
     ])
     log.writeSync([{ kind: 'replaceSuffix', from: 5, entries: [Buffer.from('the new one')] }])

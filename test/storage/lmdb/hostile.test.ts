@@ -224,7 +224,7 @@ describe('external changes to the directory', () => {
     const log = openLmdbLog(directory, { create: true })
     log.writeSync([append('a')])
     changes[change]?.(directory)
-    expect(() => log.writeSync([{ kind: 'compact', index: 1 }])).toThrow(WriteFailedError)
+    expect(() => log.writeSync([{ kind: 'setCompactedIndex', index: 1 }])).toThrow(WriteFailedError)
     expect(() => log.writeSync([append('b')])).toThrow(PoisonedError)
     log.close()
   })

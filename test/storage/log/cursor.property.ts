@@ -10,7 +10,7 @@ type Move =
   | { readonly kind: 'append'; readonly count: number }
   | { readonly kind: 'replaceSuffix'; readonly from: number; readonly count: number }
   | { readonly kind: 'trim'; readonly upTo: number }
-  | { readonly kind: 'compact'; readonly index: number }
+  | { readonly kind: 'setCompactedIndex'; readonly index: number }
 
 const plain = { noNullPrototype: true } as const
 const index = fc.oneof({ weight: 9, arbitrary: fc.nat({ max: 12 }) }, { weight: 1, arbitrary: fc.nat() })
@@ -31,7 +31,7 @@ function applyMove(cursor: Cursor, operation: Move): Cursor {
     case 'trim':
       return cursors.afterTrim(cursor, operation.upTo)
     case 'compact':
-      return cursors.afterCompact(cursor, operation.index)
+      return cursors.afterSetCompactedIndex(cursor, operation.index)
     default:
       return operation satisfies never
   }
@@ -184,8 +184,8 @@ property<[Cursor, number, number]>(
   index,
   index,
   (cursor, raised, between) => {
-    const back = cursors.afterCompact(
-      cursors.afterCompact(cursors.afterCompact(cursor, raised), between),
+    const back = cursors.afterSetCompactedIndex(
+      cursors.afterSetCompactedIndex(cursors.afterSetCompactedIndex(cursor, raised), between),
       cursor.floor,
     )
     assert.ok(cursors.cursorsEqual(back, cursor), JSON.stringify(back))
@@ -197,7 +197,7 @@ property<[Cursor, number]>(
   reachable,
   index,
   (cursor, floor) => {
-    const after = cursors.afterCompact(cursor, floor)
+    const after = cursors.afterSetCompactedIndex(cursor, floor)
     assert.equal(cursors.compactedIndex(after), floor)
     assert.equal(cursors.nextIndex(after), Math.max(cursor.end, floor))
   },
@@ -208,7 +208,7 @@ property<[Cursor, number]>(
   reachable,
   index,
   (cursor, floor) => {
-    const after = cursors.afterCompact(cursor, floor)
+    const after = cursors.afterSetCompactedIndex(cursor, floor)
     assert.deepEqual([after.first, after.denseFrom, after.end], [cursor.first, cursor.denseFrom, cursor.end])
   },
 )
@@ -218,7 +218,10 @@ property<[Cursor]>(
   reachable,
   (cursor) => {
     const next = cursors.nextIndex(cursor)
-    const after = cursors.afterAppend(cursors.afterCompact(cursors.afterTrim(cursor, next), next), 1)
+    const after = cursors.afterAppend(
+      cursors.afterSetCompactedIndex(cursors.afterTrim(cursor, next), next),
+      1,
+    )
     assert.deepEqual([cursors.firstIndex(after), cursors.nextIndex(after)], [next, next + 1])
   },
 )

@@ -37,18 +37,21 @@ test('cursorsEqual() compares all four fields', () => {
 
 test('appending after the floor is raised past the end leaves a hole', () => {
   const populated = cursors.afterAppend(cursors.emptyCursor, 3)
-  const jumped = cursors.afterAppend(cursors.afterCompact(populated, 7), 2)
+  const jumped = cursors.afterAppend(cursors.afterSetCompactedIndex(populated, 7), 2)
   assert.deepEqual(jumped, { first: 0, denseFrom: 7, end: 9, floor: 7 })
 })
 
 test('lowering the floor lowers nextIndex, so an acceptor never claims entries it did not store', () => {
   const populated = cursors.afterAppend(cursors.emptyCursor, 3)
-  const rolledBack = cursors.afterCompact(cursors.afterCompact(populated, 10), 0)
+  const rolledBack = cursors.afterSetCompactedIndex(cursors.afterSetCompactedIndex(populated, 10), 0)
   assert.equal(cursors.nextIndex(rolledBack), 3)
 })
 
 test('replacing a suffix below the floor throws CompactedError with the bounds', () => {
-  const cursor = cursors.afterCompact(cursors.afterTrim(cursors.afterAppend(cursors.emptyCursor, 6), 2), 4)
+  const cursor = cursors.afterSetCompactedIndex(
+    cursors.afterTrim(cursors.afterAppend(cursors.emptyCursor, 6), 2),
+    4,
+  )
   const error = thrownBy(() => cursors.afterReplaceSuffix(cursor, 3, 1))
   assert.ok(error instanceof CompactedError)
   assert.deepEqual([error.index, error.firstIndex, error.compactedIndex], [3, 2, 4])
@@ -61,7 +64,10 @@ test('replacing a suffix beyond the end throws LogGapError with nextIndex', () =
 })
 
 test('replacing a suffix from inside a hole lowers denseFrom', () => {
-  const holed = cursors.afterAppend(cursors.afterCompact(cursors.afterAppend(cursors.emptyCursor, 3), 7), 2)
-  const replaced = cursors.afterReplaceSuffix(cursors.afterCompact(holed, 0), 5, 1)
+  const holed = cursors.afterAppend(
+    cursors.afterSetCompactedIndex(cursors.afterAppend(cursors.emptyCursor, 3), 7),
+    2,
+  )
+  const replaced = cursors.afterReplaceSuffix(cursors.afterSetCompactedIndex(holed, 0), 5, 1)
   assert.deepEqual(replaced, { first: 0, denseFrom: 5, end: 6, floor: 0 })
 })

@@ -97,7 +97,7 @@ describe.skipIf(!canMount())(
       while (a.nextIndex < 150_000) a.writeSync([append(1000, 1)])
       a.writeSync([truncate])
       fillUp(directory)
-      await a.write([{ kind: 'compact', index: 150_000 }, append(1, 1)])
+      await a.write([{ kind: 'setCompactedIndex', index: 150_000 }, append(1, 1)])
       await b.write([vote])
       expect(Array.from(a.entries(), ({ index }) => index)).toEqual([0, 150_000])
     })

@@ -22,7 +22,7 @@ describe.each([
     const log = open()
     log.writeSync([
       { kind: 'append', entries: [Uint8Array.of(1)] },
-      { kind: 'compact', index: last - 2 },
+      { kind: 'setCompactedIndex', index: last - 2 },
       { kind: 'append', entries: [Uint8Array.of(2), Uint8Array.of(3)] },
     ])
     assert.equal(log.nextIndex, last)
@@ -36,7 +36,7 @@ describe.each([
 
   test('rejects entries beyond the maximum and stays unchanged', () => {
     const log = open()
-    log.writeSync([{ kind: 'compact', index: last - 1 }])
+    log.writeSync([{ kind: 'setCompactedIndex', index: last - 1 }])
     const two = [Uint8Array.of(1), Uint8Array.of(2)]
     assert.throws(() => log.writeSync([{ kind: 'append', entries: two }]), InvalidArgumentError)
     assert.throws(
@@ -49,7 +49,7 @@ describe.each([
 
   test('trims up to the maximum', () => {
     const log = open()
-    log.writeSync([{ kind: 'compact', index: last - 2 }])
+    log.writeSync([{ kind: 'setCompactedIndex', index: last - 2 }])
     log.writeSync([{ kind: 'append', entries: [Uint8Array.of(1), Uint8Array.of(2)] }])
     log.writeSync([{ kind: 'trim', upTo: last }])
     assert.deepEqual([log.firstIndex, log.nextIndex], [last, last])

@@ -82,7 +82,7 @@ test('LMDB logs read their staged commits, and share one transaction for them', 
         append: [{ kind: 'append', entries: entriesOf(count, at) }],
         replace: [{ kind: 'replaceSuffix', from, entries: entriesOf(at % 3, at) }],
         trim: [{ kind: 'trim', upTo: firstIndex + count }],
-        skip: [{ kind: 'compact', index: nextIndex + count }, ...append(1)],
+        skip: [{ kind: 'setCompactedIndex', index: nextIndex + count }, ...append(1)],
         setMeta: [{ kind: 'setMeta', key: 'key', value: bytesOf(at, count) }],
         deleteMeta: [{ kind: 'deleteMeta', key: 'key' }],
       }

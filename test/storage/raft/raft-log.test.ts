@@ -155,7 +155,7 @@ test('reports corruption if a log has entries but no term index', () => {
   const entries = [1, 1, 4].map((term) => encodeEntry({ term, kind: 'command' }, new Uint8Array(1)))
   store.writeSync([
     recordKind('raft'),
-    { kind: 'compact', index: 1 },
+    { kind: 'setCompactedIndex', index: 1 },
     { kind: 'replaceSuffix', from: 1, entries },
   ])
   expect(() => new MemoryNode(store)).toThrow(CorruptionError)

@@ -7,7 +7,7 @@ export type Op =
   | { readonly kind: 'append'; readonly entries: readonly string[] }
   | { readonly kind: 'replaceSuffix'; readonly from: number; readonly entries: readonly string[] }
   | { readonly kind: 'trim'; readonly upTo: number }
-  | { readonly kind: 'compact'; readonly index: number }
+  | { readonly kind: 'setCompactedIndex'; readonly index: number }
   | { readonly kind: 'setMeta'; readonly key: string; readonly value: string }
   | { readonly kind: 'deleteMeta'; readonly key: string }
 
@@ -63,7 +63,7 @@ function applyOp(log: ModelLog, op: Op): ModelLog | string {
       const first = Math.max(log.first, Math.min(op.upTo, log.end))
       return { ...log, entries: log.entries.filter(({ index }) => index >= op.upTo), first }
     }
-    case 'compact':
+    case 'setCompactedIndex':
       return { ...log, floor: op.index }
     case 'setMeta':
       return { ...log, meta: { ...log.meta, [op.key]: op.value } }

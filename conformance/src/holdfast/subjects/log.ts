@@ -73,16 +73,16 @@ export function drawGrowth(draw: Draw, stepId: number): string[] | undefined {
 export function drawInitialOps(log: ModelLog, draw: Draw, stepId: number): Op[] {
   if (modelNextIndex(log) > 0) return []
   const scenario = draw.weighted({ plain: 70, far: 9, many: 1 })
-  if (scenario === 'far') return [{ kind: 'compact', index: 2 ** 32 - 3 }]
+  if (scenario === 'far') return [{ kind: 'setCompactedIndex', index: 2 ** 32 - 3 }]
   return scenario === 'many' ? [{ kind: 'append', entries: [valueRange(stepId, 3_000, 100)] }] : []
 }
 
 function drawTrimOrCompact(log: ModelLog, draw: Draw): Op {
   const [first, next] = [modelFirstIndex(log), modelNextIndex(log)]
   // Compacting beyond the end leaves a gap before the next entry.
-  if (draw.below(6) === 5) return { kind: 'compact', index: next + 1 + draw.below(2) }
+  if (draw.below(6) === 5) return { kind: 'setCompactedIndex', index: next + 1 + draw.below(2) }
   const index = Math.max(0, draw.backFrom(next + 1, next - first + 2))
-  return draw.below(3) < 2 ? { kind: 'trim', upTo: index } : { kind: 'compact', index }
+  return draw.below(3) < 2 ? { kind: 'trim', upTo: index } : { kind: 'setCompactedIndex', index }
 }
 
 const keys = ['a', 'b'] as const

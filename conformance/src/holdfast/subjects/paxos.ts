@@ -155,7 +155,7 @@ function toLogOp(write: Write): Op {
     case 'appendOnPrefix':
       return { kind: 'replaceSuffix', from: write.from, entries: write.entries }
     case 'setCompactedIdx':
-      return { kind: 'compact', index: write.index }
+      return { kind: 'setCompactedIndex', index: write.index }
     case 'trim':
       return write
     case 'setPromise':
@@ -180,7 +180,7 @@ export const paxosModel: Model<ModelLog, Call> = {
     if (entries !== undefined) return { kind: 'appendEntries', entries }
     const [initial] = drawInitialOps(log, draw, stepId)
     if (initial?.kind === 'append') return { kind: 'appendEntries', entries: initial.entries }
-    if (initial?.kind === 'compact')
+    if (initial?.kind === 'setCompactedIndex')
       return { kind: 'writeAtomically', ops: snapshotAt(initial.index, valueName(draw, stepId)) }
     const kind = draw.weighted({
       one: 12,

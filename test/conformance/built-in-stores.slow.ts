@@ -34,8 +34,8 @@ test('replays a finding on the store that had it', async () => {
     runWithEdits('conformance/dist/run/main.js', args, [
       [
         'storage/log/lmdb-log/lmdb-backend.ts',
-        'putCursor(database, cursor)',
-        'putCursor(database, { ...cursor, ...emptyCursor })',
+        'putBounds(database, bounds)',
+        'putBounds(database, { ...bounds, ...emptyBounds })',
       ],
     ])
   const output = await run('--kind=log', '--fault=in-process', '--seed=1')

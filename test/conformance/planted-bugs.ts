@@ -5,32 +5,32 @@ type Bugs = Readonly<Record<string, SourceEdit>>
 
 const log: Bugs = {
   'trim removes one entry too many': [
-    'storage/log/cursor.ts',
-    'Math.min(upTo, cursor.end)',
-    'Math.min(upTo + 1, cursor.end)',
+    'storage/log/bounds.ts',
+    'Math.min(upTo, bounds.end)',
+    'Math.min(upTo + 1, bounds.end)',
   ],
   'a compaction floor beyond the end does not move the next index': [
-    'storage/log/cursor.ts',
-    'return Math.max(cursor.end, cursor.floor)',
-    'return cursor.end',
+    'storage/log/bounds.ts',
+    'return Math.max(bounds.end, bounds.floor)',
+    'return bounds.end',
   ],
   'the compaction floor cannot be lowered': [
-    'storage/log/cursor.ts',
+    'storage/log/bounds.ts',
     'floor: Math.max(0, index)',
-    'floor: Math.max(cursor.floor, index)',
+    'floor: Math.max(bounds.floor, index)',
   ],
   'appending to an emptied log does not move firstIndex to the compaction floor': [
-    'storage/log/cursor.ts',
-    'const isEmpty = cursor.first === cursor.end',
-    'const isEmpty = cursor.end === 0',
+    'storage/log/bounds.ts',
+    'const isEmpty = bounds.first === bounds.end',
+    'const isEmpty = bounds.end === 0',
   ],
   'compacted entries can be replaced': [
-    'storage/log/cursor.ts',
-    'from < first || from < cursor.floor',
+    'storage/log/bounds.ts',
+    'from < first || from < bounds.floor',
     'from < first',
   ],
   'a gap of one entry is accepted': [
-    'storage/log/cursor.ts',
+    'storage/log/bounds.ts',
     'from > next && count > 0',
     'from > next + 1 && count > 0',
   ],

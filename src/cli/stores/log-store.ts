@@ -122,7 +122,7 @@ function* strayRecords(view: LogView): Generator<IntegrityError> {
         { log: view.name, index: finding.index },
         `entry ${finding.index} is beyond the end`,
       )
-    else if (finding.kind === 'cursor' || finding.kind === 'malformedKey')
+    else if (finding.kind === 'bounds' || finding.kind === 'malformedKey')
       yield new CorruptionError({ log: view.name }, finding.detail)
   }
 }

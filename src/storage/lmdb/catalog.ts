@@ -6,7 +6,7 @@
  * stamp, which counts up, and is written into trees that must agree:
  *
  *     meta page ──> root database ──> marker     the last stamp
- *                                 ──> a log      its cursor has the stamp of its last commit
+ *                                 ──> a log      its bounds have the stamp of its last commit
  *                                 ──> catalog    the last stamp, and that of each log
  *
  * The marker and the catalog are the first and the last key of the root database. They share a page only if it is

@@ -2,7 +2,7 @@
  * Deletes garbage: the entries that a log has trimmed or truncated, and all that a removed log has left.
  *
  * LMDB deletes one key at a time, and slows down for a long time after one transaction has freed many pages. So a
- * trim or a truncation only moves the cursor, and a removal only changes the catalog:
+ * trim or a truncation only moves the bounds, and a removal only changes the catalog:
  *
  *                   first            end         staleEnd
  *         trimmed     |     live      |   stale     |
@@ -11,13 +11,13 @@
  * may be quiet or closed. The share is twice what the transaction adds, so garbage disappears faster than it can arise.
  *
  * A collection is planned on the committed state, and is written before anything else in its transaction. What it
- * deletes is therefore garbage according to a durable cursor, whatever the transaction goes on to do.
+ * deletes is therefore garbage according to the durable bounds, whatever the transaction goes on to do.
  */
 import { CorruptionError, FormatVersionError } from '../../base/index.ts'
 import type { Catalog } from './catalog.ts'
 import type { LmdbDatabase, LmdbKeyRange } from './database.ts'
 import { toCorruptionError } from './lmdb-errors.ts'
-import { entryKeyRange, keysOfEntries, metaKeyRange, putCursor, readCursor } from './log-records.ts'
+import { entryKeyRange, keysOfEntries, metaKeyRange, putBounds, readBounds } from './log-records.ts'
 import { maxBorrowedDatabases } from './native.ts'
 import { bytesPerRange, bytesToFree, type SpaceEstimate } from './preallocator.ts'
 
@@ -179,12 +179,12 @@ export class Collector {
     const [catalog, { database }] = [this.#catalog, loan]
     const record = catalog.get(name)
     // The pages of an outdated tree may belong to other logs by now, so they must not be freed again.
-    const cursor = readCursor(database, log, record?.stamp)
+    const bounds = readBounds(database, log, record?.stamp)
     const isRemoved = record?.kind === 'removed log'
-    // A removed log keeps its cursor to the end, for that check.
+    // A removed log keeps its bounds to the end, for that check.
     const ranges: LmdbKeyRange[] = isRemoved
       ? [{ from: metaKeyRange.from, to: entryKeyRange.to }]
-      : [keysOfEntries(0, cursor.first), keysOfEntries(cursor.end, cursor.staleEnd)]
+      : [keysOfEntries(0, bounds.first), keysOfEntries(bounds.end, bounds.staleEnd)]
     const keys: Uint8Array[] = []
     let [weight, bytes, hasGarbage] = [0, 0, false]
     for (const range of ranges) {
@@ -209,7 +209,7 @@ export class Collector {
       for (const key of keys) database.remove(key)
       // With a new stamp, the previous tree is recognized as outdated.
       const stamp = catalog.nextStamp()
-      putCursor(database, { ...cursor, seal: { ...cursor.seal, stamp } })
+      putBounds(database, { ...bounds, seal: { ...bounds.seal, stamp } })
       catalog.set(name, { kind: isRemoved ? 'removed log' : 'log', hasGarbage, stamp })
     }
     return { ...loan, weight, bytes: bytes + bytesToFree(weight), write }

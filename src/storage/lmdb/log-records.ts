@@ -2,7 +2,7 @@
  * The records in the database of a log. Each key starts with a one-byte tag. Entries have the highest tag, so that
  * an append always inserts at the end of the key space.
  *
- *     01                    the cursor: first, denseFrom, end, floor, staleEnd and stamp as u64,
+ *     01                    the bounds: first, denseFrom, end, floor, staleEnd and stamp as u64,
  *                           then salt, metaDigest and lastDigest as u32
  *     02 name (UTF-8)       metadata
  *     03 index (u64)        an entry
@@ -30,16 +30,16 @@ import {
 import { CorruptionError, FormatVersionError } from '../../base/index.ts'
 import type { LmdbDatabase, LmdbKeyRange } from './database.ts'
 
-const tags = { cursor: 0x01, meta: 0x02, entry: 0x03 } as const
+const tags = { bounds: 0x01, meta: 0x02, entry: 0x03 } as const
 const entryKeyBytes = 9
-const cursorBytes = 60
+const boundsBytes = 60
 
 const chunkBytes = 4072
 /** No name contains this byte, because UTF-8 does not use it. */
 const chunkTag = 0xff
 const chunkSuffixBytes = 5
 
-export const cursorKey: Uint8Array = Uint8Array.of(tags.cursor)
+export const boundsKey: Uint8Array = Uint8Array.of(tags.bounds)
 export const metaKeyRange: LmdbKeyRange = { from: Uint8Array.of(tags.meta), to: Uint8Array.of(tags.entry) }
 export const entryKeyRange: LmdbKeyRange = {
   from: Uint8Array.of(tags.entry),
@@ -151,8 +151,8 @@ export function toFrameError(location: ValueLocation, frameBytes: number, error:
   )
 }
 
-/** The bounds of a log (see log/cursor.ts), and what the database holds besides its entries. */
-export interface StoredCursor {
+/** The bounds of a log (see log/bounds.ts), and what the database holds besides its entries. */
+export interface StoredBounds {
   readonly first: number
   readonly denseFrom: number
   readonly end: number
@@ -164,7 +164,7 @@ export interface StoredCursor {
 
 /** What reveals a page that is outdated, or belongs to another log, although its values are intact. */
 export interface Seal {
-  /** The stamp of the commit that wrote the cursor. See catalog.ts. */
+  /** The stamp of the commit that wrote the bounds. See catalog.ts. */
   readonly stamp: number
   /** Unique in the environment. */
   readonly salt: number
@@ -174,36 +174,36 @@ export interface Seal {
   readonly lastDigest: number
 }
 
-export function putCursor(database: LmdbDatabase, cursor: StoredCursor): void {
-  const bytes = new Uint8Array(cursorBytes)
-  writeU64(bytes, 0, cursor.first)
-  writeU64(bytes, 8, cursor.denseFrom)
-  writeU64(bytes, 16, cursor.end)
-  writeU64(bytes, 24, cursor.floor)
-  writeU64(bytes, 32, cursor.staleEnd)
-  writeU64(bytes, 40, cursor.seal.stamp)
-  writeU32(bytes, 48, cursor.seal.salt)
-  writeU32(bytes, 52, cursor.seal.metaDigest)
-  writeU32(bytes, 56, cursor.seal.lastDigest)
-  database.put(cursorKey, encodeFrame(cursorKey, bytes))
+export function putBounds(database: LmdbDatabase, bounds: StoredBounds): void {
+  const bytes = new Uint8Array(boundsBytes)
+  writeU64(bytes, 0, bounds.first)
+  writeU64(bytes, 8, bounds.denseFrom)
+  writeU64(bytes, 16, bounds.end)
+  writeU64(bytes, 24, bounds.floor)
+  writeU64(bytes, 32, bounds.staleEnd)
+  writeU64(bytes, 40, bounds.seal.stamp)
+  writeU32(bytes, 48, bounds.seal.salt)
+  writeU32(bytes, 52, bounds.seal.metaDigest)
+  writeU32(bytes, 56, bounds.seal.lastDigest)
+  database.put(boundsKey, encodeFrame(boundsKey, bytes))
 }
 
 /**
- * Reads the cursor, and checks that it is the latest. The caller validates the bounds.
+ * Reads the bounds, and checks that they are the latest. The caller validates their order.
  *
  * @param stamp The stamp that the catalog has for the log.
- * @throws {CorruptionError} If the cursor is missing, damaged or outdated.
+ * @throws {CorruptionError} If the bounds are missing, damaged or outdated.
  */
-export function readCursor(database: LmdbDatabase, log: string, stamp: number | undefined): StoredCursor {
-  const frame = database.peek(cursorKey)
-  if (frame === undefined) throw new CorruptionError({ log }, 'the cursor is missing')
-  const { payload: bytes, error } = decodeFrame(cursorKey, frame)
-  if (error) throw toFrameError({ log, description: 'the cursor' }, frame.length, error)
-  if (bytes.length !== cursorBytes)
-    throw new CorruptionError({ log, actualBytes: bytes.length }, 'the cursor is invalid')
+export function readBounds(database: LmdbDatabase, log: string, stamp: number | undefined): StoredBounds {
+  const frame = database.peek(boundsKey)
+  if (frame === undefined) throw new CorruptionError({ log }, 'the bounds are missing')
+  const { payload: bytes, error } = decodeFrame(boundsKey, frame)
+  if (error) throw toFrameError({ log, description: 'the record of the bounds' }, frame.length, error)
+  if (bytes.length !== boundsBytes)
+    throw new CorruptionError({ log, actualBytes: bytes.length }, 'the bounds are invalid')
   const found = readU64(bytes, 40)
   if (found !== stamp) {
-    const detail = `the cursor has stamp ${found}, but that of the last commit is ${stamp ?? 'missing'}`
+    const detail = `the bounds have stamp ${found}, but that of the last commit is ${stamp ?? 'missing'}`
     throw new CorruptionError({ log }, detail)
   }
   return {

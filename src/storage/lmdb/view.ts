@@ -32,7 +32,7 @@ import { Catalog } from './catalog.ts'
 import { checkDataFile, readMetaPages } from './data-file.ts'
 import { LmdbDatabase } from './database.ts'
 import { toCorruptionError } from './lmdb-errors.ts'
-import { cursorKey, entryKeyRange, readCursor } from './log-records.ts'
+import { boundsKey, entryKeyRange, readBounds } from './log-records.ts'
 import { listDatabaseNames, type NativeRoot, openNamed, openRoot } from './native.ts'
 import { dataFilePath, hasDataFile } from './prepare-files.ts'
 import { type EnvironmentStats, readEnvironmentStats } from './stats.ts'
@@ -98,8 +98,8 @@ export class LmdbView {
       try {
         const database = this.openDatabase(name)
         if (database === undefined) throw new CorruptionError({ log }, 'its database is missing')
-        readCursor(database, log, this.catalog.get(name)?.stamp)
-        database.forEach({ from: cursorKey, to: entryKeyRange.to }, () => true)
+        readBounds(database, log, this.catalog.get(name)?.stamp)
+        database.forEach({ from: boundsKey, to: entryKeyRange.to }, () => true)
       } catch (error) {
         throw toCorruptionError(log, error)
       }

@@ -1,16 +1,16 @@
-/** Checks the stored data against the cursor, including entries that normal reads cannot reach. */
+/** Checks the stored data against the bounds, including entries that normal reads cannot reach. */
 import { CompactedError, CorruptionError, FormatVersionError, messageOf } from '../../base/index.ts'
 import type { LogBackend } from './backend.ts'
-import { type Cursor, cursorsEqual, isValidCursor } from './cursor.ts'
+import { boundsEqual, isValidBounds, type LogBounds } from './bounds.ts'
 import type { AuditFinding } from './log-store.ts'
 
 const indexesPerBatch = 1024
 /** Limit on findings, because a store that lost all its entries would produce one per index. */
 const maxFindings = 1000
 
-/** @param durable The cursor that the backend is expected to hold. */
-export function auditLog(backend: LogBackend, durable: Cursor): AuditFinding[] {
-  const findings: AuditFinding[] = [...auditCursor(backend, durable), ...backend.auditKeys()]
+/** @param durable The bounds that the backend is expected to hold. */
+export function auditLog(backend: LogBackend, durable: LogBounds): AuditFinding[] {
+  const findings: AuditFinding[] = [...auditBounds(backend, durable), ...backend.auditKeys()]
   let expected = durable.denseFrom
   for (const index of storedIndexes(backend)) {
     if (findings.length >= maxFindings) return findings
@@ -28,16 +28,16 @@ export function auditLog(backend: LogBackend, durable: Cursor): AuditFinding[] {
   return findings
 }
 
-function auditCursor(backend: LogBackend, durable: Cursor): AuditFinding[] {
-  let stored: Cursor
+function auditBounds(backend: LogBackend, durable: LogBounds): AuditFinding[] {
+  let stored: LogBounds
   try {
-    stored = backend.loadCursor()
+    stored = backend.loadBounds()
   } catch (error) {
-    return [{ kind: 'cursor', detail: messageOf(error) }]
+    return [{ kind: 'bounds', detail: messageOf(error) }]
   }
-  if (!isValidCursor(stored)) return [{ kind: 'cursor', detail: `invalid bounds ${JSON.stringify(stored)}` }]
-  if (cursorsEqual(stored, durable)) return []
-  return [{ kind: 'cursor', detail: `expected ${JSON.stringify(durable)}, found ${JSON.stringify(stored)}` }]
+  if (!isValidBounds(stored)) return [{ kind: 'bounds', detail: `invalid bounds ${JSON.stringify(stored)}` }]
+  if (boundsEqual(stored, durable)) return []
+  return [{ kind: 'bounds', detail: `expected ${JSON.stringify(durable)}, found ${JSON.stringify(stored)}` }]
 }
 
 function* storedIndexes(backend: LogBackend): Iterable<number> {

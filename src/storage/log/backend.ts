@@ -1,11 +1,11 @@
 /** Interface between `StoredLog` and its storage engine, which is a journal or LMDB. */
 import type { DiscardedTail, Durability } from '../../base/index.ts'
-import { type Cursor, nextIndex } from './cursor.ts'
+import { type LogBounds, nextIndex } from './bounds.ts'
 import type { AuditFinding, LogStats } from './log-store.ts'
 
-/** One atomic commit, with the cursor that results from it. */
+/** One atomic commit, with the bounds that result from it. */
 export interface LogWrites {
-  readonly cursor: Cursor
+  readonly bounds: LogBounds
   /** The index from which stored entries are deleted before `runs` are written. */
   readonly truncateFrom: number
   /** Entries to add, in ascending order and above all remaining entries. */
@@ -15,7 +15,7 @@ export interface LogWrites {
 }
 
 /** Returns the lowest index that a crash can remove or change until `writes`, which follow `before`, are durable. */
-export function firstChangedIndex(before: Cursor, { truncateFrom, runs }: LogWrites): number {
+export function firstChangedIndex(before: LogBounds, { truncateFrom, runs }: LogWrites): number {
   return Math.min(nextIndex(before), truncateFrom, runs[0]?.from ?? truncateFrom)
 }
 
@@ -48,8 +48,8 @@ export interface LogBackend {
   /** Throws `ClosedError` if the backend is closed, or `PoisonedError` if it is poisoned. */
   assertUsable(operation: string): void
 
-  /** @throws {CorruptionError} If the stored cursor is corrupt. */
-  loadCursor(): Cursor
+  /** @throws {CorruptionError} If the stored bounds are corrupt. */
+  loadBounds(): LogBounds
 
   /** Returns a checksum-verified copy of the entry at `index`, if any. */
   entry(index: number): Uint8Array | undefined

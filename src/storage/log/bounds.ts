@@ -1,6 +1,6 @@
 /**
- * The cursor holds the bounds of a log. These pure functions define how each operation moves it, and derive
- * `firstIndex`, `nextIndex` and `compactedIndex` from its four fields.
+ * The bounds of a log. These pure functions define how each operation moves them, and derive
+ * `firstIndex`, `nextIndex` and `compactedIndex` from their four fields.
  *
  * - `first <= denseFrom <= end`. All entries lie in `[first, end)`.
  * - Every index in `[denseFrom, end)` has an entry. There may be holes below `denseFrom`: they arise when a
@@ -11,16 +11,16 @@
  */
 import { CompactedError, InvalidArgumentError, LogGapError } from '../../base/index.ts'
 
-export interface Cursor {
+export interface LogBounds {
   readonly first: number
   readonly denseFrom: number
   readonly end: number
   readonly floor: number
 }
 
-export const emptyCursor: Cursor = Object.freeze({ first: 0, denseFrom: 0, end: 0, floor: 0 })
+export const emptyBounds: LogBounds = Object.freeze({ first: 0, denseFrom: 0, end: 0, floor: 0 })
 
-export function isValidCursor({ first, denseFrom, end, floor }: Cursor): boolean {
+export function isValidBounds({ first, denseFrom, end, floor }: LogBounds): boolean {
   return (
     [first, denseFrom, end, floor].every(Number.isSafeInteger) &&
     0 <= first &&
@@ -30,33 +30,33 @@ export function isValidCursor({ first, denseFrom, end, floor }: Cursor): boolean
   )
 }
 
-export function cursorsEqual(a: Cursor, b: Cursor): boolean {
+export function boundsEqual(a: LogBounds, b: LogBounds): boolean {
   return a.first === b.first && a.denseFrom === b.denseFrom && a.end === b.end && a.floor === b.floor
 }
 
-export function nextIndex(cursor: Cursor): number {
-  return Math.max(cursor.end, cursor.floor)
+export function nextIndex(bounds: LogBounds): number {
+  return Math.max(bounds.end, bounds.floor)
 }
 
 /** Returns the lowest readable index, or `nextIndex` if the log is empty. */
-export function firstIndex(cursor: Cursor): number {
-  return cursor.first < cursor.end ? cursor.first : nextIndex(cursor)
+export function firstIndex(bounds: LogBounds): number {
+  return bounds.first < bounds.end ? bounds.first : nextIndex(bounds)
 }
 
-export function compactedIndex(cursor: Cursor): number {
-  return cursor.floor
+export function compactedIndex(bounds: LogBounds): number {
+  return bounds.floor
 }
 
-export function afterAppend(cursor: Cursor, count: number): Cursor {
-  if (count === 0) return cursor
-  const from = nextIndex(cursor)
-  const jumps = from > cursor.end
-  const isEmpty = cursor.first === cursor.end
+export function afterAppend(bounds: LogBounds, count: number): LogBounds {
+  if (count === 0) return bounds
+  const from = nextIndex(bounds)
+  const jumps = from > bounds.end
+  const isEmpty = bounds.first === bounds.end
   return {
-    first: isEmpty ? from : cursor.first,
-    denseFrom: jumps || isEmpty ? from : cursor.denseFrom,
+    first: isEmpty ? from : bounds.first,
+    denseFrom: jumps || isEmpty ? from : bounds.denseFrom,
     end: endAfter(from, count),
-    floor: cursor.floor,
+    floor: bounds.floor,
   }
 }
 
@@ -71,31 +71,31 @@ function endAfter(from: number, count: number): number {
 }
 
 /** Removes every entry at or above `from`, then adds `count` entries there. */
-export function afterReplaceSuffix(cursor: Cursor, from: number, count: number): Cursor {
-  const first = firstIndex(cursor)
-  const next = nextIndex(cursor)
-  if (from < first || from < cursor.floor) {
-    throw new CompactedError({ index: from, firstIndex: first, compactedIndex: cursor.floor })
+export function afterReplaceSuffix(bounds: LogBounds, from: number, count: number): LogBounds {
+  const first = firstIndex(bounds)
+  const next = nextIndex(bounds)
+  if (from < first || from < bounds.floor) {
+    throw new CompactedError({ index: from, firstIndex: first, compactedIndex: bounds.floor })
   }
   if (from > next && count > 0) throw new LogGapError({ index: from, nextIndex: next })
-  if (from >= next) return afterAppend(cursor, count)
+  if (from >= next) return afterAppend(bounds, count)
   // Since floor <= from < max(end, floor), it follows that from < end.
   return {
-    first: cursor.first,
-    denseFrom: Math.min(cursor.denseFrom, from),
+    first: bounds.first,
+    denseFrom: Math.min(bounds.denseFrom, from),
     end: endAfter(from, count),
-    floor: cursor.floor,
+    floor: bounds.floor,
   }
 }
 
 /** Removes the entries below `upTo`. Never moves `nextIndex`. */
-export function afterTrim(cursor: Cursor, upTo: number): Cursor {
-  const first = Math.max(cursor.first, Math.min(upTo, cursor.end))
-  return { ...cursor, first, denseFrom: Math.max(cursor.denseFrom, first) }
+export function afterTrim(bounds: LogBounds, upTo: number): LogBounds {
+  const first = Math.max(bounds.first, Math.min(upTo, bounds.end))
+  return { ...bounds, first, denseFrom: Math.max(bounds.denseFrom, first) }
 }
 
 /** Raises or lowers the compaction floor. */
-export function afterSetCompactedIndex(cursor: Cursor, index: number): Cursor {
+export function afterSetCompactedIndex(bounds: LogBounds, index: number): LogBounds {
   // Normalize -0, which passes validation but prints differently from 0.
-  return { ...cursor, floor: Math.max(0, index) }
+  return { ...bounds, floor: Math.max(0, index) }
 }

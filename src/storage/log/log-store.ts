@@ -75,7 +75,7 @@ export type AuditFinding =
   | { readonly kind: 'missing'; readonly index: number }
   | { readonly kind: 'corrupt'; readonly index: number | undefined; readonly detail: string }
   | { readonly kind: 'malformedKey'; readonly detail: string }
-  | { readonly kind: 'cursor'; readonly detail: string }
+  | { readonly kind: 'bounds'; readonly detail: string }
 
 /**
  * A single-owner log of opaque entries, with key-value metadata. Only `write` and `flush` are asynchronous.

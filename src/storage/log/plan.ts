@@ -4,13 +4,13 @@
  */
 
 import type { EntryRun } from './backend.ts'
-import type { Cursor } from './cursor.ts'
-import * as cursors from './cursor.ts'
+import type { LogBounds } from './bounds.ts'
+import * as logBounds from './bounds.ts'
 import type { LogOp } from './log-store.ts'
 
 /** The net effect of the deferred operations, which is visible but not yet durable. */
 export interface PendingChanges {
-  readonly cursor: Cursor
+  readonly bounds: LogBounds
   /** Metadata changes. `undefined` deletes a key. */
   readonly meta: ReadonlyMap<string, Uint8Array | undefined>
 }
@@ -35,7 +35,7 @@ export interface PlanCounts {
  * @throws {LogGapError} If a `replaceSuffix` would leave a gap.
  */
 export function planOps(pending: PendingChanges, ops: readonly LogOp[]): Plan {
-  let cursor = pending.cursor
+  let bounds = pending.bounds
   let runs: EntryRun[] = []
   let truncateFrom = Number.MAX_SAFE_INTEGER
   let changedMeta: Map<string, Uint8Array | undefined> | undefined
@@ -58,14 +58,14 @@ export function planOps(pending: PendingChanges, ops: readonly LogOp[]): Plan {
   for (const op of ops) {
     switch (op.kind) {
       case 'append': {
-        const from = cursors.nextIndex(cursor)
-        cursor = cursors.afterAppend(cursor, op.entries.length)
+        const from = logBounds.nextIndex(bounds)
+        bounds = logBounds.afterAppend(bounds, op.entries.length)
         addRun(from, op.entries)
         break
       }
       case 'replaceSuffix': {
-        const before = cursor
-        cursor = cursors.afterReplaceSuffix(before, op.from, op.entries.length)
+        const before = bounds
+        bounds = logBounds.afterReplaceSuffix(before, op.from, op.entries.length)
         if (op.from < before.end) {
           truncateFrom = Math.min(truncateFrom, op.from)
           runs = cutRuns(runs, op.from)
@@ -75,13 +75,13 @@ export function planOps(pending: PendingChanges, ops: readonly LogOp[]): Plan {
         break
       }
       case 'trim': {
-        const before = cursor
-        cursor = cursors.afterTrim(before, op.upTo)
-        counts.trimmedEntries += cursor.first - before.first
+        const before = bounds
+        bounds = logBounds.afterTrim(before, op.upTo)
+        counts.trimmedEntries += bounds.first - before.first
         break
       }
       case 'setCompactedIndex':
-        cursor = cursors.afterSetCompactedIndex(cursor, op.index)
+        bounds = logBounds.afterSetCompactedIndex(bounds, op.index)
         break
       case 'setMeta':
         setMeta(op.key, op.value)
@@ -93,7 +93,7 @@ export function planOps(pending: PendingChanges, ops: readonly LogOp[]): Plan {
         op satisfies never
     }
   }
-  return { cursor, meta: changedMeta ?? pending.meta, runs, truncateFrom, counts }
+  return { bounds, meta: changedMeta ?? pending.meta, runs, truncateFrom, counts }
 }
 
 /** Returns `runs` without the entries at or above `end`. */

@@ -22,9 +22,9 @@ import {
 } from '../../base/index.ts'
 import { auditLog } from './audit.ts'
 import type { LogBackend } from './backend.ts'
+import type { LogBounds } from './bounds.ts'
+import * as logBounds from './bounds.ts'
 import { checkDeferrable, checkMaxBytes, checkMetaKey, checkOps } from './check-arguments.ts'
-import type { Cursor } from './cursor.ts'
-import * as cursors from './cursor.ts'
 import { LogReporter, labelOf, type StartedWrite } from './log-reporter.ts'
 import type {
   AuditFinding,
@@ -58,8 +58,8 @@ export class StoredLog implements LogStore {
   readonly #readFreeBytes: CloseEvent['readFreeBytes']
   readonly #entries: VisibleEntries
   readonly #guard: WriteGuard
-  /** The cursor of the last commit that the backend accepted. */
-  #staged: Cursor
+  /** The bounds of the last commit that the backend accepted. */
+  #staged: LogBounds
   /** What readers see: the result of applying the deferred operations to `#staged`. */
   #visible: PendingChanges
   #deferredOps = 0
@@ -85,15 +85,15 @@ export class StoredLog implements LogStore {
     this.#reporter = new LogReporter(backend.name, options.observer ?? silentObserver)
     try {
       hitFailpoint(this.#failpoints, 'log.open', { log: this.name, operation: 'open' })
-      this.#staged = withOpenErrors(this.name, () => recoverCursor(backend))
+      this.#staged = withOpenErrors(this.name, () => recoverBounds(backend))
     } catch (error) {
       backend.end('abort')
       throw error
     }
-    this.#visible = { cursor: this.#staged, meta: noMeta }
+    this.#visible = { bounds: this.#staged, meta: noMeta }
     this.#entries = new VisibleEntries(
       backend,
-      () => this.#visible.cursor,
+      () => this.#visible.bounds,
       (index, body) => this.#runRead(index, body),
     )
     this.#reporter.opened(startedAt, this.discardedTail, () => this.stats())
@@ -111,23 +111,23 @@ export class StoredLog implements LogStore {
 
   get firstIndex(): number {
     this.#assertUsable('read the first index')
-    return cursors.firstIndex(this.#visible.cursor)
+    return logBounds.firstIndex(this.#visible.bounds)
   }
 
   get nextIndex(): number {
     this.#assertUsable('read the next index')
-    return cursors.nextIndex(this.#visible.cursor)
+    return logBounds.nextIndex(this.#visible.bounds)
   }
 
   get compactedIndex(): number {
     this.#assertUsable('read the compacted index')
-    return cursors.compactedIndex(this.#visible.cursor)
+    return logBounds.compactedIndex(this.#visible.bounds)
   }
 
   get durableIndex(): number {
     this.#assertUsable('read the durable index')
     // A deferred `setCompactedIndex` can move the end of the log in either direction.
-    const end = Math.min(cursors.nextIndex(this.#visible.cursor), cursors.nextIndex(this.#staged))
+    const end = Math.min(logBounds.nextIndex(this.#visible.bounds), logBounds.nextIndex(this.#staged))
     return Math.min(end, this.#backend.undurableFrom)
   }
 
@@ -228,9 +228,9 @@ export class StoredLog implements LogStore {
   /** Makes `ops` visible in memory. Returns `undefined` if they need new disk space, and must be staged. */
   #defer(ops: readonly LogOp[]): PlanCounts | undefined {
     checkDeferrable(ops)
-    const { cursor, meta, counts } = planOps(this.#visible, ops.map(copyOp))
+    const { bounds, meta, counts } = planOps(this.#visible, ops.map(copyOp))
     if (!this.#backend.canDefer(meta)) return undefined
-    this.#visible = { cursor, meta }
+    this.#visible = { bounds, meta }
     this.#deferredOps += ops.length
     if (ops.length > 0) this.#oldestDeferredAt ??= performance.now()
     return counts
@@ -242,9 +242,9 @@ export class StoredLog implements LogStore {
    */
   #stage(ops: readonly LogOp[], operation: string, durability: Durability): PlanCounts | undefined {
     const plan = planOps(this.#visible, ops)
-    const { cursor, runs, meta } = plan
-    assert(cursors.isValidCursor(cursor), 'the bounds of the log are ordered')
-    const hasChanges = runs.length > 0 || meta.size > 0 || !cursors.cursorsEqual(cursor, this.#staged)
+    const { bounds, runs, meta } = plan
+    assert(logBounds.isValidBounds(bounds), 'the bounds of the log are ordered')
+    const hasChanges = runs.length > 0 || meta.size > 0 || !logBounds.boundsEqual(bounds, this.#staged)
     try {
       if (hasChanges) this.#backend.stage(plan, operation, durability)
     } catch (error) {
@@ -255,8 +255,8 @@ export class StoredLog implements LogStore {
       this.#backend.flushSync(operation)
       return this.#stage(ops, operation, durability)
     }
-    this.#staged = cursor
-    this.#visible = { cursor, meta: noMeta }
+    this.#staged = bounds
+    this.#visible = { bounds, meta: noMeta }
     this.#deferredOps = 0
     this.#oldestDeferredAt = undefined
     return hasChanges ? plan.counts : undefined
@@ -314,11 +314,11 @@ export class StoredLog implements LogStore {
 
   stats(): LogStats {
     this.#assertOpen('read statistics')
-    const { cursor } = this.#visible
+    const { bounds } = this.#visible
     return {
-      firstIndex: cursors.firstIndex(cursor),
-      nextIndex: cursors.nextIndex(cursor),
-      compactedIndex: cursors.compactedIndex(cursor),
+      firstIndex: logBounds.firstIndex(bounds),
+      nextIndex: logBounds.nextIndex(bounds),
+      compactedIndex: logBounds.compactedIndex(bounds),
       entries: this.#entries.count(),
       deferredOps: this.#deferredOps,
       oldestDeferredMs: this.#oldestDeferredAt === undefined ? 0 : performance.now() - this.#oldestDeferredAt,
@@ -420,12 +420,12 @@ function copyOp(op: LogOp): LogOp {
 }
 
 /**
- * Loads the cursor and checks it against the entries at both ends of the log, without scanning the rest.
+ * Loads the bounds and checks them against the entries at both ends of the log, without scanning the rest.
  * @throws {CorruptionError} If they disagree.
  */
-function recoverCursor(backend: LogBackend): Cursor {
-  const cursor = backend.loadCursor()
-  const { denseFrom, end } = cursor
+function recoverBounds(backend: LogBackend): LogBounds {
+  const bounds = backend.loadBounds()
+  const { denseFrom, end } = bounds
   const last = backend.lastStoredIndex()
   if (last !== undefined && last >= end) {
     throw new CorruptionError(
@@ -441,5 +441,5 @@ function recoverCursor(backend: LogBackend): Cursor {
       )
     }
   }
-  return cursor
+  return bounds
 }

@@ -1,8 +1,8 @@
-/** Reads a backend's entries within the bounds of the cursor, so that deferred trims take effect at once. */
+/** Reads a backend's entries within the log's bounds, so that deferred trims take effect at once. */
 import assert from 'node:assert/strict'
 import { CorruptionError } from '../../base/index.ts'
 import type { LogBackend } from './backend.ts'
-import type { Cursor } from './cursor.ts'
+import type { LogBounds } from './bounds.ts'
 import type { LogEntry } from './log-store.ts'
 
 /** Number of indexes fetched per backend call when scanning for holes. */
@@ -13,19 +13,19 @@ type ReadWrapper = <T>(index: number, body: () => T) => T
 
 export class VisibleEntries {
   readonly #backend: LogBackend
-  /** Returns the current cursor. */
-  readonly #cursor: () => Cursor
+  /** Returns the current bounds. */
+  readonly #bounds: () => LogBounds
   readonly #runRead: ReadWrapper
 
-  constructor(backend: LogBackend, cursor: () => Cursor, runRead: ReadWrapper) {
+  constructor(backend: LogBackend, bounds: () => LogBounds, runRead: ReadWrapper) {
     this.#backend = backend
-    this.#cursor = cursor
+    this.#bounds = bounds
     this.#runRead = runRead
   }
 
   /** @throws {CorruptionError} If the entry is corrupt, or is missing from the dense range. */
   get(index: number): Uint8Array | undefined {
-    const { first, denseFrom, end } = this.#cursor()
+    const { first, denseFrom, end } = this.#bounds()
     if (index < first || index >= end) return undefined
     return this.#runRead(index, () => this.#readStored(index, denseFrom))
   }
@@ -35,7 +35,7 @@ export class VisibleEntries {
    * includes the first entry.
    */
   read(from: number, to: number, maxBytes: number): Uint8Array[] {
-    const { first, denseFrom, end } = this.#cursor()
+    const { first, denseFrom, end } = this.#bounds()
     if (from >= to || from < first || to > end || this.#hasHole(from, to)) return []
     return this.#runRead(from, () => {
       const values: Uint8Array[] = []
@@ -53,7 +53,7 @@ export class VisibleEntries {
 
   /** Returns the first entry in `[from, to)`, if any. */
   next(from: number, to: number): LogEntry | undefined {
-    const { first, end } = this.#cursor()
+    const { first, end } = this.#bounds()
     const [index] = this.#presentIndexes(Math.max(from, first), Math.min(to, end), 1)
     if (index === undefined) return undefined
     const value = this.get(index)
@@ -61,7 +61,7 @@ export class VisibleEntries {
   }
 
   count(): number {
-    const { first, denseFrom, end } = this.#cursor()
+    const { first, denseFrom, end } = this.#bounds()
     const sparse =
       first < denseFrom ? this.#backend.storedIndexes(first, denseFrom, Number.MAX_SAFE_INTEGER) : []
     return end - denseFrom + sparse.length
@@ -70,7 +70,7 @@ export class VisibleEntries {
   #readStored(index: number, denseFrom: number): Uint8Array | undefined {
     const value = this.#backend.entry(index)
     if (value !== undefined || index < denseFrom) return value
-    const detail = `entry ${index} is missing between ${denseFrom} and ${this.#cursor().end}`
+    const detail = `entry ${index} is missing between ${denseFrom} and ${this.#bounds().end}`
     throw new CorruptionError({ log: this.#backend.name, index }, detail)
   }
 
@@ -79,7 +79,7 @@ export class VisibleEntries {
    */
   #presentIndexes(from: number, to: number, limit: number): number[] {
     if (from >= to) return []
-    const { denseFrom } = this.#cursor()
+    const { denseFrom } = this.#bounds()
     const indexes = from < denseFrom ? this.#backend.storedIndexes(from, Math.min(to, denseFrom), limit) : []
     for (let index = Math.max(from, denseFrom); index < to && indexes.length < limit; index++)
       indexes.push(index)
@@ -87,7 +87,7 @@ export class VisibleEntries {
   }
 
   #hasHole(from: number, to: number): boolean {
-    const sparseTo = Math.min(to, this.#cursor().denseFrom)
+    const sparseTo = Math.min(to, this.#bounds().denseFrom)
     let expected = from
     while (expected < sparseTo) {
       const batch = this.#presentIndexes(expected, sparseTo, holeScanBatchSize)

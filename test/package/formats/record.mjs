@@ -31,7 +31,7 @@ function recordLog(log) {
   log.close()
 }
 
-/** A long truncation leaves stale entries, whose end the cursor records. */
+/** A long truncation leaves stale entries, whose end the bounds record. */
 function recordTruncatedLog(log) {
   log.writeSync([{ kind: 'append', entries: Array.from({ length: 100 }, (_, index) => Buffer.of(index)) }])
   log.writeSync([{ kind: 'replaceSuffix', from: 2, entries: [] }])

@@ -134,12 +134,12 @@ describe('bit flips', () => {
     }
   })
 
-  test('fails to open with a corrupt cursor', () => {
+  test('fails to open with corrupt bounds', () => {
     const directory = createLog()
     tamper(directory, (_, log) => {
-      const cursor = Buffer.from(log.getBinary(Buffer.of(1)) ?? [])
-      cursor[20] = (cursor[20] ?? 0) ^ 1
-      log.putSync(Buffer.of(1), cursor)
+      const bounds = Buffer.from(log.getBinary(Buffer.of(1)) ?? [])
+      bounds[20] = (bounds[20] ?? 0) ^ 1
+      log.putSync(Buffer.of(1), bounds)
     })
     expect(errorOf(() => openLmdbLog(directory))).toMatchObject({
       code: 'HOLDFAST_CORRUPTION',
@@ -162,10 +162,10 @@ describe('unexpected keys and values', () => {
       (_, log) => log.putSync(entryKey(3) as Buffer, Buffer.from(encodeFrame(entryKey(3), bytes('ghost')))),
       /found entry 3, but expected only indexes below 3/,
     ],
-    'no cursor': [(_, log) => log.removeSync(Buffer.of(1)), /the cursor is missing/],
-    'a cursor of the wrong length': [
+    'no bounds': [(_, log) => log.removeSync(Buffer.of(1)), /the bounds are missing/],
+    'bounds of the wrong length': [
       (_, log) => log.putSync(Buffer.of(1), Buffer.from(encodeFrame(Uint8Array.of(1), new Uint8Array(31)))),
-      /the cursor is invalid/,
+      /the bounds are invalid/,
     ],
     'no first entry': [
       (_, log) => log.removeSync(entryKey(0) as Buffer),

@@ -22,7 +22,7 @@ test('lists open and closed logs, but not the databases of the application', () 
   using environment = LmdbEnvironment.open(fastDirectory(), create)
   expect(listLmdbLogs(environment)).toEqual([])
   const settings = environment.openDatabase('settings', create)
-  // The key of a log's cursor.
+  // The key of a log's bounds.
   environment.transact(() => [settings?.put(Uint8Array.of(1), key), settings?.put(key, key)])
   createLog(environment, 'closed')
   openLmdbLogIn(environment, 'also-open', create)

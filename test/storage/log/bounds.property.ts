@@ -2,8 +2,8 @@ import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import { test } from 'vitest'
 import { CompactedError, LogGapError } from '../../../src/base/index.ts'
-import type { Cursor } from '../../../src/storage/log/cursor.ts'
-import * as cursors from '../../../src/storage/log/cursor.ts'
+import type { LogBounds } from '../../../src/storage/log/bounds.ts'
+import * as logBounds from '../../../src/storage/log/bounds.ts'
 import { propertyParameters } from '../../support/property-parameters.ts'
 
 type Move =
@@ -19,33 +19,33 @@ const move: fc.Arbitrary<Move> = fc.oneof(
   fc.record({ kind: fc.constant('append' as const), count }, plain),
   fc.record({ kind: fc.constant('replaceSuffix' as const), from: index, count }, plain),
   fc.record({ kind: fc.constant('trim' as const), upTo: index }, plain),
-  fc.record({ kind: fc.constant('compact' as const), index }, plain),
+  fc.record({ kind: fc.constant('setCompactedIndex' as const), index }, plain),
 )
 
-function applyMove(cursor: Cursor, operation: Move): Cursor {
+function applyMove(bounds: LogBounds, operation: Move): LogBounds {
   switch (operation.kind) {
     case 'append':
-      return cursors.afterAppend(cursor, operation.count)
+      return logBounds.afterAppend(bounds, operation.count)
     case 'replaceSuffix':
-      return cursors.afterReplaceSuffix(cursor, operation.from, operation.count)
+      return logBounds.afterReplaceSuffix(bounds, operation.from, operation.count)
     case 'trim':
-      return cursors.afterTrim(cursor, operation.upTo)
-    case 'compact':
-      return cursors.afterSetCompactedIndex(cursor, operation.index)
+      return logBounds.afterTrim(bounds, operation.upTo)
+    case 'setCompactedIndex':
+      return logBounds.afterSetCompactedIndex(bounds, operation.index)
     default:
       return operation satisfies never
   }
 }
 
-/** Generates reachable cursors by applying random moves to the empty one, skipping rejected moves. */
-const reachable: fc.Arbitrary<Cursor> = fc.array(move, { maxLength: 12, size: 'max' }).map((moves) =>
-  moves.reduce((cursor, operation) => {
+/** Generates reachable bounds by applying random moves to the empty ones, skipping rejected moves. */
+const reachable: fc.Arbitrary<LogBounds> = fc.array(move, { maxLength: 12, size: 'max' }).map((moves) =>
+  moves.reduce((bounds, operation) => {
     try {
-      return applyMove(cursor, operation)
+      return applyMove(bounds, operation)
     } catch {
-      return cursor
+      return bounds
     }
-  }, cursors.emptyCursor),
+  }, logBounds.emptyBounds),
 )
 
 function property<Args extends [unknown, ...unknown[]]>(
@@ -62,176 +62,182 @@ function property<Args extends [unknown, ...unknown[]]>(
   })
 }
 
-property<[Cursor, Move]>(
-  'every move preserves the cursor invariants',
+property<[LogBounds, Move]>(
+  'every move preserves the invariants of the bounds',
   reachable,
   move,
-  (cursor, operation) => {
-    assert.ok(cursors.isValidCursor(cursor))
-    let after: Cursor
+  (bounds, operation) => {
+    assert.ok(logBounds.isValidBounds(bounds))
+    let after: LogBounds
     try {
-      after = applyMove(cursor, operation)
+      after = applyMove(bounds, operation)
     } catch (error) {
       assert.ok(error instanceof CompactedError || error instanceof LogGapError, String(error))
       return
     }
-    assert.ok(cursors.isValidCursor(after), JSON.stringify(after))
-    assert.ok(cursors.firstIndex(after) <= cursors.nextIndex(after), 'firstIndex <= nextIndex')
-    assert.ok(cursors.compactedIndex(after) <= cursors.nextIndex(after), 'compactedIndex <= nextIndex')
+    assert.ok(logBounds.isValidBounds(after), JSON.stringify(after))
+    assert.ok(logBounds.firstIndex(after) <= logBounds.nextIndex(after), 'firstIndex <= nextIndex')
+    assert.ok(logBounds.compactedIndex(after) <= logBounds.nextIndex(after), 'compactedIndex <= nextIndex')
   },
 )
 
-property<[Cursor, number]>(
+property<[LogBounds, number]>(
   'append advances nextIndex by its count and leaves the other indexes unchanged',
   reachable,
   count,
-  (cursor, n) => {
-    const after = cursors.afterAppend(cursor, n)
-    assert.equal(cursors.nextIndex(after), cursors.nextIndex(cursor) + n)
-    assert.equal(cursors.compactedIndex(after), cursors.compactedIndex(cursor))
-    assert.equal(cursors.firstIndex(after), cursors.firstIndex(cursor))
+  (bounds, n) => {
+    const after = logBounds.afterAppend(bounds, n)
+    assert.equal(logBounds.nextIndex(after), logBounds.nextIndex(bounds) + n)
+    assert.equal(logBounds.compactedIndex(after), logBounds.compactedIndex(bounds))
+    assert.equal(logBounds.firstIndex(after), logBounds.firstIndex(bounds))
   },
 )
 
-property<[Cursor, number]>(
+property<[LogBounds, number]>(
   'append starts a new dense range if the log is empty or the floor is past its end',
   reachable,
   fc.integer({ min: 1, max: 4 }),
-  (cursor, n) => {
-    const after = cursors.afterAppend(cursor, n)
-    const hasEntries = cursor.first < cursor.end
-    const jumps = cursors.nextIndex(cursor) > cursor.end
-    assert.equal(after.denseFrom, hasEntries && !jumps ? cursor.denseFrom : cursors.nextIndex(cursor))
-    assert.equal(after.first, hasEntries ? cursor.first : cursors.nextIndex(cursor))
+  (bounds, n) => {
+    const after = logBounds.afterAppend(bounds, n)
+    const hasEntries = bounds.first < bounds.end
+    const jumps = logBounds.nextIndex(bounds) > bounds.end
+    assert.equal(after.denseFrom, hasEntries && !jumps ? bounds.denseFrom : logBounds.nextIndex(bounds))
+    assert.equal(after.first, hasEntries ? bounds.first : logBounds.nextIndex(bounds))
   },
 )
 
-property<[Cursor, number]>('trim moves neither nextIndex nor the floor', reachable, index, (cursor, upTo) => {
-  const after = cursors.afterTrim(cursor, upTo)
-  assert.equal(cursors.nextIndex(after), cursors.nextIndex(cursor))
-  assert.equal(cursors.compactedIndex(after), cursors.compactedIndex(cursor))
-})
+property<[LogBounds, number]>(
+  'trim moves neither nextIndex nor the floor',
+  reachable,
+  index,
+  (bounds, upTo) => {
+    const after = logBounds.afterTrim(bounds, upTo)
+    assert.equal(logBounds.nextIndex(after), logBounds.nextIndex(bounds))
+    assert.equal(logBounds.compactedIndex(after), logBounds.compactedIndex(bounds))
+  },
+)
 
-property<[Cursor, number]>(
+property<[LogBounds, number]>(
   'trim advances firstIndex to its argument, clamped to the bounds of the log',
   reachable,
   index,
-  (cursor, upTo) => {
-    const after = cursors.afterTrim(cursor, upTo)
-    const isEmpty = cursor.first === cursor.end
-    const expected = isEmpty || upTo >= cursor.end ? cursors.nextIndex(cursor) : Math.max(cursor.first, upTo)
-    assert.equal(cursors.firstIndex(after), expected)
-    assert.ok(cursors.firstIndex(after) >= cursors.firstIndex(cursor))
+  (bounds, upTo) => {
+    const after = logBounds.afterTrim(bounds, upTo)
+    const isEmpty = bounds.first === bounds.end
+    const expected =
+      isEmpty || upTo >= bounds.end ? logBounds.nextIndex(bounds) : Math.max(bounds.first, upTo)
+    assert.equal(logBounds.firstIndex(after), expected)
+    assert.ok(logBounds.firstIndex(after) >= logBounds.firstIndex(bounds))
   },
 )
 
-property<[Cursor, number]>('trim is idempotent', reachable, index, (cursor, upTo) => {
-  const once = cursors.afterTrim(cursor, upTo)
-  assert.ok(cursors.cursorsEqual(cursors.afterTrim(once, upTo), once))
+property<[LogBounds, number]>('trim is idempotent', reachable, index, (bounds, upTo) => {
+  const once = logBounds.afterTrim(bounds, upTo)
+  assert.ok(logBounds.boundsEqual(logBounds.afterTrim(once, upTo), once))
 })
 
-property<[Cursor, number, number]>(
+property<[LogBounds, number, number]>(
   'replaceSuffix sets nextIndex to from + count, or rejects an index out of range',
   reachable,
   index,
   count,
-  (cursor, from, n) => {
-    const first = cursors.firstIndex(cursor)
-    const next = cursors.nextIndex(cursor)
-    const replace = () => cursors.afterReplaceSuffix(cursor, from, n)
-    if (from < first || from < cursor.floor) assert.throws(replace, CompactedError)
+  (bounds, from, n) => {
+    const first = logBounds.firstIndex(bounds)
+    const next = logBounds.nextIndex(bounds)
+    const replace = () => logBounds.afterReplaceSuffix(bounds, from, n)
+    if (from < first || from < bounds.floor) assert.throws(replace, CompactedError)
     else if (from > next && n > 0) assert.throws(replace, LogGapError)
     else if (from > next)
-      assert.ok(cursors.cursorsEqual(replace(), cursor), 'an empty replacement beyond the end is a no-op')
-    else assert.equal(cursors.nextIndex(replace()), from + n)
+      assert.ok(logBounds.boundsEqual(replace(), bounds), 'an empty replacement beyond the end is a no-op')
+    else assert.equal(logBounds.nextIndex(replace()), from + n)
   },
 )
 
-property<[Cursor, number, number]>(
+property<[LogBounds, number, number]>(
   'replaceSuffix moves neither the floor nor firstIndex',
   reachable,
   index,
   count,
-  (cursor, from, n) => {
-    let after: Cursor
+  (bounds, from, n) => {
+    let after: LogBounds
     try {
-      after = cursors.afterReplaceSuffix(cursor, from, n)
+      after = logBounds.afterReplaceSuffix(bounds, from, n)
     } catch {
       return
     }
-    assert.equal(after.floor, cursor.floor)
-    assert.equal(cursors.firstIndex(after), cursors.firstIndex(cursor))
+    assert.equal(after.floor, bounds.floor)
+    assert.equal(logBounds.firstIndex(after), logBounds.firstIndex(bounds))
   },
 )
 
-property<[Cursor, number]>(
+property<[LogBounds, number]>(
   'replaceSuffix at nextIndex is equivalent to append',
   reachable,
   count,
-  (cursor, n) => {
+  (bounds, n) => {
     assert.ok(
-      cursors.cursorsEqual(
-        cursors.afterReplaceSuffix(cursor, cursors.nextIndex(cursor), n),
-        cursors.afterAppend(cursor, n),
+      logBounds.boundsEqual(
+        logBounds.afterReplaceSuffix(bounds, logBounds.nextIndex(bounds), n),
+        logBounds.afterAppend(bounds, n),
       ),
     )
   },
 )
 
-property<[Cursor, number, number]>(
-  'restoring the floor restores the cursor',
+property<[LogBounds, number, number]>(
+  'restoring the floor restores the bounds',
   reachable,
   index,
   index,
-  (cursor, raised, between) => {
-    const back = cursors.afterSetCompactedIndex(
-      cursors.afterSetCompactedIndex(cursors.afterSetCompactedIndex(cursor, raised), between),
-      cursor.floor,
+  (bounds, raised, between) => {
+    const back = logBounds.afterSetCompactedIndex(
+      logBounds.afterSetCompactedIndex(logBounds.afterSetCompactedIndex(bounds, raised), between),
+      bounds.floor,
     )
-    assert.ok(cursors.cursorsEqual(back, cursor), JSON.stringify(back))
+    assert.ok(logBounds.boundsEqual(back, bounds), JSON.stringify(back))
   },
 )
 
-property<[Cursor, number]>(
-  'nextIndex after compact is the floor or the end of the entries, whichever is higher',
+property<[LogBounds, number]>(
+  'nextIndex after setCompactedIndex is the floor or the end of the entries, whichever is higher',
   reachable,
   index,
-  (cursor, floor) => {
-    const after = cursors.afterSetCompactedIndex(cursor, floor)
-    assert.equal(cursors.compactedIndex(after), floor)
-    assert.equal(cursors.nextIndex(after), Math.max(cursor.end, floor))
+  (bounds, floor) => {
+    const after = logBounds.afterSetCompactedIndex(bounds, floor)
+    assert.equal(logBounds.compactedIndex(after), floor)
+    assert.equal(logBounds.nextIndex(after), Math.max(bounds.end, floor))
   },
 )
 
-property<[Cursor, number]>(
-  'compact does not change the range of entries',
+property<[LogBounds, number]>(
+  'setCompactedIndex does not change the range of entries',
   reachable,
   index,
-  (cursor, floor) => {
-    const after = cursors.afterSetCompactedIndex(cursor, floor)
-    assert.deepEqual([after.first, after.denseFrom, after.end], [cursor.first, cursor.denseFrom, cursor.end])
+  (bounds, floor) => {
+    const after = logBounds.afterSetCompactedIndex(bounds, floor)
+    assert.deepEqual([after.first, after.denseFrom, after.end], [bounds.first, bounds.denseFrom, bounds.end])
   },
 )
 
-property<[Cursor]>(
+property<[LogBounds]>(
   'append continues at nextIndex after the entire log is trimmed and compacted',
   reachable,
-  (cursor) => {
-    const next = cursors.nextIndex(cursor)
-    const after = cursors.afterAppend(
-      cursors.afterSetCompactedIndex(cursors.afterTrim(cursor, next), next),
+  (bounds) => {
+    const next = logBounds.nextIndex(bounds)
+    const after = logBounds.afterAppend(
+      logBounds.afterSetCompactedIndex(logBounds.afterTrim(bounds, next), next),
       1,
     )
-    assert.deepEqual([cursors.firstIndex(after), cursors.nextIndex(after)], [next, next + 1])
+    assert.deepEqual([logBounds.firstIndex(after), logBounds.nextIndex(after)], [next, next + 1])
   },
 )
 
-property<[Cursor, Move]>('a move does not mutate its input', reachable, move, (cursor, operation) => {
-  const before = { ...cursor }
+property<[LogBounds, Move]>('a move does not mutate its input', reachable, move, (bounds, operation) => {
+  const before = { ...bounds }
   try {
-    applyMove(Object.freeze(cursor), operation)
+    applyMove(Object.freeze(bounds), operation)
   } catch (error) {
     assert.ok(error instanceof CompactedError || error instanceof LogGapError, String(error))
   }
-  assert.deepEqual(cursor, before)
+  assert.deepEqual(bounds, before)
 })

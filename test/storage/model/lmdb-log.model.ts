@@ -125,7 +125,7 @@ test('LMDB logs read their staged commits, and share one transaction for them', 
         (sum, value) => sum + (value ? Math.ceil((value.length + 5) / 4072) : 0),
         0,
       )
-      // The cursor has a key too.
+      // The bounds have a key too.
       expect(environment.openDatabase(name, { create: false })?.count() ?? 1).toBe(chunks + 1)
       expect(observe(open(name))).toEqual(observe(journals[name]))
     }
@@ -141,7 +141,7 @@ test('a long truncation deletes few entries, and later commits delete the rest',
   log.writeSync([{ kind: 'replaceSuffix', from: 0, entries: [] }])
   expect(storedKeys()).toBeGreaterThan(900)
   while (log.nextIndex < 100) log.writeSync(append(1))
-  // The cursor has a key too.
+  // The bounds have a key too.
   expect(storedKeys()).toBe(101)
 })
 

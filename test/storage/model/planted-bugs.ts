@@ -94,7 +94,7 @@ export const plantedBugs: Readonly<Record<string, Bug>> = {
   'a deferred compaction counts as durable': [
     log,
     'storage/log/stored-log.ts',
-    'cursors.nextIndex(this.#staged)',
+    'logBounds.nextIndex(this.#staged)',
     'Infinity',
   ],
   'a staged compaction counts as durable': [durable, 'storage/log/backend.ts', 'nextIndex(before), ', ''],
@@ -310,7 +310,7 @@ export const plantedBugs: Readonly<Record<string, Bug>> = {
   'LMDB keeps truncated entries staged': [
     lmdbLog,
     'storage/log/lmdb-log/batch.ts',
-    'truncateFrom < this.cursor.end',
+    'truncateFrom < this.bounds.end',
     'false',
   ],
   'LMDB shows stale entries in a hole': [
@@ -334,8 +334,8 @@ export const plantedBugs: Readonly<Record<string, Bug>> = {
   'LMDB collects the first live entry': [
     lmdbLog,
     lmdbCollector,
-    '(0, cursor.first)',
-    '(0, cursor.first + 1)',
+    '(0, bounds.first)',
+    '(0, bounds.first + 1)',
   ],
   'LMDB collects stale entries after they are replaced': [
     lmdbLog,

@@ -1,7 +1,7 @@
 /**
  * Format of a commit's changes to the log's bounds and metadata. Integers are little-endian.
  *
- *     4 x u64  the cursor after the commit: first, denseFrom, end, floor
+ *     4 x u64  the bounds after the commit: first, denseFrom, end, floor
  *         u64  truncation index: earlier commits' entries at or above it are deleted
  *         u32  number of changed metadata keys, each followed by:
  *                u16  key length
@@ -10,7 +10,7 @@
  *                the key
  *                the inline value, or the u64 file number and u32 CRC-32
  */
-import type { Cursor } from '../cursor.ts'
+import type { LogBounds } from '../bounds.ts'
 import { readIndex, writeIndex } from './entry-records.ts'
 
 /** A metadata value, either inline or in a file. Files avoid rewriting large values in every segment. */
@@ -23,25 +23,25 @@ export interface ValueFile {
 }
 
 export interface LogChange {
-  readonly cursor: Cursor
+  readonly bounds: LogBounds
   readonly truncateFrom: number
   /** Metadata changes. `undefined` deletes a key. */
   readonly meta: ReadonlyMap<string, MetaValue | undefined>
 }
 
-const cursorBytes = 40
+const boundsBytes = 40
 const keyHeaderBytes = 8
 const fileBytes = 12
 const forms = { deleted: 0, inline: 1, file: 2 } as const
 
-export function encodeChange({ cursor, truncateFrom, meta }: LogChange): Buffer {
+export function encodeChange({ bounds, truncateFrom, meta }: LogChange): Buffer {
   const keys = [...meta.keys()].map((key) => Buffer.from(key))
-  let size = cursorBytes + 4
+  let size = boundsBytes + 4
   for (const key of keys) size += keyHeaderBytes + key.length
   for (const value of meta.values()) size += isFile(value) ? fileBytes : (value?.length ?? 0)
   const bytes = Buffer.allocUnsafe(size)
   let at = 0
-  for (const index of [cursor.first, cursor.denseFrom, cursor.end, cursor.floor, truncateFrom])
+  for (const index of [bounds.first, bounds.denseFrom, bounds.end, bounds.floor, truncateFrom])
     at = writeIndex(bytes, index, at)
   at = bytes.writeUInt32LE(meta.size, at)
   let position = 0
@@ -70,8 +70,8 @@ export function decodeChange(bytes: Buffer): LogChange & { readonly end: number 
     readIndex(bytes, at),
   ) as [number, number, number, number, number]
   const meta = new Map<string, MetaValue | undefined>()
-  let at = cursorBytes + 4
-  for (let left = bytes.readUInt32LE(cursorBytes); left > 0; left--) {
+  let at = boundsBytes + 4
+  for (let left = bytes.readUInt32LE(boundsBytes); left > 0; left--) {
     const keyEnd = at + keyHeaderBytes + bytes.readUInt16LE(at)
     const form = bytes.readUInt16LE(at + 2)
     const length = bytes.readUInt32LE(at + 4)
@@ -90,7 +90,7 @@ export function decodeChange(bytes: Buffer): LogChange & { readonly end: number 
       )
     at = keyEnd + (isInFile ? fileBytes : length)
   }
-  return { cursor: { first, denseFrom, end, floor }, truncateFrom, meta, end: at }
+  return { bounds: { first, denseFrom, end, floor }, truncateFrom, meta, end: at }
 }
 
 export function isFile(value: MetaValue | undefined): value is ValueFile {

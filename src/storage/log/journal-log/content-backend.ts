@@ -4,7 +4,7 @@ import { knownFreeBytes, type Path } from '../../../base/files/index.ts'
 import type { DiscardedTail, Durability } from '../../../base/index.ts'
 import { ClosedError, WriteFailedError } from '../../../base/index.ts'
 import type { BackendStats, LogBackend, LogWrites } from '../backend.ts'
-import type { Cursor } from '../cursor.ts'
+import type { LogBounds } from '../bounds.ts'
 import type { AuditFinding } from '../log-store.ts'
 import type { LogContent } from './log-content.ts'
 import type { ValueFiles } from './value-files.ts'
@@ -50,8 +50,8 @@ export class ContentBackend implements LogBackend {
     if (this.isEnded) throw new ClosedError('store', this.name, { operation })
   }
 
-  loadCursor(): Cursor {
-    return this.#deps.content.cursor
+  loadBounds(): LogBounds {
+    return this.#deps.content.bounds
   }
 
   entry(index: number): Uint8Array | undefined {

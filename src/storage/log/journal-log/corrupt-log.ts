@@ -10,7 +10,7 @@ import {
   salvageJournal,
   segmentCorruption,
 } from '../../journal/index.ts'
-import { afterAppend, type Cursor, nextIndex } from '../cursor.ts'
+import { afterAppend, type LogBounds, nextIndex } from '../bounds.ts'
 import { StoredLog } from '../stored-log.ts'
 import { decodeChange } from './change.ts'
 import { ContentBackend } from './content-backend.ts'
@@ -76,14 +76,14 @@ function replaySalvaged(directory: Path) {
     let previousEnd = 0
     for (const commit of commits) {
       const { offset } = commit.records[0] as JournalRecord
-      if (offset > (gaps[0]?.from ?? end)) uncertainFrom ??= nextIndex(content.cursor)
+      if (offset > (gaps[0]?.from ?? end)) uncertainFrom ??= nextIndex(content.bounds)
       // A gap may hold intact records of a damaged commit, which no range may include.
       if (offset > previousEnd) content.entries.endRange()
       previousEnd = commit.last.end
       const truncatedFrom = replay(content, sequence, commit)
       if (uncertainFrom !== undefined) uncertainFrom = Math.min(uncertainFrom, truncatedFrom)
     }
-    if (gaps.length > 0) uncertainFrom ??= nextIndex(content.cursor)
+    if (gaps.length > 0) uncertainFrom ??= nextIndex(content.bounds)
   }
   if (uncertainFrom !== undefined)
     lostCommits.push(
@@ -96,14 +96,14 @@ function replaySalvaged(directory: Path) {
     lostCommits.push(
       new CorruptionError(
         { log },
-        `the last commits are lost, with any votes in them and everything from entry ${nextIndex(content.cursor)} on`,
+        `the last commits are lost, with any votes in them and everything from entry ${nextIndex(content.bounds)} on`,
       ),
     )
   const ranges = content.entries.ranges.map((range) => ({
     ...range,
     sequence: segments.has(range.sequence) ? range.sequence : lostSequence,
   }))
-  const body = encodeLogSummary(content.cursor, content.meta, withLostRanges(ranges, content.cursor))
+  const body = encodeLogSummary(content.bounds, content.meta, withLostRanges(ranges, content.bounds))
   return { content: new LogContent(log, readSegment, body), segments, lostCommits }
 }
 
@@ -115,9 +115,9 @@ function replay(content: LogContent, sequence: number, { records }: Commit): num
   const { change: encoded, from } = readPart((records[0] as JournalRecord).body)
   const count = records.reduce((sum, { body }) => sum + readPart(body).count, 0)
   const change = encoded && decodeChange(encoded)
-  const cursor = change?.cursor ?? afterAppendAt(content.cursor, from, count)
-  const truncateFrom = Math.min(change?.truncateFrom ?? cursor.end, count > 0 ? from : cursor.end)
-  content.change({ cursor, truncateFrom, meta: change?.meta ?? new Map() })
+  const bounds = change?.bounds ?? afterAppendAt(content.bounds, from, count)
+  const truncateFrom = Math.min(change?.truncateFrom ?? bounds.end, count > 0 ? from : bounds.end)
+  content.change({ bounds, truncateFrom, meta: change?.meta ?? new Map() })
   for (const { offset, body } of records) {
     const part = readPart(body)
     content.addEntries(sequence, offset, body.length, part.from, part.count)
@@ -126,18 +126,18 @@ function replay(content: LogContent, sequence: number, { records }: Commit): num
 }
 
 /** Like `afterAppend`, but lost commits may have moved the end of the log to `from`. */
-function afterAppendAt(cursor: Cursor, from: number, count: number): Cursor {
-  if (from === nextIndex(cursor)) return afterAppend(cursor, count)
+function afterAppendAt(bounds: LogBounds, from: number, count: number): LogBounds {
+  if (from === nextIndex(bounds)) return afterAppend(bounds, count)
   return {
-    ...cursor,
-    first: Math.min(cursor.first, from),
-    denseFrom: Math.min(cursor.denseFrom, from),
+    ...bounds,
+    first: Math.min(bounds.first, from),
+    denseFrom: Math.min(bounds.denseFrom, from),
     end: from + count,
   }
 }
 
 /** Adds a placeholder for each run of entries that is within the log's bounds but has no record. */
-function withLostRanges(ranges: readonly EntryRange[], { denseFrom, end }: Cursor): EntryRange[] {
+function withLostRanges(ranges: readonly EntryRange[], { denseFrom, end }: LogBounds): EntryRange[] {
   const all: EntryRange[] = []
   const fillUpTo = (to: number): void => {
     const from = Math.max(denseFrom, all.at(-1)?.to ?? 0)

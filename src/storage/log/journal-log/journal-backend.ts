@@ -68,8 +68,8 @@ export class JournalBackend extends ContentBackend {
       this.#removeValueFiles(change?.meta)
       throw error
     }
-    journal.trackIndex(firstChangedIndex(content.cursor, writes))
-    if (change === undefined) content.moveTo(writes.cursor)
+    journal.trackIndex(firstChangedIndex(content.bounds, writes))
+    if (change === undefined) content.moveTo(writes.bounds)
     else this.#free(content.change(change))
     for (let position = 0; position < parts.length; position++) {
       const part = parts[position] as RecordPart
@@ -79,7 +79,7 @@ export class JournalBackend extends ContentBackend {
       )
       content.addEntries(journal.sequence, offset, part.bodyBytes, part.from, part.end - part.start)
     }
-    assert((content.entries.ranges.at(-1)?.to ?? 0) <= writes.cursor.end, 'no entry lies beyond the end')
+    assert((content.entries.ranges.at(-1)?.to ?? 0) <= writes.bounds.end, 'no entry lies beyond the end')
   }
 
   override flushSync(operation: string): void {
@@ -130,7 +130,7 @@ export class JournalBackend extends ContentBackend {
 
   /** Builds the commit's change, in which large metadata values refer to their own files. */
   #prepareChange(
-    { cursor, truncateFrom, meta }: LogWrites,
+    { bounds, truncateFrom, meta }: LogWrites,
     operation: string,
     durability: Durability,
   ): LogChange {
@@ -141,7 +141,7 @@ export class JournalBackend extends ContentBackend {
       this.#removeValueFiles(stored)
       throw this.#toWriteError(error, operation)
     }
-    return { cursor, truncateFrom, meta: stored }
+    return { bounds, truncateFrom, meta: stored }
   }
 
   #storeValue(key: string, value: Uint8Array, durability: Durability): MetaValue {
@@ -191,7 +191,7 @@ export class JournalBackend extends ContentBackend {
     for (const { entries } of runs) added += entries.length
     let bytes = 0
     for (const { bodyBytes } of parts) bytes += recordBytes(bodyBytes)
-    const truncated = this.#truncated + Math.max(0, content.cursor.end - truncateFrom)
+    const truncated = this.#truncated + Math.max(0, content.bounds.end - truncateFrom)
     const priority = added === 0 ? 'essential' : added <= truncated ? 'replacement' : 'normal'
     const previousTail = journal.sequence
     try {

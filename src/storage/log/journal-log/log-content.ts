@@ -1,11 +1,11 @@
 /**
- * The in-memory state of a journal-backed log: cursor, metadata and entry locations. It is rebuilt from the
+ * The in-memory state of a journal-backed log: bounds, metadata and entry locations. It is rebuilt from the
  * tail segment on open, and updated by each commit.
  */
 
 import { type Commit, commitsFrom, type FoundJournal, recordBytes } from '../../journal/index.ts'
 import type { LogWrites } from '../backend.ts'
-import { afterAppend, type Cursor, cursorsEqual, emptyCursor } from '../cursor.ts'
+import { afterAppend, boundsEqual, emptyBounds, type LogBounds } from '../bounds.ts'
 import {
   decodeChange,
   encodeChange,
@@ -23,7 +23,7 @@ const rangeBytes = 40
 /** The `truncateFrom` of a commit without a truncation. It is above every entry index. */
 const nothingTruncated: number = Number.MAX_SAFE_INTEGER
 
-export const emptyLogSummary: Uint8Array = encodeLogSummary(emptyCursor, new Map(), [])
+export const emptyLogSummary: Uint8Array = encodeLogSummary(emptyBounds, new Map(), [])
 
 /** The files that a change made obsolete. */
 export interface ObsoleteFiles {
@@ -37,12 +37,12 @@ export class LogContent {
   readonly #reader: EntryReader
   readonly #meta: Map<string, MetaValue>
   #metaBudget = 0
-  #cursor: Cursor
+  #bounds: LogBounds
 
   /** @param body The body of the segment summary to start from. */
   constructor(log: string, readSegment: ReadSegment, body: Uint8Array) {
     const bytes = Buffer.from(body.buffer, body.byteOffset, body.length)
-    const { cursor, meta, end } = decodeChange(bytes)
+    const { bounds, meta, end } = decodeChange(bytes)
     const ranges: EntryRange[] = []
     for (let at = end; at < bytes.length; at += rangeBytes)
       ranges.push({
@@ -52,15 +52,15 @@ export class LogContent {
         startOffset: readIndex(bytes, at + 24),
         endOffset: readIndex(bytes, at + 32),
       })
-    this.#cursor = cursor
+    this.#bounds = bounds
     this.#meta = meta as Map<string, MetaValue>
     for (const [key, value] of meta) this.#metaBudget += budgetOf(key, value)
     this.#entries = new EntryIndex(ranges)
     this.#reader = new EntryReader(log, readSegment)
   }
 
-  get cursor(): Cursor {
-    return this.#cursor
+  get bounds(): LogBounds {
+    return this.#bounds
   }
 
   get meta(): ReadonlyMap<string, MetaValue> {
@@ -76,9 +76,9 @@ export class LogContent {
     return 512 + this.#metaBudget + rangeBudget * this.#entries.ranges.length
   }
 
-  /** Encodes the cursor, metadata and entry ranges for the next segment's summary. */
+  /** Encodes the bounds, metadata and entry ranges for the next segment's summary. */
   encodeSummary(): Uint8Array {
-    return encodeLogSummary(this.#cursor, this.#meta, this.#entries.ranges)
+    return encodeLogSummary(this.#bounds, this.#meta, this.#entries.ranges)
   }
 
   /** Applies a commit recovered from segment `sequence`. */
@@ -91,29 +91,29 @@ export class LogContent {
         onlyAppends = false
         this.change(decodeChange(change))
       }
-      if (onlyAppends) this.#cursor = afterAppend(this.#cursor, count)
+      if (onlyAppends) this.#bounds = afterAppend(this.#bounds, count)
       this.addEntries(sequence, offset, body.length, from, count)
     }
   }
 
   /** Returns whether the commit is a plain append, which needs no encoded change. */
-  onlyAppends({ cursor, truncateFrom, runs, meta }: LogWrites): boolean {
+  onlyAppends({ bounds, truncateFrom, runs, meta }: LogWrites): boolean {
     const [run, another] = runs
     return (
       run !== undefined &&
       another === undefined &&
       truncateFrom === nothingTruncated &&
       meta.size === 0 &&
-      cursorsEqual(cursor, afterAppend(this.#cursor, run.entries.length))
+      boundsEqual(bounds, afterAppend(this.#bounds, run.entries.length))
     )
   }
 
-  /** Advances the cursor after a plain append. */
-  moveTo(cursor: Cursor): void {
-    this.#cursor = cursor
+  /** Advances the bounds after a plain append. */
+  moveTo(bounds: LogBounds): void {
+    this.#bounds = bounds
   }
 
-  change({ cursor, truncateFrom, meta }: LogChange): ObsoleteFiles {
+  change({ bounds, truncateFrom, meta }: LogChange): ObsoleteFiles {
     const files: ValueFile[] = []
     for (const [key, value] of meta) {
       const before = this.#meta.get(key)
@@ -122,8 +122,8 @@ export class LogContent {
       if (value === undefined) this.#meta.delete(key)
       else this.#meta.set(key, value)
     }
-    this.#cursor = cursor
-    return { sequences: this.#entries.cut(cursor.first, truncateFrom), files }
+    this.#bounds = bounds
+    return { sequences: this.#entries.cut(bounds.first, truncateFrom), files }
   }
 
   /** Invalidates the read cursor, so that an older segment's buffer can be reused. */
@@ -134,7 +134,7 @@ export class LogContent {
   /** Indexes the record at `offset` of segment `sequence`, which holds `count` entries starting at `from`. */
   addEntries(sequence: number, offset: number, bodyBytes: number, from: number, count: number): void {
     // The commit that appended these entries may also have trimmed some of them.
-    const trimmed = Math.max(0, this.#cursor.first - from)
+    const trimmed = Math.max(0, this.#bounds.first - from)
     if (count <= trimmed) return
     const range = this.#entries.add({
       sequence,
@@ -165,11 +165,11 @@ export function recoverLogContent(log: string, readSegment: ReadSegment, found: 
 }
 
 export function encodeLogSummary(
-  cursor: Cursor,
+  bounds: LogBounds,
   meta: ReadonlyMap<string, MetaValue>,
   ranges: readonly Readonly<EntryRange>[],
 ): Uint8Array {
-  const change = encodeChange({ cursor, truncateFrom: nothingTruncated, meta })
+  const change = encodeChange({ bounds, truncateFrom: nothingTruncated, meta })
   const bytes = Buffer.alloc(change.length + ranges.length * rangeBytes)
   let at = change.copy(bytes)
   for (const { sequence, from, to, startOffset, endOffset } of ranges)

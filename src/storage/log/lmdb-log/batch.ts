@@ -8,14 +8,14 @@ import {
   writeEntryKey,
 } from '../../lmdb/index.ts'
 import { firstChangedIndex, type LogWrites } from '../backend.ts'
-import type { Cursor } from '../cursor.ts'
+import type { LogBounds } from '../bounds.ts'
 
 /** Splitting a value into chunks adds their keys, and the unused ends of their pages. */
 const chunkOverhead = 1 + 1 / 16
 
 /** The net effect of the commits that share a transaction. Values are framed, and thereby copied. */
 export class Batch {
-  cursor: Cursor
+  bounds: LogBounds
   /** The stored entries from this index on are truncated. */
   keptEnd: number
   /** The new entries by index, in ascending order. */
@@ -27,16 +27,16 @@ export class Batch {
 
   readonly #salt: number
 
-  /** @param stored The cursor before the first commit. */
-  constructor(stored: Cursor, salt: number) {
+  /** @param stored The bounds before the first commit. */
+  constructor(stored: LogBounds, salt: number) {
     this.#salt = salt
-    this.cursor = stored
+    this.bounds = stored
     this.keptEnd = stored.end
   }
 
   add(writes: LogWrites): this {
-    const { cursor, truncateFrom, runs, meta } = writes
-    if (truncateFrom < this.cursor.end)
+    const { bounds, truncateFrom, runs, meta } = writes
+    if (truncateFrom < this.bounds.end)
       for (const index of this.entries.keys()) if (index >= truncateFrom) this.entries.delete(index)
     const key = entryKey(0)
     for (const { from, entries } of runs)
@@ -45,8 +45,8 @@ export class Batch {
     for (const [name, value] of meta)
       this.meta.set(name, value && encodeFrame(metaKey(name), value, this.#salt))
     this.keptEnd = Math.min(this.keptEnd, truncateFrom)
-    this.undurableFrom = Math.min(this.undurableFrom, firstChangedIndex(this.cursor, writes))
-    this.cursor = cursor
+    this.undurableFrom = Math.min(this.undurableFrom, firstChangedIndex(this.bounds, writes))
+    this.bounds = bounds
     return this
   }
 

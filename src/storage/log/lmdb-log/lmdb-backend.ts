@@ -2,7 +2,7 @@
  * A log in a named database of an LMDB environment.
  *
  * Staged commits wait in a {@link Batch}, which reads consult first, and share one transaction (group commit).
- * A trim or truncation only moves the cursor. The environment's collector deletes the entries outside it later.
+ * A trim or truncation only moves the bounds. The environment's collector deletes the entries outside them later.
  */
 import assert from 'node:assert/strict'
 import type { FailpointRegistry } from '../../../../failpoints/index.ts'
@@ -19,8 +19,8 @@ import {
   WriteFailedError,
 } from '../../../base/index.ts'
 import {
+  boundsKey,
   bytesToFree,
-  cursorKey,
   digestOf,
   entryKey,
   entryKeyRange,
@@ -36,13 +36,13 @@ import {
   metaNameOf,
   type Priority,
   peekFrame,
-  putCursor,
+  putBounds,
   putFrame,
-  readCursor,
+  readBounds,
   removeLaterChunks,
   type SpaceEstimate,
   type StagedChanges,
-  type StoredCursor,
+  type StoredBounds,
   type Transaction,
   type TransactionSites,
   toCorruptionError,
@@ -51,7 +51,7 @@ import {
 } from '../../lmdb/index.ts'
 import { describeReadError } from '../audit.ts'
 import type { BackendStats, LogBackend, LogWrites } from '../backend.ts'
-import { type Cursor, emptyCursor, isValidCursor } from '../cursor.ts'
+import { emptyBounds, isValidBounds, type LogBounds } from '../bounds.ts'
 import type { AuditFinding } from '../log-store.ts'
 import { Batch } from './batch.ts'
 
@@ -91,7 +91,7 @@ interface MetaVersion {
 
 /** The effect of a transaction on the log. */
 interface Written {
-  readonly cursor: StoredCursor
+  readonly bounds: StoredBounds
   /** `undefined` is a deleted key. */
   readonly meta: ReadonlyMap<string, MetaVersion | undefined>
 }
@@ -106,8 +106,8 @@ export class LmdbBackend implements LogBackend {
   readonly name: string
   readonly #deps: LmdbBackendDeps
   readonly #sites: TransactionSites
-  /** The cursor of the last transaction. The collector may have changed its stamp since. */
-  #cursor: StoredCursor
+  /** The bounds of the last transaction. The collector may have changed their stamp since. */
+  #bounds: StoredBounds
   /** The version of each stored metadata value, so that a page that is damaged later cannot hide or revert it. */
   readonly #meta = new Map<string, MetaVersion>()
   #staged: Staged | undefined
@@ -120,7 +120,7 @@ export class LmdbBackend implements LogBackend {
    * Opens the log in the database `databaseName`, and checks that it is the latest state of that log.
    *
    * @throws {LogNotFoundError} If the log does not exist and `create` is false.
-   * @throws {CorruptionError} If the log is lost or outdated, or its cursor is corrupt.
+   * @throws {CorruptionError} If the log is lost or outdated, or its bounds are corrupt.
    */
   static open(
     environment: LmdbEnvironment | LmdbView,
@@ -160,7 +160,7 @@ export class LmdbBackend implements LogBackend {
       inside: 'log.commit.inside',
       after: 'log.commit.after',
     }
-    this.#cursor = this.#readCursor()
+    this.#bounds = this.#readBounds()
     this.#recoverMeta()
     this.#checkLastEntry()
   }
@@ -172,7 +172,7 @@ export class LmdbBackend implements LogBackend {
       this.#meta.set(metaNameOf(key), version)
       metaDigest = (metaDigest + version.digest) >>> 0
     }
-    if (metaDigest === this.#cursor.seal.metaDigest) return
+    if (metaDigest === this.#bounds.seal.metaDigest) return
     if (this.auditKeys().length === 0)
       throw new CorruptionError({ log: this.name }, 'a metadata key is missing or outdated')
     // A damaged value explains the difference, but may also hide an outdated one: an outdated page has the chunks of
@@ -182,19 +182,19 @@ export class LmdbBackend implements LogBackend {
 
   /** A missing or damaged last entry is reported when it is read, but an outdated one would look intact. */
   #checkLastEntry(): void {
-    const { end, seal } = this.#cursor
-    const [index, frame] = [end - 1, this.#peekLastFrame(this.#cursor)]
+    const { end, seal } = this.#bounds
+    const [index, frame] = [end - 1, this.#peekLastFrame(this.#bounds)]
     if (frame === undefined || digestOf(frame) === seal.lastDigest) return
     if (decodeFrame(entryKey(index), frame, seal.salt).error === undefined)
       throw new CorruptionError({ log: this.name, index }, `entry ${index} is an outdated version`)
   }
 
-  #peekLastFrame({ first, end }: Cursor): Uint8Array | undefined {
+  #peekLastFrame({ first, end }: LogBounds): Uint8Array | undefined {
     return first < end ? peekFrame(this.#deps.database, entryKey(end - 1)) : undefined
   }
 
   #newBatch(): Batch {
-    return new Batch(this.#cursor, this.#cursor.seal.salt)
+    return new Batch(this.#bounds, this.#bounds.seal.salt)
   }
 
   get isPoisoned(): boolean {
@@ -210,16 +210,16 @@ export class LmdbBackend implements LogBackend {
     this.#deps.environment.assertUsable(this.name, operation)
   }
 
-  loadCursor(): Cursor {
-    const { first, denseFrom, end, floor } = this.#readCursor()
-    return this.#staged?.batch.cursor ?? { first, denseFrom, end, floor }
+  loadBounds(): LogBounds {
+    const { first, denseFrom, end, floor } = this.#readBounds()
+    return this.#staged?.batch.bounds ?? { first, denseFrom, end, floor }
   }
 
-  #readCursor(): StoredCursor {
+  #readBounds(): StoredBounds {
     const { environment, database, databaseName } = this.#deps
-    const cursor = readCursor(database, this.name, environment.catalog.get(databaseName)?.stamp)
-    if (isValidCursor(cursor)) return cursor
-    throw new CorruptionError({ log: this.name }, 'the cursor is invalid')
+    const bounds = readBounds(database, this.name, environment.catalog.get(databaseName)?.stamp)
+    if (isValidBounds(bounds)) return bounds
+    throw new CorruptionError({ log: this.name }, 'the bounds are invalid')
   }
 
   entry(index: number): Uint8Array | undefined {
@@ -269,7 +269,7 @@ export class LmdbBackend implements LogBackend {
     const kept = this.#indexesOnDisk(from, Math.min(to, this.#keptEnd), limit)
     const staged = [...(batch?.entries.keys() ?? [])].filter((index) => from <= index && index < to)
     // A healthy log has nothing there, which the audit checks.
-    const beyond = this.#indexesOnDisk(Math.max(from, this.#cursor.staleEnd), to, limit)
+    const beyond = this.#indexesOnDisk(Math.max(from, this.#bounds.staleEnd), to, limit)
     return [...kept, ...staged, ...beyond].slice(0, limit)
   }
 
@@ -371,7 +371,7 @@ export class LmdbBackend implements LogBackend {
   auditKeys(): AuditFinding[] {
     const findings: AuditFinding[] = []
     for (const key of this.#deps.database.keys({ from: everyKey.from, to: metaKeyRange.from }, noLimit)) {
-      if (key.length !== 1 || key[0] !== cursorKey[0]) findings.push(malformed(key))
+      if (key.length !== 1 || key[0] !== boundsKey[0]) findings.push(malformed(key))
     }
     for (const key of this.#storedMetaKeys()) {
       if (!isMetaKey(key)) findings.push(malformed(key))
@@ -403,12 +403,12 @@ export class LmdbBackend implements LogBackend {
 
   /** The end of the entries on disk that have not been truncated. */
   get #keptEnd(): number {
-    return this.#staged?.batch.keptEnd ?? this.#cursor.end
+    return this.#staged?.batch.keptEnd ?? this.#bounds.end
   }
 
   /** Returns the stale keys from `keptEnd` on that the log grows over. They would show through a hole. */
-  #staleWithin({ first, end }: Cursor, keptEnd: number): Uint8Array[] {
-    return this.#keysOnDisk(Math.max(first, keptEnd), Math.min(end, this.#cursor.staleEnd), noLimit)
+  #staleWithin({ first, end }: LogBounds, keptEnd: number): Uint8Array[] {
+    return this.#keysOnDisk(Math.max(first, keptEnd), Math.min(end, this.#bounds.staleEnd), noLimit)
   }
 
   #keysOnDisk(from: number, to: number, limit: number): Uint8Array[] {
@@ -416,7 +416,7 @@ export class LmdbBackend implements LogBackend {
   }
 
   #isStale(index: number): boolean {
-    return this.#keptEnd <= index && index < this.#cursor.staleEnd
+    return this.#keptEnd <= index && index < this.#bounds.staleEnd
   }
 
   #indexesOnDisk(from: number, to: number, limit: number): number[] {
@@ -431,7 +431,7 @@ export class LmdbBackend implements LogBackend {
   #estimate(batch: Batch, writes: LogWrites): SpaceEstimate {
     let freeListBytes = 0
     try {
-      for (const key of this.#staleWithin(writes.cursor, Math.min(batch.cursor.end, writes.truncateFrom)))
+      for (const key of this.#staleWithin(writes.bounds, Math.min(batch.bounds.end, writes.truncateFrom)))
         freeListBytes += bytesToFree(this.#deps.database.peek(key)?.length ?? 0)
     } catch (error) {
       throw toReadError(this.name, error)
@@ -462,7 +462,7 @@ export class LmdbBackend implements LogBackend {
 
   #committed(written: Written | undefined): void {
     assert(written !== undefined, 'a committed batch has been written')
-    this.#cursor = written.cursor
+    this.#bounds = written.bounds
     for (const [name, version] of written.meta) {
       if (version === undefined) this.#meta.delete(name)
       else this.#meta.set(name, version)
@@ -472,26 +472,26 @@ export class LmdbBackend implements LogBackend {
   /** Writes `batch` inside a transaction. */
   #write({ catalog, collector }: LmdbEnvironment, batch: Batch): Written {
     const { database, databaseName } = this.#deps
-    const { first, denseFrom, end, floor } = batch.cursor
-    const before = this.#cursor
-    for (const key of this.#staleWithin(batch.cursor, batch.keptEnd)) database.remove(key)
+    const { first, denseFrom, end, floor } = batch.bounds
+    const before = this.#bounds
+    for (const key of this.#staleWithin(batch.bounds, batch.keptEnd)) database.remove(key)
     const hasStale = this.#keysOnDisk(end, before.staleEnd, 1).length > 0
     const { meta, metaDigest } = this.#writeMeta(batch)
     this.#writeEntries(batch, !hasStale)
     const stamp = catalog.nextStamp()
     const seal = { stamp, salt: before.seal.salt, metaDigest, lastDigest: this.#lastDigestAfter(batch) }
     // List the fields, because in V8 a spread with further fields costs as much as several inserts.
-    const cursor = { first, denseFrom, end, floor, staleEnd: hasStale ? before.staleEnd : end, seal }
-    putCursor(database, cursor)
+    const bounds = { first, denseFrom, end, floor, staleEnd: hasStale ? before.staleEnd : end, seal }
+    putBounds(database, bounds)
     if (hasStale || first > before.first) collector.enqueue(databaseName)
     catalog.set(databaseName, { kind: 'log', hasGarbage: collector.has(databaseName), stamp })
-    return { cursor, meta }
+    return { bounds, meta }
   }
 
   #writeMeta(batch: Batch): { meta: Written['meta']; metaDigest: number } {
     const { database } = this.#deps
     const meta = new Map<string, MetaVersion | undefined>()
-    let { metaDigest } = this.#cursor.seal
+    let { metaDigest } = this.#bounds.seal
     for (const [name, frame] of batch.meta) {
       const [key, previous, version] = [metaKey(name), this.#meta.get(name), frame && versionOf(frame)]
       removeLaterChunks(database, key)
@@ -504,7 +504,7 @@ export class LmdbBackend implements LogBackend {
   }
 
   /** @param areLast Whether the entries sort after all stored keys. */
-  #writeEntries({ entries, cursor }: Batch, areLast: boolean): void {
+  #writeEntries({ entries, bounds }: Batch, areLast: boolean): void {
     const insert = (key: Uint8Array, chunk: Uint8Array): void => {
       if (this.#deps.database.insert(key, chunk, areLast)) return
       const index = indexOfKey(key)
@@ -513,14 +513,14 @@ export class LmdbBackend implements LogBackend {
     }
     const key = entryKey(0)
     for (const [index, frame] of entries)
-      if (index >= cursor.first) putFrame(writeEntryKey(key, index), frame, insert)
+      if (index >= bounds.first) putFrame(writeEntryKey(key, index), frame, insert)
   }
 
   /** Returns the digest of the last entry, without reading it again if it is new or unchanged. */
-  #lastDigestAfter({ cursor, entries, keptEnd }: Batch): number {
-    if (cursor.first === cursor.end) return 0
-    if (cursor.end === this.#cursor.end && keptEnd === cursor.end) return this.#cursor.seal.lastDigest
-    return digestOf(entries.get(cursor.end - 1) ?? this.#peekLastFrame(cursor))
+  #lastDigestAfter({ bounds, entries, keptEnd }: Batch): number {
+    if (bounds.first === bounds.end) return 0
+    if (bounds.end === this.#bounds.end && keptEnd === bounds.end) return this.#bounds.seal.lastDigest
+    return digestOf(entries.get(bounds.end - 1) ?? this.#peekLastFrame(bounds))
   }
 
   #load(
@@ -530,7 +530,7 @@ export class LmdbBackend implements LogBackend {
     frame = peekFrame(this.#deps.database, key),
   ): Uint8Array | undefined {
     if (frame === undefined) return undefined
-    const { payload, error } = decodeFrame(key, frame, this.#cursor.seal.salt)
+    const { payload, error } = decodeFrame(key, frame, this.#bounds.seal.salt)
     if (error === undefined) return payload
     throw toFrameError({ log: this.name, index, description }, frame.length, error)
   }
@@ -550,7 +550,7 @@ function createLog(environment: LmdbEnvironment, name: string): LmdbDatabase {
   return environment.createDatabase(name, (database) => {
     const stamp = environment.catalog.nextStamp()
     const seal = { stamp, salt: stamp >>> 0, metaDigest: 0, lastDigest: 0 }
-    putCursor(database, { ...emptyCursor, staleEnd: 0, seal })
+    putBounds(database, { ...emptyBounds, staleEnd: 0, seal })
     environment.catalog.set(name, { kind: 'log', hasGarbage: false, stamp })
   })
 }

@@ -44,7 +44,7 @@ export class GrowingFile {
   }
 
   /** Makes the entire content durable. */
-  seal(): Promise<void> {
+  finish(): Promise<void> {
     return this.#track(async () => {
       await this.#file.flush()
       const { size } = this.#file.statSync()
@@ -57,7 +57,7 @@ export class GrowingFile {
    * file. Call it exactly once.
    */
   async close(): Promise<void> {
-    // The caller of `append` or `seal` gets the error.
+    // The caller of `append` or `finish` gets the error.
     await this.#inFlight.catch(() => undefined)
     await this.#file.close()
   }

@@ -68,7 +68,7 @@ export async function writeBackup(
       await file.append([chunk])
       progress.advance(chunk.length)
     }
-    await file.seal()
+    await file.finish()
     for (const _chunk of parse(temporary, progress).data);
     assertNewFile(path)
     temporary.renameTo(path)

@@ -136,7 +136,7 @@ async function copyFile(source: Path, target: Path, bytes: number, progress: Pro
       await file.append([chunk])
       progress.advance(chunk.length)
     }
-    await file.seal()
+    await file.finish()
   } finally {
     await file.close()
   }

@@ -16,7 +16,7 @@ import {
 import { type BackgroundReporter, CorruptionError, LogNotFoundError } from '../../base/index.ts'
 import { flushStore } from './copied-store.ts'
 import { encodeSegmentSummary, listSegments } from './find-journal.ts'
-import { recordBytes, recordHeaderBytes, sealRecord, wrapSegment } from './record.ts'
+import { recordBytes, recordHeaderBytes, wrapSegment, writeRecordHeader } from './record.ts'
 import { defaultReserveBytes, Reserve } from './reserve.ts'
 import { identifyJournal } from './salvage.ts'
 import { allocateFileSync, isTemporaryName } from './segment-file.ts'
@@ -143,7 +143,7 @@ function createSegment(directory: Path, header: SegmentHeader, body: Uint8Array)
   const segment = wrapSegment(Buffer.alloc(used), segmentSeed(header))
   encodeSegmentHeader(segment.bytes, { ...header, fileBytes })
   segment.bytes.set(body, segmentHeaderBytes + recordHeaderBytes)
-  sealRecord(segment, {
+  writeRecordHeader(segment, {
     offset: segmentHeaderBytes,
     bodyBytes: body.length,
     durableBefore: 0,

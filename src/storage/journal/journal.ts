@@ -36,8 +36,8 @@ import {
   recordBytes,
   recordHeaderBytes,
   type SegmentBytes,
-  sealRecord,
   wrapSegment,
+  writeRecordHeader,
 } from './record.ts'
 import { defaultReserveBytes, type WritePriority } from './reserve.ts'
 import { SegmentAllocator, type SegmentRequest } from './segment-allocator.ts'
@@ -307,7 +307,13 @@ export class Journal {
     assert(offset + recordBytes(bodyBytes) + recordHeaderBytes <= fileBytes, 'the record and a seal fit')
     fill(image, offset + recordHeaderBytes)
     const startsCommit = !this.#isInCommit
-    this.#tail.end = sealRecord(image, { offset, bodyBytes, durableBefore: durableEnd, role, startsCommit })
+    this.#tail.end = writeRecordHeader(image, {
+      offset,
+      bodyBytes,
+      durableBefore: durableEnd,
+      role,
+      startsCommit,
+    })
     this.#isInCommit = role === 'part'
     this.#hasCloseMarker = false
     this.#idleTimer.reset()
@@ -697,7 +703,7 @@ export class Journal {
     const { file, end: offset, durableEnd } = segment
     const image = writableImage(segment)
     assert(file !== undefined && durableEnd === offset, 'a segment is durable before it is sealed')
-    const end = sealRecord(image, {
+    const end = writeRecordHeader(image, {
       offset,
       bodyBytes: 0,
       durableBefore: offset,

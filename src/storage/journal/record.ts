@@ -56,7 +56,7 @@ export function recordBytes(bodyBytes: number): number {
 }
 
 /** Writes the header and padding around a body that is already in the buffer. Returns the end offset. */
-export function sealRecord(
+export function writeRecordHeader(
   segment: SegmentBytes,
   { offset, bodyBytes, durableBefore, role, startsCommit }: Omit<RecordHeader, 'end'>,
 ): number {

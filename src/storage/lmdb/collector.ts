@@ -209,7 +209,7 @@ export class Collector {
       for (const key of keys) database.remove(key)
       // With a new stamp, the previous tree is recognized as outdated.
       const stamp = catalog.nextStamp()
-      putBounds(database, { ...bounds, seal: { ...bounds.seal, stamp } })
+      putBounds(database, { ...bounds, integrity: { ...bounds.integrity, stamp } })
       catalog.set(name, { kind: isRemoved ? 'removed log' : 'log', hasGarbage, stamp })
     }
     return { ...loan, weight, bytes: bytes + bytesToFree(weight), write }

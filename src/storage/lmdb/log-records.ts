@@ -159,11 +159,11 @@ export interface StoredBounds {
   readonly floor: number
   /** Entries that are stored in `[end, staleEnd)` have been truncated, and await deletion. */
   readonly staleEnd: number
-  readonly seal: Seal
+  readonly integrity: IntegrityFields
 }
 
 /** What reveals a page that is outdated, or belongs to another log, although its values are intact. */
-export interface Seal {
+export interface IntegrityFields {
   /** The stamp of the commit that wrote the bounds. See catalog.ts. */
   readonly stamp: number
   /** Unique in the environment. */
@@ -181,10 +181,10 @@ export function putBounds(database: LmdbDatabase, bounds: StoredBounds): void {
   writeU64(bytes, 16, bounds.end)
   writeU64(bytes, 24, bounds.floor)
   writeU64(bytes, 32, bounds.staleEnd)
-  writeU64(bytes, 40, bounds.seal.stamp)
-  writeU32(bytes, 48, bounds.seal.salt)
-  writeU32(bytes, 52, bounds.seal.metaDigest)
-  writeU32(bytes, 56, bounds.seal.lastDigest)
+  writeU64(bytes, 40, bounds.integrity.stamp)
+  writeU32(bytes, 48, bounds.integrity.salt)
+  writeU32(bytes, 52, bounds.integrity.metaDigest)
+  writeU32(bytes, 56, bounds.integrity.lastDigest)
   database.put(boundsKey, encodeFrame(boundsKey, bytes))
 }
 
@@ -212,6 +212,11 @@ export function readBounds(database: LmdbDatabase, log: string, stamp: number | 
     end: readU64(bytes, 16),
     floor: readU64(bytes, 24),
     staleEnd: readU64(bytes, 32),
-    seal: { stamp, salt: readU32(bytes, 48), metaDigest: readU32(bytes, 52), lastDigest: readU32(bytes, 56) },
+    integrity: {
+      stamp,
+      salt: readU32(bytes, 48),
+      metaDigest: readU32(bytes, 52),
+      lastDigest: readU32(bytes, 56),
+    },
   }
 }

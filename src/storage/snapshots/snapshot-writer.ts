@@ -171,7 +171,7 @@ export class SnapshotWriter extends Writable {
     const { context, hiddenIds, sha256 } = this.#deps
     const syncHold = this.#holdAt('snapshot.finish.before_sync')
     if (syncHold !== undefined) await syncHold
-    const info = await this.#staged.seal()
+    const info = await this.#staged.makeDurable()
     if (sha256 !== undefined && info.sha256 !== sha256)
       throw unusableSnapshotError(
         this.id,

@@ -44,8 +44,8 @@ export class StagedDirectory {
     await written
   }
 
-  async seal(): Promise<SnapshotInfo> {
-    await this.#data.seal()
+  async makeDurable(): Promise<SnapshotInfo> {
+    await this.#data.finish()
     const info = { ...this.#metadata, bytes: this.#data.bytes, sha256: this.#hash.digest('hex') }
     await this.close()
     const file = this.#path.join(metadataName).open('create-new')

@@ -542,7 +542,7 @@ export const plantedBugs: Readonly<Record<string, Bug>> = {
     '&& record.index <= state.index',
     '',
   ],
-  'backup not flushed': [interrupted, 'cli/cluster/backup-file.ts', 'await file.seal()', ''],
+  'backup not flushed': [interrupted, 'cli/cluster/backup-file.ts', 'await file.finish()', ''],
   'name of a backup not flushed': [
     interrupted,
     'cli/cluster/backup-file.ts',

@@ -85,7 +85,7 @@ export class CheckpointFiles {
         if (hold !== undefined) await hold.then(() => signal.throwIfAborted())
         await file.append([chunk])
       }
-      await file.seal()
+      await file.finish()
       await flushDirectory(this.#directory)
       signal.throwIfAborted()
       const hold = holdAtSite(this.#failpoints, 'state.files.checkpoint.written', this.#closing)

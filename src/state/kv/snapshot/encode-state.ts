@@ -145,14 +145,14 @@ class BlockEncoder {
 
   /** Yields the current block, unless it is empty, and starts the next. */
   *endRows(): Iterable<Uint8Array> {
-    if (this.#rows > 0) yield this.#seal('rows', this.#rows)
+    if (this.#rows > 0) yield this.#finishBlock('rows', this.#rows)
     this.#startBlock()
   }
 
   footer(): Uint8Array {
     this.#buffer.append(encodeCounts(this.#totals))
     this.#buffer.append(u32(this.#checksums))
-    return this.#seal('footer', 1)
+    return this.#finishBlock('footer', 1)
   }
 
   #startBlock(): void {
@@ -161,7 +161,7 @@ class BlockEncoder {
     this.#rows = 0
   }
 
-  #seal(kind: BlockKind, count: number): Uint8Array {
+  #finishBlock(kind: BlockKind, count: number): Uint8Array {
     const end = this.#buffer.reserve(checksumBytes)
     const block = this.#buffer.bytes
     block[0] = blockKinds.indexOf(kind) + 1

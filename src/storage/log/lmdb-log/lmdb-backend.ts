@@ -172,7 +172,7 @@ export class LmdbBackend implements LogBackend {
       this.#meta.set(metaNameOf(key), version)
       metaDigest = (metaDigest + version.digest) >>> 0
     }
-    if (metaDigest === this.#bounds.seal.metaDigest) return
+    if (metaDigest === this.#bounds.integrity.metaDigest) return
     if (this.auditKeys().length === 0)
       throw new CorruptionError({ log: this.name }, 'a metadata key is missing or outdated')
     // A damaged value explains the difference, but may also hide an outdated one: an outdated page has the chunks of
@@ -182,10 +182,10 @@ export class LmdbBackend implements LogBackend {
 
   /** A missing or damaged last entry is reported when it is read, but an outdated one would look intact. */
   #checkLastEntry(): void {
-    const { end, seal } = this.#bounds
+    const { end, integrity } = this.#bounds
     const [index, frame] = [end - 1, this.#peekLastFrame(this.#bounds)]
-    if (frame === undefined || digestOf(frame) === seal.lastDigest) return
-    if (decodeFrame(entryKey(index), frame, seal.salt).error === undefined)
+    if (frame === undefined || digestOf(frame) === integrity.lastDigest) return
+    if (decodeFrame(entryKey(index), frame, integrity.salt).error === undefined)
       throw new CorruptionError({ log: this.name, index }, `entry ${index} is an outdated version`)
   }
 
@@ -194,7 +194,7 @@ export class LmdbBackend implements LogBackend {
   }
 
   #newBatch(): Batch {
-    return new Batch(this.#bounds, this.#bounds.seal.salt)
+    return new Batch(this.#bounds, this.#bounds.integrity.salt)
   }
 
   get isPoisoned(): boolean {
@@ -479,9 +479,14 @@ export class LmdbBackend implements LogBackend {
     const { meta, metaDigest } = this.#writeMeta(batch)
     this.#writeEntries(batch, !hasStale)
     const stamp = catalog.nextStamp()
-    const seal = { stamp, salt: before.seal.salt, metaDigest, lastDigest: this.#lastDigestAfter(batch) }
+    const integrity = {
+      stamp,
+      salt: before.integrity.salt,
+      metaDigest,
+      lastDigest: this.#lastDigestAfter(batch),
+    }
     // List the fields, because in V8 a spread with further fields costs as much as several inserts.
-    const bounds = { first, denseFrom, end, floor, staleEnd: hasStale ? before.staleEnd : end, seal }
+    const bounds = { first, denseFrom, end, floor, staleEnd: hasStale ? before.staleEnd : end, integrity }
     putBounds(database, bounds)
     if (hasStale || first > before.first) collector.enqueue(databaseName)
     catalog.set(databaseName, { kind: 'log', hasGarbage: collector.has(databaseName), stamp })
@@ -491,7 +496,7 @@ export class LmdbBackend implements LogBackend {
   #writeMeta(batch: Batch): { meta: Written['meta']; metaDigest: number } {
     const { database } = this.#deps
     const meta = new Map<string, MetaVersion | undefined>()
-    let { metaDigest } = this.#bounds.seal
+    let { metaDigest } = this.#bounds.integrity
     for (const [name, frame] of batch.meta) {
       const [key, previous, version] = [metaKey(name), this.#meta.get(name), frame && versionOf(frame)]
       removeLaterChunks(database, key)
@@ -519,7 +524,7 @@ export class LmdbBackend implements LogBackend {
   /** Returns the digest of the last entry, without reading it again if it is new or unchanged. */
   #lastDigestAfter({ bounds, entries, keptEnd }: Batch): number {
     if (bounds.first === bounds.end) return 0
-    if (bounds.end === this.#bounds.end && keptEnd === bounds.end) return this.#bounds.seal.lastDigest
+    if (bounds.end === this.#bounds.end && keptEnd === bounds.end) return this.#bounds.integrity.lastDigest
     return digestOf(entries.get(bounds.end - 1) ?? this.#peekLastFrame(bounds))
   }
 
@@ -530,7 +535,7 @@ export class LmdbBackend implements LogBackend {
     frame = peekFrame(this.#deps.database, key),
   ): Uint8Array | undefined {
     if (frame === undefined) return undefined
-    const { payload, error } = decodeFrame(key, frame, this.#bounds.seal.salt)
+    const { payload, error } = decodeFrame(key, frame, this.#bounds.integrity.salt)
     if (error === undefined) return payload
     throw toFrameError({ log: this.name, index, description }, frame.length, error)
   }
@@ -549,8 +554,8 @@ export class LmdbBackend implements LogBackend {
 function createLog(environment: LmdbEnvironment, name: string): LmdbDatabase {
   return environment.createDatabase(name, (database) => {
     const stamp = environment.catalog.nextStamp()
-    const seal = { stamp, salt: stamp >>> 0, metaDigest: 0, lastDigest: 0 }
-    putBounds(database, { ...emptyBounds, staleEnd: 0, seal })
+    const integrity = { stamp, salt: stamp >>> 0, metaDigest: 0, lastDigest: 0 }
+    putBounds(database, { ...emptyBounds, staleEnd: 0, integrity })
     environment.catalog.set(name, { kind: 'log', hasGarbage: false, stamp })
   })
 }

@@ -3,11 +3,11 @@
  *
  * LMDB leaves the previous copies of a page in the file, and their values have valid checksums. So a damaged page
  * number could bring back an earlier state of a log, with an earlier vote. Each commit of a log therefore has a
- * stamp, which counts up, and is written into trees that must agree:
+ * commit sequence number, which counts up, and is written into trees that must agree:
  *
- *     meta page ──> root database ──> marker     the last stamp
- *                                 ──> a log      its bounds have the stamp of its last commit
- *                                 ──> catalog    the last stamp, and that of each log
+ *     meta page ──> root database ──> marker     the last sequence number
+ *                                 ──> a log      its bounds have the sequence number of its last commit
+ *                                 ──> catalog    the last sequence number, and that of each log
  *
  * The marker and the catalog are the first and the last key of the root database. They share a page only if it is
  * the root page, which `checkDataFile` compares with the meta page.
@@ -16,7 +16,7 @@
  *
  *     u8   kind: an index into `databaseKinds`
  *     u8   1 if the database may hold garbage (see collector.ts), otherwise 0
- *     u64  stamp
+ *     u64  sequence number
  */
 
 import { decodeFrame, encodeFrame, readU64, writeU64 } from '../../base/codec/index.ts'
@@ -33,7 +33,7 @@ export type DatabaseKind = (typeof databaseKinds)[number]
 export interface CatalogRecord {
   readonly kind: DatabaseKind
   readonly hasGarbage: boolean
-  readonly stamp: number
+  readonly commitSequence: number
 }
 
 /** The catalog of an environment. Change it only inside a transaction. */
@@ -42,10 +42,10 @@ export class Catalog {
   readonly #root: NativeRoot
   /** Missing until the first transaction. */
   #database: LmdbDatabase | undefined
-  #lastStamp: number
+  #lastCommitSequence: number
 
   /**
-   * Validates the marker and the last stamp. Throws like {@link readMarker}.
+   * Validates the marker and the last sequence number. Throws like {@link readMarker}.
    *
    * @param kindIfNew The kind of an environment that has no transaction yet.
    */
@@ -54,32 +54,32 @@ export class Catalog {
     this.environmentKind = marker?.kind ?? kindIfNew
     this.#root = root
     this.#database = this.#open(false)
-    const found = this.get(catalogName)?.stamp
-    if (found !== marker?.stamp) {
-      const detail = `the marker has stamp ${marker?.stamp ?? 'none'}, but the last one is ${found ?? 'missing'}`
+    const found = this.get(catalogName)?.commitSequence
+    if (found !== marker?.commitSequence) {
+      const detail = `the marker has the commit sequence number ${marker?.commitSequence ?? 'none'}, but the last one is ${found ?? 'missing'}`
       throw new CorruptionError({ log: directory }, detail)
     }
-    this.#lastStamp = found ?? 0
+    this.#lastCommitSequence = found ?? 0
   }
 
-  /** Returns a stamp that is higher than all earlier ones. */
-  nextStamp(): number {
-    return ++this.#lastStamp
+  /** Returns a sequence number that is higher than all earlier ones. */
+  nextCommitSequence(): number {
+    return ++this.#lastCommitSequence
   }
 
-  /** Gives the current transaction a stamp of its own, after all others in it. */
+  /** Gives the current transaction a sequence number of its own, after all others in it. */
   advance(): void {
-    const stamp = this.nextStamp()
+    const commitSequence = this.nextCommitSequence()
     this.#database ??= this.#open(true)
-    this.set(catalogName, { kind: 'catalog', hasGarbage: false, stamp })
-    writeMarker(this.#root, { kind: this.environmentKind, stamp })
+    this.set(catalogName, { kind: 'catalog', hasGarbage: false, commitSequence })
+    writeMarker(this.#root, { kind: this.environmentKind, commitSequence })
   }
 
-  set(name: string, { kind, hasGarbage, stamp }: CatalogRecord): void {
+  set(name: string, { kind, hasGarbage, commitSequence }: CatalogRecord): void {
     const [key, payload] = [Buffer.from(name), new Uint8Array(10)]
     payload[0] = databaseKinds.indexOf(kind)
     payload[1] = Number(hasGarbage)
-    writeU64(payload, 2, stamp)
+    writeU64(payload, 2, commitSequence)
     this.#database?.put(key, encodeFrame(key, payload))
   }
 
@@ -93,7 +93,7 @@ export class Catalog {
     const stored = this.#database?.peek(key)
     const payload = stored && decodeFrame(key, stored).payload
     const kind = payload && databaseKinds[payload[0] ?? -1]
-    return payload && kind && { kind, hasGarbage: payload[1] === 1, stamp: readU64(payload, 2) }
+    return payload && kind && { kind, hasGarbage: payload[1] === 1, commitSequence: readU64(payload, 2) }
   }
 
   /** Returns the names whose records are intact and match `filter`, without that of the catalog. */

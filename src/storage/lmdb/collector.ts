@@ -179,7 +179,7 @@ export class Collector {
     const [catalog, { database }] = [this.#catalog, loan]
     const record = catalog.get(name)
     // The pages of an outdated tree may belong to other logs by now, so they must not be freed again.
-    const bounds = readBounds(database, log, record?.stamp)
+    const bounds = readBounds(database, log, record?.commitSequence)
     const isRemoved = record?.kind === 'removed log'
     // A removed log keeps its bounds to the end, for that check.
     const ranges: LmdbKeyRange[] = isRemoved
@@ -207,10 +207,10 @@ export class Collector {
         return
       }
       for (const key of keys) database.remove(key)
-      // With a new stamp, the previous tree is recognized as outdated.
-      const stamp = catalog.nextStamp()
-      putBounds(database, { ...bounds, integrity: { ...bounds.integrity, stamp } })
-      catalog.set(name, { kind: isRemoved ? 'removed log' : 'log', hasGarbage, stamp })
+      // With a new sequence number, the previous tree is recognized as outdated.
+      const commitSequence = catalog.nextCommitSequence()
+      putBounds(database, { ...bounds, integrity: { ...bounds.integrity, commitSequence } })
+      catalog.set(name, { kind: isRemoved ? 'removed log' : 'log', hasGarbage, commitSequence })
     }
     return { ...loan, weight, bytes: bytes + bytesToFree(weight), write }
   }

@@ -323,7 +323,7 @@ export class LmdbEnvironment {
       throw new CorruptionError({ log: `${this.directory}#${name}` }, 'its database is missing')
     if (!options.create) return undefined
     return this.createDatabase(name, () =>
-      this.catalog.set(name, { kind: 'application', hasGarbage: false, stamp: 0 }),
+      this.catalog.set(name, { kind: 'application', hasGarbage: false, commitSequence: 0 }),
     )
   }
 
@@ -412,8 +412,8 @@ export class LmdbEnvironment {
     })
     try {
       this.writeSync({ ...transaction, estimate }, () => {
-        const { stamp } = this.catalog.get(name) ?? assert.fail('an open log is in the catalog')
-        this.catalog.set(name, { kind: 'removed log', hasGarbage: true, stamp })
+        const { commitSequence } = this.catalog.get(name) ?? assert.fail('an open log is in the catalog')
+        this.catalog.set(name, { kind: 'removed log', hasGarbage: true, commitSequence })
         this.collector.enqueue(name)
       })
       this.#preallocator.databaseCount -= 1

@@ -2,7 +2,7 @@
  * The records in the database of a log. Each key starts with a one-byte tag. Entries have the highest tag, so that
  * an append always inserts at the end of the key space.
  *
- *     01                    the bounds: first, denseFrom, end, floor, staleEnd and stamp as u64,
+ *     01                    the bounds: first, denseFrom, end, floor, staleEnd and sequence number as u64,
  *                           then salt, metaDigest and lastDigest as u32
  *     02 name (UTF-8)       metadata
  *     03 index (u64)        an entry
@@ -164,8 +164,8 @@ export interface StoredBounds {
 
 /** What reveals a page that is outdated, or belongs to another log, although its values are intact. */
 export interface IntegrityFields {
-  /** The stamp of the commit that wrote the bounds. See catalog.ts. */
-  readonly stamp: number
+  /** The sequence number of the commit that wrote the bounds. See catalog.ts. */
+  readonly commitSequence: number
   /** Unique in the environment. */
   readonly salt: number
   /** The sum of the digests of all metadata, modulo 2^32. */
@@ -181,7 +181,7 @@ export function putBounds(database: LmdbDatabase, bounds: StoredBounds): void {
   writeU64(bytes, 16, bounds.end)
   writeU64(bytes, 24, bounds.floor)
   writeU64(bytes, 32, bounds.staleEnd)
-  writeU64(bytes, 40, bounds.integrity.stamp)
+  writeU64(bytes, 40, bounds.integrity.commitSequence)
   writeU32(bytes, 48, bounds.integrity.salt)
   writeU32(bytes, 52, bounds.integrity.metaDigest)
   writeU32(bytes, 56, bounds.integrity.lastDigest)
@@ -191,10 +191,14 @@ export function putBounds(database: LmdbDatabase, bounds: StoredBounds): void {
 /**
  * Reads the bounds, and checks that they are the latest. The caller validates their order.
  *
- * @param stamp The stamp that the catalog has for the log.
+ * @param sequence number The sequence number that the catalog has for the log.
  * @throws {CorruptionError} If the bounds are missing, damaged or outdated.
  */
-export function readBounds(database: LmdbDatabase, log: string, stamp: number | undefined): StoredBounds {
+export function readBounds(
+  database: LmdbDatabase,
+  log: string,
+  commitSequence: number | undefined,
+): StoredBounds {
   const frame = database.peek(boundsKey)
   if (frame === undefined) throw new CorruptionError({ log }, 'the bounds are missing')
   const { payload: bytes, error } = decodeFrame(boundsKey, frame)
@@ -202,8 +206,8 @@ export function readBounds(database: LmdbDatabase, log: string, stamp: number | 
   if (bytes.length !== boundsBytes)
     throw new CorruptionError({ log, actualBytes: bytes.length }, 'the bounds are invalid')
   const found = readU64(bytes, 40)
-  if (found !== stamp) {
-    const detail = `the bounds have stamp ${found}, but that of the last commit is ${stamp ?? 'missing'}`
+  if (found !== commitSequence) {
+    const detail = `the bounds have the commit sequence number ${found}, but that of the last commit is ${commitSequence ?? 'missing'}`
     throw new CorruptionError({ log }, detail)
   }
   return {
@@ -213,7 +217,7 @@ export function readBounds(database: LmdbDatabase, log: string, stamp: number | 
     floor: readU64(bytes, 24),
     staleEnd: readU64(bytes, 32),
     integrity: {
-      stamp,
+      commitSequence,
       salt: readU32(bytes, 48),
       metaDigest: readU32(bytes, 52),
       lastDigest: readU32(bytes, 56),

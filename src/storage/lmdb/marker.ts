@@ -2,7 +2,7 @@
  * The marker record in the root database, which identifies a data file as Holdfast's. It is a frame with this payload:
  *
  *     u32  format version
- *     u64  the stamp of the last transaction
+ *     u64  the sequence number of the last transaction
  *     u8   kind of environment: an index into `environmentKinds`
  */
 
@@ -30,7 +30,7 @@ export type EnvironmentKind = (typeof environmentKinds)[number]
 
 export interface Marker {
   readonly kind: EnvironmentKind
-  readonly stamp: number
+  readonly commitSequence: number
 }
 
 /** Returns the store ID in the lock file, which tells the kind of an environment even if its data file is lost. */
@@ -38,10 +38,10 @@ export function storeIdOf(kind: EnvironmentKind): string {
   return `LMDB ${kind}`
 }
 
-export function writeMarker(root: NativeRoot, { kind, stamp }: Marker): void {
+export function writeMarker(root: NativeRoot, { kind, commitSequence }: Marker): void {
   const payload = new Uint8Array(13)
   writeU32(payload, 0, environmentVersion)
-  writeU64(payload, 4, stamp)
+  writeU64(payload, 4, commitSequence)
   payload[12] = environmentKinds.indexOf(kind)
   root.putSync(markerKey, encodeFrame(markerKey, payload))
 }
@@ -80,5 +80,5 @@ export function readMarker(directory: string, root: NativeRoot, lock: LockConten
     throw new FormatVersionError(directory, version, environmentVersion, 'the data file')
   const kind = environmentKinds[payload[12] ?? -1]
   if (kind === undefined) throw new CorruptionError({ log: directory }, "the environment's marker is invalid")
-  return { kind, stamp: readU64(payload, 4) }
+  return { kind, commitSequence: readU64(payload, 4) }
 }

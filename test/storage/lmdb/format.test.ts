@@ -67,19 +67,19 @@ test('stores the same records regardless of how entries are batched', () => {
     log.writeSync([{ kind: 'setMeta', key: 'námē', value: Buffer.from('value') }])
     log.writeSync([{ kind: 'append', entries: entries.slice(12) }])
   }
-  // Opening took one stamp, and creating the log and each of the four commits two.
-  const [salt, stamp] = [2, 10]
+  // Opening took one sequence number, and creating the log and each of the four commits two.
+  const [salt, commitSequence] = [2, 10]
   const [metaKey, value] = [Buffer.concat([Buffer.of(2), name]), Buffer.from('value')]
   const entryKey = (index: number): Buffer => Buffer.concat([Buffer.of(3), u64(index)])
   const lastEntry = frameOf(entryKey(entries.length - 1), entries.at(-1) as Uint8Array, salt)
   const digests = [frameOf(metaKey, value, salt), lastEntry].map(digestOf)
   const bounds = [0, 0, entries.length, 0, entries.length].map(u64)
   expect(recordsIn(directory, '~catalog')).toEqual([
-    ...records(Buffer.from('log'), Buffer.concat([Buffer.of(2, 0), u64(stamp)])),
-    ...records(Buffer.from('~catalog'), Buffer.concat([Buffer.of(0, 0), u64(stamp + 1)])),
+    ...records(Buffer.from('log'), Buffer.concat([Buffer.of(2, 0), u64(commitSequence)])),
+    ...records(Buffer.from('~catalog'), Buffer.concat([Buffer.of(0, 0), u64(commitSequence + 1)])),
   ])
   expect(recordsIn(directory, 'log')).toEqual([
-    ...records(Buffer.of(1), Buffer.concat([...bounds, u64(stamp), u32(salt), ...digests])),
+    ...records(Buffer.of(1), Buffer.concat([...bounds, u64(commitSequence), u32(salt), ...digests])),
     ...records(metaKey, value, salt),
     ...entries.flatMap((entry, index) => records(entryKey(index), entry, salt)),
   ])

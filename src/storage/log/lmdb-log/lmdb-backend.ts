@@ -106,7 +106,7 @@ export class LmdbBackend implements LogBackend {
   readonly name: string
   readonly #deps: LmdbBackendDeps
   readonly #sites: TransactionSites
-  /** The bounds of the last transaction. The collector may have changed their stamp since. */
+  /** The bounds of the last transaction. The collector may have changed their sequence number since. */
   #bounds: StoredBounds
   /** The version of each stored metadata value, so that a page that is damaged later cannot hide or revert it. */
   readonly #meta = new Map<string, MetaVersion>()
@@ -217,7 +217,7 @@ export class LmdbBackend implements LogBackend {
 
   #readBounds(): StoredBounds {
     const { environment, database, databaseName } = this.#deps
-    const bounds = readBounds(database, this.name, environment.catalog.get(databaseName)?.stamp)
+    const bounds = readBounds(database, this.name, environment.catalog.get(databaseName)?.commitSequence)
     if (isValidBounds(bounds)) return bounds
     throw new CorruptionError({ log: this.name }, 'the bounds are invalid')
   }
@@ -478,9 +478,9 @@ export class LmdbBackend implements LogBackend {
     const hasStale = this.#keysOnDisk(end, before.staleEnd, 1).length > 0
     const { meta, metaDigest } = this.#writeMeta(batch)
     this.#writeEntries(batch, !hasStale)
-    const stamp = catalog.nextStamp()
+    const commitSequence = catalog.nextCommitSequence()
     const integrity = {
-      stamp,
+      commitSequence,
       salt: before.integrity.salt,
       metaDigest,
       lastDigest: this.#lastDigestAfter(batch),
@@ -489,7 +489,7 @@ export class LmdbBackend implements LogBackend {
     const bounds = { first, denseFrom, end, floor, staleEnd: hasStale ? before.staleEnd : end, integrity }
     putBounds(database, bounds)
     if (hasStale || first > before.first) collector.enqueue(databaseName)
-    catalog.set(databaseName, { kind: 'log', hasGarbage: collector.has(databaseName), stamp })
+    catalog.set(databaseName, { kind: 'log', hasGarbage: collector.has(databaseName), commitSequence })
     return { bounds, meta }
   }
 
@@ -550,13 +550,13 @@ export class LmdbBackend implements LogBackend {
   }
 }
 
-/** Creates the database of an empty log. Its first stamp serves as its salt. */
+/** Creates the database of an empty log. Its first sequence number serves as its salt. */
 function createLog(environment: LmdbEnvironment, name: string): LmdbDatabase {
   return environment.createDatabase(name, (database) => {
-    const stamp = environment.catalog.nextStamp()
-    const integrity = { stamp, salt: stamp >>> 0, metaDigest: 0, lastDigest: 0 }
+    const commitSequence = environment.catalog.nextCommitSequence()
+    const integrity = { commitSequence, salt: commitSequence >>> 0, metaDigest: 0, lastDigest: 0 }
     putBounds(database, { ...emptyBounds, staleEnd: 0, integrity })
-    environment.catalog.set(name, { kind: 'log', hasGarbage: false, stamp })
+    environment.catalog.set(name, { kind: 'log', hasGarbage: false, commitSequence })
   })
 }
 

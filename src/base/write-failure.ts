@@ -80,17 +80,18 @@ export class InjectedFailure extends Error {
 }
 
 /**
- * Hits a failpoint site inside an operation whose caller classifies errors.
+ * Hits a failpoint site inside an operation, and fails as a system call there would. The caller classifies the error
+ * like a real one, so its errno decides whether the write is in doubt.
  *
  * @throws {InjectedFailure} If a `return` action fires.
  */
-export function hitSite(failpoints: FailpointRegistry | undefined, site: string): void {
+export function hitLikeSystemCall(failpoints: FailpointRegistry | undefined, site: string): void {
   const injected = failpoints?.hit(site)
   if (injected !== undefined) throw new InjectedFailure(site, injected)
 }
 
 /**
- * Like {@link hitSite}, at a site that can hold the operation until `closing` aborts. Returns a promise only
+ * Like {@link hitLikeSystemCall}, at a site that can hold the operation until `closing` aborts. Returns a promise only
  * if it does. Check before awaiting, so that a disarmed site costs no tick.
  */
 export function holdAtSite(
@@ -165,13 +166,13 @@ export function withOpenErrors<T>(log: string, body: () => T): T {
  *
  * @throws {WriteFailedError} If the site injects a failure.
  */
-export function hitFailpoint(
+export function hitNeverInDoubt(
   failpoints: FailpointRegistry | undefined,
   site: string,
   context: { readonly log: string; readonly operation: string },
 ): void {
   try {
-    hitSite(failpoints, site)
+    hitLikeSystemCall(failpoints, site)
   } catch (cause) {
     throw toRecoverableError(context, cause)
   }

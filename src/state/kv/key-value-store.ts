@@ -319,7 +319,7 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
   snapshot(): Promise<StateSnapshot> {
     return this.#whenDurable('create a snapshot', () => {
       try {
-        this.#writer.hitFailpoint('state.snapshot.begin', 'create a snapshot')
+        this.#writer.hitNeverInDoubt('state.snapshot.begin', 'create a snapshot')
       } catch (error) {
         this.#reportFailure('snapshot', error)
         throw error
@@ -341,7 +341,7 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
     checkPosition('at', at)
     const position = { index: at.index, term: at.term, time: at.time, revision: at.revision }
     await this.#exclusive('restore', 'state_restore', async () => {
-      this.#writer.hitFailpoint('state.install.build', 'install')
+      this.#writer.hitNeverInDoubt('state.install.build', 'install')
       const builder = await buildState(this.#backend, whileOpen(this.#lifecycle, 'restore', data), position)
       await this.#writer.replace(builder, 'install')
     })
@@ -452,7 +452,7 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
   async #open(): Promise<RecoveryInfo> {
     const { observer, create = this.#owner !== undefined } = this.#settings
     const startedAt = performance.now()
-    this.#writer.hitFailpoint('state.open', 'open')
+    this.#writer.hitNeverInDoubt('state.open', 'open')
     const recovery = await this.#recover(create)
     try {
       if (this.state === 'closed') throw this.#lifecycle.unavailableError('open')

@@ -192,7 +192,7 @@ export class ApplyLoop {
   }
 
   async #apply({ effects, through, isSampled }: PreparedBatch): Promise<void> {
-    const { machine, log, name, observer, runtime, hitFailpoint } = this.#settings
+    const { machine, log, name, observer, runtime, hitNeverInDoubt } = this.#settings
     const startedAt = runtime.now()
     const expected = effects.reduce((sum, { revisions }) => sum + revisions.filter(Boolean).length, 0)
     assert(through.index <= this.#committedIndex, 'only committed entries are applied')
@@ -202,7 +202,7 @@ export class ApplyLoop {
       if (through.version !== this.#applied.version || effects.some(({ membership }) => membership))
         await log.flush(through.index)
       for (const { position } of effects) assertVersionSupported(this.#settings, position)
-      hitFailpoint('replica.apply.before')
+      hitNeverInDoubt('replica.apply.before')
       this.#isMutating = true
       results = await callMachine(through.index, async () =>
         checkBatchResults(
@@ -216,7 +216,7 @@ export class ApplyLoop {
       this.#reportFailure('apply', error)
       return this.#resumeReads()
     }
-    hitFailpoint('replica.apply.after')
+    hitNeverInDoubt('replica.apply.after')
     this.#prepared = undefined
     this.#applied = through
     notify(() =>
@@ -247,7 +247,7 @@ export class ApplyLoop {
   }
 
   async #restore(): Promise<void> {
-    const { log, name, observer, runtime, hitFailpoint } = this.#settings
+    const { log, name, observer, runtime, hitNeverInDoubt } = this.#settings
     await this.#deps.beforeRestore()
     const startedAt = runtime.now()
     const { index } = log.purgeBoundary
@@ -258,11 +258,11 @@ export class ApplyLoop {
       const snapshot = matchingSnapshots(this.#settings).find((info) => info.index === index)
       if (snapshot === undefined) throw missingSnapshotError(index)
       assert(index > this.#applied.index, 'a restore never moves the machine backward')
-      hitFailpoint('replica.install.committed')
+      hitNeverInDoubt('replica.install.committed')
       this.#isMutating = true
       this.#checksums.clear()
       this.#control = await restoreSnapshot(this.#settings, snapshot)
-      hitFailpoint('replica.install.after')
+      hitNeverInDoubt('replica.install.after')
       this.#applied = this.#control.position
       this.#committedIndex = Math.max(this.#committedIndex, index)
       notify(() =>

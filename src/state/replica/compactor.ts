@@ -159,7 +159,7 @@ export class Compactor {
 
   /** Syncs an on-disk machine and records the control state. The caller must exclude concurrent batches. */
   async writeControlRecord(control: ControlState): Promise<void> {
-    const { machine, log, name, observer, runtime, hitFailpoint } = this.#settings
+    const { machine, log, name, observer, runtime, hitNeverInDoubt } = this.#settings
     const { index } = control.position
     if (machine.disk === undefined || index === this.#controlRecordIndex) return
     assert(index === this.#deps.appliedIndex(), 'a control record is captured between two batches')
@@ -167,12 +167,12 @@ export class Compactor {
     const startedAt = runtime.now()
     // Rule R2: sync before writing the record, so that it is never ahead of the machine's durable state.
     const record = control.encode()
-    hitFailpoint('replica.control_record.captured')
+    hitNeverInDoubt('replica.control_record.captured')
     await callMachine(index, () => machine.disk?.flush())
-    hitFailpoint('replica.control_record.synced')
+    hitNeverInDoubt('replica.control_record.synced')
     log.metadata.defer([writeReserved(controlRecordKey, record)])
     this.#controlRecordIndex = index
-    hitFailpoint('replica.control_record.written')
+    hitNeverInDoubt('replica.control_record.written')
     notify(() =>
       observer.onOperation?.({
         log: name,
@@ -183,15 +183,15 @@ export class Compactor {
   }
 
   purge(index: number): void {
-    const { log, name, hitFailpoint } = this.#settings
+    const { log, name, hitNeverInDoubt } = this.#settings
     if (log.purge === undefined || index <= log.purgeBoundary.index) return
     if (index > this.coveredIndex) throw new PurgeRefusedError(name, index, this.coveredIndex)
-    hitFailpoint('replica.purge.before')
+    hitNeverInDoubt('replica.purge.before')
     log.purge(
       { index, term: log.term(index) },
       index <= this.#controlRecordIndex ? 'control record' : 'snapshot',
     )
-    hitFailpoint('replica.purge.after')
+    hitNeverInDoubt('replica.purge.after')
   }
 
   /** Aborts any snapshot in progress, and resolves when background work has ended. */
@@ -256,8 +256,8 @@ export class Compactor {
 
   /** Takes an image between two batches, and passes it to `use`, which must release it. */
   async #capture<T>(use: (meta: SnapshotMeta, image: MachineSnapshot) => Promise<T>): Promise<T> {
-    const { machine, hitFailpoint } = this.#settings
-    hitFailpoint('replica.snapshot.before')
+    const { machine, hitNeverInDoubt } = this.#settings
+    hitNeverInDoubt('replica.snapshot.before')
     const { used } = await this.#deps.exclusive(async (control) => {
       const position = withMinVersion(control.position, machine)
       const { index, term, version } = position
@@ -270,7 +270,7 @@ export class Compactor {
       return { used }
     })
     const result = await used
-    hitFailpoint('replica.snapshot.after')
+    hitNeverInDoubt('replica.snapshot.after')
     return result
   }
 

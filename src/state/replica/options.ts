@@ -7,7 +7,7 @@ import {
   checkOptions,
   checkPositive,
   formatValue,
-  hitFailpoint,
+  hitNeverInDoubt,
   InvalidArgumentError,
   resolveFailpoints,
   type StoreObserver,
@@ -131,7 +131,7 @@ export interface ReplicaSettings
   readonly version: number
   readonly minVersion: number
   readonly initialMembership: ReplicaMembership | undefined
-  hitFailpoint(site: string): void
+  hitNeverInDoubt(site: string): void
 }
 
 /**
@@ -196,6 +196,6 @@ export function resolveReplicaOptions(options: ReplicaOptions<unknown, unknown>)
     runtime,
     memberIds: options.memberIds ?? (() => []),
     reduceMembership: options.reduceMembership ?? ((_, change) => change),
-    hitFailpoint: (site) => hitFailpoint(failpoints, site, { log: log.name, operation: site }),
+    hitNeverInDoubt: (site) => hitNeverInDoubt(failpoints, site, { log: log.name, operation: site }),
   }
 }

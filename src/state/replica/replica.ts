@@ -114,7 +114,7 @@ export class Replica<C, R> {
       }
       const control = await recoverMachine(settings, { storeId, onCorrupt })
       opened = settings.machine.disk
-      settings.hitFailpoint('replica.open.checked')
+      settings.hitNeverInDoubt('replica.open.checked')
       discardLostControlRecord(settings, control.position.index)
       await log.flush(control.position.index)
       replica = new Replica<C, R>(settings, control)
@@ -365,7 +365,7 @@ export class Replica<C, R> {
    */
   receiveSnapshot(offer: Uint8Array): IncomingSnapshot & LogId {
     this.#assertOpen()
-    const { name, clusterId, hitFailpoint } = this.#settings
+    const { name, clusterId, hitNeverInDoubt } = this.#settings
     const info = decodeSnapshotOffer(offer, name)
     const { id, index, term, bytes } = info
     const found = this.#clusterOf(info)
@@ -378,7 +378,7 @@ export class Replica<C, R> {
       return { index, term, offset: bytes, write: async () => undefined, finish: async () => undefined }
     const incoming = this.#receiver.receive(info)
     // Hit this failpoint here and not in `install`, because some engines update the log before calling that.
-    const finish = () => incoming.finish().then(() => hitFailpoint('replica.install.before'))
+    const finish = () => incoming.finish().then(() => hitNeverInDoubt('replica.install.before'))
     return { index, term, ...incoming, finish }
   }
 

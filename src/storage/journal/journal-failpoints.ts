@@ -1,5 +1,5 @@
 import { cannotHoldError, type FailpointRegistry } from '../../../failpoints/index.ts'
-import { hitSite, holdAtSite } from '../../base/index.ts'
+import { hitLikeSystemCall, holdAtSite } from '../../base/index.ts'
 
 /** The names of the failpoints, which differ for each kind of store. */
 export type JournalSites = Readonly<Record<'write' | 'flush' | 'nextSegment' | 'removeSegment', string>>
@@ -46,7 +46,7 @@ export class JournalFailpoints {
     const { signal } = this.#closing
     // While closing, an injected error still counts, but the aborted signal skips a hold.
     if (signal.aborted) void holdAtSite(this.#registry, this.#sites[step], signal)
-    else hitSite(this.#registry, this.#sites[step])
+    else hitLikeSystemCall(this.#registry, this.#sites[step])
   }
 
   /** Releases a write that is held, and lets no later one be held. */

@@ -20,7 +20,7 @@ import {
   type BackgroundReporter,
   classifyWriteFailure,
   type Durability,
-  hitSite,
+  hitLikeSystemCall,
   isOutOfDescriptors,
   nextTurn,
   WriteFailedError,
@@ -517,7 +517,7 @@ export class Journal {
   }
 
   #rotate(bytes: number, priority: WritePriority, durability: Durability): void {
-    hitSite(this.#options.failpoints, this.#options.sites.nextSegment)
+    hitLikeSystemCall(this.#options.failpoints, this.#options.sites.nextSegment)
     // Without a reserve file, recovery learns the reserve's size from the tail's header.
     if (this.#allocator.reserve.isAlmostEmpty && this.#tail.durableEnd === 0) {
       this.failpoints.assertCanBlock()

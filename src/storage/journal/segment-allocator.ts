@@ -19,7 +19,7 @@ import {
   type BackgroundOperation,
   type BackgroundReporter,
   classifyWriteFailure,
-  hitSite,
+  hitLikeSystemCall,
 } from '../../base/index.ts'
 import { Reserve, type WritePriority } from './reserve.ts'
 import { allocateFileSync, fillFile, SegmentFile, temporaryPath } from './segment-file.ts'
@@ -273,7 +273,7 @@ export class SegmentAllocator {
 
   /** Returns false if the reserve needs the segment but it is still pinned. */
   #recycleOrDelete(sequence: number): boolean {
-    hitSite(this.#options.failpoints, this.#options.removeSite)
+    hitLikeSystemCall(this.#options.failpoints, this.#options.removeSite)
     const { directory, fileBytes } = this.#options
     const path = directory.join(segmentName(sequence))
     const stats = path.stat()

@@ -30,7 +30,7 @@ import {
   checkStoreOptions,
   classifyWriteFailure,
   DiskChangedError,
-  hitSite,
+  hitLikeSystemCall,
   IdentityMismatchError,
   InvalidArgumentError,
   LogLockedError,
@@ -834,7 +834,7 @@ function isLmdbError(error: unknown): boolean {
 }
 
 function hit(sites: TransactionSites | undefined, step: 'before' | 'inside' | 'after'): void {
-  if (sites !== undefined) hitSite(sites.failpoints, sites[step])
+  if (sites !== undefined) hitLikeSystemCall(sites.failpoints, sites[step])
 }
 
 /**

@@ -7,7 +7,7 @@ import type { Durability, EngineSites, Protocol } from '../../base/index.ts'
 import {
   CorruptionError,
   checkObject,
-  hitFailpoint,
+  hitNeverInDoubt,
   InjectedFailure,
   InvalidArgumentError,
   messageOf,
@@ -58,9 +58,9 @@ export class EngineLog {
   write(operation: string, durability: Durability, ops: readonly LogOp[], parts?: readonly string[]): void {
     const context = { log: this.log.name, operation }
     try {
-      hitFailpoint(this.#failpoints, this.#sites.siteFor(operation), context)
-      for (const part of parts ?? []) hitFailpoint(this.#failpoints, this.#sites.siteFor(part), context)
-      if (durability === 'deferred') hitFailpoint(this.#failpoints, this.#sites.deferredWrite, context)
+      hitNeverInDoubt(this.#failpoints, this.#sites.siteFor(operation), context)
+      for (const part of parts ?? []) hitNeverInDoubt(this.#failpoints, this.#sites.siteFor(part), context)
+      if (durability === 'deferred') hitNeverInDoubt(this.#failpoints, this.#sites.deferredWrite, context)
     } catch (error) {
       throw this.reportRejection(operation, error, parts)
     }

@@ -12,7 +12,7 @@ import {
   checkOptions,
   type DiscardedTail,
   type Durability,
-  hitFailpoint,
+  hitNeverInDoubt,
   InjectedFailure,
   type StoreObserver,
   silentObserver,
@@ -84,7 +84,7 @@ export class StoredLog implements LogStore {
     this.#failpoints = options.failpoints
     this.#reporter = new LogReporter(backend.name, options.observer ?? silentObserver)
     try {
-      hitFailpoint(this.#failpoints, 'log.open', { log: this.name, operation: 'open' })
+      hitNeverInDoubt(this.#failpoints, 'log.open', { log: this.name, operation: 'open' })
       this.#staged = withOpenErrors(this.name, () => recoverBounds(backend))
     } catch (error) {
       backend.end('abort')
@@ -198,7 +198,7 @@ export class StoredLog implements LogStore {
       try {
         this.#backend.assertUsable(operation)
         checkOps(ops)
-        if (site !== undefined) hitFailpoint(this.#failpoints, site, { log: this.name, operation })
+        if (site !== undefined) hitNeverInDoubt(this.#failpoints, site, { log: this.name, operation })
         counts = durability === 'deferred' ? this.#defer(ops) : this.#stage(ops, operation, durability)
         if (durability === 'blocking') {
           if (!this.#isDurable) this.#backend.flushSync(operation)

@@ -1,7 +1,7 @@
 /** The name, failpoints and observer shared by a snapshot store and its streams. */
 import { FailpointError, type FailpointRegistry } from '../../../failpoints/index.ts'
 import {
-  hitFailpoint,
+  hitNeverInDoubt,
   holdAtSite,
   InjectedFailure,
   notify,
@@ -25,8 +25,8 @@ export class SnapshotContext {
   }
 
   /** @throws {WriteFailedError} If the failpoint triggers. */
-  hitFailpoint(site: string, operation: string): void {
-    hitFailpoint(this.#failpoints, site, { log: this.name, operation })
+  hitNeverInDoubt(site: string, operation: string): void {
+    hitNeverInDoubt(this.#failpoints, site, { log: this.name, operation })
   }
 
   /** See {@link holdAtSite}. */

@@ -443,7 +443,7 @@ export class SnapshotStore {
       await this.#backend.remove(ids, () => {
         // Once the store is closed, the directory may have a new owner.
         this.#assertOpen('remove a snapshot')
-        this.#context.hitFailpoint('snapshot.remove', 'remove a snapshot')
+        this.#context.hitNeverInDoubt('snapshot.remove', 'remove a snapshot')
       })
     } catch (error) {
       const failure = this.#context.asWriteFailure('remove a snapshot', error)

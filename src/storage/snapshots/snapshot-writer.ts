@@ -51,7 +51,7 @@ export class SnapshotWriter extends Writable {
     // `#fail` destroys the stream.
     super({ autoDestroy: false, highWaterMark: maxBufferedBytes })
     this.#deps = deps
-    deps.context.hitFailpoint('snapshot.create', this.#action)
+    deps.context.hitNeverInDoubt('snapshot.create', this.#action)
     this.#staged = deps.stage()
     this.#ended = new Promise((resolve) => {
       this.#end = resolve

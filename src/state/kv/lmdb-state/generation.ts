@@ -9,7 +9,7 @@ import { Path } from '../../../base/files/index.ts'
 import {
   type BackgroundReporter,
   CorruptionError,
-  hitFailpoint,
+  hitNeverInDoubt,
   holdAtSite,
   LogNotFoundError,
   TimeSlice,
@@ -132,7 +132,7 @@ export class LmdbGeneration {
     writes.push(framedWrite(meta, stateMetaKeys.applied, encodeAppliedRecord(applied, counts)))
     const transaction = { log: this.#context.name, operation: 'apply' }
     const { failpoints } = this.#context
-    hitFailpoint(failpoints, 'state.lmdb.commit.before', transaction)
+    hitNeverInDoubt(failpoints, 'state.lmdb.commit.before', transaction)
     try {
       await this.environment.write({ ...transaction, priority }, writes, (step) =>
         holdAtSite(failpoints, `state.lmdb.commit.${step}`, closing),

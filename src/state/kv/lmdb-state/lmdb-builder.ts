@@ -1,7 +1,7 @@
 /** Populates a new generation and activates it. */
 import {
   classifyWriteFailure,
-  hitFailpoint,
+  hitNeverInDoubt,
   InjectedFailure,
   nextTurn,
   WriteFailedError,
@@ -32,7 +32,7 @@ export class LmdbBuilder implements DiskBuilder {
 
   async add(rows: readonly Row[]): Promise<void> {
     for (let from = 0; from < rows.length; from += rowsPerTransaction) {
-      this.#hitFailpoint('state.lmdb.build.rows')
+      this.#hitNeverInDoubt('state.lmdb.build.rows')
       this.#generation.append(rows.slice(from, from + rowsPerTransaction))
       await nextTurn()
     }
@@ -46,7 +46,7 @@ export class LmdbBuilder implements DiskBuilder {
     const { directory } = this.#context
     this.#beforeCommitPoint(() => {
       prepareCurrent(directory, this.#generation.number)
-      this.#hitFailpoint('state.lmdb.publish.before_rename')
+      this.#hitNeverInDoubt('state.lmdb.publish.before_rename')
       renameCurrent(directory)
     })
     // A restart would now open the new generation, so it must no longer be discarded.
@@ -91,8 +91,8 @@ export class LmdbBuilder implements DiskBuilder {
     return new WriteFailedError({ log: this.#context.name, operation: 'publish', reason, inDoubt, cause })
   }
 
-  #hitFailpoint(site: string): void {
-    hitFailpoint(this.#context.failpoints, site, { log: this.#context.name, operation: 'publish' })
+  #hitNeverInDoubt(site: string): void {
+    hitNeverInDoubt(this.#context.failpoints, site, { log: this.#context.name, operation: 'publish' })
   }
 
   #hit(site: string): void {

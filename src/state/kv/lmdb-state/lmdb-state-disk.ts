@@ -14,7 +14,7 @@ import {
 import {
   CorruptionError,
   checkDirectory,
-  hitSite,
+  hitLikeSystemCall,
   IdentityMismatchError,
   LogNotFoundError,
   withOpenErrors,
@@ -190,7 +190,7 @@ export class LmdbStateDisk implements StateDisk {
   async #remove(old: LmdbGeneration): Promise<void> {
     await old.close()
     try {
-      hitSite(this.#context.failpoints, 'state.lmdb.remove_generation')
+      hitLikeSystemCall(this.#context.failpoints, 'state.lmdb.remove_generation')
       await old.remove()
     } catch (error) {
       // CURRENT no longer references the generation, so the next open removes it.

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import {
   CorruptionError,
-  hitFailpoint,
+  hitNeverInDoubt,
   markReported,
   reasonOf,
   reportFailure,
@@ -61,7 +61,7 @@ export class StateWriter {
   }
 
   async collect(limit: number): Promise<Uint8Array[]> {
-    this.hitFailpoint('state.collect', 'collect')
+    this.hitNeverInDoubt('state.collect', 'collect')
     const expired = findExpired(this.#backend, limit)
     await this.guard(() => this.#backend.collect(expired))
     return expired.map(({ key }) => key)
@@ -71,7 +71,7 @@ export class StateWriter {
   async replace(builder: StateBuilder, operation: 'install' | 'reset'): Promise<void> {
     try {
       this.#lifecycle.assertOpen(operation)
-      this.hitFailpoint(`state.${operation}.publish`, operation)
+      this.hitNeverInDoubt(`state.${operation}.publish`, operation)
       await this.guard(() => builder.publish())
       this.#deadline = undefined
       this.#watchers.invalidate()
@@ -90,8 +90,8 @@ export class StateWriter {
     }
   }
 
-  hitFailpoint(site: string, operation: string): void {
-    hitFailpoint(this.#settings.failpoints, site, { log: this.#backend.name, operation })
+  hitNeverInDoubt(site: string, operation: string): void {
+    hitNeverInDoubt(this.#settings.failpoints, site, { log: this.#backend.name, operation })
   }
 
   /** Notifies the observer. A backend that is in doubt fails every later write, which is no new failure. */
@@ -110,7 +110,7 @@ export class StateWriter {
 
   async #write(plan: BatchPlan): Promise<void> {
     const collected = this.#findCollectable(plan)
-    this.hitFailpoint('state.apply.before', 'apply')
+    this.hitNeverInDoubt('state.apply.before', 'apply')
     await this.guard(async () => {
       await this.#backend.stage({ ...plan, collected })
       assert(this.#backend.applied === plan.after, 'the backend must adopt the written position')
@@ -130,7 +130,7 @@ export class StateWriter {
 
   #hitAfterWrite(): void {
     try {
-      this.hitFailpoint('state.apply.after', 'apply')
+      this.hitNeverInDoubt('state.apply.after', 'apply')
     } catch (cause) {
       const log = this.#backend.name
       throw new WriteFailedError({ log, operation: 'apply', reason: reasonOf(cause), inDoubt: true, cause })

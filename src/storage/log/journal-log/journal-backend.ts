@@ -4,7 +4,7 @@ import type { FailpointRegistry } from '../../../../failpoints/index.ts'
 import {
   classifyWriteFailure,
   type Durability,
-  hitSite,
+  hitLikeSystemCall,
   PoisonedError,
   toRecoverableError,
   WriteFailedError,
@@ -56,7 +56,7 @@ export class JournalBackend extends ContentBackend {
   override stage(writes: LogWrites, operation: string, durability: Durability): void {
     const { journal, content } = this.#deps
     if (durability === 'blocking') journal.failpoints.assertCanBlock()
-    this.#hitFailpoint('log.commit.before', operation)
+    this.#hitAndPoisonIfInDoubt('log.commit.before', operation)
     const change = content.onlyAppends(writes)
       ? undefined
       : this.#prepareChange(writes, operation, durability)
@@ -91,7 +91,7 @@ export class JournalBackend extends ContentBackend {
     }
     try {
       this.#deps.journal.flushSync()
-      hitSite(this.#deps.failpoints, 'log.commit.after')
+      hitLikeSystemCall(this.#deps.failpoints, 'log.commit.after')
     } catch (cause) {
       throw this.#failInDoubt(cause, operation)
     }
@@ -100,7 +100,7 @@ export class JournalBackend extends ContentBackend {
   override async flush(operation: string): Promise<void> {
     try {
       await this.#deps.journal.flush()
-      hitSite(this.#deps.failpoints, 'log.commit.after')
+      hitLikeSystemCall(this.#deps.failpoints, 'log.commit.after')
     } catch (cause) {
       throw this.#failInDoubt(cause, operation)
     }
@@ -204,7 +204,7 @@ export class JournalBackend extends ContentBackend {
       content.resetReadCursor()
       if (!content.entries.sequences.has(previousTail)) journal.free(previousTail)
     }
-    this.#hitFailpoint('log.commit.inside', operation)
+    this.#hitAndPoisonIfInDoubt('log.commit.inside', operation)
     this.#truncated = Math.max(0, truncated - added)
   }
 
@@ -236,9 +236,9 @@ export class JournalBackend extends ContentBackend {
    * Evaluates a failpoint before the write. An injected error is classified like a real one, so it may poison
    * the log even though nothing was written.
    */
-  #hitFailpoint(site: string, operation: string): void {
+  #hitAndPoisonIfInDoubt(site: string, operation: string): void {
     try {
-      hitSite(this.#deps.failpoints, site)
+      hitLikeSystemCall(this.#deps.failpoints, site)
     } catch (cause) {
       const failure = classifyWriteFailure(cause)
       if (failure === undefined) throw cause

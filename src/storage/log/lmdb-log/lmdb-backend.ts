@@ -11,7 +11,7 @@ import {
   ClosedError,
   CorruptionError,
   type Durability,
-  hitSite,
+  hitLikeSystemCall,
   InvalidArgumentError,
   LogNotFoundError,
   nextTurn,
@@ -453,7 +453,7 @@ export class LmdbBackend implements LogBackend {
         written = this.#write(environment, batch)
       },
       committed: () => {
-        hitSite(this.#deps.failpoints, this.#sites.after)
+        hitLikeSystemCall(this.#deps.failpoints, this.#sites.after)
         this.#committed(written)
         this.#staged = undefined
       },

@@ -20,4 +20,5 @@ export {
   type Survivors,
   sectorBytes,
 } from '../base/disk/index.ts'
+export { partitionPoint } from '../base/index.ts'
 export type { Awaitable } from '../state/replica/index.ts'

@@ -1,7 +1,13 @@
 /** Checks a crash state, and traces a violation to the lost changes that cause it. */
 
 import { isDeepStrictEqual } from 'node:util'
-import type { DiskChange, DiskState, FileSystemModel, Survivors } from 'holdfast/internal'
+import {
+  type DiskChange,
+  type DiskState,
+  type FileSystemModel,
+  partitionPoint,
+  type Survivors,
+} from 'holdfast/internal'
 import { groupBy } from '../core/group-by.ts'
 import type { Violation } from '../core/oracle.ts'
 import { isHang } from '../core/watchdog.ts'
@@ -324,13 +330,7 @@ function describeChange({ point }: Crash, change: DiskChange): string {
 
 /** Finds the mark of the call that made `change`. Marks are ordered by their first change. */
 function markOf(marks: readonly TimelineMark[], { number }: DiskChange): TimelineMark | undefined {
-  let [low, high] = [0, marks.length]
-  while (low < high) {
-    const middle = (low + high) >>> 1
-    if ((marks[middle] as TimelineMark).firstChange <= number) low = middle + 1
-    else high = middle
-  }
-  for (let at = low - 1; at >= 0; at--)
+  for (let at = partitionPoint(marks, ({ firstChange }) => firstChange <= number) - 1; at >= 0; at--)
     if (marks[at]?.kind === 'write' || marks[at]?.kind === 'directory') return marks[at]
   return undefined
 }

@@ -3,8 +3,14 @@
  * rejected if the node could not recover from the resulting state.
  */
 
-import type { LogId } from '../../base/index.ts'
-import { CompactedError, InvalidArgumentError, LogGapError, UnavailableError } from '../../base/index.ts'
+import {
+  CompactedError,
+  InvalidArgumentError,
+  LogGapError,
+  type LogId,
+  partitionPoint,
+  UnavailableError,
+} from '../../base/index.ts'
 import { checkNoRegression, checkTermOrder } from './check-arguments.ts'
 import type { RaftEntry } from './entry.ts'
 import type { HardState, HardStateInput } from './records.ts'
@@ -168,13 +174,7 @@ function skipPurged<T>(state: RaftState, entries: readonly RaftEntry<T>[]): read
 }
 
 function findTermStart(terms: readonly LogId[], index: number): LogId {
-  let low = 0
-  for (let high = terms.length - 1; low < high; ) {
-    const middle = (low + high + 1) >>> 1
-    if ((terms[middle] as LogId).index > index) high = middle - 1
-    else low = middle
-  }
-  return terms[low] as LogId
+  return terms[partitionPoint(terms, (start) => start.index <= index, 1) - 1] as LogId
 }
 
 /** Updates the term index. Appends within a term return the same array, so that it is not rewritten. */

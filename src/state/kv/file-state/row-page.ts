@@ -56,6 +56,7 @@ export class RowPage {
     let low = 0
     let high = this.#count
     // Keys often have long common prefixes, so skip the bytes that `text` shares with both bounds.
+    // That is why this search is not a `partitionPoint`.
     let lowPrefixLength = 0
     let highPrefixLength = 0
     while (low < high) {

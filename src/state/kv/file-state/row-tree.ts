@@ -7,7 +7,9 @@
  *
  * Parameters named `text` are keys as Latin-1 strings, with one character per byte.
  */
+
 import { strict as assert } from 'node:assert'
+import { partitionPoint } from '../../../base/index.ts'
 import { keyToString, type Row } from '../commands/values.ts'
 import { overheadBytes, PagePool, pageBytes, RowPage, rowFootprint } from './row-page.ts'
 
@@ -212,14 +214,7 @@ function firstKey(node: Node): string {
 
 /** Returns the position of the child whose key range contains `text`. */
 function findChild({ keys }: Branch, text: string): number {
-  let low = 1
-  let high = keys.length
-  while (low < high) {
-    const middle = (low + high) >>> 1
-    if ((keys[middle] as string) <= text) low = middle + 1
-    else high = middle
-  }
-  return low - 1
+  return partitionPoint(keys, (key) => key <= text, 1) - 1
 }
 
 function* subtreePages(branch: Branch, range: TreeRange): Generator<RowPage, void, undefined> {

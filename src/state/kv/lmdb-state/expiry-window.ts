@@ -9,6 +9,7 @@
  * It describes the merged state, so flushes do not affect it.
  */
 
+import { partitionPoint } from '../../../base/index.ts'
 import type { ExpiryRange, StateReader } from '../backend.ts'
 import type { RowChange } from '../commands/plan-batch.ts'
 import { type ExpiryEntry, keyToString, stringToKey } from '../commands/values.ts'
@@ -70,14 +71,8 @@ export class ExpiryWindow {
   }
 
   #countBefore(expireAt: number, keyString = ''): number {
-    let low = 0
-    for (let high = this.#entries.length; low < high; ) {
-      const middle = (low + high) >>> 1
-      const entry = this.#entries[middle] as CachedEntry
-      if (entry.expireAt === expireAt ? entry.keyString < keyString : entry.expireAt < expireAt)
-        low = middle + 1
-      else high = middle
-    }
-    return low
+    return partitionPoint(this.#entries, (entry) =>
+      entry.expireAt === expireAt ? entry.keyString < keyString : entry.expireAt < expireAt,
+    )
   }
 }

@@ -4,7 +4,7 @@
  */
 
 import assert from 'node:assert/strict'
-import { CorruptionError } from '../../../base/index.ts'
+import { CorruptionError, partitionPoint } from '../../../base/index.ts'
 
 /**
  * Consecutive entries `[from, to)`, whose records lie at offsets `[startOffset, endOffset)` of one segment.
@@ -114,13 +114,7 @@ export class EntryIndex {
 
   /** Finds the first range that ends above `index` by binary search, and returns its position. */
   #positionOf(index: number): number {
-    let low = 0
-    for (let high = this.#ranges.length; low < high; ) {
-      const middle = (low + high) >>> 1
-      if ((this.#ranges[middle] as EntryRange).to <= index) low = middle + 1
-      else high = middle
-    }
-    return low
+    return partitionPoint(this.#ranges, ({ to }) => to <= index)
   }
 }
 
@@ -151,12 +145,7 @@ export class SparseIndex {
     index: number,
     minBytes: number,
   ): readonly [SparseIndexEntry | undefined, SparseIndexEntry | undefined] {
-    let low = 0
-    for (let high = this.#entries.length; low < high; ) {
-      const middle = (low + high) >>> 1
-      if ((this.#entries[middle] as SparseIndexEntry).index <= index) low = middle + 1
-      else high = middle
-    }
+    const low = partitionPoint(this.#entries, (entry) => entry.index <= index)
     const lower = this.#entries[low - 1]
     const minEnd = (lower?.offset ?? 0) + minBytes
     let upper = low

@@ -8,7 +8,6 @@ export { commitsSince, type JournalPosition } from './commits-since.ts'
 export { readConsistentView } from './consistent-view.ts'
 export { type FoundJournal, findJournal, listSegments, type SealedSegment } from './find-journal.ts'
 export { Journal } from './journal.ts'
-export { readSegmentRange } from './read-segment.ts'
 export {
   readRecordBody,
   readRecordHeader,
@@ -22,4 +21,5 @@ export type { WritePriority } from './reserve.ts'
 export { identifyJournal, salvageJournal } from './salvage.ts'
 export { isTemporaryName } from './segment-file.ts'
 export { segmentCorruption, segmentName } from './segment-header.ts'
+export { SegmentReader } from './segment-reader.ts'
 export { checkSegmentBytes, type StoreOptions } from './store-options.ts'

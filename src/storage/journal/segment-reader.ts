@@ -1,4 +1,4 @@
-/** Reads the segments of an open journal. Opening a file and allocating a buffer would cost more than the read. */
+/** Reads ranges of segments, and keeps their files open. Opening a file and allocating a buffer would cost more than the read. */
 import { bestEffort, type Clock, type OpenFile, type Path, readFullySync } from '../../base/files/index.ts'
 import { type SegmentBytes, wrapSegment } from './record.ts'
 import { segmentName, segmentSeed } from './segment-header.ts'

@@ -5,8 +5,8 @@ import { CorruptionError } from '../../../base/index.ts'
 import {
   type Commit,
   type JournalRecord,
-  readSegmentRange,
   type SealedSegment,
+  SegmentReader,
   salvageJournal,
   segmentCorruption,
 } from '../../journal/index.ts'
@@ -37,13 +37,13 @@ export interface CorruptLog {
  */
 export function openCorruptLog(directory: Path): CorruptLog {
   const log = directory.absolute
-  const { content, segments, lostCommits } = replaySalvaged(directory)
+  const { content, segments, lostCommits, release } = replaySalvaged(directory)
   const total = (field: keyof SealedSegment): number =>
     [...segments.values()].reduce((sum, segment) => sum + segment[field], 0)
   const sizes = () => ({ fileBytes: total('fileBytes'), usedBytes: total('end') })
   const values = new ValueFiles(directory, log)
   return {
-    view: new StoredLog(new ContentBackend({ name: log, directory, content, values, sizes })),
+    view: new StoredLog(new ContentBackend({ name: log, directory, content, values, sizes, release })),
     lostCommits,
   }
 }
@@ -51,9 +51,9 @@ export function openCorruptLog(directory: Path): CorruptLog {
 function replaySalvaged(directory: Path) {
   const log = directory.absolute
   const segments = new Map<number, SealedSegment>()
-  let journalId: Buffer = Buffer.alloc(0)
-  const readSegment: ReadSegment = (sequence, from, to) =>
-    readSegmentRange(directory, { journalId, sequence, from, to })
+  let reader: SegmentReader | undefined
+  // Only the view reads entries, and by then a segment has identified the journal.
+  const readSegment: ReadSegment = (sequence, from, to) => (reader as SegmentReader).read(sequence, from, to)
   let content = new LogContent(log, readSegment, emptyLogSummary)
   let isEndLost = true
   let lostCommits: CorruptionError[] = []
@@ -61,7 +61,7 @@ function replaySalvaged(directory: Path) {
   let uncertainFrom: number | undefined
   for (const found of salvageJournal(directory, { log, kind: 'log' })) {
     const { sequence, end, fileBytes, segmentSummary, commits, gaps } = found
-    journalId = found.journalId
+    reader ??= new SegmentReader(directory, found.journalId)
     isEndLost = found.isContinued
     segments.set(sequence, { end, fileBytes })
     if (segmentSummary !== undefined) {
@@ -104,7 +104,12 @@ function replaySalvaged(directory: Path) {
     sequence: segments.has(range.sequence) ? range.sequence : lostSequence,
   }))
   const body = encodeLogSummary(content.bounds, content.meta, withLostRanges(ranges, content.bounds))
-  return { content: new LogContent(log, readSegment, body), segments, lostCommits }
+  return {
+    content: new LogContent(log, readSegment, body),
+    segments,
+    lostCommits,
+    release: () => reader?.release(),
+  }
 }
 
 /**

@@ -4,7 +4,7 @@ import {
   assertJournalExists,
   findJournal,
   readConsistentView,
-  readSegmentRange,
+  SegmentReader,
   segmentCorruption,
   segmentName,
 } from '../../journal/index.ts'
@@ -52,8 +52,9 @@ function pinLog(pins: PinnedFiles, log: string): ContentBackend {
   assertJournalExists(directory, { log, kind: 'log' })
   const found = findJournal(directory, { log, kind: 'log' })
   const { journalId, sequence: tail, segment, end, segmentSummary, discardedTail } = found
+  const reader = new SegmentReader(directory, journalId)
   const readSegment: ReadSegment = (sequence, from, to) =>
-    sequence === tail ? segment : readSegmentRange(directory, { journalId, sequence, from, to })
+    sequence === tail ? segment : reader.read(sequence, from, to)
   const content = recoverLogContent(log, readSegment, found)
   const needed = [...content.entries.sequences].filter((sequence) => sequence !== tail)
   // Pins are limited. Any commit can replace a value file, whereas a purge starts with the oldest segments.
@@ -78,6 +79,9 @@ function pinLog(pins: PinnedFiles, log: string): ContentBackend {
     values,
     discardedTail,
     sizes: () => sizes,
-    release: () => pins.release(),
+    release() {
+      reader.release()
+      pins.release()
+    },
   })
 }

@@ -190,9 +190,6 @@ export class EngineProcess implements HostProcess {
     try {
       const storage = this.#openStorage()
       this.storage = storage
-      this.#watchRefusals(storage.snapshots, 'create', 'retain')
-      if (storage instanceof RaftStorage) this.#watchRefusals(storage, 'createSnapshot')
-      else this.#watchRefusals(storage, 'batch')
       world.history.recordWrites()
       const send = (to: number, message: unknown, onReply?: ReplyHandler) =>
         this.#send(to, message, { onReply })
@@ -361,28 +358,6 @@ export class EngineProcess implements HostProcess {
     return world.engine.protocol === 'raft'
       ? RaftStorage.open(storeDirectory, options)
       : PaxosStorage.open(storeDirectory, options)
-  }
-
-  /** These methods check their arguments before a write begins, so the observer does not hear of a refusal. */
-  #watchRefusals<Name extends string>(
-    store: Record<NoInfer<Name>, (...args: never[]) => unknown>,
-    ...names: Name[]
-  ): void {
-    for (const name of names) {
-      const report = (error: unknown): never => {
-        if (reasonOf(error) === 'invalid') this.#onRefusal(name, error)
-        throw error
-      }
-      const call = store[name].bind(store)
-      store[name] = (...args) => {
-        try {
-          const result = call(...args)
-          return result instanceof Promise ? result.catch(report) : result
-        } catch (error) {
-          return report(error)
-        }
-      }
-    }
   }
 
   #beforeWrite(): void {

@@ -343,20 +343,17 @@ export class PaxosStorage<T, S = unknown> {
    *   are not undone. Discard the engine instance and start a new one from this store.
    */
   async batch<R>(work: () => R): Promise<R> {
-    if (typeof work !== 'function') {
-      throw new InvalidArgumentError(
-        'work',
-        `Invalid batch callback ${formatValue(work)}: expected a function`,
-      )
-    }
+    const refuse = (message: string) =>
+      this.#engineLog.reportRejection('batch', new InvalidArgumentError('work', message))
+    if (typeof work !== 'function')
+      throw refuse(`Invalid batch callback ${formatValue(work)}: expected a function`)
     const outer = this.#batch
     const batch = outer ?? {}
     this.#batch = batch
     try {
       const result = work()
       if (!isThenable(result)) return result
-      throw new InvalidArgumentError(
-        'work',
+      throw refuse(
         'Invalid batch callback: it returned a promise, but a batch ends when its callback returns. Use a synchronous function',
       )
     } finally {

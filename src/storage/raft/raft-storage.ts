@@ -4,7 +4,6 @@
  */
 
 import { join } from 'node:path'
-import type { LogId } from '../../base/index.ts'
 import {
   CorruptionError,
   checkDirectory,
@@ -14,7 +13,9 @@ import {
   checkStoreOptions,
   type DiscardedTail,
   formatValue,
+  type LogId,
   ReplicaMismatchError,
+  reportFailure,
   reportOpenFailure,
   SnapshotError,
   type StoreObserver,
@@ -274,9 +275,23 @@ export class RaftStorage<T = Uint8Array> {
    * @throws {WriteFailedError} If the snapshot files cannot be created.
    */
   createSnapshot(meta: SnapshotMeta): SnapshotWriter {
+    try {
+      this.#checkSnapshotPosition(meta)
+    } catch (error) {
+      throw reportFailure(this.#observer, {
+        log: this.name,
+        store: 'snapshots',
+        operation: 'snapshot',
+        error,
+      })
+    }
+    return this.snapshots.create(meta)
+  }
+
+  #checkSnapshotPosition(meta: SnapshotMeta): void {
     checkMeta(meta)
     const stored = this.log.term(meta.index)
-    if (stored === meta.term) return this.snapshots.create(meta)
+    if (stored === meta.term) return
     throw new SnapshotError(
       { snapshot: undefined, kind: 'mismatch' },
       `Cannot create a snapshot of term ${formatValue(meta.term)} at index ${meta.index}: log "${this.name}" has term ` +

@@ -62,6 +62,16 @@ export class SnapshotContext {
     notify(() => this.#observer.onOperation?.({ log: this.name, kind: 'snapshot', bytes, durationMs }))
   }
 
+  /** Runs the checks that precede a write, and reports their refusal as a log reports that of an invalid write. */
+  checkWrite(operation: 'snapshot' | 'clean_up', check: () => void): void {
+    try {
+      check()
+    } catch (error) {
+      this.reportFailure(error, operation)
+      throw error
+    }
+  }
+
   /** Reports a failure. If `error` shows that stored data is unreadable, the operation is `read`. */
   reportFailure(error: unknown, otherwise: 'snapshot' | 'clean_up' = 'snapshot'): void {
     const operation = isUnusableSnapshotError(error) || error instanceof ReadFailedError ? 'read' : otherwise

@@ -181,8 +181,10 @@ export class SnapshotStore {
    */
   create(meta: SnapshotMeta, options: CreateSnapshotOptions = {}): SnapshotWriter {
     this.#assertOpen('create a snapshot')
-    checkMeta(meta)
-    checkCreateOptions(options)
+    this.#context.checkWrite('snapshot', () => {
+      checkMeta(meta)
+      checkCreateOptions(options)
+    })
     const { operation = 'create', sha256 } = options
     const { index, term, membership, control } = meta
     const createdAt = Date.now()
@@ -306,13 +308,14 @@ export class SnapshotStore {
    * @throws {WriteFailedError} If removal fails. Some snapshots may already have been removed.
    */
   async retain(count: number): Promise<number> {
-    checkIndex('count', count)
-    if (count === 0) {
+    this.#context.checkWrite('clean_up', () => {
+      checkIndex('count', count)
+      if (count > 0) return
       throw new InvalidArgumentError(
         'count',
         'Cannot retain 0 snapshots: count must be at least 1 so that the node can recover. Use remove() to delete the last snapshot',
       )
-    }
+    })
     // Plan again after each verification, because the log and the snapshots may have changed meanwhile.
     for (let verified: string | undefined; ; ) {
       const { obsolete, survivor } = this.#planRetention(count)

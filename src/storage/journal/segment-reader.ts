@@ -1,4 +1,4 @@
-/** Reads ranges of segments, and keeps their files open. Opening a file and allocating a buffer would cost more than the read. */
+/** Reads ranges of segments. Opening a file and allocating a buffer would cost more than the read, so it keeps both. */
 import { bestEffort, type Clock, type OpenFile, type Path, readFullySync } from '../../base/files/index.ts'
 import { type SegmentBytes, wrapSegment } from './record.ts'
 import { segmentName, segmentSeed } from './segment-header.ts'

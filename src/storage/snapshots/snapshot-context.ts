@@ -63,11 +63,11 @@ export class SnapshotContext {
   }
 
   /** Runs the checks that precede a write, and reports their refusal as a log reports that of an invalid write. */
-  checkWrite(operation: 'snapshot' | 'clean_up', check: () => void): void {
+  checkWrite(check: () => void): void {
     try {
       check()
     } catch (error) {
-      this.reportFailure(error, operation)
+      this.reportFailure(error)
       throw error
     }
   }

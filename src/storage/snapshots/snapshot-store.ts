@@ -181,7 +181,7 @@ export class SnapshotStore {
    */
   create(meta: SnapshotMeta, options: CreateSnapshotOptions = {}): SnapshotWriter {
     this.#assertOpen('create a snapshot')
-    this.#context.checkWrite('snapshot', () => {
+    this.#context.checkWrite(() => {
       checkMeta(meta)
       checkCreateOptions(options)
     })
@@ -308,7 +308,7 @@ export class SnapshotStore {
    * @throws {WriteFailedError} If removal fails. Some snapshots may already have been removed.
    */
   async retain(count: number): Promise<number> {
-    this.#context.checkWrite('clean_up', () => {
+    this.#context.checkWrite(() => {
       checkIndex('count', count)
       if (count > 0) return
       throw new InvalidArgumentError(

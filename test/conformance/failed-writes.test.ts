@@ -249,7 +249,7 @@ test('a failed write that the next read does not show must stay hidden until a r
 test('a trace shows the restart that follows a failed read', () => {
   const events = [
     { kind: 'started', at: 0, action: { kind: 'call', call: trim(1), choices: [] } },
-    { kind: 'ended', result: { threw: 'EIO' }, isFaulted: true, readError: 'Poisoned' },
+    { kind: 'ended', result: { threw: 'EIO' }, isFaulted: true, readError: { name: 'Poisoned' } },
   ] as const
   const lines = ['trim(1) threw EIO', 'read threw Poisoned']
   expect(formatEvents(events)).toEqual(lines)

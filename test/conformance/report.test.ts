@@ -48,7 +48,7 @@ const minor: Finding = {
   cause: 'no directory sync',
   severity: 0,
   fileSystems: ['posix'],
-  violation: { rule: 'unusable', text: 'open failed: ENOENT' },
+  violation: { rule: 'unusable', text: 'open failed: ENOENT', failure: 'open' },
 }
 const failed: TestResult = { ...passed, outcome: 'failed', findings: [lost] }
 const powerLoss: TestResult = { ...passed, id: 'power-loss log', counts: { 'crash states': 44 } }

@@ -2,12 +2,14 @@
  * Adapts a store written in any language. Its process reads requests from stdin and replies in order on
  * stdout, one JSON object per line. See docs/appendix/line-protocol.md.
  */
+
 import { type ChildProcess, spawn } from 'node:child_process'
 import { readlinkSync } from 'node:fs'
 import { createInterface } from 'node:readline'
 import type { Readable } from 'node:stream'
 import type { Adapter, Guarantees } from '../core/adapter.ts'
 import { runEnvironment } from '../core/cleanup.ts'
+import { errorCodes } from '../core/error-facts.ts'
 import { describeExit, runningCommands } from '../core/processes.ts'
 import { ReplyFile, replyFileVariable } from '../core/reply-file.ts'
 import { callTimeoutSeconds, withTimeout } from '../core/watchdog.ts'
@@ -67,7 +69,9 @@ class StorageCommand {
     const { value } = await this.#replies.next()
     // Half of a reply shows that the store crashed, not that it misunderstands the protocol.
     if (value === undefined || (this.#isInsideLine && this.#output.readableEnded))
-      throw new Error(`Before replying to ${call}, the command ${await this.#exited}`)
+      throw Object.assign(new Error(`Before replying to ${call}, the command ${await this.#exited}`), {
+        code: errorCodes.exit,
+      })
     const { error, ...reply } = parse(value, call)
     if (error) throw new Error(typeof error === 'string' ? error : JSON.stringify(error))
     return reply

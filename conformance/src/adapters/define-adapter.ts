@@ -1,9 +1,11 @@
 /** Builds adapters for third-party stores. */
+
 import { existsSync, mkdirSync } from 'node:fs'
 import { setImmediate } from 'node:timers/promises'
 import type { Adapter, Guarantees } from '../core/adapter.ts'
+import { factsOf } from '../core/error-facts.ts'
 import type { AnySubject, Awaitable, StoreDriver } from '../core/subject.ts'
-import { callTimeoutSeconds, isHang, withTimeout } from '../core/watchdog.ts'
+import { callTimeoutSeconds, withTimeout } from '../core/watchdog.ts'
 import { AdapterError } from './adapter-error.ts'
 import type { CallTable, Methods } from './calls.ts'
 import { type keyValueCalls, keyValueKind } from './key-value.ts'
@@ -141,7 +143,7 @@ function createDriver<H>(
       const reply = await methodsOf(definition)[method]?.(storage, encodeParams(params, args, definition))
       return returns && decodeReply(method, returns, reply, definition)
     }).catch((error: Error) => {
-      if (isHang(error.message)) hang = error
+      if (factsOf(error).isHang) hang = error
       throw error
     })
   }

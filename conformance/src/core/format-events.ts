@@ -51,7 +51,7 @@ export function formatEvents(events: readonly Event[]): string[] {
       if (!('threw' in event.result)) durableParts = []
       end('threw' in event.result ? ` threw ${event.result.threw}` : ' returned')
       if (event.readError !== undefined) {
-        lines.push(`read threw ${event.readError}`)
+        lines.push(`read threw ${event.readError.name}`)
         // A run that goes on after a failed read first restarts the store.
         if (event !== events.at(-1)) lines.push('crash and reopen')
       }

@@ -5,15 +5,22 @@
  *   in flight. A call that failed, or that an earlier restart recovered without syncing it, may or may not be
  *   part of that state (see `failed-writes.ts`).
  */
+
 import { isDeepStrictEqual } from 'node:util'
 import type { StepChoices } from './draw.ts'
+import { type ErrorFacts } from './error-facts.ts'
 import { type PastCall, statesAfterFailedWrites } from './failed-writes.ts'
 import type { AnySubject, CallResult, ObservedState, Transition } from './subject.ts'
 
 /** What reported an error. A `write` is the promise of an earlier call. */
 export type ErrorSource = 'open' | 'read' | 'close' | 'recovery' | 'call' | 'write' | 'process'
 
-export interface Violation {
+export interface ReadError {
+  readonly name: string
+  readonly facts?: ErrorFacts | undefined
+}
+
+export interface Violation extends ErrorFacts {
   readonly rule: 'lost' | 'resurrected' | 'phantom-write' | 'partial' | 'wrong-result' | 'unusable'
   /** A one-sentence description of the mismatch. */
   readonly text: string
@@ -49,7 +56,7 @@ export type Event =
       readonly isFaulted: boolean
       /** The store was deliberately not read, so that its caches stay as the call left them. */
       readonly isUnobserved?: boolean
-      readonly readError?: string
+      readonly readError?: ReadError
     } & Partial<Observation>)
   /** The asynchronous write of step `at` settled. On success, it and all earlier writes are durable. */
   | {
@@ -63,7 +70,12 @@ export type Event =
   | { readonly kind: 'closed' }
   /** The store was opened and read. With `isUnsynced`, what it recovered need not be durable. */
   | ({ readonly kind: 'opened'; readonly isUnsynced?: boolean } & Observation)
-  | { readonly kind: 'unusable'; readonly source: ErrorSource; readonly text: string }
+  | {
+      readonly kind: 'unusable'
+      readonly source: ErrorSource
+      readonly text: string
+      readonly facts?: ErrorFacts | undefined
+    }
   /** The store was stopped from outside, for example by a `power failure`. */
   | { readonly kind: 'crashed'; readonly text: string; readonly isPowerFailure?: boolean }
   /** A failpoint or the tracer injected a fault, for example `log.commit.before fails`. */
@@ -197,7 +209,7 @@ export class Oracle {
         this.#open(event)
         break
       case 'unusable':
-        this.#report('unusable', event.text, event.source)
+        this.#report('unusable', event.text, { source: event.source, ...event.facts })
         break
       case 'crashed':
         this.#hasLostPower ||= event.isPowerFailure === true
@@ -310,7 +322,10 @@ export class Oracle {
     this.#mayRollBack = false
     if (observation.observed !== undefined) this.#matchObservation(visible, observation as Observation)
     else if (!isFaulted && !isUnobserved)
-      this.#report('unusable', `read failed: ${readError ?? 'unknown error'}`, 'read')
+      this.#report('unusable', `read failed: ${readError?.name ?? 'unknown error'}`, {
+        source: 'read',
+        ...readError?.facts,
+      })
   }
 
   #forgetTransition(at: number): void {
@@ -384,8 +399,7 @@ export class Oracle {
             ? 'resurrected'
             : 'phantom-write',
         `${name} is ${formatObserved(actual)}, expected ${expectedText}`,
-        undefined,
-        name,
+        { item: name },
       )
       return
     }
@@ -398,17 +412,21 @@ export class Oracle {
   }
 
   #reportWrongResult(source: ErrorSource, label: string, result: CallResult, expected: CallResult): void {
+    const facts = 'threw' in result ? result.facts : undefined
     if ('threw' in result && 'returned' in expected)
-      this.#report('wrong-result', `${label} threw ${result.threw}`, source)
+      this.#report('wrong-result', `${label} threw ${result.threw}`, { source, ...facts })
     const actual = formatCallResult(result, 'threw')
     const [actualText, expectedText] = excerptDifference(actual, formatCallResult(expected, 'thrown'))
     const text = `${label} ${actualText}, but should have ${expectedText}`
     // An excerpt does not identify an error.
-    this.#report('wrong-result', text, 'threw' in result && actualText === actual ? source : undefined)
+    this.#report('wrong-result', text, {
+      source: 'threw' in result && actualText === actual ? source : undefined,
+      ...facts,
+    })
   }
 
-  #report(rule: Violation['rule'], text: string, source?: ErrorSource, item?: string): void {
-    this.violation ??= { rule, text, source, item }
+  #report(rule: Violation['rule'], text: string, details?: Omit<Violation, 'rule' | 'text'>): void {
+    this.violation ??= { rule, text, ...details }
   }
 }
 

@@ -2,11 +2,20 @@
  * Runs a history against a store in the current process, injecting faults at failpoints and reopening the
  * store after each close or crash. Child processes use the same code and pass `kill` to crash for real.
  */
+
 import { setImmediate } from 'node:timers/promises'
 import { FailpointRegistry } from 'holdfast/failpoints'
 import { Draw, recorded, type Source, type StepChoices, seeded } from './draw.ts'
+import { errorCodes, factsOf } from './error-facts.ts'
 import { formatEvents } from './format-events.ts'
-import { type Action, type Event, type Observation, Oracle, type Violation } from './oracle.ts'
+import {
+  type Action,
+  type Event,
+  type Observation,
+  Oracle,
+  type ReadError,
+  type Violation,
+} from './oracle.ts'
 import { type AnySubject, type CallResult, PendingResult, type StoreDriver } from './subject.ts'
 import { callTimeoutSeconds, startWatchdog } from './watchdog.ts'
 
@@ -85,6 +94,7 @@ export interface RunOptions {
 
 class HangError extends Error {
   override readonly name = 'HangError'
+  readonly code = errorCodes.hang
 }
 
 /** Passes hits to `intercept`. Arming would miss a store's own sites, which are unknown until they are hit. */
@@ -120,8 +130,8 @@ export class Run {
   #isFaulted = false
   /** Whether an injected fault has yet to surface. A fault in background work only fails a later call. */
   #hasLatentFault = false
-  /** The name of the error from the last failed observation. */
-  #readError = ''
+  /** The error from the last failed observation. */
+  #readError: ReadError = { name: '' }
   /** Whether a failpoint simulated a crash. Later results from that store instance are ignored. */
   #hasCrashed = false
   /** Whether a pending write has failed since the last observation, and may have been rolled back. */
@@ -210,7 +220,7 @@ export class Run {
       this.#emit(
         'returned' in result
           ? { kind: 'closed' }
-          : { kind: 'unusable', source: 'close', text: `close failed: ${result.threw}` },
+          : { kind: 'unusable', source: 'close', text: `close failed: ${result.threw}`, facts: result.facts },
       )
     if ('threw' in result) await this.#release('simulateCrash')
     await this.#open()
@@ -236,12 +246,22 @@ export class Run {
     this.#hasCrashed = false
     this.#hasLatentFault = false
     if ('threw' in result) {
-      this.#emit({ kind: 'unusable', source: 'open', text: `open failed: ${result.threw}` })
+      this.#emit({
+        kind: 'unusable',
+        source: 'open',
+        text: `open failed: ${result.threw}`,
+        facts: result.facts,
+      })
       return
     }
     const observation = await this.#observe()
     if (observation === undefined)
-      this.#emit({ kind: 'unusable', source: 'read', text: `read failed after opening: ${this.#readError}` })
+      this.#emit({
+        kind: 'unusable',
+        source: 'read',
+        text: `read failed after opening: ${this.#readError.name}`,
+        facts: this.#readError.facts,
+      })
     else this.#emit({ kind: 'opened', ...observation })
   }
 
@@ -267,7 +287,7 @@ export class Run {
       const observed = await this.#storage?.observe()
       return observed && { observed, durable: await this.#storage?.durable?.() }
     } catch (error) {
-      this.#readError = (error as Error).name
+      this.#readError = { name: (error as Error).name, facts: factsOf(error) }
       return undefined
     } finally {
       this.#hits = hits
@@ -304,7 +324,7 @@ export async function attempt(body: () => unknown): Promise<Exclude<CallResult, 
     return { returned: await Promise.race([body(), timeout]) }
   } catch (error) {
     const { name, inDoubt } = error as Error & { readonly inDoubt?: boolean }
-    return { threw: name, inDoubt }
+    return { threw: name, inDoubt, facts: factsOf(error) }
   } finally {
     stop?.()
   }

@@ -1,3 +1,5 @@
+import { errorCodes } from './error-facts.ts'
+
 /**
  * Waits for `seconds`, then calls `onTimeout` every second. Returns a function that stops the watchdog.
  *
@@ -25,7 +27,7 @@ export async function withTimeout<T>(
 ): Promise<T> {
   let stop: (() => void) | undefined
   const timeout = new Promise<never>((_, reject) => {
-    stop = startWatchdog(seconds, () => reject(createError()))
+    stop = startWatchdog(seconds, () => reject(Object.assign(createError(), { code: errorCodes.hang })))
   })
   try {
     return await Promise.race([body(), timeout])
@@ -33,6 +35,3 @@ export async function withTimeout<T>(
     stop?.()
   }
 }
-
-/** Checks whether the text of a violation or an error reports a timeout. */
-export const isHang = (text = ''): boolean => /HangError|timed out after [\d.]+ s/.test(text)

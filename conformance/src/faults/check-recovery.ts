@@ -10,7 +10,7 @@ import { withScratchDirectory } from '../core/scratch.ts'
 import { saveDisk, storeName } from '../trace/disk-image.ts'
 import { drawContinuation } from './draw-steps.ts'
 import type { Target, Verdict } from './fault-mode.ts'
-import { type ErrorSummary, StorageProcess } from './storage-process.ts'
+import { type ErrorSummary, StorageProcess, toExitEvent } from './storage-process.ts'
 
 interface Recovery extends Verdict {
   /** The model state after opening, or `undefined` if the observation does not determine it. */
@@ -64,12 +64,7 @@ async function recover(
       if (isFirst && !oracle.isAmbiguous()) recovered = oracle.state
     })
     if (hits !== undefined) process.release()
-    else
-      oracle.record({
-        kind: 'unusable',
-        source: 'process',
-        text: `the process ${(await process.exited).description}`,
-      })
+    else oracle.record(toExitEvent(await process.exited))
   })
   const { violation, events } = oracle
   return { violation, events, trace: violation ? formatEvents(events) : [], recovered, error }

@@ -2,7 +2,6 @@
 import type { StepChoices } from '../core/draw.ts'
 import type { Event, Violation } from '../core/oracle.ts'
 import { choicesForAction } from '../core/run.ts'
-import { isHang } from '../core/watchdog.ts'
 import type { Target, Trial } from './fault-mode.ts'
 import { inProcessMode } from './in-process.ts'
 import { describeSymptom, isAlike } from './symptoms.ts'
@@ -23,7 +22,7 @@ export const toSteps = (events: readonly Event[], ...instead: ('crash' | 'reopen
 /** Returns a trial of the `in-process` mode that fails in the same way without any fault, if there is one. */
 export async function findFailingControl(target: Target, trial: Trial): Promise<Trial | undefined> {
   const violation = trial.violation as Violation
-  if (isHang(violation.text) || trial.events === undefined) return undefined
+  if (violation.isHang || trial.events === undefined) return undefined
   if (trial.history !== undefined) {
     if (!erraticFailures.has(trial.history))
       erraticFailures.set(trial.history, await findErraticFailure(target, trial.history))

@@ -9,7 +9,6 @@ import { Draw, recorded, type Source, type StepChoices, seeded } from '../core/d
 import { formatEvents } from '../core/format-events.ts'
 import { Oracle } from '../core/oracle.ts'
 import type { AnySubject } from '../core/subject.ts'
-import { isHang } from '../core/watchdog.ts'
 import { maskNumbers } from '../trace/file-roles.ts'
 import { checkRecovery } from './check-recovery.ts'
 import { drawSteps } from './draw-steps.ts'
@@ -83,7 +82,7 @@ async function checkCorruption(
   if (corrupted.hash() === disk.hash()) return { ...trial, counts: {} }
   const before = new Oracle(subject, oracle.state)
   const { violation, trace, error } = await checkRecovery(target, corrupted, before, draw.below(1_000))
-  const isDetected = error !== undefined && !programmingError.test(error.name) && !isHang(error.name)
+  const isDetected = error !== undefined && !programmingError.test(error.name) && !violation?.isHang
   if (violation === undefined || isDetected) return trial
   const file = maskNumbers(/\bstore\/\S+/.exec(text)?.[0] ?? '')
   return {

@@ -10,7 +10,6 @@ import {
 } from 'holdfast/internal'
 import { groupBy } from '../core/group-by.ts'
 import type { Violation } from '../core/oracle.ts'
-import { isHang } from '../core/watchdog.ts'
 import { storeName } from '../trace/disk-image.ts'
 import type { CrashPoint, TimelineMark } from '../trace/recorder.ts'
 import { withChanges } from './crash-states.ts'
@@ -96,7 +95,7 @@ class FailingState {
     accepts: (violation: Violation) => boolean,
   ): Promise<void> {
     // Every further check would wait for the timeout again.
-    if (isHang(this.verdict.violation?.text)) return
+    if (this.verdict.violation?.isHang) return
     const verdict = await checkState(this.crash, survivors)
     if (verdict.violation === undefined || !accepts(verdict.violation)) return
     this.survivors = survivors
@@ -183,7 +182,7 @@ async function findCause(
   const [first] = lost
   if (error !== undefined && (first === undefined || lost.some(({ hasFailed }) => hasFailed)))
     return blameError(violation, error)
-  if (isHang(violation.text)) return { cause: `a hang after a crash during ${point.phase}`, bug: 'a hang' }
+  if (violation.isHang) return { cause: `a hang after a crash during ${point.phase}`, bug: 'a hang' }
   if (first === undefined) return await blameKill(crash, violation)
   const change = describeChange(crash, first)
   const mark = markOf(point.marks(), first)
@@ -312,7 +311,7 @@ export const blameTear = (violation: Violation, { file, phase }: IoError): Diagn
 
 /** Attributes a violation to the store's handling of an I/O error. */
 export function blameError(violation: Violation, { operation, file, phase, places }: IoError): Diagnosis {
-  const effect = isHang(violation.text) ? 'a hang' : describeEffect(violation)
+  const effect = violation.isHang ? 'a hang' : describeEffect(violation)
   return {
     cause: `${effect} after a ${operation} of ${file} during ${phase}`,
     bug: `${operation} of ${file} ${places[0]}`,
@@ -323,9 +322,8 @@ export function blameError(violation: Violation, { operation, file, phase, place
 
 /** Tells an explicit change of size from a write, because a store orders it with separate code. */
 function describeChange({ point }: Crash, change: DiskChange): string {
-  const isResize = change.kind === 'size' ? change.isExplicit : /^f?truncate /.test(change.text)
-  const description = point.roles.ofChange(change)
-  return isResize ? description.replace(/^write to/, 'resize of') : description
+  const isResize = change.kind === 'size' ? change.isExplicit : change.kind === 'data' && change.isTruncation
+  return point.roles.ofChange(change, isResize ? 'resize of' : 'write to')
 }
 
 /** Finds the mark of the call that made `change`. Marks are ordered by their first change. */

@@ -10,7 +10,7 @@ import { loadDisk, storeName } from '../trace/disk-image.ts'
 import { CoverageSampler } from './coverage-sampler.ts'
 import { drawSteps } from './draw-steps.ts'
 import type { FaultMode, Target, Trial } from './fault-mode.ts'
-import { childProcessSkipReason, runInChild, StorageProcess } from './storage-process.ts'
+import { childProcessSkipReason, runInChild, StorageProcess, toExitEvent } from './storage-process.ts'
 import { describeSymptom } from './symptoms.ts'
 
 const killsPerHistory = { atFailpoints: 1, afterCalls: 2 }
@@ -54,9 +54,8 @@ async function runWithKills(target: Target, steps: readonly StepChoices[], killA
         isFinished = nextStep === steps.length
         continue
       }
-      const { cause, description } = await process.exited
-      if (cause !== 'kill')
-        oracle.record({ kind: 'unusable', source: 'process', text: `the process ${description}` })
+      const exit = await process.exited
+      if (exit.cause !== 'kill') oracle.record(toExitEvent(exit))
       kills += 1
     }
     return oracle.violation && loadDisk(root)

@@ -8,7 +8,6 @@ import { type Source, type StepChoices, seeded } from '../core/draw.ts'
 import { formatEvents } from '../core/format-events.ts'
 import type { Oracle } from '../core/oracle.ts'
 import { inParallel } from '../core/parallel.ts'
-import { isHang } from '../core/watchdog.ts'
 import { describeMappingLimits } from '../trace/mapped-files.ts'
 import { checkRecovery, firstStepAfter } from './check-recovery.ts'
 import { chooseCrashes, drawCrashes } from './choose-crashes.ts'
@@ -73,7 +72,7 @@ export async function checkCrash(
     survivorsOf(sample, target.fileSystem ?? 'posix'),
   )
   const { violation, disk, needsLoss, shrinkLosses } = verdict
-  if (!violation || !disk || !shrinkLosses || isHang(violation.text)) return verdict
+  if (!violation || !disk || !shrinkLosses || violation.isHang) return verdict
   const crash = needsLoss ? 'power failure' : point.stop
   return (
     (await blameFirstCrash(recording.scenario, verdict)) ?? {
@@ -180,7 +179,7 @@ export function recordedTrial(recording: Recording): Trial {
 /** Like {@link recordedTrial}, but diagnoses a violation that follows a crash as any other crash is. */
 export async function diagnoseRecording(recording: Recording): Promise<Trial> {
   const trial = recordedTrial(recording)
-  if (trial.violation === undefined || isHang(trial.violation.text)) return trial
+  if (trial.violation === undefined || trial.violation.isHang) return trial
   const point = recording.points.at(-1)
   const step = recording.events.findLast((event) => event.kind === 'started')
   if (step?.action.kind !== 'crash' || point === undefined)

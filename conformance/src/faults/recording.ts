@@ -8,7 +8,6 @@ import { formatModelCall } from '../core/format-events.ts'
 import { IncompleteError } from '../core/incomplete-error.ts'
 import { type Event, Oracle } from '../core/oracle.ts'
 import { withScratchDirectory } from '../core/scratch.ts'
-import { isHang } from '../core/watchdog.ts'
 import { loadDisk, saveDisk, storeName } from '../trace/disk-image.ts'
 import { Layout } from '../trace/layout.ts'
 import { MappedFileWatcher, stopForSnapshots } from '../trace/mapped-files.ts'
@@ -28,7 +27,7 @@ import type { Sample } from './crash-states.ts'
 import { isOpening } from './diagnose.ts'
 import type { Target } from './fault-mode.ts'
 import { ReplyOrder } from './reply-order.ts'
-import { messageSink, runInChild, StorageProcess } from './storage-process.ts'
+import { messageSink, runInChild, StorageProcess, toExitEvent } from './storage-process.ts'
 
 interface Promises {
   readonly recording: Recording
@@ -260,8 +259,7 @@ export class Recording {
     const { cause, description } = await process.exited
     // strace gives up if a process is killed just as it stops. The store is not to blame for that.
     if (description.includes('strace: ptrace(')) this.blindSpot = `the trace ${description}`
-    else if (faults === undefined || cause !== 'kill')
-      this.#onEvent({ kind: 'unusable', source: 'process', text: `the process ${description}` })
+    else if (faults === undefined || cause !== 'kill') this.#onEvent(toExitEvent({ cause, description }))
   }
 
   /** Checks whether the store failed only because the trace refuses io_uring. */
@@ -388,9 +386,9 @@ export class Recording {
     const { oracle, recorder } = this
     const isFaulted = this.faults.length > 0
     // After an I/O error, a store may exit or refuse to work until it is restarted. It must not hang.
-    if (oracle.violation || (isFaulted && event.kind === 'unusable' && !isHang(event.text))) return
+    if (oracle.violation || (isFaulted && event.kind === 'unusable' && !event.facts?.isHang)) return
     const { acknowledged } = oracle
-    const hasHung = 'result' in event && 'threw' in event.result && isHang(event.result.threw)
+    const hasHung = 'result' in event && 'threw' in event.result && event.result.facts?.isHang
     // The child cannot see injected errors and marks every call as faulted. Use the trace instead.
     if ('isFaulted' in event) oracle.record({ ...event, isFaulted: isFaulted && !hasHung })
     else oracle.record(event.kind === 'opened' ? { ...event, isUnsynced: this.#mayLoseRecovery() } : event)

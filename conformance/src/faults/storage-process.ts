@@ -36,6 +36,11 @@ export interface ProcessExit {
   readonly description: string
 }
 
+export function toExitEvent({ cause, description }: ProcessExit): Event {
+  const facts = { hasExited: true, isHang: cause === 'timeout' }
+  return { kind: 'unusable', source: 'process', text: `the process ${description}`, facts }
+}
+
 /** An error that the store threw immediately before an event. */
 export type ErrorSummary = Pick<Error, 'name' | 'message'>
 
@@ -159,12 +164,7 @@ export async function runInChild(
     const request = { directory: join(root, storeName), steps, readsRarely }
     const hits = await process.run(request, (event) => oracle.record(event))
     if (hits !== undefined) process.release()
-    else
-      oracle.record({
-        kind: 'unusable',
-        source: 'process',
-        text: `the process ${(await process.exited).description}`,
-      })
+    else oracle.record(toExitEvent(await process.exited))
     return { oracle, hits: hits ?? [], disk: loadDisk(root, volatileFiles) }
   })
 }

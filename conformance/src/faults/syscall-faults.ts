@@ -9,7 +9,6 @@ import { groupBy } from '../core/group-by.ts'
 import { IncompleteError } from '../core/incomplete-error.ts'
 import { inParallel } from '../core/parallel.ts'
 import { choicesForAction } from '../core/run.ts'
-import { isHang } from '../core/watchdog.ts'
 import { toSteps } from './controls.ts'
 import { CoverageSampler } from './coverage-sampler.ts'
 import {
@@ -142,8 +141,7 @@ async function recheckWithoutError(
   { baseline, call }: Injection,
   error: IoError,
 ): Promise<Verdict> {
-  if (verdict.violation === undefined || !verdict.needsIoError || isHang(verdict.violation.text))
-    return verdict
+  if (verdict.violation === undefined || !verdict.needsIoError || verdict.violation.isHang) return verdict
   const afterStep = baseline.points.findLast(
     ({ isAcknowledgement, promises }) => isAcknowledgement && promises.at <= point.promises.at,
   )

@@ -48,7 +48,12 @@ class CrashChecker {
     if (failure === undefined) return emptyTrial
     const lines = String(printed).split('\n').filter(Boolean).slice(-5)
     return {
-      violation: { rule: 'unusable', text: `the checker ${failure.text}`, checkerStatus: failure.status },
+      violation: {
+        rule: 'unusable',
+        text: `the checker ${failure.text}`,
+        checkerStatus: failure.status,
+        isHang: failure.status === undefined,
+      },
       trace: [...lines.map((line) => `printed ${line}`), `${crash} after ${point.marks().at(-1)?.text}`],
       keep: (root) => this.#recorded.keep(disk, printed, root),
     }

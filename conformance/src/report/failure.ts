@@ -2,7 +2,6 @@
  * Formats a failure as a self-contained bug report: the calls, the crash point, the violation and a replay
  * command. It should make sense to a reader unfamiliar with this tool.
  */
-import { isHang } from '../core/watchdog.ts'
 import type { Finding, TestResult } from './test-result.ts'
 
 const headlines: Readonly<Record<Finding['violation']['rule'], string>> = {
@@ -14,19 +13,17 @@ const headlines: Readonly<Record<Finding['violation']['rule'], string>> = {
   unusable: 'the store is unusable',
 }
 
-/** More specific headlines, selected by the violation's text. The first match applies. */
-const errorHeadlines = [
-  [/^open failed/, 'the store does not open'],
-  [/^read failed/, 'the store cannot be read'],
-  [/^the process (exited|could not)|the command exited/, 'the store crashed'],
-  [/^the call threw/, 'a valid call failed'],
-  [/^the checker/, 'the checker rejected a crash state'],
-] as const
+const failureHeadlines: Readonly<Record<NonNullable<Finding['violation']['failure']>, string>> = {
+  hang: 'the store hangs',
+  open: 'the store does not open',
+  read: 'the store cannot be read',
+  exit: 'the store crashed',
+  call: 'a valid call failed',
+  check: 'the checker rejected a crash state',
+}
 
-export const headlineOf = ({ violation: { rule, text } }: Finding): string =>
-  isHang(text)
-    ? 'the store hangs'
-    : (errorHeadlines.find(([pattern]) => pattern.test(text))?.[1] ?? headlines[rule])
+export const headlineOf = ({ violation: { rule, failure } }: Finding): string =>
+  failure === undefined ? headlines[rule] : failureHeadlines[failure]
 
 /** Formats everything that keeps a test from passing. */
 export function formatProblems(result: TestResult): string {

@@ -34,7 +34,10 @@ export interface Finding extends Pick<Trial, 'trace' | 'timeline'> {
   /** A hash of the storage kind and the bug, whatever the seed and the fault mode, or a known pattern. */
   readonly id: string
   readonly cause: string
-  readonly violation: Pick<NonNullable<Trial['violation']>, 'rule' | 'text'>
+  readonly violation: Pick<NonNullable<Trial['violation']>, 'rule' | 'text'> & {
+    /** What failed, unless the store merely had or returned the wrong data. */
+    readonly failure?: 'hang' | 'open' | 'read' | 'exit' | 'call' | 'check' | undefined
+  }
   readonly occurrences: number
   /**
    * From 0 to 15, where higher is worse. Each of these outweighs the later ones: the store had acknowledged data,

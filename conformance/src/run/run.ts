@@ -1,6 +1,8 @@
 /** Runs fault modes, and turns their trials into results. */
+
 import { mkdirSync, mkdtempSync } from 'node:fs'
 import { resolve } from 'node:path'
+import { type Violation } from '../core/oracle.ts'
 import type { Target, Trial } from '../faults/index.ts'
 import { compareFindings, type Finding, type TestResult } from '../report/index.ts'
 import { saveDisk, storeName } from '../trace/disk-image.ts'
@@ -99,7 +101,7 @@ export function toFindings(target: Target, trial: Trial, token: string, options:
     fileSystems: isStrictPosix ? ['posix'] : ['posix', 'ext4'],
     related: [],
     occurrences: 1,
-    violation: { rule: violation.rule, text: violation.text },
+    violation: { rule: violation.rule, text: violation.text, failure: failureOf(violation) },
     trace,
     timeline,
     known: options.known[id],
@@ -133,4 +135,12 @@ export function toTestResult(
     warnings: [],
     seconds: (performance.now() - startedAt) / 1000,
   }
+}
+
+function failureOf({ isHang, source, hasExited, checkerStatus }: Violation): Finding['violation']['failure'] {
+  if (isHang) return 'hang'
+  if (source === 'open' || source === 'read') return source
+  if (hasExited) return 'exit'
+  if (source === 'call') return source
+  return checkerStatus === undefined ? undefined : 'check'
 }

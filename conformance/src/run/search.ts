@@ -4,7 +4,6 @@ import { setImmediate } from 'node:timers/promises'
 import { AdapterError } from '../adapters/index.ts'
 import { IncompleteError } from '../core/incomplete-error.ts'
 import { shrinkHistory } from '../core/shrink.ts'
-import { isHang } from '../core/watchdog.ts'
 import { findFailingControl } from '../faults/controls.ts'
 import type { FaultMode, Target, Trial } from '../faults/fault-mode.ts'
 import { addFailure, bugOf, causeOf, type Failure, severityOf } from './findings.ts'
@@ -31,12 +30,6 @@ interface SearchOptions {
 const maxRounds = 8
 /** The replay of a longer history counts as several attempts. */
 const stepsPerAttempt = 100
-
-/** @throws {AdapterError} If a violation shows that the adapter, not the store, is at fault. */
-function rejectInvalidReply(text = ''): void {
-  const [, message] = /AdapterError: (.*)/s.exec(text) ?? []
-  if (message !== undefined) throw new AdapterError(message)
-}
 
 export async function searchForViolations(
   mode: FaultMode,
@@ -68,7 +61,7 @@ export async function searchForViolations(
       const trial = matchKnown(await blame(found), options.known)
       addTrial(search, trial)
       options.onProgress?.(search, trial)
-      if (isHang(trial.violation?.text)) throw new IncompleteError('the test stopped because the store hung')
+      if (trial.violation?.isHang) throw new IncompleteError('the test stopped because the store hung')
       if (options.stopsAfter?.(trial)) throw new IncompleteError('--bail stopped the test')
       // Yield to the event loop, because in-process histories could otherwise starve other tests.
       await setImmediate()
@@ -108,7 +101,8 @@ function addTrial(search: Search, trial: Trial): void {
   search.untested.push(...(trial.untested ?? []))
   if (trial.violation === undefined) return
   // Blame the adapter only if no fault was injected, because corrupt data can also cause a malformed reply.
-  if (trial.cause === undefined) rejectInvalidReply(trial.violation?.text)
+  const { adapterProblem } = trial.violation
+  if (trial.cause === undefined && adapterProblem !== undefined) throw new AdapterError(adapterProblem)
   addFailure(failures, trial)
 }
 
@@ -121,7 +115,7 @@ export async function shrinkTrial(
   known: KnownFindings,
 ): Promise<Trial> {
   let shortest = failing
-  let remaining = isHang(failing.violation?.text) ? 0 : attempts
+  let remaining = failing.violation?.isHang ? 0 : attempts
   await shrinkHistory(
     failing.steps,
     () => remaining >= 1,

@@ -87,10 +87,10 @@ export class FileRoles {
   }
 
   /** Describes a change without its offsets, as in `write to store/#.wal`. */
-  ofChange(change: DiskChange): string {
+  ofChange(change: DiskChange, action: 'write to' | 'resize of' = 'write to'): string {
     const { operation, paths } = parseChange(change)
     const roles = paths.map((path) => this.ofPath(path)).join(' to ')
-    return change.kind === 'name' ? `${operation} of ${roles}` : `write to ${roles}`
+    return change.kind === 'name' ? `${operation} of ${roles}` : `${action} ${roles}`
   }
 
   #specialName(path: string): string | undefined {

@@ -7,7 +7,13 @@ export type Inode = number
 export const sectorBytes = 512
 
 export type Mutation =
-  | { readonly kind: 'data'; readonly offset: number; readonly bytes: Uint8Array }
+  /** `isTruncation` marks the zeros with which a truncation fills the rest of the last page. */
+  | {
+      readonly kind: 'data'
+      readonly offset: number
+      readonly bytes: Uint8Array
+      readonly isTruncation?: true
+    }
   /** `isExplicit` is false if a write extended the file, and true for a truncation or an allocation. */
   | { readonly kind: 'size'; readonly size: number; readonly isExplicit: boolean }
   /** Sets a directory entry, or removes it if `target` is `undefined`. */

@@ -226,7 +226,8 @@ export class DiskState {
   truncate(file: Inode, size: number, text: string): DiskState {
     const end = Math.min(this.contentOf(file)?.size ?? 0, Math.ceil(size / blockBytes) * blockBytes)
     if (end <= size) return this.resize(file, size, text)
-    return this.write(file, size, Buffer.alloc(end - size), text).resize(file, size, `${text}, the new size`)
+    const zeros = { kind: 'data', offset: size, bytes: Buffer.alloc(end - size), isTruncation: true } as const
+    return this.#change(file, zeros, text).resize(file, size, `${text}, the new size`)
   }
 
   /** Retains `bytes`, which must not change afterwards. */

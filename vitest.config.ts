@@ -1,6 +1,8 @@
 import { resolve } from 'node:path'
 import { defineConfig } from 'vitest/config'
-import { plantBug } from './test/storage/model/planted-bugs.ts'
+import { plantedBugs as clusterBugs } from './cluster/test/model/planted-bugs.ts'
+import { plantedBugs } from './test/storage/model/planted-bugs.ts'
+import { plantBug } from './test/support/model-bugs.ts'
 import { skipReporter } from './test/support/skip-reporter.ts'
 
 /** Path of the JSON report from which `.ci/run` counts the tests. */
@@ -12,7 +14,7 @@ function tier(name: string, suffixes: readonly string[], hangsAfterMinutes: numb
     extends: true as const,
     test: {
       name,
-      include: suffixes.map((suffix) => `test/**/*.${suffix}.ts`),
+      include: suffixes.map((suffix) => `{,cluster/}test/**/*.${suffix}.ts`),
       // Generous, because it only detects hangs and the machine may be busy.
       testTimeout: hangsAfterMinutes * 60_000 * Math.max(1, Number(process.env['HOLDFAST_EFFORT']) || 1),
     },
@@ -20,12 +22,14 @@ function tier(name: string, suffixes: readonly string[], hangsAfterMinutes: numb
 }
 
 export default defineConfig({
-  plugins: [plantBug(process.env['HOLDFAST_BUG'])],
-  // The conformance models import the package by name, and must get the same sources as the tests.
+  plugins: [plantBug({ ...plantedBugs, ...clusterBugs }, process.env['HOLDFAST_BUG'])],
+  // The other packages import the toolkit by name, and must get the same sources as the tests.
   resolve: {
     alias: [
       { find: /^holdfast$/, replacement: resolve('src/api/holdfast.ts') },
       { find: /^holdfast\/(.*)$/, replacement: resolve('src/api/$1.ts') },
+      { find: /^holdfast-cluster$/, replacement: resolve('cluster/src/api/cluster.ts') },
+      { find: /^holdfast-cluster\/(.*)$/, replacement: resolve('cluster/src/api/$1.ts') },
     ],
   },
   test: {

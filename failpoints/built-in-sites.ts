@@ -39,10 +39,14 @@ const readFails: FailpointEffect = { ...rejected, change: undefined }
 const openFails: FailpointEffect = { ...readFails, store: 'closed' }
 const inDoubtLost: FailpointEffect = { ...rejected, inDoubt: true, store: 'poisoned' }
 const inDoubtKept: FailpointEffect = { ...inDoubtLost, change: 'kept' }
-const replicaFails: FailpointEffect = { ...reportedAsFailed, store: 'poisoned' }
 const corrupt: FailpointEffect = { ...readFails, error: 'CorruptionError' }
 const corruptSnapshot: FailpointEffect = { ...readFails, error: 'SnapshotError' }
 const ignored: FailpointEffect = { ...reportedAsFailed, error: undefined }
+
+/** The effects that the sites of other packages share. */
+export const failpointEffects: Readonly<
+  Record<'rejected' | 'reportedAsFailed' | 'openFails', FailpointEffect>
+> = { rejected, reportedAsFailed, openFails }
 
 const canHold = true
 const staysOnDisk = 'After a failure it stays on disk for now.'
@@ -166,24 +170,6 @@ export const builtInSites: readonly BuiltInSite[] = [
     inDoubtKept,
   ),
   site('state.lmdb.remove_generation', `Before a replaced generation is removed. ${staysOnDisk}`, ignored),
-
-  site('replica.open.checked', 'After the log and the state machine are found consistent.', openFails),
-  site('replica.apply.before', 'Before a batch is applied. After a failure it is retried.', reportedAsFailed),
-  site('replica.apply.after', 'After a batch is applied, before its results are delivered.', replicaFails),
-  site(
-    'replica.control_record.captured',
-    'Before the state machine is synced for a control record.',
-    rejected,
-  ),
-  site('replica.control_record.synced', 'After that sync, before the control record is written.', rejected),
-  site('replica.control_record.written', 'After the control record is written, deferred.', reportedAsFailed),
-  site('replica.snapshot.before', 'Before a snapshot is taken.', rejected),
-  site('replica.snapshot.after', 'After a snapshot is durable, before the log is purged.', reportedAsFailed),
-  site('replica.purge.before', 'Before the log is purged.', rejected),
-  site('replica.purge.after', 'After the log is purged.', reportedAsFailed),
-  site('replica.install.before', 'After a received snapshot is stored, before it is installed.', rejected),
-  site('replica.install.committed', 'After the log durably starts at a received snapshot.', replicaFails),
-  site('replica.install.after', 'After the state machine is restored from that snapshot.', replicaFails),
 ]
 
 function engineSites(prefix: string, operations: readonly string[]): BuiltInSite[] {
@@ -196,7 +182,8 @@ function engineSites(prefix: string, operations: readonly string[]): BuiltInSite
   ]
 }
 
-function site(
+/** Describes a site by its effects, so that a test can check each. */
+export function site(
   name: string,
   description: string,
   effect: FailpointEffect,

@@ -6,14 +6,18 @@ export type { FailpointCallback, FailpointReturn } from './actions.ts'
 export {
   type BuiltInSite,
   builtInSites,
+  failpointEffects,
   paxosAtomicWriteName,
   paxosOperationNames,
   raftOperations,
+  site as describeSite,
 } from './built-in-sites.ts'
 export { cannotHoldError, FailpointError, FailpointUsageError } from './errors.ts'
 export { createRandom, SeededRandom } from './random.ts'
 export {
   type ArmedFailpoint,
+  declareFailpoints,
+  type FailpointDeclaration,
   type FailpointEnvironment,
   FailpointRegistry,
   type FailpointRegistryOptions,

@@ -31,17 +31,45 @@ import { resembledSite } from './nearest-name.ts'
 import { createRandom, type Random } from './random.ts'
 import { writeLineToStderr } from './stderr.ts'
 
-const builtIns = new Map(builtInSites.map((site) => [site.name, site]))
+/** The description of a site, for {@link declareFailpoints}. */
+export interface FailpointDeclaration {
+  readonly name: string
+  /** When the site is hit. */
+  readonly description: string
+  /** The effect of the `return` action. */
+  readonly onReturn: string
+  /** Whether the site is hit with `hitAsync`, and so can be armed with `pause` and `delay`. */
+  readonly canHold: boolean
+}
+
+const declared = new Map<string, FailpointDeclaration>(builtInSites.map((site) => [site.name, site]))
+
+/**
+ * Makes every registry of this thread treat `sites` like the built-in ones: it lists them, refuses a misspelling of
+ * their names, and refuses to hold one that is synchronous. Call it when your module loads, because settings that a
+ * registry has already read are not checked again.
+ *
+ * @throws {FailpointUsageError} If a name is malformed, or is or misspells a built-in one. No site is declared then.
+ */
+export function declareFailpoints(sites: readonly FailpointDeclaration[]): void {
+  const builtInNames = builtInSites.map(({ name }) => name)
+  for (const { name } of sites) {
+    checkSiteSyntax(name)
+    const builtIn = resembledSite(name, builtInNames)
+    if (builtIn !== undefined) throw unknownSiteError(name, builtIn)
+  }
+  for (const site of sites) declared.set(site.name, site)
+}
 
 /** A named location in the code where a test can inject a fault, and its current state. */
 export interface FailpointSite {
   /** Dot-separated words of letters, digits, `_` and `-`, such as `log.commit.before`. */
   readonly name: string
-  /** When a built-in site is hit. `undefined` for your own sites. */
+  /** When the site is hit. `undefined` unless it is built in or declared. */
   readonly description: string | undefined
-  /** The effect of the `return` action at a built-in site. `undefined` for your own sites. */
+  /** The effect of the `return` action at the site. `undefined` unless it is built in or declared. */
   readonly onReturn: string | undefined
-  /** Whether the site can be armed with `pause` and `delay`. Always `true` for your own sites. */
+  /** Whether the site can be armed with `pause` and `delay`. Always `true` for an undeclared site. */
   readonly canHold: boolean
   /** The number of hits while the site was armed or {@link FailpointRegistry.countHits} was enabled. */
   readonly hits: number
@@ -126,10 +154,10 @@ export class FailpointRegistry {
     return this.#armed.size
   }
 
-  /** Returns the built-in sites, and those of your own that have been armed or counted, sorted by name. */
+  /** Returns the built-in and declared sites, and any others that have been armed or counted, sorted by name. */
   sites(): readonly FailpointSite[] {
     this.readEnvironment()
-    const names = new Set([...builtIns.keys(), ...this.#sites.keys()])
+    const names = new Set([...declared.keys(), ...this.#sites.keys()])
     return [...names].sort().map((name) => this.#describe(name))
   }
 
@@ -225,10 +253,7 @@ export class FailpointRegistry {
     )
   }
 
-  /**
-   * Returns whether the next hit at `site` can perform `action`, so that a caller can avoid a blocking call.
-   * @internal
-   */
+  /** Returns whether the next hit at `site` can perform `action`, so that a caller can avoid a blocking call. */
   mayPerform(site: string, action: 'pause' | 'delay'): boolean {
     return this.armedCount > 0 && (this.#armed.get(site)?.chain.maySelect(action) ?? false)
   }
@@ -276,7 +301,7 @@ export class FailpointRegistry {
     for (const { site, terms } of settings) {
       const { text } = this.#armTerms(site, terms)
       writeLineToStderr(
-        `failpoints: armed ${site}=${text}${builtIns.has(site) ? '' : ' (not a built-in site)'}`,
+        `failpoints: armed ${site}=${text}${declared.has(site) ? '' : ' (not a built-in site)'}`,
       )
     }
     const usesRandom = settings.some(({ terms }) => terms.some(({ percent }) => percent !== undefined))
@@ -326,7 +351,7 @@ export class FailpointRegistry {
   }
 
   #describe(name: string): FailpointSite {
-    const { description, onReturn, canHold = true } = builtIns.get(name) ?? {}
+    const { description, onReturn, canHold = true } = declared.get(name) ?? {}
     const { hits = 0, holds } = this.#sites.get(name) ?? {}
     const armed = this.#armed.get(name)?.text
     return { name, description, onReturn, canHold, hits, held: holds?.count ?? 0, armed }
@@ -350,15 +375,15 @@ function parseValidSettings(text: string): readonly FailpointSetting[] {
   return settings
 }
 
-/** Compares with the built-in sites only, so that the result does not depend on which modules have run. */
+/** Compares with the built-in and declared sites only, so that the result does not depend on which have been hit. */
 function checkSite(site: string): void {
-  if (builtIns.has(site)) return
+  if (declared.has(site)) return
   checkSiteSyntax(site)
-  const builtIn = resembledSite(site, [...builtIns.keys()])
+  const builtIn = resembledSite(site, [...declared.keys()])
   if (builtIn !== undefined) throw unknownSiteError(site, builtIn)
 }
 
 function checkHolds(site: string, terms: readonly ParsedTerm[]): void {
-  const isSynchronous = builtIns.get(site)?.canHold === false
+  const isSynchronous = declared.get(site)?.canHold === false
   if (isSynchronous && terms.some(({ action }) => isHold(action))) throw cannotHoldError(site, 'site')
 }

@@ -5,7 +5,6 @@ global:
   evaluation_interval: 15s
 rule_files:
   - storage.rules.yml
-  - cluster.rules.yml # Needed only for holdfast/cluster.
 scrape_configs:
   # List the address at which each process serves its metrics. Use one job per cluster, and start its
   # name with "holdfast", so that a process that never came up raises an alert too.

@@ -11,7 +11,8 @@ groups:
   - name: holdfast-storage
     rules:
       # Uses the age because increase() misses failures that precede the first scrape of a series.
-      # Each kind of write has its own `op`, so the selector lists the operations that have other alerts.
+      # Each kind of write has its own `op`, so the selector lists the operations that have other alerts,
+      # here or in the rules of holdfast-cluster.
       - record: holdfast:failing
         expr: |
           group without (store, op, reason) (
@@ -47,26 +48,16 @@ groups:
           severity: critical
         annotations:
           summary: Data of {{ $labels.log }} on {{ $labels.instance }} is corrupt
-          description: Stored data failed an integrity check, or a member's state has diverged.
+          description: Stored data failed an integrity check.
           runbook_url: docs/metrics.md#holdfastcorruption
 
-      # The offset excludes a replica that has existed for less than the window.
       - alert: HoldfastStalled
-        expr: |
-          (
-            holdfast_longest_commit_seconds > 10
-            or (
-              min_over_time(holdfast_replica_lag_entries[5m]) > 0
-              and changes(holdfast_replica_applied_index[5m]) == 0
-              and holdfast_replica_applied_index == holdfast_replica_applied_index offset 5m
-            )
-          )
-          unless on (job, instance, log) holdfast:failing
+        expr: holdfast_longest_commit_seconds > 10 unless on (job, instance, log) holdfast:failing
         labels:
           severity: critical
         annotations:
           summary: Store {{ $labels.log }} on {{ $labels.instance }} has stalled
-          description: A commit has taken over 10 seconds, or no committed entry has been applied for 5 minutes.
+          description: A commit has taken over 10 seconds.
           runbook_url: docs/metrics.md#holdfaststalled
 
       # A target that never came up has no series of ours, so only the name of its job identifies it.

@@ -352,24 +352,6 @@ tests:
         exp_samples:
           - labels: '{alertname="HoldfastSpaceLow"}'
             value: 1
-  - name: fires for a machine that hangs but not for one that is busy
-    interval: 1m
-    input_series:
-      - series: 'holdfast_replica_lag_entries{job="node", instance="a:1", log="cluster-1"}'
-        values: 50x30
-      - series: 'holdfast_replica_applied_index{job="node", instance="a:1", log="cluster-1"}'
-        values: 0+100x10 1000x9 1100+100x9
-    promql_expr_test:
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
-        eval_time: 10m
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
-        eval_time: 17m
-        exp_samples:
-          - labels: '{alertname="HoldfastStalled"}'
-            value: 1
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
-        eval_time: 23m
-
   - name: a store that was forgotten does not alert again when its process is down later
     interval: 1m
     input_series:

@@ -1,5 +1,5 @@
 /**
- * Compares the declarations of both packages with the report in `test/package/api`, so that a review shows every
+ * Compares the declarations of the three packages with the report in `test/package/api`, so that a review shows every
  * change of the public API. Fails if a public signature has a type that no entry point exports.
  *
  *     npm run api [-- --update]
@@ -27,7 +27,9 @@ const scratch = join(root, 'reports/api')
 
 /** API Extractor takes one entry point, so write a module that exports each as a namespace. */
 function writeEntryPoint(directory: string, { name, exports }: Manifest) {
-  const entries = Object.entries(exports).filter(([path, { types }]) => types && path !== './internal')
+  const entries = Object.entries(exports).filter(
+    ([path, { types }]) => types && !path.startsWith('./internal'),
+  )
   const lines = entries.map(([path, { types = '' }]) => {
     const namespace = path.replace('.', name).replace(/\W/g, '_')
     const file = join('../..', directory, types.replace(/\.d\.ts$/, '.js'))
@@ -81,7 +83,7 @@ function compare(directory: string) {
 }
 
 mkdirSync(scratch, { recursive: true })
-if (!['.', 'conformance'].map(compare).every(Boolean)) {
+if (!['.', 'conformance', 'cluster'].map(compare).every(Boolean)) {
   process.stderr.write(
     'Export each forgotten type, or mark its user @internal. If a change is intended, run: npm run api -- --update\n',
   )

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Packs both packages with their engines, and checks that they work once installed.
+# Packs the three packages, and checks that they work once installed.
 #
 #     scripts/pack-release.sh TAG DIRECTORY
 set -euo pipefail
@@ -9,7 +9,7 @@ mkdir -p "$2"
 directory=$(cd "$2" && pwd)
 cd "$(dirname "$0")/.."
 
-for manifest in package.json conformance/package.json; do
+for manifest in package.json conformance/package.json cluster/package.json; do
   version=$(node -p "require('./$manifest').version")
   [ "v$version" = "$tag" ] || { echo "The tag is $tag, but $manifest has the version $version" >&2 && exit 1; }
 done
@@ -24,10 +24,11 @@ cd "$project"
 echo '{ "private": true }' >package.json
 npm install --silent --ignore-scripts --no-audit --no-fund "$directory"/holdfast-*.tgz
 node_modules/.bin/holdfast-conformance --version
+node_modules/.bin/holdfast-cluster --version
 node_modules/.bin/holdfast init raft
 node_modules/.bin/holdfast init paxos
 node --input-type=module -e "
-  import { openKeyValue } from 'holdfast/cluster'
+  import { openKeyValue } from 'holdfast-cluster'
   import { MemoryNetwork } from 'holdfast/simulation'
   for (const protocol of ['raft', 'paxos']) {
     const transport = new MemoryNetwork().transport()

@@ -31,7 +31,7 @@ jobs:
           cache: npm
       - uses: actions/setup-go@v6
         with:
-          go-version-file: engines/etcd-raft/go.mod
+          go-version-file: cluster/engines/etcd-raft/go.mod
           cache-dependency-path: "**/go.sum"
       - run: .ci/run ${{ inputs.full && format('--full {0}', matrix.part) || '' }}
 
@@ -48,7 +48,7 @@ jobs:
           cache: npm
       - uses: actions/setup-go@v6
         with:
-          go-version-file: engines/etcd-raft/go.mod
+          go-version-file: cluster/engines/etcd-raft/go.mod
           cache-dependency-path: "**/go.sum"
       - run: npm ci && npm start
       # Without its engine, a protocol's tests would be skipped.

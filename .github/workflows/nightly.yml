@@ -27,7 +27,7 @@ jobs:
           cache: npm
       - uses: actions/setup-go@v6
         with:
-          go-version-file: engines/etcd-raft/go.mod
+          go-version-file: cluster/engines/etcd-raft/go.mod
           cache-dependency-path: "**/go.sum"
       - run: npm ci
       - run: HOLDFAST_EFFORT=10 npm run test:random -- 30 .property.ts .model.ts

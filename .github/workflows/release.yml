@@ -27,7 +27,7 @@ jobs:
           package-manager-cache: false
       - uses: actions/setup-go@v6
         with:
-          go-version-file: engines/etcd-raft/go.mod
+          go-version-file: cluster/engines/etcd-raft/go.mod
           cache: false
       - run: npm ci
       - run: scripts/pack-release.sh "$GITHUB_REF_NAME" release
@@ -50,6 +50,6 @@ jobs:
           path: release
       - run: >-
           gh release create "$GITHUB_REF_NAME" release/* --repo "$GITHUB_REPOSITORY" --verify-tag
-          --notes 'Download both tarballs, and run "npm install ./holdfast-*.tgz". CHANGELOG.md lists the changes.'
+          --notes 'Download the tarballs that you need, and pass them to "npm install". CHANGELOG.md lists the changes.'
         env:
           GH_TOKEN: ${{ github.token }}

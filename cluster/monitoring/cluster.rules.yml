@@ -1,19 +1,35 @@
-# Prometheus alerts for the members of a Holdfast cluster. Load storage.rules.yml too: it covers their disks and
-# processes, and its alerts silence the symptoms here.
+# Prometheus alerts for the members of a Holdfast cluster. Load Holdfast's storage.rules.yml too: it covers their disks
+# and processes, and its alerts silence the symptoms here.
 groups:
   - name: holdfast-cluster
     rules:
+      # The offset excludes a replica that has existed for less than the window.
+      - alert: HoldfastReplicaStalled
+        expr: |
+          (
+            min_over_time(holdfast_replica_lag_entries[5m]) > 0
+            and changes(holdfast_replica_applied_index[5m]) == 0
+            and holdfast_replica_applied_index == holdfast_replica_applied_index offset 5m
+          )
+          unless on (job, instance, log) (holdfast:failing or ALERTS{alertname="HoldfastStalled"})
+        labels:
+          severity: critical
+        annotations:
+          summary: Replica {{ $labels.log }} on {{ $labels.instance }} has stalled
+          description: No committed entry has been applied for 5 minutes.
+          runbook_url: docs/alerts.md#holdfastreplicastalled
+
       - alert: HoldfastMemberUnavailable
         expr: |
           (holdfast_member_leader == 0 or holdfast_member_stalled > 0)
-          unless on (job, instance, log) (holdfast:failing or ALERTS{alertname="HoldfastStalled"})
+          unless on (job, instance, log) (holdfast:failing or ALERTS{alertname=~"Holdfast(Replica)?Stalled"})
         for: 1m
         labels:
           severity: critical
         annotations:
           summary: Member {{ $labels.log }} on {{ $labels.instance }} cannot serve requests
           description: It has no leader, or its disk or state machine makes no progress.
-          runbook_url: docs/cluster/alerts.md#holdfastmemberunavailable
+          runbook_url: docs/alerts.md#holdfastmemberunavailable
 
       - alert: HoldfastStateDisputed
         expr: holdfast_member_state_disputed > 0
@@ -23,7 +39,7 @@ groups:
         annotations:
           summary: The state of {{ $labels.log }} on {{ $labels.instance }} differs from a peer's
           description: No majority agrees on a checksum, so all members keep serving, and may answer differently.
-          runbook_url: docs/cluster/alerts.md#holdfaststatedisputed
+          runbook_url: docs/alerts.md#holdfaststatedisputed
 
       - alert: HoldfastPeerRejected
         expr: holdfast_member_rejected_peers > 0
@@ -33,7 +49,7 @@ groups:
         annotations:
           summary: Member {{ $labels.log }} on {{ $labels.instance }} rejects a peer
           description: A process with the wrong store or member list is running, and may be serving clients.
-          runbook_url: docs/cluster/alerts.md#holdfastpeerrejected
+          runbook_url: docs/alerts.md#holdfastpeerrejected
 
       - alert: HoldfastRedundancyLow
         expr: |
@@ -45,7 +61,7 @@ groups:
         annotations:
           summary: Member {{ $labels.log }} on {{ $labels.instance }} has an unreachable or lagging peer
           description: The cluster may not tolerate the loss of another member.
-          runbook_url: docs/cluster/alerts.md#holdfastredundancylow
+          runbook_url: docs/alerts.md#holdfastredundancylow
 
       # Established links outlast their certificates, so an expiry shows only at the next restart.
       - alert: HoldfastCertificateExpiring
@@ -55,7 +71,7 @@ groups:
         annotations:
           summary: The certificate of {{ $labels.log }} on {{ $labels.instance }} needs to be renewed
           description: It is valid until {{ $value | humanizeTimestamp }}. After that, no new connection works.
-          runbook_url: docs/cluster/alerts.md#holdfastcertificateexpiring
+          runbook_url: docs/alerts.md#holdfastcertificateexpiring
 
       - alert: HoldfastClockSkew
         expr: holdfast_member_clock_skew_seconds > 2
@@ -65,7 +81,7 @@ groups:
         annotations:
           summary: The clock of {{ $labels.log }} on {{ $labels.instance }} differs from its peers'
           description: It is {{ $value | humanizeDuration }} away from the time that the majority has reached.
-          runbook_url: docs/cluster/alerts.md#holdfastclockskew
+          runbook_url: docs/alerts.md#holdfastclockskew
 
       - alert: HoldfastLeaderTaskFails
         expr: min without (reason) (min_over_time(holdfast_last_failure_age_seconds{op="task"}[1m])) < 60
@@ -74,4 +90,4 @@ groups:
         annotations:
           summary: A leader task of {{ $labels.log }} on {{ $labels.instance }} failed
           description: It threw in the last 2 minutes. The member restarts it with backoff.
-          runbook_url: docs/cluster/alerts.md#holdfastleadertaskfails
+          runbook_url: docs/alerts.md#holdfastleadertaskfails

@@ -1,7 +1,7 @@
-# Run with `promtool test rules monitoring/cluster.test.yml`.
+# Run with `promtool test rules cluster/monitoring/cluster.test.yml`.
 # Checks that each alert fires when it should, and only then.
 rule_files:
-  - storage.rules.yml
+  - ../../monitoring/storage.rules.yml
   - cluster.rules.yml
 evaluation_interval: 1m
 tests:
@@ -205,3 +205,20 @@ tests:
             value: 1
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 11m
+  - name: fires for a machine that hangs but not for one that is busy
+    interval: 1m
+    input_series:
+      - series: 'holdfast_replica_lag_entries{job="node", instance="a:1", log="cluster-1"}'
+        values: 50x30
+      - series: 'holdfast_replica_applied_index{job="node", instance="a:1", log="cluster-1"}'
+        values: 0+100x10 1000x9 1100+100x9
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 17m
+        exp_samples:
+          - labels: '{alertname="HoldfastReplicaStalled"}'
+            value: 1
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 23m

@@ -1,5 +1,5 @@
 /**
- * Compiles each engine to dist/engines/NAME.wasm, and writes the licenses of the bundled code next to it. A
+ * Compiles each engine to cluster/dist/engines/NAME.wasm, and writes the licenses of the bundled code next to it. A
  * missing toolchain disables only the entry point that needs it, and costs one line of output. With
  * `--require`, it fails the build, and the compiler's output is printed.
  */
@@ -70,7 +70,7 @@ function buildWithGo(source: string, built: string) {
 function buildWithCargo(source: string, built: string) {
   const target = 'wasm32-unknown-unknown'
   ensureRustTarget(source, target)
-  const cache = process.env['CARGO_TARGET_DIR'] ?? join(root, 'node_modules/.cache/omnipaxos')
+  const cache = process.env['CARGO_TARGET_DIR'] ?? join(root, '../node_modules/.cache/omnipaxos')
   const metadata = tool('cargo', source)(
     'metadata',
     '-q',

@@ -1,4 +1,4 @@
-/** State machine replication with Raft or Paxos. See `docs/cluster/guide.md`. */
+/** State machine replication with Raft or Paxos. See `cluster/docs/guide.md`. */
 
 export * from './context/errors.ts'
 export type { LifecycleEvent, MemberEvent } from './context/events.ts'
@@ -22,6 +22,7 @@ export { type AdminRequest, askMember } from './member/admin-socket.ts'
 export type { MemberFailure, MemberStatus } from './member/member-status.ts'
 export { type Member, type MemberOptions, openMember } from './member/open-member.ts'
 export { openStore } from './member/open-store.ts'
+export type { SimulatedFault } from './simulation/member-scenarios.ts'
 export { type SimulateOptions, simulate } from './simulation/simulate.ts'
 export type { MachineContext } from './simulation/tested-machine.ts'
 export type { SimulationReport } from './simulation/world.ts'

@@ -1,6 +1,7 @@
 /** Members that change their addresses, and processes that only claim an id. */
+
+import type { SimulatedDisk } from 'holdfast/disk'
 import { expect } from 'vitest'
-import type { SimulatedDisk } from '../../src/base/disk/index.ts'
 import { forEachProtocol } from './engines/engine-test.ts'
 import { Puts } from './puts.ts'
 import { TestCluster } from './test-cluster.ts'

@@ -2,15 +2,15 @@
 
 import { cpSync, existsSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
+import type { Protocol } from 'holdfast'
+import { MemoryNetwork } from 'holdfast/simulation'
 import { expect, onTestFinished, vi } from 'vitest'
 import { Path } from '../../src/base/files/index.ts'
-import type { Protocol } from '../../src/base/index.ts'
-import { createBackup } from '../../src/cli/cluster/backup.ts'
-import { restoreStore } from '../../src/cli/cluster/restore.ts'
-import { type KeyValue, openKeyValue, openMember } from '../../src/cluster/index.ts'
-import { MemoryNetwork } from '../../src/network/index.ts'
-import { initStore } from '../support/init-store.ts'
-import { temporaryDirectory } from '../support/temporary-directory.ts'
+import { initStore } from '../../test/support/init-store.ts'
+import { temporaryDirectory } from '../../test/support/temporary-directory.ts'
+import { createBackup } from '../src/cli/backup.ts'
+import { restoreStore } from '../src/cli/restore.ts'
+import { type KeyValue, openKeyValue, openMember } from '../src/index.ts'
 import { forEachProtocol } from './engines/engine-test.ts'
 
 const hourMs = 3_600_000
@@ -84,8 +84,8 @@ forEachProtocol((protocol, test) => {
 
     await first.put('key', 'later')
     await second.close()
-    await expect(backUp(1, 'stale', { timeout: '0.1' })).rejects.toThrow(/quorum.*"holdfast restore"/)
-    await expect(backUp(2, 'stale')).rejects.toThrow(/Cannot reach a member.*"holdfast restore"/)
+    await expect(backUp(1, 'stale', { timeout: '0.1' })).rejects.toThrow(/quorum.*"holdfast-cluster restore"/)
+    await expect(backUp(2, 'stale')).rejects.toThrow(/Cannot reach a member.*"holdfast-cluster restore"/)
     expect(existsSync(path('stale').absolute)).toBe(false)
   })
 

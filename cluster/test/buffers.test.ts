@@ -1,6 +1,7 @@
 /** Entries are shared between the log and the messages to peers, so neither a caller nor a machine may see them. */
+
+import { bytesCodec } from 'holdfast'
 import { expect } from 'vitest'
-import { bytesCodec } from '../../src/api/holdfast.ts'
 import { forEachProtocol } from './engines/engine-test.ts'
 import type { Put } from './puts.ts'
 import { TestCluster } from './test-cluster.ts'

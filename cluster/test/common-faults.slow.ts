@@ -1,7 +1,7 @@
 /** Mistakes and faults that would otherwise affect all members together. */
 import { expect } from 'vitest'
 import { epochMs } from '../../src/simulation/hosts/timeline.ts'
-import { MachineSnapshotError } from '../../src/state/replica/index.ts'
+import { MachineSnapshotError } from '../src/replica/index.ts'
 import { forEachProtocol } from './engines/engine-test.ts'
 import { Puts } from './puts.ts'
 import { caught, TestCluster } from './test-cluster.ts'

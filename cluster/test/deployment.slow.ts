@@ -1,19 +1,19 @@
-/** Follows docs/cluster/deployment.md from the certificates to the first write. */
+/** Follows cluster/docs/deployment.md from the certificates to the first write. */
 
 import { execFileSync } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, vi } from 'vitest'
-import { read } from '../support/document-examples.ts'
-import { freeAddress } from '../support/free-ports.ts'
-import { temporaryDirectory } from '../support/temporary-directory.ts'
+import { read } from '../../test/support/document-examples.ts'
+import { freeAddress } from '../../test/support/free-ports.ts'
+import { temporaryDirectory } from '../../test/support/temporary-directory.ts'
 import { Deployment } from './deployment.ts'
 import { engineTest } from './engines/engine-test.ts'
 import { Authority } from './tcp/certificates.ts'
 
 engineTest('the start script forms a cluster with the documented certificates', async () => {
   const [, script = ''] =
-    /^```sh certificates\.sh\n(.*?)^```$/ms.exec(read('docs/cluster/deployment.md')) ?? []
+    /^```sh certificates\.sh\n(.*?)^```$/ms.exec(read('cluster/docs/deployment.md')) ?? []
   const cwd = temporaryDirectory()
   execFileSync('sh', ['-ec', script.replace('10.0.0.1', '127.0.0.1')], { cwd, stdio: 'pipe' })
 

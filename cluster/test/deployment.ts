@@ -1,12 +1,13 @@
-/** Runs the start script of `docs/cluster/deployment.md` in real processes, and administers them as an operator would. */
+/** Runs the start script of `cluster/docs/deployment.md` in real processes, and administers them as an operator would. */
+
 import { copyFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import type { Protocol } from 'holdfast'
 import { expect, onTestFinished, vi } from 'vitest'
-import type { Protocol } from '../../src/base/index.ts'
-import type { MemberStatus } from '../../src/cluster/index.ts'
-import type { TlsIdentity } from '../../src/cluster/tcp/index.ts'
-import { run } from '../cli/command.ts'
-import { namedSnippet, newProject } from '../support/document-examples.ts'
+import { namedSnippet, newProject } from '../../test/support/document-examples.ts'
+import type { MemberStatus } from '../src/index.ts'
+import type { TlsIdentity } from '../src/tcp/index.ts'
+import { run } from './cli/command.ts'
 import { MemberProcess } from './member-process.ts'
 
 export class Deployment {
@@ -18,8 +19,8 @@ export class Deployment {
   constructor(protocol: Protocol, founders: Record<number, string>) {
     this.#protocol = protocol
     this.#founders = founders
-    writeFileSync(join(this.#home, 'service.js'), namedSnippet('docs/cluster/deployment.md', 'service.ts'))
-    copyFileSync('test/cluster/children/app.mjs', join(this.#home, 'app.js'))
+    writeFileSync(join(this.#home, 'service.js'), namedSnippet('cluster/docs/deployment.md', 'service.ts'))
+    copyFileSync('cluster/test/children/app.mjs', join(this.#home, 'app.js'))
   }
 
   process(id: number): MemberProcess {
@@ -64,7 +65,7 @@ export class Deployment {
     }
   }
 
-  /** Runs `holdfast COMMAND DIR ...` on member `id`, and requires it to succeed. */
+  /** Runs `holdfast-cluster COMMAND DIR ...` on member `id`, and requires it to succeed. */
   async holdfast(command: string, id: number, ...words: readonly (string | number)[]): Promise<MemberStatus> {
     const member = this.process(id)
     const { stdout, ...outcome } = await run([

@@ -1,16 +1,18 @@
 /** A divergence is detected, but no vote discards a state or blocks a snapshot. */
+
 import { json } from 'node:stream/consumers'
+import { createMetrics } from 'holdfast/metrics'
+import { clusterComponents } from 'holdfast-cluster'
 import { Registry } from 'prom-client'
 import { expect } from 'vitest'
-import { MemberFailedError, StateDivergedError } from '../../src/cluster/index.ts'
-import { createMetrics } from '../../src/metrics/index.ts'
-import type { SimpleMachine } from '../../src/state/replica/index.ts'
+import { MemberFailedError, StateDivergedError } from '../src/index.ts'
+import type { SimpleMachine } from '../src/replica/index.ts'
 import { forEachProtocol } from './engines/engine-test.ts'
 import type { Put } from './puts.ts'
 import { caught, TestCluster } from './test-cluster.ts'
 import type { TestNode } from './test-node.ts'
 
-/** A sum. If `hashedFrom` is given, it has a running hash from that version on, as in docs/state-machines.md. */
+/** A sum. If `hashedFrom` is given, it has a running hash from that version on, as in cluster/docs/replica.md. */
 function createSum(hashedFrom?: number): SimpleMachine<Put, number> {
   let state: { sum: number; hash?: number } = { sum: 0 }
   return {
@@ -55,7 +57,9 @@ forEachProtocol((protocol, test) => {
 
       await cluster.until(node.supervisor.close())
       const registry = new Registry()
-      await expect(node.start({ observer: createMetrics({ registry }) })).rejects.toThrow(StateDivergedError)
+      await expect(
+        node.start({ observer: createMetrics({ registry, components: clusterComponents }) }),
+      ).rejects.toThrow(StateDivergedError)
       const scraped = await registry.metrics()
       expect(scraped).toContain('holdfast_failed{log="node",store="member"} 1')
       expect(scraped).toMatch(/^holdfast_failures_total\{.*reason="corrupt".*\} 1$/m)

@@ -1,9 +1,10 @@
 /** What a member does when peers report that its store is stale, or that it was removed. */
+
+import type { Protocol } from 'holdfast'
+import { SimulatedDisk } from 'holdfast/disk'
 import { expect } from 'vitest'
-import { SimulatedDisk } from '../../src/base/disk/index.ts'
-import type { Protocol } from '../../src/base/index.ts'
-import { MemberRemovedError } from '../../src/cluster/index.ts'
-import { NotCommittedError } from '../../src/state/replica/index.ts'
+import { MemberRemovedError } from '../src/index.ts'
+import { NotCommittedError } from '../src/replica/index.ts'
 import { forEachProtocol } from './engines/engine-test.ts'
 import { Puts } from './puts.ts'
 import { addressesOf, caught, TestCluster } from './test-cluster.ts'
@@ -70,7 +71,7 @@ forEachProtocol((protocol, test) => {
     cluster.node(3).powerOff(right)
     await cluster.ticks(30)
     await expect(cluster.write(1)).rejects.toThrow(NotCommittedError)
-    expect(cluster.member(1).status.rejected[3]).toContain('holdfast reinstate')
+    expect(cluster.member(1).status.rejected[3]).toContain('holdfast-cluster reinstate')
     await cluster.node(3).start()
     await cluster.ready()
     expect(await cluster.write(1)).toBe(1)

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { encodeFields, FieldReader } from '../../../src/base/codec/fields.ts'
+import { encodeFields, FieldReader } from '../src/base/fields.ts'
 
 test.each([0, 3])('reads a final field of %i bytes', (length) => {
   const field = new Uint8Array(length).fill(7)

@@ -1,9 +1,10 @@
 /** Bootstrap, and the detection of foreign, emptied and rolled-back stores. */
+
+import { IdentityMismatchError } from 'holdfast'
+import { SimulatedDisk } from 'holdfast/disk'
 import { expect } from 'vitest'
-import { SimulatedDisk } from '../../src/base/disk/index.ts'
-import { IdentityMismatchError } from '../../src/base/index.ts'
-import { StaleStoreError } from '../../src/cluster/index.ts'
-import { NotCommittedError } from '../../src/state/replica/index.ts'
+import { StaleStoreError } from '../src/index.ts'
+import { NotCommittedError } from '../src/replica/index.ts'
 import { bothEnginesTest, forEachProtocol } from './engines/engine-test.ts'
 import { addressesOf, caught, TestCluster } from './test-cluster.ts'
 

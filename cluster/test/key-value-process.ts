@@ -3,7 +3,7 @@ import { type ChildProcess, fork } from 'node:child_process'
 import { once } from 'node:events'
 import { text } from 'node:stream/consumers'
 import { setTimeout } from 'node:timers/promises'
-import type { KeyValueOptions } from '../../src/cluster/index.ts'
+import type { KeyValueOptions } from '../src/index.ts'
 
 interface Reply<T> {
   readonly result?: T

@@ -1,8 +1,8 @@
 import { execFileSync } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { expect } from 'vitest'
-import { freeAddress } from '../support/free-ports.ts'
-import { temporaryDirectory } from '../support/temporary-directory.ts'
+import { freeAddress } from '../../test/support/free-ports.ts'
+import { temporaryDirectory } from '../../test/support/temporary-directory.ts'
 import { engineTest } from './engines/engine-test.ts'
 
 const program = fileURLToPath(new URL('./children/large-state.mjs', import.meta.url))

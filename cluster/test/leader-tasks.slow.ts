@@ -1,7 +1,7 @@
 /** Tasks of `whileLeading` that throw, or are in the middle of a step when the leader changes. */
 import { once } from 'node:events'
+import type { Protocol } from 'holdfast'
 import { expect } from 'vitest'
-import type { Protocol } from '../../src/base/index.ts'
 import { forEachProtocol } from './engines/engine-test.ts'
 import { caught, TestCluster } from './test-cluster.ts'
 import type { TestNode } from './test-node.ts'

@@ -1,16 +1,17 @@
 /** The life of a cluster under load, driven only by the documented start script, signals and the CLI. */
+
 import { execFileSync } from 'node:child_process'
 import { rmSync } from 'node:fs'
 import { setTimeout } from 'node:timers/promises'
 import { expect, onTestFinished } from 'vitest'
-import { run } from '../cli/command.ts'
-import { freeAddress } from '../support/free-ports.ts'
+import { eventually } from '../../test/support/eventually.ts'
+import { freeAddress } from '../../test/support/free-ports.ts'
+import { initStore } from '../../test/support/init-store.ts'
 import { Deployment } from './deployment.ts'
 import { forEachProtocol } from './engines/engine-test.ts'
 import type { Operation } from './linearizability.ts'
 import type { MemberProcess } from './member-process.ts'
 import { Authority } from './tcp/certificates.ts'
-import { eventually } from './tcp/transports.ts'
 
 /** Clients behind a load balancer. They never retry, so every failed request is visible. */
 class Load {
@@ -115,7 +116,7 @@ class Operator {
 
 function porcupine(history: readonly Operation[]): string {
   return execFileSync('go', ['run', '.'], {
-    cwd: 'test/cluster/porcupine',
+    cwd: 'cluster/test/porcupine',
     input: JSON.stringify(history),
     encoding: 'utf8',
   })
@@ -127,7 +128,7 @@ forEachProtocol((protocol, test) => {
     const founder = await freeAddress()
     const deployment = new Deployment(protocol, { 1: founder })
     await deployment.installTls(old)
-    await run(['init', deployment.directory(1)])
+    initStore(deployment.directory(1))
     deployment.start(1, founder)
     const { clusterId } = await deployment.ready(1)
     const operator = new Operator(deployment)

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import { test } from 'vitest'
 import { SeededRandom } from '../../failpoints/index.ts'
-import { propertyParameters } from '../support/property-parameters.ts'
+import { propertyParameters } from '../../test/support/property-parameters.ts'
 import { findViolation, type Operation } from './linearizability.ts'
 
 const value = fc.constantFrom(undefined, 'a', 'b')

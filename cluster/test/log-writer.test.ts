@@ -1,9 +1,8 @@
+import { MemoryLog } from 'holdfast'
+import { failpoints } from 'holdfast/failpoints'
+import { MemorySnapshotStore, type RaftSave, RaftStorage } from 'holdfast/raft'
 import { expect, test, vi } from 'vitest'
-import { failpoints } from '../../failpoints/index.ts'
-import { LogWriter } from '../../src/cluster/raft/log-writer.ts'
-import { MemoryLog } from '../../src/storage/log/index.ts'
-import { type RaftSave, RaftStorage } from '../../src/storage/raft/index.ts'
-import { MemorySnapshotStore } from '../../src/storage/snapshots/index.ts'
+import { LogWriter } from '../src/raft/log-writer.ts'
 
 /** A log writer whose fake clock makes every write appear to take `latencyMs`. */
 class WriterFixture {

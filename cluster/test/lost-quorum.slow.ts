@@ -1,12 +1,13 @@
-/** Follows "Restore a cluster" in docs/cluster/runbook.md, with real processes that are killed under load. */
+/** Follows "Restore a cluster" in cluster/docs/runbook.md, with real processes that are killed under load. */
+
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
 import fc from 'fast-check'
 import { expect, onTestFinished } from 'vitest'
-import { run } from '../cli/command.ts'
-import { freeAddress } from '../support/free-ports.ts'
-import { testSeed } from '../support/property-parameters.ts'
-import { temporaryDirectory } from '../support/temporary-directory.ts'
+import { freeAddress } from '../../test/support/free-ports.ts'
+import { testSeed } from '../../test/support/property-parameters.ts'
+import { temporaryDirectory } from '../../test/support/temporary-directory.ts'
+import { run } from './cli/command.ts'
 import { forEachProtocol } from './engines/engine-test.ts'
 import { KeyValueProcess } from './key-value-process.ts'
 

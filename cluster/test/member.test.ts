@@ -1,25 +1,20 @@
+import { ClosedError, HoldfastError, IdentityMismatchError, InvalidArgumentError } from 'holdfast'
+import { SimulatedDisk } from 'holdfast/disk'
 import { expect, vi } from 'vitest'
-import { SimulatedDisk } from '../../src/base/disk/index.ts'
-import {
-  ClosedError,
-  HoldfastError,
-  IdentityMismatchError,
-  InvalidArgumentError,
-} from '../../src/base/index.ts'
-import { writeIdentity } from '../../src/cluster/context/identity.ts'
-import { startEtcdRaft } from '../../src/cluster/engines/index.ts'
-import type { RaftStore } from '../../src/cluster/raft/store.ts'
-import { decodeEnvelope, encodeEnvelope } from '../../src/state/replica/envelope.ts'
+import { writeIdentity } from '../src/context/identity.ts'
+import { startEtcdRaft } from '../src/engines/index.ts'
+import type { RaftStore } from '../src/raft/store.ts'
+import { decodeEnvelope, encodeEnvelope } from '../src/replica/envelope.ts'
 import {
   MachineFailedError,
   NoQuorumError,
   NotCommittedError,
   OutcomeUnknownError,
   ResultLostError,
-} from '../../src/state/replica/index.ts'
-import { ListMachine } from '../state/replica/test-replica.ts'
+} from '../src/replica/index.ts'
 import { engineTest, forEachProtocol } from './engines/engine-test.ts'
 import type { Put } from './puts.ts'
+import { ListMachine } from './replica/test-replica.ts'
 import { caught, TestCluster } from './test-cluster.ts'
 
 const put = (key: string, value = key): Put => ({ key, value })

@@ -1,14 +1,16 @@
 /** Metrics exported by cluster members. */
+
 import { join } from 'node:path'
+import { FailpointRegistry } from 'holdfast/failpoints'
+import { createMetrics } from 'holdfast/metrics'
+import { clusterComponents } from 'holdfast-cluster'
 import { Registry } from 'prom-client'
 import { expect, onTestFinished, vi } from 'vitest'
-import { FailpointRegistry } from '../../failpoints/index.ts'
-import { openMember } from '../../src/cluster/index.ts'
-import { createMetrics } from '../../src/metrics/index.ts'
-import { failuresIn, scrape } from '../metrics/scrape.ts'
-import { freeAddress } from '../support/free-ports.ts'
-import { initStore } from '../support/init-store.ts'
-import { temporaryDirectory } from '../support/temporary-directory.ts'
+import { failuresIn, scrape } from '../../test/metrics/scrape.ts'
+import { freeAddress } from '../../test/support/free-ports.ts'
+import { initStore } from '../../test/support/init-store.ts'
+import { temporaryDirectory } from '../../test/support/temporary-directory.ts'
+import { openMember } from '../src/index.ts'
 import { forEachProtocol } from './engines/engine-test.ts'
 import { type Put, Puts } from './puts.ts'
 import { caught } from './test-cluster.ts'
@@ -16,7 +18,7 @@ import { caught } from './test-cluster.ts'
 forEachProtocol((protocol, test) => {
   test('exports leadership, follower lag, proposal outcomes and failures', async () => {
     const registry = new Registry()
-    const observer = createMetrics({ registry })
+    const observer = createMetrics({ registry, components: clusterComponents })
     const home = temporaryDirectory()
     const members = { 1: await freeAddress(), 2: await freeAddress(), 3: await freeAddress() }
     const open = async (id: number) => {
@@ -97,7 +99,7 @@ forEachProtocol((protocol, test) => {
       id: 1,
       members: { 1: await freeAddress() },
       machine: new Puts(),
-      observer: createMetrics({ registry }),
+      observer: createMetrics({ registry, components: clusterComponents }),
       failpoints,
       onEvent: () => undefined,
     })

@@ -2,15 +2,17 @@
  * Three key-value processes with mixed backends, killed under load at every step of a checkpoint, a snapshot
  * and an install. HOLDFAST_SEED seeds the clients' choices, but timing still varies between runs.
  */
+
 import { join } from 'node:path'
 import { setTimeout } from 'node:timers/promises'
+import type { LogStats } from 'holdfast'
 import { expect, onTestFailed, onTestFinished } from 'vitest'
 import { builtInSites, SeededRandom } from '../../failpoints/index.ts'
-import type { LogStats } from '../../src/base/index.ts'
-import { freeAddress } from '../support/free-ports.ts'
-import { initStore } from '../support/init-store.ts'
-import { testSeed } from '../support/property-parameters.ts'
-import { temporaryDirectory } from '../support/temporary-directory.ts'
+import { freeAddress } from '../../test/support/free-ports.ts'
+import { initStore } from '../../test/support/init-store.ts'
+import { testSeed } from '../../test/support/property-parameters.ts'
+import { temporaryDirectory } from '../../test/support/temporary-directory.ts'
+import { replicaSites } from '../src/replica/failpoint-sites.ts'
 import { engineTest } from './engines/engine-test.ts'
 import { KeyValueProcess } from './key-value-process.ts'
 import { findViolation, type Operation } from './linearizability.ts'
@@ -31,7 +33,7 @@ const triggers = {
 
 function stepsFor({ options }: KeyValueProcess): { trigger: string; site: string }[] {
   const otherBackend = options.backend === 'lmdb' ? 'state.files.' : 'state.lmdb.'
-  const sites = builtInSites.filter(({ name }) => !name.startsWith(otherBackend))
+  const sites = [...builtInSites, ...replicaSites].filter(({ name }) => !name.startsWith(otherBackend))
   return Object.entries(triggers).flatMap(([trigger, pattern]) =>
     sites.flatMap(({ name: site }) => (pattern.test(site) ? [{ trigger, site }] : [])),
   )

@@ -3,38 +3,34 @@
 import { spawnSync } from 'node:child_process'
 import { cpSync, existsSync, rmSync, symlinkSync } from 'node:fs'
 import { join, resolve } from 'node:path'
-import { Registry } from 'prom-client'
-import { expect, onTestFinished } from 'vitest'
-import { FailpointRegistry } from '../../failpoints/index.ts'
-import { bytesCodec } from '../../src/base/codec/index.ts'
 import {
+  bytesCodec,
   ClosedError,
   IdentityMismatchError,
   InvalidArgumentError,
   LogLockedError,
   LogNotFoundError,
+  openLog,
   type Protocol,
-} from '../../src/base/index.ts'
-import {
-  askMember,
-  MemberFailedError,
-  type MemberOptions,
-  openKeyValue,
-  openMember,
-} from '../../src/cluster/index.ts'
-import { createMetrics } from '../../src/metrics/index.ts'
-import { MemoryNetwork } from '../../src/network/index.ts'
-import { NoQuorumError } from '../../src/state/replica/index.ts'
-import { openLog } from '../../src/storage/log/index.ts'
-import { PaxosStorage } from '../../src/storage/paxos/index.ts'
-import { RaftStorage } from '../../src/storage/raft/index.ts'
-import { failuresIn, valueIn } from '../metrics/scrape.ts'
-import { freeAddress } from '../support/free-ports.ts'
-import { initStore } from '../support/init-store.ts'
-import { temporaryDirectory } from '../support/temporary-directory.ts'
+} from 'holdfast'
+import { FailpointRegistry } from 'holdfast/failpoints'
+import { createMetrics } from 'holdfast/metrics'
+import { PaxosStorage } from 'holdfast/paxos'
+import { RaftStorage } from 'holdfast/raft'
+import { MemoryNetwork } from 'holdfast/simulation'
+import { Registry } from 'prom-client'
+import { expect, onTestFinished } from 'vitest'
+import { failuresIn, valueIn } from '../../test/metrics/scrape.ts'
+import { eventually } from '../../test/support/eventually.ts'
+import { freeAddress } from '../../test/support/free-ports.ts'
+import { initStore } from '../../test/support/init-store.ts'
+import { temporaryDirectory } from '../../test/support/temporary-directory.ts'
+import { askMember, MemberFailedError, type MemberOptions, openKeyValue, openMember } from '../src/index.ts'
+import { clusterComponents } from '../src/metrics/index.ts'
+import { NoQuorumError } from '../src/replica/index.ts'
 import { engineTest, forEachProtocol, paxosTest } from './engines/engine-test.ts'
 import { type Put, Puts } from './puts.ts'
-import { eventually, recordedWarnings } from './tcp/transports.ts'
+import { recordedWarnings } from './tcp/transports.ts'
 import { caught } from './test-cluster.ts'
 
 type Options = Omit<MemberOptions<Put, number>, 'machine'>
@@ -238,7 +234,7 @@ forEachProtocol((protocol, test) => {
   test('exports the voters, the quorum and failed leader tasks', async () => {
     const { start } = inMemoryNetwork(protocol, [1, 2])
     const registry = new Registry()
-    const options = { observer: createMetrics({ registry }), cluster: 'shop' }
+    const options = { observer: createMetrics({ registry, components: clusterComponents }), cluster: 'shop' }
     const value = (name: string) =>
       expect.poll(() => valueIn(registry, `${name}{log="shop-1"}`), { timeout: 100_000 })
     const one = await start(1, options)
@@ -257,14 +253,14 @@ forEachProtocol((protocol, test) => {
   test('without a toolchain, the build succeeds, and the error names what to install', () => {
     const cwd = temporaryDirectory()
     const filter = (path: string) => !/\.(map|d\.ts)$/.test(path)
-    for (const path of ['package.json', 'scripts/build-engines.ts', 'engines', 'dist/src', 'dist/failpoints'])
-      cpSync(path, join(cwd, path), { recursive: true, filter })
+    for (const path of ['package.json', 'scripts/build-engines.ts', 'engines', 'dist/src'])
+      cpSync(join('cluster', path), join(cwd, path), { recursive: true, filter })
     symlinkSync(resolve('node_modules'), join(cwd, 'node_modules'))
     const node = (...args: string[]) =>
       spawnSync(process.execPath, args, { cwd, env: { PATH: cwd }, encoding: 'utf8' })
     expect(node('--import', 'tsx', 'scripts/build-engines.ts').status).toBe(0)
     const script = `
-    import { openMember } from 'holdfast/cluster'
+    import { openMember, clusterComponents } from 'holdfast-cluster'
     const machine = { apply() {}, save: () => [], load() {} }
     const options = { directory: 'node', id: 1, members: { 1: 'a:1', 2: 'b:1' }, create: 'if-cluster-is-new' }
     await openMember({ ...options, protocol: '${protocol}', machine })`
@@ -302,7 +298,11 @@ paxosTest('counts a failed write of the Paxos engine once, under its operation',
     const { start } = inMemoryNetwork('paxos', [1, 2, 3])
     const [registry, failpoints] = [new Registry(), new FailpointRegistry()]
     const options = { snapshotAfterBytes: 1 }
-    await start(1, { ...options, observer: createMetrics({ registry }), failpoints })
+    await start(1, {
+      ...options,
+      observer: createMetrics({ registry, components: clusterComponents }),
+      failpoints,
+    })
     failpoints.arm(`paxos.${write}`, '1*return(ENOSPC)')
     const [two] = await Promise.all([start(2, options), start(3, options)])
     while ((await failuresIn(registry)).length === 0) await two.propose(put)

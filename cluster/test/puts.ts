@@ -1,4 +1,5 @@
-import type { Position, SimpleMachine } from '../../src/state/replica/index.ts'
+import type { Position } from 'holdfast/state-machine'
+import type { SimpleMachine } from '../src/replica/index.ts'
 
 export interface Put {
   readonly key: string

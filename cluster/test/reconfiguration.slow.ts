@@ -1,8 +1,8 @@
 /** Membership changes, and the catch-up of new members. */
 import { EventEmitter, once } from 'node:events'
+import { InvalidArgumentError } from 'holdfast'
 import { expect, vi } from 'vitest'
-import { InvalidArgumentError } from '../../src/base/index.ts'
-import { MemberRemovedError, MemberTimeoutError, QuorumLossError } from '../../src/cluster/index.ts'
+import { MemberRemovedError, MemberTimeoutError, QuorumLossError } from '../src/index.ts'
 import { engineTest, forEachProtocol } from './engines/engine-test.ts'
 import { caught, TestCluster } from './test-cluster.ts'
 

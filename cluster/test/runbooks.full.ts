@@ -1,13 +1,14 @@
-/** Follows the procedures of docs/cluster/runbook.md with the `holdfast` command, on real files. */
+/** Follows the procedures of cluster/docs/runbook.md with the `holdfast-cluster` command, on real files. */
+
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import type { Protocol } from 'holdfast'
+import { MemoryNetwork } from 'holdfast/simulation'
 import { expect, onTestFinished, vi } from 'vitest'
-import type { Protocol } from '../../src/base/index.ts'
-import { openMember, StateDivergedError } from '../../src/cluster/index.ts'
-import { MemoryNetwork } from '../../src/network/index.ts'
-import { run } from '../cli/command.ts'
-import { initStore } from '../support/init-store.ts'
-import { temporaryDirectory } from '../support/temporary-directory.ts'
+import { initStore } from '../../test/support/init-store.ts'
+import { temporaryDirectory } from '../../test/support/temporary-directory.ts'
+import { openMember, StateDivergedError } from '../src/index.ts'
+import { run } from './cli/command.ts'
 import { forEachProtocol } from './engines/engine-test.ts'
 import { Puts } from './puts.ts'
 
@@ -73,11 +74,13 @@ forEachProtocol((protocol, test) => {
     await healthy.put()
     await vi.waitFor(() => expect(victim.member.status.state).toBe('failed'), timeoutMs)
     const advice = await holdfast(1, 'status', victim.directory)
-    expect(await holdfast(3, 'backup', victim.directory, copy)).toMatch(/has diverged.*"holdfast restore"/s)
+    expect(await holdfast(3, 'backup', victim.directory, copy)).toMatch(
+      /has diverged.*"holdfast-cluster restore"/s,
+    )
 
     const values: Record<string, string> = { DIR: healthy.directory, ID: '4', 'HOST:PORT': 'member-4:1' }
-    const [remove = [], add = []] = [...advice.matchAll(/"holdfast (.*?)"/g)].map(([, command = '']) =>
-      command.split(' ').map((word) => values[word] ?? word),
+    const [remove = [], add = []] = [...advice.matchAll(/"holdfast-cluster (.*?)"/g)].map(
+      ([, command = '']) => command.split(' ').map((word) => values[word] ?? word),
     )
     await victim.member.close()
     await expect(open(3)).rejects.toThrow(StateDivergedError)

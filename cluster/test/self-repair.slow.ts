@@ -1,11 +1,13 @@
 /** Damage stays on one member, which repairs it from a peer if its vote and the end of its log are intact. */
+
+import type { Protocol } from 'holdfast'
+import type { SimulatedDisk } from 'holdfast/disk'
+import { createMetrics } from 'holdfast/metrics'
+import { clusterComponents } from 'holdfast-cluster'
 import { Registry } from 'prom-client'
 import { expect } from 'vitest'
-import type { SimulatedDisk } from '../../src/base/disk/index.ts'
 import { Path, removeTree } from '../../src/base/files/index.ts'
-import type { Protocol } from '../../src/base/index.ts'
-import { MemberDamagedError, MemberFailedError } from '../../src/cluster/index.ts'
-import { createMetrics } from '../../src/metrics/index.ts'
+import { MemberDamagedError, MemberFailedError } from '../src/index.ts'
 import { forEachProtocol } from './engines/engine-test.ts'
 import { caught, TestCluster } from './test-cluster.ts'
 import type { NodeSettings, TestNode } from './test-node.ts'
@@ -183,7 +185,7 @@ forEachProtocol((protocol, test) => {
     victim.disk.flipBit(firstSegment(victim.disk), 10)
     const error = await caught(victim.start())
     expect(error).toBeInstanceOf(MemberDamagedError)
-    expect(String(error)).toContain(`holdfast members DIR remove ${victim.id}`)
+    expect(String(error)).toContain(`holdfast-cluster members DIR remove ${victim.id}`)
   })
 
   test('a sole member stops, and changes nothing that an operator may need', async () => {
@@ -200,7 +202,9 @@ forEachProtocol((protocol, test) => {
   test('a repair is visible in a scrape while it runs, and afterward', async () => {
     const { cluster, victim } = await startThree(protocol)
     const registry = new Registry()
-    await restartWithoutSnapshots(victim, { observer: createMetrics({ registry }) })
+    await restartWithoutSnapshots(victim, {
+      observer: createMetrics({ registry, components: clusterComponents }),
+    })
     expect(await registry.metrics()).toContain('holdfast_member_repairing{log="node"} 1')
     expect(await registry.metrics()).toContain('holdfast_failed{log="node",store="member"} 1')
     await cluster.ready()

@@ -1,8 +1,9 @@
 /** A member outlives a failed write, and ends only on a failure that needs an operator. */
+
+import { ClosedError, CorruptionError, type Protocol } from 'holdfast'
 import { expect } from 'vitest'
 import { Path } from '../../src/base/files/index.ts'
-import { ClosedError, CorruptionError, type Protocol } from '../../src/base/index.ts'
-import { MemberFailedError, MemberTimeoutError, StaleStoreError } from '../../src/cluster/index.ts'
+import { MemberFailedError, MemberTimeoutError, StaleStoreError } from '../src/index.ts'
 import { forEachProtocol } from './engines/engine-test.ts'
 import { TestCluster } from './test-cluster.ts'
 import type { TestNode } from './test-node.ts'

@@ -1,15 +1,15 @@
-/** Runs the example from `docs/cluster/guide.md` in three processes, following its instructions. */
+/** Runs the example from `cluster/docs/guide.md` in three processes, following its instructions. */
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, onTestFinished } from 'vitest'
-import { namedSnippet, newProject } from '../support/document-examples.ts'
-import { freeAddress } from '../support/free-ports.ts'
+import { namedSnippet, newProject } from '../../test/support/document-examples.ts'
+import { freeAddress } from '../../test/support/free-ports.ts'
 import { engineTest } from './engines/engine-test.ts'
 
-engineTest('the example in docs/cluster/guide.md runs in three processes', async () => {
-  let code = namedSnippet('docs/cluster/guide.md', 'member.ts')
+engineTest('the example in cluster/docs/guide.md runs in three processes', async () => {
+  let code = namedSnippet('cluster/docs/guide.md', 'member.ts')
   for (const port of [7001, 7002, 7003]) code = code.replace(`127.0.0.1:${port}`, await freeAddress())
   const cwd = newProject()
   writeFileSync(join(cwd, 'member.mjs'), code)

@@ -9,6 +9,7 @@
 // Unless GROUPS is 0, `open`, `save` and `close` apply to that many logs. `open` creates them if ENTRIES is
 // 0, and otherwise checks that each has that many entries. One call of `save` saves to all of them
 // concurrently. A Node worker adds `stallMs` to its reply, the longest stall of its event loop.
+
 import { execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdirSync, readFileSync, rmSync } from 'node:fs'
@@ -16,8 +17,8 @@ import { join, resolve } from 'node:path'
 import { createInterface } from 'node:readline'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { type ChartRow, drawChart } from './chart.ts'
-import type { Program } from './cluster-processes.ts'
 import type { Print } from './publish.ts'
+import type { Program } from './run-parts.ts'
 import { formatFigure, quantileOf } from './statistics.ts'
 
 type StoreName = keyof typeof stores

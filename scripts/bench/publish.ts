@@ -4,10 +4,9 @@ import { readFileSync, writeFileSync } from 'node:fs'
 export type Print = (line?: string) => void
 
 /** Replaces the text between `<!-- bench:PART -->` and `<!-- /bench -->`, and the chart if the part has one. */
-export function publish(part: string, text: string, chart: string | undefined) {
+export function publish(page: string, part: string, text: string, chart: string | undefined) {
   const section = new RegExp(`(?<=<!-- bench:${part} -->\n).*?(?=<!-- /bench -->)`, 's')
-  const page = 'docs/benchmarks.md'
   const updated = readFileSync(page, 'utf8').replace(section, () => `\n${text}\n\n`)
   writeFileSync(page, updated)
-  if (chart !== undefined) writeFileSync('docs/benchmarks.svg', chart)
+  if (chart !== undefined) writeFileSync(page.replace(/md$/, 'svg'), chart)
 }

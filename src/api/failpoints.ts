@@ -9,7 +9,9 @@ export {
 } from '../../failpoints/http/index.ts'
 export {
   type ArmedFailpoint,
+  declareFailpoints,
   type FailpointCallback,
+  type FailpointDeclaration,
   type FailpointEnvironment,
   FailpointError,
   FailpointRegistry,

@@ -1,24 +1,75 @@
 /**
- * What `holdfast-conformance` of the same version needs besides the public API. Any release may change it.
+ * What `holdfast-cluster` of the same version needs besides the public API. Any release may change it.
  * @module holdfast/internal
  */
-export { createRandom } from '../../failpoints/index.ts'
 export {
-  blockBytes,
-  Content,
-  Directory,
-  type DiskChange,
-  DiskState,
-  type FileSync,
-  type FileSystemModel,
-  type Inode,
-  type Link,
-  numberOutcomes,
-  partialSurvivors,
-  rootInode,
-  type Survival,
-  type Survivors,
-  sectorBytes,
-} from '../base/disk/index.ts'
-export { partitionPoint } from '../base/index.ts'
-export type { Awaitable } from '../state/replica/index.ts'
+  type BuiltInSite,
+  createRandom,
+  describeSite,
+  failpointEffects,
+  SeededRandom,
+} from '../../failpoints/index.ts'
+export {
+  createTransientCborCodec,
+  decodeFrame,
+  decodeFrameInPlace,
+  encodeFrame,
+  encodeFrameInPlace,
+  formatFrameError,
+  frameOverheadBytes,
+  readU32,
+  readU64,
+  writeU32,
+  writeU64,
+} from '../base/codec/index.ts'
+export {
+  bestEffort,
+  DirectReads,
+  flushDirectorySync,
+  GrowingFile,
+  lockFileName,
+  makeDirectoryDurable,
+  Path,
+  readFileSync,
+  readLockFile,
+  removeTree,
+  tryLockIfSupported,
+} from '../base/files/index.ts'
+export {
+  causesOf,
+  checkDirectory,
+  checkFunction,
+  checkIndex,
+  checkObject,
+  checkOptions,
+  checkPositive,
+  classifyWriteFailure,
+  formatValue,
+  hitNeverInDoubt,
+  invalidArgument,
+  isThenable,
+  messageOf,
+  nextTurn,
+  notify,
+  reasonOf,
+  resolveFailpoints,
+  resolveProtocol,
+  silentObserver,
+  withOpenErrors,
+} from '../base/index.ts'
+export { minRevisionJump } from '../state/index.ts'
+export { findLimitViolation } from '../state/kv/commands/apply.ts'
+export { toKeyValueEntry } from '../state/kv/store/watchers.ts'
+export { findJournal, identifyJournal } from '../storage/journal/index.ts'
+export { journalLogSites, recordKind, writeReserved } from '../storage/log/index.ts'
+export { encodeStopSign } from '../storage/paxos/index.ts'
+export {
+  canReplay,
+  createSnapshotId,
+  decodeSnapshotMetadata,
+  describeTermlessLog,
+  encodeSnapshotMetadata,
+  parseSnapshotId,
+  planRecovery,
+  planVerifiedRecovery,
+} from '../storage/snapshots/index.ts'

@@ -16,6 +16,8 @@ export {
   type KeyValueEntry,
   type KeyValueStore,
   LmdbStateMachine,
+  maxKeyBytes,
+  maxTtlMs,
   type ReadValue,
   type RecoveryInfo,
   type ResultCode,

@@ -4,7 +4,11 @@
  */
 export {
   createMetrics,
+  type EngineComponent,
+  type EngineMetric,
+  type MetricAggregator,
   type MetricsObserver,
   type MetricsOptions,
   type MetricsRegistry,
+  type MetricValue,
 } from '../metrics/index.ts'

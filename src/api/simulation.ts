@@ -3,7 +3,6 @@
  * @module holdfast/simulation
  */
 
-export { type LinkFault, MemoryNetwork, type MemoryNetworkOptions } from '../network/index.ts'
 export {
   assertDurable,
   type EngineContext,
@@ -13,11 +12,19 @@ export {
   type EngineReport,
   type EngineStatus,
   type IgnorableRule,
+  type IncomingSnapshot,
+  type LinkFault,
+  MemoryNetwork,
+  type MemoryNetworkOptions,
   type PaxosClaim,
   type PaxosEngineOptions,
+  type PeerAddress,
   type RaftClaim,
   type RaftEngineOptions,
   type SeedOptions,
   SimulationError,
   simulateEngine,
+  type Transport,
+  type TransportMember,
+  type TransportReceiver,
 } from '../simulation/index.ts'

@@ -63,12 +63,6 @@ export function checkBoolean(argument: string, value: unknown): asserts value is
   if (typeof value !== 'boolean') throw invalidArgument(argument, 'a boolean', value)
 }
 
-/** @throws {InvalidArgumentError} If `cluster` is not a name that fits in a handshake. */
-export function checkClusterName(cluster: unknown): void {
-  if (typeof cluster === 'string' && cluster !== '' && cluster.length <= 255) return
-  throw invalidArgument('cluster', 'a string of 1 to 255 characters', cluster)
-}
-
 /**
  * @throws {InvalidArgumentError} If `options` is not an object, or sets a property that is not in `names`.
  */

@@ -166,15 +166,15 @@ export function formatLockOwner(owner: LockOwner | undefined): string {
   return `process ${pid}${container} on host ${host}, since ${since},`
 }
 
-/** A store, replica or member was used after it closed. If a fatal error stopped it, that is the `cause`. */
+/** A store, or a part of an engine, was used after it closed. If a fatal error stopped it, that is the `cause`. */
 export class ClosedError extends HoldfastError {
   readonly code = 'HOLDFAST_CLOSED'
   readonly reason: FailureReason
-  /** What is closed. */
-  readonly kind: 'store' | 'replica' | 'member'
+  /** What is closed: `store`, or the name that an engine gives to a part of its own. */
+  readonly kind: string
 
   constructor(
-    kind: ClosedError['kind'],
+    kind: string,
     name: string | number,
     options: ErrorOptions & { readonly operation?: string } = {},
   ) {

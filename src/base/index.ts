@@ -1,6 +1,5 @@
 /** Errors, argument validation, observer events and failpoint tables, shared by every layer. */
 export * from './arguments.ts'
-export * from './backoff.ts'
 export * from './errors.ts'
 export * from './failpoint-sites.ts'
 export * from './installed.ts'

@@ -1,4 +1,4 @@
-/** Locates the files that a bundler does not include: native addons and WebAssembly modules. */
+/** Locates the files that a bundler does not include: native addons. */
 import { createRequire } from 'node:module'
 import { FeatureDisabledError } from './errors.ts'
 
@@ -6,7 +6,7 @@ import { FeatureDisabledError } from './errors.ts'
  * Returns the path of a module in Holdfast's installation.
  * @throws {FeatureDisabledError} If it is missing.
  */
-export function resolveInstalled(specifier: string): string {
+function resolveInstalled(specifier: string): string {
   try {
     // In a CommonJS bundle, `import.meta.url` is undefined and createRequire throws.
     return createRequire(import.meta.url).resolve(specifier)

@@ -81,70 +81,12 @@ export interface StateStats {
   readonly hasFailed: boolean
 }
 
-/** Current statistics of a replica. */
-export interface ReplicaStats {
-  readonly committedIndex: number
-  readonly appliedIndex: number
-  /** The index of the last control record, or `undefined` for an in-memory machine. */
-  readonly controlRecordIndex: number | undefined
-  /** The machine version in force. */
-  readonly version: number
-  /** The newest machine version that this replica's code implements. */
-  readonly supportedVersion: number
-  /** The approximate memory held by pending proposals. */
-  readonly pendingBytes: number
-  readonly hasFailed: boolean
-}
-
-/** Current statistics of a cluster member. */
-export interface MemberStats {
-  /** `leader` or `follower`, and under Raft also `candidate` or `precandidate`. */
-  readonly role: string
-  /** The ID of the leader, if known. */
-  readonly leader: number | undefined
-  readonly term: number
-  /** The number of leader changes this member has observed since it opened. */
-  readonly leaderChanges: number
-  /** The number of leadership transfers this member has started. */
-  readonly stepDowns: number
-  readonly snapshotSendFailures: number
-  /** Whether the member is a voter that knows a leader and has caught up. */
-  readonly isReady: boolean
-  /** Whether the log's disk or the state machine has stopped making progress. */
-  readonly isStalled: boolean
-  /** The number of voters in this member's view of the membership. */
-  readonly voters: number
-  /** Whether the member runs and reaches a majority of the voters, not counting stalled or closing ones. */
-  readonly hasQuorum: boolean
-  /** The number of members that do not vote yet. */
-  readonly learners: number
-  readonly unreachablePeers: number
-  /** The number of peers that currently fail the identity check. */
-  readonly rejectedPeers: number
-  /** Whether the member is replacing damaged data with a peer's snapshot. */
-  readonly isRepairing: boolean
-  /** Whether the state checksums of the voters differ, and none has a majority. */
-  readonly isStateDisputed: boolean
-  /** When this member's TLS certificate, or one that it depends on, expires, in Unix milliseconds. */
-  readonly certificateExpiresAtMs: number | undefined
-  /** The time by which this member's wall clock is ahead of the majority's, if replicated time follows it. */
-  readonly clockOffsetMs: number | undefined
-  /** The replication lag in entries, by member ID. Empty unless this member is the leader. */
-  readonly followerLags: ReadonlyMap<number, number>
-}
-
-/** Outcomes of a proposal. `not_committed` guarantees that it had no effect, and `unknown` does not. */
-export const proposalOutcomes = ['applied', 'not_committed', 'unknown'] as const
-
-/** The outcome of a proposal, as in the `outcome` label of the metrics. */
-export type ProposalOutcome = (typeof proposalOutcomes)[number]
-
 /** The kinds of store that report when they open and close. */
-export type StoreKind = 'log' | 'environment' | 'state' | 'replica' | 'member'
+export type StoreKind = 'log' | 'environment' | 'state'
 
-/** A store that has opened, and a function that reads its statistics. */
-export interface Opened<Store extends StoreKind, Stats> {
-  /** The name of the store. A replica or member has the name of its log. */
+/** A store or a component of an engine that has opened, and a function that reads its statistics. */
+export interface Opened<Store extends string, Stats> {
+  /** The name of the store. A component has the name of its log. */
   readonly log: string
   readonly store: Store
   /** Returns current statistics. Valid until the store is closed. */
@@ -163,13 +105,12 @@ export type OpenEvent =
   | (Opened<'log', LogStats> & Recovered)
   | Opened<'environment', Pick<LogStats, 'isPoisoned' | 'filesystemAvailBytes'>>
   | (Opened<'state', StateStats> & Recovered)
-  | Opened<'replica', ReplicaStats>
-  | Opened<'member', MemberStats>
 
 /** A store has been closed, including by `abort()`, or has failed to open. */
 export interface CloseEvent {
   readonly log: string
-  readonly store: StoreKind
+  /** A {@link StoreKind}, or the name of an engine's component. */
+  readonly store: string
   /** Whether an error made the store unusable. */
   readonly hasFailed: boolean
   /** True if the store failed to open, so that no `onOpen` preceded this event. */
@@ -209,26 +150,16 @@ export interface WriteEvent extends Completed<'write'> {
 
 /**
  * An operation has completed. Besides `write`, the kinds are:
- * - `apply`: a replica applied a batch of `commands` commands, excluding duplicates.
- * - `proposal`: a proposal submitted on this replica settled.
- * - `snapshot`: a local or received snapshot of `bytes` bytes became durable, or was pinned for sending.
- * - `install`: a replica restored its machine from a received snapshot of `bytes` bytes.
+ * - `snapshot`: a local or received snapshot of `bytes` bytes became durable.
  * - `checkpoint`: the key-value store wrote a checkpoint file of `bytes` bytes.
- * - `replica_control_record`: a replica synced its on-disk machine and recorded that in the log.
- * - `repair`: a member replaced damaged data with a peer's snapshot.
  */
-export type OperationEvent =
-  | WriteEvent
-  | (Completed<'apply'> & { readonly commands: number })
-  | (Completed<'proposal'> & { readonly outcome: ProposalOutcome })
-  | (Completed<'snapshot' | 'install' | 'checkpoint'> & { readonly bytes: number })
-  | Completed<'replica_control_record' | 'repair'>
+export type OperationEvent = WriteEvent | (Completed<'snapshot' | 'checkpoint'> & { readonly bytes: number })
 
 /** An operation has failed. */
 export interface FailureEvent {
   readonly log: string
-  /** The store that detected the failure. */
-  readonly store: StoreKind | 'snapshots'
+  /** What detected the failure: a {@link StoreKind}, `snapshots`, or the name of an engine's component. */
+  readonly store: string
   /** The operation that failed, such as `open`, `read` or `set_promise`. See `docs/appendix/metrics.md`. */
   readonly operation: string
   /**
@@ -245,14 +176,19 @@ export interface FailureEvent {
 /**
  * Receives events from stores. Every method is optional, and is called synchronously after the store has
  * updated its state. An error thrown by an observer is emitted as a process warning and never fails the write.
+ *
+ * An engine may report its own components and operations to the same observer. See `docs/extending.md`.
+ *
+ * @typeParam EngineOpen The {@link Opened} events of the engine's components.
+ * @typeParam EngineOperation The {@link Completed} events of its operations.
  */
-export interface StoreObserver {
+export interface StoreObserver<EngineOpen = never, EngineOperation = never> {
   /** Called after a store has been opened and recovered. */
-  onOpen?(event: OpenEvent): void
+  onOpen?(event: OpenEvent | EngineOpen): void
   /** Called when a store closes, stops on an error, or fails to open. */
   onClose?(event: CloseEvent): void
   /** Called after an operation has completed. */
-  onOperation?(event: OperationEvent): void
+  onOperation?(event: OperationEvent | EngineOperation): void
   /**
    * Called once per failure, by the lowest store that detects it. Not called if the caller aborts, or if a
    * call is refused because the store is closed or already poisoned. Also called for the work that a store does in
@@ -271,7 +207,7 @@ const reportedErrors = new WeakMap<StoreObserver, WeakMap<object, string>>()
 
 /**
  * Notifies `observer` of a failure, unless the error or one of its causes is already known to it. Every layer
- * may therefore report whatever it catches. Returns the error so that the caller can throw it.
+ * may therefore report whatever it catches. Returns the error so that the caller can throw it. Never throws.
  */
 export function reportFailure(
   observer: StoreObserver | undefined,
@@ -318,7 +254,7 @@ export function backgroundReporter(
   }
 }
 
-/** Using a closed store is no failure of that store. A stopped replica or member may be the result of one. */
+/** Using a closed store is no failure of that store. A stopped component of an engine may be the result of one. */
 function isStoreClosed(error: unknown): boolean {
   return error instanceof ClosedError && error.kind === 'store'
 }

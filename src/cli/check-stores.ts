@@ -1,11 +1,10 @@
 import { bestEffort, DirectReads, findOwner, type Path, readLockFile } from '../base/files/index.ts'
 import type { DiscardedTail } from '../base/index.ts'
-import { describeBackup, readBackup } from './cluster/backup-file.ts'
-import { checkMarks } from './cluster/store-owner.ts'
 import { type ExitCode, exitCodes } from './exit-codes.ts'
 import { noProgress, type Progress } from './progress.ts'
 import { BadSectors } from './stores/bad-sectors.ts'
 import { type Capture, withCapture } from './stores/capture.ts'
+import type { FindOptions } from './stores/find-stores.ts'
 import {
   describeExternalState,
   findInconsistency,
@@ -13,7 +12,7 @@ import {
   lacksLog,
   needsExternalState,
 } from './stores/nodes.ts'
-import { type IntegrityError, isIntegrityError, tryRead } from './stores/store.ts'
+import { type IntegrityError, isIntegrityError } from './stores/store.ts'
 
 export interface StoreCheck {
   /** Relative to the verified directory. */
@@ -28,31 +27,41 @@ export interface StoreCheck {
   readonly discardedTail?: DiscardedTail | undefined
   /** Properties that could not be checked. */
   readonly warnings: string[]
-  /** What the node needs in order to start, but the directory lacks. The result is then inconclusive. */
-  missing?: 'log' | 'state' | undefined
+  /** What is needed to tell that the node can start, but is absent. The result is then inconclusive. */
+  missing?: 'log' | 'state' | 'extension' | undefined
 }
 
-interface VerifyOptions {
+/** A log that `log` selects is checked without its state and snapshots. */
+export interface VerifyOptions extends FindOptions {
   readonly progress?: Progress | undefined
-  /** Selects one log of an LMDB environment, which is then checked without its state and snapshots. */
-  readonly log?: string | undefined
   /** Accepts a purged log without the state that covers it, because the application keeps that elsewhere. */
   readonly hasExternalState?: boolean | undefined
 }
 
 const maxErrorsPerStore = 1000
 
-/** Verifies every store in the directory `root` and their consistency, or the backup in the file `root`. */
+/** Verifies every store in the directory `root` and their consistency, or has the extension verify the file `root`. */
 export async function verifyStores(
   root: Path,
-  { progress = noProgress, log, hasExternalState = false }: VerifyOptions = {},
+  { progress = noProgress, log, extension, hasExternalState = false }: VerifyOptions = {},
 ): Promise<StoreCheck[]> {
   const direct = new DirectReads()
   const badSectors = new BadSectors(direct.of(root))
-  const checks =
-    root.stat()?.kind === 'file'
-      ? [checkBackup(badSectors.root, progress)]
-      : await withCapture(badSectors.root, log, (capture) => checkStores(capture, progress))
+  const { absolute, fileSystem } = badSectors.root
+  const file =
+    root.stat()?.kind === 'file' ? extension?.verifyFile?.(absolute, fileSystem, progress) : undefined
+  const checks: StoreCheck[] = file
+    ? [
+        {
+          directory: '.',
+          kind: file.kind,
+          unit: 'bytes',
+          items: file.bytes,
+          errors: [...file.errors],
+          warnings: [],
+        },
+      ]
+    : await withCapture(badSectors.root, { log, extension }, (capture) => checkStores(capture, progress))
   checks[0]?.errors.push(...badSectors.errors())
   const directories = checks.map(({ directory }) => badSectors.root.join(directory))
   checks[0]?.warnings.push(...describeCachedReads(direct, directories, root.absolute))
@@ -108,9 +117,10 @@ async function checkStores({ stores, nodes }: Capture, progress: Progress): Prom
   // Find the nodes again, now that corrupt snapshots are known: they cover nothing.
   for (const node of findNodes(stores)) {
     const check = checks[stores.findIndex(({ store }) => store === node.log)] as StoreCheck
-    const marks = checkMarks(node.log.view)
-    check.errors.push(...marks.errors)
-    check.warnings.push(...marks.warnings)
+    const { errors = [], warnings = [] } = node.log.records?.check?.() ?? {}
+    check.errors.push(...errors)
+    check.warnings.push(...warnings)
+    if (node.log.hasUnknownRecords) check.missing = 'extension'
     const { isRacing } = nodes.find(({ log }) => log === node.log) ?? {}
     if (isRacing)
       check.warnings.push('the log was trimmed during the check, so it was not compared with its state')
@@ -123,14 +133,4 @@ async function checkStores({ stores, nodes }: Capture, progress: Progress): Prom
     } else check.errors.push(...[findInconsistency(node)].filter(isIntegrityError))
   }
   return checks
-}
-
-function checkBackup(path: Path, progress: Progress): StoreCheck {
-  const check = { directory: '.', kind: 'backup', unit: 'bytes', items: 0, warnings: [] }
-  const error = tryRead(() => {
-    const backup = readBackup(path, progress)
-    check.kind = describeBackup(backup)
-    for (const chunk of backup.data) check.items += chunk.length
-  })
-  return { ...check, errors: error ? [error] : [] }
 }

@@ -38,23 +38,23 @@ export async function dump(directory: string, options: InspectOptions & IndexRan
   }
   await writeLines(lines())
   if (!hasErrors) return exitCodes.success
-  writeError('some data is unreadable; run "holdfast verify" for details')
+  writeError('some data is unreadable; run the command "verify" for details')
   return exitCodes.checkFailed
 }
 
 /** Yields the content in order, with an error in the place of each gap. Then yields the store's other errors. */
 export async function* readItems(
   root: Path,
-  { log, from, to }: InspectOptions & IndexRange = {},
+  { log, extension, from, to }: InspectOptions & IndexRange = {},
 ): AsyncGenerator<Item | IntegrityError> {
   const badSectors = new BadSectors(root)
   const views = new LmdbViews()
   let store: Store | undefined
   try {
-    const locations = findStores(badSectors.root, views, log)
+    const locations = findStores(badSectors.root, views, { log, extension })
     const location = selectStore(root, locations)
     store = await location.open(views)
-    // A replica records no codec, but the key-value store has only one.
+    // An engine need not record the codec of its commands, but the key-value store has only one.
     const decoder = hasKeyValueState(location, locations) ? decodeCommand : undefined
     const range = from === undefined && to === undefined ? undefined : { from, to }
     for await (const item of store.items(noProgress, range))
@@ -85,7 +85,7 @@ function hasKeyValueState({ relativePath }: StoreLocation, locations: readonly S
   )
 }
 
-/** @param decoder Decodes the proposals of a replica. */
+/** @param decoder Decodes the commands in an entry. */
 function splitItem({ parts, ...common }: Item, decoder: Decoder | undefined): Item[] {
   return parts?.map((part) => ({ ...common, ...part, decoder })) ?? [common]
 }

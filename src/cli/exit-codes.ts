@@ -4,18 +4,21 @@ import { HoldfastError, InvalidArgumentError, LogNotFoundError } from '../base/i
 import { CliUsageError, InconclusiveError } from './errors.ts'
 import { isIntegrityError } from './stores/store.ts'
 
+/** The exit codes of every command. */
 export const exitCodes = {
+  /** The command did all that was asked. */
   success: 0,
-  /** Stored data is corrupt or inconsistent, or a member is not ready. */
+  /** Stored data is corrupt or inconsistent, or another check has failed. */
   checkFailed: 1,
   /** The command line is invalid, or the path contains no store. Nothing was changed. */
   usage: 2,
   /** The command could not complete, for example because of permissions, a full disk or a locked store. */
   inconclusive: 3,
-  /** A bug in Holdfast (`EX_SOFTWARE` in sysexits.h). */
+  /** A bug in the program (`EX_SOFTWARE` in sysexits.h). */
   internalError: 70,
 } as const
 
+/** One of the {@link exitCodes}. */
 export type ExitCode = (typeof exitCodes)[keyof typeof exitCodes]
 
 /** Returns the exit code for a command that threw `error`. */

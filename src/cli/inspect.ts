@@ -6,13 +6,11 @@ import { loadDecoder } from './decoder.ts'
 import { type ExitCode, exitCodes } from './exit-codes.ts'
 import { formatFields, toJson } from './format.ts'
 import { writeJson, writeLines } from './output.ts'
-import { findStores, type StoreLocation } from './stores/find-stores.ts'
+import { type FindOptions, findStores, type StoreLocation } from './stores/find-stores.ts'
 import { type LmdbViews, withLmdbViews } from './stores/lmdb-views.ts'
 import { isIntegrityError, type ReportFields, tryReadAsync } from './stores/store.ts'
 
-export interface InspectOptions {
-  /** The name of one log in an LMDB environment. */
-  readonly log?: string | undefined
+export interface InspectOptions extends FindOptions {
   readonly json?: boolean | undefined
   /** The path of a module that decodes payloads. */
   readonly decode?: string | undefined
@@ -27,7 +25,7 @@ export async function inspect(directory: string, options: InspectOptions): Promi
   const decode = await loadDecoder(options.decode)
   const reports: StoreReport[] = []
   await withLmdbViews(async (views) => {
-    for (const location of findStores(new Path(directory), views, options.log))
+    for (const location of findStores(new Path(directory), views, options))
       reports.push(await inspectStore(directory, location, views))
   })
   if (options.json) await writeJson({ directory, stores: toJson(reports, decode) })

@@ -10,9 +10,16 @@ export function escapeControls(line: string): string {
   return line.replace(unsafe, (character) => character.split('').map(escapeUnit).join(''))
 }
 
+let programName = 'holdfast'
+
+/** Sets the name that starts each line on standard error. */
+export function setProgramName(name: string): void {
+  programName = name
+}
+
 /** Writes one line to standard error. */
 export function writeError(message: string): void {
-  process.stderr.write(`holdfast: ${escapeControls(message)}\n`)
+  process.stderr.write(`${programName}: ${escapeControls(message)}\n`)
 }
 
 export function writeJson(value: unknown): Promise<boolean> {
@@ -29,7 +36,7 @@ export async function writeLines(lines: Iterable<string> | AsyncIterable<string>
   for await (const line of lines) {
     if (stdout.destroyed || stdout.errored) return false
     if (!stdout.write(`${escapeControls(line)}\n`))
-      // The handler in `main.ts` gets the error of the stream.
+      // The handler in `command-line.ts` gets the error of the stream.
       await Promise.race([once(stdout, 'drain'), once(stdout, 'close')]).catch(() => undefined)
   }
   return !(stdout.destroyed || stdout.errored)

@@ -1,8 +1,10 @@
 import { escapeControls } from './output.ts'
 
+/** Shows the user how far a command has come. */
 export interface Progress {
   /** Starts a phase of `total` units of work. */
   begin(label: string, total: number): void
+  /** Adds to the work that is done in this phase. */
   advance(units: number): void
 }
 

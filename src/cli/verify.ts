@@ -14,15 +14,15 @@ const corruptionAdvice = 'stop writing to this store, and rebuild the node from 
 const missingAdvice = {
   log: "the node's log is missing: check that its volume is mounted",
   state: 'restore the state or snapshot, or pass --external-state if the application manages its own state',
+  extension: 'the log has records that this command cannot check. Run "holdfast-cluster verify" instead',
 }
 
 export async function verify(
   directory: string,
-  { log, json }: InspectOptions,
-  hasExternalState = false,
+  { log, json, extension, externalState }: InspectOptions & { readonly externalState?: boolean | undefined },
 ): Promise<ExitCode> {
   const found = await withProgress((progress) =>
-    verifyStores(new Path(directory), { progress, log, hasExternalState }),
+    verifyStores(new Path(directory), { progress, log, extension, hasExternalState: externalState }),
   )
   const checks = found.map((check) => ({ ...check, directory: join(directory, check.directory) }))
   if (json) await writeJson({ directory, stores: toJson(checks) })

@@ -1,10 +1,7 @@
 /** The parts from which the tables of metrics are built. */
-import type { OperationEvent } from '../base/index.ts'
-import type { LogCounters, LogStores } from './log-counters.ts'
+import type { MetricAggregator } from './engine-component.ts'
+import type { AnyOperationEvent, LogCounters, LogStores } from './log-counters.ts'
 import type { StoreTracker } from './store-tracker.ts'
-
-/** The function that combines the values of stores with the same label, or of `node:cluster` workers. */
-export type MetricAggregator = 'sum' | 'max' | 'min'
 
 export type Sample = readonly [labels: Readonly<Record<string, string>>, value: number]
 
@@ -21,7 +18,7 @@ export interface MetricDefinition {
   /** Returns the current samples of a counter or gauge. */
   readonly collect?: Collect
   /** Returns whether a histogram observes the duration of `event`. */
-  readonly observes?: (event: OperationEvent) => boolean
+  readonly observes?: (event: AnyOperationEvent) => boolean
 }
 
 export function counter(name: string, labels: readonly string[] = ['log']): Omit<MetricDefinition, 'help'> {
@@ -36,8 +33,9 @@ export function gauge(
   return { name, type: 'gauge', labels, aggregator }
 }
 
-export function hasMember({ stores }: LogCounters): boolean {
-  return stores.member.wasOpened
+/** All logs share one histogram, because per-log histograms would dominate the series count. */
+export function histogram(name: string): Omit<MetricDefinition, 'help'> {
+  return { name, type: 'histogram', labels: [], aggregator: 'sum' }
 }
 
 /** Collects one sample per log, omitting logs for which `read` returns `undefined`. */
@@ -60,7 +58,7 @@ export function storeGauge<Stats>(
 ): MetricDefinition {
   const collect = collectPerLog(({ stores }) => {
     const { readings } = select(stores)
-    // Most logs have no state machine, replica or member.
+    // Most logs have no state machine.
     if (readings.length === 0) return undefined
     const values = readings.flatMap(
       ({ stats, recoverySeconds }) => (stats && read(stats, recoverySeconds)) ?? [],

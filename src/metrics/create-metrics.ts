@@ -3,14 +3,18 @@
 import { resolve, sep } from 'node:path'
 import { Counter, Gauge, Histogram, type Metric } from 'prom-client'
 import {
+  type Completed,
   InvalidArgumentError,
   invalidArgument,
-  type OperationEvent,
+  type Opened,
+  type StoreKind,
   type StoreObserver,
 } from '../base/index.ts'
 import type { MetricDefinition } from './collectors.ts'
 import { metricDefinitions } from './definitions.ts'
-import { LogCounters } from './log-counters.ts'
+import type { EngineComponent } from './engine-component.ts'
+import { definitionsOf } from './engine-definitions.ts'
+import { type AnyOperationEvent, LogCounters } from './log-counters.ts'
 
 /** A prom-client `Registry`, version 14 or later. */
 export interface MetricsRegistry {
@@ -31,10 +35,15 @@ export interface MetricsOptions {
   readonly prefix?: string | undefined
   /** Whether each log has its own series. If false, logs are aggregated as `log="_all"`. Default: true. */
   readonly perLog?: boolean | undefined
+  /**
+   * The parts of an engine that report to the observer, with their metrics. One that opens without being listed
+   * causes a process warning. Default: none.
+   */
+  readonly components?: readonly EngineComponent[] | undefined
 }
 
 /** The observer that updates the metrics. */
-export interface MetricsObserver extends StoreObserver {
+export interface MetricsObserver extends StoreObserver<Opened<string, unknown>, Completed<string>> {
   /**
    * Drops the series of a store that the application has closed and deleted, and so clears its alerts. Holdfast
    * cannot tell that from a lost volume by itself. With `perLog: false`, the counts of its failures stay in the totals.
@@ -50,29 +59,34 @@ export interface MetricsObserver extends StoreObserver {
 /** The value of the `log` label when `perLog` is false. */
 const allLogs = '_all'
 
+const storeKinds: readonly string[] = ['log', 'environment', 'state'] satisfies StoreKind[]
+
 /** Bucket upper bounds in seconds. A healthy disk stays below 10 ms; 0.5 s and 10 s are alert thresholds. */
 const durationBuckets = [0.001, 0.005, 0.01, 0.025, 0.1, 0.25, 0.5, 1, 2.5, 10]
 
 /**
  * Registers Holdfast's metrics and returns the observer that updates them. Pass the observer to every store
- * and to the layers above it. Repeated calls with the same registry and prefix share one set of metrics.
+ * and to the layers above it. Repeated calls with the same registry and prefix share one set of metrics,
+ * which has the components of all of them.
  *
  * A log's series are exported while it is open. After a failure, they remain until the log is removed: see
  * {@link MetricsObserver.forget}.
  *
- * @throws {InvalidArgumentError} If `registry` or `prefix` is invalid, or another metric already uses one of
+ * @throws {InvalidArgumentError} If an option is invalid, or another metric already uses one of
  *   the names. Nothing is registered.
  */
 export function createMetrics({
   registry,
   prefix = 'holdfast_',
   perLog = true,
+  components = [],
 }: MetricsOptions): MetricsObserver {
   checkRegistry(registry)
   checkPrefix(prefix)
+  checkComponents(components)
   const shared = sharedMetrics(registry)
   const metrics = shared.get(prefix) ?? new LogMetrics(prefix)
-  metrics.register(registry)
+  metrics.register(registry, components)
   shared.set(prefix, metrics)
   return metrics.observer(perLog)
 }
@@ -84,33 +98,45 @@ export function createMetrics({
 class LogMetrics {
   readonly #prefix: string
   readonly #counters = new Map<string, LogCounters>()
-  readonly #histograms: { histogram: Histogram; observes: (event: OperationEvent) => boolean }[] = []
+  readonly #components = new Map<string, EngineComponent>()
+  /** The components that have been warned about. */
+  readonly #unlisted = new Set<string>()
+  readonly #histograms: { histogram: Histogram; observes: (event: AnyOperationEvent) => boolean }[] = []
   /** One observer for each value of `perLog`, because a failure is reported once to each observer. */
   readonly #observers = { perLog: this.#createObserver(undefined), all: this.#createObserver(allLogs) }
   #scraped: readonly LogCounters[] | undefined
   /** Metrics keyed by prefixed name. */
-  readonly #metrics: ReadonlyMap<string, Metric>
+  readonly #metrics = new Map<string, Metric>()
 
   constructor(prefix: string) {
     this.#prefix = prefix
-    this.#metrics = new Map(
-      metricDefinitions.map((definition) => [prefix + definition.name, this.#createMetric(definition)]),
-    )
   }
 
-  /** Registers the metrics that `registry` lacks. Registers none if any name conflicts. */
-  register(registry: MetricsRegistry): void {
-    const missing = [...this.#metrics].filter(([name, metric]) => {
+  /** Adds the components that are new, and registers the metrics that `registry` lacks. Does nothing if any name conflicts. */
+  register(registry: MetricsRegistry, components: readonly EngineComponent[]): void {
+    const added = components.filter(({ store }) => !this.#components.has(store))
+    const definitions = [
+      ...(this.#metrics.size === 0 ? metricDefinitions : []),
+      ...added.flatMap(definitionsOf),
+    ]
+    const names = [...this.#metrics.keys(), ...definitions.map(({ name }) => this.#prefix + name)]
+    const taken = names.find((name, at) => {
       const found = registry.getSingleMetric(name)
-      if (found === undefined || found === metric) return found === undefined
+      return names.indexOf(name) < at || (found !== undefined && found !== this.#metrics.get(name))
+    })
+    if (taken !== undefined)
       throw new InvalidArgumentError(
         'registry',
-        `Cannot register the metrics: the registry already has a different metric named "${name}". ` +
+        `Cannot register the metrics: the registry already has a different metric named "${taken}". ` +
           `Use another registry, or a prefix other than "${this.#prefix}"`,
       )
-    })
+    for (const definition of definitions)
+      this.#metrics.set(this.#prefix + definition.name, this.#createMetric(definition))
+    for (const component of added) this.#components.set(component.store, component)
     // Restore the name, because an OpenMetrics scrape strips its `_total` suffix.
-    for (const [name, metric] of missing) registry.registerMetric(Object.assign(metric, { name }) as never)
+    for (const [name, metric] of this.#metrics)
+      if (registry.getSingleMetric(name) === undefined)
+        registry.registerMetric(Object.assign(metric, { name }) as never)
   }
 
   observer(perLog: boolean): MetricsObserver {
@@ -119,7 +145,10 @@ class LogMetrics {
 
   #createObserver(label: string | undefined): MetricsObserver {
     return {
-      onOpen: (event) => this.#countersFor(label ?? event.log).recordOpen(event),
+      onOpen: (event) => {
+        this.#countersFor(label ?? event.log).recordOpen(event)
+        this.#warnIfUnlisted(event.store)
+      },
       onClose: (event) => this.#countersFor(label ?? event.log).recordClose(event),
       onFailure: (event) => this.#countersFor(label ?? event.log).recordFailure(event),
       onOperation: (event) => {
@@ -140,10 +169,19 @@ class LogMetrics {
     }
   }
 
+  #warnIfUnlisted(store: string): void {
+    if (storeKinds.includes(store) || this.#components.has(store) || this.#unlisted.has(store)) return
+    this.#unlisted.add(store)
+    process.emitWarning(
+      `The metrics of the component "${store}" are not exported. Pass its engine's \`components\` to createMetrics`,
+      'HoldfastObserverWarning',
+    )
+  }
+
   #forget(isGone: (log: string) => boolean): boolean {
     const all = [...this.#counters.values()]
     const open = all
-      .flatMap(({ stores }) => Object.values(stores).flatMap(({ openNames }) => openNames))
+      .flatMap(({ trackers }) => [...trackers.values()].flatMap(({ openNames }) => openNames))
       .find(isGone)
     if (open !== undefined)
       throw new InvalidArgumentError('store', `Cannot forget the store "${open}": it is open. Close it first`)
@@ -156,7 +194,7 @@ class LogMetrics {
   #countersFor(label: string): LogCounters {
     const known = this.#counters.get(label)
     if (known !== undefined) return known
-    const added = new LogCounters(label)
+    const added = new LogCounters(label, this.#components)
     this.#counters.set(label, added)
     return added
   }
@@ -186,7 +224,7 @@ class LogMetrics {
     if (this.#scraped === undefined) {
       for (const [label, { isExpired }] of this.#counters) if (isExpired) this.#counters.delete(label)
       this.#scraped = [...this.#counters.values()].filter(({ isExported }) => isExported)
-      for (const { stores } of this.#scraped) for (const store of Object.values(stores)) store.read()
+      for (const { trackers } of this.#scraped) for (const tracker of trackers.values()) tracker.read()
       // prom-client requests all metrics of a scrape synchronously, so the cache can expire right away.
       queueMicrotask(() => {
         this.#scraped = undefined
@@ -223,4 +261,15 @@ function checkPrefix(prefix: unknown): void {
     'prefix',
     `Invalid metric prefix ${JSON.stringify(prefix)}: expected letters, digits, _ and :, not starting with a digit`,
   )
+}
+
+function checkComponents(components: readonly Partial<EngineComponent>[]): void {
+  const isValid = ({ store, hasFailed, metrics }: Partial<EngineComponent>): boolean =>
+    typeof store === 'string' &&
+    !storeKinds.includes(store) &&
+    typeof hasFailed === 'function' &&
+    Array.isArray(metrics)
+  if (Array.isArray(components) && components.every((component) => isValid(Object(component)))) return
+  const expected = `an array of { store, hasFailed, metrics }, with a store other than ${storeKinds.join(', ')}`
+  throw invalidArgument('components', expected, components)
 }

@@ -1,30 +1,29 @@
 /** The table of all metrics. Tests check the documentation, alerts and dashboard against it. */
 
 import { failpoints } from '../../failpoints/index.ts'
-import type { LogStats, ReplicaStats, StateStats } from '../base/index.ts'
+import type { LogStats, StateStats } from '../base/index.ts'
 import {
   type Collect,
   collectPerLog,
   counter,
   gauge,
-  hasMember,
+  histogram,
   type MetricDefinition,
   type Sample,
   type StoreGauge,
   storeGauge,
 } from './collectors.ts'
 import type { FailureCounter, LogCounters } from './log-counters.ts'
-import { memberDefinitions } from './member-definitions.ts'
 import { packageVersion } from './version.ts'
 
-/** All metrics, in the order of `docs/appendix/metrics.md` and `docs/cluster/metrics.md`. */
+/** The metrics of the stores, in the order of `docs/appendix/metrics.md`. */
 export const metricDefinitions: readonly MetricDefinition[] = [
   {
     ...gauge('failed', 'max', ['log', 'store']),
     help: '1 if the store has failed or could not be opened, otherwise 0. Stays 1 until the store is reopened, removed or forgotten.',
     collect: (logs) =>
-      logs.flatMap(({ log, stores }) =>
-        Object.entries(stores)
+      logs.flatMap(({ log, trackers }) =>
+        [...trackers]
           .filter(([, { isExported }]) => isExported)
           .map(([store, { hasFailed }]): Sample => [{ log, store }, Number(hasFailed)]),
       ),
@@ -36,7 +35,7 @@ export const metricDefinitions: readonly MetricDefinition[] = [
   },
   {
     ...gauge('last_failure_age_seconds', 'min', ['log', 'op', 'reason']),
-    help: 'Seconds since the last failure. For snapshot, install and checkpoint, absent once the operation succeeds again.',
+    help: 'Seconds since the last failure. For a rare operation, such as snapshot or checkpoint, absent once it succeeds again.',
     collect: collectFailures(({ lastAtMs }) =>
       lastAtMs === undefined ? undefined : (performance.now() - lastAtMs) / 1000,
     ),
@@ -44,7 +43,7 @@ export const metricDefinitions: readonly MetricDefinition[] = [
   {
     ...histogram('commit_duration_seconds'),
     help: 'Latency of successful commits from call to durability, in seconds, across all logs.',
-    observes: (event) => event.kind === 'write' && event.durability !== 'deferred',
+    observes: (event) => 'durability' in event && event.kind === 'write' && event.durability !== 'deferred',
   },
   {
     ...gauge('longest_commit_seconds', 'max'),
@@ -153,76 +152,6 @@ export const metricDefinitions: readonly MetricDefinition[] = [
     help: 'Time taken to open and recover the state machine, in seconds.',
     read: (_stats, recoverySeconds) => recoverySeconds,
   }),
-  replicaGauge({
-    name: 'replica_lag_entries',
-    aggregator: 'max',
-    help: 'Entries committed but not yet applied.',
-    read: ({ committedIndex, appliedIndex }) => Math.max(0, committedIndex - appliedIndex),
-  }),
-  replicaGauge({
-    name: 'replica_applied_index',
-    aggregator: 'max',
-    help: 'Index of the last entry that the replica applied.',
-    read: ({ appliedIndex }) => appliedIndex,
-  }),
-  replicaGauge({
-    name: 'replica_control_record_index',
-    aggregator: 'min',
-    help: 'Index of the last control record of an on-disk machine. A restart reads the entries after it.',
-    read: ({ controlRecordIndex }) => controlRecordIndex,
-  }),
-  replicaGauge({
-    name: 'replica_pending_bytes',
-    aggregator: 'sum',
-    help: 'Approximate memory held by pending proposals, which maxPendingBytes limits.',
-    read: ({ pendingBytes }) => pendingBytes,
-  }),
-  replicaGauge({
-    name: 'machine_version',
-    aggregator: 'min',
-    help: 'Machine version in force.',
-    read: ({ version }) => version,
-  }),
-  replicaGauge({
-    name: 'machine_supported_version',
-    aggregator: 'max',
-    help: 'Newest machine version that the running code implements.',
-    read: ({ supportedVersion }) => supportedVersion,
-  }),
-  {
-    ...counter('applied_commands_total'),
-    help: 'Commands applied, excluding duplicates. Includes those replayed at startup.',
-    collect: collectPerLog(({ stores, appliedCommands }) =>
-      stores.replica.wasOpened ? appliedCommands : undefined,
-    ),
-  },
-  {
-    ...counter('apply_seconds_total'),
-    help: 'Time spent applying batches, in seconds. A rate near 1 means that the machine limits throughput.',
-    collect: collectPerLog(({ stores, applySeconds }) =>
-      stores.replica.wasOpened ? applySeconds : undefined,
-    ),
-  },
-  {
-    ...counter('installs_total'),
-    help: 'Snapshots from other replicas that were restored into the machine.',
-    collect: collectPerLog(({ stores, installs }) => (stores.replica.wasOpened ? installs : undefined)),
-  },
-  {
-    ...counter('proposals_total', ['log', 'outcome']),
-    help: 'Proposals submitted on this member, by outcome: applied, not_committed (definitely not applied) or unknown.',
-    collect: (logs) =>
-      logs
-        .filter(hasMember)
-        .flatMap(({ log, outcomes }) =>
-          [...outcomes].map(([outcome, count]): Sample => [{ log, outcome }, count]),
-        ),
-  },
-  {
-    ...histogram('proposal_duration_seconds'),
-    help: 'Latency of applied proposals in seconds, across all members in the process.',
-    observes: (event) => event.kind === 'proposal' && event.outcome === 'applied',
-  },
   {
     ...gauge('failpoints_armed', 'sum', []),
     help: 'Failpoints armed in the process-wide registry. Should be 0 in production.',
@@ -233,15 +162,9 @@ export const metricDefinitions: readonly MetricDefinition[] = [
     help: 'Process start time in seconds since the Unix epoch, labeled with the Holdfast version.',
     collect: () => [[{ version: packageVersion }, startedAt]],
   },
-  ...memberDefinitions,
 ]
 
 const startedAt = Math.round(performance.timeOrigin / 1000)
-
-/** All logs share one histogram, because per-log histograms would dominate the series count. */
-function histogram(name: string) {
-  return { name, type: 'histogram', labels: [], aggregator: 'sum' } as const
-}
 
 function hasLog({ stores }: LogCounters): boolean {
   return stores.log.wasOpened
@@ -263,8 +186,4 @@ function logGauge(definition: StoreGauge<LogStats>): MetricDefinition {
 
 function stateGauge(definition: StoreGauge<StateStats>): MetricDefinition {
   return storeGauge(({ state }) => state, definition)
-}
-
-function replicaGauge(definition: StoreGauge<ReplicaStats>): MetricDefinition {
-  return storeGauge(({ replica }) => replica, definition)
 }

@@ -6,3 +6,4 @@ export {
   type MetricsOptions,
   type MetricsRegistry,
 } from './create-metrics.ts'
+export type { EngineComponent, EngineMetric, MetricAggregator, MetricValue } from './engine-component.ts'

@@ -2,18 +2,18 @@
  * What is known about one value of the `log` label. Events update plain numbers here, and a scrape copies
  * them to prom-client, whose counters would hash the labels on every write.
  */
-import {
-  type CloseEvent,
-  type FailureEvent,
-  type FailureReason,
-  type LogStats,
-  type MemberStats,
-  type OpenEvent,
-  type OperationEvent,
-  proposalOutcomes,
-  type ReplicaStats,
-  type StateStats,
+import type {
+  CloseEvent,
+  Completed,
+  FailureEvent,
+  FailureReason,
+  LogStats,
+  OpenEvent,
+  Opened,
+  OperationEvent,
+  StateStats,
 } from '../base/index.ts'
+import { type EngineComponent, type MetricValue, toPairs } from './engine-component.ts'
 import { StoreTracker } from './store-tracker.ts'
 
 /** The length of one period. An observation is retained for one to two periods. */
@@ -54,14 +54,14 @@ export interface LogStores {
   readonly log: StoreTracker<LogStats>
   readonly environment: StoreTracker<Pick<LogStats, 'isPoisoned' | 'filesystemAvailBytes'>>
   readonly state: StoreTracker<StateStats>
-  readonly replica: StoreTracker<ReplicaStats>
-  readonly member: StoreTracker<MemberStats>
 }
 
-/** The statistics that a member counts from 0 each time that it opens. */
-const noMemberCounts = { leaderChanges: 0, stepDowns: 0, snapshotSendFailures: 0 }
+/** An operation of a store or of an engine. */
+export type AnyOperationEvent = OperationEvent | Completed<string>
 
-export type MemberCount = keyof typeof noMemberCounts
+export function isStoreOperation(event: AnyOperationEvent): event is OperationEvent {
+  return event.kind === 'write' || event.kind === 'snapshot' || event.kind === 'checkpoint'
+}
 
 /** How long the counters of a closed log are kept for a reopen. The limit bounds memory. */
 const retentionMs = 10 * 60_000
@@ -72,32 +72,29 @@ export class LogCounters {
     log: new StoreTracker(({ isPoisoned }) => isPoisoned),
     environment: new StoreTracker(({ isPoisoned }) => isPoisoned),
     state: new StoreTracker(({ hasFailed }) => hasFailed),
-    replica: new StoreTracker(({ hasFailed }) => hasFailed),
-    // A member reports that it has closed when it fails, so an open member serves unless it is being repaired.
-    member: new StoreTracker(({ isRepairing }) => isRepairing),
   }
-  readonly outcomes: Map<string, number> = new Map(proposalOutcomes.map((outcome) => [outcome, 0]))
+  /** The trackers of the stores and of the engine's components, by the `store` of their events. */
+  readonly trackers: Map<string, StoreTracker<unknown>> = new Map(Object.entries(this.stores))
+  /** What the engine's counters have counted, by metric and label value, apart from the components that are open. */
+  readonly engineCounts: Map<string, Map<string, number>> = new Map()
   /** Failure counters keyed by operation and reason. */
   readonly failures: Map<string, FailureCounter> = new Map()
   appendedEntries = 0
   appendedBytes = 0
   snapshots = 0
-  installs = 0
-  repairs = 0
-  appliedCommands = 0
-  applySeconds = 0
   discardedTails = 0
   discardedTailBytes = 0
   /** The longest recent commit, including failed commits. */
   readonly #longestCommit = new RecentMaximum()
-  /** The totals of the members that have closed. */
-  readonly #memberCounts = { ...noMemberCounts }
+  readonly #components: ReadonlyMap<string, EngineComponent>
   /** The stores that have failed since their log was opened, by name. A log leaves its reader when it closes. */
   readonly #freeBytesReaders = new Map<string, CloseEvent['readFreeBytes']>()
   #closedAtMs = performance.now()
 
-  constructor(log: string) {
+  /** @param components By `store`. More may be added later. */
+  constructor(log: string, components: ReadonlyMap<string, EngineComponent>) {
     this.log = log
+    this.#components = components
   }
 
   /**
@@ -108,7 +105,7 @@ export class LogCounters {
     return (
       this.failures.size > 0 ||
       this.discardedTails > 0 ||
-      Object.values(this.stores).some(({ isExported }) => isExported)
+      [...this.trackers.values()].some(({ isExported }) => isExported)
     )
   }
 
@@ -134,23 +131,16 @@ export class LogCounters {
     return known.length === 0 ? undefined : Math.min(...known)
   }
 
-  /** Returns the total of `name` over the open and closed members. */
-  memberCount(name: MemberCount): number {
-    const { readings } = this.stores.member
-    return readings.reduce((sum, { stats }) => sum + (stats?.[name] ?? 0), this.#memberCounts[name])
-  }
-
   /** Forgets the closed stores that `isGone` selects. Returns whether any of them had failed. */
   forget(isGone: (log: string) => boolean): boolean {
     const names = [...this.#freeBytesReaders.keys()].filter(isGone)
     for (const name of names) this.#freeBytesReaders.delete(name)
-    return Object.values(this.stores).filter((tracker) => tracker.forget(isGone)).length + names.length > 0
+    return [...this.trackers.values()].filter((tracker) => tracker.forget(isGone)).length + names.length > 0
   }
 
-  recordOpen(event: OpenEvent): void {
-    const tracker = this.stores[event.store] as StoreTracker<unknown>
-    tracker.opened(event)
-    if (event.store !== 'replica' && event.store !== 'member') this.#freeBytesReaders.delete(event.log)
+  recordOpen(event: OpenEvent | Opened<string, unknown>): void {
+    this.#trackerOf(event.store).opened(event)
+    if (event.store in this.stores) this.#freeBytesReaders.delete(event.log)
     if (!('discardedTail' in event) || event.discardedTail === undefined) return
     this.discardedTails += 1
     this.discardedTailBytes += event.discardedTail.bytes
@@ -161,31 +151,20 @@ export class LogCounters {
     // A full disk fails writes without making the log unusable, so `hasFailed` alone would miss it.
     if (event.hasFailed || this.#freeBytesReaders.has(event.log))
       this.#keepFreeBytes(event.log, event.readFreeBytes)
-    if (event.store === 'member') this.stores.member.closed(event, (last) => this.#retireMember(last))
-    else this.stores[event.store].closed(event)
+    const component = this.#components.get(event.store)
+    this.#trackerOf(event.store).closed(event, component && ((last) => this.#retire(component, last)))
   }
 
-  recordOperation(event: OperationEvent): void {
-    switch (event.kind) {
-      case 'write':
-        this.appendedEntries += event.appendedEntries
-        this.appendedBytes += event.appendedBytes
-        if (event.durability !== 'deferred') this.#longestCommit.observe(event.durationMs / 1000)
-        return
-      case 'apply':
-        this.appliedCommands += event.commands
-        this.applySeconds += event.durationMs / 1000
-        return
-      case 'proposal':
-        this.outcomes.set(event.outcome, (this.outcomes.get(event.outcome) ?? 0) + 1)
-        return
-      default:
-        if (event.kind === 'snapshot') this.snapshots += 1
-        if (event.kind === 'install') this.installs += 1
-        if (event.kind === 'repair') this.repairs += 1
-        // Only these rare operations clear their failures. The next write would hide one before any scrape.
-        for (const failure of this.failures.values())
-          if (failure.op === event.kind) failure.lastAtMs = undefined
+  recordOperation(event: AnyOperationEvent): void {
+    if (!isStoreOperation(event)) this.#recordEngineOperation(event)
+    else if (event.kind === 'write') {
+      this.appendedEntries += event.appendedEntries
+      this.appendedBytes += event.appendedBytes
+      if (event.durability !== 'deferred') this.#longestCommit.observe(event.durationMs / 1000)
+    } else {
+      if (event.kind === 'snapshot') this.snapshots += 1
+      // Only these rare operations clear their failures. The next write would hide one before any scrape.
+      this.#clearFailures(event.kind)
     }
   }
 
@@ -203,21 +182,36 @@ export class LogCounters {
     this.#freeBytesReaders.set(log, read ?? this.#freeBytesReaders.get(log))
   }
 
-  /** Keeps the counts of a member that has closed, and returns its statistics as a failed member. */
-  #retireMember(last: MemberStats): MemberStats {
-    for (const name of Object.keys(noMemberCounts) as MemberCount[]) this.#memberCounts[name] += last[name]
-    return {
-      ...last,
-      ...noMemberCounts,
-      role: 'follower',
-      leader: undefined,
-      isReady: false,
-      isStalled: false,
-      isRepairing: false,
-      isStateDisputed: false,
-      clockOffsetMs: undefined,
-      hasQuorum: false,
-      followerLags: new Map(),
+  #trackerOf(store: string): StoreTracker<unknown> {
+    const tracker =
+      this.trackers.get(store) ??
+      new StoreTracker((stats) => this.#components.get(store)?.hasFailed(stats) ?? false)
+    this.trackers.set(store, tracker)
+    return tracker
+  }
+
+  #recordEngineOperation(event: Completed<string>): void {
+    for (const { metrics, clearedBySuccess } of this.#components.values()) {
+      for (const metric of metrics) if ('count' in metric) this.#count(metric.name, metric.count(event))
+      if (clearedBySuccess?.includes(event.kind)) this.#clearFailures(event.kind)
     }
+  }
+
+  /** Keeps the counts of a component that has closed, and returns its statistics as a failed one. */
+  #retire(component: EngineComponent, last: unknown): unknown {
+    for (const metric of component.metrics)
+      if (metric.type === 'counter' && 'read' in metric) this.#count(metric.name, metric.read(last))
+    return component.afterFailure?.(last)
+  }
+
+  #count(name: string, value: MetricValue): void {
+    if (value === undefined) return
+    const counts = this.engineCounts.get(name) ?? new Map<string, number>()
+    for (const [key, amount] of toPairs(value)) counts.set(key, (counts.get(key) ?? 0) + amount)
+    this.engineCounts.set(name, counts)
+  }
+
+  #clearFailures(op: string): void {
+    for (const failure of this.failures.values()) if (failure.op === op) failure.lastAtMs = undefined
   }
 }

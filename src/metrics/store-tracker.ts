@@ -10,6 +10,8 @@ interface OpenStore<Stats> {
 /** The statistics of a store at one point in time. `stats` is undefined if reading them threw. */
 interface StoreReading<Stats> {
   readonly recoverySeconds: number
+  /** False for the statistics that are kept after a failure. */
+  readonly isOpen: boolean
   readonly stats: Stats | undefined
 }
 
@@ -34,7 +36,8 @@ export class StoreTracker<Stats> {
 
   read(): void {
     const readings = this.#open.map(readStats)
-    for (const stats of this.#down.values()) if (stats) readings.push({ recoverySeconds: 0, stats })
+    for (const stats of this.#down.values())
+      if (stats) readings.push({ recoverySeconds: 0, isOpen: false, stats })
     this.readings = readings
   }
 
@@ -67,7 +70,7 @@ export class StoreTracker<Stats> {
    * Stops tracking a store. If several share its name, removes the one that reports being closed.
    * @param retain Receives the last statistics, and returns those to export for as long as the store is down.
    */
-  closed({ log, hasFailed, wasOpening }: CloseEvent, retain?: (last: Stats) => Stats): void {
+  closed({ log, hasFailed, wasOpening }: CloseEvent, retain?: (last: Stats) => Stats | undefined): void {
     const candidates = wasOpening ? [] : this.#open.filter((store) => store.log === log)
     const store = candidates.length > 1 ? (candidates.find(isClosed) ?? candidates[0]) : candidates[0]
     if (store !== undefined) this.#open.splice(this.#open.indexOf(store), 1)
@@ -80,9 +83,9 @@ export class StoreTracker<Stats> {
 function readStats<Stats>({ durationMs = 0, stats }: OpenStore<Stats>): StoreReading<Stats> {
   const recoverySeconds = durationMs / 1000
   try {
-    return { recoverySeconds, stats: stats() }
+    return { recoverySeconds, isOpen: true, stats: stats() }
   } catch {
-    return { recoverySeconds, stats: undefined }
+    return { recoverySeconds, isOpen: true, stats: undefined }
   }
 }
 

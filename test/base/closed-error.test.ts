@@ -1,16 +1,14 @@
 import { expect, test, vi } from 'vitest'
 import { ClosedError, InvalidArgumentError, reportFailure } from '../../src/base/index.ts'
-import { isUnavailable } from '../../src/cluster/simulation/clients.ts'
 
 test.each([
   ['store', false],
   ['replica', true],
   ['member', true],
-] as const)('a closed %s counts as a failure and as unavailability: %s', (kind, counts) => {
+] as const)('a closed %s counts as a failure: %s', (kind, counts) => {
   const [error, onFailure] = [new ClosedError(kind, 'a'), vi.fn()]
   reportFailure({ onFailure }, { log: 'a', store: 'log', operation: 'read', error })
   expect(onFailure).toHaveBeenCalledTimes(counts ? 1 : 0)
-  expect(isUnavailable(error)).toBe(counts)
 })
 
 test('has the reason of its cause', () => {

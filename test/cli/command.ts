@@ -10,6 +10,8 @@ import { temporaryDirectory } from '../support/temporary-directory.ts'
 export const main: string = fileURLToPath(new URL('../../dist/src/cli/main.js', import.meta.url))
 
 export interface CommandOptions {
+  /** The script to run. Default: that of `holdfast`. */
+  readonly program?: string
   readonly nodeFlags?: readonly string[]
   /** The child's `TMPDIR`. Defaults to a new directory. */
   readonly tmpDir?: string
@@ -33,10 +35,10 @@ export function worldReadableDirectory(): string {
 }
 
 function start(args: readonly string[], options: CommandOptions = {}) {
-  const { nodeFlags = [], tmpDir = temporaryDirectory(), cwd, isNobody = false } = options
+  const { program = main, nodeFlags = [], tmpDir = temporaryDirectory(), cwd, isNobody = false } = options
   const user = isNobody && process.getuid?.() === 0 ? { uid: 65_534, gid: 65_534 } : {}
   if (isNobody) chmodSync(tmpDir, 0o777)
-  const child = spawn(process.execPath, [...nodeFlags, main, ...args], {
+  const child = spawn(process.execPath, [...nodeFlags, program, ...args], {
     cwd,
     ...user,
     stdio: ['ignore', 'pipe', 'pipe'],

@@ -33,7 +33,7 @@ function readFiles(directory: string): Record<string, string> {
   )
 }
 
-test('inspect prints the vote, indexes and members of a node, as text and as JSON', async () => {
+test('inspect prints the vote and indexes of a node, as text and as JSON', async () => {
   const directory = await stoppedNode()
   const [text, json] = await Promise.all([run(['inspect', directory]), run(['inspect', directory, '--json'])])
   expect(text).toMatchObject({ code: 0, stderr: '' })
@@ -45,9 +45,7 @@ test('inspect prints the vote, indexes and members of a node, as text and as JSO
     'first index  16',
     'last entry  index 30, term 2',
     'boundary  index 15, term 2',
-    'control record  index 30, term 2, time 30, revision 29, version 1, sessions 1',
-    'control record members  index 3, bytes 13, data "node-1 node-2"',
-    'newest  index 20, term 2, time 20, revision 19, version 1, sessions 1',
+    'newest  index 20, term 2',
     'applied  index 30, term 2',
   ])
     expect(text.stdout.replaceAll(/ {2,}/g, '  ')).toContain(`  ${field}\n`)
@@ -85,7 +83,7 @@ test('verify accepts an LMDB state machine by its own directory or its generatio
   for (const path of [directory, generation]) {
     expect(await run(['verify', path])).toEqual({
       code: 0,
-      stdout: `ok   ${path}: state machine on LMDB: 29 keys, no corruption\n`,
+      stdout: `ok   ${path}: state machine on LMDB: 30 keys, no corruption\n`,
       stderr: '',
     })
   }
@@ -94,11 +92,11 @@ test('verify accepts an LMDB state machine by its own directory or its generatio
 testAsNobody(
   'another user can inspect, verify and dump a running node without changing it (needs a world-readable checkout)',
   async () => {
-    const { directory, replica, machine, add, close } = await startNode({
+    const { directory, takeSnapshot, machine, add, close } = await startNode({
       directory: join(worldReadableDirectory(), 'node-1'),
     })
     await add(20)
-    await replica.takeSnapshot()
+    await takeSnapshot()
     await add(1)
     await machine.flush()
     const before = readFiles(directory)
@@ -123,9 +121,9 @@ test('dump prints a range of entries with term and kind, and supports a custom d
     run(['dump', directory, ...range, '--json']),
     run(['dump', directory, '--decode', join(directory, 'none.mjs')]),
   ])
-  const entry = 'index 29  term 2  kind command  time 29  member 1  batch 7-29  proposal 0  bytes 26  data'
-  expect(plain.stdout).toBe(`${entry} {"kind":"put","key":"key-29","value":"value 29."}\n`)
-  expect(decoded.stdout).toBe(`${entry} {"kind":"command","index":29,"length":26}\n`)
+  const entry = 'index 29  term 2  kind command  bytes 9  data'
+  expect(plain.stdout).toBe(`${entry} "value 29."\n`)
+  expect(decoded.stdout).toBe(`${entry} {"kind":"command","index":29,"length":9}\n`)
   expect(JSON.parse(json.stdout)).toMatchObject({ index: 29, base64: expect.any(String) })
   expect(wrong).toMatchObject({ code: 2, stderr: expect.stringContaining('Cannot load the decoder') })
 })
@@ -223,8 +221,7 @@ testAsNobody(
     const paths = ['none', 'empty', 'file', 'hidden'].map((name) => join(directory, name))
     const results = await Promise.all(paths.map((path) => run(['verify', path], { isNobody: true })))
     chmodSync(hidden, 0o700)
-    // An empty file may be a backup that lost its content.
-    expect(results.map(({ code }) => code)).toEqual([2, 2, 1, 3])
+    expect(results.map(({ code }) => code)).toEqual([2, 2, 2, 3])
     expect(results[1]?.stderr).toContain('No store found in')
     expect(readdirSync(join(directory, 'empty'))).toEqual([])
   },

@@ -12,7 +12,7 @@ test.each([
   ['--help', /^Usage: holdfast .*Exit codes/s],
   ['--version', /^\d+\.\d+\.\d+\S*\n$/],
   ['help dump', /^Usage: holdfast dump .*--from/s],
-  ...'init inspect verify dump backup restore reinstate status members'
+  ...'init inspect verify dump'
     .split(' ')
     .map((name): [string, RegExp] => [`${name} --help`, new RegExp(`^Usage: holdfast ${name} `)]),
 ])('"holdfast %s" prints to standard output and exits with 0', async (line, output) => {
@@ -30,8 +30,6 @@ test.each([
   ['verify a --json', 'does not exist'],
   ['dump a --from -1', 'non-negative integer'],
   ['dump a --to', 'argument missing'],
-  ['members a add 1 host:1 b', 'add ID HOST:PORT'],
-  ['members a remove 1 2', 'remove ID'],
 ])('"holdfast %s" exits with 2 and changes nothing', async (line, problem) => {
   const cwd = temporaryDirectory()
   const result = await run(line.split(' '), { cwd })

@@ -37,7 +37,7 @@ test('a method has 30 seconds, and its timeout names it', async () => {
   onTestFinished(() => void vi.useRealTimers())
   const result = attempt(() => subjectOf({ open: () => new Promise(() => undefined) }).open('.', {} as never))
   await vi.advanceTimersByTimeAsync(60_000)
-  expect(await result).toEqual({ threw: 'Error: open() timed out after 30 s' })
+  expect(await result).toEqual({ threw: 'Error: open() timed out after 30 s', facts: { isHang: true } })
 })
 
 test('the histories of a default run reach the limits of a store', async () => {

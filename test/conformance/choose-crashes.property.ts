@@ -1,7 +1,7 @@
 /** Compares the chosen crash states with a brute-force list of all states. */
+
 import fc from 'fast-check'
-import type { Survival } from 'holdfast/internal'
-import { Content, DiskState, type FileSystemModel, rootInode } from 'holdfast/internal'
+import { Content, DiskState, type FileSystemModel, rootInode } from 'holdfast/internal/disk'
 import { expect, test } from 'vitest'
 import { seeded } from '../../conformance/src/core/draw.ts'
 import { chooseCrashes } from '../../conformance/src/faults/choose-crashes.ts'
@@ -14,6 +14,7 @@ import {
 } from '../../conformance/src/faults/crash-states.ts'
 import { FileRoles } from '../../conformance/src/trace/file-roles.ts'
 import type { CrashPoint } from '../../conformance/src/trace/recorder.ts'
+import type { Survival } from '../../src/base/disk/index.ts'
 import { propertyParameters } from '../support/property-parameters.ts'
 
 type Point = CrashPoint<number>

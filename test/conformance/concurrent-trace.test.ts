@@ -1,5 +1,5 @@
 /** Interleavings that real traces show only now and then. */
-import { Content, DiskState, rootInode } from 'holdfast/internal'
+import { Content, DiskState, rootInode } from 'holdfast/internal/disk'
 import { expect, test } from 'vitest'
 import { SyscallReplayer } from '../../conformance/src/trace/syscall-replayer.ts'
 import { CallReader } from '../../conformance/src/trace/traced-call.ts'

@@ -1,4 +1,4 @@
-import { DiskState } from 'holdfast/internal'
+import { DiskState } from 'holdfast/internal/disk'
 import { expect, test } from 'vitest'
 import { Recorder } from '../../conformance/src/trace/recorder.ts'
 

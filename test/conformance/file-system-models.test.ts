@@ -1,5 +1,5 @@
 /** Lists every outcome of short traces. `test/base/disk` checks that the kernel produces no others. */
-import { type DiskState, type FileSystemModel, numberOutcomes } from 'holdfast/internal'
+import { type DiskState, type FileSystemModel, numberOutcomes } from 'holdfast/internal/disk'
 import { expect, test } from 'vitest'
 import { formatReplayCommand, parseOptions } from '../../conformance/src/run/options.ts'
 import { recordScript } from './scripted-trace.ts'

@@ -5,62 +5,62 @@ type Bugs = Readonly<Record<string, SourceEdit>>
 
 const log: Bugs = {
   'trim removes one entry too many': [
-    'storage/log/bounds.ts',
+    'src/storage/log/bounds.ts',
     'Math.min(upTo, bounds.end)',
     'Math.min(upTo + 1, bounds.end)',
   ],
   'a compaction floor beyond the end does not move the next index': [
-    'storage/log/bounds.ts',
+    'src/storage/log/bounds.ts',
     'return Math.max(bounds.end, bounds.floor)',
     'return bounds.end',
   ],
   'the compaction floor cannot be lowered': [
-    'storage/log/bounds.ts',
+    'src/storage/log/bounds.ts',
     'floor: Math.max(0, index)',
     'floor: Math.max(bounds.floor, index)',
   ],
   'appending to an emptied log does not move firstIndex to the compaction floor': [
-    'storage/log/bounds.ts',
+    'src/storage/log/bounds.ts',
     'const isEmpty = bounds.first === bounds.end',
     'const isEmpty = bounds.end === 0',
   ],
   'compacted entries can be replaced': [
-    'storage/log/bounds.ts',
+    'src/storage/log/bounds.ts',
     'from < first || from < bounds.floor',
     'from < first',
   ],
   'a gap of one entry is accepted': [
-    'storage/log/bounds.ts',
+    'src/storage/log/bounds.ts',
     'from > next && count > 0',
     'from > next + 1 && count > 0',
   ],
   'truncation misses entries appended in the same batch': [
-    'storage/log/plan.ts',
+    'src/storage/log/plan.ts',
     'runs = cutRuns(runs, op.from)',
     '',
   ],
   'metadata is not deleted': [
-    'storage/log/plan.ts',
+    'src/storage/log/plan.ts',
     'setMeta(op.key, undefined)',
     'changedMeta?.delete(op.key)',
   ],
   "deferred metadata aliases the caller's buffer": [
-    'storage/log/stored-log.ts',
+    'src/storage/log/stored-log.ts',
     'value: new Uint8Array(op.value)',
     'value: op.value',
   ],
   'a read beyond the end returns a partial result': [
-    'storage/log/visible-entries.ts',
+    'src/storage/log/visible-entries.ts',
     'from < first || to > end ||',
     'from < first ||',
   ],
   'maxBytes excludes an entry that fits exactly': [
-    'storage/log/visible-entries.ts',
+    'src/storage/log/visible-entries.ts',
     'bytes > maxBytes &&',
     'bytes >= maxBytes &&',
   ],
   'a read skips over a gap': [
-    'storage/log/visible-entries.ts',
+    'src/storage/log/visible-entries.ts',
     'while (expected < sparseTo)',
     'while (false)',
   ],
@@ -69,17 +69,17 @@ const log: Bugs = {
 /** Bugs specific to the file-based log. */
 const files: Bugs = {
   'stored indexes are truncated to 32 bits': [
-    'storage/log/journal-log/entry-records.ts',
+    'src/storage/log/journal-log/entry-records.ts',
     'bytes.readUInt32LE(at) + bytes.readUInt32LE(at + 4) * 2 ** 32',
     'bytes.readUInt32LE(at)',
   ],
   'lookups use only the first sparse index entry': [
-    'storage/log/journal-log/entry-index.ts',
+    'src/storage/log/journal-log/entry-index.ts',
     '[lower, this.#entries[upper]]',
     '[this.#entries[0], this.#entries[1]]',
   ],
   'truncation across segments affects only the last segment': [
-    'storage/log/journal-log/entry-index.ts',
+    'src/storage/log/journal-log/entry-index.ts',
     'last.to = Math.min(last.to, to)',
     'last.to = removed.length === 0 ? Math.min(last.to, to) : last.to',
   ],
@@ -87,27 +87,27 @@ const files: Bugs = {
 
 const paxos: Bugs = {
   'a promise is stored as an accepted round': [
-    'storage/paxos/paxos-storage.ts',
+    'src/storage/paxos/paxos-storage.ts',
     '[writeReserved(paxosMetaKeys.promise, encodeBallot(op.ballot))]',
     '[writeReserved(paxosMetaKeys.acceptedRound, encodeBallot(op.ballot))]',
   ],
   'the log length is measured from firstIndex instead of the compaction floor': [
-    'storage/paxos/paxos-storage.ts',
+    'src/storage/paxos/paxos-storage.ts',
     'this.#log.nextIndex - this.#log.compactedIndex',
     'this.#log.nextIndex - this.#log.firstIndex',
   ],
   'a snapshot is never cleared': [
-    'storage/paxos/paxos-storage.ts',
+    'src/storage/paxos/paxos-storage.ts',
     '[writeReserved(paxosMetaKeys.snapshot, undefined)]',
     "[{ kind: 'setCompactedIndex', index: 0 }]",
   ],
   'a ballot is read without its configuration': [
-    'storage/paxos/ballot.ts',
+    'src/storage/paxos/ballot.ts',
     'const [configId = 0, n = 0,',
     'const configId = 0; const [, n = 0,',
   ],
   'a promise is deferred until the next write': [
-    'storage/paxos/paxos-storage.ts',
+    'src/storage/paxos/paxos-storage.ts',
     'ops.every(isDeferred)',
     "ops.every((op) => isDeferred(op) || op.kind === 'setPromise')",
   ],
@@ -115,32 +115,32 @@ const paxos: Bugs = {
 
 const raft: Bugs = {
   'entries with conflicting terms are treated as duplicates': [
-    'storage/raft/raft-state.ts',
+    'src/storage/raft/raft-state.ts',
     'index > state.lastIndex || termAt(state, index) !== term',
     'index > state.lastIndex',
   ],
   'conflicting entries survive a snapshot install': [
-    'storage/raft/raft-state.ts',
+    'src/storage/raft/raft-state.ts',
     'discardsLog: true',
     'discardsLog: false',
   ],
   'the terms of a truncated suffix stay cached': [
-    'storage/raft/raft-state.ts',
+    'src/storage/raft/raft-state.ts',
     'terms.filter(({ index }) => index < from)',
     'terms',
   ],
   'a vote is deferred until the next write': [
-    'storage/raft/core.ts',
+    'src/storage/raft/core.ts',
     '(operation, durability, ops, parts)',
     "(operation, operation === 'save' && !changed.suffix ? 'deferred' : durability, ops, parts)",
   ],
   'hard state is dropped when saved with entries': [
-    'storage/raft/raft-storage.ts',
+    'src/storage/raft/raft-storage.ts',
     'hardState === undefined ? before : withVote(before, hardState)',
     'before',
   ],
   'a second vote in the same term is accepted': [
-    'storage/raft/raft-state.ts',
+    'src/storage/raft/raft-state.ts',
     'if (hardState !== undefined) checkNoRegression',
     'if (false) checkNoRegression',
   ],
@@ -148,81 +148,81 @@ const raft: Bugs = {
 
 const stateMachine: Bugs = {
   'the clock moves backwards': [
-    'state/kv/commands/plan-batch.ts',
+    'src/state/kv/commands/plan-batch.ts',
     'if (time <= this.#time)',
     'if (time === 0)',
   ],
   'a command sees a key that has expired': [
-    'state/kv/commands/apply.ts',
+    'src/state/kv/commands/apply.ts',
     'isVisible(row, state.time) ? row',
     'true ? row',
   ],
   'overwriting a key resets its createRevision': [
-    'state/kv/commands/apply.ts',
+    'src/state/kv/commands/apply.ts',
     'previous?.createRevision ?? revision',
     'revision',
   ],
   'a delete ignores its expected value': [
-    'state/kv/commands/apply.ts',
+    'src/state/kv/commands/apply.ts',
     'if (!isExpected(',
     "if (command.kind !== 'delete' && !isExpected(",
   ],
   'a command sees the state before its batch': [
-    'state/kv/commands/plan-batch.ts',
+    'src/state/kv/commands/plan-batch.ts',
     'changed === undefined ? this.#stored',
     'true ? this.#stored',
   ],
   'a rewritten key is reported as expired': [
-    'state/kv/commands/plan-batch.ts',
+    'src/state/kv/commands/plan-batch.ts',
     '!this.#rows.has(keyToString(key))',
     'true',
   ],
   'a missing revision is accepted': [
-    'state/kv/commands/check-batch.ts',
+    'src/state/kv/commands/check-batch.ts',
     'revision !== expected',
     'revision < expected',
   ],
   'keys that have expired are counted': [
-    'state/kv/store/stored-expiries.ts',
+    'src/state/kv/store/stored-expiries.ts',
     'keys: keys - expired.length',
     'keys',
   ],
   'a scan modifies its prefix': [
-    'state/kv/store/reads.ts',
+    'src/state/kv/store/reads.ts',
     'new Uint8Array(prefix.subarray(0, end + 1))',
     'prefix.slice(0, end + 1)',
   ],
   'a stale TTL expires a key rewritten without one': [
-    'state/kv/file-state/memory-state.ts',
+    'src/state/kv/file-state/memory-state.ts',
     'this.#removeExpiry(row.key, text)',
     '',
   ],
   'a TTL renewal is lost in a crash': [
-    'state/kv/file-state/memory-state.ts',
+    'src/state/kv/file-state/memory-state.ts',
     '{ ...row, expireAt: effect.expireAt }',
     'row',
   ],
   'a read view sees later writes': [
-    'state/kv/file-state/memory-state.ts',
+    'src/state/kv/file-state/memory-state.ts',
     '[this.#rows.copy(), this.#expiryIndex.copy()]',
     '[this.#rows, this.#expiryIndex]',
   ],
   'the rows of a checkpoint are lost': [
-    'state/kv/file-state/checkpoint-files.ts',
+    'src/state/kv/file-state/checkpoint-files.ts',
     'state.putAll(rows)',
     'undefined',
   ],
   'a truncated snapshot is accepted': [
-    'state/kv/key-value-store.ts',
+    'src/state/kv/key-value-store.ts',
     'readState(backend.name, data, builder)',
     'readState(backend.name, data, builder).catch(() => at)',
   ],
   'a restore drops the rolling checksum': [
-    'state/kv/key-value-store.ts',
+    'src/state/kv/key-value-store.ts',
     'builder.finish(applied)',
     'builder.finish({ ...applied, rollingChecksum: 0 })',
   ],
-  'snapshots omit TTLs': ['state/kv/commands/row-codec.ts', 'row.expireAt ?? 0', '0'],
+  'snapshots omit TTLs': ['src/state/kv/commands/row-codec.ts', 'row.expireAt ?? 0', '0'],
 }
 
 /** `store` names an adapter in conformance/src/holdfast/stores. */

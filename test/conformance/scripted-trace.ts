@@ -1,5 +1,5 @@
 /** Feeds a recorder the system calls of a short script, as strace would report them. */
-import { DiskState } from 'holdfast/internal'
+import { DiskState } from 'holdfast/internal/disk'
 import { Recorder } from '../../conformance/src/trace/recorder.ts'
 
 export const escaped = (text: string): string => Buffer.from(text).toString('hex').replaceAll(/../g, '\\x$&')

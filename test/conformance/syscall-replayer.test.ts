@@ -1,4 +1,4 @@
-import { DiskState } from 'holdfast/internal'
+import { DiskState } from 'holdfast/internal/disk'
 import { expect, test } from 'vitest'
 import { SyscallReplayer } from '../../conformance/src/trace/syscall-replayer.ts'
 import { escaped, recordScript } from './scripted-trace.ts'

@@ -2,8 +2,6 @@ import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { FailpointRegistry } from '../../failpoints/index.ts'
 import { openLog } from '../../src/api/holdfast.ts'
 import { SimulatedDisk } from '../../src/base/disk/index.ts'
-import { forEachProtocol } from '../cluster/engines/engine-test.ts'
-import { TestCluster } from '../cluster/test-cluster.ts'
 
 const site = 'log.journal.write'
 const append = [{ kind: 'append', entries: [Buffer.from('a')] }] as const
@@ -132,25 +130,6 @@ describe('a log', () => {
       await Promise.all([first, second])
       expect(log.durableIndex).toBe(2)
     })
-  })
-})
-
-forEachProtocol((protocol, test) => {
-  test('a member on a fast disk acknowledges nothing while its write is held', async () => {
-    const cluster = await TestCluster.start(protocol, 1, 2, 3)
-    const [leader, ...followers] = await cluster.ready()
-    for (const { failpoints } of followers) failpoints.arm('log.journal.flush', 'pause')
-    let isCommitted = false
-    const proposal = leader.member.propose({ key: 'a', value: 'a' }).then(() => {
-      isCommitted = true
-    })
-    await cluster.until(
-      Promise.all(followers.map(({ failpoints }) => failpoints.whenHeld('log.journal.flush'))),
-    )
-    await cluster.ticks(3)
-    expect(isCommitted).toBe(false)
-    for (const { failpoints } of followers) failpoints.disarmAll()
-    await cluster.until(proposal)
   })
 })
 

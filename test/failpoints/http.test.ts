@@ -7,7 +7,7 @@ import {
   type FailpointServerOptions,
   serveFailpoints,
 } from '../../failpoints/http/index.ts'
-import { builtInSites, FailpointRegistry } from '../../failpoints/index.ts'
+import { FailpointRegistry } from '../../failpoints/index.ts'
 
 const token = 'a-token-of-tests-0123456789'
 
@@ -64,7 +64,7 @@ describe('GET /', () => {
     registry.hit('log.flush')
     const { body, headers } = await send('/', { headers: { Accept: 'application/json' } })
     expect(headers['content-type']).toBe('application/json')
-    expect(JSON.parse(body)).toHaveLength(builtInSites.length)
+    expect(JSON.parse(body)).toHaveLength(new FailpointRegistry().sites().length)
     expect(JSON.parse(body)).toContainEqual(
       expect.objectContaining({ name: 'log.flush', description: expect.any(String), hits: 1, armed: 'off' }),
     )

@@ -155,7 +155,7 @@ describe('a store with the default registry', () => {
     expect(child.stderr).toBe('failpoints: armed raft.vote.reply=return (not a built-in site)\n')
   })
 
-  test.each(['state.apply.before', 'raft.append', 'paxos.append_entry', 'replica.apply.before'])(
+  test.each(['state.apply.before', 'raft.append', 'paxos.append_entry'])(
     'accepts %s before a store with that site is opened',
     (site) => {
       const child = commitThrice(`${site}=throw`)

@@ -1,6 +1,5 @@
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import {
-  builtInSites,
   type FailpointCallback,
   FailpointError,
   FailpointRegistry,
@@ -29,7 +28,7 @@ function outcomes(registry: FailpointRegistry, site: string, count: number): str
 }
 
 function ownSites(registry: FailpointRegistry) {
-  return registry.sites().filter(({ name }) => !builtInSites.some((site) => site.name === name))
+  return registry.sites().filter(({ description }) => description === undefined)
 }
 
 function hitsOf(registry: FailpointRegistry, site: string): number {

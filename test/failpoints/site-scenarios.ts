@@ -4,12 +4,10 @@ import type { FailpointRegistry } from '../../failpoints/index.ts'
 import { type LogStore, openLog } from '../../src/api/holdfast.ts'
 import { SimulatedDisk } from '../../src/base/disk/index.ts'
 import { FileStateMachine, type KeyValueStore, LmdbStateMachine } from '../../src/state/kv/index.ts'
-import { controlRecordKey } from '../../src/state/replica/control-state.ts'
 import { openLmdbLog } from '../../src/storage/log/lmdb-log/index.ts'
 import { PaxosStorage } from '../../src/storage/paxos/index.ts'
 import { RaftStorage } from '../../src/storage/raft/index.ts'
 import { SnapshotStore } from '../../src/storage/snapshots/index.ts'
-import { ListMachine, openLeader, openTestReplica, type TestReplica } from '../state/replica/test-replica.ts'
 import { temporaryDirectory } from '../support/temporary-directory.ts'
 
 /** A kind of store in a new directory. */
@@ -35,7 +33,7 @@ export interface Scenario<S = unknown> extends Steps<S> {
   create(failpoints: FailpointRegistry): Fixture<S>
 }
 
-function scenariosOf<S>(
+export function scenariosOf<S>(
   kind: string,
   create: Scenario<S>['create'],
   steps: Readonly<Record<string, Steps<S>>>,
@@ -327,85 +325,4 @@ const states = [
   ),
 ]
 
-type Node = TestReplica & { readonly errors: unknown[] }
-const run = (node: Node) => node.run('a')
-const takeSnapshot = (node: Node) => node.replica.takeSnapshot()
-const replicas = scenariosOf<Node>(
-  'replica',
-  (failpoints) => {
-    const [logDisk, stateDisk] = [new SimulatedDisk(), new SimulatedDisk()]
-    // Closing a replica writes a control record, which would hide the loss of an earlier one.
-    const stop = ({ replica, storage }: Node) => {
-      replica.abort()
-      storage.close()
-    }
-    return {
-      async open() {
-        const errors: unknown[] = []
-        const observer = { onFailure: ({ error }: { error: unknown }) => errors.push(error) }
-        const node = await openTestReplica({
-          logDisk,
-          machine: new ListMachine(stateDisk),
-          failpoints,
-          observer,
-        })
-        return { ...node, errors }
-      },
-      probe: ({ replica }) => replica.purge(0),
-      close: stop,
-      crash: stop,
-    }
-  },
-  {
-    'replica.open.checked': {},
-    'replica.apply.before replica.apply.after': {
-      prepare: (node) => node.lead(),
-      async act(node) {
-        const proposal = node.replica.propose('a').catch(() => undefined)
-        await node.commit()
-        node.advance(1000)
-        await proposal
-        if (node.errors.length > 0) throw node.errors[0]
-      },
-      hasChange: ({ machine }) => machine.commands.length === 1,
-    },
-    'replica.control_record.captured replica.control_record.synced replica.control_record.written': {
-      prepare: (node) => Promise.resolve(node.lead()).then(() => run(node)),
-      act: takeSnapshot,
-      hasChange: ({ storage }) => storage.logStore.getMeta(controlRecordKey) !== undefined,
-    },
-    'replica.snapshot.before replica.snapshot.after': {
-      prepare: (node) => Promise.resolve(node.lead()).then(() => run(node)),
-      act: takeSnapshot,
-      hasChange: ({ storage }) => storage.snapshots.list().length === 1,
-    },
-    'replica.purge.before replica.purge.after': {
-      async prepare(node) {
-        node.lead()
-        await run(node)
-        await takeSnapshot(node)
-      },
-      act: ({ replica }) => replica.purge(1),
-      hasChange: ({ storage }) => storage.log.purgeBoundary.index === 1,
-    },
-    'replica.install.before replica.install.committed replica.install.after': {
-      async act(node) {
-        const leader = await openLeader()
-        await leader.run('a')
-        await node.replica.install(await node.receive(leader)).catch((error) => {
-          throw node.failures[0] ?? error
-        })
-      },
-      hasChange: ({ machine }) => machine.commands.length === 1,
-    },
-  },
-)
-
-export const scenarios: readonly Scenario[] = [
-  ...logs,
-  ...rafts,
-  ...paxoses,
-  ...snapshots,
-  ...states,
-  ...replicas,
-]
+export const scenarios: readonly Scenario[] = [...logs, ...rafts, ...paxoses, ...snapshots, ...states]

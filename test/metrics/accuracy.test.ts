@@ -5,7 +5,6 @@ import { Registry } from 'prom-client'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { FailpointRegistry } from '../../failpoints/index.ts'
 import { type FileSystem, nodeFileSystem } from '../../src/base/files/index.ts'
-import type { MemberStats } from '../../src/base/index.ts'
 import { createMetrics } from '../../src/metrics/index.ts'
 import { FileStateMachine, LmdbStateMachine } from '../../src/state/kv/index.ts'
 import { MemoryLog, openLog } from '../../src/storage/log/index.ts'
@@ -140,17 +139,14 @@ test.each([
   const node = await startNode({ observer: createMetrics({ registry }), Machine })
   onTestFinished(() => node.close())
   await node.add(5)
-  await node.replica.takeSnapshot()
+  await node.takeSnapshot()
   await node.machine.checkpoint()
   expect(Object.fromEntries(await scrape(registry))).toMatchObject({
     'state_applied_index{log="log"}': 5,
     'state_durable_index{log="log"}': 5,
-    'replica_applied_index{log="log"}': 5,
-    // Entry 3 is a membership change.
-    'state_keys{log="log"}': 4,
+    'state_keys{log="log"}': 5,
     'state_used_bytes{log="log"}': node.machine.size().bytes,
     'state_quota_bytes{log="log"}': 0,
-    'applied_commands_total{log="log"}': 4,
     'snapshots_total{log="log"}': 1,
   })
   const error = async () =>
@@ -172,49 +168,4 @@ test('counters continue after a reopen, and are forgotten ten minutes after a cl
     log.writeSync(append(1))
     expect(await value('appended_entries_total')).toBe(expected)
   }
-})
-
-test('a failed member keeps its series, and its counters continue after a reopen', async () => {
-  const { registry, options } = createFixture()
-  const member = { log: 'log', store: 'member' } as const
-  const stats = (): MemberStats => ({
-    role: 'leader',
-    leader: 1,
-    term: 7,
-    leaderChanges: 2,
-    stepDowns: 1,
-    snapshotSendFailures: 0,
-    isReady: true,
-    isStalled: false,
-    isRepairing: false,
-    isStateDisputed: false,
-    certificateExpiresAtMs: undefined,
-    clockOffsetMs: undefined,
-    voters: 3,
-    hasQuorum: true,
-    learners: 0,
-    unreachablePeers: 0,
-    rejectedPeers: 0,
-    followerLags: new Map([[2, 5]]),
-  })
-  options.observer.onOpen?.({ ...member, stats })
-  options.observer.onClose?.({ ...member, hasFailed: true })
-  options.observer.onClose?.({ ...member, hasFailed: true, wasOpening: true })
-  const series = await scrape(registry)
-  expect(Object.fromEntries(series)).toMatchObject({
-    'failed{log="log",store="member"}': 1,
-    'member_role{log="log",role="follower"}': 1,
-    'member_leader{log="log"}': 0,
-    'member_ready{log="log"}': 0,
-    'member_has_quorum{log="log"}': 0,
-    'member_voters{log="log"}': 3,
-    'leader_changes_total{log="log"}': 2,
-  })
-  expect(series.has('follower_lag_entries{log="log",member="2"}')).toBe(false)
-  options.observer.onOpen?.({ ...member, stats })
-  expect(Object.fromEntries(await scrape(registry))).toMatchObject({
-    'failed{log="log",store="member"}': 0,
-    'leader_changes_total{log="log"}': 4,
-    'step_downs_total{log="log"}': 2,
-  })
 })

@@ -1,18 +1,16 @@
-/** The panels of the dashboards in `monitoring/`, with their queries as Grafana sends them by default. */
+/** The panels of a dashboard, with their queries as Grafana sends them by default. */
 import { read } from '../support/document-examples.ts'
 
-interface Panel {
+export interface Panel {
   readonly type: string
   readonly title: string
   readonly gridPos: { readonly y: number }
   readonly targets?: readonly { readonly expr: string; readonly instant?: boolean }[]
 }
 
-const panelsOf = (name: string): readonly Panel[] =>
-  JSON.parse(read(`monitoring/${name}.dashboard.json`)).panels
+export const panelsOf = (path: string): readonly Panel[] => JSON.parse(read(path)).panels
 
-export const storagePanels = panelsOf('storage')
-export const panels = [...storagePanels, ...panelsOf('cluster')]
+export const storagePanels = panelsOf('monitoring/storage.dashboard.json')
 
 export function queriesOf({ targets = [] }: Panel): string[] {
   return targets.map(({ expr }) =>
@@ -21,7 +19,7 @@ export function queriesOf({ targets = [] }: Panel): string[] {
 }
 
 /** Returns the first query of the panel called `title`. */
-export function queryOf(title: string): string {
+export function queryOf(title: string, panels = storagePanels): string {
   const [query] = panels.filter((panel) => panel.title === title).flatMap(queriesOf)
   if (query === undefined) throw new Error(`No dashboard has a panel called "${title}"`)
   return query

@@ -8,8 +8,7 @@ import { freeAddress } from '../support/free-ports.ts'
 import { canMount, fillUp, mountTmpfs } from '../support/tmpfs.ts'
 import { queriesOf, queryOf, storagePanels } from './dashboard.ts'
 import { startNode } from './embedder.ts'
-import { limitFileSize, soon } from './monitored-cluster.ts'
-import { type Query, startPrometheus } from './prometheus.ts'
+import { limitFileSize, type Query, soon, startPrometheus } from './prometheus.ts'
 
 /** Appends until a write fails. Each save holds two operations, which fail together. */
 const engine = `import { setTimeout } from 'node:timers/promises'

@@ -1,11 +1,12 @@
 /** Runs the program of docs/metrics.md that keeps a failure visible. */
+
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, onTestFinished, vi } from 'vitest'
-import { eventually } from '../cluster/tcp/transports.ts'
 import { namedSnippet } from '../support/document-examples.ts'
+import { eventually } from '../support/eventually.ts'
 import { freeAddress } from '../support/free-ports.ts'
 
 /** Appends three entries per run, and then waits. */

@@ -6,7 +6,6 @@ import { FailpointRegistry, paxosOperationNames, raftOperations } from '../../fa
 import { reportFailure } from '../../src/base/index.ts'
 import { createMetrics } from '../../src/metrics/index.ts'
 import { FileStateMachine, LmdbStateMachine } from '../../src/state/kv/index.ts'
-import { Replica, raftLog } from '../../src/state/replica/index.ts'
 import { MemoryLog, openLog } from '../../src/storage/log/index.ts'
 import { openLmdbLog } from '../../src/storage/log/lmdb-log/index.ts'
 import { type PaxosOp, PaxosStorage } from '../../src/storage/paxos/index.ts'
@@ -168,18 +167,15 @@ describe.each([
 ])('a key-value store on %s', (_name, Machine, flushSite, isFatal) => {
   const put = [{ kind: 'put', key: Buffer.from('a'), value: Buffer.from('1') }] as const
 
-  async function openNode() {
+  function openStore() {
     const fixture = createFixture()
-    const storage = RaftStorage.open(temporaryDirectory(), { name: 'log', create: true, ...fixture.options })
     const machine = new Machine(temporaryDirectory(), { name: 'log', create: true, ...fixture.options })
-    onTestFinished(() => machine.close().finally(() => storage.close()))
-    const openReplica = () =>
-      Replica.open({ log: raftLog(storage), snapshots: storage.snapshots, machine, ...fixture.options })
-    return { ...fixture, machine, openReplica }
+    onTestFinished(() => machine.close())
+    return { ...fixture, machine }
   }
 
   test('counts a failed background flush once', async () => {
-    const { machine, failpoints, failures, failed } = await openNode()
+    const { machine, failpoints, failures, failed } = openStore()
     await machine.start()
     failpoints.arm(flushSite, '1*return(EIO)')
     await machine.execute(put)
@@ -191,32 +187,13 @@ describe.each([
   })
 
   test('counts a failed batch and a failed reset', async () => {
-    const { machine, failpoints, failures } = await openNode()
+    const { machine, failpoints, failures } = openStore()
     await machine.start()
     failpoints.arm('state.apply.before', '1*return(ENOSPC)')
     failpoints.arm('state.reset.publish', '1*return(ENOSPC)')
     await expect(machine.execute(put)).rejects.toThrow()
     await expect(machine.reset()).rejects.toThrow()
     expect(await failures()).toStrictEqual(['1 apply no_space', '1 state_reset no_space'])
-  })
-
-  test('counts a failed open once, and marks the replica as failed too', async () => {
-    const { openReplica, failpoints, failures, failed } = await openNode()
-    failpoints.arm('state.open', 'return(EIO)')
-    await expect(openReplica()).rejects.toThrow()
-    expect([await failures(), await failed('state'), await failed('replica')]).toStrictEqual([
-      ['1 open io'],
-      1,
-      1,
-    ])
-  })
-
-  test("counts a replica's failed snapshot once", async () => {
-    const { openReplica, failpoints, failures } = await openNode()
-    await using replica = await openReplica()
-    failpoints.arm('snapshot.create', 'return(ENOSPC)')
-    await expect(replica.takeSnapshot()).rejects.toThrow()
-    expect(await failures()).toStrictEqual(['1 snapshot no_space'])
   })
 })
 

@@ -1,9 +1,9 @@
 /** Runs a real Prometheus with the shipped configuration and rules. */
-import { spawn } from 'node:child_process'
+import { execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { copyFileSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
-import { onTestFinished } from 'vitest'
+import { basename, join } from 'node:path'
+import { onTestFinished, vi } from 'vitest'
 import { read, root } from '../support/document-examples.ts'
 import { freeAddress } from '../support/free-ports.ts'
 import { temporaryDirectory } from '../support/temporary-directory.ts'
@@ -16,16 +16,17 @@ interface Sample {
 /** Evaluates a PromQL expression at the current time. */
 export type Query = (expression: string) => Promise<Sample[]>
 
-/** Starts a Prometheus that scrapes `targets` and evaluates the rules every two seconds. */
-export async function startPrometheus(targets: readonly string[]): Promise<Query> {
+/** Starts a Prometheus that scrapes `targets` and evaluates the rules every two seconds, also those in `ruleFile`. */
+export async function startPrometheus(targets: readonly string[], ruleFile?: string): Promise<Query> {
   const directory = temporaryDirectory()
   const address = await freeAddress()
   const configuration = read('monitoring/prometheus.yml')
     .replaceAll('_interval: 15s', '_interval: 2s')
     .replace(/targets: .*/, `targets: ${JSON.stringify(targets)}`)
+    .replace('rule_files:', ruleFile ? `$&\n  - ${basename(ruleFile)}` : '$&')
   writeFileSync(join(directory, 'prometheus.yml'), configuration)
-  for (const file of ['storage.rules.yml', 'cluster.rules.yml'])
-    copyFileSync(join(root, 'monitoring', file), join(directory, file))
+  for (const file of ['monitoring/storage.rules.yml', ruleFile ?? []].flat())
+    copyFileSync(join(root, file), join(directory, basename(file)))
   const child = spawn(
     'prometheus',
     [
@@ -50,4 +51,15 @@ export async function startPrometheus(targets: readonly string[]): Promise<Query
     }
     return data.result.map(({ metric, value }) => ({ labels: metric, value: Number(value[1]) }))
   }
+}
+
+/** Waits longer than any alert under test takes to fire or resolve. */
+export function soon<T>(check: () => Promise<T>): Promise<T> {
+  return vi.waitFor(check, { timeout: 180_000, interval: 500 })
+}
+
+/** Makes the kernel refuse every write to a file, which needs no privileges. */
+export function limitFileSize(pid: number): () => void {
+  execFileSync('prlimit', [`--pid=${pid}`, '--fsize=0:'])
+  return () => execFileSync('prlimit', [`--pid=${pid}`, '--fsize=unlimited:'])
 }

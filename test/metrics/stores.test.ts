@@ -3,7 +3,6 @@ import { Registry } from 'prom-client'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { createMetrics } from '../../src/metrics/index.ts'
 import { MemoryLog, openLog } from '../../src/storage/log/index.ts'
-import { startNode } from '../cli/nodes.ts'
 import { temporaryDirectory } from '../support/temporary-directory.ts'
 import { openEvent, writeEvent } from './events.ts'
 import { scrape, seriesWith, valueIn } from './scrape.ts'
@@ -27,21 +26,6 @@ test('a log exports its indexes, sizes and append counters', async () => {
   expect(value('filesystem_avail_bytes')).toBeGreaterThan(0)
   expect(value('longest_commit_seconds')).toBeGreaterThan(0)
   expect(series.get('failed{log="orders",store="log"}')).toBe(0)
-})
-
-test('one log with state machine, replica and snapshots has at most 60 series', async () => {
-  const registry = new Registry()
-  const observer = createMetrics({ registry })
-  const node = await startNode({ observer })
-  onTestFinished(() => node.close())
-  await node.add(5)
-  await node.replica.takeSnapshot()
-  const count = (await seriesWith(registry, 'log="log"')).length
-  expect(count).toBeGreaterThan(15)
-  expect(count).toBeLessThanOrEqual(60)
-  expect(await valueIn(registry, 'state_applied_index{log="log"}')).toBe(5)
-  expect(await valueIn(registry, 'applied_commands_total{log="log"}')).toBe(4)
-  expect(await valueIn(registry, 'replica_lag_entries{log="log"}')).toBe(0)
 })
 
 test('100 idle logs export at most 10 series each', async () => {

@@ -32,8 +32,8 @@ test.for([
     printed: (round: number) => `acknowledging entry ${round}\n${sum(round)}`,
   },
   {
-    name: 'the Paxos cluster of docs/cluster/guide.md',
-    code: snippets('docs/cluster/guide.md').find((code) => code.includes('MemoryNetwork')),
+    name: 'the Paxos cluster of cluster/docs/guide.md',
+    code: snippets('cluster/docs/guide.md').find((code) => code.includes('MemoryNetwork')),
     store: 'counter-1',
     fillsSegments: true,
     // Without trimming, each round leaves at least one entry.

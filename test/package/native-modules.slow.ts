@@ -1,5 +1,5 @@
 import { spawnSync } from 'node:child_process'
-import { cpSync, readdirSync, symlinkSync, writeFileSync } from 'node:fs'
+import { cpSync, mkdirSync, readdirSync, symlinkSync, writeFileSync } from 'node:fs'
 import { basename, join, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { expect, test } from 'vitest'
@@ -30,14 +30,20 @@ test.each(['holdfast', 'raft', 'paxos', 'kv', 'lmdb', 'metrics'])(
   },
 )
 
-test('every entry point but holdfast/cluster loads without the cluster', () => {
+test('every entry point loads without the cluster', () => {
   const cwd = temporaryDirectory()
-  const filter = (path: string) => path !== 'dist/src/cluster' && !/\.(map|ts|wasm)$/.test(path)
+  const filter = (path: string) => !/\.(map|ts|wasm)$/.test(path)
   cpSync('dist', join(cwd, 'dist'), { recursive: true, filter })
   cpSync('package.json', join(cwd, 'package.json'))
-  symlinkSync(resolve('node_modules'), join(cwd, 'node_modules'))
+  mkdirSync(join(cwd, 'node_modules'))
+  for (const name of ['cbor-x', 'commander', 'prom-client'])
+    symlinkSync(resolve('node_modules', name), join(cwd, 'node_modules', name))
   const fails = (file: string) => spawnSync(process.execPath, [`dist/src/api/${file}`], { cwd }).status !== 0
-  expect(readdirSync(join(cwd, 'dist/src/api')).filter(fails)).toEqual(['cluster.js'])
+  expect(
+    readdirSync(join(cwd, 'dist/src/api'), { recursive: true, encoding: 'utf8' }).filter(
+      (file) => file.endsWith('.js') && fails(file),
+    ),
+  ).toEqual([])
 })
 
 test('a log loads only the native module for the owner lock', () => {

@@ -1,13 +1,17 @@
 /** Detects outdated mutations without running the slow tests that plant them. */
 import { expect, test } from 'vitest'
-import { clusterBugs } from '../cluster/simulation/planted-bugs.ts'
+import { plantedBugs as clusterModelBugs } from '../../cluster/test/model/planted-bugs.ts'
+import { clusterBugs } from '../../cluster/test/simulation/planted-bugs.ts'
 import { plantedBugs as conformanceBugs } from '../conformance/planted-bugs.ts'
 import { wastefulBugs, wrongEstimates, zerosOverPages } from '../storage/large/planted-bugs.ts'
 import { plantedBugs as modelBugs } from '../storage/model/planted-bugs.ts'
 import { applyEdits, type SourceEdit } from '../support/mutation.ts'
 
 const mutations: { name: string; edits: readonly SourceEdit[] }[] = [
-  ...Object.entries(modelBugs).map(([name, [, ...edit]]) => ({ name, edits: [edit] })),
+  ...Object.entries({ ...modelBugs, ...clusterModelBugs }).map(([name, [, ...edit]]) => ({
+    name,
+    edits: [edit],
+  })),
   ...conformanceBugs.flatMap(({ bugs }) =>
     Object.entries(bugs).map(([name, edit]) => ({ name, edits: [edit] })),
   ),

@@ -1,11 +1,6 @@
-import { expect, onTestFinished, test, vi } from 'vitest'
-import { openMember } from '../../src/cluster/index.ts'
-import type { Transport } from '../../src/network/index.ts'
-import { MemoryNetwork } from '../../src/network/index.ts'
-import { NoQuorumError } from '../../src/state/replica/index.ts'
-import { engineTest } from '../cluster/engines/engine-test.ts'
-import { peersOf } from '../cluster/tcp/transports.ts'
-import { temporaryDirectory } from '../support/temporary-directory.ts'
+import { expect, test, vi } from 'vitest'
+import type { Transport } from '../../src/simulation/network/index.ts'
+import { MemoryNetwork } from '../../src/simulation/network/index.ts'
 
 const ids = [1, 2, 3]
 
@@ -29,7 +24,11 @@ async function connect(manual = true) {
         }),
       },
     )
-    transport.setPeers(peersOf(id, new Map(ids.map((member) => [member, `host:${member}`]))))
+    transport.setPeers(
+      new Map(
+        ids.filter((peer) => peer !== id).map((peer) => [peer, { address: `host:${peer}`, isMember: true }]),
+      ),
+    )
     return transport
   }
   const transports = await Promise.all([start(1), start(2), start(3)])
@@ -91,29 +90,6 @@ test('fails a snapshot transfer if its receiver closes during a write that never
   })
   await vi.waitUntil(() => received.length > 0, { timeout: 60_000 })
   await Promise.all([expect(transfer).rejects.toThrow('unreachable'), receiver.close()])
-})
-
-engineTest('partitions real members', async () => {
-  const network = new MemoryNetwork()
-  const open = async (id: number) => {
-    const member = await openMember({
-      id,
-      directory: temporaryDirectory(),
-      create: 'if-cluster-is-new',
-      members: { 1: 'a:1', 2: 'b:1' },
-      machine: { apply: (command: string) => command, save: () => [], load: () => undefined },
-      transport: network.transport(),
-      timeoutMs: 100_000,
-    })
-    onTestFinished(() => member.close())
-    return member
-  }
-  const [first, second] = [await open(1), await open(2)]
-  expect(await first.propose('a')).toBe('a')
-  network.isolate(2)
-  await expect(second.read(() => 0, { timeoutMs: 300 })).rejects.toThrow(NoQuorumError)
-  network.heal()
-  expect(await second.propose('b')).toBe('b')
 })
 
 test('rejects an address until its listener has closed', async () => {

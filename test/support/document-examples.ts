@@ -48,15 +48,16 @@ export function namedSnippet(name: string, file: string): string {
 export function lacksEngine(code: string): boolean {
   const engine = code.includes("protocol: 'paxos'") ? 'omnipaxos' : 'etcd-raft'
   const runsMembers = /\b(openMember|openKeyValue|simulate)\b/.test(code)
-  return runsMembers && !existsSync(join(root, `dist/engines/${engine}.wasm`))
+  return runsMembers && !existsSync(join(root, `cluster/dist/engines/${engine}.wasm`))
 }
 
-/** Creates a project directory with the package installed. */
+/** Creates a project directory with the packages installed. */
 export function newProject(): string {
   const directory = temporaryDirectory()
   mkdirSync(join(directory, 'node_modules'))
   symlinkSync(root, join(directory, 'node_modules', 'holdfast'))
   symlinkSync(join(root, 'conformance'), join(directory, 'node_modules', 'holdfast-conformance'))
+  symlinkSync(join(root, 'cluster'), join(directory, 'node_modules', 'holdfast-cluster'))
   writeFileSync(join(directory, 'package.json'), '{ "type": "module" }')
   for (const peer of ['@types', 'fast-check', 'prom-client']) {
     symlinkSync(join(root, 'node_modules', peer), join(directory, 'node_modules', peer))

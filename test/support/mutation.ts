@@ -3,14 +3,14 @@ import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 
-/** Replaces `find`, which occurs exactly once in `src/file`. */
+/** Replaces `find`, which occurs exactly once in `file`, a path in the repository. */
 export type SourceEdit = readonly [file: string, find: string, replace: string]
 
-/** Returns the edited text of each file, keyed by its path in `src`. */
+/** Returns the edited text of each file, keyed by its path. */
 export function applyEdits(edits: readonly SourceEdit[]): Map<string, string> {
   const sources = new Map<string, string>()
   for (const [file, find, replace] of edits) {
-    const source = sources.get(file) ?? readFileSync(new URL(`../../src/${file}`, import.meta.url), 'utf8')
+    const source = sources.get(file) ?? readFileSync(new URL(`../../${file}`, import.meta.url), 'utf8')
     const parts = source.split(find)
     assert.equal(parts.length, 2, `${file} must contain this exactly once: ${find}`)
     sources.set(file, parts.join(replace))
@@ -30,7 +30,7 @@ export async function nodeWithEdits(
     rewriteRelativeImportExtensions: true,
   }
   const modules = Array.from(applyEdits(edits), ([file, source]) => [
-    `/dist/src/${file.replace(/\.ts$/, '.js')}`,
+    `/${file.replace('src/', 'dist/src/').replace(/\.ts$/, '.js')}`,
     typescript.transpileModule(source, { compilerOptions }).outputText,
   ])
   const env = { ...process.env, HOLDFAST_MODULES: JSON.stringify(modules) }

@@ -1,6 +1,6 @@
 import { existsSync } from 'node:fs'
 import type { Reporter } from 'vitest/node'
-import { isOpensslMissing } from '../cluster/tcp/openssl.ts'
+import { isOpensslMissing } from './openssl.ts'
 import { isStraceMissing } from './strace.ts'
 
 /** Lists the missing tools after a run that skipped tests, because the default reporter gives no reasons. */
@@ -8,8 +8,10 @@ export const skipReporter: Reporter = {
   onTestRunEnd(modules) {
     if (modules.every(({ children }) => children.allTests('skipped').next().done)) return
     const notes = [
-      !existsSync('dist/engines/etcd-raft.wasm') && 'Skipped the tests of the Raft engine, which need Go.',
-      !existsSync('dist/engines/omnipaxos.wasm') && 'Skipped the tests of the Paxos engine, which need Rust.',
+      !existsSync('cluster/dist/engines/etcd-raft.wasm') &&
+        'Skipped the tests of the Raft engine, which need Go.',
+      !existsSync('cluster/dist/engines/omnipaxos.wasm') &&
+        'Skipped the tests of the Paxos engine, which need Rust.',
       isStraceMissing && 'Skipped the tests of system calls, which need strace.',
       isOpensslMissing && 'Skipped the tests of TLS, which need openssl.',
       process.platform !== 'linux' && 'Skipped the tests that need Linux.',

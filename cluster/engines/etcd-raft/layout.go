@@ -32,7 +32,7 @@ func (w *writer) numbers(values []uint64) {
 	}
 }
 
-// ready encodes rd in the order that #readReady in src/cluster/engines/etcd-raft.ts decodes it:
+// ready encodes rd in the order that #readReady in cluster/src/engines/etcd-raft.ts decodes it:
 //   - leader, term and role
 //   - hard state: 0 if unchanged, or 1 followed by term, vote and commit index
 //   - snapshot index and term
@@ -114,7 +114,7 @@ func (w *writer) ready(rd raft.Ready) {
 	logStorage.updateCache(rd.Snapshot, rd.Entries)
 }
 
-// messages encodes each message as its recipient and the fields of RaftMessage in src/cluster/engines/raft-message.ts.
+// messages encodes each message as its recipient and the fields of RaftMessage in cluster/src/engines/raft-message.ts.
 // In place of the entries, it gives their number and the term of the last one.
 func (w *writer) messages(messages []*pb.Message) {
 	w.number(uint64(len(messages)))

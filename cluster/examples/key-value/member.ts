@@ -3,8 +3,8 @@
 import { createServer, type IncomingMessage } from 'node:http'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
-import { InvalidArgumentError, NotCommittedError, OutcomeUnknownError, ResultLostError } from 'holdfast'
-import { openKeyValue } from 'holdfast/cluster'
+import { InvalidArgumentError } from 'holdfast'
+import { NotCommittedError, OutcomeUnknownError, openKeyValue, ResultLostError } from 'holdfast-cluster'
 import { refuseForeignRequest } from './same-origin.ts'
 
 type Reply = [status: number, body: object]

@@ -6,7 +6,9 @@ import { createServer, type IncomingMessage, type ServerResponse, request as sen
 import { join } from 'node:path'
 import { refuseForeignRequest } from './same-origin.ts'
 
-if (!existsSync(new URL('dist/engines/etcd-raft.wasm', import.meta.resolve('holdfast/package.json')))) {
+if (
+  !existsSync(new URL('dist/engines/etcd-raft.wasm', import.meta.resolve('holdfast-cluster/package.json')))
+) {
   process.stderr.write('This example needs the Raft engine. Install Go 1.21 or later and try again.\n')
   process.exit(1)
 }

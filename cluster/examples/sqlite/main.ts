@@ -3,8 +3,8 @@
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { openMember } from 'holdfast/cluster'
 import { RaftStorage } from 'holdfast/raft'
+import { openMember } from 'holdfast-cluster'
 import { type Application, SqliteMachine } from './sqlite-machine.ts'
 
 const port = Number(process.env['PORT'] ?? 8080)

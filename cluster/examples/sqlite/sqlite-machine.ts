@@ -5,7 +5,7 @@ import { open, rename, rm, writeFile } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import { inspect } from 'node:util'
 import Database from 'better-sqlite3'
-import type { CommittedCommand, Position, StateMachine, StoredPosition } from 'holdfast/replica'
+import type { CommittedCommand, Position, StateMachine, StoredPosition } from 'holdfast/state-machine'
 
 type Args = Readonly<Record<string, unknown>>
 type Procedure = (database: Database.Database, args: Args, at: Position) => unknown

@@ -1,9 +1,9 @@
 // One member of the timestamp oracle. start.ts launches three. To run one by hand: npx tsx member.ts 4
 import { createServer, type IncomingMessage, type OutgoingHttpHeaders } from 'node:http'
 import { inspect } from 'node:util'
-import { openMember } from 'holdfast/cluster'
 import { failpoints, serveFailpoints } from 'holdfast/failpoints'
 import { createMetrics } from 'holdfast/metrics'
+import { clusterComponents, openMember } from 'holdfast-cluster'
 import { Registry } from 'prom-client'
 import { Oracle } from './oracle.ts'
 import { founders, settingsOf } from './settings.ts'
@@ -24,7 +24,7 @@ const member = await openMember({
   cluster: 'oracle',
   members: Object.fromEntries(founders.map((founder) => [founder, settingsOf(founder).address])),
   machine: oracle.machine,
-  observer: createMetrics({ registry }),
+  observer: createMetrics({ registry, components: clusterComponents }),
   // The state is one number, so frequent snapshots are cheap and keep the log short.
   snapshotAfterBytes: 64 * 1024,
   onEvent(event) {

@@ -4,7 +4,9 @@ import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { founders, settingsOf } from './settings.ts'
 
-if (!existsSync(new URL('dist/engines/omnipaxos.wasm', import.meta.resolve('holdfast/package.json')))) {
+if (
+  !existsSync(new URL('dist/engines/omnipaxos.wasm', import.meta.resolve('holdfast-cluster/package.json')))
+) {
   process.stderr.write('This example needs the Paxos engine. Install Rust 1.85 or later and try again.\n')
   process.exit(1)
 }

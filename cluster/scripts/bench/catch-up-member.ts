@@ -1,6 +1,6 @@
 // A member started by catch-up.ts. Its state is empty, so that only the log is measured.
 import { setTimeout as sleep } from 'node:timers/promises'
-import { type Member, openMember } from 'holdfast/cluster'
+import { type Member, openMember } from 'holdfast-cluster'
 
 export type RequestKind = keyof typeof requests
 export type Report = typeof watch

@@ -2,13 +2,12 @@
 import assert from 'node:assert/strict'
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
-import { bytesCodec } from 'holdfast'
-import type { Protocol } from 'holdfast/cluster'
+import { bytesCodec, type Protocol } from 'holdfast'
 import { PaxosStorage } from 'holdfast/paxos'
 import { RaftStorage } from 'holdfast/raft'
+import type { Print } from '../../../scripts/bench/publish.ts'
 import type { Report, RequestKind } from './catch-up-member.ts'
 import { forkMember, freePorts } from './cluster-processes.ts'
-import type { Print } from './publish.ts'
 
 const laggedEntries = 2_000_000
 const entriesPerWrite = 10_000

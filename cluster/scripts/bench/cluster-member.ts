@@ -3,9 +3,9 @@ import { createInterface } from 'node:readline'
 import { buffer } from 'node:stream/consumers'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { deserialize, serialize } from 'node:v8'
-import { openLog } from 'holdfast'
-import { openMember, type Protocol } from 'holdfast/cluster'
-import { quantileOf } from './statistics.ts'
+import { openLog, type Protocol } from 'holdfast'
+import { openMember } from 'holdfast-cluster'
+import { quantileOf } from '../../../scripts/bench/statistics.ts'
 
 export interface Load {
   readonly kind: 'put' | 'read'

@@ -1,4 +1,5 @@
 // Runs three member processes of one library, and measures a load on them.
+
 import assert from 'node:assert/strict'
 import { execFileSync, fork, spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -7,10 +8,10 @@ import { type AddressInfo, createServer } from 'node:net'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { setTimeout as sleep } from 'node:timers/promises'
+import type { Program } from '../../../scripts/bench/run-parts.ts'
 import type { Report, RequestKind } from './catch-up-member.ts'
 import type { Load, Result, Status } from './cluster-member.ts'
 
-export type Program = readonly [command: string, ...args: string[]]
 export type Measurement = Result & { rate: number; cpu: number; memory: number }
 
 const timeoutMs = 60_000

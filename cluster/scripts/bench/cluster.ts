@@ -1,10 +1,12 @@
 // Compares Holdfast with other embedded Raft libraries. docs/benchmarks.md describes the method.
+
 import { execFileSync } from 'node:child_process'
 import { join, resolve } from 'node:path'
+import type { Print } from '../../../scripts/bench/publish.ts'
+import type { Program } from '../../../scripts/bench/run-parts.ts'
+import { formatFigure, quantileOf } from '../../../scripts/bench/statistics.ts'
 import type { Load } from './cluster-member.ts'
-import { Cluster, freePorts, type Measurement, type Program } from './cluster-processes.ts'
-import type { Print } from './publish.ts'
-import { formatFigure, quantileOf } from './statistics.ts'
+import { Cluster, freePorts, type Measurement } from './cluster-processes.ts'
 
 type Library = keyof typeof libraries
 type Contender = { name: string; program: Program }
@@ -42,7 +44,7 @@ function programOf(library: Library): Program {
   const program = resolve('node_modules/.cache/raft-peers', library)
   const args = ['build', '-buildvcs=false', '-o', program, `./${library}`]
   try {
-    execFileSync('go', args, { cwd: 'scripts/bench/raft-peers', stdio: 'inherit' })
+    execFileSync('go', args, { cwd: 'cluster/scripts/bench/raft-peers', stdio: 'inherit' })
   } catch (cause) {
     throw new Error(`Cannot build ${library}. Install Go, or pass --library holdfast`, { cause })
   }

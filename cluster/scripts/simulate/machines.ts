@@ -1,9 +1,9 @@
 /** The state machines that the long simulation runs. */
 import { json } from 'node:stream/consumers'
 import type { FileSystem, OpenFile, OpenMode } from 'holdfast'
-import { type MachineContext, type SimulateOptions, type SimulationReport, simulate } from 'holdfast/cluster'
 import { type Command, FileStateMachine } from 'holdfast/kv'
-import type { CommittedCommand, Position } from 'holdfast/replica'
+import type { CommittedCommand, Position } from 'holdfast/state-machine'
+import { type MachineContext, type SimulateOptions, type SimulationReport, simulate } from 'holdfast-cluster'
 
 type Posting = { readonly account: number; readonly note: string }
 export type RunOptions = Omit<SimulateOptions<unknown, never>, 'machine' | 'commands' | 'observe'>

@@ -3,10 +3,18 @@
  * test your machine with {@link simulate}.
  *
  * This entry point is outside the promise of a stable API: any minor release may change it.
- * @module holdfast/cluster
+ * @module holdfast-cluster
  */
 
-export type { Protocol } from '../base/index.ts'
+export type {
+  ClusterObserver,
+  ClusterOpenEvent,
+  ClusterOperationEvent,
+  MemberStats,
+  MemberTransport,
+  ProposalOutcome,
+  ReplicaStats,
+} from '../base/index.ts'
 export {
   type CallOptions,
   type ConditionOptions,
@@ -33,6 +41,7 @@ export {
   type PutOptions,
   QuorumLossError,
   type Role,
+  type SimulatedFault,
   type SimulateOptions,
   type SimulationReport,
   StaleStoreError,
@@ -42,12 +51,16 @@ export {
   type TcpTransportOptions,
   type TlsIdentity,
   tcpTransport,
-} from '../cluster/index.ts'
-export type {
-  PeerAddress,
-  Transport,
-  TransportMember,
-  TransportReceiver,
-} from '../network/index.ts'
-export type { SimulatedFault } from '../simulation/index.ts'
-export type { LeaderTask } from '../state/replica/index.ts'
+} from '../index.ts'
+export { clusterComponents } from '../metrics/index.ts'
+export {
+  type LeaderTask,
+  MachineFailedError,
+  MachineSnapshotError,
+  MachineVersionError,
+  NoQuorumError,
+  NotCommittedError,
+  OutcomeUnknownError,
+  OverloadedError,
+  ResultLostError,
+} from '../replica/index.ts'

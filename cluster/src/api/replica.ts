@@ -1,21 +1,15 @@
 /**
- * The interface of a state machine, {@link Machine}, and the {@link Replica} that runs one on your own engine.
+ * The {@link Replica}, which runs a {@link Machine} on your own engine.
  *
  * This entry point is outside the promise of a stable API: any minor release may change it.
- * @module holdfast/replica
+ * @module holdfast-cluster/replica
  */
 export {
   type AppendEntry,
-  type Awaitable,
-  type CommittedCommand,
   encodeRevisionJump,
   type Machine,
-  type MachineDisk,
-  type MachineOwner,
-  type MachineSnapshot,
-  type MachineTraits,
   type MembershipReducer,
-  type Position,
+  type OutgoingSnapshot,
   type ProposeOptions,
   paxosLog,
   Replica,
@@ -29,7 +23,4 @@ export {
   raftLog,
   type SimpleMachine,
   type StateChecksum,
-  type StateMachine,
-  type StoredPosition,
-} from '../state/replica/index.ts'
-export type { IncomingSnapshot, OutgoingSnapshot } from '../storage/snapshots/index.ts'
+} from '../replica/index.ts'

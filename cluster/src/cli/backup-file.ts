@@ -7,20 +7,21 @@
  *     data                   the state machine's bytes, whose length and SHA-256 the header states
  */
 import { createHash, randomBytes } from 'node:crypto'
-import { createCborCodec, decodeFrame, encodeFrame, formatFrameError } from '../../base/codec/index.ts'
+import { createCborCodec, FormatVersionError, HoldfastError } from 'holdfast'
+import { CliUsageError, type Progress } from 'holdfast/cli'
 import {
   bestEffort,
+  decodeFrame,
+  encodeFrame,
   flushDirectorySync,
+  formatFrameError,
   GrowingFile,
   makeDirectoryDurable,
   Path,
   readFileSync,
-} from '../../base/files/index.ts'
-import { FormatVersionError, HoldfastError } from '../../base/index.ts'
-import type { BackupOrigin } from '../../cluster/index.ts'
-import type { SnapshotInfo } from '../../storage/snapshots/index.ts'
-import { CliUsageError } from '../errors.ts'
-import type { Progress } from '../progress.ts'
+} from 'holdfast/internal'
+import type { SnapshotInfo } from 'holdfast/raft'
+import type { BackupOrigin } from '../index.ts'
 
 export interface Backup {
   readonly origin: BackupOrigin
@@ -97,7 +98,7 @@ export function readBackup(path: Path, progress: Progress): Backup & { readonly 
 function parse(path: Path, progress: Progress): ReturnType<typeof readBackup> {
   const start = readFileSync(path, 0, headerOffset)
   if (start.length < headerOffset || !magic.equals(start.subarray(0, magic.length)))
-    throw new InvalidBackupError(path, 'it does not begin like a file from "holdfast backup"')
+    throw new InvalidBackupError(path, 'it does not begin like a file from "holdfast-cluster backup"')
   const dataOffset = headerOffset + Math.min(start.readUInt32BE(magic.length), maxHeaderBytes)
   const { payload, error } = decodeFrame(magic, readFileSync(path, headerOffset, dataOffset))
   if (error) throw new InvalidBackupError(path, `its header has ${formatFrameError(error)}`)

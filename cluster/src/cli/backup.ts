@@ -1,17 +1,15 @@
 /**
- * `holdfast backup`: copies one snapshot of a cluster member into a file.
+ * `holdfast-cluster backup`: copies one snapshot of a cluster member into a file.
  *
  * The member performs a linearizable read, reports its applied index, and then writes a snapshot. Any snapshot
  * that reaches that index has everything that the cluster had committed before the command began.
  */
-import { DirectReads, Path } from '../../base/files/index.ts'
-import { listMarks, type MemberIdentity } from '../../cluster/index.ts'
-import { type SnapshotReader, SnapshotStore } from '../../storage/snapshots/index.ts'
-import { describeCachedReads } from '../check-stores.ts'
-import { InconclusiveError } from '../errors.ts'
-import { type ExitCode, exitCodes } from '../exit-codes.ts'
-import { writeError, writeLines } from '../output.ts'
-import { noProgress, type Progress, withProgress } from '../progress.ts'
+
+import { type ExitCode, exitCodes, InconclusiveError, type Progress } from 'holdfast/cli'
+import { DirectReads, Path } from 'holdfast/internal'
+import { describeCachedReads, noProgress, withProgress, writeError, writeLines } from 'holdfast/internal/cli'
+import { type SnapshotReader, SnapshotStore } from 'holdfast/raft'
+import { listMarks, type MemberIdentity } from '../index.ts'
 import { assertNewFile, type Backup, describeBackup, writeBackup } from './backup-file.ts'
 import { ask, parseTimeoutMs } from './members.ts'
 import { readMember } from './read-member.ts'
@@ -52,7 +50,7 @@ export async function createBackup(
     const reader = await openFresh(source, snapshots, identity, timeoutMs).catch((error) => {
       if (!(error instanceof InconclusiveError)) throw error
       throw new InconclusiveError(
-        `${error.message}. If the quorum is lost for good, stop the member and pass its directory to "holdfast restore"`,
+        `${error.message}. If the quorum is lost for good, stop the member and pass its directory to "holdfast-cluster restore"`,
       )
     })
     const { protocol, clock, cluster, id } = identity

@@ -1,10 +1,8 @@
-/** `holdfast status` and `holdfast members`, which talk to a running member through its socket. */
-import { messageOf } from '../../base/index.ts'
-import type { MemberStatus } from '../../cluster/index.ts'
-import { type AdminRequest, askMember } from '../../cluster/index.ts'
-import { CliUsageError, InconclusiveError } from '../errors.ts'
-import { type ExitCode, exitCodes } from '../exit-codes.ts'
-import { writeLines } from '../output.ts'
+/** `holdfast-cluster status` and `holdfast-cluster members`, which talk to a running member through its socket. */
+import { CliUsageError, type ExitCode, exitCodes, InconclusiveError } from 'holdfast/cli'
+import { messageOf } from 'holdfast/internal'
+import { writeLines } from 'holdfast/internal/cli'
+import { type AdminRequest, askMember, type MemberStatus } from '../index.ts'
 
 interface MemberFlags {
   readonly json?: boolean | undefined
@@ -40,7 +38,7 @@ function parseRequest(
     if ((kind === 'add' || kind === 'update') && address) return { kind, id: Number(id), address, timeoutMs }
   }
   throw new CliUsageError(
-    'holdfast members DIR takes: list, add ID HOST:PORT, update ID HOST:PORT or remove ID',
+    'holdfast-cluster members DIR takes: list, add ID HOST:PORT, update ID HOST:PORT or remove ID',
   )
 }
 

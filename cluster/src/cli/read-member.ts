@@ -1,9 +1,7 @@
-import type { Path } from '../../base/files/index.ts'
-import type { MemberIdentity } from '../../cluster/index.ts'
-import { identifyJournal } from '../../storage/journal/index.ts'
-import { CliUsageError } from '../errors.ts'
-import { BadSectors } from '../stores/bad-sectors.ts'
-import { openFileLog } from '../stores/log-store.ts'
+import { CliUsageError } from 'holdfast/cli'
+import { identifyJournal, type Path } from 'holdfast/internal'
+import { BadSectors, openFileLog } from 'holdfast/internal/cli'
+import type { MemberIdentity } from '../index.ts'
 import { readOwner } from './store-owner.ts'
 
 /**

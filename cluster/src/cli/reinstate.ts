@@ -1,16 +1,16 @@
-/** `holdfast reinstate`: removes the marks with which a member has taken its own store out of service. */
-import { listMarks, readIdentity, withoutMarks, writeIdentity } from '../../cluster/index.ts'
-import { openLog } from '../../storage/log/index.ts'
-import { CliUsageError } from '../errors.ts'
-import { type ExitCode, exitCodes } from '../exit-codes.ts'
-import { writeLines } from '../output.ts'
+/** `holdfast-cluster reinstate`: removes the marks with which a member has taken its own store out of service. */
+
+import { openLog } from 'holdfast'
+import { CliUsageError, type ExitCode, exitCodes } from 'holdfast/cli'
+import { writeLines } from 'holdfast/internal/cli'
+import { listMarks, readIdentity, withoutMarks, writeIdentity } from '../index.ts'
 
 const proceed = 'To proceed, repeat the command with --store-is-current'
 const staleWarning =
   'Reinstate it only if this is the volume on which the member last ran, and the peers that reported this ran ' +
   'on wrong volumes or belong to another cluster. If the store really is empty or old, its vote can lose ' +
   `acknowledged writes or start a second cluster. ${proceed}`
-const divergedWarning = `Without the mark, the member serves its diverged state. To start a new cluster from a diverged state on disk, use "holdfast restore" instead. ${proceed}`
+const divergedWarning = `Without the mark, the member serves its diverged state. To start a new cluster from a diverged state on disk, use "holdfast-cluster restore" instead. ${proceed}`
 
 /** The member must be stopped, which the lock of its store enforces. */
 export async function reinstate(directory: string, isConfirmed: boolean): Promise<ExitCode> {

@@ -1,34 +1,35 @@
 /** Interprets the entries, metadata and control records that a `Replica` stores in a Raft or Paxos log. */
 
+import type { LogView } from 'holdfast'
+import type { Decoder, EngineRecords, Item, ReportFields, StoredNode } from 'holdfast/cli'
+import { planRecovery } from 'holdfast/internal'
+import { decodeCbor, readMeta } from 'holdfast/internal/cli'
 import {
   type ControlRecord,
   controlRecordKey,
   decodeCompaction,
   decodeControlRecord,
   decodeEnvelope,
+  replayControlState,
   replicaCompactionKey,
   replicaStoreIdKey,
-} from '../../state/replica/index.ts'
-import type { LogView } from '../../storage/log/index.ts'
-import { readOwner } from '../cluster/store-owner.ts'
-import { type Decoder, decodeCbor } from '../decoder.ts'
-import type { Item, ReportFields } from './store.ts'
-import { readMeta } from './store.ts'
+} from '../replica/index.ts'
+import { readOwner } from './store-owner.ts'
 
-export interface ReplicaRecords {
+interface ReplicaRecords {
   /** The ID by which an on-disk machine recognizes this log. */
   readonly storeId: string | undefined
   /** The log's control record. Only on-disk machines have one. */
   readonly controlRecord: (ControlRecord & { readonly bytes: Uint8Array }) | undefined
   readonly compactionIndex: number | undefined
-  /** The encoding of a membership and its changes is the engine's, and known only for the bundled cluster. */
+  /** The encoding of a membership and its changes is the engine's, and known only for a member. */
   readonly membershipDecoder: Decoder | undefined
 }
 
 /** Returns `undefined` if no replica has opened the log. */
-export function readReplicaRecords(view: LogView): ReplicaRecords | undefined {
+export function readReplicaRecords(view: LogView): EngineRecords | undefined {
   if (!view.metaKeys().includes(replicaStoreIdKey)) return undefined
-  return {
+  const records: ReplicaRecords = {
     storeId: readMeta(view, replicaStoreIdKey, (bytes) => Buffer.from(bytes).toString()),
     controlRecord: readMeta(view, controlRecordKey, (bytes) => ({
       ...decodeControlRecord(bytes, view.name),
@@ -37,9 +38,46 @@ export function readReplicaRecords(view: LogView): ReplicaRecords | undefined {
     compactionIndex: readMeta(view, replicaCompactionKey, decodeCompaction)?.index,
     membershipDecoder: readOwner(view) && decodeCbor,
   }
+  return {
+    keyPrefix: 'holdfast.replica.',
+    summary: () => summarizeReplica(records),
+    decodeEntry: (data, index) => decodeReplicaEntry(data, view.name, index, records),
+    recovery: {
+      storeId: records.storeId,
+      minStateIndex: records.controlRecord?.position.index,
+      assertRecovers: (node) => assertRecovers(node, records),
+    },
+  }
 }
 
-export function summarizeReplica({
+function assertRecovers(
+  { log: view, state, snapshots: candidates, readEntry }: StoredNode,
+  { controlRecord }: ReplicaRecords,
+): void {
+  const plan = planRecovery(
+    { kind: 'engine', view, controlRecord: controlRecord?.position },
+    { candidates },
+    state,
+  )
+  if (plan.kind === 'restore' || state === undefined) return
+  // Only the position matters here, so membership changes are ignored.
+  const settings = {
+    name: view.name,
+    clusterId: '',
+    initialMembership: undefined,
+    reduceMembership: () => undefined,
+  }
+  replayControlState(settings, {
+    log: view,
+    // Decode a copy, because the replay changes the record.
+    controlRecord: controlRecord && decodeControlRecord(controlRecord.bytes, view.name),
+    snapshot: plan.snapshot,
+    stored: state,
+    entries: (index) => [readEntry(index)],
+  })
+}
+
+function summarizeReplica({
   storeId,
   controlRecord,
   compactionIndex,
@@ -66,7 +104,7 @@ export function summarizeControl({ position, clusterId, sessions }: ControlRecor
  * @throws {CorruptionError} If the entry is malformed.
  * @throws {FormatVersionError} If a newer version of Holdfast wrote it.
  */
-export function decodeReplicaEntry(
+function decodeReplicaEntry(
   data: Uint8Array,
   log: string,
   index: number,

@@ -1,4 +1,7 @@
-/** `holdfast restore`: creates the store of the first member of a new cluster, from a backup or from a survivor. */
+/** `holdfast-cluster restore`: creates the store of the first member of a new cluster, from a backup or from a survivor. */
+
+import { unfinishedRestoreName } from 'holdfast'
+import { CliUsageError, type ExitCode, exitCodes, type Progress } from 'holdfast/cli'
 import {
   bestEffort,
   flushDirectorySync,
@@ -6,15 +9,10 @@ import {
   makeDirectoryDurable,
   Path,
   removeTree,
-  unfinishedRestoreName,
-} from '../../base/files/index.ts'
-import type { BackupOrigin } from '../../cluster/index.ts'
-import { markRestored, openStore } from '../../cluster/index.ts'
-import { SnapshotReceiver } from '../../storage/snapshots/index.ts'
-import { CliUsageError } from '../errors.ts'
-import { type ExitCode, exitCodes } from '../exit-codes.ts'
-import { writeError, writeLines } from '../output.ts'
-import { noProgress, type Progress, withProgress } from '../progress.ts'
+} from 'holdfast/internal'
+import { noProgress, withProgress, writeError, writeLines } from 'holdfast/internal/cli'
+import { type BackupOrigin, markRestored, openStore } from '../index.ts'
+import { SnapshotReceiver } from '../replica/index.ts'
 import { readBackup } from './backup-file.ts'
 import { copySurvivor, isWithin, type Restored } from './survivor.ts'
 
@@ -27,7 +25,7 @@ interface RestoreOptions {
 export async function restore(
   from: string,
   to: string,
-  { newCluster, externalState }: RestoreOptions & { readonly newCluster: boolean },
+  { newCluster, externalState }: RestoreOptions & { readonly newCluster?: boolean },
 ): Promise<ExitCode> {
   if (!newCluster)
     throw new CliUsageError(
@@ -62,7 +60,7 @@ export async function restoreStore(
   const kind = source.stat()?.kind
   if (kind === undefined)
     throw new CliUsageError(
-      `${source} does not exist: specify a file from "holdfast backup", or the directory of a stopped member`,
+      `${source} does not exist: specify a file from "holdfast-cluster backup", or the directory of a stopped member`,
     )
   if (isWithin(target, source))
     throw new CliUsageError(`${target} is inside ${source}, which must not change: specify another directory`)

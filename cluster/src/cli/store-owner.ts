@@ -1,12 +1,6 @@
-import {
-  identityCodec,
-  identityKey,
-  listMarks,
-  type MemberIdentity,
-  retirementError,
-} from '../../cluster/index.ts'
-import type { LogView } from '../../storage/log/index.ts'
-import { type IntegrityError, readMeta } from '../stores/store.ts'
+import type { LogView } from 'holdfast'
+import { type IntegrityError, readMeta } from 'holdfast/internal/cli'
+import { identityCodec, identityKey, listMarks, type MemberIdentity, retirementError } from '../index.ts'
 
 /** Returns the cluster member that wrote the log, if one did. */
 export function readOwner(view: LogView): MemberIdentity | undefined {

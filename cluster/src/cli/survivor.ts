@@ -7,25 +7,23 @@
  * @see etcd's `--force-new-cluster`
  */
 
+import { HoldfastError, LogLockedError, unfinishedRestoreName } from 'holdfast'
+import { CliUsageError, InconclusiveError, type Progress } from 'holdfast/cli'
 import {
   flushDirectorySync,
   GrowingFile,
   lockFileName,
   type Path,
+  parseSnapshotId,
   readFileSync,
   readLockFile,
   tryLockIfSupported,
-  unfinishedRestoreName,
-} from '../../base/files/index.ts'
-import { HoldfastError, LogLockedError } from '../../base/index.ts'
-import { type BackupOrigin, listMarks, markRestored, openStore } from '../../cluster/index.ts'
-import { controlRecordKey, decodeControlRecord } from '../../state/replica/index.ts'
-import { parseSnapshotId } from '../../storage/snapshots/index.ts'
-import { type StoreCheck, verifyStores } from '../check-stores.ts'
-import { CliUsageError, InconclusiveError } from '../errors.ts'
-import type { Progress } from '../progress.ts'
-import { isIntegrityError, tryReadAsync } from '../stores/store.ts'
+} from 'holdfast/internal'
+import { isIntegrityError, type StoreCheck, tryReadAsync, verifyStores } from 'holdfast/internal/cli'
+import { type BackupOrigin, listMarks, markRestored, openStore } from '../index.ts'
+import { controlRecordKey, decodeControlRecord } from '../replica/index.ts'
 import { readMember } from './read-member.ts'
+import { clusterExtension } from './tool-extension.ts'
 
 export interface Restored {
   readonly origin: BackupOrigin
@@ -47,8 +45,8 @@ class DamagedSurvivorError extends HoldfastError {
 
   constructor(directory: Path, cause: Error) {
     super(
-      `${directory} is damaged, so a new cluster would lack some of its data. "holdfast verify" shows the damage. ` +
-        'Restore another survivor or a backup instead, and read what is newer with "holdfast dump"',
+      `${directory} is damaged, so a new cluster would lack some of its data. "holdfast-cluster verify" shows the damage. ` +
+        'Restore another survivor or a backup instead, and read what is newer with "holdfast-cluster dump"',
       { cause },
     )
   }
@@ -150,7 +148,7 @@ async function prepareCopy(copy: Path, origin: BackupOrigin, options: SurvivorOp
       fileSystem: copy.fileSystem,
     })
     await work(store).finally(() => store.close())
-    return await verifyStores(copy, options)
+    return await verifyStores(copy, { ...options, extension: clusterExtension })
   }
   const firstError = (checks: readonly StoreCheck[]) => checks.flatMap(({ errors }) => errors)[0]
   const warnings: string[] = []

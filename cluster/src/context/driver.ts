@@ -3,11 +3,10 @@
  * status, limits and shutdown. A protocol supplies a store, and a loop that drives its engine.
  */
 
-import type { LogId, Protocol } from '../../base/index.ts'
-import type { ReplicaLog } from '../../state/replica/index.ts'
-import type { StoreOptions } from '../../storage/journal/index.ts'
-import type { LogStore } from '../../storage/log/index.ts'
-import type { IncomingSnapshot, SnapshotStore } from '../../storage/snapshots/index.ts'
+import type { LogStore, Protocol, StoreOptions } from 'holdfast'
+import type { LogId, SnapshotStore } from 'holdfast/raft'
+import type { IncomingSnapshot } from 'holdfast/simulation'
+import type { ReplicaLog } from '../replica/index.ts'
 import type { MemberTuning } from './member-tuning.ts'
 import type { ClusterMembership } from './membership.ts'
 import type { ReceivedMessage } from './message.ts'

@@ -1,9 +1,11 @@
 /** Errors thrown by cluster members, in addition to the errors of the underlying store. */
-import { classifyWriteFailure, type FailureReason, HoldfastError, messageOf } from '../../base/index.ts'
+
+import { type FailureReason, HoldfastError } from 'holdfast'
+import { classifyWriteFailure, messageOf } from 'holdfast/internal'
 
 /**
  * The store was emptied or restored from an older copy, so it lacks votes or entries that the cluster relies
- * on. The store is marked, and does not open again unless `holdfast reinstate` removes the mark.
+ * on. The store is marked, and does not open again unless `holdfast-cluster reinstate` removes the mark.
  */
 export class StaleStoreError extends HoldfastError {
   readonly code = 'HOLDFAST_STALE_STORE'
@@ -13,7 +15,7 @@ export class StaleStoreError extends HoldfastError {
     super(
       `The store of member ${id} is stale: ${detail}. Mount its current volume, ` +
         'or remove the member and add one with a new id and an empty directory. ' +
-        'If this volume is the current one, see `holdfast reinstate`',
+        'If this volume is the current one, see `holdfast-cluster reinstate`',
     )
   }
 }
@@ -44,8 +46,8 @@ export class StateDivergedError extends HoldfastError {
       `The state of member ${id} has diverged: a majority of the voters has another checksum at index ${index}. ` +
         'Nothing was discarded, but this store cannot be started again. If the machine has a bug, this may be the ' +
         'only correct state, so compare the states before you stop any member. If the majority is right, stop ' +
-        `this one, run "holdfast members DIR remove ${id}" on a healthy one, start a member with a new id ` +
-        'and an empty directory, and run "holdfast members DIR add ID HOST:PORT"',
+        `this one, run "holdfast-cluster members DIR remove ${id}" on a healthy one, start a member with a new id ` +
+        'and an empty directory, and run "holdfast-cluster members DIR add ID HOST:PORT"',
     )
   }
 }
@@ -57,10 +59,10 @@ export class MemberDamagedError extends HoldfastError {
 
   constructor(id: number, why: string, cause: unknown) {
     super(
-      `Member ${id} cannot repair its store, because ${why}. To replace it, run "holdfast members DIR remove ${id}" ` +
+      `Member ${id} cannot repair its store, because ${why}. To replace it, run "holdfast-cluster members DIR remove ${id}" ` +
         'on a healthy member, and add a member with a new id and an empty directory. If this is the last copy, ' +
-        'try "holdfast restore" on it. If that refuses, ' +
-        `restore a backup, and read what is newer with "holdfast dump" in DIR and DIR/state. Cause: ${messageOf(cause)}`,
+        'try "holdfast-cluster restore" on it. If that refuses, ' +
+        `restore a backup, and read what is newer with "holdfast-cluster dump" in DIR and DIR/state. Cause: ${messageOf(cause)}`,
       { cause },
     )
   }
@@ -92,7 +94,7 @@ export class MemberRemovedError extends HoldfastError {
   constructor(id: number) {
     super(
       `Member ${id} was removed from the cluster. To use this host again, delete its store and add it with a new id. ` +
-        'If the cluster still lists this member, see `holdfast reinstate`',
+        'If the cluster still lists this member, see `holdfast-cluster reinstate`',
     )
   }
 }

@@ -1,5 +1,5 @@
 /** Events of a cluster member. */
-import { messageOf } from '../../base/index.ts'
+import { messageOf } from 'holdfast/internal'
 
 /** The events of a member's lifecycle. */
 export type LifecycleEvent =

@@ -2,12 +2,12 @@
 import {
   ClosedError,
   CorruptionError,
-  causesOf,
   findStorageFailure,
   PurgeRefusedError,
   ReplicaMismatchError,
   SnapshotError,
-} from '../../base/index.ts'
+} from 'holdfast'
+import { causesOf } from 'holdfast/internal'
 import { MemberDamagedError, MemberFailedError, StateDivergedError } from './errors.ts'
 
 /** Returns the cause of `error` if it is data that was lost or corrupted, and that a peer may supply. */

@@ -1,15 +1,18 @@
 /** Binds a store to one member of one cluster. The identity is written to the log metadata on first open. */
 
-import { type Codec, createCborCodec } from '../../base/codec/index.ts'
-import type { Protocol } from '../../base/index.ts'
 import {
+  type Codec,
+  createCborCodec,
   FormatVersionError,
   type HoldfastError,
   IdentityMismatchError,
   InvalidArgumentError,
-} from '../../base/index.ts'
-import { encodeRevisionJump, type MachineTraits, type ReplicaRuntime } from '../../state/replica/index.ts'
-import { type LogStore, recordKind, writeReserved } from '../../storage/log/index.ts'
+  type LogStore,
+  type Protocol,
+} from 'holdfast'
+import { recordKind, writeReserved } from 'holdfast/internal'
+import type { MachineTraits } from 'holdfast/state-machine'
+import { encodeRevisionJump, type ReplicaRuntime } from '../replica/index.ts'
 import type { ProtocolStore } from './driver.ts'
 import { MemberRemovedError, StaleStoreError, StateDivergedError } from './errors.ts'
 import type { Clock } from './member-tuning.ts'

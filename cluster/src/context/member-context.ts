@@ -1,8 +1,8 @@
 /** The resources and state that the parts of a running member share. */
-import type { LogId } from '../../base/index.ts'
-import type { Transport } from '../../network/index.ts'
-import type { Replica, ReplicaRuntime } from '../../state/replica/index.ts'
+import type { LogId } from 'holdfast/raft'
+import type { MemberTransport } from '../base/index.ts'
 import type { Role } from '../engines/index.ts'
+import type { Replica, ReplicaRuntime } from '../replica/index.ts'
 import type { Driver, ProtocolStore } from './driver.ts'
 import type { MemberEvent } from './events.ts'
 import type { StoredIdentity } from './identity.ts'
@@ -26,7 +26,7 @@ export interface PeerContext extends MemberLimits {
   readonly configuredMembers: ReadonlyMap<number, string>
   readonly identity: StoredIdentity
   readonly store: ProtocolStore
-  readonly transport: Transport
+  readonly transport: MemberTransport
   readonly runtime: ReplicaRuntime
   /** The applied membership, which is durable on this member. */
   membership: ClusterMembership

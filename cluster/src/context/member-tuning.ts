@@ -1,15 +1,9 @@
 /** The options that apply to both real and simulated members. */
 
-import {
-  checkIndex,
-  formatValue,
-  InvalidArgumentError,
-  invalidArgument,
-  type Protocol,
-  resolveProtocol,
-} from '../../base/index.ts'
-import type { Transport } from '../../network/index.ts'
-import { type ReplicaTuning, replicaTuningNames, resolveReplicaTuning } from '../../state/replica/index.ts'
+import { InvalidArgumentError, type Protocol } from 'holdfast'
+import { checkIndex, formatValue, invalidArgument, resolveProtocol } from 'holdfast/internal'
+import type { Transport } from 'holdfast/simulation'
+import { type ReplicaTuning, replicaTuningNames, resolveReplicaTuning } from '../replica/index.ts'
 import type { MemberEvent } from './events.ts'
 
 /** Interval of ticks, and of the leader's heartbeats. */

@@ -1,6 +1,6 @@
 /** Cluster membership, and the rules for changing it. */
 import assert from 'node:assert/strict'
-import { type Codec, createCborCodec } from '../../base/codec/index.ts'
+import { type Codec, createCborCodec } from 'holdfast'
 
 export interface ClusterMembership {
   /** Log index of the last membership change, or 0 if the membership comes from the `members` option. */

@@ -4,8 +4,8 @@
  * It is JSON, and unknown fields are ignored, so that a later release can extend it.
  */
 
-import type { Protocol } from '../../base/index.ts'
-import type { StateChecksum } from '../../state/replica/index.ts'
+import type { Protocol } from 'holdfast'
+import type { StateChecksum } from '../replica/index.ts'
 import type { Clock } from './member-tuning.ts'
 
 /** The newest and oldest versions of the member protocol that this release supports. */

@@ -3,7 +3,7 @@
  * old cluster issued after the backup, and those of any cluster that was restored before. Neither is known, so the
  * floor grows with the wall clock, faster than a cluster can count.
  */
-import { InvalidArgumentError } from '../../base/index.ts'
+import { InvalidArgumentError } from 'holdfast'
 
 const epochMs = Date.UTC(2024, 0)
 const endMs = Date.UTC(2100, 0)

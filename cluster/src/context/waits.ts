@@ -1,5 +1,7 @@
 /** Timeouts and condition waits without timers, so that a simulation controls them. */
-import { checkOptions, checkPositive, formatValue, InvalidArgumentError } from '../../base/index.ts'
+
+import { InvalidArgumentError } from 'holdfast'
+import { checkOptions, checkPositive, formatValue } from 'holdfast/internal'
 import { MemberTimeoutError } from './errors.ts'
 
 /** Limits of one call on a member. */

@@ -2,8 +2,7 @@
  * Interface for a consensus engine that performs no I/O except reading its store. The engine returns batches
  * of work, and the caller persists state, sends messages, applies entries and drives the clock.
  */
-import type { LogId } from '../../base/index.ts'
-import type { RaftEntry, RaftSave } from '../../storage/raft/index.ts'
+import type { LogId, RaftEntry, RaftSave } from 'holdfast/raft'
 
 /** The roles of a member in its engine. */
 export const roles = ['follower', 'candidate', 'leader', 'precandidate'] as const

@@ -1,4 +1,5 @@
-import { type FailureReason, HoldfastError, messageOf, reasonOf } from '../../base/index.ts'
+import { type FailureReason, HoldfastError } from 'holdfast'
+import { messageOf, reasonOf } from 'holdfast/internal'
 
 /**
  * The consensus engine stopped on a fatal error. Saved data is safe. Fix the cause and restart the member.

@@ -1,5 +1,5 @@
 /**
- * A {@link ConsensusEngine} backed by etcd's raft library, compiled to WebAssembly from `engines/etcd-raft`.
+ * A {@link ConsensusEngine} backed by etcd's raft library, compiled to WebAssembly from `cluster/engines/etcd-raft`.
  *
  * The library knows only the index, the term and the size of an entry. The data stays here, and is attached to
  * each save and each message on its way out.
@@ -7,12 +7,12 @@
 
 import assert from 'node:assert/strict'
 import { randomFillSync } from 'node:crypto'
-import { encodeFields, FieldReader } from '../../base/codec/index.ts'
-import { CompactedError, type LogId, UnavailableError } from '../../base/index.ts'
-import type { EtcdRaftStorage, RaftEntry } from '../../storage/raft/index.ts'
-import type { EngineEntry } from './engine.ts'
+import { CompactedError, UnavailableError } from 'holdfast'
+import type { EtcdRaftStorage, LogId, RaftEntry } from 'holdfast/raft'
+import { encodeFields, FieldReader } from '../base/index.ts'
 import {
   type ConsensusEngine,
+  type EngineEntry,
   type EngineMembers,
   type EngineMessage,
   memberChangeKinds,

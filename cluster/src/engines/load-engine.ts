@@ -1,7 +1,8 @@
-/** Loads the WebAssembly modules that `scripts/build-engines.ts` produces. */
+/** Loads the WebAssembly modules that `cluster/scripts/build-engines.ts` produces. */
 import { readFile } from 'node:fs/promises'
+import { createRequire } from 'node:module'
 import { dirname, join } from 'node:path'
-import { FeatureDisabledError, resolveInstalled } from '../../base/index.ts'
+import { FeatureDisabledError } from 'holdfast'
 
 /** Subset of the WebAssembly API, which Node's type definitions do not include. */
 interface WebAssemblyApi {
@@ -28,14 +29,26 @@ export async function loadEngine(name: string, toolchain: string): Promise<Creat
 }
 
 async function compile(name: string, toolchain: string): Promise<object> {
-  const root = dirname(resolveInstalled('holdfast/package.json'))
-  const file = join(root, `dist/engines/${name}.wasm`)
+  const file = join(findPackage(), `dist/engines/${name}.wasm`)
   const bytes = await readFile(file).catch((cause) => {
     const message =
       `Cannot start the ${name} engine: failed to read ${file}. Install ${toolchain} and run ` +
       '"npm run build:engines" in a clone of Holdfast. If you installed a tarball, then run ' +
-      '"npm pack --ignore-scripts" there and install the new one'
+      '"npm pack --ignore-scripts ./cluster" there and install the new one'
     throw new FeatureDisabledError(name, message, { cause })
   })
   return await WebAssembly.compile(bytes)
+}
+
+/** Returns the directory of this package, which is elsewhere than this code in a bundle. */
+function findPackage(): string {
+  try {
+    // In a CommonJS bundle, `import.meta.url` is undefined and createRequire throws.
+    return dirname(createRequire(import.meta.url).resolve('holdfast-cluster/package.json'))
+  } catch (cause) {
+    const message =
+      'Cannot find the engines. If this program is a bundle, mark "holdfast-cluster" as external and install it next ' +
+      'to the bundle. Otherwise, reinstall that package'
+    throw new FeatureDisabledError('holdfast-cluster', message, { cause })
+  }
 }

@@ -1,9 +1,9 @@
-/** The storage functions that `engines/omnipaxos/src/host.rs` imports. */
+/** The storage functions that `cluster/engines/omnipaxos/src/host.rs` imports. */
 
 import assert from 'node:assert/strict'
-import type { Codec } from '../../base/codec/index.ts'
-import { createCborCodec } from '../../base/codec/index.ts'
-import { encodeStopSign, type PaxosOp, type PaxosStorage, type StopSign } from '../../storage/paxos/index.ts'
+import { type Codec, createCborCodec } from 'holdfast'
+import { encodeStopSign } from 'holdfast/internal'
+import type { PaxosOp, PaxosStorage, StopSign } from 'holdfast/paxos'
 
 type Storage = PaxosStorage<Uint8Array>
 type Operation = PaxosOp<Uint8Array, unknown>

@@ -1,12 +1,12 @@
 /**
- * OmniPaxos, compiled to WebAssembly from `engines/omnipaxos`.
+ * OmniPaxos, compiled to WebAssembly from `cluster/engines/omnipaxos`.
  *
  * The bytes of entries stay here. A message consists of a u32 length, the engine's own encoding of that length, and
  * then the entries that it lists.
  */
 import assert from 'node:assert/strict'
-import { readU32, writeU32 } from '../../base/codec/index.ts'
-import type { PaxosStorage, StopSign } from '../../storage/paxos/index.ts'
+import { readU32, writeU32 } from 'holdfast/internal'
+import type { PaxosStorage, StopSign } from 'holdfast/paxos'
 import { EngineFailedError } from './errors.ts'
 import { type CreateInstance, loadEngine } from './load-engine.ts'
 import { type EngineMemory, stopSignCodec, storageImports } from './omnipaxos-storage.ts'

@@ -11,7 +11,7 @@
  * The data comes last, so that neither side has to copy it.
  */
 
-import { readU32, readU64, writeU32, writeU64 } from '../../base/codec/index.ts'
+import { readU32, readU64, writeU32, writeU64 } from 'holdfast/internal'
 import type { EngineEntry, EngineMembers } from './engine.ts'
 
 /** The types that peers exchange. The library's other types are local to a node. */

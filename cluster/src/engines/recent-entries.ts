@@ -6,7 +6,7 @@
  */
 
 import assert from 'node:assert/strict'
-import type { EtcdRaftStorage } from '../../storage/raft/index.ts'
+import type { EtcdRaftStorage } from 'holdfast/raft'
 import type { EngineEntry } from './engine.ts'
 
 type StoredEntries = Pick<

@@ -1,42 +1,34 @@
-/** A replicated key-value store. See `docs/cluster/guide.md`. */
+/** A replicated key-value store. See `cluster/docs/guide.md`. */
 
 import { join } from 'node:path'
 import { isUint8Array } from 'node:util/types'
+import { CorruptionError, InvalidArgumentError, PoisonedError, QuotaExceededError } from 'holdfast'
 import {
-  CorruptionError,
   checkDirectory,
   checkIndex,
   checkObject,
   checkOptions,
+  findLimitViolation,
   formatValue,
-  InvalidArgumentError,
-  PoisonedError,
-} from '../../base/index.ts'
+  toKeyValueEntry,
+} from 'holdfast/internal'
 import {
   type ApplyResult,
   type Command,
   FileStateMachine,
-  findLimitViolation,
   type KeyValueEntry,
   type KeyValueStore,
   LmdbStateMachine,
   maxKeyBytes,
   maxTtlMs,
-  QuotaExceededError,
   type StateDigest,
-  toKeyValueEntry,
   type WatchEvent,
   type WatchOptions,
-} from '../../state/kv/index.ts'
-import {
-  maxCommandBytes,
-  NoQuorumError,
-  OverloadedError,
-  type ProposeOptions,
-} from '../../state/replica/index.ts'
+} from 'holdfast/kv'
 import { MemberFailedError, StateDivergedError } from '../context/errors.ts'
 import type { CallOptions } from '../context/waits.ts'
 import { type Member, type MemberOptions, openMember } from '../member/open-member.ts'
+import { maxCommandBytes, NoQuorumError, OverloadedError, type ProposeOptions } from '../replica/index.ts'
 
 /** A key or value. Strings are stored as UTF-8. */
 export type KeyValueData = string | Uint8Array

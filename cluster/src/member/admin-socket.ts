@@ -7,7 +7,8 @@ import { once } from 'node:events'
 import { chmodSync, closeSync, openSync, realpathSync, rmSync } from 'node:fs'
 import { connect, createServer, type Socket } from 'node:net'
 import { resolve } from 'node:path'
-import { HoldfastError, InvalidArgumentError, messageOf } from '../../base/index.ts'
+import { HoldfastError, InvalidArgumentError } from 'holdfast'
+import { messageOf } from 'holdfast/internal'
 import type { MemberChange } from '../context/membership.ts'
 import type { MemberStatus } from './member-status.ts'
 import type { Supervisor } from './supervisor.ts'
@@ -97,7 +98,7 @@ async function perform(request: AdminRequest, member: Administered): Promise<voi
     default:
       throw new InvalidArgumentError(
         'kind',
-        "Unknown request. Use the holdfast command of the member's release",
+        "Unknown request. Use the holdfast-cluster command of the member's release",
       )
   }
 }
@@ -119,7 +120,9 @@ async function readLine(socket: Socket, timeoutMs: number): Promise<unknown> {
   if (!line.endsWith('\n')) throw new Error('the connection ended without a complete message')
   const message = JSON.parse(line)
   if (message?.version === version) return message
-  throw new Error(`expected message version ${version}. Use the holdfast command of the member's release`)
+  throw new Error(
+    `expected message version ${version}. Use the holdfast-cluster command of the member's release`,
+  )
 }
 
 function locateSocket(directory: string): { readonly path: string; release(): void } {

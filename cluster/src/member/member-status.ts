@@ -1,7 +1,7 @@
 /** Describes a member for its application and its observer. */
 
-import type { FailureReason, MemberStats, Protocol } from '../../base/index.ts'
-import type { Transport } from '../../network/index.ts'
+import type { FailureReason, Protocol } from 'holdfast'
+import type { MemberStats, MemberTransport } from '../base/index.ts'
 import type { MemberEvent } from '../context/events.ts'
 import type { MemberContext, PeerContext } from '../context/member-context.ts'
 import { hasQuorum, isVoter } from '../context/membership.ts'
@@ -94,7 +94,10 @@ export function describeIdleMember(
 }
 
 /** Returns the statistics that follow from `status` and the member's transport. */
-export function toMemberStats(status: MemberStatus, { certificateExpiresAtMs }: Transport): MemberStats {
+export function toMemberStats(
+  status: MemberStatus,
+  { certificateExpiresAtMs }: MemberTransport,
+): MemberStats {
   const { id, state, role, leader, term, progress, isStalled, isStateDisputed, members, learners } = status
   const last = Math.max(...Object.values(progress))
   const followerLags = new Map(

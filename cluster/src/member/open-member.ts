@@ -1,21 +1,8 @@
-/** Public API of `holdfast/cluster`. See `docs/cluster/guide.md`. */
-import {
-  checkClusterName,
-  checkFunction,
-  checkObject,
-  checkOptions,
-  InvalidArgumentError,
-  invalidArgument,
-  messageOf,
-} from '../../base/index.ts'
-import type { Transport } from '../../network/index.ts'
-import type { LeaderTask } from '../../state/replica/index.ts'
-import {
-  type Machine,
-  type ProposeOptions,
-  systemRuntime,
-  toStateMachine,
-} from '../../state/replica/index.ts'
+/** Public API of `holdfast-cluster`. See `cluster/docs/guide.md`. */
+
+import { InvalidArgumentError } from 'holdfast'
+import { checkFunction, checkObject, checkOptions, invalidArgument, messageOf } from 'holdfast/internal'
+import { checkClusterName, type MemberTransport } from '../base/index.ts'
 import { warnOfProblem } from '../context/events.ts'
 import {
   checkMemberAddress,
@@ -28,6 +15,13 @@ import {
 } from '../context/member-tuning.ts'
 import type { MemberChange } from '../context/membership.ts'
 import type { CallOptions } from '../context/waits.ts'
+import {
+  type LeaderTask,
+  type Machine,
+  type ProposeOptions,
+  systemRuntime,
+  toStateMachine,
+} from '../replica/index.ts'
 import { tcpTransport } from '../tcp/index.ts'
 import { serveAdminSocket } from './admin-socket.ts'
 import type { MemberStatus } from './member-status.ts'
@@ -53,7 +47,7 @@ export interface MemberOptions<C, R> extends MemberTuning {
   /** Cluster name. Connections from other clusters are rejected. Default: `'cluster'`. */
   readonly cluster?: string | undefined
   /** Transport between members. Default: TCP without TLS, which is safe only on a trusted network. */
-  readonly transport?: Transport | undefined
+  readonly transport?: MemberTransport | undefined
   /** Opens the store even where locks are unsupported. You must ensure a single owner. Default: false. */
   readonly allowUnlocked?: boolean | undefined
   /**
@@ -224,7 +218,9 @@ async function drive<C, R>(member: Supervisor<C, R>, directory: string, stopped:
   if (stopped.aborted) return
   const stopServing = await serveAdminSocket(directory, member).catch((error) =>
     // Some volumes cannot hold sockets, and the member is useful without one.
-    warn(`\`holdfast status\`, \`members\` and \`backup\` cannot reach ${directory}: ${messageOf(error)}`),
+    warn(
+      `\`holdfast-cluster status\`, \`members\` and \`backup\` cannot reach ${directory}: ${messageOf(error)}`,
+    ),
   )
   if (stopped.aborted) stopServing?.()
   else stopped.addEventListener('abort', () => stopServing?.())
@@ -255,7 +251,7 @@ function toMember<C, R>(member: Supervisor<C, R>): Member<C, R> {
 
 function checkMembers<C, R>(
   { id, members, address }: MemberOptions<C, R>,
-  transport: Transport,
+  transport: MemberTransport,
 ): ReadonlyMap<number, string> {
   checkMemberId(id)
   checkObject('members', members, 'addresses by member id')

@@ -1,7 +1,6 @@
 /** Opens a member's store for its protocol. */
 
-import type { Protocol } from '../../base/index.ts'
-import { IdentityMismatchError, InvalidArgumentError, LogNotFoundError } from '../../base/index.ts'
+import { IdentityMismatchError, InvalidArgumentError, LogNotFoundError, type Protocol } from 'holdfast'
 import type { StoreSettings } from '../context/driver.ts'
 import { PaxosStore } from '../paxos/store.ts'
 import { RaftStore } from '../raft/store.ts'
@@ -14,6 +13,7 @@ const createAdvice =
 /**
  * @throws {LogNotFoundError} If `directory` has no store, and none may be created.
  * @throws {IdentityMismatchError} If the other protocol has written the store.
+ * @throws {InvalidArgumentError} If the directory holds an unfinished restore.
  */
 export function openStore(protocol: Protocol, directory: string, settings: StoreSettings): MemberStore {
   try {

@@ -13,16 +13,22 @@
  */
 import assert from 'node:assert/strict'
 import { setImmediate } from 'node:timers/promises'
-import { encodeFields, FieldReader } from '../../base/codec/index.ts'
-import { CorruptionError, type MemberStats, notify } from '../../base/index.ts'
-import type { TransportReceiver } from '../../network/index.ts'
-import { discardControlRecord, type ReplicaLog, type StateMachine } from '../../state/replica/index.ts'
-import type { IncomingSnapshot } from '../../storage/snapshots/index.ts'
-import { decodeSnapshotOffer, type SnapshotInfo, SnapshotReceiver } from '../../storage/snapshots/index.ts'
+import { CorruptionError } from 'holdfast'
+import { notify } from 'holdfast/internal'
+import type { SnapshotInfo } from 'holdfast/raft'
+import type { IncomingSnapshot, TransportReceiver } from 'holdfast/simulation'
+import type { StateMachine } from 'holdfast/state-machine'
+import { encodeFields, FieldReader, type MemberStats } from '../base/index.ts'
 import { MemberDamagedError } from '../context/errors.ts'
 import type { MemberLocation, PeerContext } from '../context/member-context.ts'
 import { resolveMemberLimits } from '../context/member-tuning.ts'
 import { Peers } from '../peers/peers.ts'
+import {
+  decodeSnapshotOffer,
+  discardControlRecord,
+  type ReplicaLog,
+  SnapshotReceiver,
+} from '../replica/index.ts'
 import { describeIdleMember, type MemberStatus, toMemberStats } from './member-status.ts'
 import type { MemberDeps } from './running-member.ts'
 

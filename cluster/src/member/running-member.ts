@@ -6,12 +6,10 @@
  * arrives in one event loop iteration is processed together and shares one flush (group commit).
  */
 import assert from 'node:assert/strict'
-import { FieldReader } from '../../base/codec/index.ts'
-import { ClosedError, notify, reportFailure } from '../../base/index.ts'
-import type { Transport, TransportReceiver } from '../../network/index.ts'
-import type { ProposeOptions, ReplicaRuntime } from '../../state/replica/index.ts'
-import { type LeaderTask, LeaderTasks } from '../../state/replica/index.ts'
-import type { IncomingSnapshot } from '../../storage/snapshots/index.ts'
+import { ClosedError, reportFailure } from 'holdfast'
+import { notify } from 'holdfast/internal'
+import type { IncomingSnapshot, TransportReceiver } from 'holdfast/simulation'
+import { FieldReader, type MemberTransport } from '../base/index.ts'
 import type { Driver, ProtocolStore } from '../context/driver.ts'
 import { type MemberFailedError, MemberRemovedError } from '../context/errors.ts'
 import type { MemberEvent } from '../context/events.ts'
@@ -31,6 +29,7 @@ import { DivergenceDetector } from '../peers/divergence.ts'
 import { Peers } from '../peers/peers.ts'
 import { StallDetector } from '../peers/stall-detector.ts'
 import { trustedTime } from '../peers/wall-clock.ts'
+import { type LeaderTask, LeaderTasks, type ProposeOptions, type ReplicaRuntime } from '../replica/index.ts'
 import { CatchUp } from '../replication/catch-up.ts'
 import type { CreateDriver } from '../replication/driver-setup.ts'
 import { Handover } from '../replication/handover.ts'
@@ -47,7 +46,7 @@ export interface MemberDeps extends MemberTuning {
   readonly id: number
   readonly cluster: string
   readonly store: ProtocolStore
-  readonly transport: Transport
+  readonly transport: MemberTransport
   readonly runtime: ReplicaRuntime
   /** Called once when the run stops, with the error if it was not closed. The run then closes itself. */
   readonly onStopped: (error: unknown) => void

@@ -1,18 +1,14 @@
 /** Recovers a member from its store, then starts its engine and transport. Repeats that after a failure. */
 
-import { reportOpenFailure } from '../../base/index.ts'
-import {
-  Replica,
-  resolveReplicaTuning,
-  type StateMachine,
-  storedMembership,
-} from '../../state/replica/index.ts'
+import { reportOpenFailure } from 'holdfast'
+import type { StateMachine } from 'holdfast/state-machine'
 import { MemberDamagedError, StaleStoreError } from '../context/errors.ts'
 import { findDamage } from '../context/failures.ts'
 import { claimStore, type StoredIdentity } from '../context/identity.ts'
 import type { MemberLocation } from '../context/member-context.ts'
 import { resolveMemberLimits } from '../context/member-tuning.ts'
 import { decodeMemberIds, isSoleFounder, membershipCodec, reduceMembership } from '../context/membership.ts'
+import { Replica, resolveReplicaTuning, storedMembership } from '../replica/index.ts'
 import type { DriverSettings, MemberStore } from '../replication/driver-setup.ts'
 import { RepairRun } from './repair-run.ts'
 import { type MemberDeps, RunningMember } from './running-member.ts'

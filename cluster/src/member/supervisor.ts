@@ -14,18 +14,16 @@
  *
  * It has no timers, so a simulation runs it deterministically.
  */
+
 import {
-  Backoff,
   ClosedError,
-  checkFunction,
   findStorageFailure,
   HoldfastError,
   InvalidArgumentError,
   LogLockedError,
-  messageOf,
-  notify,
-} from '../../base/index.ts'
-import type { LeaderTask } from '../../state/replica/index.ts'
+} from 'holdfast'
+import { checkFunction, messageOf, notify } from 'holdfast/internal'
+import { Backoff } from '../base/index.ts'
 import {
   MemberFailedError,
   MemberRemovedError,
@@ -35,6 +33,7 @@ import {
 import type { LifecycleEvent } from '../context/events.ts'
 import { findDamage } from '../context/failures.ts'
 import { type CallOptions, Waits } from '../context/waits.ts'
+import type { LeaderTask } from '../replica/index.ts'
 import type { MemberStatus } from './member-status.ts'
 import { type RepairDeps, RepairRun } from './repair-run.ts'
 import type { RunningMember } from './running-member.ts'

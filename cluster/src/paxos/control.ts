@@ -1,6 +1,6 @@
 /** The messages that Paxos members exchange outside their engines. They may be lost, repeated or reordered. */
-import { createCborCodec } from '../../base/codec/index.ts'
-import type { Ballot } from '../../storage/paxos/index.ts'
+import { createCborCodec } from 'holdfast'
+import type { Ballot } from 'holdfast/paxos'
 import type { Piece, SnapshotOrigin } from './decided-log.ts'
 
 /** The durable state of a member's log, which it announces on every tick. */

@@ -18,15 +18,9 @@
  *    The ballot of the copy's source satisfies this, so the member promises it.
  */
 import assert from 'node:assert/strict'
-import { createCborCodec } from '../../base/codec/index.ts'
-import { writeReserved } from '../../storage/log/index.ts'
-import {
-  type Ballot,
-  compareBallots,
-  type PaxosOp,
-  type PaxosStorage,
-  zeroBallot,
-} from '../../storage/paxos/index.ts'
+import { createCborCodec } from 'holdfast'
+import { writeReserved } from 'holdfast/internal'
+import { type Ballot, compareBallots, type PaxosOp, type PaxosStorage, zeroBallot } from 'holdfast/paxos'
 
 type Operation = PaxosOp<Uint8Array, unknown>
 

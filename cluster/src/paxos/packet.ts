@@ -1,5 +1,5 @@
 /** The format of the packets between two Paxos engines: a kind, u64 fields, and a payload. */
-import { readU64, writeU64 } from '../../base/codec/index.ts'
+import { readU64, writeU64 } from 'holdfast/internal'
 
 /**
  * The first two kinds are unordered. A `fragment` is continued by the next packet of its session. `behind`

@@ -1,13 +1,11 @@
 /** The store of a Paxos member. */
 
-import { bytesCodec } from '../../base/codec/index.ts'
-import type { LogId } from '../../base/index.ts'
-import { paxosLog, type ReplicaLog } from '../../state/replica/index.ts'
-import type { LogStore } from '../../storage/log/index.ts'
-import { PaxosStorage } from '../../storage/paxos/index.ts'
-import type { SnapshotStore } from '../../storage/snapshots/index.ts'
+import { bytesCodec, type LogStore } from 'holdfast'
+import { PaxosStorage } from 'holdfast/paxos'
+import type { LogId, SnapshotStore } from 'holdfast/raft'
 import type { StoreSettings } from '../context/driver.ts'
 import { loadOmniPaxos } from '../engines/index.ts'
+import { paxosLog, type ReplicaLog } from '../replica/index.ts'
 import type { CreateDriver, DriverSettings, MemberStore } from '../replication/driver-setup.ts'
 import { decodeControl, encodeControl } from './control.ts'
 import { DecidedLog, type SnapshotOrigin } from './decided-log.ts'

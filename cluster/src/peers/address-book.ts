@@ -7,7 +7,7 @@
  * id can neither displace the real member nor keep it out.
  */
 
-import type { PeerAddress } from '../../network/index.ts'
+import type { PeerAddress } from 'holdfast/simulation'
 import type { PeerContext } from '../context/member-context.ts'
 
 const maxGuests = 16

@@ -4,10 +4,11 @@
  * A majority does not prove which state is correct, because its members may have loaded the same faulty snapshot.
  * So a divergence only takes the member out of service until an operator decides, and never causes a repair.
  */
-import type { StateChecksum } from '../../state/replica/index.ts'
+
 import { StateDivergedError } from '../context/errors.ts'
 import type { MemberContext } from '../context/member-context.ts'
 import { hasQuorum, votersOf } from '../context/membership.ts'
+import type { StateChecksum } from '../replica/index.ts'
 import type { Peers } from './peers.ts'
 
 /** Election timeouts for which a difference may wait for the reports that decide it. */

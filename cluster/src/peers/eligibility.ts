@@ -114,6 +114,6 @@ export class Eligibility {
 function formatSuspicion(evidence: string): string {
   return (
     `it reports that this member's store is stale (${evidence}), so this member does not vote. ` +
-    'Mount the current volume on whichever of the two lacks it. If this store is current and the peer cannot return, see `holdfast reinstate`'
+    'Mount the current volume on whichever of the two lacks it. If this store is current and the peer cannot return, see `holdfast-cluster reinstate`'
   )
 }

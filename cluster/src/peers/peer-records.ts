@@ -1,8 +1,7 @@
 /** Records each peer's progress, in order to detect a store that was emptied or rolled back. */
 
-import { createCborCodec } from '../../base/codec/index.ts'
-import { WriteFailedError } from '../../base/index.ts'
-import { writeReserved } from '../../storage/log/index.ts'
+import { createCborCodec, WriteFailedError } from 'holdfast'
+import { writeReserved } from 'holdfast/internal'
 import { peerRecordsKey } from '../context/identity.ts'
 import type { PeerContext } from '../context/member-context.ts'
 import type { MemberRun, PeerRecord, PeerReport } from '../context/peer-report.ts'

@@ -5,9 +5,9 @@
  * than the write itself. After a slow write, writes are asynchronous until one is fast again, so that a slow
  * disk does not block the event loop. So is a write that a failpoint may hold.
  */
-import type { FailpointRegistry } from '../../../failpoints/index.ts'
-import { journalLogSites } from '../../storage/log/index.ts'
-import type { RaftSave, RaftStorage } from '../../storage/raft/index.ts'
+import type { FailpointRegistry } from 'holdfast/failpoints'
+import { journalLogSites } from 'holdfast/internal'
+import type { RaftSave, RaftStorage } from 'holdfast/raft'
 
 const maxSyncWriteBytes = 256 * 1024
 const slowWriteMs = 2

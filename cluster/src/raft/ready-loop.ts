@@ -5,13 +5,14 @@
  * followers write in parallel with the leader.
  */
 import assert from 'node:assert/strict'
-import type { LogId } from '../../base/index.ts'
-import type { IncomingSnapshot, OutgoingSnapshot } from '../../storage/snapshots/index.ts'
+import type { LogId } from 'holdfast/raft'
+import type { IncomingSnapshot } from 'holdfast/simulation'
 import type { Backlog, Driver } from '../context/driver.ts'
 import type { MemberContext } from '../context/member-context.ts'
 import { type ClusterMembership, hasSoleVoter, isVoter } from '../context/membership.ts'
 import type { ReceivedMessage } from '../context/message.ts'
 import type { ConsensusEngine, EngineMessage, Ready } from '../engines/index.ts'
+import type { OutgoingSnapshot } from '../replica/index.ts'
 import type { MemberParts } from '../replication/driver-setup.ts'
 import { Forwarding } from '../replication/forwarding.ts'
 import type { LogWriter } from './log-writer.ts'

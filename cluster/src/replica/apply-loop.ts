@@ -1,16 +1,18 @@
 /** The single queue through which batches, restores, control records and reads reach the state machine. */
 import assert from 'node:assert/strict'
-import { nextTurn, notify, reportFailure, SnapshotError } from '../../base/index.ts'
-import type { SnapshotInfo } from '../../storage/snapshots/index.ts'
+import { reportFailure, SnapshotError } from 'holdfast'
+import { nextTurn, notify } from 'holdfast/internal'
+import type { SnapshotInfo } from 'holdfast/raft'
+import type { CommittedCommand, Position } from 'holdfast/state-machine'
 import { Checksums, type StateChecksum } from './checksums.ts'
 import { CommandCopier } from './command-copier.ts'
 import { callMachine } from './compactor.ts'
 import type { ControlState, EntryEffect } from './control-state.ts'
 import { isRecoverable } from './errors.ts'
+import { withMinVersion } from './machine.ts'
 import { checkBatchResults } from './machine-output.ts'
 import type { ReplicaSettings } from './options.ts'
 import { assertVersionSupported, matchingSnapshots, restoreSnapshot } from './recovery.ts'
-import { type CommittedCommand, type Position, withMinVersion } from './state-machine.ts'
 
 const maxBatchBytes = 256 * 1024
 const sliceMs = 5

@@ -3,10 +3,12 @@
  * the first entry of each second of replicated time, and the last entry before a pause.
  */
 import { createHash } from 'node:crypto'
-import { formatValue, reportFailure } from '../../base/index.ts'
+import { reportFailure } from 'holdfast'
+import { formatValue } from 'holdfast/internal'
+import type { Position } from 'holdfast/state-machine'
 import { findFatalCause, toMachineFailure } from './errors.ts'
+import { withMinVersion } from './machine.ts'
 import type { ReplicaSettings } from './options.ts'
-import { type Position, withMinVersion } from './state-machine.ts'
 
 /** The checksum of a machine's state after one log entry. */
 export interface StateChecksum {

@@ -1,33 +1,25 @@
 /** Writes control records and snapshots, and deletes the log entries and snapshots that they make obsolete. */
 import assert from 'node:assert/strict'
-import { encodeFields, FieldReader } from '../../base/codec/index.ts'
 import {
-  Backoff,
   ClosedError,
   InvalidArgumentError,
-  notify,
   PurgeRefusedError,
   ReadFailedError,
   reportFailure,
   SnapshotError,
-} from '../../base/index.ts'
-import { writeReserved } from '../../storage/log/index.ts'
-import {
-  type OutgoingSnapshot,
-  offerSnapshot,
-  parseSnapshotId,
-  type SnapshotInfo,
-  type SnapshotMeta,
-  type SnapshotWriter,
-  writeChunk,
-} from '../../storage/snapshots/index.ts'
+} from 'holdfast'
+import { notify, parseSnapshotId, writeReserved } from 'holdfast/internal'
+import type { SnapshotInfo, SnapshotMeta, SnapshotWriter } from 'holdfast/raft'
+import type { Awaitable, MachineSnapshot } from 'holdfast/state-machine'
+import { Backoff, encodeFields, FieldReader } from '../base/index.ts'
 import { type ControlState, controlRecordKey, decodeControlRecord } from './control-state.ts'
 import { isRecoverable, MachineSnapshotError, toMachineFailure } from './errors.ts'
+import { withMinVersion } from './machine.ts'
 import { readImage, releaseImage, takeImage } from './machine-output.ts'
 import type { ReplicaSettings } from './options.ts'
 import { PinnedSnapshot } from './pinned-snapshot.ts'
 import { matchingSnapshots } from './recovery.ts'
-import { type Awaitable, type MachineSnapshot, withMinVersion } from './state-machine.ts'
+import { type OutgoingSnapshot, offerSnapshot, writeChunk } from './snapshot-transfer.ts'
 
 /** The log metadata key of the index and cumulative log size at the last compaction. */
 export const replicaCompactionKey = 'holdfast.replica.compaction'

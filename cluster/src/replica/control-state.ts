@@ -4,14 +4,15 @@
  * It depends only on entry envelopes and never on the machine's results. Recovery can therefore rebuild it
  * from a stored record and the log, and machines do not have to store it.
  */
+
 import assert from 'node:assert/strict'
-import { createCborCodec } from '../../base/codec/index.ts'
-import { FormatVersionError } from '../../base/index.ts'
-import { decodeEnvelope, type Envelope, minRevisionJump } from './envelope.ts'
+import { createCborCodec, FormatVersionError } from 'holdfast'
+import { minRevisionJump } from 'holdfast/internal'
+import type { Position } from 'holdfast/state-machine'
+import { decodeEnvelope, type Envelope } from './envelope.ts'
 import { KeyWindow } from './idempotency.ts'
 import type { ReplicaEntry } from './replica-log.ts'
 import { classifyEntry, type EntryStatus, recordEntry, type SessionTable } from './sessions.ts'
-import type { Position } from './state-machine.ts'
 
 /** A cluster membership in the engine's encoding. */
 export interface ReplicaMembership {

@@ -3,9 +3,10 @@
  * a u32 length, whose high bit announces a key digest, then that digest, then the payload. A revision
  * jump has one u64 in place of a payload.
  */
+
 import { createHash } from 'node:crypto'
-import { readU32, readU64, writeU32, writeU64 } from '../../base/codec/index.ts'
-import { CorruptionError, checkIndex, FormatVersionError } from '../../base/index.ts'
+import { CorruptionError, FormatVersionError } from 'holdfast'
+import { checkIndex, readU32, readU64, writeU32, writeU64 } from 'holdfast/internal'
 
 const formatVersion = 1
 const offsets = {
@@ -88,9 +89,6 @@ export function encodeEnvelope(envelope: Omit<Envelope, keyof LeaderStamp>): Uin
   }
   return bytes
 }
-
-/** The least amount by which the entry from {@link encodeRevisionJump} advances the revision. */
-export const minRevisionJump = 1e9
 
 /**
  * Encodes an entry that advances the revision to `minRevision`, and by at least 10^9. Append

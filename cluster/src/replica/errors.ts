@@ -1,14 +1,12 @@
 /** Errors of proposals, reads and state machines. */
 import {
   CorruptionError,
-  causesOf,
   type FailureReason,
   findStorageFailure,
   HoldfastError,
-  messageOf,
-  reasonOf,
   WriteFailedError,
-} from '../../base/index.ts'
+} from 'holdfast'
+import { causesOf, messageOf, reasonOf } from 'holdfast/internal'
 
 /** This attempt was not committed and never will be. It is safe to retry. */
 export class NotCommittedError extends HoldfastError {

@@ -1,4 +1,4 @@
-/** Runs a state machine on any Raft or Paxos engine. See `docs/state-machines.md`. */
+/** Runs a state machine on any Raft or Paxos engine. See `cluster/docs/replica.md`. */
 
 export type { StateChecksum } from './checksums.ts'
 export { decodeCompaction, replicaCompactionKey } from './compactor.ts'
@@ -10,7 +10,7 @@ export {
   type MembershipReducer,
   type ReplicaMembership,
 } from './control-state.ts'
-export { decodeEnvelope, encodeRevisionJump, minRevisionJump } from './envelope.ts'
+export { decodeEnvelope, encodeRevisionJump } from './envelope.ts'
 export {
   MachineFailedError,
   MachineSnapshotError,
@@ -21,9 +21,11 @@ export {
   OverloadedError,
   ResultLostError,
 } from './errors.ts'
+export { replicaSites } from './failpoint-sites.ts'
 export { idempotencyWindow } from './idempotency.ts'
 export { type LeaderTask, LeaderTasks } from './leader-tasks.ts'
 export type { AppendEntry } from './leadership.ts'
+export * from './machine.ts'
 export {
   type ReplicaListener,
   type ReplicaOptions,
@@ -36,4 +38,4 @@ export {
 export { discardControlRecord, replayControlState, replicaStoreIdKey, storedMembership } from './recovery.ts'
 export { maxCommandBytes, type ProposeOptions, Replica } from './replica.ts'
 export { paxosLog, type ReplicaEntry, type ReplicaLog, raftLog } from './replica-log.ts'
-export * from './state-machine.ts'
+export * from './snapshot-transfer.ts'

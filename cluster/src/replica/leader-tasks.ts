@@ -1,5 +1,7 @@
 /** Runs the functions passed to `whileLeading`. */
-import { Backoff, checkFunction } from '../../base/index.ts'
+
+import { checkFunction } from 'holdfast/internal'
+import { Backoff } from '../base/index.ts'
 
 /**
  * Work for one period of leadership. `signal` aborts when it ends, and `term` is its fencing token. A task

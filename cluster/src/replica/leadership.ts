@@ -1,5 +1,6 @@
 /** The duties of a replica during one term as leader: assigning time and versions, and dropping retries. */
-import { CorruptionError, messageOf } from '../../base/index.ts'
+import { CorruptionError } from 'holdfast'
+import { messageOf } from 'holdfast/internal'
 import { CommandCopier } from './command-copier.ts'
 import type { ControlState } from './control-state.ts'
 import { decodeEnvelope, type Envelope, type EnvelopeId, stampEnvelope } from './envelope.ts'

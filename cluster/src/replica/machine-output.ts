@@ -1,8 +1,8 @@
 /** Validates the values that a state machine returns. */
 import { isUint8Array } from 'node:util/types'
-import { formatValue, isThenable } from '../../base/index.ts'
+import { formatValue, isThenable } from 'holdfast/internal'
+import type { MachineSnapshot, Position, StateMachine } from 'holdfast/state-machine'
 import { findFatalCause, isRecoverable, MachineSnapshotError, toMachineFailure } from './errors.ts'
-import type { MachineSnapshot, Position, StateMachine } from './state-machine.ts'
 
 /** Returns the output of `applyBatch`, or throws `TypeError` unless it holds `count` finished results. */
 export function checkBatchResults(results: readonly unknown[], count: number): readonly unknown[] {

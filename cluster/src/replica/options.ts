@@ -1,22 +1,23 @@
 import { randomInt } from 'node:crypto'
-import type { FailpointRegistry } from '../../../failpoints/index.ts'
-import { type Codec, createTransientCborCodec } from '../../base/codec/index.ts'
+import { type Codec, InvalidArgumentError } from 'holdfast'
+import type { FailpointRegistry } from 'holdfast/failpoints'
 import {
   checkIndex,
   checkObject,
   checkOptions,
   checkPositive,
+  createTransientCborCodec,
   formatValue,
   hitNeverInDoubt,
-  InvalidArgumentError,
   resolveFailpoints,
-  type StoreObserver,
   silentObserver,
-} from '../../base/index.ts'
-import type { SnapshotStore } from '../../storage/snapshots/index.ts'
+} from 'holdfast/internal'
+import type { SnapshotStore } from 'holdfast/raft'
+import type { Position, StateMachine } from 'holdfast/state-machine'
+import type { ClusterObserver } from '../base/index.ts'
 import type { MembershipReducer, ReplicaMembership } from './control-state.ts'
+import { type Machine, toStateMachine } from './machine.ts'
 import type { ReplicaLog } from './replica-log.ts'
-import { type Machine, type Position, type StateMachine, toStateMachine } from './state-machine.ts'
 
 /** Sources of time and randomness, which a simulation replaces. */
 export interface ReplicaRuntime {
@@ -56,7 +57,7 @@ export interface ReplicaTuning {
   /** Entries between control records of an on-disk machine, which bounds restart time. Default: 10,000. */
   readonly controlRecordAfterEntries?: number | undefined
   /** Receiver of events, for example from `createMetrics`. */
-  readonly observer?: StoreObserver | undefined
+  readonly observer?: ClusterObserver | undefined
   /** Default: the process-wide registry. */
   readonly failpoints?: FailpointRegistry | undefined
 }

@@ -3,17 +3,13 @@
  * over the image finds its size and SHA-256. A transfer can then be verified and resumed like that of a file.
  */
 import { createHash } from 'node:crypto'
-import { SnapshotError } from '../../base/index.ts'
-import {
-  createSnapshotId,
-  type OutgoingSnapshot,
-  offerSnapshot,
-  type SnapshotInfo,
-  type SnapshotMeta,
-} from '../../storage/snapshots/index.ts'
+import { SnapshotError } from 'holdfast'
+import { createSnapshotId } from 'holdfast/internal'
+import type { SnapshotInfo, SnapshotMeta } from 'holdfast/raft'
+import type { MachineSnapshot } from 'holdfast/state-machine'
 import { MachineSnapshotError } from './errors.ts'
 import { readImage, releaseImage } from './machine-output.ts'
-import type { MachineSnapshot } from './state-machine.ts'
+import { type OutgoingSnapshot, offerSnapshot } from './snapshot-transfer.ts'
 
 const maxChunkBytes = 1024 * 1024
 /**

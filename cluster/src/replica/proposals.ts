@@ -1,5 +1,6 @@
 /** Batches this replica's proposals into entries, and retransmits them until they are applied or time out. */
-import { messageOf, notify, type ProposalOutcome } from '../../base/index.ts'
+import { messageOf, notify } from 'holdfast/internal'
+import type { ProposalOutcome } from '../base/index.ts'
 import { type EncodedProposal, type EnvelopeId, encodeEnvelope } from './envelope.ts'
 import { NotCommittedError, OutcomeUnknownError, OverloadedError, ResultLostError } from './errors.ts'
 import type { ReplicaSettings } from './options.ts'

@@ -1,14 +1,9 @@
 /** Reconciles the machine, the control state and the log after a restart or a snapshot install. */
 import assert from 'node:assert/strict'
-import { CorruptionError, checkIndex, ReplicaMismatchError } from '../../base/index.ts'
-import { writeReserved } from '../../storage/log/index.ts'
-import {
-  canReplay,
-  type LogTermView,
-  planVerifiedRecovery,
-  type SnapshotInfo,
-  type SnapshotStore,
-} from '../../storage/snapshots/index.ts'
+import { CorruptionError, ReplicaMismatchError } from 'holdfast'
+import { canReplay, checkIndex, planVerifiedRecovery, writeReserved } from 'holdfast/internal'
+import type { LogTermView, SnapshotInfo, SnapshotStore } from 'holdfast/raft'
+import type { MachineOwner, Position, StoredPosition } from 'holdfast/state-machine'
 import {
   type ControlRecord,
   type ControlSettings,
@@ -20,7 +15,6 @@ import {
 import { MachineVersionError, toMachineFailure } from './errors.ts'
 import type { ReplicaSettings } from './options.ts'
 import type { ReplicaEntry, ReplicaLog } from './replica-log.ts'
-import type { MachineOwner, Position, StoredPosition } from './state-machine.ts'
 
 /** A snapshot that a replica wrote. */
 export interface ReplicaSnapshot extends SnapshotInfo {
@@ -67,7 +61,7 @@ export async function recoverMachine(settings: ReplicaSettings, owner: MachineOw
     const bytes = stored && log.metadata.getMeta(controlRecordKey)
     const controlRecord = bytes && decodeControlRecord(bytes, name)
     const { plan } = await planVerifiedRecovery(
-      { kind: 'replica', view: log, controlRecord: controlRecord?.position },
+      { kind: 'engine', view: log, controlRecord: controlRecord?.position },
       snapshots,
       stored,
     )

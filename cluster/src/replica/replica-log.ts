@@ -1,9 +1,9 @@
 /** The replica's view of a consensus log, with adapters for Raft and Paxos storage. */
-import type { LogId } from '../../base/index.ts'
-import type { LogStore } from '../../storage/log/index.ts'
-import type { PaxosStorage } from '../../storage/paxos/index.ts'
-import type { RaftStorage } from '../../storage/raft/index.ts'
-import { describeTermlessLog, type LogTermView } from '../../storage/snapshots/index.ts'
+
+import type { LogStore } from 'holdfast'
+import { describeTermlessLog } from 'holdfast/internal'
+import type { PaxosStorage } from 'holdfast/paxos'
+import type { LogId, LogTermView, RaftStorage } from 'holdfast/raft'
 
 /** A log entry. `data` came from `Replica.admit`, or is empty for an entry that the engine created. */
 export interface ReplicaEntry extends LogId {

@@ -4,25 +4,16 @@ import assert from 'node:assert/strict'
 import { isUint8Array } from 'node:util/types'
 import {
   ClosedError,
-  checkIndex,
-  checkOptions,
-  formatValue,
   InvalidArgumentError,
-  type LogId,
-  messageOf,
-  notify,
   reportFailure,
   reportOpenFailure,
   SnapshotError,
   UnavailableError,
-} from '../../base/index.ts'
-import {
-  decodeSnapshotOffer,
-  type IncomingSnapshot,
-  type OutgoingSnapshot,
-  type SnapshotInfo,
-  SnapshotReceiver,
-} from '../../storage/snapshots/index.ts'
+} from 'holdfast'
+import { checkIndex, checkOptions, formatValue, messageOf, notify } from 'holdfast/internal'
+import type { LogId, SnapshotInfo } from 'holdfast/raft'
+import type { IncomingSnapshot } from 'holdfast/simulation'
+import type { Position } from 'holdfast/state-machine'
 import { ApplyLoop, missingSnapshotError } from './apply-loop.ts'
 import type { StateChecksum } from './checksums.ts'
 import { Compactor } from './compactor.ts'
@@ -46,7 +37,7 @@ import {
 import { lostResult, Proposals } from './proposals.ts'
 import { discardLostControlRecord, loadStoreId, recoverMachine } from './recovery.ts'
 import { announcedVersion } from './sessions.ts'
-import type { Position } from './state-machine.ts'
+import { decodeSnapshotOffer, type OutgoingSnapshot, SnapshotReceiver } from './snapshot-transfer.ts'
 
 /** Maximum encoded size of one command. */
 export const maxCommandBytes: number = 4 * 1024 * 1024

@@ -2,11 +2,11 @@
  * Snapshot transfer between nodes: the metadata first, then the data from the receiver's offset. The data is
  * written once, directly into the receiver's store, and is published only if its SHA-256 matches.
  */
-import { SnapshotError } from '../../base/index.ts'
-import type { SnapshotInfo } from './snapshot-info.ts'
-import { decodeSnapshotMetadata, encodeSnapshotMetadata } from './snapshot-metadata.ts'
-import type { SnapshotStore } from './snapshot-store.ts'
-import type { SnapshotWriter } from './snapshot-writer.ts'
+
+import { SnapshotError } from 'holdfast'
+import { decodeSnapshotMetadata, encodeSnapshotMetadata } from 'holdfast/internal'
+import type { SnapshotInfo, SnapshotStore, SnapshotWriter } from 'holdfast/raft'
+import type { IncomingSnapshot } from 'holdfast/simulation'
 
 /** The sending side of a transfer. */
 export interface OutgoingSnapshot {
@@ -17,16 +17,6 @@ export interface OutgoingSnapshot {
    * Streams the data from byte `offset`. Fails with `SnapshotError` if the snapshot is corrupt or removed.
    */
   read(offset: number): AsyncIterable<Uint8Array>
-}
-
-/** The receiving side of a transfer. A later transfer invalidates it. */
-export interface IncomingSnapshot {
-  /** Number of bytes already received. The sender resumes there. */
-  readonly offset: number
-  /** Appends a copy of `chunk`. Await each call, because it applies backpressure. */
-  write(chunk: Uint8Array): Promise<void>
-  /** Verifies and publishes the snapshot. It is durable when the promise resolves. */
-  finish(): Promise<void>
 }
 
 /** @param open Streams the data from its start, and fails unless it matches `info`. */

@@ -1,8 +1,8 @@
 /** Brings lagging followers up to date: sends snapshots, and keeps the log that follows them. */
-import { encodeFields } from '../../base/codec/index.ts'
-import type { OutgoingSnapshot } from '../../storage/snapshots/index.ts'
+import { encodeFields } from '../base/index.ts'
 import type { MemberContext } from '../context/member-context.ts'
 import type { Peers } from '../peers/peers.ts'
+import type { OutgoingSnapshot } from '../replica/index.ts'
 
 const transferRetryMs = 500
 

@@ -1,9 +1,9 @@
-import type { Replica, ReplicaRuntime } from '../../state/replica/index.ts'
 import type { Driver, ProtocolStore } from '../context/driver.ts'
 import type { MemberContext } from '../context/member-context.ts'
 import type { MemberTuning } from '../context/member-tuning.ts'
 import type { ConsensusEngine, EtcdRaftOptions } from '../engines/index.ts'
 import type { Peers } from '../peers/peers.ts'
+import type { Replica, ReplicaRuntime } from '../replica/index.ts'
 import type { CatchUp } from './catch-up.ts'
 import type { Reads } from './reads.ts'
 

@@ -1,5 +1,5 @@
 /** Carries proposals from any member to the leader's engine. */
-import { CorruptionError, FormatVersionError } from '../../base/index.ts'
+import { CorruptionError, FormatVersionError } from 'holdfast'
 import type { MemberContext } from '../context/member-context.ts'
 import { type MemberChange, memberChangeCodec } from '../context/membership.ts'
 import type { Peers } from '../peers/peers.ts'

@@ -4,14 +4,14 @@
  * @see Ongaro 2014, section 3.10
  */
 
-import { encodeFields, FieldReader } from '../../base/codec/index.ts'
-import { InvalidArgumentError } from '../../base/index.ts'
-import type { LeaderTasks } from '../../state/replica/index.ts'
+import { InvalidArgumentError } from 'holdfast'
+import { encodeFields, FieldReader } from '../base/index.ts'
 import type { MemberContext } from '../context/member-context.ts'
 import { tickMs } from '../context/member-tuning.ts'
 import { hasQuorum, hasSoleVoter, isVoter, votersOf } from '../context/membership.ts'
 import type { LimitedCall } from '../context/waits.ts'
 import type { Peers } from '../peers/peers.ts'
+import type { LeaderTasks } from '../replica/index.ts'
 import type { CatchUp } from './catch-up.ts'
 
 /** A request consists of two numbers: the leader's term, and the successor or 0 for any. */

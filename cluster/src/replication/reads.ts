@@ -5,10 +5,10 @@
  * @see Ongaro 2014, section 6.4
  */
 
-import { NoQuorumError, OverloadedError } from '../../state/replica/index.ts'
 import type { MemberContext } from '../context/member-context.ts'
 import { type CallOptions, checkCallOptions } from '../context/waits.ts'
 import type { ReadState } from '../engines/index.ts'
+import { NoQuorumError, OverloadedError } from '../replica/index.ts'
 
 interface Read {
   readonly read: () => unknown

@@ -1,6 +1,5 @@
 /** Carries out membership changes safely, and promotes learners that have caught up. */
-import { InvalidArgumentError } from '../../base/index.ts'
-import { ResultLostError } from '../../state/replica/index.ts'
+import { InvalidArgumentError } from 'holdfast'
 import { QuorumLossError } from '../context/errors.ts'
 import type { MemberContext } from '../context/member-context.ts'
 import { checkMemberAddress, checkMemberCount, checkMemberId } from '../context/member-tuning.ts'
@@ -17,6 +16,7 @@ import {
 } from '../context/membership.ts'
 import type { CallOptions, LimitedCall } from '../context/waits.ts'
 import type { Peers } from '../peers/peers.ts'
+import { ResultLostError } from '../replica/index.ts'
 import type { CatchUp } from './catch-up.ts'
 import type { Handover } from './handover.ts'
 import type { Reads } from './reads.ts'

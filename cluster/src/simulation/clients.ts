@@ -1,16 +1,16 @@
 /** The clients of a simulated cluster. They record every response in the history. */
-import { ClosedError, messageOf } from '../../base/index.ts'
-import type { ClientRequest } from '../../simulation/index.ts'
+import { ClosedError } from 'holdfast'
+import { messageOf } from 'holdfast/internal'
+import type { ClientRequest } from 'holdfast/internal/simulation'
+import { MemberFailedError } from '../context/errors.ts'
 import {
   NoQuorumError,
   NotCommittedError,
   OutcomeUnknownError,
   OverloadedError,
   ResultLostError,
-} from '../../state/replica/index.ts'
-import { MemberFailedError } from '../context/errors.ts'
-import type { MemberHost } from './member-host.ts'
-import { findLeader, type MemberWorld } from './member-host.ts'
+} from '../replica/index.ts'
+import { findLeader, type MemberHost, type MemberWorld } from './member-host.ts'
 
 const retrySteps = 8
 /** Later retries go to the leader, because most hosts may be waiting for the operator to add them. */

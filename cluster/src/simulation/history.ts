@@ -4,7 +4,7 @@
  * All members apply the same sequence of commands, so each operation has a revision in that sequence. The
  * history is linearizable if no operation is ordered before one that had completed when it started.
  */
-import type { CommittedCommand, Position } from '../../state/replica/index.ts'
+import type { CommittedCommand, Position } from 'holdfast/state-machine'
 import { formatDifference, type Leaves } from './difference.ts'
 
 /** An encoded command with a number that is unique within the run. */

@@ -1,8 +1,7 @@
 /** Observes the events of one process, and checks the invariants that a leader must maintain. */
-import { SnapshotError } from '../../base/index.ts'
-import type { ReplicaLog } from '../../state/replica/index.ts'
-import { decodeEnvelope } from '../../state/replica/index.ts'
+import { SnapshotError } from 'holdfast'
 import type { MemberEvent } from '../context/events.ts'
+import { decodeEnvelope, type ReplicaLog } from '../replica/index.ts'
 import type { World } from './world.ts'
 
 export class LeaderMonitor {

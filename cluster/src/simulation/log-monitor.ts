@@ -1,9 +1,9 @@
 /** Observes the log of one run of a member, and checks that copying and trimming lose no entry. */
 
-import { type ReplicaEntry, raftLog } from '../../state/replica/index.ts'
 import type { ProtocolStore } from '../context/driver.ts'
 import { PaxosStore } from '../paxos/store.ts'
 import { RaftStore } from '../raft/store.ts'
+import { type ReplicaEntry, raftLog } from '../replica/index.ts'
 import type { MonitoredHost } from './world.ts'
 
 export class LogMonitor {

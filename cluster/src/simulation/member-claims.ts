@@ -1,15 +1,9 @@
 /** Decodes what the messages of a member's engine claim, and checks that against its disk as they are sent. */
 import assert from 'node:assert/strict'
-import type { Protocol } from '../../base/index.ts'
-import {
-  DurableStore,
-  formatBreach,
-  type PaxosClaim,
-  type RaftClaim,
-  stateOf,
-  storeDirectory,
-} from '../../simulation/index.ts'
-import type { Ballot } from '../../storage/paxos/index.ts'
+import type { Protocol } from 'holdfast'
+import { DurableStore, formatBreach, stateOf, storeDirectory } from 'holdfast/internal/simulation'
+import type { Ballot } from 'holdfast/paxos'
+import type { PaxosClaim, RaftClaim } from 'holdfast/simulation'
 import type { ProtocolStore } from '../context/driver.ts'
 import { decodeMessage } from '../context/message.ts'
 import { decodeRaftMessage, raftMessageTypes } from '../engines/index.ts'

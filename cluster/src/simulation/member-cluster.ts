@@ -1,9 +1,10 @@
 /** A simulated cluster of members, with their clients and their operator. */
+
 import { resolve } from 'node:path'
-import { type OwnEvent, SimulatedCluster, storeDirectory, wrongClockMs } from '../../simulation/index.ts'
+import { type OwnEvent, SimulatedCluster, storeDirectory } from 'holdfast/internal/simulation'
 import { Clients } from './clients.ts'
-import type { MemberHost } from './member-host.ts'
-import { findLeader, type MemberWorld } from './member-host.ts'
+import { formatAction, type MemberAction, wrongClockMs } from './member-actions.ts'
+import { findLeader, type MemberHost, type MemberWorld } from './member-host.ts'
 import { Operator } from './operator.ts'
 import { hasStableMajority } from './world.ts'
 
@@ -12,7 +13,7 @@ export class MemberCluster extends SimulatedCluster<MemberHost, MemberWorld> {
   readonly operator: Operator
 
   constructor(world: MemberWorld) {
-    super(world, 'member')
+    super(world, 'member', (action, who) => formatAction(action as MemberAction, who))
     this.clients = new Clients(world)
     this.operator = new Operator(world)
   }
@@ -38,11 +39,14 @@ export class MemberCluster extends SimulatedCluster<MemberHost, MemberWorld> {
     if (this.operator.hasLateChange) this.clients.spawn(this.operator.tidyUp())
   }
 
-  protected override performOwn(host: MemberHost, event: OwnEvent): void {
-    this.clients.spawn(this.#performOn(host, event))
+  protected override performOwn(host: MemberHost, event: OwnEvent<MemberAction>): void {
+    this.clients.spawn(this.#performOn(host, event.kind === 'own' ? event.action : event))
   }
 
-  async #performOn(host: MemberHost, event: OwnEvent): Promise<unknown> {
+  async #performOn(
+    host: MemberHost,
+    event: Exclude<OwnEvent, { kind: 'own' }> | MemberAction,
+  ): Promise<unknown> {
     const { report } = this.world
     const { process } = host
     switch (event.kind) {

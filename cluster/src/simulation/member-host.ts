@@ -3,25 +3,18 @@
  * process: the real member, journal and snapshot store on the host's simulated disk.
  */
 
-import type { DiskCall, DiskFault } from '../../base/disk/index.ts'
-import {
-  FormatVersionError,
-  findStorageFailure,
-  LogLockedError,
-  LogNotFoundError,
-  messageOf,
-} from '../../base/index.ts'
-import type { Transport } from '../../network/index.ts'
+import { FormatVersionError, findStorageFailure, LogLockedError, LogNotFoundError } from 'holdfast'
+import type { DiskCall, DiskFault } from 'holdfast/disk'
+import { messageOf } from 'holdfast/internal'
 import {
   Host,
   type HostProcess,
-  memberCrashSites,
   restartSteps,
   stepMs,
   storeDirectory,
   tickMs,
-  type Volume,
-} from '../../simulation/index.ts'
+} from 'holdfast/internal/simulation'
+import type { Transport } from 'holdfast/simulation'
 import {
   MemberDamagedError,
   MemberRemovedError,
@@ -44,6 +37,8 @@ import type { NumberedCommand } from './history.ts'
 import { LeaderMonitor } from './leader-monitor.ts'
 import { LogMonitor } from './log-monitor.ts'
 import { kindOf, MemberClaims } from './member-claims.ts'
+import { hasAction, memberCrashSites } from './member-schedule.ts'
+import { MemberVolume } from './member-volume.ts'
 import { RecordingMachine } from './recording-machine.ts'
 import { splitChunks } from './split-chunks.ts'
 import { stateDirectory } from './tested-machine.ts'
@@ -55,8 +50,9 @@ export class MemberHost extends Host<MemberWorld, MemberProcess> {
   /** The `members` and `address` options in the start script. */
   members: ReadonlyMap<number, string>
   address: string
+  declare volume: MemberVolume
   /** A copy of the volume from before the latest start. */
-  backup: Volume
+  backup: MemberVolume
   /** Whether the operator has asked for this member's removal. */
   isLeaving = false
   /** Whether the machine implements `disk.discard`, and so claims to detect corruption of its files. */
@@ -64,12 +60,13 @@ export class MemberHost extends Host<MemberWorld, MemberProcess> {
   /** The end of the log when the member last ran. */
   lastIndex = 0
   /** The volume whose state was found to have diverged, until the operator attends to it. */
-  divergedVolume: Volume | undefined
+  divergedVolume: MemberVolume | undefined
   /** Whether the member has refused to start with a diverged state, which the operator then corrects. */
   needsReinstating = false
 
   constructor(world: MemberWorld, id: number, address: string, members: ReadonlyMap<number, string>) {
     super(world, id)
+    this.volume = new MemberVolume(this.volume.disk)
     this.address = address
     this.members = members
     this.backup = this.volume.copy()
@@ -100,7 +97,7 @@ export class MemberHost extends Host<MemberWorld, MemberProcess> {
     if (path !== undefined && volume.corrupt(path, random)) world.report.flippedBits += 1
   }
 
-  mount(volume: Volume): void {
+  mount(volume: MemberVolume): void {
     this.halt(false)
     this.volume = volume
   }
@@ -213,7 +210,7 @@ class MemberProcess implements HostProcess {
 
   get #mayDiverge(): boolean {
     const { id, world } = this.#host
-    return world.schedule.events.some(({ kind, member }) => kind === 'divergence' && member === id)
+    return hasAction(world.schedule, ['divergence'], id)
   }
 
   get #isLogReadable(): boolean {
@@ -388,7 +385,7 @@ class MemberProcess implements HostProcess {
   #checkSuspension(reason: string): void {
     const { id, world } = this.#host
     if (!reason.includes("this member's store is stale")) return
-    if (!world.schedule.events.some(({ kind }) => kind === 'wrong volume' || kind === 'drill volume'))
+    if (!hasAction(world.schedule, ['wrong volume', 'drill volume']))
       world.history.fail(
         `member ${id} was suspended on its own volume, because a peer has seen more: ${reason}`,
       )

@@ -1,13 +1,49 @@
-import { SeededRandom } from '../../../failpoints/index.ts'
-import type { Protocol } from '../../base/index.ts'
+import type { Protocol } from 'holdfast'
+import { SeededRandom } from 'holdfast/internal'
 import {
   type ClientRequest,
-  type FaultEvent,
+  type CrashSites,
   type FaultSchedule,
+  generateEvents,
   lastingFaults,
-  memberCrashSites,
-} from './fault-schedule.ts'
-import { faultScenarios, type SimulatedFault, type Stage, workload } from './scenarios.ts'
+  type Stage,
+  workload,
+} from 'holdfast/internal/simulation'
+import type { MemberAction } from './member-actions.ts'
+import { memberScenarios, type SimulatedFault } from './member-scenarios.ts'
+
+export interface MemberSchedule extends FaultSchedule<MemberAction> {
+  readonly tuning: {
+    readonly protocol: Protocol
+    readonly timeoutMs: number
+    readonly maxPendingBytes: number
+    readonly snapshotAfterBytes: number
+    readonly controlRecordAfterEntries: number
+    readonly maxRetainedLogBytes: number | undefined
+    readonly blockingWrites: boolean | undefined
+    readonly pieceBytes: number | undefined
+  }
+  /** Whether the operator then tries to remove a healthy member instead of a broken one. */
+  readonly removesHealthyMember: boolean
+  /** Whether a membership change is disturbed just before the minority breaks. */
+  readonly endsWithChange: boolean
+  /** The requests that test for progress after the fault phase. */
+  readonly probes: Readonly<Record<'settled' | 'degraded' | 'repeated' | 'healed' | 'changed', ClientRequest>>
+}
+
+export const memberCrashSites: CrashSites = {
+  all: [
+    'replica.open.checked',
+    'replica.apply.after',
+    'replica.control_record.captured',
+    'replica.control_record.written',
+    'replica.snapshot.before',
+    'replica.purge.before',
+    'replica.install.committed',
+    'replica.install.after',
+  ],
+  install: ['replica.install.committed', 'replica.install.after'],
+}
 
 export interface ScheduleOptions {
   readonly commands: (random: () => number) => unknown
@@ -16,15 +52,18 @@ export interface ScheduleOptions {
   readonly faults?: readonly SimulatedFault[] | undefined
 }
 
-export function generateSchedule(seed: number, options: ScheduleOptions): FaultSchedule {
+export function generateSchedule(seed: number, options: ScheduleOptions): MemberSchedule {
   const random = new SeededRandom(seed, 'schedule')
   const { protocol = 'raft' } = options
   const members = options.members ?? random.pick([1, 2, 3, 3, 3, 4, 5])
-  const faults = options.faults ?? selectSwarm(random, Object.keys(faultScenarios) as SimulatedFault[])
+  const faults = options.faults ?? selectSwarm(random, Object.keys(memberScenarios) as SimulatedFault[])
   const request = requestSource(seed, options)
   const probe = (): ClientRequest => ({ ...request(), hasKey: true, abortSteps: undefined })
   const durationSteps = random.integer(150, random.pick([300, 300, 600]))
   const victim = new SeededRandom(seed, 'victim').integer(1, members)
+  const scenarios = [...workload, ...faults.map((fault) => memberScenarios[fault])].map(
+    ([weight, compose]) => [weight, (stage: Stage<MemberAction>) => compose({ ...stage, victim })] as const,
+  )
   const schedule = {
     seed,
     members,
@@ -46,7 +85,7 @@ export function generateSchedule(seed: number, options: ScheduleOptions): FaultS
     // Most runs let the cluster form first, because little else can happen until it has.
     events: generateEvents(
       random,
-      { victim, members, faults, crashSites: memberCrashSites, request },
+      { members, faults, crashSites: memberCrashSites, scenarios, request },
       random.pick([0, 60, 60]),
       durationSteps,
     ),
@@ -86,45 +125,14 @@ function requestSource(seed: number, { commands }: ScheduleOptions): () => Clien
   })
 }
 
-interface EventOptions extends Pick<Stage, 'victim' | 'faults' | 'crashSites' | 'request'> {
-  readonly members: number
-  /** The one scenario to repeat. Default: the workload, mixed with the scenarios of all `faults`. */
-  readonly only?: SimulatedFault | undefined
-}
-
-/** Composes the scenarios that start in the steps `[from, to)`. */
-export function generateEvents(
-  random: SeededRandom,
-  { victim, members, faults, crashSites, only, request }: EventOptions,
-  from: number,
-  to: number,
-): FaultEvent[] {
-  const scenarios = only
-    ? [faultScenarios[only]]
-    : [...workload, ...faults.map((fault) => faultScenarios[fault])]
-  const urn = scenarios.flatMap(([weight, compose]) => Array.from({ length: weight }, () => compose))
-  const ids = Array.from({ length: members }, (_, index) => index + 1)
-  const events: FaultEvent[] = []
-  for (let at = from; at < to; ) {
-    let waitSteps: number | undefined
-    const member = random.pick(ids)
-    random.pick(urn)({
-      random,
-      faults,
-      crashSites,
-      ids,
-      member,
-      victim,
-      other: random.pick(ids.filter((id) => id !== member)) ?? member,
-      target: random.pick([member, member, 'leader']),
-      request,
-      add: (target, action, afterSteps = 0) =>
-        events.push({ ...action, at: at + afterSteps, member: target }),
-      wait: (steps) => {
-        waitSteps = steps
-      },
-    })
-    at += waitSteps ?? random.integer(0, 10)
-  }
-  return events.sort((a, b) => a.at - b.at)
+/** Returns whether the schedule has an action of one of these kinds, for any member or else for `id`. */
+export function hasAction(
+  { events }: MemberSchedule,
+  kinds: readonly MemberAction['kind'][],
+  id?: number,
+): boolean {
+  return events.some(
+    (event) =>
+      event.kind === 'own' && kinds.includes(event.action.kind) && (id === undefined || event.member === id),
+  )
 }

@@ -1,12 +1,10 @@
 /** A member's disk, together with the simulator's knowledge of its contents. */
-import { isDeepStrictEqual } from 'node:util'
-import type { SeededRandom } from '../../../failpoints/index.ts'
-import { SimulatedDisk } from '../../base/disk/index.ts'
-import { Path, readFileSync } from '../../base/files/index.ts'
-import { HoldfastError } from '../../base/index.ts'
-import { findJournal } from '../../storage/journal/index.ts'
 
-export const storeDirectory = '/store'
+import { isDeepStrictEqual } from 'node:util'
+import { HoldfastError } from 'holdfast'
+import type { SimulatedDisk } from 'holdfast/disk'
+import { findJournal, Path, readFileSync, type SeededRandom } from 'holdfast/internal'
+import { storeDirectory, type Volume } from 'holdfast/internal/simulation'
 
 /** A flipped bit, and the bytes that end with it, by which to tell whether it has been overwritten. */
 interface Flip {
@@ -18,7 +16,7 @@ interface Flip {
 
 const contextBytes = 64
 
-export class Volume {
+export class MemberVolume implements Volume {
   disk: SimulatedDisk
   /** The last index that an on-disk machine declared durable. */
   syncedIndex = 0
@@ -30,18 +28,12 @@ export class Volume {
   hasDiverged = false
   #flips: readonly Flip[] = []
 
-  private constructor(disk: SimulatedDisk) {
+  constructor(disk: SimulatedDisk) {
     this.disk = disk
   }
 
-  static empty(random: SeededRandom): Volume {
-    return new Volume(
-      new SimulatedDisk({ seed: random.integer(0, 2 ** 32 - 1), delayTicks: random.pick([0, 0, 1]) }),
-    )
-  }
-
-  copy(): Volume {
-    const copy = new Volume(this.disk.kill())
+  copy(): MemberVolume {
+    const copy = new MemberVolume(this.disk.kill())
     copy.#flips = this.#flips
     copy.hasRotted = this.hasRotted
     return copy

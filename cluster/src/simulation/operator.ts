@@ -1,15 +1,16 @@
 /** The operator of a simulated cluster, who changes its membership and sometimes makes mistakes. */
-import { InvalidArgumentError } from '../../base/index.ts'
-import { MemoryNetwork } from '../../network/index.ts'
-import type { OperatorAction } from '../../simulation/index.ts'
-import { Volume } from '../../simulation/index.ts'
-import { OutcomeUnknownError } from '../../state/replica/index.ts'
+
+import { InvalidArgumentError } from 'holdfast'
+import { createDisk } from 'holdfast/internal/simulation'
+import { MemoryNetwork } from 'holdfast/simulation'
 import { MemberTimeoutError, QuorumLossError } from '../context/errors.ts'
 import type { MemberStatus } from '../member/member-status.ts'
+import { OutcomeUnknownError } from '../replica/index.ts'
 import { isUnavailable } from './clients.ts'
 import { History } from './history.ts'
-import type { SimulatedMember } from './member-host.ts'
-import { findLeader, isSteady, MemberHost, type MemberWorld } from './member-host.ts'
+import type { OperatorAction } from './member-actions.ts'
+import { findLeader, isSteady, MemberHost, type MemberWorld, type SimulatedMember } from './member-host.ts'
+import { MemberVolume } from './member-volume.ts'
 import { emptyReport } from './world.ts'
 
 type Action<K> = Extract<OperatorAction, { kind: K }>
@@ -201,7 +202,11 @@ export class Operator {
     if (!(await this.#beginSwap())) return
     await Promise.all(
       victims.map((host) =>
-        this.#mountWrong(host, isEmpty ? Volume.empty(host.random) : host.backup, durationSteps),
+        this.#mountWrong(
+          host,
+          isEmpty ? new MemberVolume(createDisk(host.random)) : host.backup,
+          durationSteps,
+        ),
       ),
     )
     await this.#endSwap()
@@ -267,7 +272,7 @@ export class Operator {
     return true
   }
 
-  async #mountWrong(host: MemberHost, wrong: Volume, durationSteps: number): Promise<void> {
+  async #mountWrong(host: MemberHost, wrong: MemberVolume, durationSteps: number): Promise<void> {
     const original = host.volume
     wrong.isWrong = true
     host.mount(wrong)

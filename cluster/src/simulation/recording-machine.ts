@@ -1,16 +1,17 @@
 /** Wraps the application's state machine to record every call and vary its timing. */
 import assert from 'node:assert/strict'
-import { WriteFailedError } from '../../base/index.ts'
-import { epochMs, wrongClockMs } from '../../simulation/index.ts'
+import { WriteFailedError } from 'holdfast'
+import { epochMs } from 'holdfast/internal/simulation'
 import type {
   CommittedCommand,
   MachineDisk,
   MachineSnapshot,
   Position,
   StateMachine,
-} from '../../state/replica/index.ts'
+} from 'holdfast/state-machine'
 import { toLeaves } from './difference.ts'
 import type { History, NumberedCommand } from './history.ts'
+import { wrongClockMs } from './member-actions.ts'
 import { splitChunks } from './split-chunks.ts'
 import { concatChunks, emptyPosition, TestedMachine } from './tested-machine.ts'
 import type { MonitoredHost } from './world.ts'

@@ -1,5 +1,5 @@
 /** The reference machine, which applies every command in order and never crashes or restores a snapshot. */
-import { SimulatedDisk } from '../../base/disk/index.ts'
+import { SimulatedDisk } from 'holdfast/disk'
 import { formatDifference, toLeaves } from './difference.ts'
 import type { History } from './history.ts'
 import { type Application, emptyPosition, TestedMachine } from './tested-machine.ts'

@@ -1,27 +1,25 @@
-/** Tests an application's state machine in simulated clusters. See `docs/cluster/guide.md`. */
+/** Tests an application's state machine in simulated clusters. See `cluster/docs/guide.md`. */
 import { randomInt } from 'node:crypto'
-import { createRandom } from '../../../failpoints/index.ts'
-import type { Protocol } from '../../base/index.ts'
-import { checkFunction, checkIndex, checkOptions, checkPositive, resolveProtocol } from '../../base/index.ts'
-import type { FaultSchedule } from '../../simulation/index.ts'
+import type { Protocol } from 'holdfast'
 import {
-  addReport,
-  checkSeedOptions,
-  faultScenarios,
-  generateSchedule,
-  minimize,
-  type SeedOptions,
-  type SimulatedFault,
-  SimulationError,
-  seedOptionNames,
-} from '../../simulation/index.ts'
-import type { Machine } from '../../state/replica/index.ts'
+  checkFunction,
+  checkIndex,
+  checkOptions,
+  checkPositive,
+  createRandom,
+  resolveProtocol,
+} from 'holdfast/internal'
+import { addReport, checkSeedOptions, minimize, seedOptionNames } from 'holdfast/internal/simulation'
+import { type SeedOptions, SimulationError } from 'holdfast/simulation'
+import type { Machine } from '../replica/index.ts'
+import { memberScenarios, type SimulatedFault } from './member-scenarios.ts'
+import { generateSchedule, type MemberSchedule } from './member-schedule.ts'
 import { isStateFrozen } from './reference.ts'
 import { runSchedule } from './simulator.ts'
 import type { Application, MachineContext } from './tested-machine.ts'
 import { emptyReport, type SimulationReport } from './world.ts'
 
-/** Options of {@link simulate}. */
+/** Options of {@link simulate}. By default it runs 100 seeds, and draws a subset of all faults for each. */
 export interface SimulateOptions<C, M extends Machine<C, unknown>> extends SeedOptions<SimulatedFault> {
   /**
    * Creates a state machine. Called every time a member starts, and for the reference machine of each run.
@@ -55,7 +53,7 @@ export async function simulate<C, M extends Machine<C, unknown>>(
   checkSimulateOptions(options)
   const { seeds = 100, seed: first = randomInt(2 ** 32), shrink = true } = options
   const application = options as Application
-  const run = (schedule: FaultSchedule) => runSchedule(schedule, application)
+  const run = (schedule: MemberSchedule) => runSchedule(schedule, application)
   const total = emptyReport()
   for (let seed = first; seed < first + seeds; seed++) {
     const schedule = generateSchedule(seed, options)
@@ -79,5 +77,5 @@ function checkSimulateOptions<C, M extends Machine<C, unknown>>(options: Simulat
   checkPositive('members', members)
   checkIndex('members', members)
   resolveProtocol(options.protocol)
-  checkSeedOptions(options, Object.keys(faultScenarios))
+  checkSeedOptions(options, Object.keys(memberScenarios))
 }

@@ -4,22 +4,20 @@
  * @see TigerBeetle 2023, Simulation Testing for Liveness
  */
 
-import { SeededRandom } from '../../../failpoints/index.ts'
-import { messageOf } from '../../base/index.ts'
-import { MemoryNetwork } from '../../network/index.ts'
-import type { ScheduleViolation } from '../../simulation/index.ts'
+import { messageOf, SeededRandom } from 'holdfast/internal'
 import {
   type ClientRequest,
-  type FaultSchedule,
   forever,
   formatRequest,
+  type ScheduleViolation,
   Timeline,
-} from '../../simulation/index.ts'
+} from 'holdfast/internal/simulation'
+import { MemoryNetwork } from 'holdfast/simulation'
 import { EtcdRaftFactory, loadOmniPaxos } from '../engines/index.ts'
 import { History } from './history.ts'
 import { MemberCluster } from './member-cluster.ts'
-import type { MemberHost } from './member-host.ts'
-import { findLeader, isSteady, type MemberWorld } from './member-host.ts'
+import { findLeader, isSteady, type MemberHost, type MemberWorld } from './member-host.ts'
+import type { MemberSchedule } from './member-schedule.ts'
 import { compareWithReference } from './reference.ts'
 import type { Application } from './tested-machine.ts'
 import { emptyReport, type SimulationReport } from './world.ts'
@@ -38,7 +36,7 @@ const maxSnapshots = 4
 let idleEngines: MemberWorld['engines'] | undefined
 
 export async function runSchedule(
-  schedule: FaultSchedule,
+  schedule: MemberSchedule,
   application: Application,
 ): Promise<ScheduleResult> {
   // Compiling takes real time, so finish it first.
@@ -122,7 +120,7 @@ async function disturbChange(cluster: MemberCluster): Promise<void> {
     { ...crash, member: random.pick([id, id, other, leader.id]), at: 0 },
   ])
   let hasMoved = false
-  cluster.note({ at: 0, member: leader.id, kind, id })
+  cluster.note({ at: 0, member: leader.id, kind: 'own', action: { kind, id } })
   const changing = cluster.operator.perform(leader, { kind, id }).then((outcome) => {
     hasMoved = outcome === true
   })
@@ -133,7 +131,7 @@ async function disturbChange(cluster: MemberCluster): Promise<void> {
 
 async function removeHealthyMember(cluster: MemberCluster, quorum: readonly MemberHost[]): Promise<void> {
   const [via, { id }] = quorum as [MemberHost, MemberHost]
-  cluster.note({ at: 0, member: via.id, kind: 'remove', id })
+  cluster.note({ at: 0, member: via.id, kind: 'own', action: { kind: 'remove', id } })
   cluster.world.report.operatorMistakes += 1
   await cluster.finish('the removal did not end', cluster.operator.perform(via, { kind: 'remove', id }))
 }

@@ -1,4 +1,4 @@
-import type { SeededRandom } from '../../../failpoints/index.ts'
+import type { SeededRandom } from 'holdfast/internal'
 
 /** Cuts each chunk at up to `maxCuts` places. */
 export async function* splitChunks(

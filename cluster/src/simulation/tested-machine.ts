@@ -1,16 +1,10 @@
 /** One instance of the application's state machine, with its own wall clock. */
 import { isUint8Array } from 'node:util/types'
-import { type Codec, createCborCodec } from '../../base/codec/index.ts'
-import { type FileSystem, makeDirectoryDurable, Path } from '../../base/files/index.ts'
-import { isThenable } from '../../base/index.ts'
-import { createDate } from '../../simulation/index.ts'
-import {
-  type CommittedCommand,
-  type Machine,
-  type Position,
-  type StateMachine,
-  toStateMachine,
-} from '../../state/replica/index.ts'
+import { type Codec, createCborCodec, type FileSystem } from 'holdfast'
+import { isThenable, makeDirectoryDurable, Path } from 'holdfast/internal'
+import { createDate } from 'holdfast/internal/simulation'
+import type { CommittedCommand, Position, StateMachine } from 'holdfast/state-machine'
+import { type Machine, toStateMachine } from '../replica/index.ts'
 import { type Leaves, toLeaves } from './difference.ts'
 import type { NumberedCommand } from './history.ts'
 

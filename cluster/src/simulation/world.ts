@@ -1,9 +1,11 @@
 /** The state that all parts of one run of members share. */
 
-import type { Environment, Host, HostProcess } from '../../simulation/index.ts'
+import type { Environment, Host, HostProcess } from 'holdfast/internal/simulation'
 import type { EtcdRaftFactory } from '../engines/index.ts'
 import type { MemberStatus } from '../member/member-status.ts'
 import type { History } from './history.ts'
+import { hasAction, type MemberSchedule } from './member-schedule.ts'
+import type { MemberVolume } from './member-volume.ts'
 import type { Application } from './tested-machine.ts'
 
 /** Event counters, which show how much a simulation has covered. */
@@ -84,6 +86,7 @@ export function emptyReport(): SimulationReport {
 /** A member's host, as the monitors and the state machine that run on it see it. */
 export interface MonitoredHost
   extends Host<World, HostProcess & { readonly machine: { readonly disk?: unknown } | undefined }> {
+  volume: MemberVolume
   readonly status: MemberStatus | undefined
   isStateRepairable: boolean
   lastIndex: number
@@ -92,6 +95,7 @@ export interface MonitoredHost
 }
 
 export interface World<H = MonitoredHost> extends Environment<H> {
+  readonly schedule: MemberSchedule
   readonly application: Application
   /** Raft engine factories by member id. */
   readonly engines: Map<number, EtcdRaftFactory>
@@ -103,7 +107,7 @@ export interface World<H = MonitoredHost> extends Environment<H> {
 
 /** Returns whether the others outvote any one member throughout the run. */
 export function hasStableMajority({ schedule }: World): boolean {
-  const { members, events, endsWithChange, removesHealthyMember } = schedule
-  const isChanged = endsWithChange || removesHealthyMember || events.some(({ kind }) => kind === 'remove')
+  const { members, endsWithChange, removesHealthyMember } = schedule
+  const isChanged = endsWithChange || removesHealthyMember || hasAction(schedule, ['remove'])
   return members >= 3 && !isChanged
 }

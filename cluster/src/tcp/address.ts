@@ -1,6 +1,7 @@
 /** Parsing of member addresses. */
 import { isIP } from 'node:net'
-import { formatValue, InvalidArgumentError } from '../../base/index.ts'
+import { InvalidArgumentError } from 'holdfast'
+import { formatValue } from 'holdfast/internal'
 
 export interface Address {
   readonly host: string

@@ -1,8 +1,8 @@
 /** Authorization of inbound connections. */
 
 import type { Socket } from 'node:net'
-import { formatValue } from '../../base/index.ts'
-import type { TransportMember } from '../../network/index.ts'
+import { formatValue } from 'holdfast/internal'
+import type { TransportMember } from 'holdfast/simulation'
 import { checkAdvertisedAddress } from './address.ts'
 import type { Hello } from './handshake.ts'
 import type { Peer } from './peer.ts'

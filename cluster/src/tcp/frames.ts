@@ -7,7 +7,7 @@ import {
   frameOverheadBytes,
   readU32,
   writeU32,
-} from '../../base/codec/index.ts'
+} from 'holdfast/internal'
 
 const lengthBytes = 4
 const noKey = new Uint8Array()

@@ -11,8 +11,10 @@
 import { randomUUID } from 'node:crypto'
 import type { Socket } from 'node:net'
 import { TLSSocket } from 'node:tls'
-import { checkOptions, InvalidArgumentError, messageOf } from '../../base/index.ts'
-import type { PeerAddress, Transport, TransportMember, TransportReceiver } from '../../network/index.ts'
+import { InvalidArgumentError } from 'holdfast'
+import { checkOptions, messageOf } from 'holdfast/internal'
+import type { PeerAddress, TransportMember, TransportReceiver } from 'holdfast/simulation'
+import type { MemberTransport } from '../base/index.ts'
 import { checkAdvertisedAddress, parseAddress } from './address.ts'
 import { checkGreeting, checkProcess, checkRecipient } from './admission.ts'
 import { type DialOptions, dial, subscribeToPeer } from './dial.ts'
@@ -49,7 +51,7 @@ export interface TcpTransportOptions {
 }
 
 /** A transport over TCP, with optional mutual TLS. */
-export interface TcpTransport extends Transport {
+export interface TcpTransport extends MemberTransport {
   /**
    * Replaces the credentials. An established connection stays open, unless no authority in the new `ca` has signed
    * the certificate with which its peer opened it.

@@ -2,7 +2,8 @@
 import { X509Certificate } from 'node:crypto'
 import type { Socket } from 'node:net'
 import { checkServerIdentity, createSecureContext, TLSSocket } from 'node:tls'
-import { InvalidArgumentError, messageOf } from '../../base/index.ts'
+import { InvalidArgumentError } from 'holdfast'
+import { messageOf } from 'holdfast/internal'
 import { parseAddress } from './address.ts'
 
 /** TLS credentials of a member, in PEM format. */

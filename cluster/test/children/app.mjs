@@ -1,4 +1,4 @@
-/** The application behind the start script of docs/cluster/deployment.md: registers that the parent reaches over IPC. */
+/** The application behind the start script of cluster/docs/deployment.md: registers that the parent reaches over IPC. */
 import { json } from 'node:stream/consumers'
 import { failpoints } from 'holdfast/failpoints'
 

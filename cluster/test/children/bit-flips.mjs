@@ -1,6 +1,6 @@
 /** A key-value member that tells its parent how often it has failed and repaired itself. */
 import { writeSync } from 'node:fs'
-import { openKeyValue } from 'holdfast/cluster'
+import { openKeyValue } from 'holdfast-cluster'
 
 const { STATE_DIRECTORY, MEMBER_ID, FOUNDERS, ADDRESS, PROTOCOL, BACKEND } = process.env
 const counts = { failed: 0, repaired: 0 }

@@ -1,7 +1,7 @@
 /** A key-value member that its parent can query, isolate, and have killed at a failpoint. */
 import { writeSync } from 'node:fs'
-import { openKeyValue, tcpTransport } from 'holdfast/cluster'
 import { failpoints } from 'holdfast/failpoints'
+import { openKeyValue, tcpTransport } from 'holdfast-cluster'
 
 let isIsolated = false
 let logStats

@@ -1,7 +1,7 @@
 /** Transfers a large snapshot to a new member. Prints the size received and the peak RSS, both in MiB. */
 import { join } from 'node:path'
-import { openMember } from 'holdfast/cluster'
 import { RaftStorage } from 'holdfast/raft'
+import { openMember } from 'holdfast-cluster'
 
 const [directory, stateMebibytes, address, otherAddress] = process.argv.slice(2)
 

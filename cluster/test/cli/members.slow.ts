@@ -1,16 +1,16 @@
-/** `holdfast status` and `holdfast members`, against a member in this process. */
+/** `holdfast-cluster status` and `holdfast-cluster members`, against a member in this process. */
 
 import { existsSync, statSync } from 'node:fs'
 import { join } from 'node:path'
+import type { Protocol } from 'holdfast'
 import { expect, onTestFinished } from 'vitest'
-import type { Protocol } from '../../src/base/index.ts'
-import { openMember } from '../../src/cluster/index.ts'
-import { forEachProtocol } from '../cluster/engines/engine-test.ts'
-import { Puts } from '../cluster/puts.ts'
-import { recordedWarnings } from '../cluster/tcp/transports.ts'
-import { freeAddress } from '../support/free-ports.ts'
-import { initStore } from '../support/init-store.ts'
-import { temporaryDirectory } from '../support/temporary-directory.ts'
+import { freeAddress } from '../../../test/support/free-ports.ts'
+import { initStore } from '../../../test/support/init-store.ts'
+import { temporaryDirectory } from '../../../test/support/temporary-directory.ts'
+import { openMember } from '../../src/index.ts'
+import { forEachProtocol } from '../engines/engine-test.ts'
+import { Puts } from '../puts.ts'
+import { recordedWarnings } from '../tcp/transports.ts'
 import { run } from './command.ts'
 
 async function open(protocol: Protocol, members: Record<number, string>) {
@@ -41,7 +41,7 @@ forEachProtocol((protocol, test) => {
     )
     await member.close()
     expect(existsSync(socket)).toBe(false)
-    expect(await holdfast('status')).toMatch(/^3 holdfast: Cannot reach a member/)
+    expect(await holdfast('status')).toMatch(/^3 holdfast-cluster: Cannot reach a member/)
   })
 
   test('members reports mistakes, and the cluster stays ready', async () => {

@@ -1,18 +1,17 @@
 /** Node fixtures for the command-line tests. */
-import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { StoreObserver } from '../../src/api/holdfast.ts'
+import type { StoreObserver } from 'holdfast'
 import {
   type ApplyResult,
   type Command,
-  encodeCommand,
   FileStateMachine,
   type KeyValueStore,
   type LmdbStateMachine,
-} from '../../src/state/kv/index.ts'
-import { Replica, raftLog } from '../../src/state/replica/index.ts'
-import { type HardState, RaftStorage } from '../../src/storage/raft/index.ts'
-import { temporaryDirectory } from '../support/temporary-directory.ts'
+} from 'holdfast/kv'
+import { type HardState, RaftStorage } from 'holdfast/raft'
+import { encodeCommand } from '../../../src/state/kv/index.ts'
+import { temporaryDirectory } from '../../../test/support/temporary-directory.ts'
+import { Replica, raftLog } from '../../src/replica/index.ts'
 import { replicaEntry } from './replica-entry.ts'
 
 export interface NodeFixture {
@@ -96,17 +95,4 @@ export async function stoppedNode(options?: NodeOptions): Promise<string> {
   await add(10)
   await close()
   return directory
-}
-
-/** Flips one bit in every occurrence of `text` in the files of `directory`. Not recursive. */
-export function corruptText(directory: string, text: string): void {
-  let flips = 0
-  for (const entry of readdirSync(directory, { withFileTypes: true })) {
-    if (!entry.isFile()) continue
-    const bytes = readFileSync(join(directory, entry.name))
-    for (let at = bytes.indexOf(text); at >= 0; at = bytes.indexOf(text, at + 1), flips++)
-      bytes[at] = (bytes[at] ?? 0) ^ 1
-    writeFileSync(join(directory, entry.name), bytes)
-  }
-  if (flips === 0) throw new Error(`No file in ${directory} contains "${text}"`)
 }

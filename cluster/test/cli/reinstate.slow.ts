@@ -1,15 +1,16 @@
-/** `holdfast reinstate`, on a member that a stranger has retired. */
+/** `holdfast-cluster reinstate`, on a member that a stranger has retired. */
+
 import { cpSync, readdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
+import { openLog } from 'holdfast'
+import { MemoryNetwork } from 'holdfast/simulation'
 import { expect, onTestFinished, vi } from 'vitest'
-import { openLog } from '../../src/api/holdfast.ts'
-import { openMember, StaleStoreError } from '../../src/cluster/index.ts'
-import { MemoryNetwork } from '../../src/network/index.ts'
-import { forEachProtocol } from '../cluster/engines/engine-test.ts'
-import { Puts } from '../cluster/puts.ts'
-import { recordedWarnings } from '../cluster/tcp/transports.ts'
-import { initStore } from '../support/init-store.ts'
-import { temporaryDirectory } from '../support/temporary-directory.ts'
+import { initStore } from '../../../test/support/init-store.ts'
+import { temporaryDirectory } from '../../../test/support/temporary-directory.ts'
+import { openMember, StaleStoreError } from '../../src/index.ts'
+import { forEachProtocol } from '../engines/engine-test.ts'
+import { Puts } from '../puts.ts'
+import { recordedWarnings } from '../tcp/transports.ts'
 import { run } from './command.ts'
 
 /** Copies a store, and makes the copy lack an old segment, which its member would fetch from a peer. */

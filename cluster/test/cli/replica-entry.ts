@@ -1,4 +1,4 @@
-import { encodeEnvelope, stampEnvelope } from '../../src/state/replica/envelope.ts'
+import { encodeEnvelope, stampEnvelope } from '../../src/replica/envelope.ts'
 
 /** Encodes a reproducible replica entry, whose time and sequence number equal its index. */
 export function replicaEntry(index: number, payloads: readonly Uint8Array[], isConfig = false): Uint8Array {

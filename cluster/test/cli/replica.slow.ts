@@ -1,14 +1,17 @@
 /** The commands on replicas whose log is purged to a control record, without a snapshot. */
-import { cpSync, renameSync, rmSync } from 'node:fs'
+
+import { cpSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { bytesCodec, openLog } from 'holdfast'
+import { PaxosStorage } from 'holdfast/paxos'
+import { SnapshotStore } from 'holdfast/raft'
 import { expect, test } from 'vitest'
-import { bytesCodec, openLog } from '../../src/api/holdfast.ts'
-import { paxosLog, Replica } from '../../src/state/replica/index.ts'
-import { PaxosStorage } from '../../src/storage/paxos/index.ts'
-import { SnapshotStore } from '../../src/storage/snapshots/index.ts'
-import { temporaryDirectory } from '../support/temporary-directory.ts'
+import { run as runToolkit } from '../../../test/cli/command.ts'
+import { corruptText } from '../../../test/cli/nodes.ts'
+import { temporaryDirectory } from '../../../test/support/temporary-directory.ts'
+import { paxosLog, Replica } from '../../src/replica/index.ts'
 import { run } from './command.ts'
-import { type NodeOptions, startNode } from './nodes.ts'
+import { type NodeOptions, startNode, stoppedNode } from './nodes.ts'
 import { replicaEntry } from './replica-entry.ts'
 
 const newPath = (): string => join(temporaryDirectory(), 'copy')
@@ -87,3 +90,82 @@ test.each([{}, { entryCodec: bytesCodec }])(
     ])
   },
 )
+
+test('inspect prints the vote, indexes and members of a node, as text and as JSON', async () => {
+  const directory = await stoppedNode()
+  const [text, json] = await Promise.all([run(['inspect', directory]), run(['inspect', directory, '--json'])])
+  expect(text).toMatchObject({ code: 0, stderr: '' })
+  expect(text.stdout).toContain(`${directory}: Raft storage, not open\n`)
+  for (const field of [
+    'term  2',
+    'voted for  node-2',
+    'committed index  30',
+    'first index  16',
+    'last entry  index 30, term 2',
+    'boundary  index 15, term 2',
+    'control record  index 30, term 2, time 30, revision 29, version 1, sessions 1',
+    'control record members  index 3, bytes 13, data "node-1 node-2"',
+    'newest  index 20, term 2, time 20, revision 19, version 1, sessions 1',
+    'applied  index 30, term 2',
+  ])
+    expect(text.stdout.replaceAll(/ {2,}/g, '  ')).toContain(`  ${field}\n`)
+  const { stores } = JSON.parse(json.stdout)
+  expect(stores.map(({ kind }: { kind: string }) => kind)).toEqual([
+    'Raft storage',
+    'snapshots',
+    'state machine on files',
+  ])
+  expect(stores[0].summary).toMatchObject({ term: 2, votedFor: 'node-2', boundary: { index: 15, term: 2 } })
+})
+
+test('dump prints a range of entries with term and kind, and supports a custom decoder', async () => {
+  const directory = await stoppedNode()
+  const module = join(temporaryDirectory(), 'decode.mjs')
+  writeFileSync(module, 'export default (data, { index, kind }) => ({ kind, index, length: data.length })')
+  const range = ['--from', '29', '--to', '30']
+  const [plain, decoded, json, wrong] = await Promise.all([
+    run(['dump', directory, ...range]),
+    run(['dump', directory, ...range, '--decode', module]),
+    run(['dump', directory, ...range, '--json']),
+    run(['dump', directory, '--decode', join(directory, 'none.mjs')]),
+  ])
+  const entry = 'index 29  term 2  kind command  time 29  member 1  batch 7-29  proposal 0  bytes 26  data'
+  expect(plain.stdout).toBe(`${entry} {"kind":"put","key":"key-29","value":"value 29."}\n`)
+  expect(decoded.stdout).toBe(`${entry} {"kind":"command","index":29,"length":26}\n`)
+  expect(JSON.parse(json.stdout)).toMatchObject({ index: 29, base64: expect.any(String) })
+  expect(wrong).toMatchObject({ code: 2, stderr: expect.stringContaining('Cannot load the decoder') })
+})
+
+test('verify finds a state that is ahead of its log', async () => {
+  const [old, directory] = [join(temporaryDirectory(), 'old'), await stoppedNode()]
+  cpSync(directory, old, { recursive: true })
+  const { add, close } = await startNode({ directory })
+  await add(10)
+  await close()
+  rmSync(join(old, 'state'), { recursive: true })
+  cpSync(join(directory, 'state'), join(old, 'state'), { recursive: true })
+  const { code, stdout } = await run(['verify', old])
+  expect({ code, stdout }).toMatchObject({ code: 1, stdout: expect.stringContaining('has applied index 40') })
+})
+
+test('`holdfast verify` checks the data of a replica, and names the command that checks the rest', async () => {
+  const directory = await stoppedNode()
+  expect(await run(['verify', directory])).toMatchObject({ code: 0 })
+  expect(await runToolkit(['verify', directory])).toMatchObject({
+    code: 3,
+    stdout: expect.stringContaining('Run "holdfast-cluster verify"'),
+  })
+  corruptText(directory, 'value 25.')
+  for (const command of [run, runToolkit])
+    expect(await command(['verify', directory])).toMatchObject({ code: 1 })
+})
+
+test('only `holdfast-cluster verify` takes a file for a backup, which may have lost its content', async () => {
+  const file = newPath()
+  writeFileSync(file, '')
+  expect(await run(['verify', file])).toMatchObject({ code: 1 })
+  expect(await runToolkit(['verify', file])).toMatchObject({
+    code: 2,
+    stderr: expect.stringContaining('the program that wrote it'),
+  })
+})

@@ -14,8 +14,8 @@ function build(tools: Record<string, string>) {
   for (const [name, body] of Object.entries(tools))
     writeFileSync(join(root, 'bin', name), `#!/bin/sh\n${body}\n`, { mode: 0o755 })
   const script = join(root, 'scripts/build-engines.ts')
-  cpSync('scripts/build-engines.ts', script)
-  cpSync('package.json', join(root, 'package.json'))
+  cpSync('cluster/scripts/build-engines.ts', script)
+  cpSync('cluster/package.json', join(root, 'package.json'))
   const env = { PATH: join(root, 'bin'), ROOT: root }
   const { status, stderr } = spawnSync(process.execPath, ['--import', 'tsx', script], {
     env,
@@ -52,12 +52,12 @@ test('adds the WebAssembly target with rustup before it compiles', () => {
 })
 
 test('the Raft engine names a Go release, which an older Go can download', () => {
-  expect(readFileSync('engines/etcd-raft/go.mod', 'utf8')).toMatch(/^go 1\.\d+\.\d+$/m)
+  expect(readFileSync('cluster/engines/etcd-raft/go.mod', 'utf8')).toMatch(/^go 1\.\d+\.\d+$/m)
 })
 
 test('the prepack script fails without the engines', () => {
   const { root } = build({})
-  const { prepack } = JSON.parse(readFileSync('package.json', 'utf8')).scripts
+  const { prepack } = JSON.parse(readFileSync('cluster/package.json', 'utf8')).scripts
   symlinkSync(process.execPath, join(root, 'bin/node'))
   symlinkSync(resolve('node_modules/.bin/tsx'), join(root, 'bin/tsx'))
   const options = { cwd: root, env: { PATH: join(root, 'bin') }, shell: true, encoding: 'utf8' } as const

@@ -1,9 +1,9 @@
 import { existsSync } from 'node:fs'
+import type { Protocol } from 'holdfast'
 import { describe, test } from 'vitest'
-import type { Protocol } from '../../../src/base/index.ts'
 
-const hasRaft = existsSync('dist/engines/etcd-raft.wasm')
-const hasPaxos = existsSync('dist/engines/omnipaxos.wasm')
+const hasRaft = existsSync('cluster/dist/engines/etcd-raft.wasm')
+const hasPaxos = existsSync('cluster/dist/engines/omnipaxos.wasm')
 
 /** Declares a test that is skipped if the WebAssembly engine is missing. Building the engine requires Go. */
 export const engineTest = test.skipIf(!hasRaft)

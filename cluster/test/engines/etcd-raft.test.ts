@@ -1,7 +1,7 @@
 /** Tests etcd's raft library on `RaftStorage` with a minimal Ready loop. */
 import { expect } from 'vitest'
-import { decodeRaftMessage, raftMessageTypes } from '../../../src/cluster/engines/index.ts'
-import { EngineFailedError } from '../../../src/cluster/index.ts'
+import { decodeRaftMessage, raftMessageTypes } from '../../src/engines/index.ts'
+import { EngineFailedError } from '../../src/index.ts'
 import { engineTest } from './engine-test.ts'
 import { type RaftNode, settle, startRaftNodes } from './nodes.ts'
 

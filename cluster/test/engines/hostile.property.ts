@@ -7,7 +7,7 @@
 import fc from 'fast-check'
 import { expect } from 'vitest'
 import { SeededRandom } from '../../../failpoints/index.ts'
-import { assertReaching, propertyParameters } from '../../support/property-parameters.ts'
+import { assertReaching, propertyParameters } from '../../../test/support/property-parameters.ts'
 import { forEachProtocol } from './engine-test.ts'
 import {
   type EngineNode,

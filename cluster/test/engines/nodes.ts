@@ -1,17 +1,15 @@
 /** Each engine on real storage in memory, with a minimal loop and without a member around it. */
 
+import { bytesCodec, MemoryLog } from 'holdfast'
+import { PaxosStorage } from 'holdfast/paxos'
+import { asEtcdRaftStorage, MemorySnapshotStore, RaftStorage } from 'holdfast/raft'
 import { SeededRandom } from '../../../failpoints/index.ts'
-import { bytesCodec } from '../../../src/api/holdfast.ts'
 import {
   type ConsensusEngine,
   EtcdRaftFactory,
   loadOmniPaxos,
   type OmniPaxos,
-} from '../../../src/cluster/engines/index.ts'
-import { MemoryLog } from '../../../src/storage/log/index.ts'
-import { PaxosStorage } from '../../../src/storage/paxos/index.ts'
-import { asEtcdRaftStorage, RaftStorage } from '../../../src/storage/raft/index.ts'
-import { MemorySnapshotStore } from '../../../src/storage/snapshots/index.ts'
+} from '../../src/engines/index.ts'
 
 export interface SentMessage {
   readonly from: number

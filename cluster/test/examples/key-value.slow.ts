@@ -5,9 +5,9 @@ import { cpSync, symlinkSync, writeFileSync } from 'node:fs'
 import { get } from 'node:http'
 import { join, resolve } from 'node:path'
 import { expect, onTestFinished, vi } from 'vitest'
-import { engineTest } from '../../cluster/engines/engine-test.ts'
-import { freePorts } from '../../support/free-ports.ts'
-import { temporaryDirectory } from '../../support/temporary-directory.ts'
+import { freePorts } from '../../../test/support/free-ports.ts'
+import { temporaryDirectory } from '../../../test/support/temporary-directory.ts'
+import { engineTest } from '../engines/engine-test.ts'
 
 interface Member {
   readonly id: number
@@ -44,7 +44,7 @@ const findLeader = (members: readonly Member[]) =>
 
 engineTest('the key-value server survives a leader crash, catches up, and expires a key', async () => {
   const directory = temporaryDirectory()
-  cpSync('examples/cluster/key-value', directory, {
+  cpSync('cluster/examples/key-value', directory, {
     recursive: true,
     filter: (path) => !path.endsWith('data'),
   })

@@ -1,16 +1,16 @@
-/** Runs the examples that print a transcript. */
+/** Runs the SQLite example, which prints a transcript. */
 import { execFile } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { promisify } from 'node:util'
 import { expect } from 'vitest'
-import { engineTest } from '../../cluster/engines/engine-test.ts'
-import { freePorts } from '../../support/free-ports.ts'
+import { freePorts } from '../../../test/support/free-ports.ts'
+import { engineTest } from '../engines/engine-test.ts'
 
 const execute = promisify(execFile)
 
 async function transcript(example: string, signal: AbortSignal): Promise<string[]> {
   const options = {
-    cwd: `examples/${example}`,
+    cwd: `cluster/examples/${example}`,
     env: { ...process.env, PORT: `${await freePorts(4)}` },
     signal,
   }
@@ -22,9 +22,9 @@ async function transcript(example: string, signal: AbortSignal): Promise<string[
 engineTest(
   'the SQLite example applies a retry once, resumes, and restores a lost database',
   async ({ signal }) => {
-    if (!existsSync('examples/cluster/sqlite/node_modules'))
+    if (!existsSync('cluster/examples/sqlite/node_modules'))
       await execute('npm', ['run', 'example:install'], { signal })
-    expect(await transcript('cluster/sqlite', signal)).toEqual([
+    expect(await transcript('sqlite', signal)).toEqual([
       'Paid invoice 1 with transfer 3',
       'A retry on member 2 returns transfer 3',
       'An overdraft is rolled back: CHECK constraint failed: balance >= 0',

@@ -1,4 +1,5 @@
 /** Runs the timestamp oracle as real processes. HOLDFAST_EFFORT multiplies the number of SIGKILLs. */
+
 import assert from 'node:assert/strict'
 import { type ChildProcess, fork } from 'node:child_process'
 import { once } from 'node:events'
@@ -7,12 +8,12 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, onTestFailed, onTestFinished, vi } from 'vitest'
 import { SeededRandom } from '../../../failpoints/index.ts'
-import { paxosTest as test } from '../../cluster/engines/engine-test.ts'
-import { freePorts } from '../../support/free-ports.ts'
-import { propertyParameters } from '../../support/property-parameters.ts'
-import { temporaryDirectory } from '../../support/temporary-directory.ts'
+import { freePorts } from '../../../test/support/free-ports.ts'
+import { propertyParameters } from '../../../test/support/property-parameters.ts'
+import { temporaryDirectory } from '../../../test/support/temporary-directory.ts'
+import { paxosTest as test } from '../engines/engine-test.ts'
 
-const folder = 'examples/cluster/timestamp-oracle'
+const folder = 'cluster/examples/timestamp-oracle'
 const eventually = <T>(check: () => T | Promise<T>) => vi.waitFor(check, { timeout: 120_000, interval: 100 })
 
 async function deploy() {

@@ -1,6 +1,6 @@
 /** Checks the leases of the timestamp oracle on a fake clock, where their boundaries can be hit exactly. */
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
-import { Oracle } from '../../../examples/cluster/timestamp-oracle/oracle.ts'
+import { Oracle } from '../../examples/timestamp-oracle/oracle.ts'
 
 beforeEach(() => void vi.useFakeTimers({ toFake: ['setTimeout', 'performance', 'Date'] }))
 afterEach(() => void vi.useRealTimers())

@@ -4,17 +4,17 @@ import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { describe, expect } from 'vitest'
-import { engineTest } from '../../cluster/engines/engine-test.ts'
-import { userProject } from '../../support/document-examples.ts'
-import { freeAddress } from '../../support/free-ports.ts'
-import { initStore } from '../../support/init-store.ts'
-import { isStraceMissing, strace } from '../../support/strace.ts'
+import { userProject } from '../../../test/support/document-examples.ts'
+import { freeAddress } from '../../../test/support/free-ports.ts'
+import { initStore } from '../../../test/support/init-store.ts'
+import { isStraceMissing, strace } from '../../../test/support/strace.ts'
+import { engineTest } from '../engines/engine-test.ts'
 
 /** Creates the store, or else writes until the member has reopened it, and then checks the acknowledged keys. */
 const program = `
   import assert from 'node:assert/strict'
   import { setTimeout } from 'node:timers/promises'
-  import { openKeyValue } from 'holdfast/cluster'
+  import { openKeyValue } from 'holdfast-cluster'
   const [address, step] = process.argv.slice(1)
   const events = []
   const kv = await openKeyValue({

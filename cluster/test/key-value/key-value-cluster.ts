@@ -1,11 +1,11 @@
 /** Runs `openKeyValue` on real files, with an in-memory network and a fake clock. */
 import { join } from 'node:path'
+import { MemoryNetwork } from 'holdfast/simulation'
 import { onTestFinished, vi } from 'vitest'
-import { type KeyValue, type KeyValueOptions, openKeyValue } from '../../../src/cluster/index.ts'
-import { MemoryNetwork } from '../../../src/network/index.ts'
-import { skipIdleTime } from '../../state/kv/skip-idle-time.ts'
-import { initStore } from '../../support/init-store.ts'
-import { temporaryDirectory } from '../../support/temporary-directory.ts'
+import { skipIdleTime } from '../../../test/state/kv/skip-idle-time.ts'
+import { initStore } from '../../../test/support/init-store.ts'
+import { temporaryDirectory } from '../../../test/support/temporary-directory.ts'
+import { type KeyValue, type KeyValueOptions, openKeyValue } from '../../src/index.ts'
 
 /** Creates the stores of a cluster in which members with odd IDs use LMDB by default. */
 export function createCluster(ids: readonly number[], options: Partial<KeyValueOptions> = {}) {

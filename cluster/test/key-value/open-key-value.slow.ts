@@ -10,13 +10,12 @@ import {
   writeSync,
 } from 'node:fs'
 import { join } from 'node:path'
+import { ClosedError, InvalidArgumentError, QuotaExceededError } from 'holdfast'
+import { FailpointRegistry } from 'holdfast/failpoints'
+import type { KeyValueStore } from 'holdfast/kv'
 import { describe, expect, vi } from 'vitest'
-import { FailpointRegistry } from '../../../failpoints/index.ts'
-import { ClosedError, InvalidArgumentError } from '../../../src/base/index.ts'
-import type { KeyValue, MemberEvent } from '../../../src/cluster/index.ts'
-import { MemberTimeoutError } from '../../../src/cluster/index.ts'
-import { type KeyValueStore, QuotaExceededError } from '../../../src/state/kv/index.ts'
-import { takeEvents } from '../../state/kv/watch-events.ts'
+import { takeEvents } from '../../../test/state/kv/watch-events.ts'
+import { type KeyValue, type MemberEvent, MemberTimeoutError } from '../../src/index.ts'
 import { forEachProtocol, engineTest as test } from '../engines/engine-test.ts'
 import { advanceWallClock, createCluster, startThree } from './key-value-cluster.ts'
 

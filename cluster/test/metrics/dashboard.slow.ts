@@ -1,11 +1,13 @@
 /** Evaluates the dashboard's queries with promtool, on series that have one sample per minute. */
+
 import { spawnSync } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
-import { read } from '../support/document-examples.ts'
-import { temporaryDirectory } from '../support/temporary-directory.ts'
-import { panels, queriesOf, queryOf } from './dashboard.ts'
+import { queriesOf } from '../../../test/metrics/dashboard.ts'
+import { read } from '../../../test/support/document-examples.ts'
+import { temporaryDirectory } from '../../../test/support/temporary-directory.ts'
+import { panels, queryOf } from './dashboard.ts'
 
 /** Values in promtool's notation, by series. */
 type Series = Readonly<Record<string, string>>
@@ -127,7 +129,7 @@ describe.skipIf(spawnSync('promtool', ['--version']).status !== 0)('with promtoo
 
   test('every query returns data from the documented series', () => {
     const series: Record<string, string> = { [`up{${target(1)}}`]: '1x9' }
-    const table = (read('docs/appendix/metrics.md') + read('docs/cluster/metrics.md')).matchAll(
+    const table = (read('docs/appendix/metrics.md') + read('cluster/docs/metrics.md')).matchAll(
       /^\| `(\w+)` \| (counter|gauge|histogram) \|(.*?)\|/gm,
     )
     for (const [, name, type, names = ''] of table) {

@@ -3,14 +3,14 @@
  * Prometheus. The scenarios use only HTTP, signals and the application's requests, and name no write
  * operation, so that they do not depend on the consensus engine.
  */
-import { execFileSync } from 'node:child_process'
-import { expect, vi } from 'vitest'
-import type { Protocol } from '../../src/base/index.ts'
-import { Deployment } from '../cluster/deployment.ts'
-import { Authority } from '../cluster/tcp/certificates.ts'
-import { freeAddress } from '../support/free-ports.ts'
+
+import type { Protocol } from 'holdfast'
+import { expect } from 'vitest'
+import { type Query, soon, startPrometheus } from '../../../test/metrics/prometheus.ts'
+import { freeAddress } from '../../../test/support/free-ports.ts'
+import { Deployment } from '../deployment.ts'
+import { Authority } from '../tcp/certificates.ts'
 import { queryOf } from './dashboard.ts'
-import { type Query, startPrometheus } from './prometheus.ts'
 
 export const ids = [1, 2, 3] as const
 type Addresses = Record<(typeof ids)[number], string>
@@ -18,11 +18,6 @@ type Id = keyof Addresses
 
 export const healthy = { 'Members up': 3, Quorum: 1, 'Processes down': 0, 'Failing stores': 0 }
 export const oneFailed = { 'Members up': 2, Quorum: 1, 'Processes down': 0, 'Failing stores': 1 }
-
-/** Waits longer than any alert under test takes to fire or resolve. */
-export function soon<T>(check: () => Promise<T>): Promise<T> {
-  return vi.waitFor(check, { timeout: 180_000, interval: 500 })
-}
 
 async function freeAddresses(): Promise<Addresses> {
   return { 1: await freeAddress(), 2: await freeAddress(), 3: await freeAddress() }
@@ -37,7 +32,7 @@ export class MonitoredCluster {
   /** Starts Prometheus, but no member yet. */
   static async create(protocol: Protocol): Promise<MonitoredCluster> {
     const targets = await freeAddresses()
-    const query = await startPrometheus(Object.values(targets))
+    const query = await startPrometheus(Object.values(targets), 'cluster/monitoring/cluster.rules.yml')
     const cluster = new MonitoredCluster(protocol, await freeAddresses(), targets, query)
     await cluster.deployment.installTls(new Authority().identity('127.0.0.1'))
     return cluster
@@ -133,10 +128,4 @@ export async function survivesFullDisk(
     expect((await member.request('read', { key: 'k' })).result).toBe('written while the disk was full'),
   )
   expect(member.pid).toBe(pid)
-}
-
-/** Makes the kernel refuse every write to a file, which needs no privileges. */
-export function limitFileSize(pid: number): () => void {
-  execFileSync('prlimit', [`--pid=${pid}`, '--fsize=0:'])
-  return () => execFileSync('prlimit', [`--pid=${pid}`, '--fsize=unlimited:'])
 }

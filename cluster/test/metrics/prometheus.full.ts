@@ -1,17 +1,11 @@
 import { mkdirSync, rmSync } from 'node:fs'
 import { describe, expect } from 'vitest'
-import { forEachProtocol } from '../cluster/engines/engine-test.ts'
-import { canMount, fillUp, mountTmpfs } from '../support/tmpfs.ts'
-import { panels, queriesOf } from './dashboard.ts'
-import {
-  healthy,
-  ids,
-  limitFileSize,
-  MonitoredCluster,
-  oneFailed,
-  soon,
-  survivesFullDisk,
-} from './monitored-cluster.ts'
+import { queriesOf } from '../../../test/metrics/dashboard.ts'
+import { limitFileSize, soon } from '../../../test/metrics/prometheus.ts'
+import { canMount, fillUp, mountTmpfs } from '../../../test/support/tmpfs.ts'
+import { forEachProtocol } from '../engines/engine-test.ts'
+import { panels } from './dashboard.ts'
+import { healthy, ids, MonitoredCluster, oneFailed, survivesFullDisk } from './monitored-cluster.ts'
 
 forEachProtocol((protocol, test) => {
   test('an EIO, a file size limit and a killed member each raise their alerts, which then resolve', async () => {

@@ -1,8 +1,9 @@
 import { rmSync } from 'node:fs'
 import { expect } from 'vitest'
-import { engineTest, forEachProtocol } from '../cluster/engines/engine-test.ts'
-import { Authority } from '../cluster/tcp/certificates.ts'
-import { limitFileSize, MonitoredCluster, oneFailed, soon, survivesFullDisk } from './monitored-cluster.ts'
+import { limitFileSize, soon } from '../../../test/metrics/prometheus.ts'
+import { engineTest, forEachProtocol } from '../engines/engine-test.ts'
+import { Authority } from '../tcp/certificates.ts'
+import { MonitoredCluster, oneFailed, survivesFullDisk } from './monitored-cluster.ts'
 
 forEachProtocol((protocol, test) => {
   test('a member that cannot write raises one critical alert, and rejoins', async () => {

@@ -1,12 +1,15 @@
 /** The events and metrics that a replica reports for any state machine. */
+
+import { FailpointRegistry } from 'holdfast/failpoints'
+import { createMetrics } from 'holdfast/metrics'
+import { RaftStorage } from 'holdfast/raft'
+import type { StateMachine } from 'holdfast/state-machine'
+import { clusterComponents } from 'holdfast-cluster'
 import { Registry } from 'prom-client'
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { FailpointRegistry } from '../../failpoints/index.ts'
-import { createMetrics } from '../../src/metrics/index.ts'
-import { Replica, raftLog, type StateMachine, systemRuntime } from '../../src/state/replica/index.ts'
-import { RaftStorage } from '../../src/storage/raft/index.ts'
-import { temporaryDirectory } from '../support/temporary-directory.ts'
-import { scrape } from './scrape.ts'
+import { scrape } from '../../../test/metrics/scrape.ts'
+import { temporaryDirectory } from '../../../test/support/temporary-directory.ts'
+import { Replica, raftLog, systemRuntime } from '../../src/replica/index.ts'
 
 const disk = { open: () => ({ index: 0, term: 0, time: 0 }), flush() {}, close() {} }
 
@@ -32,7 +35,7 @@ async function openLeader(traits: Partial<StateMachine<string, string>> = {}) {
     memberIds: () => [1],
     controlRecordAfterEntries: 1,
     runtime: { ...systemRuntime, now: () => clock.now },
-    observer: createMetrics({ registry }),
+    observer: createMetrics({ registry, components: clusterComponents }),
     failpoints,
   })
   onTestFinished(() => replica.close().finally(() => storage.close()))

@@ -1,27 +1,28 @@
 /** Writes backups, and restores them and stopped members on a simulated disk, with power failures, I/O errors and damage. */
+
 import fc from 'fast-check'
+import type { FileSystem, Protocol } from 'holdfast'
+import type { SimulatedDisk } from 'holdfast/disk'
+import { SnapshotStore } from 'holdfast/raft'
 import { expect } from 'vitest'
 import { seeded } from '../../../conformance/src/core/draw.ts'
-import type { SimulatedDisk } from '../../../src/base/disk/index.ts'
 import {
   DirectReads,
   decorate,
-  type FileSystem,
   makeDirectoryDurable,
   Path,
   readFileSync,
 } from '../../../src/base/files/index.ts'
-import type { Protocol } from '../../../src/base/index.ts'
-import { exitCodeForChecks, verifyStores } from '../../../src/cli/check-stores.ts'
-import { writeBackup } from '../../../src/cli/cluster/backup-file.ts'
-import { restoreStore } from '../../../src/cli/cluster/restore.ts'
+import { exitCodeForChecks } from '../../../src/cli/check-stores.ts'
 import { exitCodeForError, exitCodes } from '../../../src/cli/exit-codes.ts'
 import { noProgress } from '../../../src/cli/progress.ts'
-import { openStore, readIdentity, writeIdentity } from '../../../src/cluster/index.ts'
-import { SnapshotStore } from '../../../src/storage/snapshots/index.ts'
-import { forEachProtocol } from '../../cluster/engines/engine-test.ts'
-import { TestCluster } from '../../cluster/test-cluster.ts'
-import { propertyParameters } from '../../support/property-parameters.ts'
+import { propertyParameters } from '../../../test/support/property-parameters.ts'
+import { writeBackup } from '../../src/cli/backup-file.ts'
+import { restoreStore } from '../../src/cli/restore.ts'
+import { openStore, readIdentity, writeIdentity } from '../../src/index.ts'
+import { verifyStores } from '../cli/verify-stores.ts'
+import { forEachProtocol } from '../engines/engine-test.ts'
+import { TestCluster } from '../test-cluster.ts'
 
 const seed = fc.noBias(fc.nat())
 const writes = 3
@@ -53,7 +54,7 @@ async function start(protocol: Protocol, fileSystem: SimulatedDisk, directory: s
   return count - 1
 }
 
-/** Does what `holdfast backup` does once the member has written its snapshot. */
+/** Does what `holdfast-cluster backup` does once the member has written its snapshot. */
 async function backUp(protocol: Protocol, fileSystem: FileSystem): Promise<void> {
   using snapshots = SnapshotStore.view('/node/snapshots', { fileSystem })
   const reader = snapshots.open(snapshots.list()[0]?.id ?? '')
@@ -125,7 +126,7 @@ forEachProtocol((protocol, test) => {
         for (const crashed of interrupted)
           await start(protocol, crashed, '/new').then(
             (count) => expect(count).toBe(writes),
-            (error) => expect(error.message).toMatch(/No log found|"holdfast restore" has not finished/),
+            (error) => expect(error.message).toMatch(/No log found|unfinished restore/),
           )
       },
     )

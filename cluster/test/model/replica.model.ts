@@ -3,16 +3,11 @@
  * must recover, and must then reach the state of a leader that never crashed.
  */
 import fc from 'fast-check'
+import { SimulatedDisk } from 'holdfast/disk'
 import { expect, test } from 'vitest'
 import { createRandom } from '../../../failpoints/index.ts'
-import { SimulatedDisk } from '../../../src/base/disk/index.ts'
-import {
-  ListMachine,
-  openLeader,
-  openTestReplica,
-  type TestReplica,
-} from '../../state/replica/test-replica.ts'
-import { assertReaching, propertyParameters } from '../../support/property-parameters.ts'
+import { assertReaching, propertyParameters } from '../../../test/support/property-parameters.ts'
+import { ListMachine, openLeader, openTestReplica, type TestReplica } from '../replica/test-replica.ts'
 
 const steps = [
   'propose',

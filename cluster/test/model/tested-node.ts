@@ -2,10 +2,15 @@
 
 import { text } from 'node:stream/consumers'
 import fc from 'fast-check'
+import { bytesCodec, type FileSystem, type LogStore, openLog } from 'holdfast'
+import { type Command, FileStateMachine } from 'holdfast/kv'
+import { PaxosStorage } from 'holdfast/paxos'
+import { RaftStorage, SnapshotStore } from 'holdfast/raft'
+import type { StateMachine } from 'holdfast/state-machine'
 import { expect } from 'vitest'
-import { bytesCodec, type FileSystem, type LogStore, openLog } from '../../../src/api/holdfast.ts'
-import { type Command, decodeCommand, encodeCommand, FileStateMachine } from '../../../src/state/kv/index.ts'
-import { stampEnvelope } from '../../../src/state/replica/envelope.ts'
+import { decodeCommand, encodeCommand } from '../../../src/state/kv/index.ts'
+import { writeReserved } from '../../../src/storage/log/index.ts'
+import { stampEnvelope } from '../../src/replica/envelope.ts'
 import {
   controlRecordKey,
   decodeControlRecord,
@@ -14,13 +19,8 @@ import {
   type ReplicaLog,
   raftLog,
   replicaStoreIdKey,
-  type StateMachine,
-} from '../../../src/state/replica/index.ts'
-import { writeReserved } from '../../../src/storage/log/index.ts'
-import { PaxosStorage } from '../../../src/storage/paxos/index.ts'
-import { RaftStorage } from '../../../src/storage/raft/index.ts'
-import { SnapshotStore } from '../../../src/storage/snapshots/index.ts'
-import { replicaEntry } from '../../cli/replica-entry.ts'
+} from '../../src/replica/index.ts'
+import { replicaEntry } from '../cli/replica-entry.ts'
 
 export const nodeShape = fc.record({
   engine: fc.constantFrom('raft', 'paxos'),

@@ -1,23 +1,25 @@
 /** `verify` and `dump`, on generated nodes on a simulated disk. */
+
 import fc from 'fast-check'
+import { type FileSystem, HoldfastError } from 'holdfast'
+import { SimulatedDisk } from 'holdfast/disk'
 import { expect, test } from 'vitest'
 import { type Source, seeded } from '../../../conformance/src/core/draw.ts'
-import { HoldfastError } from '../../../src/api/holdfast.ts'
-import { SimulatedDisk } from '../../../src/base/disk/index.ts'
 import {
   decorate,
-  type FileSystem,
   makeDirectoryDurable,
   Path,
   readFileSync,
   removeTree,
 } from '../../../src/base/files/index.ts'
-import { exitCodeForChecks, verifyStores } from '../../../src/cli/check-stores.ts'
+import { exitCodeForChecks, verifyStores as verifyWithoutExtension } from '../../../src/cli/check-stores.ts'
 import { readItems } from '../../../src/cli/dump.ts'
 import { exitCodes } from '../../../src/cli/exit-codes.ts'
 import { isIntegrityError } from '../../../src/cli/stores/store.ts'
-import { createFileSync } from '../../support/create-file.ts'
-import { propertyParameters } from '../../support/property-parameters.ts'
+import { createFileSync } from '../../../test/support/create-file.ts'
+import { propertyParameters } from '../../../test/support/property-parameters.ts'
+import { clusterExtension } from '../../src/cli/tool-extension.ts'
+import { verifyStores } from '../cli/verify-stores.ts'
 import { type Action, actions, type NodeShape, nodeShape, TestedNode } from './tested-node.ts'
 
 const seed = fc.noBias(fc.nat())
@@ -44,7 +46,7 @@ const verifyErrors = async (root: Path) => (await verifyStores(root)).flatMap(({
 /** Returns the content that `dump` has for each index, and its report of the gaps. */
 async function dump(root: Path) {
   const dumped = { entries: new Map<number, string>(), report: '' }
-  for await (const item of readItems(root)) {
+  for await (const item of readItems(root, { extension: clusterExtension })) {
     if (isIntegrityError(item)) dumped.report += `${item.message}\n`
     else if ('index' in item) {
       const index = Number(item['index'])
@@ -182,6 +184,11 @@ test('verify passes exactly when the node opens, unless it finds corrupt data th
       }
 
       const checks = await verifyStores(at(disk, '/node'))
+      const alone = exitCodeForChecks(await verifyWithoutExtension(at(disk, '/node')))
+      // The toolkit's command never passes the store of a replica, and never finds fault with an intact one.
+      if (shape.machine === 'none') expect(alone).toBe(exitCodeForChecks(checks))
+      else
+        expect([exitCodes.inconclusive, exitCodeForChecks(checks) || exitCodes.inconclusive]).toContain(alone)
       const error = await start(disk, '/node', shape).then(
         () => undefined,
         (error) => (error instanceof HoldfastError ? error : Promise.reject(error)),

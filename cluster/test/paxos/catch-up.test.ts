@@ -1,8 +1,8 @@
 /** Voters and learners that copy the decided entries outside the engine. */
 import assert from 'node:assert/strict'
 import { expect, vi } from 'vitest'
-import type { Piece } from '../../../src/cluster/paxos/decided-log.ts'
 import { stepsPerTick } from '../../../src/simulation/hosts/timeline.ts'
+import type { Piece } from '../../src/paxos/decided-log.ts'
 import { paxosTest as test } from '../engines/engine-test.ts'
 import { fill, filterControl, startThree, storageOf } from './three-members.ts'
 

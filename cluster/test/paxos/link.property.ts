@@ -1,9 +1,9 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { SeededRandom } from '../../../failpoints/index.ts'
-import { SessionLink } from '../../../src/cluster/paxos/link.ts'
-import { decodePacket, encodePacket, type Packet } from '../../../src/cluster/paxos/packet.ts'
-import { propertyParameters } from '../../support/property-parameters.ts'
+import { propertyParameters } from '../../../test/support/property-parameters.ts'
+import { SessionLink } from '../../src/paxos/link.ts'
+import { decodePacket, encodePacket, type Packet } from '../../src/paxos/packet.ts'
 
 /** Each message holds the sender's session number, its position in that session, and its length. */
 class Endpoint {

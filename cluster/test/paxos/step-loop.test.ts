@@ -1,10 +1,10 @@
 /** Elections under adverse timing, flushes, and malformed input. */
 import assert from 'node:assert/strict'
 import { expect } from 'vitest'
-import { encodeMessage, type MessageKind } from '../../../src/cluster/context/message.ts'
-import { encodeControl } from '../../../src/cluster/paxos/control.ts'
-import { decodePacket, encodePacket } from '../../../src/cluster/paxos/packet.ts'
 import { stepsPerTick } from '../../../src/simulation/hosts/timeline.ts'
+import { encodeMessage, type MessageKind } from '../../src/context/message.ts'
+import { encodeControl } from '../../src/paxos/control.ts'
+import { decodePacket, encodePacket } from '../../src/paxos/packet.ts'
 import { paxosTest as test } from '../engines/engine-test.ts'
 import type { TestNode } from '../test-node.ts'
 import { startThree, storageOf } from './three-members.ts'

@@ -1,7 +1,8 @@
 /** A {@link TestCluster} that runs Paxos, and access to the parts that Raft does not have. */
-import { type Control, decodeControl } from '../../../src/cluster/paxos/control.ts'
-import type { PaxosStore } from '../../../src/cluster/paxos/store.ts'
-import type { PaxosStorage } from '../../../src/storage/paxos/index.ts'
+
+import type { PaxosStorage } from 'holdfast/paxos'
+import { type Control, decodeControl } from '../../src/paxos/control.ts'
+import type { PaxosStore } from '../../src/paxos/store.ts'
 import { TestCluster } from '../test-cluster.ts'
 import type { NodeSettings, TestNode } from '../test-node.ts'
 

@@ -1,5 +1,5 @@
+import type { FailureEvent } from 'holdfast'
 import { expect, test } from 'vitest'
-import type { FailureEvent } from '../../../src/base/index.ts'
 import { ListMachine, openLeader, openTestReplica } from './test-replica.ts'
 
 class CheckedMachine extends ListMachine {

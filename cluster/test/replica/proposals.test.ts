@@ -1,14 +1,14 @@
+import { ClosedError } from 'holdfast'
 import { expect, test } from 'vitest'
-import { ClosedError } from '../../../src/base/index.ts'
-import { decodeEnvelope, digestKey, encodeEnvelope } from '../../../src/state/replica/envelope.ts'
-import { KeyWindow, ResultCache } from '../../../src/state/replica/idempotency.ts'
+import { decodeEnvelope, digestKey, encodeEnvelope } from '../../src/replica/envelope.ts'
+import { KeyWindow, ResultCache } from '../../src/replica/idempotency.ts'
 import {
   idempotencyWindow,
   NotCommittedError,
   OutcomeUnknownError,
   OverloadedError,
   ResultLostError,
-} from '../../../src/state/replica/index.ts'
+} from '../../src/replica/index.ts'
 import { openLeader, openTestReplica, type TestReplica } from './test-replica.ts'
 
 test('puts concurrent proposals in one entry and gives each its own revision', async () => {

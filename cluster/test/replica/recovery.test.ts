@@ -1,12 +1,17 @@
 import { buffer } from 'node:stream/consumers'
+import { FormatVersionError, MemoryLog, PurgeRefusedError } from 'holdfast'
+import { SimulatedDisk } from 'holdfast/disk'
+import { PaxosStorage } from 'holdfast/paxos'
+import { MemorySnapshotStore } from 'holdfast/raft'
 import { expect, test, vi } from 'vitest'
-import { FormatVersionError, MemoryLog } from '../../../src/api/holdfast.ts'
-import { SimulatedDisk } from '../../../src/base/disk/index.ts'
 import { Path } from '../../../src/base/files/index.ts'
-import { PurgeRefusedError } from '../../../src/base/index.ts'
-import { MachineFailedError, paxosLog, Replica, ResultLostError } from '../../../src/state/replica/index.ts'
-import { PaxosStorage } from '../../../src/storage/paxos/index.ts'
-import { MemorySnapshotStore, type OutgoingSnapshot } from '../../../src/storage/snapshots/index.ts'
+import {
+  MachineFailedError,
+  type OutgoingSnapshot,
+  paxosLog,
+  Replica,
+  ResultLostError,
+} from '../../src/replica/index.ts'
 import { ListMachine, openLeader, openTestReplica, type TestReplicaOptions } from './test-replica.ts'
 
 /** Opens a leader with an on-disk machine and applies a, b and c. */

@@ -1,10 +1,9 @@
 /** An on-disk machine's repeatable image is sent without being written. */
 import { buffer } from 'node:stream/consumers'
+import { CorruptionError } from 'holdfast'
+import { SimulatedDisk } from 'holdfast/disk'
 import { expect, test } from 'vitest'
-import { SimulatedDisk } from '../../../src/base/disk/index.ts'
-import { CorruptionError } from '../../../src/base/index.ts'
-import { MachineSnapshotError } from '../../../src/state/replica/index.ts'
-import type { OutgoingSnapshot } from '../../../src/storage/snapshots/index.ts'
+import { MachineSnapshotError, type OutgoingSnapshot } from '../../src/replica/index.ts'
 import { ListMachine, openLeader, openTestReplica } from './test-replica.ts'
 
 class RepeatableMachine extends ListMachine {

@@ -1,22 +1,20 @@
 /** A replica on simulated disks, driven by the test instead of a consensus engine. */
 import { json } from 'node:stream/consumers'
 import { setImmediate } from 'node:timers/promises'
-import { createRandom, FailpointRegistry } from '../../../failpoints/index.ts'
-import { SimulatedDisk } from '../../../src/base/disk/index.ts'
+import { SimulatedDisk } from 'holdfast/disk'
+import { FailpointRegistry } from 'holdfast/failpoints'
+import { type RaftEntry, RaftStorage } from 'holdfast/raft'
+import type {
+  CommittedCommand,
+  MachineDisk,
+  Position,
+  StateMachine,
+  StoredPosition,
+} from 'holdfast/state-machine'
+import { createRandom } from '../../../failpoints/index.ts'
 import { flushDirectorySync, Path, readFileSync } from '../../../src/base/files/index.ts'
-import {
-  type CommittedCommand,
-  type MachineDisk,
-  type Position,
-  Replica,
-  type ReplicaOptions,
-  raftLog,
-  type StateMachine,
-  type StoredPosition,
-} from '../../../src/state/replica/index.ts'
-import { type RaftEntry, RaftStorage } from '../../../src/storage/raft/index.ts'
-import type { OutgoingSnapshot } from '../../../src/storage/snapshots/index.ts'
-import { createFileSync } from '../../support/create-file.ts'
+import { createFileSync } from '../../../test/support/create-file.ts'
+import { type OutgoingSnapshot, Replica, type ReplicaOptions, raftLog } from '../../src/replica/index.ts'
 
 /**
  * Records every command with its position, and returns its revision. With a disk, it is an on-disk machine.

@@ -1,5 +1,5 @@
 import { expect, test, vi } from 'vitest'
-import { MachineVersionError } from '../../../src/state/replica/index.ts'
+import { MachineVersionError } from '../../src/replica/index.ts'
 import { ListMachine, openLeader, openTestReplica } from './test-replica.ts'
 
 test('time keeps advancing when the wall clock jumps backward', async () => {

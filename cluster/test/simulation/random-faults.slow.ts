@@ -1,6 +1,6 @@
 /** Runs consecutive seeds from HOLDFAST_SEED, on the in-memory, on-disk and key-value machines in turn. */
 import { expect } from 'vitest'
-import { propertyParameters, testSeed } from '../../support/property-parameters.ts'
+import { propertyParameters, testSeed } from '../../../test/support/property-parameters.ts'
 import { forEachProtocol } from '../engines/engine-test.ts'
 import { runSimulationScript } from './run-script.ts'
 

@@ -1,7 +1,7 @@
-import { runWithEdits, type SourceEdit } from '../../support/mutation.ts'
+import { runWithEdits, type SourceEdit } from '../../../test/support/mutation.ts'
 
-/** Runs `scripts/simulate` on the built package, with `edits` applied in memory. Returns all its output. */
+/** Runs `cluster/scripts/simulate` on the built package, with `edits` applied in memory. Returns all its output. */
 export const runSimulationScript = (
   args: readonly string[],
   edits?: readonly SourceEdit[],
-): Promise<string> => runWithEdits('scripts/simulate/main.ts', args, edits)
+): Promise<string> => runWithEdits('cluster/scripts/simulate/main.ts', args, edits)

@@ -2,10 +2,11 @@
 import { buffer, json } from 'node:stream/consumers'
 import { promisify } from 'node:util'
 import { gunzip, gzip } from 'node:zlib'
+import { type Command, FileStateMachine } from 'holdfast/kv'
+import type { StateMachine } from 'holdfast/state-machine'
 import { expect, test } from 'vitest'
-import { type SimulateOptions, simulate } from '../../../src/cluster/index.ts'
-import { type Command, FileStateMachine } from '../../../src/state/kv/index.ts'
-import type { SimpleMachine, StateMachine } from '../../../src/state/replica/index.ts'
+import { type SimulateOptions, simulate } from '../../src/index.ts'
+import type { SimpleMachine } from '../../src/replica/index.ts'
 import { engineTest, forEachProtocol } from '../engines/engine-test.ts'
 
 interface Words extends SimpleMachine<string, unknown> {

@@ -2,8 +2,8 @@
 import { execFileSync } from 'node:child_process'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { TlsIdentity } from '../../../src/cluster/tcp/index.ts'
-import { temporaryDirectory } from '../../support/temporary-directory.ts'
+import { temporaryDirectory } from '../../../test/support/temporary-directory.ts'
+import type { TlsIdentity } from '../../src/tcp/index.ts'
 
 // The LibreSSL of macOS can default to explicit curve parameters and SHA-1, which Node refuses.
 const curve = ['-pkeyopt', 'ec_paramgen_curve:prime256v1', '-pkeyopt', 'ec_param_enc:named_curve']

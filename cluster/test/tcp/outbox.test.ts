@@ -1,8 +1,8 @@
 import type { Socket } from 'node:net'
 import { PassThrough } from 'node:stream'
 import { expect, test } from 'vitest'
-import { readFrames, toSharedFrame } from '../../../src/cluster/tcp/frames.ts'
-import { Outbox } from '../../../src/cluster/tcp/outbox.ts'
+import { readFrames, toSharedFrame } from '../../src/tcp/frames.ts'
+import { Outbox } from '../../src/tcp/outbox.ts'
 
 test('drops the oldest messages for a slow peer and delivers the rest in order', async () => {
   const socket = new PassThrough({ highWaterMark: 1 })

@@ -1,7 +1,8 @@
+import type { IncomingSnapshot } from 'holdfast/simulation'
 import { expect, test, vi } from 'vitest'
-import type { IncomingSnapshot } from '../../../src/storage/snapshots/index.ts'
-import { freeAddress } from '../../support/free-ports.ts'
-import { eventually, expectToReach, recordedWarnings, startMember, type TestMember } from './transports.ts'
+import { eventually } from '../../../test/support/eventually.ts'
+import { freeAddress } from '../../../test/support/free-ports.ts'
+import { expectToReach, recordedWarnings, startMember, type TestMember } from './transports.ts'
 
 const chunkBytes = 256 * 1024
 const message = Buffer.from('snapshot through 7')

@@ -3,20 +3,15 @@ import { once } from 'node:events'
 import { connect } from 'node:net'
 import { type ConnectionOptions, connect as connectTls } from 'node:tls'
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { parseAddress } from '../../../src/cluster/tcp/address.ts'
-import { readFrames } from '../../../src/cluster/tcp/frames.ts'
-import {
-  encodeHandshake,
-  maxHandshakeBytes,
-  parseReply,
-  readReply,
-} from '../../../src/cluster/tcp/handshake.ts'
-import { type TlsIdentity, tcpTransport } from '../../../src/cluster/tcp/index.ts'
-import { freeAddress } from '../../support/free-ports.ts'
+import { eventually } from '../../../test/support/eventually.ts'
+import { freeAddress } from '../../../test/support/free-ports.ts'
+import { isOpensslMissing } from '../../../test/support/openssl.ts'
+import { parseAddress } from '../../src/tcp/address.ts'
+import { readFrames } from '../../src/tcp/frames.ts'
+import { encodeHandshake, maxHandshakeBytes, parseReply, readReply } from '../../src/tcp/handshake.ts'
+import { type TlsIdentity, tcpTransport } from '../../src/tcp/index.ts'
 import { Authority } from './certificates.ts'
-import { isOpensslMissing } from './openssl.ts'
 import {
-  eventually,
   expectToReach,
   peersOf,
   recordedWarnings,

@@ -1,7 +1,9 @@
 /** Test fixtures: TCP transports on the loopback interface that record the messages they receive. */
+
+import type { PeerAddress, Transport } from 'holdfast/simulation'
 import { onTestFinished, vi } from 'vitest'
-import { type TcpTransport, type TcpTransportOptions, tcpTransport } from '../../../src/cluster/tcp/index.ts'
-import type { PeerAddress, Transport } from '../../../src/network/index.ts'
+import { eventually } from '../../../test/support/eventually.ts'
+import { type TcpTransport, type TcpTransportOptions, tcpTransport } from '../../src/tcp/index.ts'
 
 export interface TestMember {
   readonly transport: TcpTransport
@@ -61,10 +63,6 @@ async function rejectSnapshot(): Promise<never> {
 }
 
 /** Retries `check` until it stops throwing. The timeout is long to allow for heavily loaded machines. */
-export function eventually(check: () => void): Promise<void> {
-  return vi.waitFor(check, 60_000)
-}
-
 /** Resends a message until it arrives, because messages are dropped while there is no connection. */
 export async function expectToReach(from: TestMember, to: TestMember, id: number): Promise<void> {
   const before = to.received.length

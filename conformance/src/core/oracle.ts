@@ -8,7 +8,7 @@
 
 import { isDeepStrictEqual } from 'node:util'
 import type { StepChoices } from './draw.ts'
-import { type ErrorFacts } from './error-facts.ts'
+import type { ErrorFacts } from './error-facts.ts'
 import { type PastCall, statesAfterFailedWrites } from './failed-writes.ts'
 import type { AnySubject, CallResult, ObservedState, Transition } from './subject.ts'
 

@@ -1,7 +1,7 @@
 /** Recovers a store from a disk state, checks it against the oracle, and optionally tests further calls. */
 import { join } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
-import type { DiskState } from 'holdfast/internal'
+import type { DiskState } from 'holdfast/internal/disk'
 import { loadSubject } from '../core/adapter.ts'
 import type { StepChoices } from '../core/draw.ts'
 import { formatEvents } from '../core/format-events.ts'

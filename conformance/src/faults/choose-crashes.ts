@@ -3,7 +3,7 @@
  * turns, so that a rare rename is tested as surely as the write of an append.
  */
 
-import { type DiskChange, numberOutcomes } from 'holdfast/internal'
+import { type DiskChange, numberOutcomes } from 'holdfast/internal/disk'
 import type { Source } from '../core/draw.ts'
 import { groupBy } from '../core/group-by.ts'
 import type { CrashPoint } from '../trace/recorder.ts'

@@ -3,7 +3,7 @@
  * report an error. It must not return wrong data or crash the process.
  */
 
-import type { DiskState } from 'holdfast/internal'
+import type { DiskState } from 'holdfast/internal/disk'
 import { loadAdapter, loadSubject } from '../core/adapter.ts'
 import { Draw, recorded, type Source, type StepChoices, seeded } from '../core/draw.ts'
 import { formatEvents } from '../core/format-events.ts'

@@ -7,7 +7,7 @@ import {
   numberOutcomes,
   partialSurvivors,
   type Survivors,
-} from 'holdfast/internal'
+} from 'holdfast/internal/disk'
 import { type Source, seeded } from '../core/draw.ts'
 import type { CrashPoint } from '../trace/recorder.ts'
 

@@ -7,7 +7,7 @@ import {
   type FileSystemModel,
   partitionPoint,
   type Survivors,
-} from 'holdfast/internal'
+} from 'holdfast/internal/disk'
 import { groupBy } from '../core/group-by.ts'
 import type { Violation } from '../core/oracle.ts'
 import { storeName } from '../trace/disk-image.ts'

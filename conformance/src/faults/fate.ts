@@ -1,5 +1,5 @@
 /** Says what a power failure left of one call, which the disk model may hold as several changes. */
-import type { DiskChange, Survivors } from 'holdfast/internal'
+import type { DiskChange, Survivors } from 'holdfast/internal/disk'
 
 interface CallFate {
   readonly fate: 'persisted' | 'torn' | 'lost'

@@ -1,5 +1,5 @@
 /** Interface for fault modes. Each mode runs histories against a store while injecting one class of fault. */
-import type { DiskState, FileSystemModel } from 'holdfast/internal'
+import type { DiskState, FileSystemModel } from 'holdfast/internal/disk'
 import type { Kind } from '../core/adapter.ts'
 import type { StepChoices } from '../core/draw.ts'
 import type { Event, Violation } from '../core/oracle.ts'

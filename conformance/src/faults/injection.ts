@@ -1,6 +1,6 @@
 /** Aims a fault at one system call of a recorded run, and finds out which call it has tested. */
 import { join } from 'node:path'
-import type { DiskState } from 'holdfast/internal'
+import type { DiskState } from 'holdfast/internal/disk'
 import { seeded } from '../core/draw.ts'
 import { choicesForAction } from '../core/run.ts'
 import { largeValueBytes } from '../core/values.ts'

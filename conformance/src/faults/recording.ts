@@ -1,7 +1,7 @@
 /** Runs a history under strace, and pairs each crash point with the oracle at that moment. */
 
 import { dirname, join } from 'node:path'
-import { Directory, DiskState, rootInode } from 'holdfast/internal'
+import { Directory, DiskState, rootInode } from 'holdfast/internal/disk'
 import { type Adapter, loadAdapter, loadSubject } from '../core/adapter.ts'
 import type { StepChoices } from '../core/draw.ts'
 import { formatModelCall } from '../core/format-events.ts'

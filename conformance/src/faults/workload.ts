@@ -1,5 +1,5 @@
 /** Tests an unmodified program: records it once, and runs a checker on each crash state. */
-import type { DiskState, FileSystemModel } from 'holdfast/internal'
+import type { DiskState, FileSystemModel } from 'holdfast/internal/disk'
 import { seeded } from '../core/draw.ts'
 import { inParallel } from '../core/parallel.ts'
 import type { CrashPoint } from '../trace/recorder.ts'

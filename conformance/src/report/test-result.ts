@@ -1,5 +1,5 @@
 /** The data behind every report: one result per fault mode and storage kind. */
-import type { FileSystemModel } from 'holdfast/internal'
+import type { FileSystemModel } from 'holdfast/internal/disk'
 import type { Trial } from '../faults/fault-mode.ts'
 
 export interface TestResult {

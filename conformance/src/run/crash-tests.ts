@@ -1,5 +1,5 @@
 /** Exposes the crash tests to test runners such as `node:test` and Vitest. */
-import type { FileSystemModel } from 'holdfast/internal'
+import type { FileSystemModel } from 'holdfast/internal/disk'
 import type { Finding } from '../report/index.ts'
 import { checkKnownFindings } from './known-findings.ts'
 import { CommandLineError, formatReplayCommand, parseFileSystem, parsePositive } from './options.ts'

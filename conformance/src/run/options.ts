@@ -1,6 +1,6 @@
 /** Command-line parsing and help text. */
 import { parseArgs } from 'node:util'
-import type { FileSystemModel } from 'holdfast/internal'
+import type { FileSystemModel } from 'holdfast/internal/disk'
 import { loaderFlags } from '../core/loader-flags.ts'
 import { quoteWord } from '../core/processes.ts'
 

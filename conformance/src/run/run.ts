@@ -2,7 +2,7 @@
 
 import { mkdirSync, mkdtempSync } from 'node:fs'
 import { resolve } from 'node:path'
-import { type Violation } from '../core/oracle.ts'
+import type { Violation } from '../core/oracle.ts'
 import type { Target, Trial } from '../faults/index.ts'
 import { compareFindings, type Finding, type TestResult } from '../report/index.ts'
 import { saveDisk, storeName } from '../trace/disk-image.ts'

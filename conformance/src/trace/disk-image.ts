@@ -1,7 +1,7 @@
 /** Transfers a disk state to and from a real directory, preserving holes and links. */
 import fs from 'node:fs'
 import { join, resolve } from 'node:path'
-import { blockBytes, Content, Directory, DiskState, type Inode, rootInode } from 'holdfast/internal'
+import { blockBytes, Content, Directory, DiskState, type Inode, rootInode } from 'holdfast/internal/disk'
 import { IncompleteError } from '../core/incomplete-error.ts'
 import { Layout } from './layout.ts'
 

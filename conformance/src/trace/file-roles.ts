@@ -1,6 +1,6 @@
 /** Names files by their role, so that sites and findings do not depend on the names that one run chose. */
 import { posix } from 'node:path'
-import type { DiskChange } from 'holdfast/internal'
+import type { DiskChange } from 'holdfast/internal/disk'
 import { groupBy } from '../core/group-by.ts'
 
 const variableParts = [

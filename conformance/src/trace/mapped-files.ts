@@ -10,7 +10,7 @@
  * state that a power failure during the call could leave.
  */
 import fs from 'node:fs'
-import { blockBytes, Content } from 'holdfast/internal'
+import { blockBytes, Content } from 'holdfast/internal/disk'
 import { readProcessFile, sendSignal } from '../core/process-family.ts'
 import { replyFileVariable } from '../core/reply-file.ts'
 import { callTimeoutSeconds } from '../core/watchdog.ts'

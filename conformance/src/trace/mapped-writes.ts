@@ -1,5 +1,5 @@
 /** Infers the writes through a memory mapping from two versions of its file. */
-import { blockBytes, type Content, type DiskState, sectorBytes } from 'holdfast/internal'
+import { blockBytes, type Content, type DiskState, sectorBytes } from 'holdfast/internal/disk'
 
 /** A write within one page, which is the unit that `msync` selects. */
 interface MappedWrite {

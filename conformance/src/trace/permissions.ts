@@ -1,6 +1,6 @@
 /** The modes and owners of files. They are not part of the crash model: a change is durable at once. */
 import fs from 'node:fs'
-import type { DiskState, Inode } from 'holdfast/internal'
+import type { DiskState, Inode } from 'holdfast/internal/disk'
 
 export interface Permissions {
   readonly mode: number

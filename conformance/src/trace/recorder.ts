@@ -1,5 +1,5 @@
 /** Turns a trace into crash points and a timeline. */
-import type { Content, DiskState } from 'holdfast/internal'
+import type { Content, DiskState } from 'holdfast/internal/disk'
 import { FileRoles } from './file-roles.ts'
 import { isStoppingCall } from './mapped-files.ts'
 import { SyscallReplayer, type SyscallReplayerOptions, syscallEffects } from './syscall-replayer.ts'

@@ -1,7 +1,14 @@
 /** Replays traced system calls into a `DiskState`. */
 import { posix } from 'node:path'
-import type { FileSync, Link } from 'holdfast/internal'
-import { Content, Directory, type DiskChange, type DiskState, type Inode, rootInode } from 'holdfast/internal'
+import type { FileSync, Link } from 'holdfast/internal/disk'
+import {
+  Content,
+  Directory,
+  type DiskChange,
+  type DiskState,
+  type Inode,
+  rootInode,
+} from 'holdfast/internal/disk'
 import { SymbolicLink } from './disk-image.ts'
 import { isWithin, Layout } from './layout.ts'
 import { findMappedWrites } from './mapped-writes.ts'

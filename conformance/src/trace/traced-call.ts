@@ -1,5 +1,5 @@
 /** Parses the output of `strace -f -y -xx`, which has one call per line and hex-escapes every string. */
-import type { Content } from 'holdfast/internal'
+import type { Content } from 'holdfast/internal/disk'
 
 export interface TracedCall {
   readonly thread: number

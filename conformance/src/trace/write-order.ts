@@ -1,5 +1,5 @@
 /** Infers the order of concurrent writes from the final files, because a trace shows only when each returned. */
-import type { Content, DiskState } from 'holdfast/internal'
+import type { Content, DiskState } from 'holdfast/internal/disk'
 
 interface PendingWrite {
   readonly path: string

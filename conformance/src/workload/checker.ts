@@ -1,7 +1,7 @@
 /** Runs a program's checker on states of its disk. */
 import { chmodSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { DiskState } from 'holdfast/internal'
+import type { DiskState } from 'holdfast/internal/disk'
 import { AdapterError } from '../adapters/index.ts'
 import { IncompleteError } from '../core/incomplete-error.ts'
 import { quoteWord } from '../core/processes.ts'

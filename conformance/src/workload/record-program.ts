@@ -1,5 +1,5 @@
 /** Records an unmodified program, and makes sure that its checker can tell whether data was lost. */
-import type { DiskState } from 'holdfast/internal'
+import type { DiskState } from 'holdfast/internal/disk'
 import { IncompleteError } from '../core/incomplete-error.ts'
 import type { CrashPoint } from '../trace/recorder.ts'
 import { printRemedy } from './acknowledgements.ts'

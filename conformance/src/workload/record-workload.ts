@@ -1,7 +1,7 @@
 /** Runs the setup and the workload, and turns the workload's trace into crash points. */
 import { chmodSync, lstatSync, mkdirSync, readFileSync } from 'node:fs'
 import { basename, join } from 'node:path'
-import type { Content, DiskState } from 'holdfast/internal'
+import type { Content, DiskState } from 'holdfast/internal/disk'
 import { AdapterError } from '../adapters/index.ts'
 import { IncompleteError } from '../core/incomplete-error.ts'
 import { quoteWord } from '../core/processes.ts'

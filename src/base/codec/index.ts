@@ -1,7 +1,6 @@
 /** Checksums, frames and binary encodings. */
 export { crc32 } from './checksum.ts'
 export { bytesCodec, type Codec, createCborCodec, createTransientCborCodec } from './codec.ts'
-export { encodeFields, FieldReader } from './fields.ts'
 export {
   decodeFrame,
   decodeFrameInPlace,

@@ -12,7 +12,11 @@ import type { Path } from './path.ts'
 import { readFullySync, writeFully, writeFullySync } from './read-write.ts'
 
 export const lockFileName = 'holdfast.lock'
-/** The subdirectory in which `holdfast restore` builds a store. */
+
+/**
+ * The name of the subdirectory in which a restore builds a store, before it moves the files up into the store's
+ * directory. While it exists, no store opens or is created there, so its durable removal commits the restore.
+ */
 export const unfinishedRestoreName = 'holdfast.restoring'
 /** A record fills exactly one sector, so that an update is atomic and needs no free space. */
 const sectorBytes = 512

@@ -63,7 +63,7 @@ export class OwnerLock {
     if (directory.names().includes(unfinishedRestoreName))
       throw new InvalidArgumentError(
         'directory',
-        `Cannot open ${directory}: "holdfast restore" has not finished. If it was interrupted, empty the directory and repeat it`,
+        `Cannot open ${directory}: it holds an unfinished restore. If it was interrupted, empty the directory and repeat it`,
       )
     const file = openLockFile(path)
     try {

@@ -3,14 +3,14 @@
  *
  * Each log is opened twice: before and after the state machines and snapshots. These only advance, so they
  * are not behind the start of the first view, and not beyond the end of the second. The second view is used. If the
- * node has meanwhile purged past them, or written a later control record, it cannot be compared with them.
+ * node has meanwhile purged past them, or its engine has come to need a later state, it cannot be compared with them.
  */
 
 import { dirname } from 'node:path'
 import { type Path, PinLostError, readLockFile } from '../../base/files/index.ts'
 import { InconclusiveError } from '../errors.ts'
 import { asUnreadable } from './bad-sectors.ts'
-import { findSnapshotStores, findStores, type StoreLocation } from './find-stores.ts'
+import { type FindOptions, findSnapshotStores, findStores, type StoreLocation } from './find-stores.ts'
 import { LmdbViews } from './lmdb-views.ts'
 import { LogOnDisk } from './log-store.ts'
 import { findInconsistency, findNodes, isGap, type NodeStores, type OpenStore } from './nodes.ts'
@@ -32,19 +32,17 @@ const attemptsToConfirm = 3
 /**
  * Calls `use` with a capture of `root`, and closes the stores when it settles. If a purge overtakes it in a
  * log with too many segments to pin, `use` is called again with a capture of the shorter log.
- *
- * @param log Selects one log of an LMDB environment.
  */
 export async function withCapture<T>(
   root: Path,
-  log: string | undefined,
+  options: FindOptions,
   use: (capture: Capture) => Promise<T>,
 ): Promise<T> {
   for (let attempt = 1; attempt <= maxAttempts; attempt++) {
     const opened: OpenStore[] = []
     const views = [new LmdbViews(), new LmdbViews()] as const
     try {
-      const capture = await captureOnce(root, log, opened, views)
+      const capture = await captureOnce(root, options, opened, views)
       if (attempt < attemptsToConfirm && hasSuspectRunningStore(capture)) continue
       return await use(capture)
     } catch (error) {
@@ -61,7 +59,7 @@ export async function withCapture<T>(
 
 async function captureOnce(
   root: Path,
-  log: string | undefined,
+  options: FindOptions,
   opened: OpenStore[],
   [firstViews, secondViews]: readonly [LmdbViews, LmdbViews],
 ): Promise<Capture> {
@@ -75,13 +73,17 @@ async function captureOnce(
     }
     return opened.slice(first)
   }
-  const locations = findStores(root, firstViews, log)
+  const { log, extension } = options
+  const locations = findStores(root, firstViews, options)
   if (log === undefined) firstViews.checkRemovedLogs()
   const logLocations = locations.filter(({ role }) => role === 'log')
   const before = await open(logLocations)
   const states = await open(locations.filter(({ role }) => role === 'state'))
   // Search again, because the node may have taken its first snapshot since.
-  const companions = [...(log === undefined ? await open(findSnapshotStores(root)) : []), ...states]
+  const companions = [
+    ...(log === undefined ? await open(findSnapshotStores(root, extension)) : []),
+    ...states,
+  ]
   // Only a log with companions needs a second view. One of many in an environment may be gone by now.
   const owners = new Set(companions.map(({ location }) => dirname(location.relativePath)))
   const after: OpenStore[] = []
@@ -99,9 +101,9 @@ async function captureOnce(
 
 /** Returns whether the node has a gap that the changes since the `earlier` view of its log can explain. */
 function isOvertaken(node: NodeStores, earlier: LogOnDisk): boolean {
-  const controlRecordIndex = ({ engine }: LogOnDisk) => engine.replica?.controlRecord?.position.index
+  const minStateIndex = ({ records }: LogOnDisk) => records?.recovery?.minStateIndex
   const isSameStart = earlier.view.firstIndex === node.log.view.firstIndex
-  if (isSameStart && controlRecordIndex(earlier) === controlRecordIndex(node.log)) return false
+  if (isSameStart && minStateIndex(earlier) === minStateIndex(node.log)) return false
   const coveredIndex = Math.max(node.state?.index ?? 0, node.snapshots[0]?.index ?? 0)
   return (
     coveredIndex >= (earlier.engine.positions?.purgeBoundary.index ?? 0) && isGap(findInconsistency(node))

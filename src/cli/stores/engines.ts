@@ -3,7 +3,6 @@
 import { createCborCodec } from '../../base/codec/index.ts'
 import type { LogId } from '../../base/index.ts'
 import { CorruptionError } from '../../base/index.ts'
-import type { ReplicaEntry } from '../../state/replica/index.ts'
 import type { LogEntry, LogView } from '../../storage/log/index.ts'
 import { kindKey, readCodecName } from '../../storage/log/index.ts'
 import { PaxosStorage, paxosMetaKeys as paxosKeys } from '../../storage/paxos/index.ts'
@@ -20,17 +19,16 @@ import {
   raftMetaKeys,
 } from '../../storage/raft/index.ts'
 import { describeTermlessLog, type LogTermView } from '../../storage/snapshots/index.ts'
-import { readOwner } from '../cluster/store-owner.ts'
 import { type Decoder, decoderFor } from '../decoder.ts'
 import { InconclusiveError } from '../errors.ts'
-import { decodeReplicaEntry, type ReplicaRecords, readReplicaRecords } from './replica-records.ts'
+import type { EngineRecords, PositionedEntry } from '../extension.ts'
 import { type Item, isIntegrityError, readMeta, tryRead } from './store.ts'
 
 /** A log in a state machine's numbering. */
 export interface LogPositions extends LogTermView {
   /** Returns the log's own index of the entry that follows `applied`. */
   indexAfter(applied: LogId): number
-  toEntry(entry: LogEntry): ReplicaEntry
+  toEntry(entry: LogEntry): PositionedEntry
 }
 
 export interface EngineAdapter {
@@ -40,22 +38,25 @@ export interface EngineAdapter {
   readonly isDense: boolean
   /** Absent for a plain log. */
   readonly positions?: LogPositions
-  readonly replica?: ReplicaRecords | undefined
   /** Whether the log holds a snapshot of its trimmed entries, as Paxos storage can. */
   readonly hasOwnSnapshot?: boolean
   readonly raft?: RaftState
   /** @throws {CorruptionError} If the entry contradicts the metadata. */
   validate(entry: LogEntry): void
-  /** Throws an integrity error if a replica could not decode the entry. */
+  /** Throws an integrity error if the engine could not decode the entry. */
   item(entry: LogEntry): Item
 }
 
 /** @throws {InconclusiveError} If the log has recorded a kind that this version does not know. */
-export function openEngine(view: LogView, isCorrupt: boolean): EngineAdapter {
+export function openEngine(
+  view: LogView,
+  isCorrupt: boolean,
+  records: EngineRecords | undefined,
+): EngineAdapter {
   const kind = readMeta(view, kindKey, (bytes) => Buffer.from(bytes).toString())
-  if (kind === undefined) return plain(view)
-  if (kind === 'raft') return raft(view, isCorrupt)
-  if (kind === 'paxos') return paxos(view)
+  if (kind === undefined) return plain(view, records)
+  if (kind === 'raft') return raft(view, isCorrupt, records)
+  if (kind === 'paxos') return paxos(view, records)
   throw new InconclusiveError(
     `Log "${view.name}" is of the unknown kind ${JSON.stringify(kind)}. Use the version of Holdfast that wrote it`,
   )
@@ -66,7 +67,7 @@ export function recordedDecoder(view: LogView, key: string): Decoder | undefined
   return decoderFor(readMeta(view, key, (bytes) => Buffer.from(bytes).toString()))
 }
 
-function plain(view: LogView): EngineAdapter {
+function plain(view: LogView, records: EngineRecords | undefined): EngineAdapter {
   return {
     kind: 'log',
     summary: {
@@ -74,13 +75,13 @@ function plain(view: LogView): EngineAdapter {
       nextIndex: () => view.nextIndex,
       compactedIndex: () => view.compactedIndex,
     },
-    isDense: false,
+    isDense: records?.isDense ?? false,
     validate() {},
-    item: ({ index, value }) => ({ index, data: value }),
+    item: ({ index, value }) => ({ index, ...(records?.decodeEntry?.(value, index) ?? { data: value }) }),
   }
 }
 
-function raft(view: LogView, isCorrupt: boolean): EngineAdapter {
+function raft(view: LogView, isCorrupt: boolean, records: EngineRecords | undefined): EngineAdapter {
   const metadata = readMeta(view, raftMetaKeys.logMetadata, decodeRaftLogMetadata) ?? {
     boundary: noLogId,
     terms: termsOfEntries(view),
@@ -93,20 +94,18 @@ function raft(view: LogView, isCorrupt: boolean): EngineAdapter {
   const boundary = { index: boundaryIndex, term: term(boundaryIndex) }
   const lastIndex = Math.max(0, view.nextIndex - 1)
   const state = { log: view.name, hardState: { ...vote, commit }, boundary, terms: metadata.terms, lastIndex }
-  const replica = readReplicaRecords(view)
-  const toEntry = ({ index, value }: LogEntry): ReplicaEntry => {
+  const toEntry = ({ index, value }: LogEntry): PositionedEntry => {
     const { term = 0, kind } = decodeEntryHeader(value) ?? {}
     return { index, term, data: kind === 'noop' ? new Uint8Array() : entryData(value) }
   }
   const decoder = recordedDecoder(view, raftMetaKeys.codec)
   const decodeContent = (entry: LogEntry): Item => {
-    if (replica) return decodeReplicaEntry(toEntry(entry).data, view.name, entry.index, replica)
+    if (records?.decodeEntry) return records.decodeEntry(toEntry(entry).data, entry.index)
     return isBareNoop(entry.value) ? {} : { data: entryData(entry.value), decoder }
   }
   return {
     kind: 'Raft storage',
     isDense: true,
-    replica,
     raft: state,
     positions: {
       name: view.name,
@@ -124,7 +123,7 @@ function raft(view: LogView, isCorrupt: boolean): EngineAdapter {
       firstIndex: () => boundary.index + 1,
       lastEntry: () => ({ index: lastIndex, term: term(lastIndex) }),
       boundary: () => boundary,
-      [replica ? 'lastMembershipChange' : 'members']: () => newestConfig(view, decodeContent),
+      [records?.decodeEntry ? 'lastMembershipChange' : 'members']: () => newestConfig(view, decodeContent),
     },
     validate({ index, value }) {
       const found = decodeEntryHeader(value)?.term
@@ -149,28 +148,27 @@ function termsOfEntries(view: LogView): LogId[] {
   return terms
 }
 
-function paxos(view: LogView): EngineAdapter {
+function paxos(view: LogView, records: EngineRecords | undefined): EngineAdapter {
   // The tools never decode with the application's codecs, so they only need to present the stored names.
   const named = (key: string) => ({ ...cbor, name: readCodecName(view, key) })
   const storage = new PaxosStorage(view, {
     entryCodec: named(paxosKeys.entryCodec),
     snapshotCodec: named(paxosKeys.snapshotCodec),
   })
-  const common = plain(view)
-  const owner = readOwner(view)
+  const common = plain(view, records)
   const decoder = recordedDecoder(view, paxosKeys.entryCodec)
-  const dataOf = (value: Uint8Array): Uint8Array => (decoder ? (decoder(value, {}) as Uint8Array) : value)
-  const replica = readReplicaRecords(view)
+  const dataOf = (value: Uint8Array): Uint8Array => {
+    const entry = decoder?.(value, {})
+    return entry instanceof Uint8Array ? entry : value
+  }
   const decidedIndex = Math.min(readMeta(view, paxosKeys.decidedIdx, decodeNumber) ?? 0, view.nextIndex)
   return {
     ...common,
-    replica,
     item: ({ index, value }) => ({
       index,
-      ...(replica ? decodeReplicaEntry(dataOf(value), view.name, index, replica) : { data: value, decoder }),
+      ...(records?.decodeEntry?.(dataOf(value), index) ?? { data: value, decoder }),
     }),
     kind: 'Paxos storage',
-    isDense: owner !== undefined,
     hasOwnSnapshot: view.metaKeys().includes(paxosKeys.snapshot),
     positions: {
       ...describeTermlessLog(view, decidedIndex),

@@ -15,6 +15,7 @@ import { isDataFile } from '../../storage/lmdb/index.ts'
 import { findLogs } from '../../storage/log/lmdb-log/index.ts'
 import { parseSnapshotId } from '../../storage/snapshots/index.ts'
 import { CliUsageError, InconclusiveError } from '../errors.ts'
+import type { ToolExtension } from '../extension.ts'
 import type { LmdbViews } from './lmdb-views.ts'
 import { openFileLog, openLogInLmdb } from './log-store.ts'
 import { openSnapshots } from './snapshots-store.ts'
@@ -33,28 +34,33 @@ export interface StoreLocation {
   readonly open: (views: LmdbViews) => Store | Promise<Store>
 }
 
+export interface FindOptions {
+  /** Selects one log of an LMDB environment. */
+  readonly log?: string | undefined
+  readonly extension?: ToolExtension | undefined
+}
+
 /**
  * Finds the stores under `root`, without opening them.
  *
  * @param views Receives the views in which LMDB logs are found. Pass it to `open` to use them again.
- * @param log Restricts the result to the LMDB log of this name.
  * @throws {CliUsageError} If there is no store.
  */
-export function findStores(root: Path, views: LmdbViews, log?: string): StoreLocation[] {
+export function findStores(root: Path, views: LmdbViews, { log, extension }: FindOptions): StoreLocation[] {
   const kind = root.stat()?.kind
   const advice = 'check the path, and that its volume is mounted'
   if (kind === undefined) throw new CliUsageError(`Directory ${root} does not exist: ${advice}`)
   if (kind !== 'directory')
     throw new CliUsageError(
-      `${root} is a file: specify the directory of a store. To check a backup, use "holdfast verify"`,
+      `${root} is a file: specify the directory of a store. To check a backup, use the "verify" of the program that wrote it`,
     )
   if (root.join(unfinishedRestoreName).exists())
     throw new InconclusiveError(
       `${root} holds an unfinished restore. If the command was interrupted, empty the directory and repeat it`,
     )
   const locations = walkTree(root).flatMap((listing) => [
-    ...storesIn(listing, views),
-    ...snapshotsIn(listing),
+    ...storesIn(listing, views, extension),
+    ...snapshotsIn(listing, extension),
   ])
   const selected = locations.filter((location) => log === undefined || location.log === log)
   if (selected.length > 0) return selected
@@ -63,18 +69,22 @@ export function findStores(root: Path, views: LmdbViews, log?: string): StoreLoc
   )
 }
 
-export function findSnapshotStores(root: Path): StoreLocation[] {
-  return walkTree(root).flatMap(snapshotsIn)
+export function findSnapshotStores(root: Path, extension: ToolExtension | undefined): StoreLocation[] {
+  return walkTree(root).flatMap((listing) => snapshotsIn(listing, extension))
 }
 
-function snapshotsIn({ directory, relativePath, names }: Listing): StoreLocation[] {
+function snapshotsIn(
+  { directory, relativePath, names }: Listing,
+  extension: ToolExtension | undefined,
+): StoreLocation[] {
   if (!names.some((name) => parseSnapshotId(name) !== undefined)) return []
-  return [{ directory, relativePath, role: 'snapshots', open: () => openSnapshots(directory) }]
+  return [{ directory, relativePath, role: 'snapshots', open: () => openSnapshots(directory, extension) }]
 }
 
 function storesIn(
   { directory, relativePath, names, isLmdbState }: Listing,
   views: LmdbViews,
+  extension: ToolExtension | undefined,
 ): StoreLocation[] {
   const at = { directory, relativePath }
   // Where a store is expected, files that say nothing are damaged. Anywhere else, they belong to another program.
@@ -86,7 +96,7 @@ function storesIn(
     return [
       !isIntegrityError(identity) && identity?.kind === 'state machine'
         ? { ...at, role: 'state', open: () => openStateInFiles(directory) }
-        : { ...at, role: 'log', open: () => openFileLog(directory) },
+        : { ...at, role: 'log', open: () => openFileLog(directory, extension) },
     ]
   }
   if (isLmdbState)
@@ -104,7 +114,7 @@ function storesIn(
         ...at,
         role: 'log',
         log,
-        open: (current) => openLogInLmdb(current.of(directory), log),
+        open: (current) => openLogInLmdb(current.of(directory), log, extension),
       }))
     } catch (error) {
       if (isIntegrityError(error) || names.includes(lockFileName))

@@ -6,10 +6,10 @@ import type { LmdbView } from '../../storage/lmdb/index.ts'
 import { type LogView, openCorruptLog, openLogView, reservedPrefix } from '../../storage/log/index.ts'
 import { openLmdbLogView } from '../../storage/log/lmdb-log/index.ts'
 import { paxosMetaKeys } from '../../storage/paxos/index.ts'
+import type { EngineRecords, ToolExtension } from '../extension.ts'
 import type { Progress } from '../progress.ts'
 import { type EngineAdapter, openEngine, recordedDecoder } from './engines.ts'
 import { scanEntries } from './entries.ts'
-import { summarizeReplica } from './replica-records.ts'
 import {
   type IndexRange,
   type IntegrityError,
@@ -21,25 +21,40 @@ import {
   tryRead,
 } from './store.ts'
 
-/** The metadata that `inspect` shows as fields of its own. */
-const interpretedPrefixes = ['kind', 'raft.', 'paxos.', 'replica.'].map((name) => reservedPrefix + name)
+/** The reserved metadata of this package, which `inspect` shows as fields of its own. */
+const ownPrefixes = ['kind', 'raft.', 'paxos.'].map((name) => reservedPrefix + name)
 
 export class LogOnDisk implements Store {
   readonly unit = 'entries'
   readonly view: LogView
   readonly engine: EngineAdapter
+  /** What the extension has found in the log. */
+  readonly records: EngineRecords | undefined
   readonly openErrors: readonly IntegrityError[]
   readonly #backend: 'journal' | 'lmdb'
 
-  constructor(view: LogView, backend: 'journal' | 'lmdb', openErrors: readonly IntegrityError[] = []) {
+  constructor(
+    view: LogView,
+    backend: 'journal' | 'lmdb',
+    extension: ToolExtension | undefined,
+    openErrors: readonly IntegrityError[] = [],
+  ) {
     this.view = view
-    this.engine = openEngine(view, openErrors.length > 0)
+    this.records = extension?.readLog(view)
+    this.engine = openEngine(view, openErrors.length > 0, this.records)
     this.openErrors = openErrors
     this.#backend = backend
   }
 
   get kind(): string {
     return this.engine.kind
+  }
+
+  /** Whether another package has reserved metadata here, so that only its tools know how the node starts. */
+  get hasUnknownRecords(): boolean {
+    const isUnknown = (key: string) =>
+      key.startsWith(reservedPrefix) && !ownPrefixes.some((prefix) => key.startsWith(prefix))
+    return this.records === undefined && this.view.metaKeys().some(isUnknown)
   }
 
   get workUnits(): number {
@@ -51,7 +66,8 @@ export class LogOnDisk implements Store {
   }
 
   summary(): ReturnType<Store['summary']> {
-    const { view, engine } = this
+    const { view, engine, records } = this
+    const interpretedPrefixes = ownPrefixes.concat(records?.keyPrefix ?? [])
     const { entries, sizeBytes, usedBytes } = view.stats()
     const isInterpreted = (key: string): boolean =>
       interpretedPrefixes.some((prefix) => key.startsWith(prefix)) &&
@@ -59,7 +75,7 @@ export class LogOnDisk implements Store {
     const others = view.metaKeys().filter((key) => !isInterpreted(key))
     return {
       ...readSummary(engine.summary),
-      ...(engine.replica && summarizeReplica(engine.replica)),
+      ...records?.summary?.(),
       entries,
       fileBytes: sizeBytes,
       usedBytes,
@@ -100,18 +116,22 @@ export class LogOnDisk implements Store {
  *
  * @throws {CorruptionError} If nothing can be read.
  */
-export function openFileLog(directory: Path): LogOnDisk {
+export function openFileLog(directory: Path, extension?: ToolExtension): LogOnDisk {
   try {
-    return new LogOnDisk(openLogView(directory.absolute, { fileSystem: directory.fileSystem }), 'journal')
+    return new LogOnDisk(
+      openLogView(directory.absolute, { fileSystem: directory.fileSystem }),
+      'journal',
+      extension,
+    )
   } catch (error) {
     if (!(error instanceof CorruptionError)) throw error
     const { view, lostCommits } = openCorruptLog(directory)
-    return new LogOnDisk(view, 'journal', [error, ...lostCommits])
+    return new LogOnDisk(view, 'journal', extension, [error, ...lostCommits])
   }
 }
 
-export function openLogInLmdb(view: LmdbView, name: string): LogOnDisk {
-  return new LogOnDisk(openLmdbLogView(view, name), 'lmdb')
+export function openLogInLmdb(view: LmdbView, name: string, extension: ToolExtension | undefined): LogOnDisk {
+  return new LogOnDisk(openLmdbLogView(view, name), 'lmdb', extension)
 }
 
 /** Reports LMDB records that are invisible through the log's bounds. */

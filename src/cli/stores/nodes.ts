@@ -2,12 +2,11 @@
 
 import { basename, dirname, join, sep } from 'node:path'
 import { CorruptionError, ReplicaMismatchError } from '../../base/index.ts'
-import type { ReplicaEntry } from '../../state/replica/index.ts'
-import { decodeControlRecord, replayControlState } from '../../state/replica/index.ts'
 import { assertRaftStateIntact, toRecoveryLog } from '../../storage/raft/index.ts'
 import type { SnapshotInfo } from '../../storage/snapshots/index.ts'
 import { planRecovery } from '../../storage/snapshots/index.ts'
 import { CliUsageError } from '../errors.ts'
+import type { PositionedEntry } from '../extension.ts'
 import type { LogPositions } from './engines.ts'
 import { scanEntries } from './entries.ts'
 import type { StoreLocation } from './find-stores.ts'
@@ -84,43 +83,29 @@ export function findInconsistency(node: NodeStores): IntegrityError | undefined 
 }
 
 function assertRecovers({ log, state, snapshots: candidates }: NodeStores): void {
-  const { raft, positions: view, replica, hasOwnSnapshot } = log.engine
+  const { raft, positions: view, hasOwnSnapshot } = log.engine
   if (view === undefined) return
   if (raft) assertRaftStateIntact(raft)
+  if (log.hasUnknownRecords) return
   assertOwnState(log, state)
-  if (replica === undefined) {
-    // The snapshot in a Paxos log's metadata stands for a state at the start of the log.
-    const applied = state ?? (hasOwnSnapshot ? view.purgeBoundary : undefined)
-    const storage = raft ? toRecoveryLog(raft) : ({ kind: 'storage', view, canInstall: () => false } as const)
-    planRecovery(storage, { candidates }, applied)
+  const recovery = log.records?.recovery
+  if (recovery) {
+    recovery.assertRecovers({
+      log: view,
+      state,
+      snapshots: candidates,
+      readEntry: (index) => readEntry(log, view, index),
+    })
     return
   }
-  const { controlRecord } = replica
-  const plan = planRecovery(
-    { kind: 'replica', view, controlRecord: controlRecord?.position },
-    { candidates },
-    state,
-  )
-  if (plan.kind === 'restore' || state === undefined) return
-  // Only the position matters here, so membership changes are ignored.
-  const settings = {
-    name: view.name,
-    clusterId: '',
-    initialMembership: undefined,
-    reduceMembership: () => undefined,
-  }
-  replayControlState(settings, {
-    log: view,
-    // Decode a copy, because the replay changes the record.
-    controlRecord: controlRecord && decodeControlRecord(controlRecord.bytes, view.name),
-    snapshot: plan.snapshot,
-    stored: state,
-    entries: (index) => [readEntry(log, view, index)],
-  })
+  // The snapshot in a Paxos log's metadata stands for a state at the start of the log.
+  const applied = state ?? (hasOwnSnapshot ? view.purgeBoundary : undefined)
+  const storage = raft ? toRecoveryLog(raft) : ({ kind: 'storage', view, canInstall: () => false } as const)
+  planRecovery(storage, { candidates }, applied)
 }
 
 /** @throws {CorruptionError} If the entry at a state machine's `index` is missing or corrupt. */
-function readEntry({ view, engine }: LogOnDisk, positions: LogPositions, index: number): ReplicaEntry {
+function readEntry({ view, engine }: LogOnDisk, positions: LogPositions, index: number): PositionedEntry {
   const from = positions.indexAfter({ index: index - 1, term: 0 })
   const [found] = scanEntries(view, engine, { from, to: from + 1 })
   if (isIntegrityError(found)) throw found
@@ -129,11 +114,11 @@ function readEntry({ view, engine }: LogOnDisk, positions: LogPositions, index: 
   return positions.toEntry(found)
 }
 
-/** @throws {ReplicaMismatchError} If the state was not created by this log's replica. */
-function assertOwnState({ view, engine }: LogOnDisk, state: InspectedState | undefined): void {
-  const storeId = engine.replica?.storeId ?? ''
+/** @throws {ReplicaMismatchError} If the state was not created by this log's engine. */
+function assertOwnState({ view, records }: LogOnDisk, state: InspectedState | undefined): void {
+  const storeId = records?.recovery?.storeId ?? ''
   if (state?.storeId === undefined || state.storeId === storeId) return
-  const origin = state.storeId ? `belongs to store ${state.storeId}` : 'was created without a replica'
+  const origin = state.storeId ? `belongs to store ${state.storeId}` : 'was created without an engine'
   const detail = `the state ${origin}, but the log has ${storeId ? `ID ${storeId}` : 'no ID'}. Use the state directory of this node`
   throw new ReplicaMismatchError('cluster', view.name, undefined, detail)
 }
@@ -144,16 +129,16 @@ export function isGap(error: IntegrityError | undefined): boolean {
 
 /** Returns whether the node can start only with a state that its application keeps somewhere else. */
 export function needsExternalState(node: NodeStores): boolean {
-  const { replica } = node.log.engine
+  const recovery = node.log.records?.recovery
   return (
     node.state === undefined &&
-    (replica === undefined || replica.controlRecord !== undefined) &&
+    (recovery === undefined || recovery.minStateIndex !== undefined) &&
     isGap(findInconsistency(node))
   )
 }
 
 /** Describes the state that a node needs if it {@link needsExternalState}. */
-export function describeExternalState({ log: { engine } }: NodeStores): string {
-  const from = engine.replica?.controlRecord?.position ?? engine.positions?.purgeBoundary
-  return `the node can start only with a state kept elsewhere, whose applied index is from ${from?.index} to ${engine.positions?.lastIndex}`
+export function describeExternalState({ log: { engine, records } }: NodeStores): string {
+  const from = records?.recovery?.minStateIndex ?? engine.positions?.purgeBoundary.index
+  return `the node can start only with a state kept elsewhere, whose applied index is from ${from} to ${engine.positions?.lastIndex}`
 }

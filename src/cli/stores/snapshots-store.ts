@@ -1,6 +1,5 @@
 import type { Path } from '../../base/files/index.ts'
 import { hasCode, SnapshotError } from '../../base/index.ts'
-import { decodeControlRecord } from '../../state/replica/index.ts'
 import {
   listSnapshotDirectories,
   type SnapshotInfo,
@@ -8,8 +7,8 @@ import {
   SnapshotStore,
   stripStateSuffix,
 } from '../../storage/snapshots/index.ts'
+import type { ToolExtension } from '../extension.ts'
 import type { Progress } from '../progress.ts'
-import { summarizeControl } from './replica-records.ts'
 import {
   type IntegrityError,
   isIntegrityError,
@@ -20,7 +19,9 @@ import {
 } from './store.ts'
 
 /** Pins the current snapshots, so that they stay readable if their owner removes them. */
-export function openSnapshots(directory: Path): Store {
+export function openSnapshots(directory: Path, extension: ToolExtension | undefined): Store {
+  const describePosition = (info: SnapshotInfo): ReportFields =>
+    extension?.describeSnapshot?.(info) ?? { index: info.index, term: info.term }
   const store = SnapshotStore.view(directory.absolute, { fileSystem: directory.fileSystem })
   const { readers, openErrors } = pinSnapshots(store, directory)
   const list = readers.map(({ info }) => info)
@@ -58,10 +59,6 @@ export function openSnapshots(directory: Path): Store {
     },
     close: () => store.close(),
   }
-}
-
-function describePosition({ id, index, term, control }: SnapshotInfo): ReportFields {
-  return control ? summarizeControl(decodeControlRecord(control, id)) : { index, term }
 }
 
 function pinSnapshots(

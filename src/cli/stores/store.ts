@@ -8,7 +8,7 @@ import type { Progress } from '../progress.ts'
 /** The position of an on-disk state machine. */
 export interface InspectedState extends LogId {
   readonly time: number
-  /** The ID of the replica's log, if the state has recorded one. */
+  /** The ID of the engine's log, if the state has recorded one. */
   readonly storeId?: string | undefined
 }
 
@@ -52,6 +52,7 @@ export function unreadableStore(error: IntegrityError): Store {
   }
 }
 
+/** Fields to print. A `Uint8Array` is printed exactly, and `undefined` is omitted. */
 export type ReportFields = Readonly<Record<string, unknown>>
 
 /** An entry, a snapshot or a key. `data` is its payload. */
@@ -59,7 +60,7 @@ export interface Item extends ReportFields {
   readonly data?: Uint8Array | undefined
   /** Decodes `data`, if the store has recorded its codec. */
   readonly decoder?: Decoder | undefined
-  /** The proposals of an entry, which `dump` prints on separate lines. */
+  /** The commands of an entry, which `dump` prints on separate lines. */
   readonly parts?: readonly Item[] | undefined
 }
 

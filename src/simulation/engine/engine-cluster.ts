@@ -1,7 +1,6 @@
 /** The phases of one run of a user's engine. Safety is checked throughout, and liveness after each phase. */
 
 import { SeededRandom } from '../../../failpoints/index.ts'
-import { MemoryNetwork } from '../../network/index.ts'
 import { compareTerms, nameCommand } from '../hosts/claims.ts'
 import {
   type InstantEvent,
@@ -10,8 +9,9 @@ import {
   SimulatedCluster,
 } from '../hosts/simulated-cluster.ts'
 import { stepMs, Timeline } from '../hosts/timeline.ts'
+import { MemoryNetwork } from '../network/index.ts'
 import type { FaultEvent, FaultSchedule } from '../schedule/fault-schedule.ts'
-import type { SimulatedFault } from '../schedule/scenarios.ts'
+import type { EngineFault } from '../schedule/scenarios.ts'
 import type { ScheduleViolation } from '../schedule/seeds.ts'
 import { type EngineReport, emptyEngineReport } from './engine.ts'
 import { EngineHistory } from './engine-history.ts'
@@ -50,7 +50,7 @@ const noClaimAdvice =
 export async function runEngine(
   schedule: FaultSchedule,
   engine: Engine,
-  faults: readonly SimulatedFault[],
+  faults: readonly EngineFault[],
   isWatched = false,
 ): Promise<EngineRun> {
   const timeline = new Timeline()
@@ -62,7 +62,7 @@ export async function runEngine(
   const cluster = new EngineCluster(world)
   if (isWatched) for (const host of hosts.values()) history.watch(host)
   const random = new SeededRandom(schedule.seed, 'phases')
-  const canLose = (fault: SimulatedFault): boolean => schedule.members > 2 && faults.includes(fault)
+  const canLose = (fault: EngineFault): boolean => schedule.members > 2 && faults.includes(fault)
   await cluster.run(async () => {
     // Most runs let the cluster form first, however long its elections take.
     if (random.chance(0.7)) await cluster.commit('the new cluster', [...hosts.values()])

@@ -18,7 +18,6 @@ import {
   type Protocol,
   reasonOf,
 } from '../../base/index.ts'
-import type { Transport } from '../../network/index.ts'
 import { checkBallot, PaxosStorage } from '../../storage/paxos/index.ts'
 import { RaftStorage } from '../../storage/raft/index.ts'
 import {
@@ -34,8 +33,9 @@ import { type Environment, Host, type HostProcess, restartSteps } from '../hosts
 import { type ProcessGlobals, runWithGlobals, toDelayMs } from '../hosts/process-globals.ts'
 import { tickMs } from '../hosts/timeline.ts'
 import { storeDirectory } from '../hosts/volume.ts'
+import type { Transport } from '../network/index.ts'
 import type { CrashSites } from '../schedule/fault-schedule.ts'
-import type { SimulatedFault } from '../schedule/scenarios.ts'
+import type { EngineFault } from '../schedule/scenarios.ts'
 import type { EngineContext, EngineNode, EngineReport, EngineStatus } from './engine.ts'
 import type { EngineHistory, IgnorableRule } from './engine-history.ts'
 import type { EventOf } from './node-events.ts'
@@ -55,7 +55,7 @@ export interface Engine {
 
 export interface EngineWorld extends Environment<EngineHost> {
   readonly engine: Engine
-  readonly faults: readonly SimulatedFault[]
+  readonly faults: readonly EngineFault[]
   readonly history: EngineHistory
   readonly monitor: SafetyMonitor
   readonly report: EngineReport

@@ -11,7 +11,8 @@ import { nameCommand, type PaxosClaim, type RaftClaim } from '../hosts/claims.ts
 import { withReplacedGlobals } from '../hosts/process-globals.ts'
 import { formatStep } from '../hosts/timeline.ts'
 import type { FaultSchedule } from '../schedule/fault-schedule.ts'
-import { generateEvents, generateSchedule } from '../schedule/generate-schedule.ts'
+import { generateEvents } from '../schedule/generate-events.ts'
+import { type EngineFault, faultScenarios, workload } from '../schedule/scenarios.ts'
 import {
   addReport,
   checkSeedOptions,
@@ -28,29 +29,7 @@ import { crashSites, type Engine } from './engine-process.ts'
 import { formatNodeEvent, type NodeEvent, sendOf } from './node-events.ts'
 import { tellStory } from './story.ts'
 
-/** The faults that apply to any engine. */
-const engineFaults = [
-  'crash',
-  'crash in write',
-  'crash in install',
-  'blackout',
-  'restart',
-  'pause',
-  'clock',
-  'full disk',
-  'failing disk',
-  'slow disk',
-  'hung disk',
-  'bad link',
-  'slow links',
-  'partition',
-  'churn',
-  'old messages',
-  'overload',
-] as const
-
-/** The faults of `simulate` that need no state machine, membership change or operator. */
-export type EngineFault = (typeof engineFaults)[number]
+const engineFaults = Object.keys(faultScenarios) as readonly EngineFault[]
 
 /** The options of {@link simulateEngine} that both protocols have. */
 export interface EngineOptions<Storage, Message, Claim> extends SeedOptions<EngineFault> {
@@ -173,28 +152,35 @@ function generateEngineSchedule(seed: number, { nodes, faults = engineFaults }: 
   })
   const calmPhase = random.integer(0, phases - 1)
   const events = Array.from({ length: phases }, (_, phase) => {
-    const only = faults.includes('churn') && phase !== calmPhase ? 'churn' : undefined
+    const isChurning = faults.includes('churn') && phase !== calmPhase
     const swarm = faults.filter((fault) => fault !== 'churn' && random.chance(0.5))
     if (phase > 0 && faults.length === 0) return []
     const from = phase * phaseSteps
+    const scenarios = isChurning
+      ? [faultScenarios.churn]
+      : [...workload, ...swarm.map((fault) => faultScenarios[fault])]
     return generateEvents(
       random,
-      { members, victim: 1, faults: swarm, crashSites, only, request },
+      { members, faults: swarm, crashSites, scenarios, request },
       from,
-      from + (only ? 90 : 230),
+      from + (isChurning ? 90 : 230),
     )
   })
   const lasting = (['down', 'isolated'] as const).filter((fault) =>
     faults.includes(fault === 'down' ? 'crash' : 'partition'),
   )
   return {
-    ...generateSchedule(seed, { commands: () => undefined, members, faults: [] }),
+    seed,
+    members,
+    durationSteps: phases * phaseSteps,
     // Reads depend on the state of a node, and an engine decides itself when to take a snapshot.
     events: events.flat().filter(({ kind }) => kind !== 'read' && kind !== 'snapshot'),
     // With one turn, every write outlasts the step that began it.
     turnsPerStep: random.pick([1, 2, 4]),
     // Progress with one-way or slow links takes extensions, such as PreVote, that a correct engine may lack.
     lastingFault: random.pick(lasting) ?? 'down',
+    lastingDelaySteps: 0,
+    maxSkewMs: random.pick([50, 5000, 100_000_000]),
     // Each check of a claim may read the last segment.
     segmentBytes: 4096,
   }

@@ -2,12 +2,12 @@
 import { resolve } from 'node:path'
 import { FailpointRegistry, SeededRandom } from '../../../failpoints/index.ts'
 import type { DiskCall, DiskFault } from '../../base/disk/index.ts'
-import type { MemoryNetwork } from '../../network/index.ts'
+import type { MemoryNetwork } from '../network/index.ts'
 import type { CrashEvent, FaultSchedule, HostFault } from '../schedule/fault-schedule.ts'
 import { epochMs, stepMs, stepsPerTick, type Timeline } from './timeline.ts'
-import { storeDirectory, Volume } from './volume.ts'
+import { createDisk, storeDirectory, type Volume } from './volume.ts'
 
-/** The state that the hosts of one run share, whether they run members or the nodes of a user's engine. */
+/** The state that the hosts of one run share. */
 export interface Environment<H = unknown> {
   readonly schedule: FaultSchedule
   readonly timeline: Timeline
@@ -57,7 +57,7 @@ export abstract class Host<W extends Environment = Environment, P extends HostPr
     this.id = id
     this.world = world
     this.random = new SeededRandom(seed, `host ${id}`)
-    this.volume = Volume.empty(this.random)
+    this.volume = { disk: createDisk(this.random) }
     this.skewMs = this.random.integer(-maxSkewMs, maxSkewMs)
   }
 

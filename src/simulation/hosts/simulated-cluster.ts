@@ -9,8 +9,8 @@ import { formatStep } from './timeline.ts'
 export type InstantEvent = Exclude<FaultEvent, { kind: 'election' }>
 
 /** An event whose effect depends on the program that the hosts run. */
-export type OwnEvent = Exclude<
-  FaultEvent,
+export type OwnEvent<Own = unknown> = Exclude<
+  FaultEvent<Own>,
   { kind: 'crash' | 'restart' | 'host fault' | 'clock' | 'isolate' | 'link' | 'election' }
 >
 
@@ -27,12 +27,15 @@ const campaignSteps = 8
 
 export abstract class SimulatedCluster<H extends Host, W extends Environment<H>> {
   readonly world: W
-  readonly #noun: 'member' | 'node'
+  readonly #noun: string
+  readonly #formatOwn: ((action: unknown, who: string) => string) | undefined
   readonly #trace: (readonly [step: number, event: FaultEvent | string])[] = []
 
-  constructor(world: W, noun: 'member' | 'node') {
+  /** @param noun What the program calls one of its hosts, such as "node". */
+  constructor(world: W, noun: string, formatOwn?: (action: unknown, who: string) => string) {
     this.world = world
     this.#noun = noun
+    this.#formatOwn = formatOwn
   }
 
   /** The running leader with the highest term. */
@@ -64,7 +67,7 @@ export abstract class SimulatedCluster<H extends Host, W extends Environment<H>>
   formatTrace(): string {
     return this.#trace
       .map(([step, event]) =>
-        formatStep(step, typeof event === 'string' ? event : formatEvent(event, this.#noun)),
+        formatStep(step, typeof event === 'string' ? event : formatEvent(event, this.#noun, this.#formatOwn)),
       )
       .join('\n')
   }

@@ -5,8 +5,6 @@ export const stepMs = 25
 export const stepsPerTick = 4
 export const tickMs: number = stepMs * stepsPerTick
 export const epochMs: number = Date.UTC(2030, 0, 1)
-/** The error of a wrong clock. It exceeds any skew and the length of any run by far. */
-export const wrongClockMs: number = 365 * 86_400_000
 
 /** Real time for which one call may hold up a step. The call may itself be waiting for a later step. */
 const maxHoldMs = 1000

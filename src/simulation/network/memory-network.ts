@@ -1,5 +1,11 @@
 /** An in-process network that can partition members and drop, delay and duplicate their messages. */
-import { checkIndex, checkOptions, checkPositive, formatValue, InvalidArgumentError } from '../base/index.ts'
+import {
+  checkIndex,
+  checkOptions,
+  checkPositive,
+  formatValue,
+  InvalidArgumentError,
+} from '../../base/index.ts'
 import { MemoryTransport, type Wires } from './memory-transport.ts'
 import type { Transport } from './transport.ts'
 
@@ -37,7 +43,8 @@ interface ActiveFault extends LinkFault {
  *
  * @example
  * const network = new MemoryNetwork()
- * const member = await openMember({ directory, id, members, machine, transport: network.transport() })
+ * const transport = network.transport()
+ * await transport.start({ cluster: 'test', id, address }, receiver)
  * network.isolate(id)
  * network.heal()
  */

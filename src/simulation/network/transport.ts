@@ -1,5 +1,4 @@
-/** Interface for message and snapshot delivery between cluster members. */
-import type { IncomingSnapshot } from '../storage/snapshots/index.ts'
+/** Interface for message and snapshot delivery between the members of a cluster. */
 
 /**
  * Best-effort delivery. The engine tolerates lost, duplicated, delayed and reordered messages.
@@ -8,8 +7,6 @@ import type { IncomingSnapshot } from '../storage/snapshots/index.ts'
  * reports every process that dials it to {@link TransportReceiver.greeted}.
  */
 export interface Transport {
-  /** When peers will stop accepting this member's certificate, in Unix milliseconds. It is exported as a metric. */
-  readonly certificateExpiresAtMs?: number | undefined
   /**
    * Starts receiving. If `self.address` is `undefined`, the member accepts no connections. A member that
    * reopens its store calls this again, with a new receiver, after {@link close} has resolved.
@@ -80,4 +77,14 @@ export interface TransportReceiver {
   message(from: number, message: Uint8Array): void
   /** Starts or resumes receiving a snapshot whose total size is `bytes`. */
   snapshot(from: number, message: Uint8Array, bytes: number): Promise<IncomingSnapshot>
+}
+
+/** The receiving side of the transfer of a snapshot. A later transfer invalidates it. */
+export interface IncomingSnapshot {
+  /** Number of bytes already received. The sender resumes there. */
+  readonly offset: number
+  /** Appends a copy of `chunk`. Await each call, because it applies backpressure. */
+  write(chunk: Uint8Array): Promise<void>
+  /** Verifies and publishes the snapshot. It is durable when the promise resolves. */
+  finish(): Promise<void>
 }

@@ -1,4 +1,4 @@
-/** What `simulate` and `simulateEngine` share: the choice of seeds, and the report of a failure. */
+/** The choice of seeds, and the report of a failure. */
 import {
   checkBoolean,
   checkIndex,
@@ -10,12 +10,9 @@ import type { FaultSchedule } from './fault-schedule.ts'
 
 /** Options that select the runs of a simulation. */
 export interface SeedOptions<Fault> {
-  /**
-   * The faults that a run may include. By default, `simulate` draws a subset of all faults for each seed.
-   * `simulateEngine` always draws a subset, for each phase of a run.
-   */
+  /** The faults that a run may include. Default: all. `simulateEngine` draws a subset of them for each phase of a run. */
   readonly faults?: readonly Fault[] | undefined
-  /** Number of runs, each with its own seed. Default: 100 for `simulate`, and 10 for `simulateEngine`. */
+  /** Number of runs, each with its own seed. Default: 10 for `simulateEngine`. */
   readonly seeds?: number | undefined
   /** Seed of the first run, a non-negative integer. Later runs use consecutive seeds. Default: random. */
   readonly seed?: number | undefined
@@ -41,8 +38,7 @@ export class SimulationError extends HoldfastError {
   readonly reason = 'other'
   readonly seed: number
 
-  /** @internal */
-  constructor(seed: number, { message, trace, cause }: ScheduleViolation) {
+  constructor(seed: number, { message, trace, cause }: { message: string; trace?: string; cause?: unknown }) {
     super(
       `Simulation failed with seed ${seed}: ${message}\n${trace ? `Trace:\n${trace}\n` : ''}` +
         `To reproduce, pass \`seed: ${seed}\``,
@@ -75,10 +71,10 @@ const maxShrinkRuns = 100
  * Returns the violation of the shortest failing schedule that it finds. It removes progressively smaller chunks
  * of events, keeping each removal after which the run still fails (delta debugging, Zeller 1999).
  */
-export async function minimize<Violation extends ScheduleViolation>(
-  schedule: FaultSchedule,
+export async function minimize<Schedule extends FaultSchedule, Violation extends ScheduleViolation>(
+  schedule: Schedule,
   original: Violation,
-  run: (schedule: FaultSchedule) => Promise<{ readonly violation: Violation | undefined }>,
+  run: (schedule: Schedule) => Promise<{ readonly violation: Violation | undefined }>,
 ): Promise<Violation> {
   let [events, smallest, runs] = [schedule.events, original, 0]
   for (let size = events.length; size > 0; size >>= 1) {

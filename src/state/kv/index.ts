@@ -1,7 +1,6 @@
 /** Key-value state machines with TTLs, on files or LMDB. See `docs/state-machines.md`. */
 
 export type { BackendRecovery } from './backend.ts'
-export { findLimitViolation } from './commands/apply.ts'
 export type { BatchCommand } from './commands/check-batch.ts'
 export { type Command, decodeCommand, encodeCommand } from './commands/command.ts'
 export { type ResultCode, resultCodes } from './commands/effects.ts'
@@ -15,10 +14,5 @@ export { generationName, holdsLmdbState, listGenerations, readCurrent } from './
 export { LmdbStateMachine } from './lmdb-state/lmdb-state-machine.ts'
 export { openFileState, openLmdbState, type StateOnDisk, salvageFileState } from './state-on-disk.ts'
 export type { StateMachineOptions } from './store/options.ts'
-export {
-  type KeyValueEntry,
-  toKeyValueEntry,
-  type WatchEvent,
-  type WatchOptions,
-} from './store/watchers.ts'
+export type { KeyValueEntry, WatchEvent, WatchOptions } from './store/watchers.ts'
 export type * from './types.ts'

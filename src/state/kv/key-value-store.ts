@@ -16,7 +16,7 @@ import {
   toRecoverableError,
   WriteFailedError,
 } from '../../base/index.ts'
-import type { MachineDisk, MachineOwner, MachineSnapshot, StateMachine } from '../replica/index.ts'
+import type { MachineDisk, MachineOwner, MachineSnapshot, StateMachine } from '../index.ts'
 import type { BackendRecovery, StateBackend, StateBuilder, StateReader } from './backend.ts'
 import { type BatchCommand, checkCommandList, checkPosition } from './commands/check-batch.ts'
 import { type Command, checkNoTtl, copyCommand, createCommandCodec } from './commands/command.ts'
@@ -79,7 +79,7 @@ class Mutex {
 }
 
 /**
- * A deterministic key-value state machine. Pass it unopened to `openMember` or `Replica.open`, which open and
+ * A deterministic key-value state machine. Pass it unopened to a replica, which will open and
  * close it. Without a consensus log, call {@link start} and {@link execute} instead.
  *
  * All methods except `open`, `start`, `close` and `abort` throw `NotServingError` before the store is

@@ -1,5 +1,5 @@
 /** Arguments and results of the key-value store's methods. */
-import type { MachineSnapshot } from '../replica/index.ts'
+import type { MachineSnapshot } from '../index.ts'
 import type { BackendRecovery } from './backend.ts'
 import type { AppliedState } from './commands/values.ts'
 

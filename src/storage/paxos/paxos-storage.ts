@@ -166,7 +166,7 @@ export class PaxosStorage<T, S = unknown> {
   }
 
   /**
-   * The state machine's snapshot files, for `Replica.open`. Unrelated to {@link setSnapshot}.
+   * The state machine's snapshot files. Unrelated to {@link setSnapshot}.
    *
    * @throws {InvalidArgumentError} If this storage was not created by {@link open}.
    */

@@ -43,7 +43,7 @@ export function classifySnapshot(state: RaftState, { index, term }: LogId): Snap
   return index > committedIndex(state) ? 'pending' : 'incompatible'
 }
 
-/** Describes Raft storage without a replica to `planRecovery`. */
+/** Describes Raft storage to `planRecovery`. */
 export function toRecoveryLog(state: RaftState): RecoveryLog {
   return {
     kind: 'storage',

@@ -16,6 +16,7 @@ export {
   type SnapshotMeta,
   type UnusableSnapshot,
 } from './snapshot-info.ts'
+export { decodeSnapshotMetadata, encodeSnapshotMetadata } from './snapshot-metadata.ts'
 export type { SnapshotReader } from './snapshot-reader.ts'
 export {
   type CreateSnapshotOptions,
@@ -26,4 +27,3 @@ export {
   type SnapshotStoreOptions,
 } from './snapshot-store.ts'
 export type { SnapshotWriter } from './snapshot-writer.ts'
-export * from './transfer.ts'

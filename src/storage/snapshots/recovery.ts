@@ -1,4 +1,4 @@
-/** Decides whether a node can start, and from what. Raft storage, the replica and the CLI all follow this rule. */
+/** Decides whether a node can start, and from what. Raft storage and the tools both follow this rule. */
 
 import { type LogId, ReplicaMismatchError, SnapshotError } from '../../base/index.ts'
 import { isUnusableSnapshotError, mayBeIntact } from './snapshot-errors.ts'
@@ -48,8 +48,11 @@ export type RecoveryLog = { readonly view: LogTermView } & (
       canInstall(id: LogId): boolean
     }
   | {
-      /** A replica records an installation before it restores the machine, so it has none to complete. */
-      readonly kind: 'replica'
+      /**
+       * An engine that keeps a state of its own beside the machine's, as a *control record* in the log's metadata and in
+       * each snapshot. It records an installation before it restores the machine, so it has none to complete.
+       */
+      readonly kind: 'engine'
       /** The position of the control record in the log's metadata, if there is one. */
       readonly controlRecord: LogId | undefined
     }
@@ -66,7 +69,7 @@ export interface RecoverySnapshots {
 export type RecoveryPlan =
   /** Replace the state with `snapshot`. */
   | { readonly kind: 'restore'; readonly snapshot: SnapshotInfo; readonly needsInstall: boolean }
-  /** Keep the state. `snapshot` justifies the installation, or holds the control record that a replica needs. */
+  /** Keep the state. `snapshot` justifies the installation, or holds the control record that an engine needs. */
   | { readonly kind: 'resume'; readonly snapshot?: SnapshotInfo; readonly needsInstall: boolean }
 
 /**
@@ -92,7 +95,7 @@ export function planRecovery(
   const { view } = log
   const boundary = view.purgeBoundary.index
   const usable = candidates.filter((snapshot) =>
-    log.kind === 'replica'
+    log.kind === 'engine'
       ? snapshot.control !== undefined && view.contains(snapshot)
       : view.contains(snapshot) || log.canInstall(snapshot),
   )
@@ -119,12 +122,12 @@ export function planRecovery(
       : `the state at index ${index} is older than the last control record`
   const reasons = unusable.map(({ id, error }) => `; snapshot ${id} cannot be used: ${error.message}`)
   const detail = `${problem}, and no local snapshot covers the gap${reasons.join('')}. Restore the missing state or snapshot, or rebuild this node`
-  // The cause tells a member that the gap may close once the disk can be read again.
+  // The cause tells the engine that the gap may close once the disk can be read again.
   const cause = unusable.find(({ error }) => mayBeIntact(error))?.error
   throw new ReplicaMismatchError('gap', view.name, index + 1, detail, cause && { cause })
 }
 
-/** Returns whether a replica's control state at `state` follows from the log and the control record at `record`. */
+/** Returns whether an engine's control state at `state` follows from the log and the control record at `record`. */
 export function canReplay({ purgeBoundary }: LogTermView, record: LogId | undefined, state: LogId): boolean {
   return record !== undefined && purgeBoundary.index <= record.index && record.index <= state.index
 }

@@ -21,7 +21,7 @@ export interface SnapshotMeta {
   readonly term: number
   /** Cluster membership at that entry, in the engine's encoding. At most 1 MiB. Default: none. */
   readonly membership?: Uint8Array | undefined
-  /** The control record of a `Replica`: time, version and sessions. At most 16 MiB. Default: none. */
+  /** The engine's own state at that entry, such as the sessions of its clients. At most 16 MiB. Default: none. */
   readonly control?: Uint8Array | undefined
 }
 

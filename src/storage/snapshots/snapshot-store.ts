@@ -142,7 +142,6 @@ export class SnapshotStore {
   /**
    * Opens `directory` for inspection without creating, deleting or flushing anything. Safe while another
    * process owns the store. The caller must not write through the returned store.
-   * @internal
    */
   static view(directory: string, options: SnapshotStoreOptions = {}): SnapshotStore {
     checkDirectory(directory)
@@ -222,10 +221,7 @@ export class SnapshotStore {
     return this.#inspectAll().flatMap((found) => ('error' in found ? [found] : []))
   }
 
-  /**
-   * Returns whether a read has found snapshot `id` to be corrupt since the store was opened.
-   * @internal
-   */
+  /** Returns whether a read has found snapshot `id` to be corrupt since the store was opened. */
   isKnownCorrupt(id: string): boolean {
     checkId(id)
     return this.#corruptIds.has(id)

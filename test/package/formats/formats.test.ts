@@ -1,4 +1,5 @@
 /** Reads the stores and messages that each release has recorded. See docs/appendix/formats.md. */
+
 import { execFileSync } from 'node:child_process'
 import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -6,18 +7,20 @@ import { Readable } from 'node:stream'
 import { json } from 'node:stream/consumers'
 import { gunzipSync } from 'node:zlib'
 import { describe, expect, onTestFinished, test } from 'vitest'
+import { clusterExtension } from '../../../cluster/src/cli/tool-extension.ts'
+import { decodeMessage } from '../../../cluster/src/context/message.ts'
+import { decodePeerReport } from '../../../cluster/src/context/peer-report.ts'
+import { decodeRaftMessage } from '../../../cluster/src/engines/index.ts'
+import { openKeyValue, openMember } from '../../../cluster/src/index.ts'
+import { decodeControl } from '../../../cluster/src/paxos/control.ts'
+import { decodePacket } from '../../../cluster/src/paxos/packet.ts'
+import { decodeEnvelope } from '../../../cluster/src/replica/envelope.ts'
+import { readFrames } from '../../../cluster/src/tcp/frames.ts'
+import { readHello, readReply } from '../../../cluster/src/tcp/handshake.ts'
+import { engineTest, paxosTest } from '../../../cluster/test/engines/engine-test.ts'
 import { Path } from '../../../src/base/files/index.ts'
 import { exitCodeForChecks, verifyStores } from '../../../src/cli/check-stores.ts'
-import { decodeMessage } from '../../../src/cluster/context/message.ts'
-import { decodePeerReport } from '../../../src/cluster/context/peer-report.ts'
-import { decodeRaftMessage } from '../../../src/cluster/engines/index.ts'
-import { openKeyValue, openMember } from '../../../src/cluster/index.ts'
-import { decodeControl } from '../../../src/cluster/paxos/control.ts'
-import { decodePacket } from '../../../src/cluster/paxos/packet.ts'
-import { readFrames } from '../../../src/cluster/tcp/frames.ts'
-import { readHello, readReply } from '../../../src/cluster/tcp/handshake.ts'
-import { MemoryNetwork } from '../../../src/network/index.ts'
-import { decodeEnvelope } from '../../../src/state/replica/envelope.ts'
+import { MemoryNetwork } from '../../../src/simulation/network/index.ts'
 import { LmdbEnvironment } from '../../../src/storage/lmdb/index.ts'
 import { openLog } from '../../../src/storage/log/index.ts'
 import {
@@ -28,7 +31,6 @@ import {
 } from '../../../src/storage/log/lmdb-log/index.ts'
 import { PaxosStorage } from '../../../src/storage/paxos/index.ts'
 import { RaftStorage } from '../../../src/storage/raft/index.ts'
-import { engineTest, paxosTest } from '../../cluster/engines/engine-test.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
 
 const fixtures = 'test/package/formats/fixtures'
@@ -151,7 +153,7 @@ describe.each(readdirSync(fixtures))('%s', (fixture) => {
     ['raft-lmdb', ['Raft storage', 'snapshots', 'state machine on LMDB']],
     ['paxos-1', ['Paxos storage', 'snapshots']],
   ])('verifies %s', async (name, kinds) => {
-    const checks = await verifyStores(new Path(extract(fixture, name)))
+    const checks = await verifyStores(new Path(extract(fixture, name)), { extension: clusterExtension })
     expect([exitCodeForChecks(checks), checks.map(({ kind }) => kind)]).toEqual([0, kinds])
   })
 
@@ -185,7 +187,7 @@ describe.each(readdirSync(fixtures))('%s', (fixture) => {
   engineTest('restores the backup', async () => {
     const directory = join(temporaryDirectory(), 'restored')
     execFileSync(process.execPath, [
-      'dist/src/cli/main.js',
+      'cluster/dist/src/cli/main.js',
       'restore',
       extract(fixture, 'backup'),
       directory,

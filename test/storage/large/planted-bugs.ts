@@ -1,7 +1,7 @@
 /** Bugs in the space accounting of LMDB. Each may cost an error on a full disk, but never data. */
 import type { SourceEdit } from '../../support/mutation.ts'
 
-const preallocator = 'storage/lmdb/preallocator.ts'
+const preallocator = 'src/storage/lmdb/preallocator.ts'
 
 export const wrongEstimates = {
   'nothing is preallocated': [preallocator, 'return bytes - missingBytes', 'return Infinity'],
@@ -9,12 +9,12 @@ export const wrongEstimates = {
   'entries take no space': [preallocator, 'Math.min(4 * (bytes + 64), bytesToWrite(bytes))', '0'],
   'values take no space': [preallocator, 'return bytesPerKey + bytes', 'return 0'],
   'a group needs only the space of its last commit': [
-    'storage/lmdb/environment.ts',
+    'src/storage/lmdb/environment.ts',
     'this.#stagedBytes + (estimate',
     '(estimate',
   ],
   'a group relies on the room that an earlier one found': [
-    'storage/lmdb/environment.ts',
+    'src/storage/lmdb/environment.ts',
     'this.#staged.size === 0 || ',
     '',
   ],
@@ -46,7 +46,7 @@ export const zerosOverPages: readonly SourceEdit[] = [
 export const wastefulBugs = {
   'a closed log keeps its garbage': [
     [
-      'storage/lmdb/collector.ts',
+      'src/storage/lmdb/collector.ts',
       'deletion = this.#findGarbage(',
       'deletion = loan.isTemporary ? undefined : this.#findGarbage(',
     ],
@@ -54,7 +54,7 @@ export const wastefulBugs = {
   ],
   'metadata that grows is deferred': [
     [
-      'storage/log/lmdb-log/lmdb-backend.ts',
+      'src/storage/log/lmdb-log/lmdb-backend.ts',
       "isFew && this.#priorityOf({ runs: [], meta }) === 'essential'",
       'isFew',
     ],

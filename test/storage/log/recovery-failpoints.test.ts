@@ -13,7 +13,7 @@ test('removes obsolete segments during recovery while an unrelated failpoint is 
   log.close()
 
   const failpoints = new FailpointRegistry()
-  failpoints.arm('replica.apply.after', () => undefined)
+  failpoints.arm('state.apply.after', () => undefined)
   const countSegments = (): number =>
     fileSystem.readdirSync('/log').filter(({ name }) => name.startsWith('segment-')).length
   const before = countSegments()

@@ -1,29 +1,4 @@
-/** Checks that the model tests find each planted bug with exactly the settings of `npm test`. */
-import { execFile } from 'node:child_process'
-import { expect, test } from 'vitest'
+import { testModelBugs } from '../../support/test-model-bugs.ts'
 import { plantedBugs } from './planted-bugs.ts'
 
-const inherited = Object.entries(process.env).filter(([name]) => !name.startsWith('HOLDFAST_'))
-
-function runTests(filters: readonly string[], bug?: string): Promise<string> {
-  const env = { ...Object.fromEntries(inherited), HOLDFAST_BUG: bug, NO_COLOR: '1' }
-  const args = ['node_modules/vitest/vitest.mjs', 'run', '--project', 'quick', ...filters]
-  return new Promise((resolve) =>
-    execFile(process.execPath, args, { env }, (_, stdout, stderr) => resolve(stdout + stderr)),
-  )
-}
-
-test('the model tests pass without a planted bug', async () => {
-  expect(await runTests(['test/storage/model'])).toMatch(/Test Files +\d+ passed \(/)
-})
-
-test.for(Object.entries(plantedBugs))('npm test finds: %s', async ([bug, [[file, name]]], { annotate }) => {
-  const path = `test/storage/model/${file}.model.ts`
-  const output = await runTests([path, '-t', name], bug)
-  // Any other failure, such as a bug that no longer applies, does not count.
-  const failure = /Property failed after \d+ tests/
-  const search = `HOLDFAST_BUG='${bug}' HOLDFAST_EFFORT=200 npx vitest run ${path} -t '${name}'`
-  expect(output, `Add the counterexample of this command to the examples: ${search}`).toMatch(failure)
-  expect(output).not.toMatch(/ReferenceError|is not a function|is not defined/)
-  await annotate(`${failure.exec(output)}`)
-})
+testModelBugs('test/storage/model', plantedBugs)

@@ -2,12 +2,7 @@
  * Bugs that the generated tests must find unaided. Plant one with `HOLDFAST_BUG='name' npx vitest run
  * --project quick test/storage/model`.
  */
-import assert from 'node:assert/strict'
-import type { Plugin } from 'vitest/config'
-import { applyEdits, type SourceEdit } from '../../support/mutation.ts'
-
-/** `test` is the file and the name of the property that must fail. */
-type Bug = readonly [test: readonly [file: string, name: string], ...SourceEdit]
+import type { ModelBugs } from '../../support/model-bugs.ts'
 
 const log = ['stores', 'the log matches'] as const
 const raft = ['stores', 'the Raft storage matches'] as const
@@ -16,306 +11,272 @@ const readOnlyBatch = ['asynchronous-writes', 'Paxos acknowledges'] as const
 const paxos = ['stores', 'the Paxos storage matches'] as const
 const durable = ['asynchronous-writes', 'durable entry survives'] as const
 const lmdbLog = ['lmdb-log', 'read their staged commits'] as const
-const lmdbRecords = 'storage/lmdb/log-records.ts'
-const lmdbCollector = 'storage/lmdb/collector.ts'
+const lmdbRecords = 'src/storage/lmdb/log-records.ts'
+const lmdbCollector = 'src/storage/lmdb/collector.ts'
 const snapshots = ['stores', 'the snapshot store matches'] as const
 const retention = ['retention', 'removal spares'] as const
-const replica = ['replica', 'a replica recovers'] as const
 const reads = ['journal', 'a read returns'] as const
 const replaced = ['journal', 'corruption in an old segment'] as const
 const wholeCommits = ['journal', 'salvage applies exactly'] as const
 const manyRanges = ['journal', 'replacements that split'] as const
 const fullDisk = ['journal', 'a full disk never blocks'] as const
-const copied = ['copies', 'opening makes'] as const
 const usage = ['journal', 'disk usage'] as const
 const discarded = ['journal', 'a discarded commit'] as const
 const recycled = ['journal', 'a recycled segment'] as const
-const busy = ['tools', 'verify passes on busy nodes'] as const
-const interrupted = ['backup', 'is interrupted'] as const
-const opens = ['tools', 'verify passes exactly'] as const
-const damagedBackup = ['backup', 'reject a backup'] as const
 const failures = ['failures', 'a failure is reported once'] as const
-const gaps = ['tools', 'dump prints'] as const
 const descriptors = ['descriptors', 'a lack of descriptors'] as const
 const oneFaultInLog = ['single-faults', 'the log survives'] as const
 const oneFaultInSnapshot = ['single-faults', 'the snapshot store survives'] as const
 
-export const plantedBugs: Readonly<Record<string, Bug>> = {
+export const plantedBugs: ModelBugs = {
   // Each of these reverts the fix of a real bug.
   'cached hard state returned': [
     raft,
-    'storage/raft/raft-storage.ts',
+    'src/storage/raft/raft-storage.ts',
     'hardState && { ...hardState }',
     'hardState',
   ],
   'cached term start returned': [
     raft,
-    'storage/raft/raft-log.ts',
+    'src/storage/raft/raft-log.ts',
     '{ ...firstOfTerm(state, index) }',
     'firstOfTerm(state, index)',
   ],
   'a lost deferred operation is not counted': [
     failures,
-    'storage/log/log-reporter.ts',
+    'src/storage/log/log-reporter.ts',
     '[...carried, ...partsOf(write)]',
     'partsOf(write)',
   ],
   'a refused write is counted': [
     failures,
-    'storage/log/log-reporter.ts',
+    'src/storage/log/log-reporter.ts',
     'if (!wasRefused) held.push',
     'held.push',
   ],
   'each layer counts a failure': [
     failures,
-    'base/observer.ts',
+    'src/base/observer.ts',
     'markReported(observer, error, origin)\n',
     '\n',
   ],
   'older Paxos snapshot accepted': [
     paxos,
-    'storage/paxos/check-operations.ts',
+    'src/storage/paxos/check-operations.ts',
     'index >= compactedIdx',
     'true',
   ],
   'round accepted below the promise': [
     paxos,
-    'storage/paxos/check-operations.ts',
+    'src/storage/paxos/check-operations.ts',
     "checkKeepsPromise(stored, 'accept', acceptedRound)",
     '',
   ],
-  'decided stop sign replaced': [paxos, 'storage/paxos/check-operations.ts', 'decided === undefined', 'true'],
+  'decided stop sign replaced': [
+    paxos,
+    'src/storage/paxos/check-operations.ts',
+    'decided === undefined',
+    'true',
+  ],
   'batch leaves a snapshot deferred': [
     ['asynchronous-writes', 'receives snapshots'],
-    'storage/paxos/paxos-storage.ts',
+    'src/storage/paxos/paxos-storage.ts',
     'if (this.#hasDeferredSnapshot)',
     'if (false)',
   ],
   'a deferred compaction counts as durable': [
     log,
-    'storage/log/stored-log.ts',
+    'src/storage/log/stored-log.ts',
     'logBounds.nextIndex(this.#staged)',
     'Infinity',
   ],
-  'a staged compaction counts as durable': [durable, 'storage/log/backend.ts', 'nextIndex(before), ', ''],
+  'a staged compaction counts as durable': [durable, 'src/storage/log/backend.ts', 'nextIndex(before), ', ''],
   'a conflicting snapshot counts as durable': [
     durable,
-    'storage/raft/core.ts',
+    'src/storage/raft/core.ts',
     'from: boundary.index,',
     'from: boundary.index + 1,',
   ],
   'a discarded entry counts as durable': [
     durable,
-    'storage/raft/core.ts',
+    'src/storage/raft/core.ts',
     'committedIndex(before)',
     'Infinity',
   ],
-  'purged prefix not skipped': [raft, 'storage/raft/raft-state.ts', 'skipPurged(state, batch)', 'batch'],
+  'purged prefix not skipped': [raft, 'src/storage/raft/raft-state.ts', 'skipPurged(state, batch)', 'batch'],
   'repeated flush does not wait': [
     readOnlyBatch,
-    'storage/log/stored-log.ts',
+    'src/storage/log/stored-log.ts',
     'if (this.#isDurable) return\n',
     'if (this.flushedCount === this.#reporter.stagedCount) return\nthis.flushedCount = this.#reporter.stagedCount\n',
   ],
   'promised space spent': [
     ['asynchronous-writes', 'overlapping writes'],
-    'storage/journal/journal.ts',
+    'src/storage/journal/journal.ts',
     'this.allocatePendingSync()\n    return allocator.take(request)',
     'for (const segment of this.#open) this.#fileOf(segment)\n    return allocator.take(request)',
   ],
   'segment filled on the event loop': [
     eventLoop,
-    'storage/journal/journal.ts',
+    'src/storage/journal/journal.ts',
     'isSafe && this.canAllocateLater(fileBytes)',
     'false',
   ],
   'reserve enlarged on the event loop': [
     eventLoop,
-    'storage/journal/journal.ts',
+    'src/storage/journal/journal.ts',
     'this.canAllocateLater(bytes)',
     'false',
   ],
   'value written on the event loop': [
     eventLoop,
-    'storage/log/journal-log/journal-backend.ts',
+    'src/storage/log/journal-log/journal-backend.ts',
     'journal.canAllocateLater(value.length)',
     'false',
   ],
   'background value not flushed': [
     eventLoop,
-    'storage/log/journal-log/value-files.ts',
+    'src/storage/log/journal-log/value-files.ts',
     'await file.flush()',
     '',
   ],
   'stale read cursor': [
     reads,
-    'storage/log/journal-log/entry-reader.ts',
+    'src/storage/log/journal-log/entry-reader.ts',
     'cursor.position.region.range === range && ',
     '',
   ],
   'entries are views of the read buffer': [
     reads,
-    'storage/log/journal-log/entry-reader.ts',
+    'src/storage/log/journal-log/entry-reader.ts',
     'Buffer.from(bytes)',
     'bytes',
   ],
   'copied files keep their shared blocks': [
     fullDisk,
-    'storage/journal/stabilize-tail.ts',
+    'src/storage/journal/stabilize-tail.ts',
     '  claimPreallocatedFiles(directory, found)',
     '',
   ],
   'a copied tail cannot return to the reserve': [
     fullDisk,
-    'storage/journal/copied-store.ts',
+    'src/storage/journal/copied-store.ts',
     'Math.min(end, reserveBytes)',
     '0',
   ],
-  'a copied journal is not flushed': [
-    copied,
-    'storage/journal/copied-store.ts',
-    '(segment|reserve|value|checkpoint)',
-    '(reserve)',
-  ],
-  'the name of a copied store is not flushed': [
-    copied,
-    'base/files/copied-files.ts',
-    'ifAccessible(() => flushDirectorySync(path.parent))',
-    '',
-  ],
   'a scan indexes replaced entries': [
     reads,
-    'storage/log/journal-log/entry-reader.ts',
+    'src/storage/log/journal-log/entry-reader.ts',
     'const segment = this.#readSegment(sequence, startOffset, endOffset)\n    const sparseIndex = new SparseIndex()\n    let next: number | undefined\n    for (const header of recordHeadersIn(segment, startOffset, endOffset))',
     'const segment = this.#readSegment(sequence, 128, endOffset)\n    const sparseIndex = new SparseIndex()\n    let next: number | undefined\n    for (const header of recordHeadersIn(segment, 128, endOffset))',
   ],
   'a corrupt length hides later records': [
     replaced,
-    'storage/log/journal-log/entry-reader.ts',
+    'src/storage/log/journal-log/entry-reader.ts',
     ' ?? searchPastCorruption(region, from, index)',
     '',
   ],
   'salvage applies the rest of a commit': [
     wholeCommits,
-    'storage/journal/salvage.ts',
+    'src/storage/journal/salvage.ts',
     'if (!startsCommit) continue',
     'if (offset < end) continue',
   ],
   'salvage keeps a torn tail': [
     wholeCommits,
-    'storage/journal/salvage.ts',
+    'src/storage/journal/salvage.ts',
     'if (offset > durableEnd) break',
     '',
   ],
   'salvage reads records of a damaged commit': [
     wholeCommits,
-    'storage/log/journal-log/corrupt-log.ts',
+    'src/storage/log/journal-log/corrupt-log.ts',
     'content.entries.endRange()',
     '{}',
   ],
   'replacements outgrow the reserve': [
     manyRanges,
-    'storage/log/journal-log/summary-budget.ts',
+    'src/storage/log/journal-log/summary-budget.ts',
     "priority === 'replacement'",
     'false',
   ],
   'shared descriptor': [
     log,
-    'storage/journal/segment-file.ts',
+    'src/storage/journal/segment-file.ts',
     'writeFully(this.#forAsyncWrites',
     'writeFully(this.#forSyncWrites',
   ],
   'durable end not recorded': [
     log,
-    'storage/journal/journal.ts',
+    'src/storage/journal/journal.ts',
     'this.#durableEnd.advance(segment.sequence, end)',
     '',
   ],
   'values deleted before the tail is durable': [
     log,
-    'storage/log/journal-log/open-log.ts',
+    'src/storage/log/journal-log/open-log.ts',
     'const journal: Journal =',
     'values.removeOrphans(content.meta.values()); const journal: Journal =',
   ],
   'stray file names parsed': [
     log,
-    'base/files/numbered-name.ts',
+    'src/base/files/numbered-name.ts',
     'Number.isSafeInteger(number) && number > 0 && name === numberedName(prefix, number)',
     'name.startsWith(prefix)',
   ],
   'stray files deleted': [
     log,
-    'storage/journal/claim-journal.ts',
+    'src/storage/journal/claim-journal.ts',
     'filter(isTemporaryName)',
     "filter((name) => name.startsWith('new-'))",
   ],
   'erasure leaves no tag': [
     discarded,
-    'storage/journal/record.ts',
+    'src/storage/journal/record.ts',
     'view.setInt32(last - base + 12, tagOf(segment, last), true)',
     '',
   ],
-  'appends use the reserve': [fullDisk, 'storage/journal/journal.ts', '!reserve.admits(priority) ||', ''],
+  'appends use the reserve': [fullDisk, 'src/storage/journal/journal.ts', '!reserve.admits(priority) ||', ''],
   'reserve files of unequal size': [
     fullDisk,
-    'storage/journal/reserve.ts',
+    'src/storage/journal/reserve.ts',
     'path.stat()?.size !== this.#fileBytes',
     'false',
   ],
-  'large values deferred': [fullDisk, 'storage/log/stored-log.ts', '!this.#backend.canDefer(meta)', 'false'],
+  'large values deferred': [
+    fullDisk,
+    'src/storage/log/stored-log.ts',
+    '!this.#backend.canDefer(meta)',
+    'false',
+  ],
   'metadata outgrows the reserve': [
     fullDisk,
-    'storage/journal/journal.ts',
+    'src/storage/journal/journal.ts',
     '|| reserve.fileBytes < reserveBytes',
     '',
   ],
   'segments ignore the summary size': [
     usage,
-    'storage/journal/journal.ts',
+    'src/storage/journal/journal.ts',
     'this.#nextFile({ minBytes, preferredBytes, priority }, durability)',
     '((this.#summaryBytes = 0), this.#nextFile({ minBytes, preferredBytes: minBytes, priority }, durability))',
-  ],
-  'verify ignores a concurrent purge': [busy, 'cli/stores/capture.ts', 'isOvertaken(node, earlier)', 'false'],
-  'pinned segments recycled': [
-    busy,
-    'base/files/pins.ts',
-    "tryLockIfSupported(file, 'shared') !== false &&",
-    '',
-  ],
-  'logs paired with the first state': [
-    busy,
-    'cli/stores/nodes.ts',
-    '&& other.relativePath === join(location.relativePath, role)',
-    '',
-  ],
-  'verify ignores the time of a state': [opens, 'cli/stores/nodes.ts', "plan.kind === 'restore'", 'true'],
-  'verify counts a corrupt snapshot': [opens, 'cli/stores/snapshots-store.ts', 'corruptIds.add(id)', ';'],
-  'verify passes a node without its state': [opens, 'cli/check-stores.ts', "check.missing = 'state'", ''],
-  'lost+found searched': [busy, 'cli/stores/walk-tree.ts', "|| entry.name === 'lost+found'", ''],
-  'backup checksums ignored': [damagedBackup, 'cli/cluster/backup-file.ts', '!== sha256', "=== ''"],
-  'dump stops at a bad sector': [gaps, 'cli/stores/bad-sectors.ts', '!isMediaError(error)', 'true'],
-  'salvage needs a header': [
-    gaps,
-    'storage/journal/salvage.ts',
-    'if (recorded !== undefined) return recorded',
-    '',
   ],
 
   'LMDB flush commits nothing': [
     lmdbLog,
-    'storage/log/lmdb-log/lmdb-backend.ts',
+    'src/storage/log/lmdb-log/lmdb-backend.ts',
     'this.#staged !== staged',
     'true',
   ],
   'LMDB keeps truncated entries staged': [
     lmdbLog,
-    'storage/log/lmdb-log/batch.ts',
+    'src/storage/log/lmdb-log/batch.ts',
     'truncateFrom < this.bounds.end',
     'false',
   ],
   'LMDB shows stale entries in a hole': [
     lmdbLog,
-    'storage/log/lmdb-log/lmdb-backend.ts',
+    'src/storage/log/lmdb-log/lmdb-backend.ts',
     'batch.keptEnd))',
     '[...batch.entries.keys()][0] ?? end))',
   ],
@@ -327,7 +288,7 @@ export const plantedBugs: Readonly<Record<string, Bug>> = {
   ],
   'LMDB keeps the later chunks of a shorter value': [
     lmdbLog,
-    'storage/log/lmdb-log/lmdb-backend.ts',
+    'src/storage/log/lmdb-log/lmdb-backend.ts',
     'removeLaterChunks(database, key)',
     '',
   ],
@@ -339,292 +300,241 @@ export const plantedBugs: Readonly<Record<string, Bug>> = {
   ],
   'LMDB collects stale entries after they are replaced': [
     lmdbLog,
-    'storage/lmdb/environment.ts',
+    'src/storage/lmdb/environment.ts',
     'collection?.write()\n        work?.()',
     'work?.()\n        collection?.write()',
   ],
   'LMDB forgets its garbage in a restart': [lmdbLog, lmdbCollector, 'record.hasGarbage', 'false'],
   'synchronous writes not durable': [
     log,
-    'storage/journal/segment-file.ts',
+    'src/storage/journal/segment-file.ts',
     "openAsWriter(path, 'write-durable')",
     "openAsWriter(path, 'write')",
   ],
   'asynchronous writes not durable': [
     log,
-    'storage/journal/segment-file.ts',
+    'src/storage/journal/segment-file.ts',
     "#forAsyncWrites = path.open('write-durable')",
     "#forAsyncWrites = path.open('write')",
   ],
-  'allocation not flushed': [log, 'storage/journal/segment-file.ts', 'await file.flush()', '{}'],
+  'allocation not flushed': [log, 'src/storage/journal/segment-file.ts', 'await file.flush()', '{}'],
   'segment name not flushed': [
     log,
-    'storage/journal/segment-allocator.ts',
+    'src/storage/journal/segment-allocator.ts',
     '!this.#next?.isNameDurable',
     'false',
   ],
   'tail not rewritten': [
     log,
-    'storage/journal/stabilize-tail.ts',
+    'src/storage/journal/stabilize-tail.ts',
     'segment, durableBefore, tornEnd)',
     'segment, end, tornEnd)',
   ],
   'all segments share a seed': [
     recycled,
-    'storage/journal/segment-header.ts',
+    'src/storage/journal/segment-header.ts',
     'return crc32(bytes, crc32(journalId))',
     'return crc32(journalId)',
   ],
   'the read cursor outlives its buffer': [
     reads,
-    'storage/log/journal-log/open-log.ts',
+    'src/storage/log/journal-log/open-log.ts',
     'onIdle: () => content.resetReadCursor(),',
     '',
   ],
   'a freed image is read': [
     recycled,
-    'storage/journal/open-segment.ts',
+    'src/storage/journal/open-segment.ts',
     'segment.imageFrom = segment.end',
     '',
   ],
   'unwritten records are read from the file': [
     recycled,
-    'storage/journal/journal.ts',
+    'src/storage/journal/journal.ts',
     'Math.min(to, open?.imageFrom ?? to)',
     'to',
   ],
-  'torn records not erased': [discarded, 'storage/journal/stabilize-tail.ts', 'tornEnd > end', 'false'],
+  'torn records not erased': [discarded, 'src/storage/journal/stabilize-tail.ts', 'tornEnd > end', 'false'],
   'torn next segment not erased': [
     discarded,
-    'storage/journal/stabilize-tail.ts',
+    'src/storage/journal/stabilize-tail.ts',
     'nextTornEnd > 0',
     'false',
   ],
   'later records marked durable': [
     log,
-    'storage/journal/journal.ts',
+    'src/storage/journal/journal.ts',
     'this.#markDurable(segment, to)',
     'this.#markDurable(segment, segment.end)',
   ],
   'segment deleted early': [
     log,
-    'storage/journal/journal.ts',
+    'src/storage/journal/journal.ts',
     'this.whenDurable(() => this.#retire(sequence))',
     'this.#allocator.retire(sequence), this.#allocator.reclaim()',
   ],
   'record marks unflushed data as durable': [
     discarded,
-    'storage/journal/journal.ts',
+    'src/storage/journal/journal.ts',
     'durableBefore: durableEnd',
     'durableBefore: offset',
   ],
-  'partial commit accepted': [log, 'storage/journal/commits.ts', "if (header.role === 'part') continue", ''],
+  'partial commit accepted': [
+    log,
+    'src/storage/journal/commits.ts',
+    "if (header.role === 'part') continue",
+    '',
+  ],
   'body checksum ignored': [
     log,
-    'storage/journal/record.ts',
+    'src/storage/journal/record.ts',
     'return checksumOf(segment, body, bodyEnd) ===',
     'return -1 !==',
   ],
   'short synchronous write': [
     log,
-    'base/files/read-write.ts',
+    'src/base/files/read-write.ts',
     'while (written < bytes.length)',
     'while (false)',
   ],
-  'short asynchronous write': [log, 'base/files/read-write.ts', 'rest = skip(rest, count)', 'rest = []'],
-  'value file not flushed': [log, 'storage/log/journal-log/value-files.ts', 'file.flushSync()', ''],
+  'short asynchronous write': [log, 'src/base/files/read-write.ts', 'rest = skip(rest, count)', 'rest = []'],
+  'value file not flushed': [log, 'src/storage/log/journal-log/value-files.ts', 'file.flushSync()', ''],
   'snapshots removed before the log is flushed': [
     retention,
-    'storage/snapshots/snapshot-store.ts',
+    'src/storage/snapshots/snapshot-store.ts',
     'await this.#log.flush()',
     '',
   ],
   'snapshots below the purge boundary kept': [
     retention,
-    'storage/snapshots/snapshot-store.ts',
+    'src/storage/snapshots/snapshot-store.ts',
     'isPurged || ',
     '',
   ],
   'retain trusts the newest snapshot': [
     retention,
-    'storage/snapshots/snapshot-store.ts',
+    'src/storage/snapshots/snapshot-store.ts',
     'survivor === undefined || survivor === verified',
     'true',
   ],
   'remove trusts the surviving snapshot': [
     retention,
-    'storage/snapshots/snapshot-store.ts',
+    'src/storage/snapshots/snapshot-store.ts',
     'if (survivor === verified) break',
     'break',
   ],
   'overlapping removals rely on each other': [
     retention,
-    'storage/snapshots/snapshot-store.ts',
+    'src/storage/snapshots/snapshot-store.ts',
     'for (const id of ids) this.#hiddenIds.add(id)',
     '',
   ],
   'snapshot chunk not copied': [
     snapshots,
-    'storage/snapshots/snapshot-writer.ts',
+    'src/storage/snapshots/snapshot-writer.ts',
     'super.write(copyChunk(chunk)',
     'super.write(chunk',
   ],
   'last snapshot chunk not copied': [
     snapshots,
-    'storage/snapshots/snapshot-writer.ts',
+    'src/storage/snapshots/snapshot-writer.ts',
     'super.end(copyChunk(chunk)',
     'super.end(chunk',
   ],
   'snapshot membership not copied': [
     snapshots,
-    'storage/snapshots/snapshot-store.ts',
+    'src/storage/snapshots/snapshot-store.ts',
     'new Uint8Array(membership)',
     'membership',
   ],
   'snapshot writer shares its metadata': [
     snapshots,
-    'storage/snapshots/snapshot-writer.ts',
+    'src/storage/snapshots/snapshot-writer.ts',
     'structuredClone(info)',
     'info',
   ],
   'snapshot reader shares its metadata': [
     snapshots,
-    'storage/snapshots/snapshot-reader.ts',
+    'src/storage/snapshots/snapshot-reader.ts',
     'structuredClone(info)',
     'info',
   ],
-  'asynchronous directory flush skipped': [snapshots, 'base/files/flush.ts', 'await file.flush()', ''],
-  'R1: entries applied before they are durable': [
-    replica,
-    'state/replica/replica-log.ts',
-    'storage.durable.index',
-    'log.lastIndex',
-  ],
-  'R2: control record without a sync': [
-    replica,
-    'state/replica/compactor.ts',
-    'machine.disk?.flush()',
-    'undefined',
-  ],
-  'R3: purge behind the machine without a record': [
-    replica,
-    'state/replica/compactor.ts',
-    'writeReserved(controlRecordKey',
-    "writeReserved('holdfast.unused'",
-  ],
-  'R4: restore before the log is durable': [
-    replica,
-    'state/replica/apply-loop.ts',
-    'await log.flush(index)',
+  'asynchronous directory flush skipped': [
+    snapshots,
+    'src/base/files/flush.ts',
+    'await directory.flush()',
     '',
   ],
   'value file name not flushed': [
     log,
-    'storage/log/journal-log/value-files.ts',
+    'src/storage/log/journal-log/value-files.ts',
     'flushDirectorySync(this.#directory)',
     '',
   ],
   'value file deleted early': [
     log,
-    'storage/log/journal-log/journal-backend.ts',
+    'src/storage/log/journal-log/journal-backend.ts',
     'journal.whenDurable(() => values.remove(file))',
     'values.remove(file)',
   ],
   'a replacement extends the truncated range': [
     log,
-    'storage/log/journal-log/entry-index.ts',
+    'src/storage/log/journal-log/entry-index.ts',
     'this.endRange()',
     '{}',
   ],
-  'a later control record is replayed': [
-    opens,
-    'storage/snapshots/recovery.ts',
-    '&& record.index <= state.index',
-    '',
-  ],
-  'backup not flushed': [interrupted, 'cli/cluster/backup-file.ts', 'await file.finish()', ''],
-  'name of a backup not flushed': [
-    interrupted,
-    'cli/cluster/backup-file.ts',
-    'flushDirectorySync(path.parent)',
-    '',
-  ],
-  'end of a restore not flushed': [
-    interrupted,
-    'cli/cluster/restore.ts',
-    'flushDirectorySync(target)\n  return',
-    'return',
-  ],
-  'unfinished restore opened': [
-    interrupted,
-    'base/files/owner-lock.ts',
-    'directory.names().includes(unfinishedRestoreName)',
-    'false',
-  ],
   'a failed background flush of the directory is retried': [
     oneFaultInLog,
-    'storage/journal/segment-allocator.ts',
+    'src/storage/journal/segment-allocator.ts',
     'next.nameFlush = undefined\n        this.#failIfFlushFailed(error)',
     'next.nameFlush = undefined',
   ],
   'a failed allocation for a visible commit is forgotten': [
     oneFaultInLog,
-    'storage/journal/journal.ts',
+    'src/storage/journal/journal.ts',
     'if (!isOutOfDescriptors(cause)) this.fail(cause)',
     '',
   ],
   'a pending allocation without a descriptor poisons the journal': [
     descriptors,
-    'storage/journal/journal.ts',
+    'src/storage/journal/journal.ts',
     'if (!isOutOfDescriptors(cause)) this.fail(cause)',
     'this.fail(cause)',
   ],
   'a visible commit does not wait for descriptors': [
     descriptors,
-    'storage/journal/journal.ts',
+    'src/storage/journal/journal.ts',
     'if (!isOutOfDescriptors(error)) throw error',
     'throw error',
   ],
   'a blocking commit is visible before the pending allocations are made': [
     descriptors,
-    'storage/journal/journal.ts',
+    'src/storage/journal/journal.ts',
     "if (durability === 'blocking') this.allocatePendingSync()",
     '',
   ],
   'a failure to record the durable end is not reported': [
     oneFaultInLog,
-    'storage/journal/durable-end.ts',
+    'src/storage/journal/durable-end.ts',
     'if (!this.#isStopped) this.#report',
     'if (false) this.#report',
   ],
   'a failed intermediate flush is ignored': [
     oneFaultInSnapshot,
-    'base/files/growing-file.ts',
+    'src/base/files/growing-file.ts',
     'this.#bytes\n      await this.#file.flush()',
     'this.#bytes\n      await this.#file.flush().catch(() => undefined)',
   ],
   'a later deferred write hides the snapshot of a batch': [
     ['asynchronous-writes', 'receives snapshots'],
-    'storage/paxos/paxos-storage.ts',
+    'src/storage/paxos/paxos-storage.ts',
     'this.#hasDeferredSnapshot ||=',
     'this.#hasDeferredSnapshot =',
   ],
   'an older snapshot is accepted just below the first entry': [
     ['paxos-compaction', 'in separate calls'],
-    'storage/paxos/check-operations.ts',
+    'src/storage/paxos/check-operations.ts',
     'compactedIdx < firstIndex',
     'compactedIdx + 1 < firstIndex',
   ],
-}
-
-export function plantBug(name: string | undefined): Plugin {
-  return {
-    name: 'plant-bug',
-    enforce: 'pre',
-    transform(_, id) {
-      if (name === undefined) return undefined
-      const [, ...edit] = plantedBugs[name] ?? assert.fail(`Unknown bug "${name}"`)
-      return id.endsWith(`/src/${edit[0]}`) ? applyEdits([edit]).get(edit[0]) : undefined
-    },
-  }
 }

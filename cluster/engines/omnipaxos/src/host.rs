@@ -1,4 +1,4 @@
-//! Functions that `src/cluster/engines/omnipaxos.ts` provides. If one throws, the host discards the instance.
+//! Functions that `cluster/src/engines/omnipaxos.ts` provides. If one throws, the host discards the instance.
 
 use std::cell::RefCell;
 

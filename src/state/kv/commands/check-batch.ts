@@ -3,7 +3,7 @@
  * here: the command is already committed, so it produces a result code instead.
  */
 import { checkIndex, checkObject, formatValue, InvalidArgumentError } from '../../../base/index.ts'
-import { minRevisionJump } from '../../replica/index.ts'
+import { minRevisionJump } from '../../index.ts'
 import { type Command, checkCommand } from './command.ts'
 import { positionFields, type StatePosition } from './values.ts'
 

@@ -1,6 +1,6 @@
 /** The data model of the key-value store: rows, expiry times and the applied position. */
 import { readU32, readU64, writeU32, writeU64 } from '../../../base/codec/index.ts'
-import type { Position } from '../../replica/index.ts'
+import type { Position } from '../../index.ts'
 
 /** A position without the machine version, which is always 1 for this store. */
 export type StatePosition = Omit<Position, 'version'>

@@ -54,7 +54,7 @@ export const openLogOptionNames: readonly (keyof OpenLogOptions)[] = [
  * @throws {FormatVersionError} If the log has another format version.
  * @throws {WriteFailedError} If the directory is not writable.
  * @throws {FeatureDisabledError} If the host does not support locks. See `allowUnlocked`.
- * @throws {InvalidArgumentError} If `directory` is a file or a backup, or an option is unknown or invalid.
+ * @throws {InvalidArgumentError} If `directory` is a file, or an option is unknown or invalid.
  */
 export function openLog(directory: string, options: OpenLogOptions = {}): LogStore {
   checkStoreOptions(options, openLogOptionNames)

@@ -1,11 +1,13 @@
 /** Nodes that were copied with an ordinary tool, which flushes nothing and may share or omit blocks. */
+
 import fc from 'fast-check'
+import { writeFullySync } from 'holdfast'
+import { SimulatedDisk } from 'holdfast/disk'
 import { expect, test } from 'vitest'
 import { seeded } from '../../../conformance/src/core/draw.ts'
-import { SimulatedDisk } from '../../../src/base/disk/index.ts'
-import { Path, readFileSync, writeFullySync } from '../../../src/base/files/index.ts'
-import { verifyStores } from '../../../src/cli/check-stores.ts'
-import { propertyParameters } from '../../support/property-parameters.ts'
+import { Path, readFileSync } from '../../../src/base/files/index.ts'
+import { propertyParameters } from '../../../test/support/property-parameters.ts'
+import { verifyStores } from '../cli/verify-stores.ts'
 import { actions, type NodeShape, nodeShape, TestedNode } from './tested-node.ts'
 
 const seed = fc.noBias(fc.nat())

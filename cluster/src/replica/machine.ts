@@ -1,0 +1,112 @@
+/** The two forms in which an application can write its state machine. */
+
+import { InvalidArgumentError } from 'holdfast'
+import { checkObject, formatValue, isThenable } from 'holdfast/internal'
+import type {
+  Awaitable,
+  CommittedCommand,
+  MachineSnapshot,
+  MachineTraits,
+  Position,
+  StateMachine,
+} from 'holdfast/state-machine'
+import { MachineFailedError } from './errors.ts'
+
+/** Shorthand for an in-memory {@link StateMachine} that applies one command at a time. */
+export interface SimpleMachine<C, R> extends MachineTraits<C> {
+  /**
+   * Applies a command deterministically and returns the result of its proposal. An error stops the replica.
+   */
+  apply(command: C, at: Position): Awaitable<R>
+  /**
+   * Encodes the entire state. An array is written in the background and must not be modified afterward. Any
+   * other iterable pauses applying until it ends, so it may read the live state.
+   */
+  save(at: Position): Awaitable<MachineSnapshot['data']>
+  /** Replaces the entire state with the output of `save`. Chunk boundaries are arbitrary. */
+  load(data: AsyncIterable<Uint8Array>, at: Position): Awaitable<void>
+}
+
+/** Either form of state machine. */
+export type Machine<C, R> = StateMachine<C, R> | SimpleMachine<C, R>
+
+/**
+ * Returns `position` with a version that `machine` implements. They differ only in a new cluster, where the
+ * version in force is 1 until the first proposal raises it to `minVersion`.
+ */
+export function withMinVersion(position: Position, { minVersion = 1 }: MachineTraits<unknown>): Position {
+  return position.version < minVersion ? { ...position, version: minVersion } : position
+}
+
+/**
+ * Validates `machine` and converts the shorthand form to the full one.
+ *
+ * @throws {InvalidArgumentError} If a method is missing or a version is out of range.
+ */
+export function toStateMachine<C, R>(machine: Machine<C, R>): StateMachine<C, R> {
+  checkObject('machine', machine, '{ apply, save, load } or { applyBatch, snapshot, restore }')
+  const { version = 1, minVersion = 1, codec } = machine
+  if (
+    ![version, minVersion].every(Number.isInteger) ||
+    minVersion < 1 ||
+    minVersion > version ||
+    version >= 2 ** 32
+  )
+    throw new InvalidArgumentError(
+      'machine',
+      `Invalid machine version ${formatValue(version)} with minVersion ${formatValue(minVersion)}: ` +
+        'expected integers with 1 <= minVersion <= version < 2^32',
+    )
+  if (codec !== undefined) checkMethods('machine.codec', codec, ['encode', 'decode'])
+  if (machine.checksum !== undefined) checkMethods('machine', machine, ['checksum'])
+  if ('applyBatch' in machine || 'disk' in machine || 'nextDeadline' in machine) {
+    const full = machine as StateMachine<C, R>
+    checkMethods('machine', full, ['applyBatch', 'snapshot', 'restore'])
+    if (full.disk !== undefined) checkMethods('machine.disk', full.disk, ['open', 'flush', 'close'])
+    if (full.disk?.discard !== undefined) checkMethods('machine.disk', full.disk, ['discard'])
+    return full
+  }
+  checkMethods('machine', machine, ['apply', 'save', 'load'])
+  return {
+    codec,
+    version,
+    minVersion,
+    ...(machine.checksum && { checksum: machine.checksum.bind(machine) }),
+    applyBatch: (commands) => applyEach(machine, commands),
+    snapshot(at) {
+      const data = machine.save(at)
+      return isThenable(data) ? Promise.resolve(data).then(toSnapshot) : toSnapshot(data)
+    },
+    restore: (data, at) => machine.load(data, at),
+  }
+}
+
+function toSnapshot(data: MachineSnapshot['data']): MachineSnapshot {
+  return { data, blocksApply: !Array.isArray(data) }
+}
+
+async function applyEach<C, R>(
+  machine: SimpleMachine<C, R>,
+  commands: readonly CommittedCommand<C>[],
+): Promise<R[]> {
+  const results: R[] = []
+  for (const { command, index, term, time, revision, version } of commands) {
+    try {
+      const result = machine.apply(command, { index, term, time, revision, version })
+      results.push(isThenable(result) ? await result : result)
+    } catch (error) {
+      // Wrap recoverable write errors too, because a retry would apply the earlier commands twice.
+      throw new MachineFailedError(index, error)
+    }
+  }
+  return results
+}
+
+function checkMethods(argument: string, value: object, methods: readonly string[]): void {
+  const missing = methods.filter((name) => typeof Reflect.get(Object(value), name) !== 'function')
+  if (missing.length === 0) return
+  throw new InvalidArgumentError(
+    argument,
+    `Invalid ${argument}: it lacks ${missing.join(' and ')}. Implement ${methods.join(', ')}`,
+  )
+}

@@ -1,0 +1,22 @@
+/**
+ * The disk model, and what else `holdfast-conformance` of the same version needs. Any release may change it.
+ * @module holdfast/internal/disk
+ */
+export { createRandom } from '../../../failpoints/index.ts'
+export {
+  blockBytes,
+  Content,
+  Directory,
+  type DiskChange,
+  DiskState,
+  type FileSync,
+  type FileSystemModel,
+  type Inode,
+  type Link,
+  numberOutcomes,
+  partialSurvivors,
+  rootInode,
+  type Survivors,
+  sectorBytes,
+} from '../../base/disk/index.ts'
+export { partitionPoint } from '../../base/index.ts'

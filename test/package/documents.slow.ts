@@ -22,10 +22,14 @@ function commands(name: string): string[] {
     .filter((line) => line.startsWith('npx holdfast '))
 }
 
-const pages = readdirSync(join(root, 'docs'), { recursive: true, encoding: 'utf8' }).filter((name) =>
-  name.endsWith('.md'),
-)
-const documents = ['README.md', ...pages.map((name) => `docs/${name}`)]
+const pagesIn = (folder: string): string[] =>
+  readdirSync(join(root, folder), { recursive: true, encoding: 'utf8' }).filter((name) =>
+    name.endsWith('.md'),
+  )
+const documents = ['', 'cluster/'].flatMap((folder) => [
+  `${folder}README.md`,
+  ...pagesIn(`${folder}docs`).map((name) => `${folder}docs/${name}`),
+])
 const runnable = documents.flatMap((name) => snippets(name).map((code, at) => [name, at + 1, code] as const))
 
 test('finds runnable examples in the documentation', () => {
@@ -122,10 +126,10 @@ describe('the README', () => {
 })
 
 test('the files and folders that the documentation names exist', () => {
-  const internals = ['cluster', 'storage', 'state/kv'].map((folder) => `src/${folder}/README.md`)
+  const internals = ['cluster/src', 'src/storage', 'src/state/kv'].map((folder) => `${folder}/README.md`)
   const others = ['ARCHITECTURE.md', 'CONTRIBUTING.md', 'SECURITY.md', ...internals]
   const pattern =
-    /[` ]((?:\.ci|\.github|conformance|docs|engines|examples|monitoring|scripts|src|test)\/[\w./-]*\w)/g
+    /[` ](?:holdfast\/)?((?:\.ci|\.github|cluster|conformance|docs|examples|monitoring|scripts|src|test)\/[\w./-]*\w)/g
   const text = [...documents, ...others].map(read).join('')
   const paths = Array.from(text.matchAll(pattern), ([, path = '']) => path)
   expect(paths.length).toBeGreaterThan(0)
@@ -133,10 +137,10 @@ test('the files and folders that the documentation names exist', () => {
 })
 
 describe('the entry points', () => {
-  const entries = ['.', 'conformance'].flatMap((directory) => {
+  const entries = ['.', 'conformance', 'cluster'].flatMap((directory) => {
     const { name, exports } = JSON.parse(read(join(directory, 'package.json')))
     return Object.entries<{ default?: string }>(exports)
-      .filter(([path, target]) => target.default && path !== './internal')
+      .filter(([path, target]) => target.default && !path.startsWith('./internal'))
       .map(([path, target]) => ({
         name: path.replace('.', name),
         file: join(root, directory, target.default ?? ''),
@@ -151,7 +155,7 @@ describe('the entry points', () => {
   })
 
   test('export only errors that the guides to errors explain', () => {
-    const guide = read('docs/errors.md') + read('docs/cluster/errors.md')
+    const guide = read('docs/errors.md') + read('cluster/docs/errors.md')
     expect(values.filter((value) => value.endsWith('Error') && !guide.includes(`\`${value}\``))).toEqual([])
   })
 
@@ -161,12 +165,14 @@ describe('the entry points', () => {
   })
 })
 
-test('both packages carry the license', () => {
-  expect(read('conformance/LICENSE')).toBe(read('LICENSE'))
+test.each(['conformance', 'cluster'])('%s carries the license', (folder) => {
+  expect(read(`${folder}/LICENSE`)).toBe(read('LICENSE'))
 })
 
-test('docs/README.md links to every page', () => {
-  expect(
-    pages.filter((page) => page !== 'README.md' && !read('docs/README.md').includes(`](${page})`)),
-  ).toEqual([])
+test.each([
+  ['docs/README.md', 'docs', ''],
+  ['cluster/README.md', 'cluster/docs', 'docs/'],
+])('%s links to every page', (index, folder, prefix) => {
+  const pages = pagesIn(folder).filter((page) => page !== 'README.md')
+  expect(pages.filter((page) => !read(index).includes(`](${prefix}${page})`))).toEqual([])
 })

@@ -1,4 +1,5 @@
 /** Packs a release once, and checks its tarballs. */
+
 import { execFileSync, spawnSync } from 'node:child_process'
 import {
   cpSync,
@@ -14,11 +15,12 @@ import {
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { beforeAll, expect } from 'vitest'
-import { bothEnginesTest as test } from '../cluster/engines/engine-test.ts'
-import { read, root } from '../support/document-examples.ts'
+import { bothEnginesTest as test } from '../../cluster/test/engines/engine-test.ts'
+import { documentedOutput, read, root, run, snippets } from '../support/document-examples.ts'
+import { temporaryDirectory } from '../support/temporary-directory.ts'
 
-const packages = ['holdfast', 'holdfast-conformance']
-const { version, exports } = JSON.parse(read('package.json'))
+const packages = ['holdfast', 'holdfast-conformance', 'holdfast-cluster']
+const { version } = JSON.parse(read('package.json'))
 
 /** Holds the tarballs, and has them unpacked in its `node_modules`. */
 let project: string
@@ -47,13 +49,39 @@ function expectSuccess(tool: string, ...args: string[]): void {
   expect(status, stdout + stderr).toBe(0)
 }
 
-test('the manifest and the types pass their linters', () => {
-  expectSuccess('publint', 'run', tarball('holdfast'), '--strict')
-  expectSuccess('attw', tarball('holdfast'), '--profile', 'esm-only')
+const manifestOf = (name: string) => JSON.parse(readFileSync(join(installed(name), 'package.json'), 'utf8'))
+
+test.each(['holdfast', 'holdfast-cluster'])('the manifest and the types of %s pass their linters', (name) => {
+  expectSuccess('publint', 'run', tarball(name), '--strict')
+  expectSuccess('attw', tarball(name), '--profile', 'esm-only')
+})
+
+test.each(packages.slice(1))('%s needs exactly this version of the toolkit', (name) => {
+  expect(manifestOf(name).peerDependencies.holdfast).toBe(version)
+})
+
+test.each([
+  ['README.md', ['holdfast']],
+  ['cluster/docs/guide.md', ['holdfast', 'holdfast-cluster']],
+])('the examples of %s run in a project that has only %j', (page, names) => {
+  const directory = temporaryDirectory()
+  const modules = join(directory, 'node_modules')
+  for (const name of names) cpSync(installed(name), join(modules, name), { recursive: true })
+  for (const name of [...Object.keys(manifestOf('holdfast').dependencies), 'fast-check', 'prom-client'])
+    symlinkSync(join(root, 'node_modules', name), join(modules, name))
+  expect(snippets(page).length).toBeGreaterThan(1)
+  for (const [at, code] of snippets(page).entries()) {
+    mkdirSync(join(directory, `${at}`))
+    expect(run(code, join(directory, `${at}`))).toMatchObject({
+      status: 0,
+      stdout: documentedOutput(page, code) ?? '',
+      stderr: '',
+    })
+  }
 })
 
 test.each(packages)('%s has no script that npm would warn about on installation', (name) => {
-  const { scripts = {} } = JSON.parse(readFileSync(join(installed(name), 'package.json'), 'utf8'))
+  const { scripts = {} } = manifestOf(name)
   expect(['preinstall', 'install', 'postinstall', 'prepare'].filter((script) => script in scripts)).toEqual(
     [],
   )
@@ -63,9 +91,10 @@ test.each([
   ['nodenext', 'nodenext'],
   ['bundler', 'esnext'],
 ])('the type declarations are self-contained with %s resolution', (moduleResolution, module) => {
-  const imports = Object.keys(exports)
-    .filter((entry) => entry !== './package.json')
-    .map((entry, at) => `export * as entry${at} from '${entry.replace('.', 'holdfast')}'`)
+  const imports = ['holdfast', 'holdfast-cluster']
+    .flatMap((name) => Object.keys(manifestOf(name).exports).map((entry) => entry.replace('.', name)))
+    .filter((entry) => !entry.endsWith('/package.json'))
+    .map((entry, at) => `export * as entry${at} from '${entry}'`)
   const compilerOptions = {
     module,
     moduleResolution,

@@ -573,7 +573,13 @@ test('a recycled segment yields none of its old records', async () => {
     }
     log.close()
   })
-  await assertReaching(property, propertyParameters(10), () =>
+  // Finds 'unwritten records are read from the file'.
+  const writeAfterIdle = [
+    { kind: 'commit', count: 1 },
+    { kind: 'idle', count: 4 },
+    { kind: 'write', count: 1 },
+  ] as const
+  await assertReaching(property, propertyParameters(10, [[0, [...writeAfterIdle]]]), () =>
     reached.size > 0 ? [] : ['a crash with a recycled file'],
   )
 })

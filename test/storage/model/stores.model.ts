@@ -40,6 +40,8 @@ test.each(
       examples: [
         // Finds 'decided stop sign replaced'.
         [124093404, [570526648, 691238553, 731899661, 2019184497]],
+        // Finds 'older Paxos snapshot accepted'.
+        [547575697, [175074525, 80167039]],
       ] satisfies [number, number[]][],
     },
     {

@@ -493,7 +493,7 @@ export const plantedBugs: ModelBugs = {
     oneFaultInLog,
     'src/storage/journal/journal.ts',
     'if (!isOutOfDescriptors(cause)) this.fail(cause)',
-    '',
+    'this.#prerequisites.shift()',
   ],
   'a pending allocation without a descriptor poisons the journal': [
     descriptors,

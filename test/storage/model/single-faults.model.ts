@@ -169,3 +169,20 @@ test.each(Object.entries(subjects))(
     await fc.assert(property, propertyParameters(10, examples))
   },
 )
+
+// The property above accepts a retry once any write has been rejected, and here the blocking write is.
+test.each([
+  ['value file', 0],
+  ['directory', 1],
+])("a blocking write that fails to flush an earlier commit's %s poisons the log", async (_, failing) => {
+  const disk = new SimulatedDisk()
+  const log = openLog('/store', { fileSystem: disk, create: true })
+  const setLarge = (key: string) => [{ kind: 'setMeta', key, value: Buffer.alloc(5000) }] as const
+  const earlier = log.write(setLarge('a'))
+  let flushes = 0
+  disk.onCall = ({ syscall }) =>
+    syscall === 'fsync' && flushes++ === failing ? { kind: 'error', code: 'EIO' } : undefined
+  expect(() => log.writeSync(setLarge('b'))).toThrow(HoldfastError)
+  await expect(earlier).rejects.toMatchObject({ inDoubt: true })
+  log.abort()
+})

@@ -190,6 +190,15 @@ export function toRecoverableError(
   return failure ? new WriteFailedError({ ...context, cause, reason: failure.reason, inDoubt: false }) : cause
 }
 
+/** Returns the error of a write that may or may not have reached the disk. */
+export function toInDoubtError(
+  context: { readonly log: string; readonly operation: string },
+  cause: unknown,
+): WriteFailedError {
+  const reason = classifyWriteFailure(cause)?.reason ?? 'other'
+  return new WriteFailedError({ ...context, cause, reason, inDoubt: true })
+}
+
 /** Wraps a storage error in a `ReadFailedError` or a `CorruptionError`, and returns other errors unchanged. */
 export function toReadError(log: string, cause: unknown): unknown {
   const failure = cause instanceof HoldfastError ? undefined : classifyWriteFailure(cause)

@@ -18,12 +18,11 @@ import { bestEffort, type Clock, type OwnerLock, type Path, writeFullySync } fro
 import {
   type BackgroundOperation,
   type BackgroundReporter,
-  classifyWriteFailure,
   type Durability,
   hitLikeSystemCall,
   isOutOfDescriptors,
   nextTurn,
-  WriteFailedError,
+  toInDoubtError,
 } from '../../base/index.ts'
 import { CommitGroup } from './commit-group.ts'
 import { DurableEndRecorder } from './durable-end.ts'
@@ -473,12 +472,8 @@ export class Journal {
 
   #report(operation: BackgroundOperation, cause: unknown): void {
     const { log, report } = this.#options
-    const reason = classifyWriteFailure(cause)?.reason ?? 'other'
     const hasPoisoned = this.#failure?.cause === cause
-    report(
-      operation,
-      hasPoisoned ? new WriteFailedError({ log, operation, cause, reason, inDoubt: true }) : cause,
-    )
+    report(operation, hasPoisoned ? toInDoubtError({ log, operation }, cause) : cause)
   }
 
   #growReserve(minBytes: number, durability: Durability): void {

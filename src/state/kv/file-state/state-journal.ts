@@ -4,10 +4,10 @@ import type { FailpointRegistry } from '../../../../failpoints/index.ts'
 import type { OwnerLock, Path } from '../../../base/files/index.ts'
 import {
   type BackgroundReporter,
-  classifyWriteFailure,
   PoisonedError,
+  toInDoubtError,
   toRecoverableError,
-  WriteFailedError,
+  type WriteFailedError,
 } from '../../../base/index.ts'
 import {
   Journal,
@@ -160,8 +160,7 @@ export class StateJournal {
 
   #failInDoubt(cause: unknown, operation: string): WriteFailedError {
     this.#journal.fail(cause)
-    const reason = classifyWriteFailure(cause)?.reason ?? 'other'
-    return new WriteFailedError({ log: this.#options.log, operation, cause, reason, inDoubt: true })
+    return toInDoubtError({ log: this.#options.log, operation }, cause)
   }
 
   #assertUsable(operation: string): void {

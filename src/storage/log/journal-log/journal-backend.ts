@@ -6,6 +6,7 @@ import {
   type Durability,
   hitLikeSystemCall,
   PoisonedError,
+  toInDoubtError,
   toRecoverableError,
   WriteFailedError,
 } from '../../../base/index.ts'
@@ -220,16 +221,9 @@ export class JournalBackend extends ContentBackend {
   }
 
   #failInDoubt(cause: unknown, operation: string): unknown {
-    const failure = classifyWriteFailure(cause)
-    if (failure === undefined && !this.isPoisoned) return cause
+    if (classifyWriteFailure(cause) === undefined && !this.isPoisoned) return cause
     this.#deps.journal.fail(cause)
-    return new WriteFailedError({
-      log: this.name,
-      operation,
-      cause,
-      reason: failure?.reason ?? 'other',
-      inDoubt: true,
-    })
+    return toInDoubtError({ log: this.name, operation }, cause)
   }
 
   /**

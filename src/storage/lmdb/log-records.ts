@@ -191,7 +191,7 @@ export function putBounds(database: LmdbDatabase, bounds: StoredBounds): void {
 /**
  * Reads the bounds, and checks that they are the latest. The caller validates their order.
  *
- * @param sequence number The sequence number that the catalog has for the log.
+ * @param commitSequence The sequence number that the catalog has for the log.
  * @throws {CorruptionError} If the bounds are missing, damaged or outdated.
  */
 export function readBounds(

@@ -17,7 +17,6 @@ test.each([
   ['log', 'small-cache', 'power-loss'],
   ['log', 'trim-too-much', 'power-loss'],
   ['raft', 'deferred-vote', 'power-loss'],
-  ['raft', 'deferred-vote', 'kill'],
   ['raft', '32-bit-terms', 'power-loss'],
   ['paxos', 'deferred-promise', 'power-loss'],
 ])('detects the %s bug %s in mode %s', async (kind, bug, mode) => {
@@ -25,13 +24,13 @@ test.each([
 })
 
 test.each(Object.keys(storageKinds))('passes a correct %s store', async (kind) => {
-  for (const mode of ['in-process', 'kill', 'power-loss'])
+  for (const mode of ['in-process', 'power-loss'])
     expect(await find(mode, kind, adapterUrl(`kind=${kind}`), 0.05)).toBeUndefined()
 })
 
 test.each([
   ['log', 'python3', 'log.py', 'power-loss'],
-  ['raft', 'node', 'raft.mjs', 'kill'],
+  ['raft', 'node', 'raft.mjs', 'power-loss'],
 ])('passes the %s line protocol example', async (kind, program, file, mode) => {
   const path = new URL(`../../conformance/examples/${file}`, import.meta.url).pathname
   const url = await commandUrl(`${program} '${path}'`)

@@ -15,18 +15,7 @@ test('cuts the power and fails the I/O of every backend, and says that this is a
   const { status, output, results } = crashTest(['--kind=log', '--kind=state-machine', '--skip=in-process'])
   expect(status, output).toBe(0)
   for (const mode of ['power-loss', 'io-errors']) expect(storesThatPass(results, mode)).toEqual(stores)
-  expect(output).not.toContain('kill')
   expect(output).toMatch(/this short run left out .* pass --effort 1/)
-})
-
-test('kills real processes instead if there is no strace', () => {
-  const { status, output, results } = crashTest(
-    ['--kind=paxos', '--kind=state-machine', '--skip=in-process'],
-    { PATH: '/nowhere' },
-  )
-  expect(status, output).toBe(0)
-  expect(storesThatPass(results, 'kill')).toEqual(stores)
-  expect(output).toMatch(/only the simulated disk lost power, because strace is not installed/)
 })
 
 test('replays a finding on the store that had it', async () => {

@@ -43,27 +43,15 @@ test('passes a store that needs no more than ext4 guarantees with --filesystem e
   expect(status, output).toBe(0)
 })
 
-test('falls back to kills without strace, and exits with 3', () => {
+test('tests a program only in process without strace, and exits with 3', () => {
   const { status, output, results } = crashTest(['--command', store('no-sync'), '--effort', '0.02'], {
     PATH: '/nowhere',
   })
   expect(status, output).toBe(3)
   expect(results.filter(({ outcome }) => outcome === 'passed').map(({ id }) => id)).toEqual([
     'in-process log',
-    'kill log',
   ])
   expect(output).not.toContain('--skip')
-})
-
-test('falls back to kills if the trace cannot follow the store', () => {
-  const url = new URL('planted-file.mjs?bug=link-outside', import.meta.url).href
-  const { status, results } = crashTest([url, '--effort=0.02', '--skip=io-errors', '--skip=corruption'])
-  expect([status, ...results.map(({ id }) => id.split(' ')[0])]).toEqual([
-    3,
-    'power-loss',
-    'in-process',
-    'kill',
-  ])
 })
 
 test('a store that can be traced gets three modes', async () => {
@@ -72,7 +60,7 @@ test('a store that can be traced gets three modes', async () => {
 })
 
 test('no choice of modes passes without a power failure', async () => {
-  const { status, output } = crashTest(['--command', store('no-sync'), '--fault=kill', '--effort=0.02'])
+  const { status, output } = crashTest(['--command', store('no-sync'), '--fault=in-process', '--effort=0.02'])
   expect(status, output).toBe(3)
   for (const faultModes of [[], ['corruption']]) {
     const tests = await crashTests(await commandUrl(store('no-sync')), { faultModes })
@@ -112,12 +100,12 @@ test.each([
 })
 
 test('crashTests() fails its tests with a finding that needs no fault', async () => {
-  const [only] = await crashTests(await commandUrl(store('refuse-append')), { faultModes: ['kill'] })
+  const [only] = await crashTests(await commandUrl(store('refuse-append')), { faultModes: ['in-process'] })
   await expect(only?.run()).rejects.toThrow('a valid call failed (no-faults log)')
 })
 
 test('--bail ends a run that would take hours, and passes no test that it interrupted', () => {
-  const modes = ['--fault', 'in-process', '--fault', 'power-loss', '--fault', 'kill']
+  const modes = ['--fault', 'in-process', '--fault', 'power-loss']
   const { status, results } = crashTest([
     '--command',
     store('no-sync'),
@@ -126,7 +114,7 @@ test('--bail ends a run that would take hours, and passes no test that it interr
     '1000',
     ...modes,
   ])
-  expect([status, ...results.map(({ outcome }) => outcome)]).toEqual([1, 'cancelled', 'failed', 'cancelled'])
+  expect([status, ...results.map(({ outcome }) => outcome)]).toEqual([1, 'cancelled', 'failed'])
 })
 
 test('--version prints the version of the package', () => {

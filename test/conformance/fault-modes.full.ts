@@ -32,13 +32,10 @@ test.each([
   expect(await findIn(storage, bug, mode)).toBeDefined()
 })
 
-test.each(['power-loss', 'io-errors', 'in-process', 'kill'])(
-  'passes correct stores in mode %s',
-  async (mode) => {
-    for (const storage of ['planted-file', 'planted-log'] as const)
-      expect(await findIn(storage, 'none', mode, 0.06)).toBeUndefined()
-  },
-)
+test.each(['power-loss', 'io-errors', 'in-process'])('passes correct stores in mode %s', async (mode) => {
+  for (const storage of ['planted-file', 'planted-log'] as const)
+    expect(await findIn(storage, 'none', mode, 0.06)).toBeUndefined()
+})
 
 test('detects an ignored sync error on a background thread, and passes a reported one', async () => {
   expect(await findIn('planted-background', 'ignore-sync-error', 'io-errors', 0.1)).toBeDefined()

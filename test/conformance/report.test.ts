@@ -14,11 +14,11 @@ import {
 import { formatToken, parseToken } from '../../conformance/src/run/token.ts'
 
 const passed: TestResult = {
-  id: 'kill log',
+  id: 'io-errors log',
   storage: 'mine',
   kind: 'log',
   outcome: 'passed',
-  counts: { kills: 1200 },
+  counts: { faults: 1200 },
   seconds: 1.24,
   findings: [],
   warnings: [],
@@ -40,7 +40,7 @@ const lost: Finding = {
     'power failure',
     'lost: write <store>/log',
   ],
-  replay: 'npx holdfast-conformance ./mine.mjs --replay kill:log:0.1',
+  replay: 'npx holdfast-conformance ./mine.mjs --replay io-errors:log:0.1',
 }
 const minor: Finding = {
   ...lost,
@@ -56,7 +56,7 @@ const powerLoss: TestResult = { ...passed, id: 'power-loss log', counts: { 'cras
 const reportOf = (...results: TestResult[]): RunReport => ({ results, warnings: [], host: { seed: '1' } })
 
 test('formats a failure with its calls, crash point, violation and replay command', () => {
-  expect(formatProblems(failed)).toBe(`mine: acknowledged data was lost (kill log)
+  expect(formatProblems(failed)).toBe(`mine: acknowledged data was lost (io-errors log)
   Finding 1a2b3c4d: append leaves its write unsynced
   Related: trim leaves its write unsynced
   File systems: posix, ext4
@@ -64,7 +64,7 @@ test('formats a failure with its calls, crash point, violation and replay comman
   2. append(B) returned
   3. power failure
   Violation: entry 1 is missing, expected B
-  Replay: npx holdfast-conformance ./mine.mjs --replay kill:log:0.1
+  Replay: npx holdfast-conformance ./mine.mjs --replay io-errors:log:0.1
   B is 5000 bytes
   Unsynced at the power failure:
      lost: write <store>/log`)
@@ -80,16 +80,16 @@ test('prints one table of stores and fault modes, then the notes and the verdict
       warnings: ['a gap'],
     },
     passed,
-    { ...passed, id: 'kill raft', kind: 'raft', outcome: 'incomplete', reason: 'no strace', counts: {} },
+    { ...passed, id: 'io-errors raft', kind: 'raft', outcome: 'incomplete', reason: 'no strace', counts: {} },
   )
   expect(formatText(report)).toBe(`\
 Fault mode  Checked       log on mine     raft on mine
 power-loss  crash states  passed (44)     passed (44)
-kill        kills         passed (1,200)  INCOMPLETE
+io-errors   faults        passed (1,200)  INCOMPLETE
 
 warning     power-loss (log on mine), power-loss (raft on mine): a gap
-INCOMPLETE  kill (raft on mine): no strace
-note        To accept a run without the incomplete tests, add --skip kill
+INCOMPLETE  io-errors (raft on mine): no strace
+note        To accept a run without the incomplete tests, add --skip io-errors
 
 INCOMPLETE: 0 findings. Tests: 1 incomplete, 3 passed. Seed 1.`)
 })
@@ -97,7 +97,7 @@ INCOMPLETE: 0 findings. Tests: 1 incomplete, 3 passed. Seed 1.`)
 test('lists the worst finding first, and before the table', () => {
   const report = reportOf({ ...powerLoss, outcome: 'failed', findings: [minor] }, failed)
   expect(formatText(report).match(/^(mine:|finding|Fault mode|FAILED:).*/gm)).toEqual([
-    'mine: acknowledged data was lost (kill log)',
+    'mine: acknowledged data was lost (io-errors log)',
     'mine: the store does not open (power-loss log)',
     'finding 1a2b3c4d  append leaves its write unsynced [posix, ext4]',
     'finding 00000000  no directory sync [posix only]',
@@ -183,7 +183,7 @@ test('the timeline leads with the lost write, however long ago it was', () => {
 test('the HTML report says what the modes that passed have shown', () => {
   const html = writers.html(reportOf(powerLoss, failed))
   expect(html).toContain('<b>power-loss</b>: acknowledged writes survived')
-  expect(html).not.toContain('<b>kill</b>')
+  expect(html).not.toContain('<b>io-errors</b>')
 })
 
 describe('progress', () => {

@@ -273,7 +273,6 @@ export class Run {
     const fault = faults[(this.#fault - 1) % faults.length]
     this.#emit({ kind: 'faulted', text: `${site} ${fault}` })
     if (fault !== 'crashes') return { value: fault === 'fails' ? undefined : 'EIO' }
-    this.#options.kill?.()
     this.#hasCrashed = true
     throw new Error('Simulated crash')
   }

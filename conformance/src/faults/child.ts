@@ -79,10 +79,10 @@ function limitFileSize(bytes: number | 'unlimited'): void {
   for (const pid of pids) spawnSync('prlimit', [`--fsize=${bytes}:`, `--pid=${pid}`], { stdio: 'ignore' })
 }
 
-/** Kills the store. Under strace it spares the process group, so that the end of the trace is written. */
+/** Kills the store. It spares the process group, so that strace writes the end of the trace. */
 function kill(): never {
   for (const command of runningCommands.keys()) command.kill('SIGKILL')
-  process.kill(request.hasExternalFaults ? realPid : 0, 'SIGKILL')
+  process.kill(realPid, 'SIGKILL')
   throw new Error('The process survived SIGKILL')
 }
 

@@ -65,7 +65,7 @@ export interface Trial extends Verdict {
   readonly untested?: readonly string[]
   /** A gap in coverage that the user can close. */
   readonly warning?: string
-  /** Counters for the report, such as `{ kills: 3 }`. */
+  /** Counters for the report, such as `{ faults: 3 }`. */
   readonly counts: Readonly<Record<string, number>>
 }
 

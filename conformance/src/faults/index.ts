@@ -3,7 +3,6 @@
 import { corruptionMode } from './corruption.ts'
 import type { FaultMode } from './fault-mode.ts'
 import { failpointsMode, inProcessMode } from './in-process.ts'
-import { killMode } from './kill.ts'
 import { powerLossMode } from './power-loss.ts'
 import { simulatedDiskMode } from './simulated-disk.ts'
 import { ioErrorsMode } from './syscall-faults.ts'
@@ -17,6 +16,5 @@ export const faultModes: readonly FaultMode[] = [
   ioErrorsMode,
   inProcessMode,
   failpointsMode,
-  killMode,
   corruptionMode,
 ]

@@ -89,7 +89,6 @@ const claims: Readonly<Record<string, string>> = {
   corruption: 'with damaged files, the store returned the right data or reported an error',
   'simulated-disk': 'acknowledged writes survived power failures and I/O errors on a simulated disk',
   failpoints: 'acknowledged writes survived crashes and errors at failpoints',
-  kill: 'acknowledged writes survived SIGKILL, which does not show that they were synced',
   'in-process': 'results matched the model, also after the store was reopened',
 }
 

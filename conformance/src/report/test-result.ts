@@ -24,7 +24,7 @@ export interface TestResult {
   readonly warnings: readonly string[]
   /** The faults that could not be tested, including those that the user has accepted. */
   readonly untested?: readonly string[]
-  /** Counters of the work done, such as `{ histories: 12, kills: 30 }`. */
+  /** Counters of the work done, such as `{ histories: 12, faults: 30 }`. */
   readonly counts: Readonly<Record<string, number>>
   readonly seconds: number
 }

@@ -22,7 +22,7 @@ import { builtInAdapterUrls, builtInGaps } from './built-in-stores.ts'
 import { checkAdapter, noFaultsMode } from './check-adapter.ts'
 import { isGapPattern, isKnownGap, type KnownFindings, readKnownFindings } from './known-findings.ts'
 import { CommandLineError, formatReplayCommand, help, type Options, parseOptions } from './options.ts'
-import { describeShortRun, type Job, loadTargets, planFallbacks, planJobs } from './plan.ts'
+import { describeShortRun, type Job, loadTargets, planJobs } from './plan.ts'
 import { replay } from './replay.ts'
 import type { JobOptions } from './run.ts'
 import { Schedule } from './schedule.ts'
@@ -84,11 +84,6 @@ async function run(options: Options, jobOptions: JobOptions): Promise<TestResult
   if (baselines.some((job) => resultOf(job).outcome === 'failed'))
     schedule.cancel('the store fails without any fault. Fix that first, or list the finding in --known')
   await schedule.run(jobs)
-  const fallbacks = jobs
-    .filter((job) => resultOf(job).outcome === 'incomplete')
-    .flatMap((job) => planFallbacks(job, jobs, options))
-  jobs.push(...fallbacks)
-  await schedule.run(fallbacks)
   return listResults()
 }
 

@@ -14,8 +14,7 @@ Injects crashes and disk faults into a store and checks the recovered data. ADAP
 default export is defineAdapter({ ... }). Without it, Holdfast's own stores are tested.
 
   --command COMMAND   test a line protocol program instead of ADAPTER, such as 'python3 store.py'
-  --fault MODE        run only this fault mode (repeatable):
-                      power-loss, io-errors, corruption, or without strace kill and in-process
+  --fault MODE        run only this fault mode (repeatable): power-loss, io-errors, corruption or in-process
   --skip MODE         leave out this fault mode (repeatable)
   --kind KIND         test only this storage kind (repeatable)
   --filesystem MODEL  what a power failure can leave: posix (default) or ext4

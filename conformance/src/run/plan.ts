@@ -2,7 +2,6 @@
 import { type Kind, loadAdapter } from '../core/adapter.ts'
 import { inProcessMode } from '../faults/in-process.ts'
 import { type FaultMode, faultModes, type Target } from '../faults/index.ts'
-import { killMode } from '../faults/kill.ts'
 import { powerLossMode } from '../faults/power-loss.ts'
 import { straceProblem } from '../trace/strace.ts'
 import { CommandLineError } from './options.ts'
@@ -24,9 +23,6 @@ interface Selection {
   /** Whether this is the run without an adapter, which does not require strace. */
   readonly isBuiltIn?: boolean
 }
-
-/** `power-loss` checks every state that these can leave, so they run only where tracing cannot see. */
-const fallbacks = [inProcessMode, killMode]
 
 /** Lists a target for each adapter and storage kind. */
 export async function loadTargets(
@@ -73,21 +69,12 @@ async function runsByDefault(job: Job, { isBuiltIn }: Selection): Promise<boolea
   const { mode, obstacle } = job
   if (obstacle !== undefined) return false
   if (isBuiltIn && mode.needsStrace) return straceProblem() === undefined
-  // That run has no `no-faults` test, so this mode takes its place.
-  if (isBuiltIn && mode === inProcessMode) return true
-  return !fallbacks.includes(mode) || (await findTracingProblem(job)) !== undefined
+  // `power-loss` covers all that `in-process` does. The built-in run needs it in place of a `no-faults` test.
+  return mode !== inProcessMode || isBuiltIn === true || (await findTracingProblem(job)) !== undefined
 }
 
 const findTracingProblem = async (target: Target): Promise<string | undefined> =>
   (await powerLossMode.skipReason(target)) ?? straceProblem()
-
-/** Lists the jobs that stand in for an incomplete one, if the store proved untraceable only during the run. */
-export function planFallbacks(incomplete: Job, planned: readonly Job[], { fault, skip }: Selection): Job[] {
-  if (incomplete.mode !== powerLossMode || incomplete.obstacle !== undefined || fault !== undefined) return []
-  return fallbacks
-    .filter((mode) => !skip?.includes(mode.name) && !planned.some((job) => job.mode === mode))
-    .map((mode) => ({ ...incomplete, mode }))
-}
 
 /** Says what the fault modes leave out at an effort below 1. */
 export function describeShortRun(effort: number): string {

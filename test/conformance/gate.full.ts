@@ -106,9 +106,7 @@ test.each(seeds)('the sync of a large record gets an error of its own, with %s',
 
 test('a short run says so if a known bug keeps it from its large value', () => {
   const { results } = powerLoss(journal('rejects-long-keys'), known('/key is too long/'))
-  expect(results.flatMap(({ untested }) => untested)).toContain(
-    'untested: a large value, whose history fails before it',
-  )
+  expect(results[0]?.warnings).toContain('a large value was not tested, because its history fails before it')
 })
 
 test.each(seeds)('the shortest run has a large value and a second crash, with %s', (seed) => {
@@ -124,9 +122,10 @@ test('reaches every call of a Node.js store whose files have random names', () =
   expect(results[0]?.counts['sites hit']).toBe(results[0]?.counts['sites found'])
 })
 
-test('exits with 3 if a call cannot be reached, unless that is known', () => {
-  const options = ['--command', store('random-scratch-file'), '--fault=io-errors']
-  const { status, results } = crashTest([...options, known('/EMFILE/')])
-  expect([status, results[0]?.untested]).toEqual([3, ['untested: EMFILE at openat of store/# during append']])
-  expect(crashTest([...options, known('/untested: EMFILE/')]).status).toBe(0)
+test('lists a call that no error reaches, and passes', () => {
+  const { status, output } = crashTest(['--command', store('random-scratch-file'), '--fault=io-errors'])
+  expect(status, output).toBe(0)
+  expect(output).toMatch(
+    /^warning .* did not reach 1 of \d+ .*\n +EMFILE at openat of store\/# during append$/m,
+  )
 })

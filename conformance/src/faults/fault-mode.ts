@@ -61,10 +61,8 @@ export interface Trial extends Verdict {
   readonly mode?: FaultMode
   /** The pattern among the known findings that matches the violation. */
   readonly knownAs?: string | undefined
-  /** Faults that could not be tested. They make the test incomplete, unless they are known. */
-  readonly untested?: readonly string[]
-  /** A gap in coverage that the user can close. */
-  readonly warning?: string
+  /** A gap in the coverage, or advice. It does not fail the test. */
+  readonly warning?: string | undefined
   /** Counters for the report, such as `{ faults: 3 }`. */
   readonly counts: Readonly<Record<string, number>>
 }

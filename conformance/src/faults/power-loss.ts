@@ -290,7 +290,7 @@ export const powerLossMode: FaultMode = {
       const recording = await Recording.of(await newScenario(target, steps))
       const startedSteps = recording.events.filter(({ kind }) => kind === 'started').length
       if (at === 0 && recording.oracle.violation && startedSteps < steps.length)
-        yield { ...emptyTrial, untested: ['untested: a large value, whose history fails before it'] }
+        yield { ...emptyTrial, warning: 'a large value was not tested, because its history fails before it' }
       yield* checkRecording(recording, work.statesPerHistory * scale, crashes, draw)
       for await (const scenario of sampleRestarts(recording, work.restartsPerHistory * scale, restarts, draw))
         yield* checkRecording(await Recording.of(scenario), work.statesPerRestart, crashes, draw)

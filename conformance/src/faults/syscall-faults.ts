@@ -193,7 +193,6 @@ async function inject(sample: Attempt): Promise<Trial & { site?: string | undefi
   }
   const counts = {
     faults: 1,
-    'faults in calls': Number(!isOpening(hit.phase)),
     recoveries: states,
     'acknowledged writes': run.oracle.acknowledged,
     [`at ${hit.name}`]: 1,
@@ -266,51 +265,96 @@ function rank({ call, fault }: Injection): number {
   return base + (call.phase === 'creation' ? 1.5 : 0)
 }
 
-/** Injects `budget` faults, scaled by `effort`. From an effort of 1, goes on until it has tried every site. */
+/** A place in the store's code, with one fault. */
+interface Site {
+  /** Its occurrences in the recordings. */
+  readonly members: readonly Injection[]
+  /** What its system call does, such as `write`. */
+  readonly effect: string
+  /** The site with the lowest cost gets the next fault. */
+  cost: number
+  hits: number
+  /** The attempts that hit another call, or none. */
+  readonly misses: Attempt[]
+}
+
+function listSites(injections: readonly Injection[], draw: Source): Site[] {
+  return shuffle([...groupBy(injections, ({ site }) => site).values()], draw)
+    .sort((a, b) => a.length - b.length)
+    .map((members) => {
+      const first = members[0] as Injection
+      return { members, effect: effectOf(first.call), cost: rank(first), hits: 0, misses: [] }
+    })
+}
+
+/** Returns which of `write` and `sync` the store does at some site, although no error has hit one. */
+const findUntestedEffects = (sites: readonly Site[]): string[] =>
+  ['write', 'sync'].filter((wanted) => {
+    const matching = sites.filter(({ effect }) => effect === wanted)
+    return matching.length > 0 && matching.every(({ hits }) => hits === 0)
+  })
+
+/**
+ * Injects `budget` faults, scaled by `effort`. Then it goes on until it has tried every site. Below an effort of
+ * 1, one write and one sync are enough.
+ */
 async function* injectAtSites(
-  injections: readonly Injection[],
+  sites: readonly Site[],
   budget: number,
   effort: number,
   draw: Source,
 ): AsyncGenerator<Trial> {
-  const sites = shuffle([...groupBy(injections, ({ site }) => site).values()], draw)
-    .sort((a, b) => a.length - b.length)
-    .map((members) => ({ members, cost: rank(members[0] as Injection), hits: 0, misses: [] as Attempt[] }))
   // A site runs on at every fourth hit. So it does after a miss, unless that would mask a failed sync.
-  const seedOf = ({ hits, misses: [miss] }: (typeof sites)[number]): number =>
+  const seedOf = ({ hits, misses: [miss] }: Site): number =>
     4 * draw(2 ** 14) + (miss && !miss.point.call.fail ? 0 : hits + 1)
   let due = Math.ceil(budget * effort)
+  const isWanted = ({ hits, effect }: Site): boolean =>
+    due > 0 || (hits === 0 && (effort >= 1 || findUntestedEffects(sites).includes(effect)))
   for (;;) {
     const batch = sites
-      .filter(({ hits, misses }) => misses.length < attemptsPerSite + hits)
-      .filter(({ hits }) => due > 0 || (hits === 0 && effort >= 1))
+      .filter((site) => site.misses.length < attemptsPerSite + site.hits && isWanted(site))
       .sort((a, b) => a.cost - b.cost)
-      .slice(0, due > 0 ? Math.min(sitesPerBatch, due) : sitesPerBatch)
+      .slice(0, due > 0 ? Math.min(sitesPerBatch, due) : effort >= 1 ? sitesPerBatch : 1)
       .map((site) => ({ site, attempt: aim(site.members, site.misses, seedOf(site)) }))
     if (batch.length === 0) break
     const results = inParallel(batch, async (run) => ({ ...run, trial: await inject(run.attempt) }))
     for await (const { site, attempt, trial } of results) {
       const reached = sites.find(({ members }) => members[0]?.site === trial.site)
-      if (reached !== site) Object.assign(site, { cost: site.cost + 1, misses: [...site.misses, attempt] })
-      if (reached !== undefined) Object.assign(reached, { cost: reached.cost + 5, hits: reached.hits + 1 })
-      if (reached !== undefined) due -= 1
+      if (reached !== site) {
+        site.cost += 1
+        site.misses.push(attempt)
+      }
+      if (reached !== undefined) {
+        reached.cost += 5
+        reached.hits += 1
+        due -= 1
+      }
       yield trial
     }
   }
-  // A short run promises a number of faults, not all sites.
-  const untested = (effort >= 1 || due > 0 ? sites : [])
-    .flatMap(({ hits, misses }) => (hits === 0 ? (misses[0]?.point ?? []) : []))
-    .map(({ fault, call, baseline }) => {
-      const file = baseline.recorder.roles.ofPath(call.path)
-      return `untested: ${fault} at ${call.name} of ${file} during ${call.phase}`
-    })
   const counts = { 'sites found': sites.length, 'sites hit': sites.filter(({ hits }) => hits > 0).length }
-  yield { ...emptyTrial, counts, untested }
+  yield { ...emptyTrial, counts }
+}
+
+/** Lists the sites that every attempt has missed. That is our failure, so it does not fail the store's test. */
+function describeMisses(sites: readonly Site[]): string | undefined {
+  const missed = sites.flatMap(({ hits, misses }) =>
+    hits === 0 && misses.length >= attemptsPerSite ? (misses[0]?.point ?? []) : [],
+  )
+  if (missed.length === 0) return undefined
+  const lines = missed.map(
+    ({ fault, call, baseline }) =>
+      `${fault} at ${call.name} of ${baseline.recorder.roles.ofPath(call.path)} during ${call.phase}`,
+  )
+  const heading =
+    `errors did not reach ${missed.length} of ${sites.length} call sites. ` +
+    'An error can miss a call whose thread, time or file name varies between runs:'
+  return [heading, ...new Set(lines.sort())].join('\n  ')
 }
 
 export const ioErrorsMode: FaultMode = {
   name: 'io-errors',
-  requiredCounts: ['faults in calls', 'acknowledged writes'],
+  requiredCounts: ['acknowledged writes'],
   shrinkAttempts: 6,
   needsStrace: true,
   cutsPower: true,
@@ -325,20 +369,36 @@ export const ioErrorsMode: FaultMode = {
     // Every history has failed without a fault.
     if (injections.length === 0) return
     const short = injections.flat()
-    const inCalls = short.filter(({ call }) => !isOpening(call.phase))
-    const inOpen = short.filter(({ call }) => isOpening(call.phase))
+    const inCalls = listSites(
+      short.filter(({ call }) => !isOpening(call.phase)),
+      draw,
+    )
+    const inOpen = listSites(
+      short.filter(({ call }) => isOpening(call.phase)),
+      draw,
+    )
     if (inCalls.length === 0)
       throw new IncompleteError("the store's calls made no system calls in its directory")
     yield* injectAtSites(inCalls, budgets.calls, effort, draw)
     yield* injectAtSites(inOpen, budgets.open, effort, draw)
-    if (effort < 1) return
     // The long history is slow to record, and would delay the other findings.
-    const long = yield* survey(
-      await Recording.of(await newScenario(target, drawLongHistory(seeded(seed)).slice(0, -1)), noFault),
-    )
+    const long =
+      effort < 1
+        ? []
+        : yield* survey(
+            await Recording.of(
+              await newScenario(target, drawLongHistory(seeded(seed)).slice(0, -1)),
+              noFault,
+            ),
+          )
     if (long === undefined)
-      yield { ...emptyTrial, untested: ['untested: the long history, which fails anyway'] }
-    else yield* injectAtSites(selectNewSites(long, short), budgets.longHistory, effort, draw)
+      yield { ...emptyTrial, warning: 'the long history got no errors, because it fails even without them' }
+    const inLongHistory = listSites(selectNewSites(long ?? [], short), draw)
+    yield* injectAtSites(inLongHistory, budgets.longHistory, effort, draw)
+    const sites = [...inCalls, ...inOpen, ...inLongHistory]
+    yield { ...emptyTrial, warning: describeMisses(sites) }
+    const untested = findUntestedEffects(sites)
+    if (untested.length > 0) throw new IncompleteError(`no ${untested.join(' and no ')} got an error`)
   },
   async replay(target, steps, faultParams) {
     const baseline = await Recording.of(await replayScenario(target, steps, faultParams), noFault)

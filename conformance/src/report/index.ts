@@ -16,6 +16,6 @@ export { formatText } from './text.ts'
 /** Report writers, keyed by their command-line option. */
 export const writers: Readonly<Record<'junit' | 'json' | 'html', (report: RunReport) => string>> = {
   junit: formatJunit,
-  json: (report) => `${JSON.stringify({ schema: 5, ...report }, undefined, 2)}\n`,
+  json: (report) => `${JSON.stringify({ schema: 6, ...report }, undefined, 2)}\n`,
   html: formatHtml,
 }

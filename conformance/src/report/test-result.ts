@@ -22,8 +22,6 @@ export interface TestResult {
   readonly reason?: string | undefined
   readonly findings: readonly Finding[]
   readonly warnings: readonly string[]
-  /** The faults that could not be tested, including those that the user has accepted. */
-  readonly untested?: readonly string[]
   /** Counters of the work done, such as `{ histories: 12, faults: 30 }`. */
   readonly counts: Readonly<Record<string, number>>
   readonly seconds: number

@@ -11,12 +11,6 @@ const toPattern = (key: string): RegExp | undefined =>
 export const findKnownPattern = (known: KnownFindings, ...texts: string[]): string | undefined =>
   Object.keys(known).find((key) => texts.some((text) => toPattern(key)?.test(text)))
 
-export const isGapPattern = (key: string): boolean => key.includes('untested:')
-
-/** A pattern that is meant for a bug must not also accept that a call stays untested. */
-export const isKnownGap = (known: KnownFindings, text: string): boolean =>
-  Object.keys(known).some((key) => isGapPattern(key) && toPattern(key)?.test(text))
-
 /** @throws If `known` does not map finding IDs and patterns to strings. */
 export function checkKnownFindings(known: KnownFindings): KnownFindings {
   for (const [key, note] of Object.entries(known))

@@ -18,9 +18,9 @@ import {
   writers,
 } from '../report/index.ts'
 import { straceProblem } from '../trace/strace.ts'
-import { builtInAdapterUrls, builtInGaps } from './built-in-stores.ts'
+import { builtInAdapterUrls } from './built-in-stores.ts'
 import { checkAdapter, noFaultsMode } from './check-adapter.ts'
-import { isGapPattern, isKnownGap, type KnownFindings, readKnownFindings } from './known-findings.ts'
+import { type KnownFindings, readKnownFindings } from './known-findings.ts'
 import { CommandLineError, formatReplayCommand, help, type Options, parseOptions } from './options.ts'
 import { describeShortRun, type Job, loadTargets, planJobs } from './plan.ts'
 import { replay } from './replay.ts'
@@ -41,7 +41,7 @@ async function main(args: readonly string[]): Promise<number> {
   if (options.timeout !== undefined) process.env['HOLDFAST_TIMEOUT_SECONDS'] = String(options.timeout)
   adoptChildren()
   createOutputDirectories(options)
-  const known = { ...(options.isBuiltIn && builtInGaps), ...readKnownFindings(options.known) }
+  const known = readKnownFindings(options.known)
   const replayCommand = (token: string, { adapterUrl }: Target): string => {
     // A token names only a kind, which several built-in stores share.
     const adapter = options.isBuiltIn ? relative('.', fileURLToPath(adapterUrl)) : options.adapter
@@ -140,8 +140,7 @@ const toModuleUrl = (adapter: string): string =>
 function findAbsent(known: KnownFindings, results: readonly TestResult[]): string[] {
   if (results.some(({ reason }) => reason !== undefined)) return []
   const seen = results.flatMap(({ findings }) => findings.map(({ id }) => id))
-  // It is chance whether a call stays untested.
-  return Object.keys(known).filter((id) => !seen.includes(id) && !isGapPattern(id))
+  return Object.keys(known).filter((id) => !seen.includes(id))
 }
 
 const describeHost = ({ seed, effort, filesystem = 'posix' }: Options): RunReport['host'] => ({
@@ -160,9 +159,6 @@ function writeReports(results: readonly TestResult[], options: Options, known: K
   )
   if (options.effort < 1 && !options.workload && !options.replay)
     warnings.push(describeShortRun(options.effort))
-  const accepted = results.flatMap(({ untested = [] }) => untested).filter((text) => isKnownGap(known, text))
-  if (accepted.length > 0)
-    warnings.push(`io-errors left ${formatCount(accepted.length, 'known site')} untested. --json lists them`)
   if (options.isBuiltIn && straceProblem())
     warnings.push(`only the simulated disk lost power, because ${straceProblem()}`)
   const report = { results, warnings, host: describeHost(options) }

@@ -68,7 +68,7 @@ const tokenOf = ({ mode, kind }: Job, trial: Trial): string =>
   formatToken({ ...trial, mode: (trial.mode ?? mode).name, kind })
 
 function summarize(job: Job, search: Search, options: JobOptions, startedAt: number): TestResult {
-  const { counts, warnings, untested, incomplete, failures } = search
+  const { counts, warnings, incomplete, failures } = search
   const findings = [...failures.values()].flatMap(({ trial, occurrences, causes }) => {
     const related = [...causes].filter((cause) => cause !== causeOf(trial)).sort()
     return toFindings(job, trial, tokenOf(job, trial), options).map((finding) => ({
@@ -81,7 +81,6 @@ function summarize(job: Job, search: Search, options: JobOptions, startedAt: num
     ...toTestResult(job, findings.sort(compareFindings), startedAt),
     counts,
     warnings,
-    untested,
     reason: incomplete,
   }
   return incomplete === undefined || result.outcome === 'failed'

@@ -7,12 +7,11 @@ import { shrinkHistory } from '../core/shrink.ts'
 import { findFailingControl } from '../faults/controls.ts'
 import type { FaultMode, Target, Trial } from '../faults/fault-mode.ts'
 import { addFailure, bugOf, causeOf, type Failure, severityOf } from './findings.ts'
-import { findKnownPattern, isKnownGap, type KnownFindings } from './known-findings.ts'
+import { findKnownPattern, type KnownFindings } from './known-findings.ts'
 
 export interface Search {
   readonly counts: Record<string, number>
   readonly warnings: string[]
-  readonly untested: string[]
   readonly failures: Map<string, Failure>
   /** Why the mode did not do all of its work, if it did not. */
   incomplete?: string | undefined
@@ -36,15 +35,11 @@ export async function searchForViolations(
   target: Target,
   options: SearchOptions,
 ): Promise<Search> {
-  const search: Search = { counts: {}, warnings: [], untested: [], failures: new Map() }
+  const search: Search = { counts: {}, warnings: [], failures: new Map() }
   const findMissing = () => mode.requiredCounts.find((name) => !search.counts[name])
   // By chance, a short test may generate no durable write. Run more rounds until the coverage is met.
   async function* trials(): AsyncGenerator<Trial> {
-    for (
-      let round = 0;
-      round < maxRounds && findMissing() && search.failures.size + search.untested.length === 0;
-      round++
-    )
+    for (let round = 0; round < maxRounds && findMissing() && search.failures.size === 0; round++)
       yield* mode.trials(target, options.seed + round, options.effort)
   }
   const confirmed = new Set<string>()
@@ -72,20 +67,7 @@ export async function searchForViolations(
   }
   const missing = findMissing()
   const remedy = search.failures.size > 0 ? 'Fix its findings first' : 'Raise --effort'
-  return {
-    ...search,
-    incomplete:
-      describeGaps(search.untested, options.known) ??
-      (missing && `the test covered no ${missing}. ${remedy}`),
-  }
-}
-
-function describeGaps(untested: readonly string[], known: KnownFindings): string | undefined {
-  const gaps = [...new Set(untested)].filter((text) => !isKnownGap(known, text))
-  const advice =
-    'the following was not tested. An error can miss a call whose thread, time or file name varies between ' +
-    'runs. To accept that, add a pattern such as "/untested: .* store.lock/" to --known:'
-  return gaps.length > 0 ? [advice, ...gaps.sort()].join('\n  ') : undefined
+  return { ...search, incomplete: missing && `the test covered no ${missing}. ${remedy}` }
 }
 
 /** A pattern applies to each trial, so that it never mutes another with the same ID. */
@@ -98,7 +80,6 @@ function addTrial(search: Search, trial: Trial): void {
   const { counts, warnings, failures } = search
   for (const [name, count] of Object.entries(trial.counts)) counts[name] = (counts[name] ?? 0) + count
   if (trial.warning !== undefined && !warnings.includes(trial.warning)) warnings.push(trial.warning)
-  search.untested.push(...(trial.untested ?? []))
   if (trial.violation === undefined) return
   // Blame the adapter only if no fault was injected, because corrupt data can also cause a malformed reply.
   const { adapterProblem } = trial.violation

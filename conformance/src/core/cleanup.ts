@@ -69,7 +69,7 @@ export function adoptChildren(): void {
 
 /** Creates a directory in `parent` that does not outlive the run. `parent` is tmpfs or the system's default. */
 export const createRunDirectory = (parent: string): string =>
-  fs.realpathSync(fs.mkdtempSync(join(parent, `holdfast-${currentRunId()}`)))
+  fs.realpathSync.native(fs.mkdtempSync(join(parent, `holdfast-${currentRunId()}`)))
 
 /** Runs `body` with the empty directory `path`, which is created if necessary. Then restores it. */
 export async function withLoan<T>(path: string, body: () => Promise<T>): Promise<T> {

@@ -2,3 +2,6 @@
 export class IncompleteError extends Error {
   override readonly name = 'IncompleteError'
 }
+
+/** The `node` recorder has missed changes to the store's files, which strace may be able to see. */
+export class NeedsStraceError extends IncompleteError {}

@@ -1,6 +1,6 @@
 /**
  * Runs a history against a store in the current process, injecting faults at failpoints and reopening the
- * store after each close or crash. Child processes use the same code and pass `kill` to crash for real.
+ * store after each close or crash. Child processes use the same code, and can pass `kill` to crash for real.
  */
 
 import { setImmediate } from 'node:timers/promises'
@@ -90,6 +90,8 @@ export interface RunOptions {
   readonly readsRarely?: boolean | undefined
   /** Whether each step waits for its pending writes, so that it also observes their failures. */
   readonly awaitsWrites?: boolean | undefined
+  /** Checks for asynchronous I/O that is running outside the thread pool. */
+  readonly isBusy?: (() => boolean) | undefined
 }
 
 class HangError extends Error {
@@ -160,7 +162,7 @@ export class Run {
     }
     this.#hits = undefined
     await this.#release('close')
-    await waitForThreadPool()
+    await this.#waitForIo()
     const { violation, events, acknowledged } = this.#oracle
     return { violation, steps, trace: formatEvents(events), hits, acknowledged }
   }
@@ -233,7 +235,7 @@ export class Run {
   }
 
   async #open(): Promise<void> {
-    await waitForThreadPool()
+    await this.#waitForIo()
     const wasFaulted = this.#isFaulted
     const open = () =>
       attempt(async () => {
@@ -301,15 +303,16 @@ export class Run {
     await attempt(() => storage?.[method]())
   }
 
+  /** A closed or crashed store keeps its lock until its writes finish. */
+  async #waitForIo(): Promise<void> {
+    const isPoolBusy = () => process.getActiveResourcesInfo().some((name) => name.startsWith('FSReq'))
+    while (this.#options.isBusy?.() || isPoolBusy()) await setImmediate()
+  }
+
   #emit(event: Event): void {
     this.#options.onEvent?.(event)
     this.#oracle.record(event)
   }
-}
-
-/** Waits for thread pool I/O, because a closed or crashed store keeps its lock until its writes finish. */
-async function waitForThreadPool(): Promise<void> {
-  while (process.getActiveResourcesInfo().some((name) => name.startsWith('FSReq'))) await setImmediate()
 }
 
 /** Returns the outcome of `body`, or a `HangError` if it does not settle. */

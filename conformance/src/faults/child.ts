@@ -4,6 +4,7 @@
  */
 import { spawnSync } from 'node:child_process'
 import { writevSync } from 'node:fs'
+import { dirname } from 'node:path'
 import { createInterface } from 'node:readline'
 import { type Kind, loadSubject } from '../core/adapter.ts'
 import { recorded, type StepChoices } from '../core/draw.ts'
@@ -11,18 +12,22 @@ import type { Event } from '../core/oracle.ts'
 import { runningCommands } from '../core/processes.ts'
 import { drawScript, Run, type RunOptions } from '../core/run.ts'
 import type { AnySubject } from '../core/subject.ts'
-import { type Padding, pad } from './padding.ts'
+import type { AimedFault } from '../intercept/aim.ts'
+import { startRecording } from '../intercept/node-fs.ts'
+import { watchForUnseenCode } from '../intercept/unseen-code.ts'
+import type { TracedCall } from '../trace/traced-call.ts'
 
-export interface RunRequest extends Omit<RunOptions, 'onEvent' | 'kill'> {
+export interface RunRequest extends Omit<RunOptions, 'onEvent' | 'kill' | 'isBusy'> {
   readonly directory: string
   readonly steps: readonly StepChoices[]
   /** Whether crashes in the history kill the process. Default: simulate them and reopen the store. */
   readonly killsOnCrash?: boolean
   /** Crashes instead of starting this step, unless a call has thrown. */
   readonly crashAt?: number | undefined
-  readonly padding?: Padding | undefined
   /** Limits the size of all files during one step, which cuts a write short. */
   readonly sizeLimit?: { readonly at: number; readonly bytes: number } | undefined
+  /** A fault for the `node` recorder to inject. */
+  readonly fault?: AimedFault | undefined
 }
 
 type Opened = Extract<Event, { kind: 'opened' }>
@@ -38,16 +43,32 @@ export type ChildMessage =
   | { readonly kind: 'closing' }
   /** The store threw while opening, executing a call or being read. */
   | { readonly kind: 'threw'; readonly name: string; readonly message: string }
+  /** The `node` recorder has seen a call. `data` is the call's `data`, in base64. */
+  | { readonly kind: 'called'; readonly call: TracedCall; readonly data: string | undefined }
+  /** The store runs code that the `node` recorder cannot see. `activity` completes "the store ...". */
+  | { readonly kind: 'unseen'; readonly activity: string }
+  /** The way in which a fault was injected has had an effect that the real fault lacks. */
+  | { readonly kind: 'misfired' }
+
+/** After a fault, a store may never finish closing. Its process is then not worth reusing. */
+const faultedCloseMs = 1000
 
 const realPid = process.pid
 let request: RunRequest
 let hasThrown = false
+let unseenActivity: string | undefined
 
 // A store may write its PID to a lock file, and a copy of its files may be recovered while this process is
 // still running. Use a PID above the kernel's maximum so that recovery considers the lock stale.
 Object.defineProperty(process, 'pid', { value: 2 ** 22 + process.pid })
 
-const [kind, adapterUrl = ''] = process.argv.slice(2)
+const [kind, adapterUrl = '', role] = process.argv.slice(2)
+const isRecorded = role !== undefined
+if (isRecorded)
+  watchForUnseenCode((activity) => {
+    if (unseenActivity === undefined) send({ kind: 'unseen', activity })
+    unseenActivity ??= activity
+  })
 const subject = await loadSubject(kind as Kind, adapterUrl)
 
 function send(message: ChildMessage): void {
@@ -63,6 +84,10 @@ function send(message: ChildMessage): void {
   }
 }
 
+function sendCall({ data, ...call }: TracedCall): void {
+  send({ kind: 'called', call, data: data?.toString('base64') })
+}
+
 function onEvent(event: Event): void {
   const { sizeLimit } = request
   if (event.kind === 'started' && event.at === sizeLimit?.at) limitFileSize(sizeLimit.bytes)
@@ -74,9 +99,25 @@ function onEvent(event: Event): void {
   )
 }
 
+/** A write beyond the limit also raises SIGXFSZ, which a full disk does not. Exit hooks take it for fatal. */
 function limitFileSize(bytes: number | 'unlimited'): void {
+  if (bytes !== 'unlimited') hideSignal('SIGXFSZ')
+  for (const command of runningCommands.keys())
+    command.once('exit', (_, signal) => signal === 'SIGXFSZ' && send({ kind: 'misfired' }))
   const pids = runningCommands.size > 0 ? Array.from(runningCommands.keys(), ({ pid }) => pid) : [realPid]
   for (const pid of pids) spawnSync('prlimit', [`--fsize=${bytes}:`, `--pid=${pid}`], { stdio: 'ignore' })
+}
+
+/** Keeps `signal` from the store's listeners, including those that it adds later. */
+function hideSignal(signal: NodeJS.Signals): void {
+  const ignore = () => undefined
+  const removeOthers = () => {
+    for (const listener of process.listeners(signal)) if (listener !== ignore) process.off(signal, listener)
+  }
+  // Without any listener, the signal would end the process.
+  process.on(signal, ignore)
+  removeOthers()
+  process.on('newListener', (name: unknown) => name === signal && queueMicrotask(removeOthers))
 }
 
 /** Kills the store. It spares the process group, so that strace writes the end of the trace. */
@@ -117,20 +158,27 @@ const reportingSubject: AnySubject = {
 for await (const line of createInterface({ input: process.stdin })) {
   request = JSON.parse(line) as RunRequest
   hasThrown = false
-  if (request.padding) await pad(request.padding)
-  const { directory, steps, from = 0, killsOnCrash, crashAt } = request
+  const { directory, steps, from = 0, killsOnCrash, crashAt, fault } = request
+  if (unseenActivity !== undefined) send({ kind: 'unseen', activity: unseenActivity })
+  const recording = isRecorded ? startRecording(dirname(directory), fault, sendCall) : undefined
+  let closeTimer: NodeJS.Timeout | undefined
   const run = new Run(reportingSubject, directory, {
     ...request,
     onEvent,
     kill: killsOnCrash ? kill : undefined,
+    isBusy: recording?.isBusy,
   })
   const script = drawScript(subject, (at) => {
     if (at === crashAt && !hasThrown) kill()
     const step = steps[at - from]
-    if (step === undefined) send({ kind: 'closing' })
-    return step && recorded(step)
+    if (step !== undefined) return recorded(step)
+    send({ kind: 'closing' })
+    if (fault !== undefined) closeTimer = setTimeout(kill, faultedCloseMs)
+    return undefined
   })
   const { hits } = await run.execute(script)
+  clearTimeout(closeTimer)
+  recording?.stop()
   send({ kind: 'finished', hits })
 }
 // Exit explicitly, because the store may have leaked timers or handles.

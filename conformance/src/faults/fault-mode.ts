@@ -5,12 +5,17 @@ import type { StepChoices } from '../core/draw.ts'
 import type { Event, Violation } from '../core/oracle.ts'
 import type { TimelineMark } from '../trace/recorder.ts'
 
+/** `node` intercepts `node:fs` in the store's process. `strace` sees every system call, but needs Linux. */
+export type RecorderName = 'node' | 'strace'
+
 /** The store under test, identified by its adapter's module URL so that child processes can load it. */
 export interface Target {
   readonly kind: Kind
   readonly adapterUrl: string
   /** Limits the crash states to those that this model allows. Default: `posix`. */
   readonly fileSystem?: FileSystemModel | undefined
+  /** What records the store's calls. Default: `strace`. See `choose-recorder.ts`. */
+  readonly recorder?: RecorderName | undefined
 }
 
 /** What is known about the origin and the gravity of a violation. */
@@ -77,7 +82,8 @@ export interface FaultMode {
   readonly requiredCounts: readonly string[]
   /** The number of replays that a test may spend on shrinking. */
   readonly shrinkAttempts: number
-  readonly needsStrace?: boolean
+  /** Whether it records the store's calls. */
+  readonly needsRecorder?: boolean
   /** Whether it discards unsynced data, without which a store that never syncs would pass. */
   readonly cutsPower?: boolean
   /** Returns why the mode does not apply, such as "the store is in-memory", or `undefined` if it does. */

@@ -4,17 +4,15 @@ import type { DiskState } from 'holdfast/internal/disk'
 import { seeded } from '../core/draw.ts'
 import { choicesForAction } from '../core/run.ts'
 import { largeValueBytes } from '../core/values.ts'
+import type { Fault } from '../intercept/aim.ts'
 import { correctModel } from '../trace/disk-image.ts'
 import { copyFailedWrites } from '../trace/mapped-writes.ts'
 import { queryCalls } from '../trace/strace.ts'
 import { syscallEffects } from '../trace/syscall-replayer.ts'
 import { type Sample, shuffle } from './crash-states.ts'
 import { isOpening, placeOf } from './diagnose.ts'
-import { findNoOp, type Padding } from './padding.ts'
 import { type Recording, type Scope, type StoreSyscall, scopes, type Tampering } from './recording.ts'
 import { messageSink } from './storage-process.ts'
-
-type Fault = 'EIO' | 'ENOSPC' | 'EMFILE' | 'short write'
 
 export interface Injection {
   readonly site: string
@@ -61,9 +59,9 @@ export function listInjections(baseline: Recording): Injection[] {
     // A buffer that overflows is written by other code than its final flush, and leaves half a record.
     const next = syscalls[at + 1]
     const isSpill = call.written !== undefined && next?.site === call.site && next.at === call.at
-    // A limit on the size of files cuts only the first write that crosses it.
+    // Under strace, a limit on the size of files cuts only the first write that crosses it.
     const end = ends.get(call.at) ?? 0
-    const canBeCut = call.at >= scenario.from && middleOf(call) > end
+    const canBeCut = call.address ? call.written : call.at >= scenario.from && middleOf(call) > end
     ends.set(call.at, Math.max(end, call.written?.to ?? 0))
     // A large record may take another path through the store, with a sync of its own.
     const isLarge = call.fail !== undefined && (bytes.get(call.at) ?? 0) >= largeValueBytes / 2
@@ -77,15 +75,6 @@ export function listInjections(baseline: Recording): Injection[] {
 
 export const scopeOf = ({ index = 0 }: Attempt): Scope => scopes[index] ?? 'all'
 
-function paddingFor({ call, baseline, fault }: Injection, scope: Scope): Padding | undefined {
-  const { mainThread } = baseline
-  const { isShadowed, highest } = call.positions.all
-  if (scope !== 'all' || fault === 'short write' || !isShadowed || !mainThread || !findNoOp(call.name))
-    return undefined
-  // The margin keeps the other threads from getting there in the steps after the fault.
-  return { name: call.name, count: highest + 100, isMainThread: call.thread === mainThread }
-}
-
 /** Whether the history goes on well beyond the fault, which also reaches a call that comes late. */
 const runsOn = ({ point, seed }: Attempt): boolean => seed % 4 === 0 && !isMappedSync(point)
 
@@ -94,11 +83,14 @@ export const lastStepOf = (attempt: Attempt): number =>
 
 export function tamperingFor(attempt: Attempt): Tampering {
   const { fault, call, baseline } = attempt.point
-  const { steps, from } = baseline.scenario
+  const steps = baseline.scenario.steps.slice(0, lastStepOf(attempt) - baseline.scenario.from + 1)
+  if (call.address !== undefined) {
+    const aimed = { fault, address: call.address, paths: [...baseline.addressedPaths] }
+    return { baseline, request: { hasExternalFaults: true, steps, fault: aimed } }
+  }
   const scope = scopeOf(attempt)
   const paths = scope === 'path' ? [call.path] : [...baseline.paths]
-  const padding = paddingFor(attempt.point, scope)
-  const ordinal = call.positions[scope].ordinal + (padding?.count ?? 0)
+  const { ordinal } = call.positions[scope]
   // Only the end of an incomplete trace can be checked, and later writes might mask an ignored error.
   const stopsEarly = (scope !== 'all' || baseline.recorder.replayer.mappedPath) && !runsOn(attempt)
   return {
@@ -114,10 +106,9 @@ export function tamperingFor(attempt: Attempt): Tampering {
     request: {
       hasExternalFaults: true,
       killsOnCrash: true,
-      steps: [...steps.slice(0, lastStepOf(attempt) - from + 1), choicesForAction('crash')],
+      steps: [...steps, choicesForAction('crash')],
       crashAt: stopsEarly ? call.at + 1 : undefined,
       sizeLimit: fault === 'short write' ? { at: call.at, bytes: middleOf(call) } : undefined,
-      padding,
     },
   }
 }
@@ -144,11 +135,12 @@ export function aim(members: readonly Injection[], misses: readonly Attempt[], s
     const { point, index = 0 } = attempt
     const { call, fault, baseline } = point
     const scope = scopeOf(attempt)
-    if (scope !== 'all' && (fault === 'short write' || call.name === 'msync')) return Number.POSITIVE_INFINITY
-    const isShadowed =
-      fault !== 'short write' && call.positions[scope].isShadowed && !paddingFor(point, scope)
+    // Only strace counts calls to select one, and it does not select a short write.
+    const isCounted = call.address === undefined && fault !== 'short write'
+    if (scope !== 'all' && (!isCounted || call.name === 'msync')) return Number.POSITIVE_INFINITY
+    const isShadowed = isCounted && call.positions[scope].isShadowed
     // Runtimes read and write pipes at times that vary.
-    const isNoisy = scope === 'all' && fault !== 'short write' && /^(read|write)$/.test(call.name)
+    const isNoisy = scope === 'all' && isCounted && /^(read|write)$/.test(call.name)
     const mayBeMasked = (scope !== 'all' || isMappedSync(point)) && isRepeatedInStep(point)
     const hasData =
       (baseline.recorder.points[call.pointsBefore - 1]?.promises ?? baseline.scenario).oracle.acknowledged > 0
@@ -200,11 +192,10 @@ export function findTested(run: Recording, attempt: Attempt, hit: StoreSyscall):
 
 /** Returns the disk at the end of a run, with as many of its unsynced changes as the trace can vouch for. */
 export function finalDisk(run: Recording, attempt: Attempt, tested: Injection | undefined): DiskState {
-  const { recorder, files, blindSpot, hasIgnoredFault } = run
+  const { disk, files, blindSpot, hasIgnoredFault } = run
   const scope = scopeOf(attempt)
   if (tested?.call.fail && isMappedSync(tested) && hasIgnoredFault)
     return copyFailedWrites(tested.call.fail(), files)
   if (scope !== 'all' && attempt.point.baseline.hasPathlessSync) return files
-  const { disk } = recorder.replayer
   return blindSpot || scope === 'path' ? correctModel(disk, files) : disk
 }

@@ -11,6 +11,7 @@ import { inParallel } from '../core/parallel.ts'
 import { describeMappingLimits } from '../trace/mapped-files.ts'
 import { checkRecovery, firstStepAfter } from './check-recovery.ts'
 import { chooseCrashes, drawCrashes } from './choose-crashes.ts'
+import { describeUnseenCode } from './choose-recorder.ts'
 import { toSteps } from './controls.ts'
 import { CoverageSampler } from './coverage-sampler.ts'
 import {
@@ -263,6 +264,8 @@ async function* checkRecording(
   }
   const { samples } = chooseCrashes(points, { budget, identify, sampler, draw })
   yield { ...(await diagnoseRecording(recording)), counts }
+  if (recording.unseenActivity !== undefined)
+    yield { ...emptyTrial, warning: describeUnseenCode(recording.unseenActivity) }
   const { replayer, roles } = recording.recorder
   if (replayer.mappedPath !== undefined && scenario.origin === undefined)
     yield { ...emptyTrial, warning: describeMappingLimits(roles.ofPath(replayer.mappedPath)) }
@@ -273,7 +276,7 @@ export const powerLossMode: FaultMode = {
   name: 'power-loss',
   requiredCounts: ['crash states', 'acknowledged writes', 'second crashes'],
   shrinkAttempts: 40,
-  needsStrace: true,
+  needsRecorder: true,
   cutsPower: true,
   skipReason: childProcessSkipReason,
   async *trials(target, seed, effort) {

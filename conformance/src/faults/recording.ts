@@ -1,13 +1,14 @@
-/** Runs a history under strace, and pairs each crash point with the oracle at that moment. */
+/** Records the system calls of a history, and pairs each crash point with the oracle at that moment. */
 
 import { dirname, join } from 'node:path'
 import { Directory, DiskState, rootInode } from 'holdfast/internal/disk'
 import { type Adapter, loadAdapter, loadSubject } from '../core/adapter.ts'
 import type { StepChoices } from '../core/draw.ts'
 import { formatModelCall } from '../core/format-events.ts'
-import { IncompleteError } from '../core/incomplete-error.ts'
+import { IncompleteError, NeedsStraceError } from '../core/incomplete-error.ts'
 import { type Event, Oracle } from '../core/oracle.ts'
 import { withScratchDirectory } from '../core/scratch.ts'
+import { recordedRoot } from '../intercept/system-calls.ts'
 import { loadDisk, saveDisk, storeName } from '../trace/disk-image.ts'
 import { Layout } from '../trace/layout.ts'
 import { MappedFileWatcher, stopForSnapshots } from '../trace/mapped-files.ts'
@@ -21,13 +22,20 @@ import {
   straceCommand,
 } from '../trace/strace.ts'
 import { syscallEffects } from '../trace/syscall-replayer.ts'
-import { CallReader, parseDescriptorPath, parseTracedBytes, type TracedCall } from '../trace/traced-call.ts'
+import {
+  bytesOfWrite,
+  type CallAddress,
+  CallReader,
+  parseDescriptorPath,
+  parseTracedBytes,
+  type TracedCall,
+} from '../trace/traced-call.ts'
 import type { ChildMessage, RunRequest } from './child.ts'
 import type { Sample } from './crash-states.ts'
 import { isOpening } from './diagnose.ts'
 import type { Target } from './fault-mode.ts'
 import { ReplyOrder } from './reply-order.ts'
-import { messageSink, runInChild, StorageProcess, toExitEvent } from './storage-process.ts'
+import { isEvent, messageSink, runInChild, StorageProcess, toExitEvent } from './storage-process.ts'
 
 interface Promises {
   readonly recording: Recording
@@ -62,8 +70,6 @@ interface Position {
   readonly ordinal: number
   /** Whether another thread reached the same ordinal earlier, and would take the fault first. */
   readonly isShadowed: boolean
-  /** The highest ordinal that any thread has reached. */
-  readonly highest: number
 }
 
 /** A system call on one of the store's files. */
@@ -78,7 +84,9 @@ export interface StoreSyscall {
   readonly nth: number
   /** Whether it may be how a store that opens finds out which files it has. */
   readonly isProbe: boolean
-  readonly thread: number
+  /** How the `node` recorder selects it. */
+  readonly address: CallAddress | undefined
+  /** How strace selects it. */
   readonly positions: Readonly<Record<Scope, Position>>
   /** For a sync, returns the disk that its failure leaves. */
   readonly fail: (() => DiskState) | undefined
@@ -92,7 +100,7 @@ export interface StoreSyscall {
 
 export interface Tampering {
   /** Returns extra arguments for strace. */
-  strace(root: string): readonly string[]
+  strace?(root: string): readonly string[]
   readonly request?: Partial<RunRequest>
   /** The run of the same history without the fault. */
   readonly baseline?: Recording
@@ -134,14 +142,16 @@ export class Recording {
   files: DiskState = DiskState.empty()
   /** Why the crash points are unreliable, if they are. */
   blindSpot: string | undefined
-  /** Whether a fault hit something other than the store's files, which voids the run. */
+  /** Whether a fault hit something other than the store's files or had a side effect, which voids the run. */
   hasMisfired = false
   /** Whether the step that met the first fault ended as if nothing had happened. */
   hasIgnoredFault: boolean | undefined
   /** Whether the store syncs in a way that a trace filtered by path would miss. */
   hasPathlessSync = false
-  /** The main thread of a store that runs in Node.js itself, and not behind the line protocol. */
-  mainThread: number | undefined
+  /** The paths in the addresses of its calls, in the order of their first use. */
+  readonly addressedPaths: Set<string> = new Set()
+  /** What the store does that the `node` recorder cannot see, as a phrase that completes "the store ...". */
+  unseenActivity: string | undefined
   readonly #adapter: Adapter
   readonly #tampering: Tampering | undefined
   readonly #order = new ReplyOrder((call) => this.#onSyscall(call))
@@ -151,8 +161,10 @@ export class Recording {
   #at: number
   #isClosing = false
   #wasRefusedRing = false
+  /** The disk at which the history of a faulted run ended, if its process has lived on. */
+  #endDisk: DiskState | undefined
 
-  /** @throws {IncompleteError} If no fault is injected and the trace does not explain the store's files. */
+  /** @throws {IncompleteError} If the calls do not explain the store's files, although they should be complete. */
   static async of(scenario: Scenario, tampering?: Tampering): Promise<Recording> {
     // Try again, because strace reports no result for a call that a kill interrupts on a background thread.
     for (let attempt = 1; ; attempt++) {
@@ -163,8 +175,13 @@ export class Recording {
       }
       if (await recording.#needsRing())
         throw new IncompleteError('the store uses io_uring, which the trace cannot follow')
-      if (!recording.blindSpot || tampering?.request || recording.oracle.violation) return recording
-      if (attempt === maxAttempts) throw new IncompleteError(recording.blindSpot)
+      const { blindSpot, unseenActivity } = recording
+      const isInNode = scenario.target.recorder === 'node'
+      // To aim a fault, strace may leave calls out.
+      if (!blindSpot || recording.oracle.violation || (tampering?.request && !isInNode)) return recording
+      if (attempt < maxAttempts) continue
+      if (!isInNode) throw new IncompleteError(blindSpot)
+      throw new NeedsStraceError(unseenActivity ? `the store ${unseenActivity}, and ${blindSpot}` : blindSpot)
     }
   }
 
@@ -174,7 +191,8 @@ export class Recording {
     return await withScratchDirectory(async (root) => {
       saveDisk(scenario.disk, root)
       const recording = new Recording(scenario, adapter, root, tampering)
-      await recording.#run(root).finally(() => recording.#watcher?.close())
+      if (scenario.target.recorder === 'node') await recording.#runInNode(root)
+      else await recording.#runUnderStrace(root).finally(() => recording.#watcher?.close())
       recording.events = recording.oracle.events
       recording.files = loadDisk(root, adapter.volatileFiles)
       recording.blindSpot ??= recording.#hasMissedMapping
@@ -192,14 +210,15 @@ export class Recording {
     this.#tampering = tampering
     this.#at = from - 1
     const promises = () => ({ recording: this, oracle: this.oracle.copy(), at: this.#at })
+    const isInNode = scenario.target.recorder === 'node'
     this.recorder = new Recorder(
-      { root, disk, volatileFiles: adapter.volatileFiles ?? [] },
+      { root: isInNode ? recordedRoot : root, disk, volatileFiles: adapter.volatileFiles ?? [] },
       promises,
       origin?.point,
     )
     this.recorder.roles.baseline = tampering?.baseline?.recorder.roles
     // strace cannot both stop at every call and fail one of them.
-    if (mappingAdapters.has(scenario.target.adapterUrl) && !tampering?.request)
+    if (!isInNode && mappingAdapters.has(scenario.target.adapterUrl) && !tampering?.request)
       this.#watcher = new MappedFileWatcher({
         layout: new Layout(root),
         volatileFiles: adapter.volatileFiles ?? [],
@@ -212,6 +231,11 @@ export class Recording {
     return this.scenario.origin?.point.promises.recording ?? this.#tampering?.baseline ?? this
   }
 
+  /** The disk at the end of the history, as the model has it. */
+  get disk(): DiskState {
+    return this.#endDisk ?? this.recorder.replayer.disk
+  }
+
   get #hasMissedMapping(): boolean {
     return this.recorder.replayer.mappedPath !== undefined && this.#watcher === undefined
   }
@@ -222,26 +246,52 @@ export class Recording {
     return this.recorder.points.filter(({ promises }) => !this.oracle.violation || promises.at < this.#at)
   }
 
-  async #run(root: string): Promise<void> {
-    const { target, steps, start, from } = this.scenario
+  #requestFor(root: string): RunRequest {
+    const { steps, start, from } = this.scenario
+    const directory = join(root, storeName)
+    const awaitsWrites = this.#tampering !== undefined
+    return { steps, start, from, directory, readsRarely: true, awaitsWrites, ...this.#tampering?.request }
+  }
+
+  /**
+   * A faulted history ends in a crash, but the process is too costly to kill. So the store is closed after all,
+   * and the calls of that close serve only to check the model against the real files.
+   */
+  async #runInNode(root: string): Promise<void> {
+    const isFaulted = this.#tampering?.request !== undefined
+    const process = StorageProcess.acquire(this.scenario.target, { role: isFaulted ? 'faults' : 'recording' })
+    process.send(this.#requestFor(root))
+    for (let line = await process.readLine(); line !== undefined; line = await process.readLine()) {
+      const message = JSON.parse(line) as ChildMessage
+      if (message.kind === 'called') this.#onInterceptedCall(message)
+      else if (message.kind === 'closing' && isFaulted) this.#endDisk = this.disk
+      // A run may have missed its fault because of what an earlier fault has left in the process.
+      else if (message.kind === 'finished')
+        return isFaulted && !this.faults[0] ? process.kill() : process.release()
+      else if (this.#endDisk === undefined) this.#onMessage(message)
+    }
+    const exit = await process.exited
+    if (this.#endDisk === undefined) this.#onEvent(toExitEvent(exit))
+  }
+
+  #onInterceptedCall({ call, data }: Extract<ChildMessage, { kind: 'called' }>): void {
+    const complete = data === undefined ? call : { ...call, data: Buffer.from(data, 'base64') }
+    if (call.address !== undefined) this.addressedPaths.add(call.address.path)
+    if (this.#endDisk === undefined) this.#onSyscall(complete)
+    else Array.from(this.recorder.replayer.apply(complete))
+  }
+
+  async #runUnderStrace(root: string): Promise<void> {
     const faults = this.#tampering?.request
     const pauses = this.#watcher ? stopForSnapshots : this.#tampering ? [] : delaySyncs(syncDelayMs)
-    const extra = [...refuseRings, ...pauses, ...(this.#tampering?.strace(root) ?? [])]
+    const extra = [...refuseRings, ...pauses, ...(this.#tampering?.strace?.(root) ?? [])]
     const calls = this.#tampering ? [...fileCalls, ...queryCalls] : fileCalls
     // Node's stdio pipes are sockets, which strace cannot open by path, so go through `cat`.
-    const process = StorageProcess.acquire(target, straceCommand(calls, '|exec cat >&4', extra))
-    const awaitsWrites = this.#tampering !== undefined
+    const wrapper = straceCommand(calls, '|exec cat >&4', extra)
+    const process = StorageProcess.acquire(this.scenario.target, { wrapper })
     const reader = this.#watcher ?? new CallReader()
     const order = this.#order
-    process.send({
-      steps,
-      start,
-      from,
-      directory: join(root, storeName),
-      readsRarely: true,
-      awaitsWrites,
-      ...faults,
-    })
+    process.send(this.#requestFor(root))
     for (let line = await process.readLine(); line !== undefined; line = await process.readLine()) {
       const call = reader.parse(line)
       if (call === undefined) continue
@@ -249,7 +299,6 @@ export class Recording {
       const message = messageIn(call)
       if (message === undefined) continue
       order.addMessage(message, () => this.#onMessage(message))
-      if (message.kind === 'opened' && message.replyChannels.length === 0) this.mainThread = call.thread
       if (message.kind !== 'finished') continue
       // Nothing would continue a watched process while it is idle, and strace counts from a process's start.
       if (faults === undefined) return this.#watcher || this.#tampering ? process.kill() : process.release()
@@ -275,7 +324,9 @@ export class Recording {
       this.hasIgnoredFault ??= message.kind !== 'threw'
     if (message.kind === 'closing') this.#startClosing()
     else if (message.kind === 'opening') this.recorder.endClose()
-    else if (message.kind !== 'threw' && message.kind !== 'finished') this.#onEvent(message)
+    else if (message.kind === 'unseen') this.unseenActivity = message.activity
+    else if (message.kind === 'misfired') this.hasMisfired = true
+    else if (isEvent(message)) this.#onEvent(message)
   }
 
   /** A faulted run ends in a crash, so it cannot reach the calls of the final close. */
@@ -307,7 +358,7 @@ export class Recording {
   }
 
   #onStoreSyscall(call: TracedCall, path: string, result: string, pointsBefore: number): void {
-    const { name, thread, args } = call
+    const { name, address, args } = call
     const { phase, replayer, roles } = this.recorder
     const effect = syscallEffects.get(name)
     const isPassive =
@@ -336,7 +387,7 @@ export class Recording {
       at: this.#at,
       nth: countIn('run'),
       isProbe,
-      thread,
+      address,
       positions: {
         all: this.#count(call, 'all'),
         store: this.#count(call, 'store'),
@@ -354,10 +405,8 @@ export class Recording {
     const isEmpty = result.startsWith('-1 ENOENT') || (result === '0' && /read|getdents/.test(name))
     const isSpared = isReading && (isEmpty || this.#adapter.ignoresReadErrors)
     if (!this.#isClosing && !isSpared) this.syscalls.push(syscall)
-    const isShort =
-      effect === 'write' &&
-      this.#tampering?.request?.sizeLimit &&
-      Number(result) < parseTracedBytes(args[1]).length
+    const { sizeLimit, fault } = this.#tampering?.request ?? {}
+    const isShort = effect === 'write' && (sizeLimit ?? fault) && Number(result) < bytesOfWrite(call).length
     const [, code] = /^-1 (EFBIG|\w+(?=.*INJECTED))/.exec(result) ?? []
     if (!isShort && code === undefined) return
     const text = `${name} ${path} ${code ? `fails with ${code}` : 'is cut short'}`
@@ -371,7 +420,7 @@ export class Recording {
     const ordinal = (this.#ordinals.get(`${thread} ${key}`) ?? 0) + 1
     const highest = this.#ordinals.get(key) ?? 0
     this.#ordinals.set(`${thread} ${key}`, ordinal).set(key, Math.max(highest, ordinal))
-    return { ordinal, isShadowed: ordinal <= highest, highest }
+    return { ordinal, isShadowed: ordinal <= highest }
   }
 
   /** Whether a power failure can undo what the store has just recovered, and its adapter allows that. */

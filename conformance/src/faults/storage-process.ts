@@ -41,8 +41,24 @@ export function toExitEvent({ cause, description }: ProcessExit): Event {
   return { kind: 'unusable', source: 'process', text: `the process ${description}`, facts }
 }
 
+export const isEvent = (message: ChildMessage): message is Extract<ChildMessage, { kind: Event['kind'] }> =>
+  !['finished', 'opening', 'closing', 'threw', 'called', 'unseen', 'misfired'].includes(message.kind)
+
 /** An error that the store threw immediately before an event. */
 export type ErrorSummary = Pick<Error, 'name' | 'message'>
+
+interface ProcessOptions {
+  /**
+   * A tracer command to run the child under. It must write its trace, which includes the child's messages, to
+   * file descriptor 4.
+   */
+  readonly wrapper?: readonly string[]
+  /**
+   * Makes the child record its calls of `node:fs`. Faults have processes of their own, because a store can keep
+   * the effects of an error in its modules.
+   */
+  readonly role?: 'recording' | 'faults'
+}
 
 export class StorageProcess {
   readonly #command: string
@@ -53,15 +69,12 @@ export class StorageProcess {
   timeoutSeconds: number = 2 * callTimeoutSeconds() + 5
   #hasTimedOut = false
 
-  /**
-   * Returns an idle process, or spawns one.
-   *
-   * @param wrapper A tracer command to run the child under. It must write its trace, which includes the
-   *   child's messages, to file descriptor 4.
-   */
-  static acquire({ kind, adapterUrl }: Target, wrapper: readonly string[] = []): StorageProcess {
+  /** Returns an idle process, or spawns one. */
+  static acquire({ kind, adapterUrl }: Target, { wrapper = [], role }: ProcessOptions = {}): StorageProcess {
     const program = fileURLToPath(new URL('./child.js', import.meta.url))
-    const command = [...wrapper, process.execPath, ...loaderFlags, program, kind, adapterUrl]
+    const preload = role ? ['--import', new URL('../intercept/preload.js', import.meta.url).href] : []
+    const node = [process.execPath, ...preload, ...loaderFlags]
+    const command = [...wrapper, ...node, program, kind, adapterUrl, ...(role ? [role] : [])]
     const idle = idleProcesses.get(command.join(' '))?.pop()
     if (idle === undefined) return new StorageProcess(command, wrapper.length > 0)
     idle.#setReferenced(true)
@@ -116,8 +129,7 @@ export class StorageProcess {
     for (let line = await this.readLine(); line !== undefined; line = await this.readLine()) {
       const message = JSON.parse(line) as ChildMessage
       if (message.kind === 'finished') return message.hits
-      if (message.kind !== 'threw' && message.kind !== 'opening' && message.kind !== 'closing')
-        onEvent(message, error)
+      if (isEvent(message)) onEvent(message, error)
       error = message.kind === 'threw' ? message : undefined
     }
     return undefined

@@ -356,7 +356,7 @@ export const ioErrorsMode: FaultMode = {
   name: 'io-errors',
   requiredCounts: ['acknowledged writes'],
   shrinkAttempts: 6,
-  needsStrace: true,
+  needsRecorder: true,
   cutsPower: true,
   skipReason: childProcessSkipReason,
   async *trials(target, seed, effort) {

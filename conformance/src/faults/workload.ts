@@ -70,7 +70,7 @@ export const workloadMode = (program: Program): FaultMode => ({
   name: 'power-loss',
   requiredCounts: ['crash states'],
   shrinkAttempts: 0,
-  needsStrace: true,
+  needsRecorder: true,
   skipReason: async () => undefined,
   async *trials({ fileSystem = 'posix' }, seed, effort) {
     const recorded = await recordProgram(program)

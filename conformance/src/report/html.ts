@@ -39,7 +39,7 @@ pre { background: #8882; padding: 1rem; white-space: pre-wrap; font-size: 14px }
 .failed, .incomplete, .lost, .torn, .fault { font-weight: bold; color: var(--bad) }
 .passed, .sync, .acknowledgement { color: var(--good) }
 .known, .warning, .directory { color: var(--warning) }
-.cancelled, .note, small { color: var(--muted) }
+.cancelled, .skipped, .note, .recorder, small { color: var(--muted) }
 figure { margin: 0; font-size: 14px }
 text { fill: currentColor; font: 12px monospace; dominant-baseline: central }
 .mark { font: 16px sans-serif; text-anchor: middle; cursor: default }
@@ -94,7 +94,7 @@ const claims: Readonly<Record<string, string>> = {
 
 function formatChecks(results: readonly TestResult[]): string {
   const items = Object.entries(claims).flatMap(([mode, claim]) => {
-    const tests = results.filter((result) => modeOf(result) === mode)
+    const tests = results.filter((result) => modeOf(result) === mode && result.outcome !== 'skipped')
     const hasPassed = tests.length > 0 && tests.every(({ outcome }) => outcome === 'passed')
     return hasPassed ? `<li><b>${mode}</b>: ${claim}.</li>` : []
   })

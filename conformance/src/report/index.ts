@@ -4,7 +4,7 @@ import { formatJunit } from './junit.ts'
 import type { RunReport } from './run-report.ts'
 
 export { formatProblems } from './failure.ts'
-export { formatAnnouncement, Progress } from './progress.ts'
+export { formatAnnouncement, formatWarning, Progress } from './progress.ts'
 export { formatCount, type RunReport, verdictOf } from './run-report.ts'
 export {
   compareFindings,

@@ -15,6 +15,9 @@ const clearLine = '\r\x1b[K'
 export const formatAnnouncement = ({ storage, id }: TestResult, { cause }: Finding): string =>
   `Found in ${storage} (${id}): ${cause}\n`
 
+export const formatWarning = ({ storage, id }: TestResult, warning: string): string =>
+  `Warning for ${storage} (${id}): ${warning}\n`
+
 export class Progress {
   readonly #output: Output
   readonly #total: number
@@ -37,16 +40,15 @@ export class Progress {
     this.#running.set(test, { id: test.id, checks: countChecks(counts) })
   }
 
-  /** Prints a finding at once, so that even a run that is killed has shown it. */
-  announce(test: TestResult, finding: Finding): void {
-    const line = formatAnnouncement(test, finding)
+  /** Prints a finding or a warning at once, so that even a run that is killed has shown it. */
+  announce(line: string): void {
     if (!this.#announced.has(line)) this.#output.write(this.#output.isTTY ? clearLine + line : line)
     this.#announced.add(line)
   }
 
   finish(test: object, result: TestResult): void {
     this.#running.delete(test)
-    this.#finished.push(result)
+    if (result.outcome !== 'skipped') this.#finished.push(result)
   }
 
   /** Stops the updates, and leaves a terminal's line empty. */

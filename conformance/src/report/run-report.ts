@@ -1,4 +1,5 @@
 /** What every report format shows of a whole run: its verdict, its table of tests and its notes. */
+import { groupBy } from '../core/group-by.ts'
 import { distinctFindings, type TestResult } from './test-result.ts'
 
 export interface RunReport {
@@ -19,6 +20,7 @@ export const labels: Readonly<Record<Outcome, string>> = {
   cancelled: 'cancelled',
   known: 'known',
   passed: 'passed',
+  skipped: 'skipped',
 }
 
 const outcomes = Object.keys(labels) as Outcome[]
@@ -101,27 +103,47 @@ export function toTable(results: readonly TestResult[]): Table {
 }
 
 interface Note {
-  readonly kind: Outcome | 'warning' | 'note'
+  readonly kind: Outcome | 'warning' | 'note' | 'recorder'
   readonly text: string
 }
 
-/** Lists what the table cannot show: reasons, warnings and remedies. Tests that share a text share a note. */
-export function listNotes({ results, warnings }: RunReport): Note[] {
-  const shared = new Map<string, Note & { readonly modes: Set<string> }>()
+/** Names some tests of a run, such as `power-loss, io-errors (log, raft on lmdb-log)`. */
+function nameTests(tests: readonly TestResult[], results: readonly TestResult[]): string {
   const hasSeveralStores = toTable(results).stores.length > 1
-  const add = (kind: Note['kind'], text: string, result: TestResult): void => {
-    const note = shared.get(`${kind} ${text}`) ?? { kind, text, modes: new Set() }
-    note.modes.add(hasSeveralStores ? `${modeOf(result)} (${nameStore(result, results)})` : modeOf(result))
-    shared.set(`${kind} ${text}`, note)
-  }
-  for (const result of results) {
-    if (result.reason !== undefined) add(result.outcome, result.reason, result)
-    for (const warning of result.warnings) add('warning', warning, result)
-  }
-  const notes: Note[] = Array.from(shared.values(), ({ kind, text, modes }) => ({
-    kind,
-    text: kind === 'cancelled' ? text : `${[...modes].join(', ')}: ${text}`,
+  const modes = Array.from(groupBy(tests, modeOf), ([mode, members]) => ({
+    mode,
+    stores: hasSeveralStores ? ` (${members.map((test) => nameStore(test, results)).join(', ')})` : '',
   }))
+  return Array.from(
+    groupBy(modes, ({ stores }) => stores),
+    ([stores, members]) => members.map(({ mode }) => mode).join(', ') + stores,
+  ).join(', ')
+}
+
+/** Lists what the table cannot show: recorders, reasons, warnings and remedies. Tests that share a text share a note. */
+export function listNotes({ results, warnings }: RunReport): Note[] {
+  const entries = results.flatMap((result) => {
+    const { recorder, outcome, reason } = result
+    const notes: Note[] = result.warnings.map((text) => ({ kind: 'warning', text }))
+    if (reason !== undefined) notes.unshift({ kind: outcome, text: reason })
+    if (recorder !== undefined)
+      notes.unshift({
+        kind: 'recorder',
+        text: recorder.name + (recorder.reason ? `, because ${recorder.reason}` : ''),
+      })
+    return notes.map((note) => ({ ...note, result }))
+  })
+  const notes = Array.from(
+    groupBy(entries, ({ kind, text }) => `${kind} ${text}`).values(),
+    (group): Note => {
+      const { kind, text } = group[0] as Note
+      const tests = nameTests(
+        group.map(({ result }) => result),
+        results,
+      )
+      return { kind, text: kind === 'cancelled' ? text : `${tests}: ${text}` }
+    },
+  ).sort((a, b) => Number(b.kind === 'recorder') - Number(a.kind === 'recorder'))
   for (const text of warnings) notes.push({ kind: 'warning', text })
   const gaps = new Set(results.filter(({ outcome }) => outcome === 'incomplete').map(modeOf))
   // Leaving tests out helps only if the rest have tested durability.
@@ -138,4 +160,4 @@ export function listNotes({ results, warnings }: RunReport): Note[] {
 }
 
 export const labelOf = ({ kind }: Note): string =>
-  kind === 'warning' || kind === 'note' ? kind : labels[kind]
+  kind === 'warning' || kind === 'note' || kind === 'recorder' ? kind : labels[kind]

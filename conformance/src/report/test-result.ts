@@ -1,6 +1,6 @@
 /** The data behind every report: one result per fault mode and storage kind. */
 import type { FileSystemModel } from 'holdfast/internal/disk'
-import type { Trial } from '../faults/fault-mode.ts'
+import type { RecorderName, Trial } from '../faults/fault-mode.ts'
 
 export interface TestResult {
   /** A fault mode and kind (`power-loss log`). */
@@ -9,6 +9,8 @@ export interface TestResult {
   readonly storage: string
   /** The storage kind, or `program` for a workload. */
   readonly kind: string
+  /** What recorded the store's calls, if the test needed that, and why it was chosen over `node`. */
+  readonly recorder?: { readonly name: RecorderName; readonly reason?: string | undefined } | undefined
   readonly outcome:
     | 'passed'
     | 'failed'
@@ -18,7 +20,9 @@ export interface TestResult {
     | 'incomplete'
     /** It did not run, or not to its end, because another test failed. */
     | 'cancelled'
-  /** Why the test was cancelled or is incomplete. */
+    /** Its fault mode applies to other stores of the run, but not to this one. */
+    | 'skipped'
+  /** Why the test was cancelled, skipped or incomplete. */
   readonly reason?: string | undefined
   readonly findings: readonly Finding[]
   readonly warnings: readonly string[]

@@ -2,7 +2,7 @@
 import type { FileSystemModel } from 'holdfast/internal/disk'
 import type { Finding } from '../report/index.ts'
 import { checkKnownFindings } from './known-findings.ts'
-import { CommandLineError, formatReplayCommand, parseFileSystem, parsePositive } from './options.ts'
+import { CommandLineError, parseFileSystem, parsePositive, parseRecorder } from './options.ts'
 
 export interface CrashTest {
   /** The fault mode and storage kind, such as `power-loss log`. */
@@ -18,6 +18,11 @@ export interface CrashTestOptions {
   readonly effort?: number | undefined
   /** The model of what a power failure can leave. Default: `posix`. */
   readonly fileSystem?: FileSystemModel | undefined
+  /**
+   * What records the store's calls. `node` intercepts `node:fs`, on every platform. `strace` needs Linux, and also
+   * sees native addons, worker threads and other processes. Default: `node`, unless the store uses one of those.
+   */
+  readonly recorder?: 'node' | 'strace' | undefined
   /** Findings to tolerate: a note for each finding ID or `/pattern/`. Default: none. */
   readonly known?: Readonly<Record<string, string>> | undefined
   /** The seed for generating histories, from 0 to 2^32 - 1. Default: 1. */
@@ -35,40 +40,42 @@ export async function crashTests(
   adapterUrl: URL | string,
   options: CrashTestOptions = {},
 ): Promise<CrashTest[]> {
-  const { effort = 1, seed = 1, known = {}, faultModes: names, fileSystem, ...unknown } = options
+  const { effort = 1, seed = 1, known = {}, faultModes: names, fileSystem, recorder, ...unknown } = options
   for (const name of Object.keys(unknown))
     throw new CommandLineError(
-      `Unknown option "${name}": expected faultModes, fileSystem, effort, seed or known`,
+      `Unknown option "${name}": expected faultModes, fileSystem, recorder, effort, seed or known`,
     )
   checkKnownFindings(known)
   parsePositive('effort', String(effort))
   parseFileSystem('fileSystem', fileSystem)
+  parseRecorder('recorder', recorder)
   // Load the runner late, because every child process imports this module through its adapter.
-  const { formatAnnouncement, formatProblems } = await import('../report/index.ts')
+  const { formatAnnouncement, formatProblems, formatWarning } = await import('../report/index.ts')
   const { checkAdapter, noFaultsMode } = await import('./check-adapter.ts')
   const { describeShortRun, loadTargets, planJobs } = await import('./plan.ts')
   const { runJob, toTestResult } = await import('./run.ts')
   await checkAdapter(String(adapterUrl))
-  const targets = await loadTargets([String(adapterUrl)], fileSystem)
+  const targets = await loadTargets([String(adapterUrl)], { fileSystem, recorder })
   const jobs = await planJobs(targets, { fault: names })
-  const replayCommand = (token: string): string =>
-    formatReplayCommand({ adapter: String(adapterUrl), filesystem: fileSystem }, token)
-  const jobOptions = { seed, effort, known, replayCommand }
+  const optionsFor = () => ({ adapter: String(adapterUrl), filesystem: fileSystem, recorder })
+  const jobOptions = { seed, effort, known, optionsFor }
   const baselines = await Promise.all(
     targets.map((target) => runJob({ ...target, mode: noFaultsMode }, jobOptions)),
   )
   if (effort < 1) process.stderr.write(`Warning: ${describeShortRun(effort)}\n`)
-  return jobs.map((job) => ({
-    name: `${job.mode.name} ${job.kind}`,
-    async run() {
-      const failed = baselines.find(({ kind, outcome }) => kind === job.kind && outcome === 'failed')
-      // The runner's timeout may end the test before it can throw.
-      const onFinding = (finding: Finding) =>
-        process.stderr.write(formatAnnouncement(toTestResult(job, []), finding))
-      const result = failed ?? (await runJob(job, { ...jobOptions, onFinding }))
-      for (const warning of result.warnings)
-        process.stderr.write(`Warning for ${result.storage} (${result.id}): ${warning}\n`)
-      if (result.outcome !== 'passed' && result.outcome !== 'known') throw new Error(formatProblems(result))
-    },
-  }))
+  return jobs
+    .filter(({ isSkipped }) => !isSkipped)
+    .map((job) => ({
+      name: `${job.mode.name} ${job.kind}`,
+      async run() {
+        const failed = baselines.find(({ kind, outcome }) => kind === job.kind && outcome === 'failed')
+        // The runner's timeout may end the test before it can throw.
+        const onFinding = (finding: Finding) =>
+          process.stderr.write(formatAnnouncement(toTestResult(job, []), finding))
+        const onWarning = (warning: string) =>
+          process.stderr.write(formatWarning(toTestResult(job, []), warning))
+        const result = failed ?? (await runJob(job, { ...jobOptions, onFinding, onWarning }))
+        if (result.outcome !== 'passed' && result.outcome !== 'known') throw new Error(formatProblems(result))
+      },
+    }))
 }

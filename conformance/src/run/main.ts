@@ -3,7 +3,7 @@
 import { accessSync, constants, existsSync, mkdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { availableParallelism, release } from 'node:os'
 import { dirname, relative, resolve } from 'node:path'
-import { fileURLToPath, pathToFileURL } from 'node:url'
+import { fileURLToPath } from 'node:url'
 import { AdapterError, commandUrl } from '../adapters/index.ts'
 import { adoptChildren } from '../core/cleanup.ts'
 import { IncompleteError } from '../core/incomplete-error.ts'
@@ -21,7 +21,7 @@ import { straceProblem } from '../trace/strace.ts'
 import { builtInAdapterUrls } from './built-in-stores.ts'
 import { checkAdapter, noFaultsMode } from './check-adapter.ts'
 import { type KnownFindings, readKnownFindings } from './known-findings.ts'
-import { CommandLineError, formatReplayCommand, help, type Options, parseOptions } from './options.ts'
+import { CommandLineError, help, type Options, parseOptions, toModuleUrl } from './options.ts'
 import { describeShortRun, type Job, loadTargets, planJobs } from './plan.ts'
 import { replay } from './replay.ts'
 import type { JobOptions } from './run.ts'
@@ -42,12 +42,10 @@ async function main(args: readonly string[]): Promise<number> {
   adoptChildren()
   createOutputDirectories(options)
   const known = readKnownFindings(options.known)
-  const replayCommand = (token: string, { adapterUrl }: Target): string => {
-    // A token names only a kind, which several built-in stores share.
-    const adapter = options.isBuiltIn ? relative('.', fileURLToPath(adapterUrl)) : options.adapter
-    return formatReplayCommand({ ...options, adapter }, token)
-  }
-  const results = await run(options, { ...options, known, replayCommand })
+  // A command names only a kind, which several built-in stores share.
+  const optionsFor = ({ adapterUrl }: Target) =>
+    options.isBuiltIn ? { ...options, adapter: relative('.', fileURLToPath(adapterUrl)) } : options
+  const results = await run(options, { ...options, known, optionsFor })
   writeReports(results, options, known)
   return exitCodes[verdictOf(results)]
 }
@@ -64,7 +62,9 @@ const readVersion = (): string =>
 async function run(options: Options, jobOptions: JobOptions): Promise<TestResult[]> {
   const { jobs, baselines } = await listJobs(options)
   if (options.replay !== undefined) return [await replay(options.replay, [...jobs, ...baselines], jobOptions)]
-  print(`Running ${formatCount(jobs.length, 'test')} with seed ${options.seed}`)
+  print(
+    `Running ${formatCount(jobs.filter(({ isSkipped }) => !isSkipped).length, 'test')} with seed ${options.seed}`,
+  )
   const schedule = new Schedule(jobOptions)
   const resultOf = (job: Job): TestResult => schedule.resultOf(job)
   const listResults = (): TestResult[] => [
@@ -107,12 +107,17 @@ async function listJobs(options: Options): Promise<{ jobs: Job[]; baselines: Job
   const { workload, check, setup, volatile: volatileFiles, filesystem: fileSystem, isBuiltIn } = options
   if (workload !== undefined && check !== undefined) {
     const mode = workloadMode({ workload, check, setup, volatileFiles, dataDirectories: options.data })
-    return {
-      jobs: [{ mode, kind: 'program', adapterUrl: '', storage: 'workload', fileSystem }],
-      baselines: [],
-    }
+    const target = {
+      kind: 'program',
+      adapterUrl: '',
+      storage: 'workload',
+      fileSystem,
+      recorder: 'strace',
+    } as const
+    const obstacle = straceProblem()
+    return { jobs: [{ ...target, mode, obstacle, needsStrace: obstacle !== undefined }], baselines: [] }
   }
-  const all = await loadTargets(await resolveAdapterUrls(options), fileSystem)
+  const all = await loadTargets(await resolveAdapterUrls(options), { fileSystem, recorder: options.recorder })
   const targets = all.filter(({ kind }) => options.kind?.includes(kind) ?? true)
   if (targets.length === 0)
     throw new CommandLineError(`The store supports none of the requested kinds: ${options.kind}`)
@@ -132,13 +137,9 @@ async function resolveAdapterUrls({ adapter, command }: Options): Promise<readon
   return [url]
 }
 
-/** An adapter that is not a file may be a URL, or have a query. */
-const toModuleUrl = (adapter: string): string =>
-  (existsSync(adapter) ? pathToFileURL(adapter) : new URL(adapter, pathToFileURL(`${process.cwd()}/`))).href
-
 /** Lists the known findings that did not occur. A run that was cut short cannot tell. */
 function findAbsent(known: KnownFindings, results: readonly TestResult[]): string[] {
-  if (results.some(({ reason }) => reason !== undefined)) return []
+  if (results.some(({ reason, outcome }) => reason !== undefined && outcome !== 'skipped')) return []
   const seen = results.flatMap(({ findings }) => findings.map(({ id }) => id))
   return Object.keys(known).filter((id) => !seen.includes(id))
 }
@@ -159,8 +160,6 @@ function writeReports(results: readonly TestResult[], options: Options, known: K
   )
   if (options.effort < 1 && !options.workload && !options.replay)
     warnings.push(describeShortRun(options.effort))
-  if (options.isBuiltIn && straceProblem())
-    warnings.push(`only the simulated disk lost power, because ${straceProblem()}`)
   const report = { results, warnings, host: describeHost(options) }
   print(`\n${formatText(report)}`)
   for (const [name, write] of Object.entries(writers)) {

@@ -1,8 +1,13 @@
 /** Command-line parsing and help text. */
+
+import { existsSync } from 'node:fs'
+import { relative, sep } from 'node:path'
+import { fileURLToPath, pathToFileURL } from 'node:url'
 import { parseArgs } from 'node:util'
 import type { FileSystemModel } from 'holdfast/internal/disk'
 import { loaderFlags } from '../core/loader-flags.ts'
 import { quoteWord } from '../core/processes.ts'
+import { type RecorderName } from '../faults/fault-mode.ts'
 
 /** Invalid command-line usage. Results in exit code 2. */
 export class CommandLineError extends Error {}
@@ -18,6 +23,7 @@ default export is defineAdapter({ ... }). Without it, Holdfast's own stores are 
   --skip MODE         leave out this fault mode (repeatable)
   --kind KIND         test only this storage kind (repeatable)
   --filesystem MODEL  what a power failure can leave: posix (default) or ext4
+  --recorder NAME     what records the store's calls: node or strace (default: node, if it sees them all)
   --effort N          multiply the amount of work, such as 0.2 or 10 (default: 1; 0.05 for Holdfast's stores)
   --timeout SECONDS   time limit for one call (default: 30)
   --seed N            seed for generating histories (default: random, printed in the summary)
@@ -59,7 +65,7 @@ export function parseOptions(args: readonly string[]) {
     throw new CommandLineError('--replay requires a store. Copy the complete command from the report')
   const isProgram = values.workload !== undefined
   if (isProgram && values.check === undefined) throw new CommandLineError('--workload requires --check')
-  for (const name of isProgram ? ['fault', 'skip', 'kind'] : programOptions)
+  for (const name of isProgram ? ['fault', 'skip', 'kind', 'recorder'] : programOptions)
     if (name in values)
       throw new CommandLineError(`--${name} ${isProgram ? 'excludes' : 'requires'} --workload`)
   return {
@@ -67,6 +73,7 @@ export function parseOptions(args: readonly string[]) {
     adapter: positionals[0],
     isBuiltIn,
     filesystem: parseFileSystem('--filesystem', values.filesystem),
+    recorder: parseRecorder('--recorder', values.recorder),
     effort: parsePositive('--effort', values.effort) ?? (isBuiltIn ? 0.05 : 1),
     timeout: parsePositive('--timeout', values.timeout),
     seed: parseIntegerOption('seed', values.seed, Math.floor(Math.random() * 2 ** 32)),
@@ -87,6 +94,7 @@ function parse(args: readonly string[]) {
         skip: texts,
         kind: texts,
         filesystem: text,
+        recorder: text,
         effort: text,
         timeout: text,
         seed: text,
@@ -128,16 +136,46 @@ export function parseFileSystem(name: string, text: string | undefined): FileSys
   throw new CommandLineError(`Invalid ${name} "${text}": expected posix or ext4`)
 }
 
-export function formatReplayCommand(
-  options: { readonly [K in keyof Options]?: Options[K] | undefined },
-  token: string,
-): string {
-  const flags = (['command', 'workload', ...programOptions, 'filesystem', 'timeout'] as const).flatMap(
-    (name) => [options[name] ?? []].flat().flatMap((value) => [`--${name}`, `${value}`]),
+export function parseRecorder(name: string, text: string | undefined): RecorderName | undefined {
+  if (text === undefined || text === 'node' || text === 'strace') return text
+  throw new CommandLineError(`Invalid ${name} "${text}": expected node or strace`)
+}
+
+/** The options that select a store, and say how it is run. */
+export type StoreOptions = { readonly [K in keyof Options]?: Options[K] | undefined }
+
+function formatCommand(options: StoreOptions, ...more: string[]): string {
+  const names = ['command', 'workload', ...programOptions, 'filesystem', 'recorder', 'timeout'] as const
+  const flags = names.flatMap((name) =>
+    [options[name] ?? []].flat().flatMap((value) => [`--${name}`, `${value}`]),
   )
-  const words = ['npx', 'holdfast-conformance', options.adapter ?? [], flags, '--replay', token].flat()
+  const words = ['npx', 'holdfast-conformance', options.adapter ?? [], flags, more].flat()
   const loaders = loaderFlags.map((flag) => (/[\s"]/.test(flag) ? JSON.stringify(flag) : flag))
   const nodeOptions = [process.env['NODE_OPTIONS'], ...loaders].join(' ').trim()
   const prefix = options.adapter && nodeOptions ? `NODE_OPTIONS=${quoteWord(nodeOptions)} ` : ''
   return prefix + words.map(quoteWord).join(' ')
 }
+
+export const formatReplayCommand = (options: StoreOptions, token: string): string =>
+  formatCommand(options, '--replay', token)
+
+/** The container gets a `node_modules` of its own, because native addons must be built for Linux. */
+export function formatContainerCommand(options: StoreOptions): string {
+  const adapter = options.adapter && toProjectPath(options.adapter)
+  const tests = formatCommand({ ...options, adapter, recorder: options.workload ? undefined : 'strace' })
+  const script = `apt-get update && apt-get install -y strace && npm install && ${tests}`
+  const image = `node:${Number.parseInt(process.versions.node, 10)}`
+  const flags = '--rm --cap-add SYS_PTRACE --shm-size 1g -v .:/project -v /project/node_modules -w /project'
+  return `docker run ${flags} ${image} sh -c "${script.replaceAll(/["$`\\]/g, '\\$&')}"`
+}
+
+/** Makes the path or URL of an adapter relative to the working directory, which is what a container mounts. */
+function toProjectPath(adapter: string): string {
+  const url = new URL(toModuleUrl(adapter))
+  if (url.protocol !== 'file:') return adapter
+  return `./${relative('.', fileURLToPath(url)).replaceAll(sep, '/')}${url.search}`
+}
+
+/** An adapter that is not a file may be a URL, or have a query. */
+export const toModuleUrl = (adapter: string): string =>
+  (existsSync(adapter) ? pathToFileURL(adapter) : new URL(adapter, pathToFileURL(`${process.cwd()}/`))).href

@@ -1,9 +1,9 @@
 /** Decides which fault modes run on which stores. */
 import { type Kind, loadAdapter } from '../core/adapter.ts'
+import { chooseRecorder, type RecorderChoice } from '../faults/choose-recorder.ts'
 import { inProcessMode } from '../faults/in-process.ts'
 import { type FaultMode, faultModes, type Target } from '../faults/index.ts'
 import { powerLossMode } from '../faults/power-loss.ts'
-import { straceProblem } from '../trace/strace.ts'
 import { CommandLineError } from './options.ts'
 
 export interface NamedTarget extends Target {
@@ -14,6 +14,12 @@ export interface Job extends NamedTarget {
   readonly mode: FaultMode
   /** Why the job cannot run, which makes its test incomplete. */
   readonly obstacle?: string | undefined
+  /** Whether strace would remove the obstacle. */
+  readonly needsStrace?: boolean
+  /** Whether the job only explains a gap in the table, so that its obstacle does not count against the run. */
+  readonly isSkipped?: boolean
+  /** Why the job has its recorder, unless that is the default or the user's choice. */
+  readonly recorderReason?: string | undefined
 }
 
 interface Selection {
@@ -27,13 +33,13 @@ interface Selection {
 /** Lists a target for each adapter and storage kind. */
 export async function loadTargets(
   adapterUrls: readonly string[],
-  fileSystem: Target['fileSystem'],
+  options: Pick<Target, 'fileSystem' | 'recorder'>,
 ): Promise<NamedTarget[]> {
   const targets: NamedTarget[] = []
   for (const adapterUrl of adapterUrls) {
     const { name: storage, subjects } = await loadAdapter(adapterUrl)
     for (const kind of Object.keys(subjects) as Kind[])
-      targets.push({ kind, adapterUrl, storage, fileSystem })
+      targets.push({ kind, adapterUrl, storage, ...options })
   }
   return targets
 }
@@ -51,30 +57,40 @@ export function findFaultMode(name: string): FaultMode {
 export async function planJobs(targets: readonly NamedTarget[], selection: Selection): Promise<Job[]> {
   const named = selection.fault?.map(findFaultMode)
   const skipped = selection.skip?.map(findFaultMode) ?? []
+  const choices = new Map<string, RecorderChoice>()
+
+  async function createJob(mode: FaultMode, target: NamedTarget): Promise<Job> {
+    const skipReason = await mode.skipReason(target)
+    if (skipReason !== undefined || !mode.needsRecorder) return { ...target, mode, obstacle: skipReason }
+    const choice = choices.get(target.adapterUrl) ?? (await chooseRecorder(target))
+    choices.set(target.adapterUrl, choice)
+    const { recorder, reason: recorderReason, obstacle } = choice
+    return { ...target, mode, recorder, recorderReason, obstacle, needsStrace: obstacle !== undefined }
+  }
+
+  async function runsByDefault(job: Job): Promise<boolean> {
+    if (job.obstacle !== undefined) return job.needsStrace === true && !selection.isBuiltIn
+    // `power-loss` covers all that `in-process` does. The built-in run needs it in place of a `no-faults` test.
+    if (job.mode !== inProcessMode || selection.isBuiltIn) return true
+    return (await createJob(powerLossMode, job)).obstacle !== undefined
+  }
+
   const jobs: Job[] = []
-  for (const mode of (named ?? faultModes).filter((mode) => !skipped.includes(mode)))
+  for (const mode of (named ?? faultModes).filter((mode) => !skipped.includes(mode))) {
+    const row: Job[] = []
     for (const target of targets) {
-      const job = { ...target, mode, obstacle: await mode.skipReason(target) }
-      if (named !== undefined || (await runsByDefault(job, selection))) jobs.push(job)
+      const job = await createJob(mode, target)
+      row.push({ ...job, isSkipped: named === undefined && !(await runsByDefault(job)) })
     }
+    if (row.some(({ isSkipped }) => !isSkipped)) jobs.push(...row)
+  }
   if (jobs.some(({ mode }) => mode.cutsPower)) return jobs
   for (const target of targets) {
-    const reason = (await findTracingProblem(target)) ?? 'this mode was left out'
+    const reason = (await powerLossMode.skipReason(target)) ?? 'this mode was left out'
     jobs.push({ ...target, mode: powerLossMode, obstacle: `durability was not tested, because ${reason}` })
   }
   return jobs
 }
-
-async function runsByDefault(job: Job, { isBuiltIn }: Selection): Promise<boolean> {
-  const { mode, obstacle } = job
-  if (obstacle !== undefined) return false
-  if (isBuiltIn && mode.needsStrace) return straceProblem() === undefined
-  // `power-loss` covers all that `in-process` does. The built-in run needs it in place of a `no-faults` test.
-  return mode !== inProcessMode || isBuiltIn === true || (await findTracingProblem(job)) !== undefined
-}
-
-const findTracingProblem = async (target: Target): Promise<string | undefined> =>
-  (await powerLossMode.skipReason(target)) ?? straceProblem()
 
 /** Says what the fault modes leave out at an effort below 1. */
 export function describeShortRun(effort: number): string {

@@ -2,7 +2,6 @@
 
 import { IncompleteError } from '../core/incomplete-error.ts'
 import type { TestResult } from '../report/index.ts'
-import { straceProblem } from '../trace/strace.ts'
 import { CommandLineError } from './options.ts'
 import type { Job } from './plan.ts'
 import { type JobOptions, toFindings, toTestResult } from './run.ts'
@@ -20,8 +19,7 @@ export async function replay(token: string, jobs: readonly Job[], options: JobOp
     throw new CommandLineError(
       `Invalid replay token "${token}" for this store. Copy the complete token from the report`,
     )
-  const problem = job.mode.needsStrace && straceProblem()
-  if (problem) throw new IncompleteError(problem)
+  if (job.needsStrace) throw new IncompleteError(job.obstacle)
   let trial = await job.mode.replay(job, parsed.steps, parsed.faultParams)
   for (let attempts = 1; attempts < maxAttempts * options.effort && trial.violation === undefined; attempts++)
     trial = await job.mode.replay(job, parsed.steps, parsed.faultParams)

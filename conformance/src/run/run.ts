@@ -6,9 +6,9 @@ import type { Violation } from '../core/oracle.ts'
 import type { Target, Trial } from '../faults/index.ts'
 import { compareFindings, type Finding, type TestResult } from '../report/index.ts'
 import { saveDisk, storeName } from '../trace/disk-image.ts'
-import { straceProblem } from '../trace/strace.ts'
 import { bugOf, causeOf, explanationsOf, findingId, mergeFailures, severityOf } from './findings.ts'
 import type { KnownFindings } from './known-findings.ts'
+import { formatContainerCommand, formatReplayCommand, type StoreOptions } from './options.ts'
 import type { Job } from './plan.ts'
 import { type Search, searchForViolations, shrinkTrial } from './search.ts'
 import { formatToken } from './token.ts'
@@ -23,19 +23,25 @@ export interface JobOptions {
   readonly bail?: boolean | undefined
   /** Stops the search for violations. */
   readonly signal?: AbortSignal | undefined
-  /** Builds the shell command that replays a token. */
-  readonly replayCommand: (token: string, target: Target) => string
+  /** Returns the command-line options that select a target, for the commands in a report. */
+  readonly optionsFor: (target: Target) => StoreOptions
   /** Receives a function that returns the result so far, with findings that are not shrunk yet. */
   readonly onProgress?: ((search: Search, resultSoFar: () => TestResult) => void) | undefined
   /** Receives each new finding as soon as it occurs. The result may merge it into another. */
   readonly onFinding?: ((finding: Finding) => void) | undefined
+  /** Receives each warning as soon as it occurs, because it may say how to speed the run up. */
+  readonly onWarning?: ((warning: string) => void) | undefined
 }
 
 export async function runJob(job: Job, options: JobOptions): Promise<TestResult> {
   const { mode } = job
   const startedAt = performance.now()
-  const reason = job.obstacle ?? (mode.needsStrace ? straceProblem() : undefined)
-  if (reason !== undefined) return { ...toTestResult(job, []), outcome: 'incomplete', reason }
+  if (job.obstacle !== undefined) {
+    const result = { ...toTestResult(job, []), recorder: undefined }
+    if (job.isSkipped) return { ...result, outcome: 'skipped', reason: job.obstacle }
+    const advice = job.needsStrace ? adviseStrace(job, options) : ''
+    return { ...result, outcome: 'incomplete', reason: job.obstacle + advice }
+  }
   const isKnown = (bug: string): boolean => bug in options.known || findingId(job, bug) in options.known
   const isNew = (trial: Trial): boolean =>
     trial.violation !== undefined && ![bugOf(trial) as string, ...explanationsOf(trial)].some(isKnown)
@@ -48,6 +54,8 @@ export async function runJob(job: Job, options: JobOptions): Promise<TestResult>
       options.onProgress?.(search, () =>
         summarize(job, { ...search, failures: mergeFailures(search.failures) }, options, startedAt),
       )
+      if (trial.warning !== undefined && !announced.has(trial.warning)) options.onWarning?.(trial.warning)
+      announced.add(trial.warning)
       if (!isNew(trial) || announced.has(bugOf(trial))) return
       announced.add(bugOf(trial))
       for (const finding of toFindings(job, trial, tokenOf(job, trial), { ...options, keep: undefined }))
@@ -64,11 +72,15 @@ export async function runJob(job: Job, options: JobOptions): Promise<TestResult>
   return summarize(job, { ...search, failures }, options, startedAt)
 }
 
+const adviseStrace = (job: Job, options: JobOptions): string =>
+  '. To record the store with strace, run the tests on Linux, or in a Linux container:\n  ' +
+  formatContainerCommand(options.optionsFor(job))
+
 const tokenOf = ({ mode, kind }: Job, trial: Trial): string =>
   formatToken({ ...trial, mode: (trial.mode ?? mode).name, kind })
 
 function summarize(job: Job, search: Search, options: JobOptions, startedAt: number): TestResult {
-  const { counts, warnings, incomplete, failures } = search
+  const { counts, warnings, incomplete, needsStrace, failures } = search
   const findings = [...failures.values()].flatMap(({ trial, occurrences, causes }) => {
     const related = [...causes].filter((cause) => cause !== causeOf(trial)).sort()
     return toFindings(job, trial, tokenOf(job, trial), options).map((finding) => ({
@@ -81,7 +93,7 @@ function summarize(job: Job, search: Search, options: JobOptions, startedAt: num
     ...toTestResult(job, findings.sort(compareFindings), startedAt),
     counts,
     warnings,
-    reason: incomplete,
+    reason: needsStrace ? incomplete + adviseStrace(job, options) : incomplete,
   }
   return incomplete === undefined || result.outcome === 'failed'
     ? result
@@ -104,7 +116,7 @@ export function toFindings(target: Target, trial: Trial, token: string, options:
     trace,
     timeline,
     known: options.known[id],
-    replay: options.replayCommand(token, target),
+    replay: formatReplayCommand(options.optionsFor(target), token),
   }
   if (options.keep === undefined || disk === undefined) return [finding]
   mkdirSync(options.keep, { recursive: true })
@@ -115,7 +127,7 @@ export function toFindings(target: Target, trial: Trial, token: string, options:
 }
 
 export function toTestResult(
-  { mode, storage, kind }: Job,
+  { mode, storage, kind, recorder, recorderReason }: Job,
   findings: readonly Finding[],
   startedAt: number = performance.now(),
 ): TestResult {
@@ -128,6 +140,7 @@ export function toTestResult(
     id: `${mode.name} ${kind}`,
     storage,
     kind,
+    recorder: mode.needsRecorder && recorder ? { name: recorder, reason: recorderReason } : undefined,
     outcome,
     findings,
     counts: {},

@@ -1,6 +1,6 @@
 /** Runs the tests of a command, several at a time. */
 import { availableParallelism } from 'node:os'
-import { Progress, type TestResult } from '../report/index.ts'
+import { formatAnnouncement, formatWarning, Progress, type TestResult } from '../report/index.ts'
 import type { Job } from './plan.ts'
 import { type JobOptions, runJob, toTestResult } from './run.ts'
 
@@ -33,7 +33,7 @@ export class Schedule {
   }
 
   async run(jobs: readonly Job[]): Promise<void> {
-    const progress = new Progress(process.stderr, jobs.length)
+    const progress = new Progress(process.stderr, jobs.filter(({ isSkipped }) => !isSkipped).length)
     this.#progress = progress
     const queue = jobs.values()
     const work = async (): Promise<void> => {
@@ -53,7 +53,8 @@ export class Schedule {
     const finished = await runJob(job, {
       ...this.#options,
       signal,
-      onFinding: (finding) => progress.announce(test, finding),
+      onFinding: (finding) => progress.announce(formatAnnouncement(test, finding)),
+      onWarning: (warning) => progress.announce(formatWarning(test, warning)),
       onProgress: ({ counts }, resultSoFar) => {
         progress.update(test, counts)
         this.#results.set(job, () => this.#cutShort(resultSoFar()))

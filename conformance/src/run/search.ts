@@ -2,7 +2,7 @@
 
 import { setImmediate } from 'node:timers/promises'
 import { AdapterError } from '../adapters/index.ts'
-import { IncompleteError } from '../core/incomplete-error.ts'
+import { IncompleteError, NeedsStraceError } from '../core/incomplete-error.ts'
 import { shrinkHistory } from '../core/shrink.ts'
 import { findFailingControl } from '../faults/controls.ts'
 import type { FaultMode, Target, Trial } from '../faults/fault-mode.ts'
@@ -15,6 +15,8 @@ export interface Search {
   readonly failures: Map<string, Failure>
   /** Why the mode did not do all of its work, if it did not. */
   incomplete?: string | undefined
+  /** Whether strace could do the work that is missing. */
+  needsStrace?: boolean
 }
 
 interface SearchOptions {
@@ -62,7 +64,8 @@ export async function searchForViolations(
       await setImmediate()
     }
   } catch (error) {
-    if (error instanceof IncompleteError) return { ...search, incomplete: error.message }
+    if (error instanceof IncompleteError)
+      return { ...search, incomplete: error.message, needsStrace: error instanceof NeedsStraceError }
     throw error
   }
   const missing = findMissing()

@@ -155,9 +155,7 @@ export class MappedFileWatcher extends CallReader {
   takeSnapshot(): Map<string, Content> {
     const deadline = performance.now() + 1000 * callTimeoutSeconds()
     while (this.blindSpot === undefined && Array.from(this.#files.values(), refresh).includes(true))
-      if (performance.now() > deadline)
-        this.blindSpot =
-          'a mapped file never stops changing. If it need not survive a power failure, declare it as volatile'
+      if (performance.now() > deadline) this.blindSpot = 'a mapped file never stops changing'
     return new Map(Array.from(this.#files, ([key, { content }]) => [key, content]))
   }
 }

@@ -169,11 +169,7 @@ export class Recorder<T> {
     const differing = [...expected.keys(), ...actual.keys()].find(
       (path) => expected.get(path) !== actual.get(path) && !uncertain.includes(path),
     )
-    const advice = 'If it need not survive a power failure, declare it as volatile'
-    return (
-      differing &&
-      `${differing} changed without a traced system call, or after the store was closed. ${advice}`
-    )
+    return differing && `${differing} changed without a recorded call, or after the store was closed`
   }
 }
 

@@ -14,7 +14,13 @@ import { isWithin, Layout } from './layout.ts'
 import { findMappedWrites } from './mapped-writes.ts'
 import { type PermissionHistory, parsePermissionChange, permissionCalls } from './permissions.ts'
 import { ProcessTable } from './process-table.ts'
-import { parseDescriptorPath, parseTracedBytes, parseTracedNumber, type TracedCall } from './traced-call.ts'
+import {
+  bytesOfWrite,
+  parseDescriptorPath,
+  parseTracedBytes,
+  parseTracedNumber,
+  type TracedCall,
+} from './traced-call.ts'
 import { findEarlierWrites } from './write-order.ts'
 
 /** System calls grouped by effect. Not every architecture has all of them. */
@@ -271,7 +277,7 @@ export class SyscallReplayer {
     }
     // A filtered trace can omit an open, so the descriptor may still be mapped to a directory.
     if (effect !== 'write' || file === undefined || !this.#disk.contentOf(file.node)) return undefined
-    const bytes = parseTracedBytes(args[1])
+    const bytes = bytesOfWrite(call)
     if (args[1]?.includes('"...')) this.unsupported ??= `makes a ${name} call that is too large to record`
     const flags = args[4] ?? ''
     const explicitOffset = args[3] === '-1' ? undefined : parseTracedNumber(args[3])

@@ -1,6 +1,13 @@
 /** Parses the output of `strace -f -y -xx`, which has one call per line and hex-escapes every string. */
 import type { Content } from 'holdfast/internal/disk'
 
+/** Identifies a call within a run: the `nth` of its name on its path, counted from 1. */
+export interface CallAddress {
+  readonly name: string
+  readonly path: string
+  readonly nth: number
+}
+
 export interface TracedCall {
   readonly thread: number
   readonly name: string
@@ -13,6 +20,10 @@ export interface TracedCall {
   readonly snapshot?: ReadonlyMap<string, Content>
   /** For `mmap`, the key under which later snapshots have the file. */
   readonly mappedFile?: string | undefined
+  /** How to aim a fault at this call. Only the `node` recorder sets it. */
+  readonly address?: CallAddress
+  /** The bytes of a write, if they are not in `args`. */
+  readonly data?: Buffer
 }
 
 const linePattern = /^(\d+) +/
@@ -86,6 +97,13 @@ export function parseTracedBytes(argument = ''): Buffer {
   const strings = argument.split('"').filter((_, at) => at % 2 === 1)
   return strings.length === 1 ? fromHex(strings[0] ?? '') : Buffer.concat(strings.map(fromHex))
 }
+
+/** Returns the bytes that a call tries to write. */
+export const bytesOfWrite = ({ data, args }: TracedCall): Buffer => data ?? parseTracedBytes(args[1])
+
+/** Escapes a string as strace does. */
+export const escapeText = (text: string): string =>
+  Buffer.from(text).toString('hex').replaceAll(/../g, '\\x$&')
 
 function fromHex(text: string): Buffer {
   // Fast path for all-zero data, because preallocation writes megabytes of it.

@@ -1,0 +1,37 @@
+/** Decides what records the calls of a store. */
+import { loadSubject } from '../core/adapter.ts'
+import { straceProblem } from '../trace/strace.ts'
+import { drawSteps } from './draw-steps.ts'
+import type { RecorderName, Target } from './fault-mode.ts'
+import { newScenario, Recording } from './recording.ts'
+
+export interface RecorderChoice {
+  readonly recorder: RecorderName
+  /** Why the `node` recorder would not do, if it was tried. */
+  readonly reason?: string | undefined
+  /** Why the store cannot be recorded here, if it cannot. strace on another host could record it. */
+  readonly obstacle?: string | undefined
+}
+
+/**
+ * Prefers the `node` recorder, which is faster and aims exactly. A short history shows whether it sees all that
+ * the store does. Without strace, it also serves a store whose other code leaves the files alone.
+ *
+ * @param target Its `recorder`, if any, is the user's choice.
+ */
+export async function chooseRecorder(target: Target): Promise<RecorderChoice> {
+  if (target.recorder === 'strace') return { recorder: 'strace', obstacle: straceProblem() }
+  const subject = await loadSubject(target.kind, target.adapterUrl)
+  const steps = drawSteps(subject, { seed: 1, length: 10, without: ['crash', 'reopen'] })
+  const probe = await Recording.attempt(await newScenario({ ...target, recorder: 'node' }, steps))
+  const { unseenActivity, blindSpot } = probe
+  const reason = unseenActivity ? `the store ${unseenActivity}` : blindSpot
+  if (reason === undefined) return { recorder: 'node' }
+  const problem = target.recorder === 'node' ? 'only strace can record that' : straceProblem()
+  if (problem === undefined) return { recorder: 'strace', reason }
+  return { recorder: 'node', obstacle: unseenActivity && blindSpot && `${reason}, and ${problem}` }
+}
+
+export const describeUnseenCode = (activity: string): string =>
+  `the store ${activity}, which the node recorder cannot follow. Every change to the files was accounted for, ` +
+  'but a sync made there counts as missing. On Linux, --recorder strace sees it'

@@ -1,0 +1,74 @@
+/**
+ * Takes the place of the thread pool. Asynchronous calls run on the main thread, one in each turn of the event
+ * loop, so the order in which they are recorded is the order in which they took effect.
+ */
+import { setImmediate, setTimeout } from 'node:timers/promises'
+
+/** A function of `node:fs`. It yields wherever its asynchronous form would let other code run. */
+export type Operation<T> = Generator<'call' | 'sync', T, void>
+
+/** A sync is slow, so that other calls and acknowledgements overtake it unless the store waits for it. */
+const turns = { call: 1, sync: 20 }
+/** The first syncs also outlast a short timer. Delaying them all would slow a long history down. */
+const delayedSyncs = { count: 100, delayMs: 2 }
+
+export function runBlocking<T>(operation: Operation<T>): T {
+  for (;;) {
+    const step = operation.next()
+    if (step.done) return step.value
+  }
+}
+
+export class CallQueue {
+  readonly #waiting: { readonly kind: 'call' | 'sync'; readonly due: number; resume(): void }[] = []
+  #turn = 0
+  #syncs = 0
+  #isRunning = false
+  #poolCall: Promise<unknown> | undefined
+
+  get isBusy(): boolean {
+    return this.#isRunning
+  }
+
+  async run<T>(operation: Operation<T>): Promise<T> {
+    for (;;) {
+      const step = operation.next()
+      if (step.done) return step.value
+      await this.#wait(step.value)
+    }
+  }
+
+  /** Runs a call that only the real thread pool can make. The queue stands still meanwhile. */
+  async runInPool<T>(call: () => Promise<T>): Promise<T> {
+    await this.#wait('call')
+    const result = call()
+    this.#poolCall = result.catch(() => undefined)
+    return await result
+  }
+
+  #wait(kind: 'call' | 'sync'): Promise<void> {
+    return new Promise((resume) => {
+      this.#waiting.push({ kind, due: this.#turn + turns[kind], resume })
+      if (!this.#isRunning) void this.#drain()
+    })
+  }
+
+  async #drain(): Promise<void> {
+    this.#isRunning = true
+    await setImmediate()
+    while (this.#waiting.length > 0) {
+      this.#turn += 1
+      const at = this.#waiting.findIndex(({ due }) => due <= this.#turn)
+      const [next] = at < 0 ? [] : this.#waiting.splice(at, 1)
+      if (next?.kind === 'sync' && this.#syncs++ < delayedSyncs.count) await setTimeout(delayedSyncs.delayMs)
+      next?.resume()
+      await setImmediate()
+      if (this.#poolCall === undefined) continue
+      await this.#poolCall
+      this.#poolCall = undefined
+      // Let its caller queue the next call first, as it would if the pool had been faster.
+      await setImmediate()
+    }
+    this.#isRunning = false
+  }
+}

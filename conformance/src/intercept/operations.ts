@@ -1,0 +1,209 @@
+/**
+ * The functions of `node:fs`, in terms of system calls. Each takes the arguments of its blocking form. Node.js
+ * implements many of them natively, and differently in each version, so its own calls cannot be observed.
+ */
+import { randomBytes } from 'node:crypto'
+import fs from 'node:fs'
+import { dirname, join, resolve } from 'node:path'
+import type { Operation } from './call-queue.ts'
+import { type Position, type SystemCalls, toText } from './system-calls.ts'
+
+/** Copied when this module loads, which is before they are replaced. */
+const { accessSync, fstatSync, lstatSync, opendirSync, readdirSync, rmSync, statSync } = fs
+
+type Path = fs.PathLike
+type Data = string | NodeJS.ArrayBufferView
+export type FileOptions = BufferEncoding | Exclude<fs.WriteFileOptions, string> | undefined
+
+// biome-ignore lint/suspicious/noExplicitAny: each function has its own parameters.
+export type FileFunction = (calls: SystemCalls, ...args: any[]) => Operation<unknown>
+
+/** By the name of the callback form. A function that is missing here is not recorded. */
+export const operations: Readonly<Record<string, FileFunction>> = {
+  open: (calls, path, flags, mode) => calls.open(path, flags, mode),
+  close: (calls, descriptor) => calls.close(descriptor),
+  read(calls, descriptor, buffer, ...range) {
+    const { bytes, position } = selectRange(buffer, range)
+    return calls.read(descriptor, [bytes], position)
+  },
+  readv: (calls, descriptor, buffers, position) =>
+    calls.read(descriptor, buffers.map(toBytes), toPosition(position)),
+  write(calls, descriptor, data, ...range) {
+    if (typeof data === 'string')
+      return calls.write(descriptor, toBytes(data, range[1]), toPosition(range[0]))
+    const { bytes, position } = selectRange(data, range)
+    return calls.write(descriptor, bytes, position)
+  },
+  writev: (calls, descriptor, buffers, position) =>
+    calls.write(descriptor, Buffer.concat(buffers.map(toBytes)), toPosition(position)),
+  fsync: (calls, descriptor) => calls.sync('fsync', descriptor),
+  fdatasync: (calls, descriptor) => calls.sync('fdatasync', descriptor),
+  ftruncate: (calls, descriptor, length) => calls.truncate(descriptor, length),
+  truncate: (calls, file, length) =>
+    withFile(calls, file, { flag: 'r+' }, (descriptor) => calls.truncate(descriptor, length)),
+  readFile,
+  writeFile,
+  appendFile: (calls, file, data, options) => writeFile(calls, file, data, toOptions(options, 'a')),
+  copyFile,
+  rename: (calls, from, to) => calls.rename(from, to),
+  link: (calls, from, to) => calls.link(from, to),
+  symlink: (calls, target, path, type) => calls.symlink(target, path, type),
+  unlink: (calls, path) => calls.remove('unlink', path),
+  rmdir: (calls, path, options) =>
+    options?.recursive ? rm(calls, path, options) : calls.remove('rmdir', path),
+  rm,
+  mkdir: (calls, path, options) =>
+    options?.recursive
+      ? mkdirWithParents(calls, resolve(toText(path)), options.mode)
+      : calls.mkdir(path, typeof options === 'object' ? options?.mode : options),
+  mkdtemp,
+  stat: (calls, path, options) => calls.query('statx', path, () => statSync(path, options)),
+  lstat: (calls, path, options) => calls.query('statx', path, () => lstatSync(path, options)),
+  fstat: (calls, descriptor, options) =>
+    calls.query('statx', descriptor, () => fstatSync(descriptor, options)),
+  access: (calls, path, mode) => calls.query('access', path, () => accessSync(path, mode)),
+  readdir: (calls, path, options) => calls.query('getdents64', path, () => readdirSync(path, options)),
+  opendir: (calls, path, options) => calls.query('getdents64', path, () => opendirSync(path, options)),
+}
+
+/** The callback form, which has no error argument, calls `access`. */
+export function* exists(calls: SystemCalls, path: Path): Operation<boolean> {
+  try {
+    yield* calls.query('access', path, () => accessSync(path))
+    return true
+  } catch {
+    return false
+  }
+}
+
+export function toOptions(options: FileOptions, defaultFlag: string) {
+  const given = typeof options === 'string' ? { encoding: options } : options
+  return { ...given, flag: given?.flag || defaultFlag }
+}
+
+/** Returns a view of `data`, or its encoding if it is a string. */
+export function toBytes(data: Data, encoding?: unknown): Buffer {
+  if (typeof data === 'string')
+    return Buffer.from(data, (encoding ?? undefined) as BufferEncoding | undefined)
+  if (ArrayBuffer.isView(data)) return Buffer.from(data.buffer, data.byteOffset, data.byteLength)
+  const message = `Expected a string, Buffer, TypedArray or DataView, but received ${typeof data}`
+  throw Object.assign(new TypeError(message), { code: 'ERR_INVALID_ARG_TYPE' })
+}
+
+const toPosition = (position: unknown): Position =>
+  (Number.isSafeInteger(position) || typeof position === 'bigint') && Number(position) >= 0
+    ? Number(position)
+    : null
+
+/** Interprets the `offset`, `length` and `position` of a read or a write, which may come as one object. */
+function selectRange(buffer: Data, range: readonly unknown[]): { bytes: Buffer; position: Position } {
+  const whole = toBytes(buffer)
+  const [first] = range
+  const given =
+    typeof first === 'object' && first !== null
+      ? first
+      : { offset: first, length: range[1], position: range[2] }
+  const { offset, length, position } = given as fs.ReadOptions
+  const from = offset ?? 0
+  const to = from + (length ?? whole.length - from)
+  if (from < 0 || to < from || to > whole.length) {
+    const message = `The range from ${from} to ${to} is outside a buffer of ${whole.length} bytes`
+    throw Object.assign(new RangeError(message), { code: 'ERR_OUT_OF_RANGE' })
+  }
+  return { bytes: whole.subarray(from, to), position: toPosition(position) }
+}
+
+/** Opens and closes `file`, unless it is a descriptor. */
+function* withFile<T>(
+  calls: SystemCalls,
+  file: Path | number,
+  { flag, mode, signal }: ReturnType<typeof toOptions>,
+  body: (descriptor: number) => Operation<T>,
+): Operation<T> {
+  signal?.throwIfAborted()
+  if (typeof file === 'number') return yield* body(file)
+  const descriptor = yield* calls.open(file, flag, mode)
+  try {
+    return yield* body(descriptor)
+  } finally {
+    yield* calls.close(descriptor)
+  }
+}
+
+function* readFile(calls: SystemCalls, file: Path | number, given?: FileOptions): Operation<Buffer | string> {
+  const options = toOptions(given, 'r')
+  const bytes = yield* withFile(calls, file, options, (descriptor) => calls.readToEnd(descriptor))
+  return Buffer.isEncoding(`${options.encoding}`) ? bytes.toString(options.encoding ?? undefined) : bytes
+}
+
+function writeFile(calls: SystemCalls, file: Path | number, data: Data, given: FileOptions): Operation<void> {
+  const options = toOptions(given, 'w')
+  const bytes = toBytes(data, options.encoding)
+  return withFile(calls, file, options, function* (descriptor) {
+    yield* writeAll(calls, descriptor, bytes)
+    if (options.flush) yield* calls.sync('fsync', descriptor)
+  })
+}
+
+export function* writeAll(
+  calls: SystemCalls,
+  descriptor: number,
+  bytes: Buffer,
+  maxWriteBytes: number = bytes.length,
+): Operation<void> {
+  for (let at = 0; at < bytes.length; )
+    at += yield* calls.write(descriptor, bytes.subarray(at, at + maxWriteBytes), null)
+}
+
+/** As in libuv, a copy onto the source itself changes nothing, and a failed copy is removed. */
+function* copyFile(calls: SystemCalls, from: Path, to: Path, flags = 0): Operation<void> {
+  const bytes = (yield* readFile(calls, from)) as Buffer
+  const source = statSync(from, { bigint: true })
+  const target = statSync(to, { bigint: true, throwIfNoEntry: false })
+  const flag = flags & fs.constants.COPYFILE_EXCL ? 'wx' : 'w'
+  if (flag === 'w' && target?.ino === source.ino && target.dev === source.dev) return
+  yield* withFile(calls, to, { flag, mode: Number(source.mode & 0o777n) }, function* (descriptor) {
+    try {
+      yield* writeAll(calls, descriptor, bytes)
+    } catch (error) {
+      yield* calls.remove('unlink', to)
+      throw error
+    }
+  })
+}
+
+function* rm(calls: SystemCalls, path: Path, { force, recursive }: fs.RmOptions = {}): Operation<void> {
+  try {
+    const stats = yield* calls.query('statx', path, () => lstatSync(path))
+    if (!stats.isDirectory()) return yield* calls.remove('unlink', path)
+    // Let Node.js word its refusal.
+    if (!recursive) return rmSync(path)
+    for (const name of yield* calls.query('getdents64', path, () => readdirSync(path)))
+      yield* rm(calls, join(toText(path), name), { force: true, recursive })
+    yield* calls.remove('rmdir', path)
+  } catch (error) {
+    if (!force || (error as NodeJS.ErrnoException).code !== 'ENOENT') throw error
+  }
+}
+
+/** Returns the first directory that it has created, if any. */
+function* mkdirWithParents(calls: SystemCalls, path: string, mode?: fs.Mode): Operation<string | undefined> {
+  try {
+    yield* calls.mkdir(path, mode)
+    return path
+  } catch (error) {
+    const { code } = error as NodeJS.ErrnoException
+    if (code === 'EEXIST' && statSync(path).isDirectory()) return undefined
+    if (code !== 'ENOENT') throw error
+  }
+  const firstParent = yield* mkdirWithParents(calls, dirname(path), mode)
+  // A concurrent call may have created it by now.
+  const created = yield* mkdirWithParents(calls, path, mode)
+  return firstParent ?? created
+}
+
+function* mkdtemp(calls: SystemCalls, prefix: Path, options: FileOptions): Operation<string | Buffer> {
+  const path = toText(prefix) + randomBytes(6).toString('base64').replaceAll(/\W/g, 'x').slice(0, 6)
+  yield* calls.mkdir(path, 0o700)
+  return `${toOptions(options, '').encoding}` === 'buffer' ? Buffer.from(path) : path
+}

@@ -6,7 +6,7 @@
 import { type DiskChange, numberOutcomes } from 'holdfast/internal/disk'
 import type { Source } from '../core/draw.ts'
 import { groupBy } from '../core/group-by.ts'
-import type { CrashPoint } from '../trace/recorder.ts'
+import { type CrashPoint, maxRecentChanges } from '../trace/recorder.ts'
 import type { CoverageSampler } from './coverage-sampler.ts'
 import { type Sample, seedFor, shuffle, type Variant } from './crash-states.ts'
 
@@ -171,7 +171,7 @@ export function* drawCrashes<P extends Point>(
 
 const hasLargeWrite = ({ disk, phase }: Point): boolean =>
   phase !== 'creation' &&
-  disk.pending().some((change) => change.kind === 'data' && change.bytes.length > 2048)
+  disk.pending(maxRecentChanges).some((change) => change.kind === 'data' && change.bytes.length > 2048)
 
 function variantsAt({ disk, isAcknowledgement }: Point): Variant[] {
   const pending = disk.pending()

@@ -165,6 +165,8 @@ export function aim(members: readonly Injection[], misses: readonly Attempt[], s
 /** Returns the call of the baseline that a run has tested, if any. It need not be the intended one. */
 export function findTested(run: Recording, attempt: Attempt, hit: StoreSyscall): Injection | undefined {
   const { call: aimed, fault, baseline } = attempt.point
+  // The site of an exactly aimed call can still differ, if overlapping calls have changed places.
+  if (hit.address !== undefined && hit.phase === aimed.phase) return attempt.point
   const all = listInjections(baseline).filter(
     (other) => other.fault === fault && other.call.name === hit.name,
   )

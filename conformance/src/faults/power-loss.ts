@@ -25,13 +25,20 @@ import {
   variantOf,
 } from './crash-states.ts'
 import { type Crash, type CrashName, diagnose, type IoError } from './diagnose.ts'
-import { drawHistory, drawLongHistory, drawSteps } from './draw-steps.ts'
+import { drawHistory, drawSteps } from './draw-steps.ts'
 import { emptyTrial, type FaultMode, type Target, type Trial, type Verdict } from './fault-mode.ts'
+import { recordLongHistory } from './long-history.ts'
 import { newScenario, Recording, type Scenario, type StorePoint } from './recording.ts'
 import { childProcessSkipReason } from './storage-process.ts'
 import { describeSymptom, isAlike, isError } from './symptoms.ts'
+import { suggestVolatileFiles } from './volatile-files.ts'
 
 const work = { histories: 6, statesPerHistory: 100, restartsPerHistory: 6, statesPerRestart: 5 }
+/**
+ * The long history gets this share of a history's work, at the sites that no short one has reached. Its other
+ * states take long to check and show little, so it gets only a few of them.
+ */
+const longHistory = { shareAtNewSites: 0.4, shareElsewhere: 0.04 }
 
 function oracleAfter(point: StorePoint, crash: CrashName): Oracle {
   const oracle = point.promises.oracle.copy()
@@ -147,7 +154,8 @@ export function locateFault(
 const locateCrash = ({ scenario, points }: Recording, sample: Sample<StorePoint>) =>
   locateFault(scenario, sample.point.promises.at, encodeSample(points, sample))
 
-async function runCrash(recording: Recording, sample: Sample<StorePoint>): Promise<Trial> {
+async function runCrash(sample: Sample<StorePoint>): Promise<Trial> {
+  const { recording } = sample.point.promises
   const verdict = await checkCrash(recording.scenario.target, sample)
   // Locating a crash scans all points, and only a failure needs a token.
   const location = verdict.violation && locateCrash(recording, sample)
@@ -185,7 +193,7 @@ export async function diagnoseRecording(recording: Recording): Promise<Trial> {
   const step = recording.events.findLast((event) => event.kind === 'started')
   if (step?.action.kind !== 'crash' || point === undefined)
     return { ...trial, ...(await blameFirstCrash(recording.scenario, trial)) }
-  const kill = await runCrash(recording, { point, seed: seedFor('kill', seeded(0)) })
+  const kill = await runCrash({ point, seed: seedFor('kill', seeded(0)) })
   return kill.violation ? kill : trial
 }
 
@@ -193,7 +201,8 @@ export async function diagnoseRecording(recording: Recording): Promise<Trial> {
  * Returns a history that continues from a crash, unless the store fails to recover. After a kill, unsynced
  * changes stay unsynced, so that a power failure during recovery can still lose them.
  */
-async function restartFrom(recording: Recording, sample: Sample<StorePoint>): Promise<Scenario | undefined> {
+async function restartFrom(sample: Sample<StorePoint>): Promise<Scenario | undefined> {
+  const { recording } = sample.point.promises
   const { target } = recording.scenario
   const { point, seed } = sample
   const disk = diskAfter(sample, target.fileSystem ?? 'posix')
@@ -215,19 +224,19 @@ async function restartFrom(recording: Recording, sample: Sample<StorePoint>): Pr
   }
 }
 
-/** Yields up to `count` restarts from crashes in the middle of a call. */
+/** Yields up to `count` restarts from those of a recording's `candidates` that lie in the middle of a call. */
 export async function* sampleRestarts(
-  recording: Recording,
+  candidates: readonly StorePoint[],
   count: number,
   sampler: CoverageSampler,
   draw: Source,
 ): AsyncGenerator<Scenario> {
-  const points = recording.points.filter(({ isAcknowledgement }) => !isAcknowledgement)
+  const points = candidates.filter(({ isAcknowledgement }) => !isAcknowledgement)
   let remaining = Math.ceil(count)
   let attempts = 4 * remaining
   for (const sample of drawCrashes(points, sampler, draw)) {
     if (remaining === 0 || attempts-- === 0) return
-    const scenario = await restartFrom(recording, sample)
+    const scenario = await restartFrom(sample)
     if (scenario === undefined) continue
     remaining -= 1
     yield scenario
@@ -244,32 +253,56 @@ export async function replayScenario(
   if (faultParams.length <= sampleLength) return scenario
   const recording = await Recording.of(scenario)
   const [sample] = decodeSamples(recording.points, faultParams)
-  return (sample && (await restartFrom(recording, sample))) ?? scenario
+  return (sample && (await restartFrom(sample))) ?? scenario
 }
 
-async function* checkRecording(
-  recording: Recording,
-  budget: number,
-  sampler: CoverageSampler,
-  draw: Source,
-): AsyncGenerator<Trial> {
-  const { scenario, points } = recording
+/** Checks the recorded run itself, and says what its recording may lack. */
+async function* checkRecording(recording: Recording): AsyncGenerator<Trial> {
+  const { scenario, points, unseenActivity, recorder } = recording
   const checked = points.at(-1)?.promises.oracle ?? scenario.oracle
   const counts = scenario.origin
     ? { 'second crashes': 1 }
     : { histories: 1, 'acknowledged writes': checked.acknowledged }
-  const identify = (sample: Sample<StorePoint>): string => {
-    const disk = diskAfter(sample, scenario.target.fileSystem ?? 'posix')
-    return `${disk.hash()} ${sample.point.promises.oracle.eventCount}`
-  }
-  const { samples } = chooseCrashes(points, { budget, identify, sampler, draw })
   yield { ...(await diagnoseRecording(recording)), counts }
-  if (recording.unseenActivity !== undefined)
-    yield { ...emptyTrial, warning: describeUnseenCode(recording.unseenActivity) }
-  const { replayer, roles } = recording.recorder
-  if (replayer.mappedPath !== undefined && scenario.origin === undefined)
-    yield { ...emptyTrial, warning: describeMappingLimits(roles.ofPath(replayer.mappedPath)) }
-  yield* inParallel(samples, (sample) => runCrash(recording, sample))
+  if (unseenActivity !== undefined) yield { ...emptyTrial, warning: describeUnseenCode(unseenActivity) }
+  const { mappedPath } = recorder.replayer
+  if (mappedPath !== undefined && scenario.origin === undefined)
+    yield { ...emptyTrial, warning: describeMappingLimits(recorder.roles.ofPath(mappedPath)) }
+}
+
+/** Samples the crashes of one test, and remembers which kinds it has covered. */
+class CrashSampler {
+  readonly #target: Target
+  readonly #crashes = new CoverageSampler()
+  readonly #restarts = new CoverageSampler()
+
+  constructor(target: Target) {
+    this.#target = target
+  }
+
+  /** Checks crashes at `points`, and then second crashes. `share` scales the work of one history. */
+  async *check(points: readonly StorePoint[], share: number, draw: Source): AsyncGenerator<Trial> {
+    yield* this.#checkStates(points, work.statesPerHistory * share, draw)
+    for await (const scenario of sampleRestarts(
+      points,
+      work.restartsPerHistory * share,
+      this.#restarts,
+      draw,
+    )) {
+      const restart = await Recording.of(scenario)
+      yield* checkRecording(restart)
+      yield* this.#checkStates(restart.points, work.statesPerRestart, draw)
+    }
+  }
+
+  #checkStates(points: readonly StorePoint[], budget: number, draw: Source): AsyncGenerator<Trial> {
+    const identify = (sample: Sample<StorePoint>): string => {
+      const disk = diskAfter(sample, this.#target.fileSystem ?? 'posix')
+      return `${disk.hash()} ${sample.point.promises.oracle.eventCount}`
+    }
+    const { samples } = chooseCrashes(points, { budget, identify, sampler: this.#crashes, draw })
+    return inParallel(samples, runCrash)
+  }
 }
 
 export const powerLossMode: FaultMode = {
@@ -281,29 +314,40 @@ export const powerLossMode: FaultMode = {
   skipReason: childProcessSkipReason,
   async *trials(target, seed, effort) {
     const subject = await loadSubject(target.kind, target.adapterUrl)
-    const [crashes, restarts, seeds] = [new CoverageSampler(), new CoverageSampler(), seeded(seed)]
+    const [sampler, seeds] = [new CrashSampler(target), seeded(seed)]
     const histories = Math.max(2, Math.ceil(work.histories * effort))
-    for (let at = 0; at < histories + Math.round(effort); at++) {
+    const longHistories = Math.round(effort)
+    const scale = (work.histories * effort) / histories
+    const knownSites = new Set<string>()
+    for (let at = 0; at < histories; at++) {
       // Each history has its own source, because the timing of a store's threads affects the sampling.
       const draw = seeded(seeds(2 ** 32))
-      // Long histories come last, when the samplers favour the sites that no short one has reached.
-      const { steps, share } =
-        at < histories ? drawHistory(subject, draw, at) : { steps: drawLongHistory(draw), share: 0.4 }
-      const scale = (share * work.histories * effort) / histories
+      const { steps, share } = drawHistory(subject, draw, at)
       const recording = await Recording.of(await newScenario(target, steps))
       const startedSteps = recording.events.filter(({ kind }) => kind === 'started').length
       if (at === 0 && recording.oracle.violation && startedSteps < steps.length)
         yield { ...emptyTrial, warning: 'a large value was not tested, because its history fails before it' }
-      yield* checkRecording(recording, work.statesPerHistory * scale, crashes, draw)
-      for await (const scenario of sampleRestarts(recording, work.restartsPerHistory * scale, restarts, draw))
-        yield* checkRecording(await Recording.of(scenario), work.statesPerRestart, crashes, draw)
+      if (at === 0 && longHistories > 0)
+        yield { ...emptyTrial, warning: await suggestVolatileFiles(recording) }
+      yield* checkRecording(recording)
+      yield* sampler.check(recording.points, share * scale, draw)
+      for (const { site } of recording.points) knownSites.add(site)
+    }
+    for (let at = 0; at < longHistories; at++) {
+      const draw = seeded(seeds(2 ** 32))
+      const recording = await recordLongHistory(target, seed + at)
+      const { points } = recording
+      yield* checkRecording(recording)
+      const atNewSites = points.filter(({ site }) => !knownSites.has(site))
+      yield* sampler.check(atNewSites, longHistory.shareAtNewSites * scale, draw)
+      yield* sampler.check(points, longHistory.shareElsewhere * scale, draw)
     }
   },
   async replay(target, steps, faultParams) {
     const recording = await Recording.of(await replayScenario(target, steps, faultParams))
     const samples = decodeSamples(recording.points, faultParams.slice(-sampleLength))
     for (const sample of samples) {
-      const trial = await runCrash(recording, sample)
+      const trial = await runCrash(sample)
       if (trial.violation !== undefined) return trial
     }
     return {

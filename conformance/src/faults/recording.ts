@@ -104,6 +104,8 @@ export interface Tampering {
   readonly request?: Partial<RunRequest>
   /** The run of the same history without the fault. */
   readonly baseline?: Recording
+  /** Whether strace delays the syncs, as it does without any tampering. */
+  readonly delaysSyncs?: boolean
 }
 
 export async function newScenario(target: Target, steps: readonly StepChoices[]): Promise<Scenario> {
@@ -283,7 +285,8 @@ export class Recording {
 
   async #runUnderStrace(root: string): Promise<void> {
     const faults = this.#tampering?.request
-    const pauses = this.#watcher ? stopForSnapshots : this.#tampering ? [] : delaySyncs(syncDelayMs)
+    const delays = !this.#tampering || this.#tampering.delaysSyncs ? delaySyncs(syncDelayMs) : []
+    const pauses = this.#watcher ? stopForSnapshots : delays
     const extra = [...refuseRings, ...pauses, ...(this.#tampering?.strace?.(root) ?? [])]
     const calls = this.#tampering ? [...fileCalls, ...queryCalls] : fileCalls
     // Node's stdio pipes are sockets, which strace cannot open by path, so go through `cat`.

@@ -4,7 +4,7 @@
  */
 
 import { loadSubject } from '../core/adapter.ts'
-import { type Source, seeded } from '../core/draw.ts'
+import { bulkSteps, type Source, seeded } from '../core/draw.ts'
 import { groupBy } from '../core/group-by.ts'
 import { IncompleteError } from '../core/incomplete-error.ts'
 import { inParallel } from '../core/parallel.ts'
@@ -22,7 +22,7 @@ import {
   variantOf,
 } from './crash-states.ts'
 import { blameError, blameTear, type IoError, isOpening, placeOf, placesOf } from './diagnose.ts'
-import { drawLongHistory, drawSteps } from './draw-steps.ts'
+import { drawSteps } from './draw-steps.ts'
 import { emptyTrial, type FaultMode, type Target, type Trial, type Verdict } from './fault-mode.ts'
 import {
   type Attempt,
@@ -37,6 +37,7 @@ import {
   scopeOf,
   tamperingFor,
 } from './injection.ts'
+import { recordLongHistory } from './long-history.ts'
 import {
   checkCrash,
   diagnoseRecording,
@@ -224,7 +225,7 @@ async function* recordBaselines(target: Target, effort: number, seeds: Source): 
       noFault,
     )
     yield recording
-    for await (const scenario of sampleRestarts(recording, Math.min(2, 4 * effort), sampler, draw))
+    for await (const scenario of sampleRestarts(recording.points, Math.min(2, 4 * effort), sampler, draw))
       yield await Recording.of(scenario, noFault)
   }
 }
@@ -249,10 +250,10 @@ async function* survey(baseline: Recording): AsyncGenerator<Trial, Injection[] |
   return undefined
 }
 
-/** Returns the first occurrence of each site that only the long history has. */
+/** Returns the first occurrence of each site that only the calls of the long history have. */
 function selectNewSites(long: readonly Injection[], short: readonly Injection[]): Injection[] {
   const seen = new Set(short.map(({ site }) => site))
-  const added = long.filter(({ site }) => !seen.has(site))
+  const added = long.filter(({ site, call }) => !seen.has(site) && call.at < bulkSteps)
   // Any kind of call may happen to start a compaction, and one fault in that code is enough.
   const byCode = groupBy(added, ({ site, call }) => site.replace(`${call.phase}:`, ''))
   return [...byCode.values()].flatMap((members) => members.slice(0, 1))
@@ -382,15 +383,7 @@ export const ioErrorsMode: FaultMode = {
     yield* injectAtSites(inCalls, budgets.calls, effort, draw)
     yield* injectAtSites(inOpen, budgets.open, effort, draw)
     // The long history is slow to record, and would delay the other findings.
-    const long =
-      effort < 1
-        ? []
-        : yield* survey(
-            await Recording.of(
-              await newScenario(target, drawLongHistory(seeded(seed)).slice(0, -1)),
-              noFault,
-            ),
-          )
+    const long = effort < 1 ? [] : yield* survey(await recordLongHistory(target, seed))
     if (long === undefined)
       yield { ...emptyTrial, warning: 'the long history got no errors, because it fails even without them' }
     const inLongHistory = listSites(selectNewSites(long ?? [], short), draw)

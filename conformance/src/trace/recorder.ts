@@ -38,7 +38,7 @@ export interface CrashPoint<T> {
 }
 
 /** A point describes only this many unsynced changes, so that its cost does not grow with their number. */
-const maxRecentChanges = 32
+export const maxRecentChanges = 32
 
 export class Recorder<T> {
   readonly points: CrashPoint<T>[] = []

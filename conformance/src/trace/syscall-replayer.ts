@@ -199,6 +199,7 @@ export class SyscallReplayer {
     if (started !== undefined && 'covers' in started) this.#endSync(started, call.result)
     else if (started !== undefined && result > 0) this.#endConcurrentWrite(started, result)
     else if (started === undefined && result >= 0) this.#applyCompleted(call, result)
+    else if (syscallEffects.get(call.name) === 'open' && call.result.includes('EMFILE')) this.#failOpen(call)
     if (this.#disk !== before) yield this.#withInFlightWrites()
   }
 
@@ -463,6 +464,13 @@ export class SyscallReplayer {
     if (flags.includes('O_TRUNC')) this.#resize(node, 0, text)
     const isSynced = /O_D?SYNC/.test(flags)
     this.#register(descriptor, { node, isSynced, isAppending: flags.includes('O_APPEND'), position: 0 })
+  }
+
+  /** A store that cannot open a directory cannot sync it either, so that has the effect of a failed sync. */
+  #failOpen(call: TracedCall): void {
+    const directory = this.#nodeAt(this.#processes.pathArguments(call)[0] ?? '')
+    if (directory !== undefined && this.#disk.contentOf(directory) === undefined)
+      this.#disk = this.#disk.failFlush(({ node }) => node === directory)
   }
 
   #register(descriptor: number, file: OpenFile): void {

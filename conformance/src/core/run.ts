@@ -16,7 +16,13 @@ import {
   type ReadError,
   type Violation,
 } from './oracle.ts'
-import { type AnySubject, type CallResult, PendingResult, type StoreDriver } from './subject.ts'
+import {
+  type AnySubject,
+  type Awaitable,
+  type CallResult,
+  PendingResult,
+  type StoreDriver,
+} from './subject.ts'
 import { callTimeoutSeconds, startWatchdog } from './watchdog.ts'
 
 /**
@@ -146,11 +152,11 @@ export class Run {
     this.#oracle = new Oracle(subject, options.start)
   }
 
-  async execute(script: Script): Promise<RunResult> {
+  async execute(script: (...args: Parameters<Script>) => Awaitable<Action | undefined>): Promise<RunResult> {
     const [steps, hits]: [StepChoices[], number[]] = [[], []]
     await this.#open()
     for (let at = this.#options.from ?? 0; this.#oracle.violation === undefined; at++) {
-      const action = script(this.#oracle.state, at)
+      const action = await script(this.#oracle.state, at)
       if (action === undefined) break
       steps.push(action.choices)
       this.#emit({ kind: 'started', at, action })

@@ -24,6 +24,11 @@ export interface RunRequest extends Omit<RunOptions, 'onEvent' | 'kill' | 'isBus
   readonly killsOnCrash?: boolean
   /** Crashes instead of starting this step, unless a call has thrown. */
   readonly crashAt?: number | undefined
+  /**
+   * After every so many steps, the child reads a line with a JSON boolean. `true` makes it skip to the last
+   * step.
+   */
+  readonly stepsPerPause?: number | undefined
   /** Limits the size of all files during one step, which cuts a write short. */
   readonly sizeLimit?: { readonly at: number; readonly bytes: number } | undefined
   /** A fault for the `node` recorder to inject. */
@@ -155,10 +160,12 @@ const reportingSubject: AnySubject = {
     }),
 }
 
-for await (const line of createInterface({ input: process.stdin })) {
+const lines = createInterface({ input: process.stdin })[Symbol.asyncIterator]()
+for await (const line of lines) {
   request = JSON.parse(line) as RunRequest
   hasThrown = false
-  const { directory, steps, from = 0, killsOnCrash, crashAt, fault } = request
+  const { directory, from = 0, killsOnCrash, crashAt, fault, stepsPerPause } = request
+  let { steps } = request
   if (unseenActivity !== undefined) send({ kind: 'unseen', activity: unseenActivity })
   const recording = isRecorded ? startRecording(dirname(directory), fault, sendCall) : undefined
   let closeTimer: NodeJS.Timeout | undefined
@@ -176,7 +183,11 @@ for await (const line of createInterface({ input: process.stdin })) {
     if (fault !== undefined) closeTimer = setTimeout(kill, faultedCloseMs)
     return undefined
   })
-  const { hits } = await run.execute(script)
+  const { hits } = await run.execute(async (state, at) => {
+    if (stepsPerPause && at > 0 && at % stepsPerPause === 0 && JSON.parse((await lines.next()).value))
+      steps = [...steps.slice(0, at), ...steps.slice(-1)]
+    return script(state, at)
+  })
   clearTimeout(closeTimer)
   recording?.stop()
   send({ kind: 'finished', hits })

@@ -3,18 +3,38 @@ import { seeded } from '../core/draw.ts'
 import { drawLongHistory } from './draw-steps.ts'
 import type { Target } from './fault-mode.ts'
 import { noFault } from './injection.ts'
-import { newScenario, Recording } from './recording.ts'
+import { newScenario, Recording, type StoreSyscall } from './recording.ts'
 
 /** Only one is kept, because a recording can take hundreds of megabytes. */
 let latest: { readonly key: string; readonly recording: Promise<Recording> } | undefined
 
 export function recordLongHistory(target: Target, seed: number): Promise<Recording> {
   const key = JSON.stringify([target.kind, target.adapterUrl, target.fileSystem, target.recorder, seed])
-  const record = async () =>
-    await Recording.of(await newScenario(target, drawLongHistory(seeded(seed))), {
-      ...noFault,
-      delaysSyncs: true,
-    })
+  const record = async () => {
+    const scenario = await newScenario(target, drawLongHistory(seeded(seed)))
+    return await Recording.of(scenario, { ...noFault, delaysSyncs: true, isLongEnough })
+  }
   if (latest?.key !== key) latest = { key, recording: record() }
   return latest.recording
+}
+
+/** The history is long in order to reach a compaction, which a store must start before it has written this much. */
+const compactionBytes = 2 ** 20
+const compactionChances = 16
+
+/**
+ * Ends the history of a store that writes much more than it is given, such as a B-tree. A step counts as one
+ * chance to compact at most, because it may just have preallocated a large file.
+ */
+function isLongEnough(syscalls: readonly StoreSyscall[]): boolean {
+  const lastChance = { at: -1, bytesSince: 0 }
+  let chances = 0
+  for (const { at, written } of syscalls) {
+    if (written === undefined || at === lastChance.at) continue
+    lastChance.bytesSince += written.to - written.from
+    if (lastChance.bytesSince < compactionBytes) continue
+    Object.assign(lastChance, { at, bytesSince: 0 })
+    chances += 1
+  }
+  return chances >= compactionChances
 }

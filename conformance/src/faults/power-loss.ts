@@ -25,8 +25,9 @@ import {
   variantOf,
 } from './crash-states.ts'
 import { type Crash, type CrashName, diagnose, type IoError } from './diagnose.ts'
-import { drawHistory, drawSteps } from './draw-steps.ts'
+import { drawHistory, drawLongHistory, drawSteps } from './draw-steps.ts'
 import { emptyTrial, type FaultMode, type Target, type Trial, type Verdict } from './fault-mode.ts'
+import { inProcessMode } from './in-process.ts'
 import { recordLongHistory } from './long-history.ts'
 import { newScenario, Recording, type Scenario, type StorePoint } from './recording.ts'
 import { childProcessSkipReason } from './storage-process.ts'
@@ -341,6 +342,10 @@ export const powerLossMode: FaultMode = {
       const atNewSites = points.filter(({ site }) => !knownSites.has(site))
       yield* sampler.check(atNewSites, longHistory.shareAtNewSites * scale, draw)
       yield* sampler.check(points, longHistory.shareElsewhere * scale, draw)
+      // A bug that needs thousands of keys, but no crash, must show even if the recording has ended early.
+      const steps = drawLongHistory(seeded(seed + at))
+      if (recording.scenario.steps.length < steps.length)
+        yield { ...(await inProcessMode.replay(target, steps, [1])), mode: inProcessMode, counts: {} }
     }
   },
   async replay(target, steps, faultParams) {

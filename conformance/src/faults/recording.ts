@@ -106,6 +106,8 @@ export interface Tampering {
   readonly baseline?: Recording
   /** Whether strace delays the syncs, as it does without any tampering. */
   readonly delaysSyncs?: boolean
+  /** Decides from the calls so far whether to skip to the last step. The store waits for the answer. */
+  readonly isLongEnough?: (syscalls: readonly StoreSyscall[]) => boolean
 }
 
 export async function newScenario(target: Target, steps: readonly StepChoices[]): Promise<Scenario> {
@@ -124,13 +126,15 @@ export async function newScenario(target: Target, steps: readonly StepChoices[])
 }
 
 const maxAttempts = 3
+const stepsPerPause = 100
 /** Enough for the child to report an acknowledgement, and small enough for every sync of a long history. */
 const syncDelayMs = 2
 /** The URLs of the adapters whose store has mapped a file for writing. */
 const mappingAdapters = new Set<string>()
 
 export class Recording {
-  readonly scenario: Scenario
+  /** Without the steps that were skipped. */
+  scenario: Scenario
   readonly oracle: Oracle
   readonly recorder: Recorder<Promises>
   readonly syscalls: StoreSyscall[] = []
@@ -252,7 +256,17 @@ export class Recording {
     const { steps, start, from } = this.scenario
     const directory = join(root, storeName)
     const awaitsWrites = this.#tampering !== undefined
-    return { steps, start, from, directory, readsRarely: true, awaitsWrites, ...this.#tampering?.request }
+    const pauses = this.#tampering?.isLongEnough && { stepsPerPause }
+    return {
+      steps,
+      start,
+      from,
+      directory,
+      readsRarely: true,
+      awaitsWrites,
+      ...pauses,
+      ...this.#tampering?.request,
+    }
   }
 
   /**
@@ -265,15 +279,32 @@ export class Recording {
     process.send(this.#requestFor(root))
     for (let line = await process.readLine(); line !== undefined; line = await process.readLine()) {
       const message = JSON.parse(line) as ChildMessage
+      this.#answerPause(process, message)
       if (message.kind === 'called') this.#onInterceptedCall(message)
       else if (message.kind === 'closing' && isFaulted) this.#endDisk = this.disk
-      // A run may have missed its fault because of what an earlier fault has left in the process.
-      else if (message.kind === 'finished')
-        return isFaulted && !this.faults[0] ? process.kill() : process.release()
+      else if (message.kind === 'finished') return this.#mayReuseProcess ? process.release() : process.kill()
       else if (this.#endDisk === undefined) this.#onMessage(message)
     }
     const exit = await process.exited
     if (this.#endDisk === undefined) this.#onEvent(toExitEvent(exit))
+  }
+
+  /**
+   * A run may have missed its fault because of what an earlier fault has left in the process. And a history that
+   * has failed may have left the answer to a pause unread.
+   */
+  get #mayReuseProcess(): boolean {
+    return this.#tampering?.request ? this.faults.length > 0 : !this.#tampering?.isLongEnough
+  }
+
+  #answerPause(process: StorageProcess, message: ChildMessage): void {
+    const isLongEnough = this.#tampering?.isLongEnough
+    if (!isLongEnough || message.kind !== 'started' || (message.at + 1) % stepsPerPause !== 0) return
+    const skips = isLongEnough(this.syscalls)
+    process.send(skips)
+    const { steps } = this.scenario
+    if (skips)
+      this.scenario = { ...this.scenario, steps: [...steps.slice(0, message.at + 1), ...steps.slice(-1)] }
   }
 
   #onInterceptedCall({ call, data }: Extract<ChildMessage, { kind: 'called' }>): void {
@@ -302,6 +333,7 @@ export class Recording {
       const message = messageIn(call)
       if (message === undefined) continue
       order.addMessage(message, () => this.#onMessage(message))
+      this.#answerPause(process, message)
       if (message.kind !== 'finished') continue
       // Nothing would continue a watched process while it is idle, and strace counts from a process's start.
       if (faults === undefined) return this.#watcher || this.#tampering ? process.kill() : process.release()

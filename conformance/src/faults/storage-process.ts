@@ -104,7 +104,8 @@ export class StorageProcess {
     this.#lines = readLines(this.#child.stdio[isWrapped ? 4 : 3] as Readable)
   }
 
-  send(request: RunRequest): void {
+  /** Sends a request, or the answer for which the child waits during one. */
+  send(request: RunRequest | boolean): void {
     this.#child.stdin?.write(`${JSON.stringify(request)}\n`)
   }
 

@@ -4,7 +4,7 @@
  */
 
 import { loadSubject } from '../core/adapter.ts'
-import { bulkSteps, type Source, seeded } from '../core/draw.ts'
+import { type Source, seeded } from '../core/draw.ts'
 import { groupBy } from '../core/group-by.ts'
 import { IncompleteError } from '../core/incomplete-error.ts'
 import { inParallel } from '../core/parallel.ts'
@@ -253,7 +253,7 @@ async function* survey(baseline: Recording): AsyncGenerator<Trial, Injection[] |
 /** Returns the first occurrence of each site that only the calls of the long history have. */
 function selectNewSites(long: readonly Injection[], short: readonly Injection[]): Injection[] {
   const seen = new Set(short.map(({ site }) => site))
-  const added = long.filter(({ site, call }) => !seen.has(site) && call.at < bulkSteps)
+  const added = long.filter(({ site, call }) => !seen.has(site) && !isOpening(call.phase))
   // Any kind of call may happen to start a compaction, and one fault in that code is enough.
   const byCode = groupBy(added, ({ site, call }) => site.replace(`${call.phase}:`, ''))
   return [...byCode.values()].flatMap((members) => members.slice(0, 1))

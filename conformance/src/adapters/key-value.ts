@@ -1,4 +1,5 @@
 /** Call table and model for key-value stores. */
+import { partitionPoint } from 'holdfast/internal/disk'
 import type { Draw } from '../core/draw.ts'
 import type { CallTable, FieldValues } from './calls.ts'
 import { type Capabilities, durableWrite, readOnly, type StorageKind } from './kind.ts'
@@ -35,7 +36,7 @@ type State = readonly (readonly [key: string, value: string])[]
 const lookUp = (state: State, key: string): string | undefined => state.find((row) => row[0] === key)?.[1]
 
 function withRow(state: State, row: State[number]): State {
-  const at = state.findLastIndex((other) => other[0] < row[0]) + 1
+  const at = partitionPoint(state, ([key]) => key < row[0])
   return state.toSpliced(at, state[at]?.[0] === row[0] ? 1 : 0, row)
 }
 

@@ -53,10 +53,25 @@ function toBytes(name: string, { binaryValues }: ValueOptions): Buffer {
   return bytes.fill(binaryValues ? noise : noise.toString('base64url'), name.length + 1)
 }
 
+/** Every recovery reads the same values again. Building them would cost more than the store's own work. */
+const built = { values: new Map<string, Buffer>(), bytes: 0 }
+const maxBuiltBytes = 2 ** 25
+
+function expectedBytes(name: string, options: ValueOptions): Buffer {
+  const key = `${name} ${options.binaryValues}`
+  const known = built.values.get(key)
+  if (known !== undefined) return known
+  if (built.bytes > maxBuiltBytes) Object.assign(built, { values: new Map(), bytes: 0 })
+  const bytes = toBytes(name, options)
+  built.values.set(key, bytes)
+  built.bytes += key.length + bytes.length
+  return bytes
+}
+
 function identify(text: string, options: ValueOptions): string {
   const bytes = Buffer.from(text, options.binaryValues ? 'base64' : 'utf8')
   const [name = ''] = /^v\d+\.\d+:\d+/.exec(bytes.toString('latin1', 0, 40)) ?? []
-  const isIntact = valueSize(name) === bytes.length && toBytes(name, options).equals(bytes)
+  const isIntact = valueSize(name) === bytes.length && expectedBytes(name, options).equals(bytes)
   return isIntact ? name : `${bytes.length} unrecognized bytes`
 }
 

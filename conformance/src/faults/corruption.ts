@@ -104,7 +104,7 @@ export const corruptionMode: FaultMode = {
     const { detectsCorruption } = await loadAdapter(target.adapterUrl)
     return detectsCorruption
       ? await childProcessSkipReason(target)
-      : 'the adapter does not set detectsCorruption'
+      : 'the store does not promise to detect corruption (see detectsCorruption)'
   },
   async *trials(target, seed, effort) {
     const subject = await loadSubject(target.kind, target.adapterUrl)

@@ -359,7 +359,9 @@ export class Recording {
       this.hasIgnoredFault ??= message.kind !== 'threw'
     if (message.kind === 'closing') this.#startClosing()
     else if (message.kind === 'opening') this.recorder.endClose()
-    else if (message.kind === 'unseen') this.unseenActivity = message.activity
+    // Holdfast's `FileSystem` is built on `node:fs`, so other code in such a store does no I/O.
+    else if (message.kind === 'unseen' && !this.#adapter.acceptsFileSystem)
+      this.unseenActivity = message.activity
     else if (message.kind === 'misfired') this.hasMisfired = true
     else if (isEvent(message)) this.#onEvent(message)
   }

@@ -18,6 +18,22 @@ test('cuts the power and fails the I/O of every backend, and says that this is a
   expect(output).toMatch(/this short run left out .* pass --effort 1/)
 })
 
+test('records the journal without strace, and says why LMDB is skipped', () => {
+  const { status, output, results } = crashTest(
+    ['--kind=paxos', '--kind=state-machine', '--skip=in-process'],
+    {
+      PATH: '/nowhere',
+    },
+  )
+  expect(status, output).toBe(0)
+  for (const mode of ['power-loss', 'io-errors'])
+    expect(storesThatPass(results, mode)).toEqual(stores.slice(0, 2))
+  expect(output).toMatch(/^power-loss .* skipped +skipped$/m)
+  expect(output).toMatch(
+    /^skipped +power-loss, io-errors \(lmdb-log, lmdb-state-machine\): .* strace is not installed$/m,
+  )
+})
+
 test('replays a finding on the store that had it', async () => {
   const run = (...args: string[]) =>
     runWithEdits('conformance/dist/run/main.js', args, [

@@ -6,7 +6,7 @@ import { expect, test } from 'vitest'
 import { commandUrl } from '../../conformance/dist/adapters/index.js'
 import { temporaryDirectory } from '../support/temporary-directory.ts'
 import { crashTest, projectPath } from './command.ts'
-import { find } from './find.ts'
+import { find, recorders } from './find.ts'
 import { powerLoss, store } from './python.ts'
 
 test.each([
@@ -18,7 +18,7 @@ test.each([
   ['ignore-short-write', 'io-errors'],
   ['read-error-is-end', 'io-errors'],
 ])('detects the bug %s in mode %s', async (bug, mode) => {
-  expect(await find(mode, 'log', await commandUrl(store(bug)))).toBeDefined()
+  expect(await find(mode, 'log', await commandUrl(store(bug)), 'strace')).toBeDefined()
 })
 
 test.each(['1', '2', '3'])('finds a reply that precedes its sync, with seed %s', (seed) => {
@@ -28,13 +28,26 @@ test.each(['1', '2', '3'])('finds a reply that precedes its sync, with seed %s',
   ])
 })
 
-test.each(['1', '2', '3'])('finds a JavaScript store that does not await its sync, with seed %s', (seed) => {
-  const url = new URL('planted-file.mjs?bug=unawaited-sync', import.meta.url).href
-  const { findings } = crashTest([url, '--fault', 'power-loss', '--effort', '0.04', '--seed', seed])
-  expect(findings).toContainEqual(
-    expect.objectContaining({ cause: expect.stringContaining('no directory sync') }),
-  )
-})
+test.each(recorders.flatMap((recorder) => ['1', '2', '3'].map((seed) => [recorder, seed])))(
+  '%s finds a JavaScript store that does not await its sync, with seed %s',
+  (recorder, seed) => {
+    const url = new URL('planted-file.mjs?bug=unawaited-sync', import.meta.url).href
+    const { findings } = crashTest([
+      url,
+      '--fault',
+      'power-loss',
+      '--effort',
+      '0.04',
+      '--seed',
+      seed,
+      '--recorder',
+      recorder,
+    ])
+    expect(findings).toContainEqual(
+      expect.objectContaining({ cause: expect.stringContaining('no directory sync') }),
+    )
+  },
+)
 
 test('passes a correct store after the same work, however slow it is', () => {
   const [fast, slow] = ['', 'slow'].map((speed) => {

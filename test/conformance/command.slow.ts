@@ -51,6 +51,7 @@ test('tests a program only in process without strace, and exits with 3', () => {
   expect(results.filter(({ outcome }) => outcome === 'passed').map(({ id }) => id)).toEqual([
     'in-process log',
   ])
+  expect(output).toMatch(/docker run .* --command /)
   expect(output).not.toContain('--skip')
 })
 

@@ -1,8 +1,12 @@
-/** Checks that the cost of following a trace grows with its length, not with the square of it. */
+/** Checks that the cost of following a trace, and of choosing its crashes, grows with its length, not with the square of it. */
+
 import { Session } from 'node:inspector/promises'
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { expect, test } from 'vitest'
+import { seeded } from '../../conformance/src/core/draw.ts'
+import { chooseCrashes, drawCrashes } from '../../conformance/src/faults/choose-crashes.ts'
+import { CoverageSampler } from '../../conformance/src/faults/coverage-sampler.ts'
 import { recordScript } from './scripted-trace.ts'
 
 setFlagsFromString('--expose-gc')
@@ -23,6 +27,9 @@ async function measure(steps: readonly string[]): Promise<{ calls: number; bytes
   const { points } = recordScript(steps)
   const sites = new Set(points.map(({ site }) => site))
   const bytes = usedBytes() - before
+  const [sampler, draw] = [new CoverageSampler(), seeded(1)]
+  drawCrashes(points, sampler, draw).next()
+  chooseCrashes(points, { budget: 1, identify: ({ seed }) => `${seed}`, sampler, draw })
   const { result } = await session.post('Profiler.takePreciseCoverage')
   session.disconnect()
   expect(points.length).toBeGreaterThanOrEqual(steps.length)

@@ -38,6 +38,8 @@ class Journal {
     if (has('open-drops-any-key') && this.values.size > 20 && Math.random() < this.values.size / 1000)
       this.values.delete([...this.values.keys()][this.values.size > 1500 ? randomInt(1500) : 10])
     for (const path of this.#indexes().filter(fs.existsSync)) JSON.parse(fs.readFileSync(path, 'utf8'))
+    const copy = `${directory}/copy`
+    if (has('unsynced-copy') && fs.existsSync(`${directory}/needs-copy`)) fs.readFileSync(copy)
     this.#compact(() => false)
   }
 
@@ -91,6 +93,10 @@ class Journal {
       if (!has(`${call}-ignores-error`) && !(has('large-ignores-error') && isLarge)) throw error
     }
     this.#apply(change)
+    if (has('debug-log')) fs.appendFileSync(`${this.directory}/debug`, `${call}\n`)
+    // Stands for a database file, whose changes are also in the journal until the first checkpoint.
+    if (has('unsynced-copy')) fs.appendFileSync(`${this.directory}/copy`, record)
+    if (has('unsynced-copy') && this.count === interval) fs.writeFileSync(`${this.directory}/needs-copy`, '')
     if (++this.count % interval === 0) this.#compact(has)
     this.isPoisoned = false
   }

@@ -2,13 +2,12 @@
 import { expect, test } from 'vitest'
 import type { ChildMessage } from '../../conformance/src/faults/child.ts'
 import { ReplyOrder } from '../../conformance/src/faults/reply-order.ts'
-import { CallReader, type TracedCall } from '../../conformance/src/trace/traced-call.ts'
-import { escaped } from './scripted-trace.ts'
+import { CallReader, escapeText, type TracedCall } from '../../conformance/src/trace/traced-call.ts'
 
 const write = (path: string, text: string): TracedCall => ({
   thread: 2,
   name: 'write',
-  args: [`1<${escaped(path)}>`, `"${escaped(text)}"`],
+  args: [`1<${escapeText(path)}>`, `"${escapeText(text)}"`],
   result: `${text.length}`,
 })
 const reply = write('socket:[1]', '{}\n')

@@ -87,7 +87,7 @@ Fault mode  Checked       log on mine     raft on mine
 power-loss  crash states  passed (44)     passed (44)
 io-errors   faults        passed (1,200)  INCOMPLETE
 
-warning     power-loss (log on mine), power-loss (raft on mine): a gap
+warning     power-loss (log on mine, raft on mine): a gap
 INCOMPLETE  io-errors (raft on mine): no strace
 note        To accept a run without the incomplete tests, add --skip io-errors
 
@@ -114,6 +114,8 @@ test('lists the worst finding first, and before the table', () => {
 
 test.each([
   [['passed', 'known'], 'passed'],
+  [['passed', 'skipped'], 'passed'],
+  [['skipped'], 'incomplete'],
   [['passed', 'incomplete'], 'incomplete'],
   [['passed', 'cancelled'], 'incomplete'],
   [[], 'incomplete'],

@@ -1,9 +1,10 @@
 /** Feeds a recorder the system calls of a short script, as strace would report them. */
+
 import { DiskState } from 'holdfast/internal/disk'
 import { Recorder } from '../../conformance/src/trace/recorder.ts'
+import { escapeText } from '../../conformance/src/trace/traced-call.ts'
 
-export const escaped = (text: string): string => Buffer.from(text).toString('hex').replaceAll(/../g, '\\x$&')
-const resolve = (path: string): string => escaped(path === '.' ? '/data' : `/data/${path}`)
+const resolve = (path: string): string => escapeText(path === '.' ? '/data' : `/data/${path}`)
 
 /** Each step is a call and its arguments, such as `write PATH OFFSET TEXT`, `rename FROM TO` or `fsync PATH`. */
 export function recordScript(steps: Iterable<string>): Recorder<undefined> {
@@ -25,7 +26,7 @@ export function recordScript(steps: Iterable<string>): Recorder<undefined> {
       apply('open', [quoted, flags, '0644'], descriptor)
       const length = `${text.length}`
       if (name.endsWith('write'))
-        apply('pwrite64', [descriptor, `"${escaped(text)}"`, length, argument], length)
+        apply('pwrite64', [descriptor, `"${escapeText(text)}"`, length, argument], length)
       else if (name !== 'create') apply(name, [descriptor, argument])
     }
   }

@@ -1,12 +1,13 @@
 import { DiskState } from 'holdfast/internal/disk'
 import { expect, test } from 'vitest'
 import { SyscallReplayer } from '../../conformance/src/trace/syscall-replayer.ts'
-import { escaped, recordScript } from './scripted-trace.ts'
+import { escapeText } from '../../conformance/src/trace/traced-call.ts'
+import { recordScript } from './scripted-trace.ts'
 
-const descriptor = (path: string): string => `3<${escaped(path)}>`
+const descriptor = (path: string): string => `3<${escapeText(path)}>`
 const open = (path: string, flags: string, result = descriptor(path)) => ({
   name: 'open',
-  args: [`"${escaped(path)}"`, flags],
+  args: [`"${escapeText(path)}"`, flags],
   result,
 })
 
@@ -24,7 +25,11 @@ test.each([
     // A kill interrupts the creation, so the trace does not show whether it took effect.
     apply(open('/data/new', 'O_CREAT', '?'))
     if (isOpenTraced) apply(open('/data/new', 'O_RDWR'))
-    apply({ name: 'pwrite64', args: [descriptor('/data/new'), `"${escaped('x')}"`, '1', '0'], result: '1' })
+    apply({
+      name: 'pwrite64',
+      args: [descriptor('/data/new'), `"${escapeText('x')}"`, '1', '0'],
+      result: '1',
+    })
     apply({ name: 'ftruncate', args: [descriptor('/data/new'), '10'], result: '0' })
     expect(replayer.disk).toBe(before)
   },

@@ -10,6 +10,9 @@ const page = 'docs/conformance.md'
 /** The files are compiled, so their names change wherever they appear. */
 const renamed = (text: string): string => text.replace(/\.ts\b/g, '.js')
 
+/** The tutorial needs Node.js alone, so strace must be out of reach. */
+const env = { ...process.env, PATH: '/nowhere' }
+
 /** Creates a project with the page's files, and returns a function that runs Node there. */
 function project(store: 'naive' | 'fixed'): (...args: string[]) => string {
   const cwd = newProject()
@@ -17,7 +20,7 @@ function project(store: 'naive' | 'fixed'): (...args: string[]) => string {
   for (const { file = '', code } of store === 'fixed' ? examples(page) : examples(page).toReversed())
     writeFileSync(join(cwd, renamed(file)), renamed(toJavaScript(code)))
   return (...args) => {
-    const { status, stdout, stderr } = spawnSync(process.execPath, args, { cwd, encoding: 'utf8' })
+    const { status, stdout, stderr } = spawnSync(process.execPath, args, { cwd, env, encoding: 'utf8' })
     return `${stdout}${stderr}exit code ${status}`
   }
 }

@@ -9,7 +9,7 @@ import type { Operation } from './call-queue.ts'
 import { type Position, type SystemCalls, toText } from './system-calls.ts'
 
 /** Copied when this module loads, which is before they are replaced. */
-const { accessSync, fstatSync, lstatSync, opendirSync, readdirSync, rmSync, statSync } = fs
+const { accessSync, existsSync, fstatSync, lstatSync, opendirSync, readdirSync, rmSync, statSync } = fs
 
 type Path = fs.PathLike
 type Data = string | NodeJS.ArrayBufferView
@@ -156,19 +156,20 @@ export function* writeAll(
 }
 
 /** As in libuv, a copy onto the source itself changes nothing, and a failed copy is removed. */
-function* copyFile(calls: SystemCalls, from: Path, to: Path, flags = 0): Operation<void> {
-  const bytes = (yield* readFile(calls, from)) as Buffer
-  const source = statSync(from, { bigint: true })
-  const target = statSync(to, { bigint: true, throwIfNoEntry: false })
-  const flag = flags & fs.constants.COPYFILE_EXCL ? 'wx' : 'w'
-  if (flag === 'w' && target?.ino === source.ino && target.dev === source.dev) return
-  yield* withFile(calls, to, { flag, mode: Number(source.mode & 0o777n) }, function* (descriptor) {
-    try {
-      yield* writeAll(calls, descriptor, bytes)
-    } catch (error) {
-      yield* calls.remove('unlink', to)
-      throw error
-    }
+function copyFile(calls: SystemCalls, from: Path, to: Path, flags = 0): Operation<void> {
+  return withFile(calls, from, { flag: 'r' }, function* (source) {
+    const { dev, ino, mode } = fstatSync(source, { bigint: true })
+    const flag = flags & fs.constants.COPYFILE_EXCL ? 'wx' : 'w'
+    const existing = flag === 'w' && existsSync(to) ? statSync(to, { bigint: true }) : undefined
+    if (existing?.isFile() && existing.ino === ino && existing.dev === dev) return
+    yield* withFile(calls, to, { flag, mode: Number(mode & 0o777n) }, function* (target) {
+      try {
+        yield* writeAll(calls, target, yield* calls.readToEnd(source))
+      } catch (error) {
+        yield* calls.remove('unlink', to)
+        throw error
+      }
+    })
   })
 }
 

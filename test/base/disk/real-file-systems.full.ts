@@ -1,4 +1,5 @@
 /** Cuts the power of real file systems, under random system calls and under our own stores. */
+
 import { pathToFileURL } from 'node:url'
 import { describe, expect, test } from 'vitest'
 import { loadSubject } from '../../../conformance/dist/core/adapter.js'
@@ -7,6 +8,7 @@ import { checkRecovery } from '../../../conformance/dist/faults/check-recovery.j
 import type { ChildMessage, RunRequest } from '../../../conformance/dist/faults/child.js'
 import { drawSteps } from '../../../conformance/dist/faults/draw-steps.js'
 import type { Target } from '../../../conformance/dist/faults/index.js'
+import { isEvent } from '../../../conformance/dist/faults/storage-process.js'
 import { storeName } from '../../../conformance/dist/trace/disk-image.js'
 import { projectPath } from '../../conformance/command.ts'
 import { testSeed } from '../../support/property-parameters.ts'
@@ -38,13 +40,7 @@ async function* crashStore(type: FileSystemType, target: Target, length: number)
     const oracle = new Oracle(subject)
     for (const line of output.toString('utf8', 0, outputBytes).split('\n').slice(0, -1)) {
       const event: ChildMessage = JSON.parse(line)
-      if (
-        event.kind !== 'finished' &&
-        event.kind !== 'opening' &&
-        event.kind !== 'closing' &&
-        event.kind !== 'threw'
-      )
-        oracle.record(event)
+      if (isEvent(event)) oracle.record(event)
     }
     expect(oracle.violation).toBeUndefined()
     oracle.record({ kind: 'crashed', text: 'power failure', isPowerFailure: true })

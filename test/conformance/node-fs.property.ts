@@ -1,0 +1,253 @@
+/** Runs generated programs with the real `node:fs` and with the recorder's, in all of their forms. */
+import fs from 'node:fs'
+import type { FileHandle } from 'node:fs/promises'
+import { syncBuiltinESMExports } from 'node:module'
+import { join } from 'node:path'
+import { Readable } from 'node:stream'
+import { buffer } from 'node:stream/consumers'
+import { pipeline } from 'node:stream/promises'
+import { pathToFileURL } from 'node:url'
+import { promisify } from 'node:util'
+import fc from 'fast-check'
+import { DiskState } from 'holdfast/internal/disk'
+import { afterAll, beforeAll, expect, test } from 'vitest'
+import type { AimedFault } from '../../conformance/src/intercept/aim.ts'
+import { interceptNodeFs, startRecording } from '../../conformance/src/intercept/node-fs.ts'
+import { recordedRoot } from '../../conformance/src/intercept/system-calls.ts'
+import { loadDisk } from '../../conformance/src/trace/disk-image.ts'
+import { Recorder } from '../../conformance/src/trace/recorder.ts'
+import type { TracedCall } from '../../conformance/src/trace/traced-call.ts'
+import { propertyParameters } from '../support/property-parameters.ts'
+import { fastDirectory } from '../support/temporary-directory.ts'
+
+const originals = [fs, fs.promises].map((owner) => [owner, Object.getOwnPropertyDescriptors(owner)] as const)
+beforeAll(interceptNodeFs)
+afterAll(() => {
+  for (const [owner, descriptors] of originals) Object.defineProperties(owner, descriptors)
+  syncBuiltinESMExports()
+})
+
+const forms = ['blocking', 'callback', 'promise'] as const
+type Form = (typeof forms)[number]
+
+const methodNames: Record<string, string> = { fsync: 'sync', fdatasync: 'datasync', ftruncate: 'truncate' }
+
+/** Calls a function in one of its forms. `target` is a path, or what `open` has returned in that form. */
+async function call(form: Form, name: string, target: unknown, ...args: unknown[]): Promise<unknown> {
+  if (form === 'blocking') return Reflect.get(fs, `${name}Sync`)(target, ...args)
+  if (form === 'callback') return await promisify(Reflect.get(fs, name))(target, ...args)
+  const method = Reflect.get(Object(target), methodNames[name] ?? name)
+  const isHandle = typeof target === 'object' && !(target instanceof URL) && !Buffer.isBuffer(target)
+  return await (isHandle ? method.apply(target, args) : Reflect.get(fs.promises, name)(target, ...args))
+}
+
+const path = fc.constantFrom<string>('a', 'a', 'b', 'd', 'd/a', 'd/e/f')
+const text = fc.constantFrom('x', 'héllo', '0123456789'.repeat(60))
+const step = fc.record({
+  form: fc.constantFrom(...forms),
+  path,
+  other: path,
+  text,
+  number: fc.nat(5),
+  position: fc.constantFrom(null, 0, 3, 700),
+  flag: fc.constantFrom(
+    'w',
+    'w+',
+    'a',
+    'a+',
+    'r+',
+    'r',
+    'wx',
+    'as',
+    fs.constants.O_RDWR | fs.constants.O_CREAT,
+  ),
+})
+type Step = typeof step extends fc.Arbitrary<infer T> ? T : never
+
+const read = async (form: Form, name: string, file: unknown, bytes: unknown, ...args: unknown[]) => [
+  await call(form, name, file, bytes, ...args),
+  bytes,
+]
+
+/** What a program can do with an open file. */
+const fileActions: Record<string, (step: Step, file: unknown) => Promise<unknown>> = {
+  writeText: ({ form, text, position }, file) => call(form, 'write', file, text, position, 'latin1'),
+  writeAll: ({ form, text }, file) => call(form, 'write', file, new Uint16Array(Buffer.from(text))),
+  writeRange: ({ form, text, number, position }, file) =>
+    call(form, 'write', file, Buffer.from(text), 1, number, position),
+  writeWithOptions: ({ form, text, position }, file) =>
+    call(form, 'write', file, Buffer.from(`_${text}`), { offset: 1, position }),
+  writev: ({ form, text, position }, file) =>
+    call(form, 'writev', file, [Buffer.from(text), Buffer.from('!')], position),
+  writeFile: ({ form, text }, file) => call(form, 'writeFile', file, text),
+  appendFile: ({ form, text }, file) => call(form, 'appendFile', file, Buffer.from(text)),
+  read: ({ form, number, position }, file) =>
+    read(form, 'read', file, Buffer.alloc(8), 1, number + 1, position),
+  readWithOptions: ({ form, position }, file) => read(form, 'read', file, Buffer.alloc(4), { position }),
+  readv: ({ form, position }, file) =>
+    read(form, 'readv', file, [Buffer.alloc(2), Buffer.alloc(2)], position),
+  // The real callback form hides a failure to read from a descriptor.
+  readFile: ({ form }, file) => call(form === 'callback' ? 'blocking' : form, 'readFile', file, 'hex'),
+  ftruncate: ({ form, number }, file) => call(form, 'ftruncate', file, 100 * number),
+  fsync: ({ form }, file) => call(form, 'fsync', file),
+  fdatasync: ({ form }, file) => call(form, 'fdatasync', file),
+}
+
+/** What a program can do by path. Each runs while the latest file is still open. */
+const pathActions: Record<string, (step: Step) => Promise<unknown>> = {
+  writePath: ({ form, path, text, flag }) => call(form, 'writeFile', path, text, { flag }),
+  writeUrl: ({ form, path, text }) => call(form, 'writeFile', pathToFileURL(path), text, 'utf16le'),
+  writeChunks: ({ path, text }) => fs.promises.writeFile(path, Readable.from([text, Buffer.from(text)])),
+  appendPath: ({ form, path, text }) => call(form, 'appendFile', Buffer.from(path), text),
+  writeStream: ({ path, text, position }) =>
+    pipeline([text, text, text], fs.createWriteStream(path, { flags: 'w', start: position ?? undefined })),
+  async writeHandleStream({ path, text }) {
+    await pipeline([text, text], (await fs.promises.open(path, 'a')).createWriteStream())
+  },
+  readPath: ({ form, path }) => call(form, 'readFile', path),
+  readStream: ({ path }) => buffer(fs.createReadStream(path)),
+  truncate: ({ form, path, number }) => call(form, 'truncate', path, number),
+  copyFile: ({ form, path, other, number }) => call(form, 'copyFile', path, other, number % 2),
+  rename: ({ form, path, other }) => call(form, 'rename', path, other),
+  link: ({ form, path, other }) => call(form, 'link', path, other),
+  unlink: ({ form, path }) => call(form, 'unlink', path),
+  mkdir: async ({ form, path, number }) => !(await call(form, 'mkdir', path, { recursive: number > 1 })),
+  mkdtemp: async ({ form, path, other }) =>
+    call(form, 'rename', await call(form, 'mkdtemp', `${path}-`), other),
+  rmdir: ({ form, path }) => call(form, 'rmdir', path),
+  // The versions of Node.js disagree on whether a path below a file counts as missing.
+  rm: ({ form, path, number }) =>
+    call(form, 'rm', path, { recursive: number > 1, force: number % 2 === 0 }).catch((error) =>
+      error.code === 'ENOTDIR' ? undefined : Promise.reject(error),
+    ),
+  stat: async ({ form, path }) => ((await call(form, 'stat', path)) as fs.Stats).isFile(),
+  access: async ({ form, path }) => [fs.existsSync(path), await call(form, 'access', path)],
+  readdir: async ({ form, path }) =>
+    ((await call(form, 'readdir', path)) as string[]).filter((name) => !name.includes('-')),
+}
+
+const kinds = ['open', 'open', 'open', 'open', ...Object.keys({ ...fileActions, ...pathActions })]
+const program = fc.array(fc.tuple(fc.constantFrom(...kinds), step), { maxLength: 40, size: 'max' })
+type Program = readonly (readonly [kind: string, step: Step])[]
+
+/** Returns the result of each step. Only the codes of system errors are compared, not their messages. */
+async function execute(steps: Program, root: string): Promise<unknown[]> {
+  const files: { readonly form: Form; readonly file: unknown }[] = []
+  const results: unknown[] = []
+  for (const [kind, relative] of steps) {
+    const step = { ...relative, path: join(root, relative.path), other: join(root, relative.other) }
+    const latest = files.at(-1)
+    try {
+      if (kind === 'open')
+        files.push({ form: step.form, file: await call(step.form, 'open', step.path, step.flag) })
+      else if (kind in pathActions) results.push(await pathActions[kind]?.(step))
+      else if (latest) results.push(await fileActions[kind]?.({ ...step, form: latest.form }, latest.file))
+    } catch (error) {
+      results.push({ error: (error as NodeJS.ErrnoException).code })
+    }
+  }
+  for (const { form, file } of files) await call(form, 'close', file)
+  return results
+}
+
+async function record<T>(body: (root: string) => Promise<T>, fault?: AimedFault) {
+  const root = fs.realpathSync.native(fastDirectory())
+  const recorder = new Recorder({ root: recordedRoot, disk: DiskState.empty(), volatileFiles: [] }, () => 0)
+  const calls: TracedCall[] = []
+  const recording = startRecording(root, fault, (call) => {
+    calls.push(call)
+    recorder.apply({ ...call, ...(call.data && { data: Buffer.from(call.data) }) })
+  })
+  const results = await body(root).finally(recording.stop)
+  expect(recorder.findBlindSpot(loadDisk(root))).toBeUndefined()
+  return { root, results, calls, disk: recorder.replayer.disk }
+}
+
+function aimAt(
+  calls: readonly TracedCall[],
+  { address }: TracedCall,
+  fault: AimedFault['fault'],
+): AimedFault {
+  const paths = [...new Set(calls.map((call) => `${call.address?.path}`))]
+  return { fault, address: address as AimedFault['address'], paths }
+}
+
+/** Leaves out the directories of `mkdtemp`, whose names are random. */
+const listFiles = (root: string): string[] => {
+  const disk = loadDisk(root)
+  return Array.from(disk.paths())
+    .filter(({ path }) => !path.includes('-'))
+    .map(({ path, node }) => `${path} ${disk.contentOf(node)?.read(0, 10_000).toString('hex')}`)
+}
+
+test('behaves like the real functions, and its calls reproduce the files', async () => {
+  await fc.assert(
+    fc.asyncProperty(program, async (steps) => {
+      const realRoot = fastDirectory()
+      const expected = await execute(steps, realRoot)
+      const { root, results } = await record((root) => execute(steps, root))
+      expect(results).toEqual(expected)
+      expect(listFiles(root)).toEqual(listFiles(realRoot))
+    }),
+    propertyParameters(100),
+  )
+})
+
+test('fails exactly the call that it aims at, and still reproduces the files', async () => {
+  await fc.assert(
+    fc.asyncProperty(program, fc.nat(), async (steps, choice) => {
+      const { calls } = await record((root) => execute(steps, root))
+      const finished = calls.filter(({ result }) => result !== undefined)
+      const aimed = finished[choice % finished.length]
+      if (aimed === undefined) return
+      const faulted = await record((root) => execute(steps, root), aimAt(calls, aimed, 'EIO'))
+      const results = faulted.calls.flatMap(({ result }) => result ?? [])
+      const hits = [...results.keys()].filter((at) => results[at]?.endsWith('(INJECTED)'))
+      expect(hits).toEqual([finished.indexOf(aimed)])
+    }),
+    propertyParameters(50),
+  )
+})
+
+const unsyncedWrites = (disk: DiskState) => disk.pending().filter(({ kind }) => kind === 'data').length
+
+test.each(forms)('records the syncs of the %s form, and no others', async (form) => {
+  const write = async (root: string, flag: string, sync?: string) => {
+    const file = await call(form, 'open', join(root, 'a'), flag)
+    await call(form, 'write', file, 'x')
+    if (sync !== undefined) await call(form, sync, file)
+    await call(form, 'close', file)
+  }
+  const programs = [
+    (root: string) => write(root, 'w'),
+    (root: string) => write(root, 'w', 'fsync'),
+    (root: string) => write(root, 'w', 'fdatasync'),
+    (root: string) => write(root, 'as'),
+    (root: string) => call(form, 'writeFile', join(root, 'a'), 'x'),
+    (root: string) => call(form, 'writeFile', join(root, 'a'), 'x', { flush: true }),
+    (root: string) => pipeline(['x'], fs.createWriteStream(join(root, 'a'), { flush: true })),
+  ]
+  const counts: number[] = []
+  for (const body of programs) counts.push(unsyncedWrites((await record(body)).disk))
+  expect(counts).toEqual([1, 0, 0, 0, 1, 0, 0])
+})
+
+test('a sync does not cover a write that was still running when it was called', async () => {
+  const { disk } = await record(async (root) => {
+    const file: FileHandle = await fs.promises.open(join(root, 'a'), 'w')
+    await Promise.all([file.write('x'), file.sync(), file.close()])
+  })
+  expect(unsyncedWrites(disk)).toBe(1)
+})
+
+test.each(forms)('cuts a write of the %s form short, and then has no room for the rest', async (form) => {
+  const body = (root: string) => call(form, 'writeFile', join(root, 'a'), 'abcd').catch((error) => error)
+  const { calls } = await record(body)
+  const { root, results } = await record(body, aimAt(calls, calls[1] as TracedCall, 'short write'))
+  expect(results).toMatchObject({
+    code: 'ENOSPC',
+    syscall: 'write',
+    message: expect.stringMatching(/^ENOSPC: no space/),
+  })
+  expect(fs.readFileSync(join(root, 'a'), 'utf8')).toBe('ab')
+})

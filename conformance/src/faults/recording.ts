@@ -359,7 +359,7 @@ export class Recording {
       this.hasIgnoredFault ??= message.kind !== 'threw'
     if (message.kind === 'closing') this.#startClosing()
     else if (message.kind === 'opening') this.recorder.endClose()
-    // Holdfast's `FileSystem` is built on `node:fs`, so other code in such a store does no I/O.
+    // Holdfast's `FileSystem` does all I/O through `node:fs`. Its addon only takes locks.
     else if (message.kind === 'unseen' && !this.#adapter.acceptsFileSystem)
       this.unseenActivity = message.activity
     else if (message.kind === 'misfired') this.hasMisfired = true

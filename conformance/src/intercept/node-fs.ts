@@ -197,9 +197,9 @@ async function openHandle(session: Session, ...[path, flags, mode]: Arguments): 
     closing ??= (async () => {
       while (running.size > 0) await Promise.allSettled(running)
       await queue.runInPool(() => {
- calls.forget(handle.fd)
- return close.call(handle)
-})
+        calls.forget(handle.fd)
+        return close.call(handle)
+      })
     })()
     return closing
   }

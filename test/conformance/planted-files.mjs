@@ -33,6 +33,8 @@ export default defineAdapter({
   open(directory) {
     if (!fs.existsSync(`${directory}/format.json`))
       save(directory, 'format', 1, bugs.includes('create-in-place'))
+    // A kill may have left it unsynced, which would be a second bug.
+    sync(`${directory}/format.json`)
     sync(directory)
     const names = fs.readdirSync(directory).flatMap((file) => file.match(/^\w+(?=\.json)/) ?? [])
     const { format: _, ...values } = Object.fromEntries(names.map((name) => [name, load(directory, name)]))

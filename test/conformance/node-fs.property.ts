@@ -5,7 +5,7 @@ import { syncBuiltinESMExports } from 'node:module'
 import { join } from 'node:path'
 import { Readable } from 'node:stream'
 import { buffer } from 'node:stream/consumers'
-import { pipeline } from 'node:stream/promises'
+import { finished, pipeline } from 'node:stream/promises'
 import { pathToFileURL } from 'node:url'
 import { promisify } from 'node:util'
 import fc from 'fast-check'
@@ -75,6 +75,9 @@ const fileActions: Record<string, (step: Step, file: unknown) => Promise<unknown
   writeAll: ({ form, text }, file) => call(form, 'write', file, new Uint16Array(Buffer.from(text))),
   writeRange: ({ form, text, number, position }, file) =>
     call(form, 'write', file, Buffer.from(text), 1, number, position),
+  writeWithoutOffset: ({ form, text, position }, file) =>
+    call(form, 'write', file, Buffer.from(text), null, null, position),
+  writeAtBigint: ({ form, text }, file) => call(form, 'write', file, text, 3n),
   writeWithOptions: ({ form, text, position }, file) =>
     call(form, 'write', file, Buffer.from(`_${text}`), { offset: 1, position }),
   writev: ({ form, text, position }, file) =>
@@ -103,6 +106,19 @@ const pathActions: Record<string, (step: Step) => Promise<unknown>> = {
     pipeline([text, text, text], fs.createWriteStream(path, { flags: 'w', start: position ?? undefined })),
   async writeHandleStream({ path, text }) {
     await pipeline([text, text], (await fs.promises.open(path, 'a')).createWriteStream())
+  },
+  async closeBehindStream({ path, text }) {
+    const handle = await fs.promises.open(path, 'w')
+    const stream = handle.createWriteStream()
+    await new Promise((resolve) => stream.write(text, resolve))
+    stream.write(text)
+    await Promise.allSettled([finished(stream), handle.close()])
+  },
+  async abortWrite({ path, text }) {
+    const controller = new AbortController()
+    const written = fs.promises.writeFile(path, text, controller)
+    controller.abort()
+    await written
   },
   readPath: ({ form, path }) => call(form, 'readFile', path),
   readStream: ({ path }) => buffer(fs.createReadStream(path)),

@@ -24,7 +24,7 @@ export class CallQueue {
   #turn = 0
   #syncs = 0
   #isRunning = false
-  #poolCall: Promise<unknown> | undefined
+  readonly #poolCalls = new Set<Promise<unknown>>()
 
   get isBusy(): boolean {
     return this.#isRunning
@@ -41,9 +41,13 @@ export class CallQueue {
   /** Runs a call that only the real thread pool can make. The queue stands still meanwhile. */
   async runInPool<T>(call: () => Promise<T>): Promise<T> {
     await this.#wait('call')
-    const result = call()
-    this.#poolCall = result.catch(() => undefined)
-    return await result
+    return await this.pauseFor(call())
+  }
+
+  /** Stops the queue until `call` has settled, so that the speed of the pool does not change the order. */
+  pauseFor<T>(call: Promise<T>): Promise<T> {
+    this.#poolCalls.add(call)
+    return call.finally(() => this.#poolCalls.delete(call))
   }
 
   #wait(kind: 'call' | 'sync'): Promise<void> {
@@ -55,19 +59,18 @@ export class CallQueue {
 
   async #drain(): Promise<void> {
     this.#isRunning = true
-    await setImmediate()
     while (this.#waiting.length > 0) {
+      await setImmediate()
+      while (this.#poolCalls.size > 0) {
+        await Promise.allSettled(this.#poolCalls)
+        // Let their callers queue their next calls first, as they would if the pool had been faster.
+        await setImmediate()
+      }
       this.#turn += 1
       const at = this.#waiting.findIndex(({ due }) => due <= this.#turn)
       const [next] = at < 0 ? [] : this.#waiting.splice(at, 1)
       if (next?.kind === 'sync' && this.#syncs++ < delayedSyncs.count) await setTimeout(delayedSyncs.delayMs)
       next?.resume()
-      await setImmediate()
-      if (this.#poolCall === undefined) continue
-      await this.#poolCall
-      this.#poolCall = undefined
-      // Let its caller queue the next call first, as it would if the pool had been faster.
-      await setImmediate()
     }
     this.#isRunning = false
   }

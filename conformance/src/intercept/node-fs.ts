@@ -14,6 +14,7 @@ import {
   type FileFunction,
   type FileOptions,
   operations,
+  throwIfAborted,
   toBytes,
   toOptions,
   writeAll,
@@ -160,17 +161,16 @@ async function writeChunks(
   { calls, queue }: Session,
   file: fs.PathLike | number,
   data: string | Buffer | AsyncIterable<string | Buffer>,
-  options: FileOptions,
+  { flag, mode, encoding, flush, signal }: FileOptions,
 ): Promise<void> {
-  const { flag, mode, encoding, flush, signal } = toOptions(options, 'w')
   const isWhole = typeof data === 'string' || ArrayBuffer.isView(data)
   const isIterable = !isWhole && (Symbol.iterator in Object(data) || Symbol.asyncIterator in Object(data))
   const chunks = isIterable ? data : [toBytes(data as string, encoding)]
-  signal?.throwIfAborted()
+  throwIfAborted(signal)
   const descriptor = typeof file === 'number' ? file : await queue.run(calls.open(file, flag, mode))
   try {
     for await (const chunk of chunks)
-      await queue.run(writeAll(calls, descriptor, toBytes(chunk, encoding), maxChunkBytes))
+      await queue.run(writeAll(calls, descriptor, toBytes(chunk, encoding), signal, maxChunkBytes))
     if (flush) await queue.run(calls.sync('fsync', descriptor))
   } finally {
     if (descriptor !== file) await queue.run(calls.close(descriptor))
@@ -182,7 +182,6 @@ async function openHandle(session: Session, ...[path, flags, mode]: Arguments): 
   const handle = await queue.runInPool(() => calls.openHandle(path, flags, mode))
   const running = new Set<Promise<unknown>>()
   const { close } = handle
-  let closing: Promise<void> | undefined
   for (const [method, name] of Object.entries(handleMethods)) {
     const original = Reflect.get(handle, method)
     Reflect.set(handle, method, async (...args: Arguments) => {
@@ -193,15 +192,11 @@ async function openHandle(session: Session, ...[path, flags, mode]: Arguments): 
     })
   }
   // Like the original, it waits for the calls that are running.
-  handle.close = () => {
-    closing ??= (async () => {
-      while (running.size > 0) await Promise.allSettled(running)
-      await queue.runInPool(() => {
-        calls.forget(handle.fd)
-        return close.call(handle)
-      })
-    })()
-    return closing
+  handle.close = async () => {
+    while (running.size > 0) await Promise.allSettled(running)
+    const closed = close.call(handle)
+    // If a stream still uses the handle, the close waits for calls that need the queue.
+    await (handle.fd < 0 ? queue.pauseFor(closed) : closed)
   }
   return handle
 }

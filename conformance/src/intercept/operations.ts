@@ -9,11 +9,22 @@ import type { Operation } from './call-queue.ts'
 import { type Position, type SystemCalls, toText } from './system-calls.ts'
 
 /** Copied when this module loads, which is before they are replaced. */
-const { accessSync, existsSync, fstatSync, lstatSync, opendirSync, readdirSync, rmSync, statSync } = fs
+const {
+  accessSync,
+  existsSync,
+  fchmodSync,
+  fstatSync,
+  lstatSync,
+  opendirSync,
+  readdirSync,
+  rmSync,
+  statSync,
+} = fs
 
 type Path = fs.PathLike
 type Data = string | NodeJS.ArrayBufferView
-export type FileOptions = BufferEncoding | Exclude<fs.WriteFileOptions, string> | undefined
+export type FileOptions = NonNullable<Exclude<fs.WriteFileOptions, string>> & { readonly flag: string }
+type GivenOptions = BufferEncoding | Partial<FileOptions> | null | undefined
 
 // biome-ignore lint/suspicious/noExplicitAny: each function has its own parameters.
 export type FileFunction = (calls: SystemCalls, ...args: any[]) => Operation<unknown>
@@ -24,15 +35,20 @@ export const operations: Readonly<Record<string, FileFunction>> = {
   close: (calls, descriptor) => calls.close(descriptor),
   read(calls, descriptor, buffer, ...range) {
     const { bytes, position } = selectRange(buffer, range)
-    return calls.read(descriptor, [bytes], position)
+    return calls.read(
+      descriptor,
+      [bytes],
+      toPosition(typeof position === 'bigint' ? Number(position) : position),
+    )
   },
   readv: (calls, descriptor, buffers, position) =>
     calls.read(descriptor, buffers.map(toBytes), toPosition(position)),
   write(calls, descriptor, data, ...range) {
     if (typeof data === 'string')
       return calls.write(descriptor, toBytes(data, range[1]), toPosition(range[0]))
-    const { bytes, position } = selectRange(data, range)
-    return calls.write(descriptor, bytes, position)
+    // Node.js takes an offset of `null` for empty options, and so ignores the position.
+    const { bytes, position } = selectRange(data, range[0] === null ? [] : range)
+    return calls.write(descriptor, bytes, toPosition(position))
   },
   writev: (calls, descriptor, buffers, position) =>
     calls.write(descriptor, Buffer.concat(buffers.map(toBytes)), toPosition(position)),
@@ -50,7 +66,9 @@ export const operations: Readonly<Record<string, FileFunction>> = {
   symlink: (calls, target, path, type) => calls.symlink(target, path, type),
   unlink: (calls, path) => calls.remove('unlink', path),
   rmdir: (calls, path, options) =>
-    options?.recursive ? rm(calls, path, options) : calls.remove('rmdir', path),
+    options?.recursive && statSync(path).isDirectory()
+      ? rm(calls, path, options)
+      : calls.remove('rmdir', path),
   rm,
   mkdir: (calls, path, options) =>
     options?.recursive
@@ -76,9 +94,15 @@ export function* exists(calls: SystemCalls, path: Path): Operation<boolean> {
   }
 }
 
-export function toOptions(options: FileOptions, defaultFlag: string) {
+export function toOptions(options: GivenOptions, defaultFlag: string): FileOptions {
   const given = typeof options === 'string' ? { encoding: options } : options
   return { ...given, flag: given?.flag || defaultFlag }
+}
+
+export function throwIfAborted(signal: AbortSignal | undefined): void {
+  if (!signal?.aborted) return
+  const error = new Error('The operation was aborted', { cause: signal.reason })
+  throw Object.assign(error, { name: 'AbortError', code: 'ABORT_ERR' })
 }
 
 /** Returns a view of `data`, or its encoding if it is a string. */
@@ -90,13 +114,12 @@ export function toBytes(data: Data, encoding?: unknown): Buffer {
   throw Object.assign(new TypeError(message), { code: 'ERR_INVALID_ARG_TYPE' })
 }
 
+/** Only `read` accepts a bigint. The other functions take it for the file's own offset. */
 const toPosition = (position: unknown): Position =>
-  (Number.isSafeInteger(position) || typeof position === 'bigint') && Number(position) >= 0
-    ? Number(position)
-    : null
+  Number.isSafeInteger(position) && Number(position) >= 0 ? Number(position) : null
 
 /** Interprets the `offset`, `length` and `position` of a read or a write, which may come as one object. */
-function selectRange(buffer: Data, range: readonly unknown[]): { bytes: Buffer; position: Position } {
+function selectRange(buffer: Data, range: readonly unknown[]): { bytes: Buffer; position: unknown } {
   const whole = toBytes(buffer)
   const [first] = range
   const given =
@@ -110,17 +133,17 @@ function selectRange(buffer: Data, range: readonly unknown[]): { bytes: Buffer; 
     const message = `The range from ${from} to ${to} is outside a buffer of ${whole.length} bytes`
     throw Object.assign(new RangeError(message), { code: 'ERR_OUT_OF_RANGE' })
   }
-  return { bytes: whole.subarray(from, to), position: toPosition(position) }
+  return { bytes: whole.subarray(from, to), position }
 }
 
 /** Opens and closes `file`, unless it is a descriptor. */
 function* withFile<T>(
   calls: SystemCalls,
   file: Path | number,
-  { flag, mode, signal }: ReturnType<typeof toOptions>,
+  { flag, mode, signal }: FileOptions,
   body: (descriptor: number) => Operation<T>,
 ): Operation<T> {
-  signal?.throwIfAborted()
+  throwIfAborted(signal)
   if (typeof file === 'number') return yield* body(file)
   const descriptor = yield* calls.open(file, flag, mode)
   try {
@@ -130,17 +153,26 @@ function* withFile<T>(
   }
 }
 
-function* readFile(calls: SystemCalls, file: Path | number, given?: FileOptions): Operation<Buffer | string> {
+function* readFile(
+  calls: SystemCalls,
+  file: Path | number,
+  given?: GivenOptions,
+): Operation<Buffer | string> {
   const options = toOptions(given, 'r')
   const bytes = yield* withFile(calls, file, options, (descriptor) => calls.readToEnd(descriptor))
   return Buffer.isEncoding(`${options.encoding}`) ? bytes.toString(options.encoding ?? undefined) : bytes
 }
 
-function writeFile(calls: SystemCalls, file: Path | number, data: Data, given: FileOptions): Operation<void> {
+function writeFile(
+  calls: SystemCalls,
+  file: Path | number,
+  data: Data,
+  given: GivenOptions,
+): Operation<void> {
   const options = toOptions(given, 'w')
   const bytes = toBytes(data, options.encoding)
   return withFile(calls, file, options, function* (descriptor) {
-    yield* writeAll(calls, descriptor, bytes)
+    yield* writeAll(calls, descriptor, bytes, options.signal)
     if (options.flush) yield* calls.sync('fsync', descriptor)
   })
 }
@@ -149,10 +181,13 @@ export function* writeAll(
   calls: SystemCalls,
   descriptor: number,
   bytes: Buffer,
+  signal?: AbortSignal,
   maxWriteBytes: number = bytes.length,
 ): Operation<void> {
-  for (let at = 0; at < bytes.length; )
+  for (let at = 0; at < bytes.length; ) {
+    throwIfAborted(signal)
     at += yield* calls.write(descriptor, bytes.subarray(at, at + maxWriteBytes), null)
+  }
 }
 
 /** As in libuv, a copy onto the source itself changes nothing, and a failed copy is removed. */
@@ -162,8 +197,9 @@ function copyFile(calls: SystemCalls, from: Path, to: Path, flags = 0): Operatio
     const flag = flags & fs.constants.COPYFILE_EXCL ? 'wx' : 'w'
     const existing = flag === 'w' && existsSync(to) ? statSync(to, { bigint: true }) : undefined
     if (existing?.isFile() && existing.ino === ino && existing.dev === dev) return
-    yield* withFile(calls, to, { flag, mode: Number(mode & 0o777n) }, function* (target) {
+    yield* withFile(calls, to, { flag }, function* (target) {
       try {
+        fchmodSync(target, Number(mode & 0o777n))
         yield* writeAll(calls, target, yield* calls.readToEnd(source))
       } catch (error) {
         yield* calls.remove('unlink', to)
@@ -203,7 +239,7 @@ function* mkdirWithParents(calls: SystemCalls, path: string, mode?: fs.Mode): Op
   return firstParent ?? created
 }
 
-function* mkdtemp(calls: SystemCalls, prefix: Path, options: FileOptions): Operation<string | Buffer> {
+function* mkdtemp(calls: SystemCalls, prefix: Path, options: GivenOptions): Operation<string | Buffer> {
   const path = toText(prefix) + randomBytes(6).toString('base64').replaceAll(/\W/g, 'x').slice(0, 6)
   yield* calls.mkdir(path, 0o700)
   return `${toOptions(options, '').encoding}` === 'buffer' ? Buffer.from(path) : path

@@ -58,7 +58,9 @@ export class SystemCalls {
   covers(target: unknown): boolean {
     // Node.js builds some of its functions from others, which would be recorded twice.
     if (this.#isInRealCall) return false
-    if (typeof target === 'number') return this.#files.has(target)
+    // A handle that has been closed has the descriptor -1.
+    if (typeof target === 'number')
+      return this.#files.has(target) && this.#files.get(target)?.handle?.fd !== -1
     const isPath = typeof target === 'string' || target instanceof Uint8Array || target instanceof URL
     return isPath && isWithin(this.#toRecorded(target as fs.PathLike), recordedRoot)
   }
@@ -82,12 +84,8 @@ export class SystemCalls {
 
   *close(descriptor: number): Operation<void> {
     yield 'call'
-    this.forget(descriptor)
-    real.closeSync(descriptor)
-  }
-
-  forget(descriptor: number): void {
     this.#files.delete(descriptor)
+    real.closeSync(descriptor)
   }
 
   *read(descriptor: number, buffers: readonly Buffer[], position: Position): Operation<number> {

@@ -68,6 +68,7 @@ export default defineAdapter({
   async set(directory, { key, value }) {
     if (has('exit-hook') && process.listenerCount('SIGXFSZ') < 2) addExitHook()
     await write(`${directory}/${key}.new`, value)
+    if (has('cp')) fs.cpSync(`${directory}/${key}.new`, `${directory}/${key}.copy`)
     sync(`${directory}/${key}.new`)
     if (has('optional-directory-sync')) syncDirectory(directory)
     fs.renameSync(`${directory}/${key}.new`, `${directory}/${key}`)

@@ -16,6 +16,8 @@ test.each([
   ['addon', 'strace, because the store loads a native addon'],
   ['worker', 'strace, because the store starts a worker thread'],
   ['process', 'strace, because the store starts a process'],
+  ['late-process', 'strace, because the store starts a process'],
+  ['cp', 'strace, because the store calls fs.cp'],
 ])('a store with %s is recorded by %s', (feature, recorder) => {
   const { status, output } = powerLoss(files(feature))
   expect(status, output).toBe(0)
@@ -41,7 +43,7 @@ test('without strace, an addon that leaves the files alone gets only a warning',
 test.each([
   ['worker', [], withoutStrace, 'starts a worker thread, and strace is not installed'],
   ['process', ['--recorder=node'], process.env, 'starts a process, and only strace can record that'],
-  ['late-process', [], process.env, /starts a process, and store\/k\d changed without a recorded call/],
+  ['late-process', [], withoutStrace, /starts a process, and store\/k\d changed without a recorded call/],
 ])('exits with 3 if the node recorder misses the writes of a %s', (feature, args, env, reason) => {
   const { status, output } = powerLoss(files(feature), args, env)
   expect(status, output).toBe(3)

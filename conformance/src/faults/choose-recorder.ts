@@ -5,10 +5,10 @@ import { drawSteps } from './draw-steps.ts'
 import type { RecorderName, Target } from './fault-mode.ts'
 import { newScenario, Recording } from './recording.ts'
 
-export interface RecorderChoice {
+export interface RecorderChoice extends Pick<Target, 'fallsBackToStrace'> {
   readonly recorder: RecorderName
   /** Why the `node` recorder would not do, if it was tried. */
-  readonly reason?: string | undefined
+  readonly recorderReason?: string | undefined
   /** Why the store cannot be recorded here, if it cannot. strace on another host could record it. */
   readonly obstacle?: string | undefined
 }
@@ -26,12 +26,12 @@ export async function chooseRecorder(target: Target): Promise<RecorderChoice> {
   const probe = await Recording.attempt(await newScenario({ ...target, recorder: 'node' }, steps))
   const { unseenActivity, blindSpot } = probe
   const reason = unseenActivity ? `the store ${unseenActivity}` : blindSpot
-  if (reason === undefined) return { recorder: 'node' }
   const problem = target.recorder === 'node' ? 'only strace can record that' : straceProblem()
-  if (problem === undefined) return { recorder: 'strace', reason }
+  if (reason === undefined) return { recorder: 'node', fallsBackToStrace: problem === undefined }
+  if (problem === undefined) return { recorder: 'strace', recorderReason: reason }
   return { recorder: 'node', obstacle: unseenActivity && blindSpot && `${reason}, and ${problem}` }
 }
 
 export const describeUnseenCode = (activity: string): string =>
-  `the store ${activity}, which the node recorder cannot follow. Every change to the files was accounted for, ` +
-  'but a sync made there counts as missing. On Linux, --recorder strace sees it'
+  `the store ${activity}, which the node recorder cannot follow. The recorded calls reproduce the final files, ` +
+  'but a sync made there counts as missing, and a change that a later call overwrites is missed. strace sees both'

@@ -16,6 +16,8 @@ export interface Target {
   readonly fileSystem?: FileSystemModel | undefined
   /** What records the store's calls. Default: `strace`. See `choose-recorder.ts`. */
   readonly recorder?: RecorderName | undefined
+  /** Whether strace takes over as soon as the store does something that the `node` recorder cannot see. */
+  readonly fallsBackToStrace?: boolean | undefined
 }
 
 /** What is known about the origin and the gravity of a violation. */

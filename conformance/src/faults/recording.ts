@@ -183,6 +183,8 @@ export class Recording {
         throw new IncompleteError('the store uses io_uring, which the trace cannot follow')
       const { blindSpot, unseenActivity } = recording
       const isInNode = scenario.target.recorder === 'node'
+      if (unseenActivity && scenario.target.fallsBackToStrace)
+        throw new NeedsStraceError(`the store ${unseenActivity}`)
       // To aim a fault, strace may leave calls out.
       if (!blindSpot || recording.oracle.violation || (tampering?.request && !isInNode)) return recording
       if (attempt < maxAttempts) continue

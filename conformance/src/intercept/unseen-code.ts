@@ -1,5 +1,6 @@
-/** Notices code that can reach files without the `node:fs` of this thread. */
+/** Notices code that can reach files without a call that the `node` recorder sees. */
 import childProcess from 'node:child_process'
+import fs from 'node:fs'
 import { syncBuiltinESMExports } from 'node:module'
 
 /** @param report Receives a phrase that completes "the store ...". */
@@ -17,6 +18,9 @@ export function watchForUnseenCode(report: (activity: string) => void): void {
   // Every asynchronous way to start a process ends in this method.
   watch(childProcess.ChildProcess.prototype, 'spawn', 'starts a process')
   for (const name of ['spawnSync', 'execSync', 'execFileSync']) watch(childProcess, name, 'starts a process')
+  // Recent versions of Node.js copy trees natively.
+  for (const name of ['cp', 'cpSync']) watch(fs, name, 'calls fs.cp')
+  watch(fs.promises, 'cp', 'calls fs.cp')
   syncBuiltinESMExports()
   process.on('worker', () => report('starts a worker thread'))
 }

@@ -64,8 +64,7 @@ export async function planJobs(targets: readonly NamedTarget[], selection: Selec
     if (skipReason !== undefined || !mode.needsRecorder) return { ...target, mode, obstacle: skipReason }
     const choice = choices.get(target.adapterUrl) ?? (await chooseRecorder(target))
     choices.set(target.adapterUrl, choice)
-    const { recorder, reason: recorderReason, obstacle } = choice
-    return { ...target, mode, recorder, recorderReason, obstacle, needsStrace: obstacle !== undefined }
+    return { ...target, mode, ...choice, needsStrace: choice.obstacle !== undefined }
   }
 
   async function runsByDefault(job: Job): Promise<boolean> {

@@ -63,6 +63,15 @@ export async function runJob(job: Job, options: JobOptions): Promise<TestResult>
     },
     stopsAfter: (trial) => options.signal?.aborted === true || (options.bail === true && isNew(trial)),
   })
+  if (search.needsStrace && job.fallsBackToStrace) {
+    const optionsFor = (target: Target) => ({ ...options.optionsFor(target), recorder: 'strace' as const })
+    const underStrace = {
+      recorder: 'strace',
+      recorderReason: search.incomplete,
+      fallsBackToStrace: false,
+    } as const
+    return await runJob({ ...job, ...underStrace }, { ...options, optionsFor })
+  }
   const failures = mergeFailures(search.failures)
   for (const [bug, failure] of failures) {
     const attempts = isKnown(bug) ? 0 : (mode.shrinkAttempts * options.effort) / failures.size
@@ -73,7 +82,7 @@ export async function runJob(job: Job, options: JobOptions): Promise<TestResult>
 }
 
 const adviseStrace = (job: Job, options: JobOptions): string =>
-  '. To record the store with strace, run the tests on Linux, or in a Linux container:\n  ' +
+  '. Record the store with strace, on Linux or in a Linux container:\n  ' +
   formatContainerCommand(options.optionsFor(job))
 
 const tokenOf = ({ mode, kind }: Job, trial: Trial): string =>

@@ -44,21 +44,27 @@ export function loadDisk(
   const layout = new Layout(root, mounts)
   let disk = DiskState.empty()
   const loaded = new Map<string, Inode | undefined>()
+  const loadEntry = (directory: string, inode: Inode, name: string): void => {
+    const path = layout.toReal(join(directory, name))
+    const stats = fs.lstatSync(path)
+    const key = `${stats.dev} ${stats.ino}`
+    if (loaded.has(key)) disk = disk.setName(inode, name, loaded.get(key), '')
+    else if (stats.isFile()) disk = disk.create(inode, name, loadFile(path, stats), '')
+    else if (stats.isDirectory()) disk = disk.create(inode, name, new Directory(), '')
+    else if (stats.isSymbolicLink())
+      disk = disk.create(inode, name, new SymbolicLink(fs.readlinkSync(path), root), '')
+    loaded.set(key, disk.namesIn(inode).get(name))
+    if (stats.isDirectory()) load(join(directory, name), loaded.get(key) as Inode)
+  }
   const load = (directory: string, inode: Inode): void => {
     const mounted = inode === rootInode ? layout.mounts.keys() : []
-    for (const name of [...fs.readdirSync(layout.toReal(directory)), ...mounted]) {
-      const path = layout.toReal(join(directory, name))
-      const stats = fs.lstatSync(path, { throwIfNoEntry: false })
-      if (stats === undefined || excluded.includes(name)) continue
-      const key = `${stats.dev} ${stats.ino}`
-      if (loaded.has(key)) disk = disk.setName(inode, name, loaded.get(key), '')
-      else if (stats.isFile()) disk = disk.create(inode, name, loadFile(path, stats), '')
-      else if (stats.isDirectory()) disk = disk.create(inode, name, new Directory(), '')
-      else if (stats.isSymbolicLink())
-        disk = disk.create(inode, name, new SymbolicLink(fs.readlinkSync(path), root), '')
-      loaded.set(key, disk.namesIn(inode).get(name))
-      if (stats.isDirectory()) load(join(directory, name), loaded.get(key) as Inode)
-    }
+    for (const name of [...fs.readdirSync(layout.toReal(directory)), ...mounted])
+      try {
+        if (!excluded.includes(name)) loadEntry(directory, inode, name)
+      } catch (error) {
+        // A store's background work may outlive its close, and remove a file at any moment.
+        if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error
+      }
   }
   load('', rootInode)
   return disk.flush(() => true)

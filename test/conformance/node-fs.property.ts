@@ -116,7 +116,7 @@ const pathActions: Record<string, (step: Step) => Promise<unknown>> = {
   },
   async abortWrite({ path, text }) {
     const controller = new AbortController()
-    const written = fs.promises.writeFile(path, text, controller)
+    const written = fs.promises.writeFile(path, text, { signal: controller.signal })
     controller.abort()
     await written
   },

@@ -110,8 +110,8 @@ const pathActions: Record<string, (step: Step) => Promise<unknown>> = {
   async closeBehindStream({ path, text }) {
     const handle = await fs.promises.open(path, 'w')
     const stream = handle.createWriteStream()
-    await new Promise((resolve) => stream.write(text, resolve))
     stream.write(text)
+    stream.end(text)
     await Promise.allSettled([finished(stream), handle.close()])
   },
   async abortWrite({ path, text }) {

@@ -5,6 +5,7 @@
 import { execFileSync } from 'node:child_process'
 import { once } from 'node:events'
 import fs from 'node:fs'
+import { setImmediate } from 'node:timers/promises'
 import { Worker } from 'node:worker_threads'
 import { defineAdapter } from '../../conformance/dist/index.js'
 
@@ -47,8 +48,8 @@ async function write(path, value) {
   else if (has('worker')) await writeInWorker(path, value)
   else if (has('unchecked-write')) {
     withFile(path, 'w', (file) => fs.writeSync(file, value))
-    // A signal is handled only once the event loop turns.
-    await fs.promises.stat(process.execPath)
+    // A signal is handled only after the other events of a turn.
+    await setImmediate().then(() => setImmediate())
   } else fs.writeFileSync(path, value)
 }
 
@@ -70,7 +71,6 @@ export default defineAdapter({
     await write(`${directory}/${key}.new`, value)
     if (has('cp')) fs.cpSync(`${directory}/${key}.new`, `${directory}/${key}.copy`)
     sync(`${directory}/${key}.new`)
-    if (has('optional-directory-sync')) syncDirectory(directory)
     fs.renameSync(`${directory}/${key}.new`, `${directory}/${key}`)
     syncDirectory(directory)
   },

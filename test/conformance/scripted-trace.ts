@@ -12,6 +12,7 @@ export function recordScript(steps: Iterable<string>): Recorder<undefined> {
     { root: '/data', disk: DiskState.empty(), volatileFiles: [] },
     () => undefined,
   )
+  recorder.phase = 'append'
   const apply = (name: string, args: string[], result = '0') =>
     recorder.apply({ thread: 1, name, args, result })
   for (const step of steps) {

@@ -35,6 +35,22 @@ test.each([
   },
 )
 
+test.each([
+  ['/data/d', ['data']],
+  ['/data/d/f', ['name', 'data']],
+])('after a failure to open %s, the unsynced changes are %j', (path, kinds) => {
+  const recorder = recordScript([
+    'mkdir d',
+    'sync',
+    'create d/f',
+    'ftruncate d/f 1',
+    'fsync d/f',
+    'write d/f 0 x',
+  ])
+  recorder.apply({ thread: 1, ...open(path, 'O_RDONLY', '-1 EMFILE (Too many open files) (INJECTED)') })
+  expect(recorder.replayer.disk.pending().map(({ kind }) => kind)).toEqual(kinds)
+})
+
 // A mapping is `FILE ADDRESS LENGTH OFFSET`, in pages. Each file has three dirty pages.
 test.each([
   { covers: 'two files', mappings: ['a 1 2 0', 'b 3 2 1'], synced: ['a0', 'a1', 'b1'] },

@@ -30,8 +30,10 @@ export function formatExit(status: string, stderr: string): string {
   return `exited with ${status}${line && `: ${line}`}`
 }
 
-/** Kills the process group of a detached child. Returns whether it had any members. */
-export function killGroup({ pid }: ChildProcess): boolean {
+/** Kills the process group of a detached child, or on Windows the child alone. Returns whether it was running. */
+export function killGroup(child: ChildProcess): boolean {
+  const { pid } = child
+  if (process.platform === 'win32') return child.kill('SIGKILL')
   try {
     return pid !== undefined && process.kill(-pid, 'SIGKILL')
   } catch {

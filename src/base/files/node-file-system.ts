@@ -54,9 +54,13 @@ export const nodeFileSystem: FileSystem = {
   unlinkSync: (path) => fs.unlinkSync(path),
   renameSync: (from, to) => fs.renameSync(from, to),
   statfsSync(path) {
-    const { blocks, bavail, bsize } = fs.statfsSync(path)
+    // Blocks are counted in units of `frsize`, which older versions of Node.js do not report. `bsize` is the
+    // preferred size of a transfer, and is 256 times as large on the bind mounts of Docker Desktop.
+    const stats: fs.StatsFs & { readonly frsize?: number } = fs.statfsSync(path)
+    const { blocks, bavail } = stats
+    const blockBytes = stats.frsize || stats.bsize
     if (blocks === 0) return { totalBytes: Number.POSITIVE_INFINITY, freeBytes: Number.POSITIVE_INFINITY }
-    return { totalBytes: blocks * bsize, freeBytes: bavail * bsize }
+    return { totalBytes: blocks * blockBytes, freeBytes: bavail * blockBytes }
   },
   ownsBlocksSync(path) {
     const { blocks, size } = fs.statSync(path)

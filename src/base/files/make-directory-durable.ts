@@ -8,12 +8,17 @@ import type { Path } from './path.ts'
  *
  * Each level is flushed before the next is created. A killed process therefore leaves at most the deepest
  * level unflushed, and the next call flushes that one again.
- * @throws {InvalidArgumentError} If `path` or one of its parents is not a directory.
+ * @throws {InvalidArgumentError} If `path` or one of its parents is not a directory, or its drive does not exist.
  */
 export function makeDirectoryDurable(path: Path): void {
   const missing: Path[] = []
   let existing = path
   while (!isDirectory(existing, path)) {
+    if (existing.parent.absolute === existing.absolute)
+      throw new InvalidArgumentError(
+        'directory',
+        `Cannot create directory "${path}": the drive or share "${existing}" does not exist. Mount it, or choose another directory`,
+      )
     missing.unshift(existing)
     existing = existing.parent
   }

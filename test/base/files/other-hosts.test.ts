@@ -1,0 +1,42 @@
+/** Answers of file systems that a Linux machine with a local disk never gives. */
+import fs from 'node:fs'
+import { syncBuiltinESMExports } from 'node:module'
+import { expect, onTestFinished, test, vi } from 'vitest'
+import { openLog } from '../../../src/api/holdfast.ts'
+import { SimulatedDisk } from '../../../src/base/disk/index.ts'
+import { decorate, nodeFileSystem } from '../../../src/base/files/index.ts'
+import { FeatureDisabledError } from '../../../src/base/index.ts'
+
+test.each([
+  ['a bind mount of Docker Desktop', { bsize: 2 ** 20, frsize: 4096 }],
+  ['a version of Node.js that reports no frsize', { bsize: 4096 }],
+])('measures the free space with %s', (_, sizes) => {
+  const statfs = vi.spyOn(fs, 'statfsSync').mockReturnValue({ blocks: 10, bavail: 3, ...sizes } as never)
+  syncBuiltinESMExports()
+  onTestFinished(() => {
+    statfs.mockRestore()
+    syncBuiltinESMExports()
+  })
+  expect(nodeFileSystem.statfsSync('.')).toEqual({ totalBytes: 40_960, freeBytes: 12_288 })
+})
+
+test('refuses to create a store on a drive that does not exist', () => {
+  let calls = 0
+  const statSync = () => void expect(calls++).toBeLessThan(100)
+  const fileSystem = decorate(new SimulatedDisk(), { statSync })
+  expect(() => openLog('/node/log', { create: true, fileSystem })).toThrow(
+    /the drive or share .* does not exist/,
+  )
+})
+
+test.each([true, false])('names a file system that cannot flush a directory (new store: %s)', (isNew) => {
+  const disk = new SimulatedDisk()
+  const open = () => openLog('/log', { create: true, fileSystem: disk, segmentBytes: 4096 })
+  if (!isNew) open().close()
+  disk.onCall = ({ syscall, path }) =>
+    syscall === 'fsync' && disk.kill().statSync(path)?.kind === 'directory'
+      ? { kind: 'error', code: 'EINVAL' }
+      : undefined
+  expect(open).toThrow(FeatureDisabledError)
+  expect(open).toThrow(/Cannot flush the directory .* Move the store to a local disk/)
+})

@@ -47,6 +47,7 @@ export class LmdbView {
   readonly isPoisoned = false
   readonly catalog: Catalog
   readonly #root: NativeRoot
+  readonly #copyDirectory: string
   #isClosed = false
 
   /**
@@ -68,8 +69,12 @@ export class LmdbView {
       throw new LogNotFoundError(directory, `No log found in ${directory}. Check the path`)
     this.directory = directory
     const lock = readLockFile(new Path(directory))
-    this.#root = openCopy(directory)
+    const copyDirectory = mkdtempSync(join(tmpdir(), 'holdfast-'))
+    this.#root = openCopy(directory, copyDirectory)
+    this.#copyDirectory = copyDirectory
     try {
+      // Then not even a kill leaves the copy behind. Windows refuses, because LMDB does not share its files.
+      if (process.platform !== 'win32') removeCopy(copyDirectory)
       this.catalog = new Catalog(directory, this.#root, lock, 'logs')
     } catch (error) {
       this.close()
@@ -124,7 +129,9 @@ export class LmdbView {
   close(): void {
     if (this.#isClosed) return
     this.#isClosed = true
+    // A read-only environment has no writes to wait for, so it is closed when the call returns.
     void this.#root.close()
+    removeCopy(this.#copyDirectory)
   }
 
   [Symbol.dispose](): void {
@@ -132,9 +139,10 @@ export class LmdbView {
   }
 }
 
-/** Opens a temporary copy and unlinks it, so that its space is freed when it is closed. */
-function openCopy(directory: string): NativeRoot {
-  const copyDirectory = mkdtempSync(join(tmpdir(), 'holdfast-'))
+const removeCopy = (copyDirectory: string): void => rmSync(copyDirectory, { recursive: true, force: true })
+
+/** Opens a copy in the empty `copyDirectory`, or else removes that directory. */
+function openCopy(directory: string, copyDirectory: string): NativeRoot {
   const [original, copy] = [dataFilePath(directory), dataFilePath(copyDirectory)]
   try {
     for (let attempt = 0; attempt < maxCopyAttempts; attempt++) {
@@ -143,8 +151,9 @@ function openCopy(directory: string): NativeRoot {
       return openRoot(copyDirectory, { readOnly: true })
     }
     throw new LogLockedError(directory, findOwner(new Path(directory)))
-  } finally {
-    rmSync(copyDirectory, { recursive: true })
+  } catch (error) {
+    removeCopy(copyDirectory)
+    throw error
   }
 }
 

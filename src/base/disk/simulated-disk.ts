@@ -39,6 +39,13 @@ export interface SimulatedDiskOptions {
    * complete out of order and overlap with synchronous calls. Default: 0, in order on the next tick.
    */
   readonly delayTicks?: number | undefined
+  /**
+   * What may be done to a file that is open. Default: `posix`, which allows everything. With `windows`:
+   * - A rename fails with `EPERM` if it would replace an open file, or move a directory that contains one.
+   * - A deleted file keeps its name until it is closed, as under Node.js 20. It is still listed, its directory is
+   *   not empty, any use of the name fails with `EPERM`, and a power failure undoes the deletion.
+   */
+  readonly rules?: 'posix' | 'windows' | undefined
 }
 
 /**
@@ -57,26 +64,38 @@ export class SimulatedDisk implements FileSystem {
   /** A relative path starts at the root, whatever the working directory of the process. */
   readonly workingDirectory = '/'
   readonly #delayTicks: number
+  readonly #rules: 'posix' | 'windows'
   readonly #kernel: Kernel
+  /** The names of the open files that have been deleted, under the rules of Windows. */
+  readonly #pendingDeletions = new Map<Inode, Link>()
   /** The result of `#linkedInodes` for one state. Walking the tree would dominate the cost of `stat`. */
   #linked: { readonly state: DiskState; readonly inodes: readonly Inode[] } | undefined
 
   /** @throws {InvalidArgumentError} If an option is unknown or out of range. */
   constructor(options: SimulatedDiskOptions = {}) {
     checkObject('options', options, 'an object such as { seed: 1 }')
-    const { seed = 0, capacityBytes = Number.POSITIVE_INFINITY, delayTicks = 0, ...unknown } = options
+    const {
+      seed = 0,
+      capacityBytes = Number.POSITIVE_INFINITY,
+      delayTicks = 0,
+      rules = 'posix',
+      ...unknown
+    } = options
     for (const name of Object.keys(unknown))
       throw new InvalidArgumentError(
         name,
-        `Unknown option "${name}": expected seed, capacityBytes or delayTicks`,
+        `Unknown option "${name}": expected seed, capacityBytes, delayTicks or rules`,
       )
     checkInteger('seed', seed)
     checkInteger('delayTicks', delayTicks)
     if (capacityBytes !== Number.POSITIVE_INFINITY) checkInteger('capacityBytes', capacityBytes)
+    if (rules !== 'posix' && rules !== 'windows')
+      throw invalidArgument('rules', "'posix' or 'windows'", rules)
     const fraction = createRandom(seed, 'disk')
     const random = (count: number): number => Math.floor(fraction() * count)
     this.capacityBytes = capacityBytes
     this.#delayTicks = delayTicks
+    this.#rules = rules
     this.#kernel = {
       state: DiskState.empty(),
       sharedBlocks: new SharedBlocks(),
@@ -87,6 +106,7 @@ export class SimulatedDisk implements FileSystem {
       faultFor: (call) => this.onCall?.(call),
       freeBytes: () => this.#freeBytes(),
       stat: (inode) => this.#stat(inode),
+      onClose: (inode) => this.#finishDeletion(inode),
     }
   }
 
@@ -138,7 +158,10 @@ export class SimulatedDisk implements FileSystem {
    * Like {@link crash}, for SIGKILL: unflushed changes stay visible, and a later crash can still lose them.
    */
   kill(): SimulatedDisk {
-    return this.#fork(this.#kernel.state)
+    let { state } = this.#kernel
+    for (const { directory, name } of this.#pendingDeletions.values())
+      state = state.setName(directory, name, undefined, 'unlink')
+    return this.#fork(state)
   }
 
   /**
@@ -225,6 +248,11 @@ export class SimulatedDisk implements FileSystem {
     const replaced = this.#find('rename', to)
     if (replaced === inode) return
     if (resolve('/', to).startsWith(resolve('/', from) + sep)) throw systemError('EINVAL', 'rename', to)
+    if (
+      this.#rules === 'windows' &&
+      [replaced, ...this.#linkedInodes(inode).slice(1)].some((other) => this.#isOpen(other))
+    )
+      throw systemError('EPERM', 'rename', from)
     if (replaced !== undefined) this.#checkRemovable('rename', to, this.#kindOf(inode))
     else if (this.renameNeedsSpace && this.#freeBytes() === 0) throw systemError('ENOSPC', 'rename', to)
     this.#kernel.state = this.#kernel.state.rename(
@@ -250,7 +278,7 @@ export class SimulatedDisk implements FileSystem {
   }
 
   #fork(state: DiskState, seed = this.#kernel.random(2 ** 32)): SimulatedDisk {
-    const disk = new SimulatedDisk({ seed, delayTicks: this.#delayTicks })
+    const disk = new SimulatedDisk({ seed, delayTicks: this.#delayTicks, rules: this.#rules })
     disk.capacityBytes = this.capacityBytes
     disk.renameNeedsSpace = this.renameNeedsSpace
     disk.#kernel.state = state
@@ -272,8 +300,20 @@ export class SimulatedDisk implements FileSystem {
   #remove(syscall: DiskCall['syscall'], path: string, kind: FileStats['kind']): void {
     this.#begin(syscall, path)
     this.#checkRemovable(syscall, path, kind)
-    const { directory, name } = this.#link(syscall, path)
-    this.#kernel.state = this.#kernel.state.setName(directory, name, undefined, syscall)
+    const [inode, link] = [this.#existing(syscall, path), this.#link(syscall, path)]
+    if (this.#rules === 'windows' && this.#isOpen(inode)) this.#pendingDeletions.set(inode, link)
+    else this.#kernel.state = this.#kernel.state.setName(link.directory, link.name, undefined, syscall)
+  }
+
+  #finishDeletion(inode: Inode): void {
+    const link = this.#pendingDeletions.get(inode)
+    if (link === undefined || this.#isOpen(inode)) return
+    this.#pendingDeletions.delete(inode)
+    this.#kernel.state = this.#kernel.state.setName(link.directory, link.name, undefined, 'unlink')
+  }
+
+  #isOpen(inode: Inode | undefined): boolean {
+    return [...this.#kernel.files].some((file) => file.inode === inode)
   }
 
   #checkRemovable(syscall: string, path: string, kind: FileStats['kind']): void {
@@ -288,6 +328,7 @@ export class SimulatedDisk implements FileSystem {
     for (const name of splitPath(path)) {
       inode = this.#namesIn(inode, syscall, path).get(name)
       if (inode === undefined) break
+      if (this.#pendingDeletions.has(inode)) throw systemError('EPERM', syscall, path)
     }
     return inode
   }
@@ -326,7 +367,8 @@ export class SimulatedDisk implements FileSystem {
     const { state } = this.#kernel
     if (this.#linked?.state !== state) this.#linked = { state, inodes: this.#linkedInodes() }
     const size = state.contentOf(inode)?.size ?? 0
-    const links = this.#linked.inodes.filter((linked) => linked === inode).length
+    const names = this.#linked.inodes.filter((linked) => linked === inode).length
+    const links = this.#pendingDeletions.has(inode) ? 0 : names
     return { kind: this.#kindOf(inode), size, links, device: 0, inode, userId: 0 }
   }
 

@@ -48,6 +48,7 @@ export interface Kernel {
   faultFor(call: DiskCall): DiskFault | undefined
   freeBytes(): number
   stat(inode: Inode): FileStats
+  onClose(inode: Inode): void
 }
 
 export function systemError(code: string, syscall: string, path: string): Error {
@@ -138,6 +139,7 @@ export class SimulatedFile implements OpenFile {
     // On a real system either mistake could hit another file that has reused the descriptor.
     assert(this.#callsInFlight === 0, `${this.#path} was closed during an asynchronous call`)
     assert(this.#kernel.files.delete(this), `${this.#path} was closed twice`)
+    this.#kernel.onClose(this.inode)
   }
 
   #run<T>(steps: Steps<T>): Promise<T> {

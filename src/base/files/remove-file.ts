@@ -7,14 +7,14 @@ const stepBytes = 8 * 1024 * 1024
 
 /** Unlinks the file now, and frees its space in the background. */
 export function removeFile(path: Path): void {
-  unlinkFile(path)()
+  void unlinkFile(path)()
 }
 
 /**
  * Unlinks the file now. The returned function frees its space in the background, in steps unless it is
- * pinned.
+ * pinned. Its promise never rejects.
  */
-export function unlinkFile(path: Path): () => void {
+export function unlinkFile(path: Path): () => Promise<void> {
   const file = openIfPossible(path)
   try {
     path.unlink()
@@ -22,9 +22,9 @@ export function unlinkFile(path: Path): () => void {
     file?.closeSync()
     throw error
   }
-  return () => {
+  return async () => {
     // The steps only spread the cost. If one fails, closing the file frees the rest.
-    if (file !== undefined) freeSpace(file).catch(() => undefined)
+    if (file !== undefined) await freeSpace(file).catch(() => undefined)
   }
 }
 

@@ -78,7 +78,10 @@ function pinSnapshots(
       try {
         readers.push(store.open(id))
       } catch (error) {
-        if ((error instanceof SnapshotError || hasCode(error, 'ENOENT')) && !directory.join(id).exists())
+        if (
+          (error instanceof SnapshotError || hasCode(error, 'ENOENT')) &&
+          !listSnapshotDirectories(directory).includes(id)
+        )
           isOutdated = true
         else if (isIntegrityError(error)) openErrors.push(error)
         else throw error

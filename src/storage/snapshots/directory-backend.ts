@@ -15,11 +15,14 @@ import {
 } from '../../base/files/index.ts'
 import { toReadError } from '../../base/index.ts'
 import {
+  beginRemoval,
   dataName,
   discard,
+  finishRemoval,
+  listRemovals,
   listSnapshotDirectories,
   metadataName,
-  removedSuffix,
+  stagingSuffix,
   stripStateSuffix,
 } from './directory-names.ts'
 import { isAbsent, isDataLoss, snapshotNotFound, unusableSnapshotError } from './snapshot-errors.ts'
@@ -47,7 +50,8 @@ export class DirectoryBackend {
     // published snapshot is listed or a removed snapshot's files are deleted.
     flushDirectorySync(directory)
     for (const name of listSnapshotDirectories(directory))
-      if (stripStateSuffix(name) !== name) discard(directory.join(name))
+      if (name.endsWith(stagingSuffix)) void discard(directory.join(name))
+    for (const name of listRemovals(directory)) void finishRemoval(directory, name)
     // The store may be a copy that was never flushed.
     const ids = this.ids()
     for (const id of ids)
@@ -86,18 +90,21 @@ export class DirectoryBackend {
   }
 
   /**
-   * Removes snapshots one at a time, so that a failure leaves a suffix of `ids`. Each directory is durably
-   * renamed before its files are deleted, so that a power failure cannot leave a published snapshot without
-   * data. After an error, the next open deletes the renamed directory.
+   * Removes snapshots one at a time, so that a failure leaves a suffix of `ids`. Each disappears durably before
+   * its files are deleted, so that a power failure cannot leave a published snapshot without data. After an
+   * error, the next removal or open deletes the files.
    */
   async remove(ids: readonly string[], beforeEach: () => void): Promise<void> {
+    const directory = this.#directory
+    const leftovers = listRemovals(directory)
     for (const id of ids) {
       beforeEach()
-      const renamed = this.#directory.join(id + removedSuffix)
-      this.#directory.join(id).renameTo(renamed)
-      await flushDirectory(this.#directory)
-      discard(renamed)
+      const name = beginRemoval(directory, id)
+      await flushDirectory(directory)
+      await finishRemoval(directory, name)
     }
+    // On Windows, a reader keeps its snapshot's directory from being deleted. The flushes above have covered these.
+    for (const name of leftovers) await finishRemoval(directory, name)
   }
 
   /** Pins the data, so that it stays readable if the snapshot is removed. */

@@ -2,8 +2,11 @@
  * Directory layout of a snapshot store. Each snapshot is a subdirectory named after its ID, with the files
  * `data` and `metadata`. The name ends in `.staging` during writing and in `.removed` during removal; such
  * directories are deleted on open. Unrelated files are never modified.
+ *
+ * Windows cannot rename a directory while a file in it is open. A snapshot that is being read is removed by
+ * creating the empty file `ID.removing` instead. It hides the directory `ID`, and is deleted after that directory.
  */
-import { type Path, unlinkFile } from '../../base/files/index.ts'
+import { bestEffort, flushDirectorySync, type Path, unlinkFile } from '../../base/files/index.ts'
 import { hasCode } from '../../base/index.ts'
 import { isAbsent } from './snapshot-errors.ts'
 import { parseSnapshotId } from './snapshot-id.ts'
@@ -13,15 +16,33 @@ export const metadataName = 'metadata'
 const snapshotFileNames: readonly string[] = [dataName, metadataName]
 export const stagingSuffix = '.staging'
 export const removedSuffix = '.removed'
+const markerSuffix = '.removing'
 
-/** Lists the names of all published, staging and removed snapshot directories. */
+/** Lists the names of all published, staging and removed snapshot directories, apart from hidden ones. */
 export function listSnapshotDirectories(directory: Path): string[] {
-  return directory
-    .entries()
-    .filter(
-      (entry) => entry.kind === 'directory' && parseSnapshotId(stripStateSuffix(entry.name)) !== undefined,
-    )
-    .map(({ name }) => name)
+  return listNames(directory).directories
+}
+
+/** Lists the removed snapshot directories and the markers, which {@link finishRemoval} takes. */
+export function listRemovals(directory: Path): string[] {
+  const { directories, markers } = listNames(directory)
+  return [...directories.filter((name) => name.endsWith(removedSuffix)), ...markers]
+}
+
+function listNames(directory: Path): { directories: string[]; markers: string[] } {
+  const entries = directory.entries()
+  const markers = entries.flatMap(({ name, kind }) => (kind === 'file' && markedId(name) ? name : []))
+  const directories = entries.flatMap(({ name, kind }) =>
+    kind === 'directory' && parseSnapshotId(stripStateSuffix(name)) && !markers.includes(name + markerSuffix)
+      ? name
+      : [],
+  )
+  return { directories, markers }
+}
+
+function markedId(name: string): string | undefined {
+  const id = name.slice(0, -markerSuffix.length)
+  return name.endsWith(markerSuffix) && parseSnapshotId(id) ? id : undefined
 }
 
 /** Returns `name` without its `.staging` or `.removed` suffix. */
@@ -30,26 +51,88 @@ export function stripStateSuffix(name: string): string {
   return name.slice(0, name.length - suffix.length)
 }
 
-/** Deletes the snapshot files in `path`, then the directory itself unless it contains unrelated files. */
-export function discard(path: Path): void {
-  const releases: ((() => void) | undefined)[] = []
+/**
+ * Makes the published snapshot `id` disappear in one step, which is durable once `directory` is flushed.
+ * @returns The name to pass to {@link finishRemoval} after that flush.
+ */
+export function beginRemoval(directory: Path, id: string): string {
   try {
-    for (const name of snapshotFileNames) releases.push(ignoreMissing(() => unlinkFile(path.join(name))))
-    ignoreMissing(() => path.rmdir())
+    directory.join(id).renameTo(directory.join(id + removedSuffix))
+    return id + removedSuffix
   } catch (error) {
-    if (!hasCode(error, 'ENOTEMPTY', 'EEXIST')) throw error
-  } finally {
-    // Free the disk blocks last, on the thread pool, because rmdir would wait while gigabytes are being
-    // freed.
-    for (const release of releases) release?.()
+    if (!hasCode(error, 'EPERM', 'EBUSY')) throw error
+    directory
+      .join(id + markerSuffix)
+      .open('create')
+      .closeSync()
+    return id + markerSuffix
   }
 }
 
-function ignoreMissing<T>(remove: () => T): T | undefined {
+/** Deletes the files of a durably removed snapshot. Throws and resolves like {@link discard}. */
+export function finishRemoval(directory: Path, name: string): Promise<void> {
+  const id = markedId(name)
+  if (id === undefined) return discard(directory.join(name))
+  // A marker that stays is harmless, and the next removal or open tries again.
+  return discard(directory.join(id)).then(() =>
+    bestEffort(() => {
+      if (directory.join(id).exists()) return
+      // Without its marker, a directory that a power failure brings back would be an incomplete snapshot.
+      flushDirectorySync(directory)
+      directory.join(name).unlink()
+    }),
+  )
+}
+
+/**
+ * Deletes the snapshot files in `path`, then the directory itself unless it contains unrelated files. That
+ * happens, or fails, before the call returns, except that Windows can keep the name of a deleted file until the
+ * file is closed. The promise resolves after another attempt for that case, and never rejects.
+ *
+ * @param closed Settles once the caller has closed its own descriptors of the files.
+ */
+export function discard(path: Path, closed?: Promise<void>): Promise<void> {
+  const releases: ((() => Promise<void>) | undefined)[] = []
+  let released: Promise<unknown>
+  let isGone = false
   try {
-    return remove()
+    for (const name of snapshotFileNames) releases.push(unlinkIfPresent(path.join(name)))
+    isGone = removeIfEmpty(path)
+  } finally {
+    // Free the disk blocks last, on the thread pool, because rmdir would wait while gigabytes are being
+    // freed.
+    released = Promise.allSettled([closed, ...releases.map((release) => release?.())])
+  }
+  // A later removal or the next open reports a directory that cannot be deleted.
+  return isGone ? Promise.resolve() : released.then(() => bestEffort(() => removeIfEmpty(path)))
+}
+
+function unlinkIfPresent(path: Path): (() => Promise<void>) | undefined {
+  try {
+    return unlinkFile(path)
   } catch (error) {
-    if (!isAbsent(error)) throw error
-    return undefined
+    if (isAbsent(error) || (hasCode(error, 'EPERM') && isBeingDeleted(path))) return undefined
+    throw error
+  }
+}
+
+/** Windows refuses even to stat a file that has been deleted, but is still open. */
+function isBeingDeleted(path: Path): boolean {
+  try {
+    return !path.exists()
+  } catch (error) {
+    return hasCode(error, 'EPERM')
+  }
+}
+
+/** Returns whether the directory is gone. */
+function removeIfEmpty(path: Path): boolean {
+  try {
+    path.rmdir()
+    return true
+  } catch (error) {
+    if (hasCode(error, 'ENOTEMPTY', 'EEXIST')) return false
+    if (isAbsent(error)) return true
+    throw error
   }
 }

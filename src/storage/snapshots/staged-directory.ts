@@ -32,7 +32,7 @@ export class StagedDirectory {
     try {
       this.#data = new GrowingFile(this.#path.join(dataName))
     } catch (error) {
-      discard(this.#path)
+      void discard(this.#path)
       throw error
     }
   }
@@ -77,12 +77,12 @@ export class StagedDirectory {
     const removed = this.#directory.join(this.#metadata.id + removedSuffix)
     this.#directory.join(this.#metadata.id).renameTo(removed)
     flushDirectorySync(this.#directory)
-    discard(removed)
+    void discard(removed)
   }
 
   /** Deletes the snapshot unless it was published. Idempotent. */
   discard(): void {
-    discard(this.#path)
+    void discard(this.#path, this.close())
   }
 
   close(): Promise<void> {

@@ -50,7 +50,7 @@ test('unlinkFile() truncates a large file in steps, unless it is pinned or has a
     const path = join(temporaryDirectory(), 'file')
     writeFileSync(path, Buffer.alloc(bytes))
     const file = use(path)
-    unlinkFile(new Path(path))()
+    void unlinkFile(new Path(path))()
     return () => file.statSync().size
   }
   const read = remove((path) => openPinned(new Path(path)))

@@ -2,10 +2,11 @@
 
 import fc from 'fast-check'
 import { writeFullySync } from 'holdfast'
-import { SimulatedDisk } from 'holdfast/disk'
+import type { SimulatedDisk } from 'holdfast/disk'
 import { expect, test } from 'vitest'
 import { seeded } from '../../../conformance/src/core/draw.ts'
 import { Path, readFileSync } from '../../../src/base/files/index.ts'
+import { modelDisk } from '../../../test/support/model-disk.ts'
 import { propertyParameters } from '../../../test/support/property-parameters.ts'
 import { verifyStores } from '../cli/verify-stores.ts'
 import { actions, type NodeShape, nodeShape, TestedNode } from './tested-node.ts'
@@ -14,7 +15,7 @@ const seed = fc.noBias(fc.nat())
 const history = fc.array(fc.constantFrom('append', ...actions), { maxLength: 12, size: 'max' })
 
 async function buildNode(seed: number, shape: NodeShape, steps: readonly (typeof actions)[number][]) {
-  const disk = new SimulatedDisk({ seed })
+  const disk = modelDisk({ seed })
   const node = await TestedNode.create(disk, '/node', shape)
   for (const action of steps) await node.act(action)
   await disk.idle()

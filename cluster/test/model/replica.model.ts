@@ -2,10 +2,12 @@
  * A follower loses power at random system calls while it applies, compacts and installs. Every crash state
  * must recover, and must then reach the state of a leader that never crashed.
  */
+
 import fc from 'fast-check'
-import { SimulatedDisk } from 'holdfast/disk'
+import type { SimulatedDisk } from 'holdfast/disk'
 import { expect, test } from 'vitest'
 import { createRandom } from '../../../failpoints/index.ts'
+import { modelDisk } from '../../../test/support/model-disk.ts'
 import { assertReaching, propertyParameters } from '../../../test/support/property-parameters.ts'
 import { ListMachine, openLeader, openTestReplica, type TestReplica } from '../replica/test-replica.ts'
 
@@ -64,7 +66,7 @@ test('a replica recovers from any power failure and applies each command once', 
     const leader = await openLeader()
     const expected = new Set(['first'])
     await leader.run('first')
-    let disks = { log: new SimulatedDisk({ seed, delayTicks }), state: new SimulatedDisk({ seed }) }
+    let disks = { log: modelDisk({ seed, delayTicks }), state: modelDisk({ seed }) }
     let follower = await open(disks)
     sampled(disks)
 

@@ -2,7 +2,7 @@
 
 import fc from 'fast-check'
 import { type FileSystem, HoldfastError } from 'holdfast'
-import { SimulatedDisk } from 'holdfast/disk'
+import type { SimulatedDisk } from 'holdfast/disk'
 import { expect, test } from 'vitest'
 import { type Source, seeded } from '../../../conformance/src/core/draw.ts'
 import {
@@ -17,6 +17,7 @@ import { readItems } from '../../../src/cli/dump.ts'
 import { exitCodes } from '../../../src/cli/exit-codes.ts'
 import { isIntegrityError } from '../../../src/cli/stores/store.ts'
 import { createFileSync } from '../../../test/support/create-file.ts'
+import { modelDisk } from '../../../test/support/model-disk.ts'
 import { propertyParameters } from '../../../test/support/property-parameters.ts'
 import { clusterExtension } from '../../src/cli/tool-extension.ts'
 import { verifyStores } from '../cli/verify-stores.ts'
@@ -148,7 +149,7 @@ test('verify passes exactly when the node opens, unless it finds corrupt data th
     storeFaults,
     async (seed, shape, [first, second], faults) => {
       const random = seeded(seed)
-      const live = new SimulatedDisk({ seed })
+      const live = modelDisk({ seed })
       // Random steps rarely leave a log that depends on its state or snapshots.
       const prelude = pick<readonly Action[]>(
         [[], ['append', 'snapshot', 'purge'], ['append', 'append', 'append', 'apply', 'purge']],
@@ -169,7 +170,7 @@ test('verify passes exactly when the node opens, unless it finds corrupt data th
         if (fault === 'missing' && directory.exists()) removeTree(directory)
         if (fault === 'otherTime') replaceTree(at(otherTime, directory.absolute), directory)
         if (fault === 'foreign' || fault === 'clone') {
-          const other = new SimulatedDisk({ seed })
+          const other = modelDisk({ seed })
           const steps = [...prelude, ...pick([first, second], random), 'snapshot'] as const
           await buildNode(other, '/node', shape, steps, fault === 'clone' ? node : undefined)
           await other.idle()
@@ -233,7 +234,7 @@ test('verify passes exactly when the node opens, unless it finds corrupt data th
 test('verify passes on busy nodes', async () => {
   const groups = fc.array(fc.tuple(nodeShape, history), { minLength: 1, maxLength: 2 })
   const property = fc.asyncProperty(seed, groups, fc.boolean(), async (seed, groups, hasVolumes) => {
-    const disk = new SimulatedDisk({ seed })
+    const disk = modelDisk({ seed })
     if (hasVolumes) makeDirectoryDurable(at(disk, '/node/lost+found'))
     disk.onCall = ({ path }) => (path.endsWith('lost+found') ? { kind: 'error', code: 'EACCES' } : undefined)
     const nodes: TestedNode[] = []
@@ -281,7 +282,7 @@ test('dump prints every entry of a corrupt log, or names its gap', async () => {
     history,
     corruptions,
     async (seed, shape, steps, corruption) => {
-      const disk = new SimulatedDisk({ seed })
+      const disk = modelDisk({ seed })
       const random = seeded(seed)
       // The final appends span several segments, so that one segment summary remains intact.
       const node = await buildNode(disk, '/node', shape, [

@@ -1,4 +1,5 @@
 /** What the asynchronous calls promise beyond their effect: when they resolve, and which thread does the I/O. */
+
 import { setImmediate } from 'node:timers/promises'
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
@@ -7,6 +8,7 @@ import { SimulatedDisk } from '../../../src/base/disk/index.ts'
 import { decorate, type FileSystem } from '../../../src/base/files/index.ts'
 import { PaxosStorage } from '../../../src/storage/paxos/index.ts'
 import { RaftStorage } from '../../../src/storage/raft/index.ts'
+import { modelDisk } from '../../support/model-disk.ts'
 import { propertyParameters } from '../../support/property-parameters.ts'
 
 const steps = <T>(step: fc.Arbitrary<T>) => fc.array(step, { maxLength: 40, size: 'max' })
@@ -42,7 +44,7 @@ test('write and defer never flush or fill a file on the event loop', async () =>
     segmentSize,
     steps(step),
     async (seed, segmentBytes, history) => {
-      const disk = new SimulatedDisk({ seed })
+      const disk = modelDisk({ seed })
       const blocking: string[] = []
       const log = openLog('/log', {
         fileSystem: recordBlockingCalls(disk, blocking),
@@ -200,7 +202,7 @@ test.each(Object.entries(nodes))(
       calls: fc.subarray([...laterCalls]),
     })
     const property = fc.asyncProperty(fc.nat(), steps(step), async (seed, history) => {
-      const disk = new SimulatedDisk({ seed, delayTicks: 3 })
+      const disk = modelDisk({ seed, delayTicks: 3 })
       const node = open(disk)
       const replies: Promise<{ round: number; crashed: SimulatedDisk }>[] = []
       for (const { isRepeated, ticks, calls } of history) {
@@ -226,7 +228,7 @@ test("Raft's durable entry survives a power failure, and is never one that the l
     ticks: fc.constantFrom(0, 0, 2, 20),
   })
   const property = fc.asyncProperty(fc.nat(), steps(step), async (seed, history) => {
-    const disk = new SimulatedDisk({ seed, delayTicks: 3 })
+    const disk = modelDisk({ seed, delayTicks: 3 })
     using storage = RaftStorage.open('/node', { fileSystem: disk, create: true })
     storage.attachStateMachine({ durableApplied: () => ({ index: Number.MAX_SAFE_INTEGER, term: 0 }) })
     const { log } = storage

@@ -1,9 +1,11 @@
 /** Changes the limit on open files while a log is busy. That may reject or delay a write, but never poison the log. */
+
 import { setImmediate } from 'node:timers/promises'
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { SimulatedDisk } from '../../../src/api/disk.ts'
 import { type LogOp, openLog } from '../../../src/api/holdfast.ts'
+import { modelDisk } from '../../support/model-disk.ts'
 import { assertReaching, propertyParameters } from '../../support/property-parameters.ts'
 
 /** What docs/log.md says. */
@@ -36,7 +38,7 @@ test('a lack of descriptors rejects or delays a write, and poisons nothing', asy
   const unreached = new Set(['rejected', 'delayed'])
   const history = fc.noBias(fc.array(step, { maxLength: 30, size: 'max' }))
   const property = fc.asyncProperty(fc.nat(), history, async (seed, steps) => {
-    const disk = new SimulatedDisk({ seed, delayTicks: seed % 3 })
+    const disk = modelDisk({ seed, delayTicks: seed % 3 })
     const log = openLog('/log', { fileSystem: disk, segmentBytes: 4096, create: true })
     let limit = Number.POSITIVE_INFINITY
     disk.onCall = ({ syscall }) =>

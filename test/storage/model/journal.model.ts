@@ -1,4 +1,5 @@
 /** Properties of the journal that need longer or denser histories than the general models produce. */
+
 import { setImmediate } from 'node:timers/promises'
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
@@ -22,6 +23,7 @@ import {
 import { loadSegment } from '../../../src/storage/journal/read-segment.ts'
 import type { SetMetaOp } from '../../../src/storage/log/index.ts'
 import { openCorruptLog } from '../../../src/storage/log/index.ts'
+import { modelDisk } from '../../support/model-disk.ts'
 import { assertReaching, propertyParameters } from '../../support/property-parameters.ts'
 import { thrownBy } from '../../support/thrown-by.ts'
 
@@ -346,7 +348,7 @@ test('a full disk never blocks votes, trims, close or reopen', async () => {
     fc.option(segmentSize, { nil: undefined, freq: 3 }),
     steps(step, 50),
     async (seed, segmentBytes, history) => {
-      let disk = new SimulatedDisk({ seed })
+      let disk = modelDisk({ seed })
       const open = () => openLog('/log', { fileSystem: disk, segmentBytes, create: true })
       let log = open()
       log.writeSync([setMeta('vote', 10)])
@@ -528,7 +530,7 @@ test('a recycled segment yields none of its old records', async () => {
   })
   const reached = new Set<string>()
   const property = fc.asyncProperty(fc.nat(), steps(step, 40), async (seed, history) => {
-    let disk = new SimulatedDisk({ seed })
+    let disk = modelDisk({ seed })
     const open = () => openLog('/log', { fileSystem: disk, segmentBytes: 4096, create: true })
     let log = open()
     const model: string[] = []
@@ -590,7 +592,7 @@ test('a discarded commit never reappears, even if recovery itself fails', async 
   const texts = (log: LogStore) =>
     Array.from(log.entries(), ({ value }) => Buffer.from(value).toString().trim())
   const property = fc.asyncProperty(fc.nat(), steps(round, 30), async (seed, rounds) => {
-    let disk = new SimulatedDisk({ seed })
+    let disk = modelDisk({ seed })
     const open = () => openLog('/log', { fileSystem: disk, segmentBytes: 4096, create: true })
     let written: string[] = []
     for (const [at, { writes, failingFlush }] of rounds.entries()) {

@@ -1,10 +1,12 @@
 /**
  * A Raft node takes snapshots, purges and removes snapshots while some are corrupted and the power fails. It
- * must always be able to recover, and obsolete snapshots must not accumulate.
+ * must always be able to recover, obsolete snapshots must not accumulate, and their readers must not notice.
  */
+
+import { text } from 'node:stream/consumers'
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { SimulatedDisk } from '../../../src/base/disk/index.ts'
+import type { SimulatedDisk } from '../../../src/base/disk/index.ts'
 import { flushDirectorySync, Path } from '../../../src/base/files/index.ts'
 import {
   InvalidArgumentError,
@@ -13,13 +15,19 @@ import {
   SnapshotError,
 } from '../../../src/base/index.ts'
 import { RaftStorage } from '../../../src/storage/raft/index.ts'
-import { parseSnapshotId } from '../../../src/storage/snapshots/index.ts'
+import {
+  listSnapshotDirectories,
+  parseSnapshotId,
+  type SnapshotReader,
+} from '../../../src/storage/snapshots/index.ts'
 import { createFileSync } from '../../support/create-file.ts'
+import { modelDisk } from '../../support/model-disk.ts'
 import { propertyParameters } from '../../support/property-parameters.ts'
 
 const step = fc.constantFrom(
   ...(['append', 'snapshot', 'snapshot', 'receive', 'purge', 'purge'] as const),
   ...(['retain', 'retain', 'remove', 'removeAll', 'data', 'metadata'] as const),
+  ...(['read', 'read', 'stopReading', 'abort'] as const),
 )
 const history = fc.array(fc.tuple(step, fc.nat(5)), { maxLength: 30, size: 'max' })
 
@@ -31,9 +39,9 @@ function ignoreRefusal(error: unknown): void {
 
 test('removal spares what recovery needs, and nothing obsolete', async () => {
   const property = fc.asyncProperty(fc.nat(), fc.boolean(), history, async (seed, isOnDisk, steps) => {
-    const disk = new SimulatedDisk({ seed })
+    const disk = modelDisk({ seed })
     const directory = new Path('/node/snapshots', disk)
-    const ids = () => directory.names().filter(parseSnapshotId).sort()
+    const ids = () => listSnapshotDirectories(directory).filter(parseSnapshotId).sort()
     const indexOf = (id: string) => parseSnapshotId(id)?.index ?? 0
     let applied: LogId = { index: 0, term: 0 }
     const open = (fileSystem: SimulatedDisk, durable: () => LogId) => {
@@ -45,9 +53,11 @@ test('removal spares what recovery needs, and nothing obsolete', async () => {
     const { log, snapshots } = storage
     const corrupt = new Set<string>()
     const crashes: (readonly [SimulatedDisk, LogId])[] = []
+    const readers = new Map<string, SnapshotReader>()
     let isLogStalled = false
     disk.onCall = ({ syscall, path }) => {
-      if (syscall === 'rmdir') crashes.push([disk.crash(), applied])
+      if (syscall === 'rmdir' || (syscall === 'unlink' && readers.size > 0))
+        crashes.push([disk.crash(), applied])
       return isLogStalled && !path.startsWith(directory.absolute) ? { kind: 'hang' } : undefined
     }
     const term = () => storage.hardState?.currentTerm ?? 1
@@ -62,6 +72,11 @@ test('removal spares what recovery needs, and nothing obsolete', async () => {
       const intact = ids().filter((id) => !corrupt.has(id))
       expect(intact.length).toBeLessThanOrEqual(count)
       expect(ids().filter((id) => indexOf(id) < log.purgeBoundary.index)).toEqual([])
+    }
+
+    const stopReading = async () => {
+      for (const reader of readers.values()) expect(await text(reader)).toBe('state')
+      readers.clear()
     }
 
     for (const [kind, choice] of steps) {
@@ -90,6 +105,10 @@ test('removal spares what recovery needs, and nothing obsolete', async () => {
       if (kind === 'remove' && chosen) await snapshots.remove(chosen).catch(ignoreRefusal)
       if (kind === 'removeAll')
         await Promise.all(ids().map((id) => snapshots.remove(id).catch(ignoreRefusal)))
+      if (kind === 'read' && chosen && !corrupt.has(chosen) && !readers.has(chosen))
+        readers.set(chosen, snapshots.open(chosen))
+      if (kind === 'stopReading' || kind === 'data' || kind === 'metadata') await stopReading()
+      if (kind === 'abort') await snapshots.create(applied).abort()
       const hasSpare = ids().some(
         (id) => id !== chosen && !corrupt.has(id) && indexOf(id) >= log.purgeBoundary.index,
       )
@@ -105,7 +124,18 @@ test('removal spares what recovery needs, and nothing obsolete', async () => {
     for (const [crashed, durable] of [...crashes, [disk.crash(), applied] as const]) {
       using recovered = open(crashed, () => durable)
       await recovered.recover()
+      expect(recovered.snapshots.unusable().filter(({ id }) => !corrupt.has(id))).toEqual([])
     }
+
+    // A removal that no reader hinders also deletes what the earlier ones had to leave.
+    await stopReading()
+    for (let count = 0; count < 2; count++) {
+      await append()
+      await storage.createSnapshot(applied).end('state').finish()
+    }
+    await retain(1)
+    await disk.idle()
+    expect(directory.names()).toEqual(ids())
   })
   await fc.assert(
     property,
@@ -117,6 +147,18 @@ test('removal spares what recovery needs, and nothing obsolete', async () => {
         [
           ['receive', 0],
           ['receive', 0],
+        ],
+      ],
+      // Windows refuses to rename the directory of a snapshot that is being read.
+      [
+        1,
+        false,
+        [
+          ['snapshot', 0],
+          ['read', 0],
+          ['snapshot', 0],
+          ['retain', 0],
+          ['abort', 0],
         ],
       ],
       // Finds 'snapshots below the purge boundary kept'.

@@ -98,7 +98,7 @@ class SimulatedRun {
     this.#subject = subject
     this.#swarm = drawSwarm(seed)
     this.#random = seeded(~seed)
-    this.#disk = new SimulatedDisk({ seed, delayTicks: this.#swarm.delayTicks })
+    this.#disk = new SimulatedDisk({ seed, delayTicks: this.#swarm.delayTicks, rules: this.#swarm.rules })
     this.#oracle = new Oracle(subject)
   }
 

@@ -29,6 +29,7 @@ export function drawSwarm(seed: number) {
       fillOrFree: maybe(maybe(4)),
       strayFile: maybe(1),
     },
+    rules: draw.pick(['posix', 'posix', 'windows'] as const),
     allowsCall: (kind: string): boolean => seeded(seed ^ crc32(kind))(4) > 0,
   }
 }

@@ -34,8 +34,8 @@ test.skipIf(!existsSync('/proc/self/fd'))(
     const freeSpace = unlinkFile(new Path(path))
     expect(existsSync(path)).toBe(false)
     expect(openFiles()).toContain(`${path} (deleted)`)
-    freeSpace()
-    await expect.poll(openFiles).not.toContain(`${path} (deleted)`)
+    await freeSpace()
+    expect(openFiles()).not.toContain(`${path} (deleted)`)
   },
 )
 

@@ -7,9 +7,9 @@ import { escapeText } from '../../conformance/src/trace/traced-call.ts'
 const resolve = (path: string): string => escapeText(path === '.' ? '/data' : `/data/${path}`)
 
 /** Each step is a call and its arguments, such as `write PATH OFFSET TEXT`, `rename FROM TO` or `fsync PATH`. */
-export function recordScript(steps: Iterable<string>): Recorder<undefined> {
+export function recordScript(steps: Iterable<string>, syncsNames = false): Recorder<undefined> {
   const recorder = new Recorder(
-    { root: '/data', disk: DiskState.empty(), volatileFiles: [] },
+    { root: '/data', disk: DiskState.empty(), volatileFiles: [], syncsNames },
     () => undefined,
   )
   recorder.phase = 'append'

@@ -51,6 +51,12 @@ test.each([
   expect(recorder.replayer.disk.pending().map(({ kind }) => kind)).toEqual(kinds)
 })
 
+test('where no directory can be synced, a name can be lost only until its call returns', () => {
+  const { points } = recordScript(['create a', 'write a 0 x', 'rename a b'], true)
+  const unsynced = points.map(({ disk }) => `${[...new Set(disk.pending().map(({ kind }) => kind))]}`)
+  expect(unsynced).toEqual(['name', '', 'data,size', 'data,size,name', 'data,size'])
+})
+
 // A mapping is `FILE ADDRESS LENGTH OFFSET`, in pages. Each file has three dirty pages.
 test.each([
   { covers: 'two files', mappings: ['a 1 2 0', 'b 3 2 1'], synced: ['a0', 'a1', 'b1'] },

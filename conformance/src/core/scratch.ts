@@ -14,7 +14,11 @@ export async function withScratchDirectory<T>(
   try {
     return await body(directory)
   } finally {
-    removeTree(directory)
+    try {
+      removeTree(directory)
+    } catch {
+      // On Windows, a store that was never closed keeps its files until its process ends. The janitor tries again.
+    }
   }
 }
 

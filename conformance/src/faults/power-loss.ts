@@ -29,7 +29,7 @@ import { drawHistory, drawLongHistory, drawSteps } from './draw-steps.ts'
 import { emptyTrial, type FaultMode, type Target, type Trial, type Verdict } from './fault-mode.ts'
 import { inProcessMode } from './in-process.ts'
 import { recordLongHistory } from './long-history.ts'
-import { newScenario, Recording, type Scenario, type StorePoint } from './recording.ts'
+import { canSyncDirectories, newScenario, Recording, type Scenario, type StorePoint } from './recording.ts'
 import { childProcessSkipReason } from './storage-process.ts'
 import { describeSymptom, isAlike, isError } from './symptoms.ts'
 import { suggestVolatileFiles } from './volatile-files.ts'
@@ -319,6 +319,12 @@ export const powerLossMode: FaultMode = {
     const histories = Math.max(2, Math.ceil(work.histories * effort))
     const longHistories = Math.round(effort)
     const scale = (work.histories * effort) / histories
+    if (!canSyncDirectories)
+      yield {
+        ...emptyTrial,
+        warning:
+          'Node.js cannot sync a directory on Windows, so a missing directory sync shows only on Linux or macOS',
+      }
     const knownSites = new Set<string>()
     for (let at = 0; at < histories; at++) {
       // Each history has its own source, because the timing of a store's threads affects the sampling.

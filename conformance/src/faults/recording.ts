@@ -125,6 +125,9 @@ export async function newScenario(target: Target, steps: readonly StepChoices[])
   }
 }
 
+/** On Windows no store can, so the tests assume that NTFS makes every change to a directory durable by itself. */
+export const canSyncDirectories: boolean = process.platform !== 'win32'
+
 const maxAttempts = 3
 const stepsPerPause = 100
 /** Enough for the child to report an acknowledgement, and small enough for every sync of a long history. */
@@ -220,7 +223,12 @@ export class Recording {
     const promises = () => ({ recording: this, oracle: this.oracle.copy(), at: this.#at })
     const isInNode = scenario.target.recorder === 'node'
     this.recorder = new Recorder(
-      { root: isInNode ? recordedRoot : root, disk, volatileFiles: adapter.volatileFiles ?? [] },
+      {
+        root: isInNode ? recordedRoot : root,
+        disk,
+        volatileFiles: adapter.volatileFiles ?? [],
+        syncsNames: !canSyncDirectories,
+      },
       promises,
       origin?.point,
     )

@@ -86,8 +86,8 @@ export class StorageProcess {
     const sink = isWrapped ? openSync(messageSink, 'w') : undefined
     this.#child = spawn(command, args, {
       stdio: ['pipe', 'ignore', 'pipe', sink ?? 'pipe', isWrapped ? 'pipe' : 'ignore'],
-      // Create a process group, so that one signal also kills the child's descendants.
-      detached: true,
+      // Create a process group, so that one signal also kills the child's descendants. Windows has none.
+      detached: process.platform !== 'win32',
       // Disable io_uring in libuv, because strace cannot see its writes. Loading extra certificates would
       // double the startup time.
       env: { ...runEnvironment(), FAILPOINTS: '', UV_USE_IO_URING: '0', NODE_EXTRA_CA_CERTS: undefined },

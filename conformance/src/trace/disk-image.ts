@@ -46,10 +46,11 @@ export function loadDisk(
   const loaded = new Map<string, Inode | undefined>()
   const loadEntry = (directory: string, inode: Inode, name: string): void => {
     const path = layout.toReal(join(directory, name))
-    const stats = fs.lstatSync(path)
+    // The file IDs of NTFS do not fit a number.
+    const stats = fs.lstatSync(path, { bigint: true })
     const key = `${stats.dev} ${stats.ino}`
     if (loaded.has(key)) disk = disk.setName(inode, name, loaded.get(key), '')
-    else if (stats.isFile()) disk = disk.create(inode, name, loadFile(path, stats), '')
+    else if (stats.isFile()) disk = disk.create(inode, name, loadFile(path, Number(stats.size)), '')
     else if (stats.isDirectory()) disk = disk.create(inode, name, new Directory(), '')
     else if (stats.isSymbolicLink())
       disk = disk.create(inode, name, new SymbolicLink(fs.readlinkSync(path), root), '')
@@ -106,7 +107,7 @@ export function saveDisk(disk: DiskState, root: string, mounts?: Layout['mounts'
   }
 }
 
-function loadFile(path: string, { size }: fs.Stats): Content {
+function loadFile(path: string, size: number): Content {
   const descriptor = fs.openSync(path, 'r')
   let content = new Content(size)
   for (const [offset, bytes] of readBlocks(descriptor)) content = content.write(offset, bytes)

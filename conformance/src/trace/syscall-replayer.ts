@@ -68,6 +68,8 @@ export interface SyscallReplayerOptions {
   readonly umask?: number
   /** The files at the end of the trace, which show the order of concurrent appends. */
   readonly finalDisk?: DiskState
+  /** Whether a change to a directory is durable when its call returns. Default: `false`. */
+  readonly syncsNames?: boolean
 }
 
 /** An open file description, shared by duplicated descriptors. */
@@ -156,6 +158,7 @@ export class SyscallReplayer {
   readonly #permissions: PermissionHistory | undefined
   readonly #finalDisk: DiskState | undefined
   readonly #volatileFiles: readonly string[]
+  readonly #syncsNames: boolean
   #disk: DiskState
   /**
    * Open files are keyed by descriptor. They are also keyed by descriptor and inode, because processes share
@@ -171,6 +174,7 @@ export class SyscallReplayer {
     this.#layout = new Layout(options.root, options.mounts)
     this.#disk = options.disk
     this.#volatileFiles = options.volatileFiles
+    this.#syncsNames = options.syncsNames ?? false
     this.#permissions = options.permissions
     this.#finalDisk = options.finalDisk
     this.#processes = new ProcessTable(options.umask)
@@ -200,7 +204,12 @@ export class SyscallReplayer {
     else if (started !== undefined && result > 0) this.#endConcurrentWrite(started, result)
     else if (started === undefined && result >= 0) this.#applyCompleted(call, result)
     else if (syscallEffects.get(call.name) === 'open' && call.result.includes('EMFILE')) this.#failOpen(call)
-    if (this.#disk !== before) yield this.#withInFlightWrites()
+    if (this.#disk === before) return
+    yield this.#withInFlightWrites()
+    const isName = ({ kind }: DiskChange): boolean => kind === 'name'
+    if (!this.#syncsNames || !this.#disk.pending(2).some(isName)) return
+    this.#disk = this.#disk.flush(isName)
+    yield this.#withInFlightWrites()
   }
 
   /**

@@ -106,7 +106,9 @@ test.each(seeds)('the sync of a large record gets an error of its own, with %s',
 
 test('a short run says so if a known bug keeps it from its large value', () => {
   const { results } = powerLoss(journal('rejects-long-keys'), known('/key is too long/'))
-  expect(results[0]?.warnings).toContain('a large value was not tested, because its history fails before it')
+  expect(results.at(-1)?.warnings).toContain(
+    'a large value was not tested, because its history fails before it',
+  )
 })
 
 test.each(seeds)('the shortest run has a large value and a second crash, with %s', (seed) => {

@@ -108,7 +108,7 @@ const testLmdb = (query: string) =>
 test('passes LMDB with useWritemap', () => {
   const { status, output } = testLmdb('useWritemap=true&overlappingSync=false')
   expect(status, output).toBe(0)
-  expect(output.match(/store\/data.mdb is written through mmap/g)).toHaveLength(1)
+  expect(output.match(/^warning .* store\/data.mdb is written through mmap/gm)).toHaveLength(1)
 })
 
 test('fails LMDB with useWritemap and noSync', () => {

@@ -32,7 +32,7 @@ function explainRefusal(directory: Path, cause: unknown): unknown {
   if (!hasCode(cause, 'EINVAL', 'ENOTSUP', 'EOPNOTSUPP', 'ENOSYS')) return cause
   const message =
     `Cannot flush the directory ${directory}: its file system does not support that, so a power failure could ` +
-    'lose whole files. Move the store to a local disk. In a container, use a volume instead of a shared folder'
+    'lose whole files. Use a directory on a local disk. In a container, use a volume instead of a shared folder'
   return new FeatureDisabledError('directory flush', message, { cause })
 }
 

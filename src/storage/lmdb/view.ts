@@ -40,6 +40,8 @@ import { type EnvironmentStats, readEnvironmentStats } from './stats.ts'
 /** Number of attempts to obtain a consistent copy while the owner is writing. */
 const maxCopyAttempts = 20
 const copyChunkBytes = 1024 * 1024
+/** On Windows, LMDB opens its files in a way that forbids their deletion. */
+const canDeleteOpenCopy = process.platform !== 'win32'
 
 /** A read-only copy of an environment in the temporary directory. It never blocks the owner. */
 export class LmdbView {
@@ -73,8 +75,8 @@ export class LmdbView {
     this.#root = openCopy(directory, copyDirectory)
     this.#copyDirectory = copyDirectory
     try {
-      // Then not even a kill leaves the copy behind. Windows refuses, because LMDB does not share its files.
-      if (process.platform !== 'win32') removeCopy(copyDirectory)
+      // Then not even a kill leaves the copy behind.
+      if (canDeleteOpenCopy) removeCopy(copyDirectory)
       this.catalog = new Catalog(directory, this.#root, lock, 'logs')
     } catch (error) {
       this.close()
@@ -131,7 +133,7 @@ export class LmdbView {
     this.#isClosed = true
     // A read-only environment has no writes to wait for, so it is closed when the call returns.
     void this.#root.close()
-    removeCopy(this.#copyDirectory)
+    if (!canDeleteOpenCopy) removeCopy(this.#copyDirectory)
   }
 
   [Symbol.dispose](): void {
@@ -139,7 +141,7 @@ export class LmdbView {
   }
 }
 
-const removeCopy = (copyDirectory: string): void => rmSync(copyDirectory, { recursive: true, force: true })
+const removeCopy = (copyDirectory: string): void => rmSync(copyDirectory, { recursive: true, maxRetries: 3 })
 
 /** Opens a copy in the empty `copyDirectory`, or else removes that directory. */
 function openCopy(directory: string, copyDirectory: string): NativeRoot {

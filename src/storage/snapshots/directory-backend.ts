@@ -13,7 +13,7 @@ import {
   type Path,
   readFileSync,
 } from '../../base/files/index.ts'
-import { toReadError } from '../../base/index.ts'
+import { hasCode, toReadError } from '../../base/index.ts'
 import {
   beginRemoval,
   dataName,
@@ -80,7 +80,7 @@ export class DirectoryBackend {
       return info
     } catch (error) {
       // Another process removed it during the call.
-      if (isAbsent(error)) throw snapshotNotFound(id, operation)
+      if (this.#wasRemoved(id, error)) throw snapshotNotFound(id, operation)
       throw toReadError(this.#name, error)
     }
   }
@@ -103,8 +103,9 @@ export class DirectoryBackend {
       await flushDirectory(directory)
       await finishRemoval(directory, name)
     }
-    // On Windows, a reader keeps its snapshot's directory from being deleted. The flushes above have covered these.
-    for (const name of leftovers) await finishRemoval(directory, name)
+    // On Windows, a reader keeps its snapshot's directory from being deleted. The flushes above have covered these
+    // earlier removals. Their failures have been reported, and must not fail this one.
+    await Promise.allSettled(leftovers.map(async (name) => await finishRemoval(directory, name)))
   }
 
   /** Pins the data, so that it stays readable if the snapshot is removed. */
@@ -112,11 +113,16 @@ export class DirectoryBackend {
     try {
       return openPinned(this.#directory.join(id, dataName))
     } catch (error) {
-      if (isAbsent(error)) throw snapshotNotFound(id, 'open')
+      if (this.#wasRemoved(id, error)) throw snapshotNotFound(id, 'open')
       throw isDataLoss(error)
         ? unusableSnapshotError(id, 'corrupt', 'its data cannot be read', error)
         : toReadError(this.#name, error)
     }
+  }
+
+  /** Windows reports a file that is deleted, but still open, as inaccessible. */
+  #wasRemoved(id: string, error: unknown): boolean {
+    return isAbsent(error) || (hasCode(error, 'EPERM') && !this.ids().includes(id))
   }
 
   #names(): string[] {

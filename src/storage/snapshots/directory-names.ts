@@ -6,7 +6,13 @@
  * Windows cannot rename a directory while a file in it is open. A snapshot that is being read is removed by
  * creating the empty file `ID.removing` instead. It hides the directory `ID`, and is deleted after that directory.
  */
-import { bestEffort, flushDirectorySync, type Path, unlinkFile } from '../../base/files/index.ts'
+import {
+  bestEffort,
+  flushDirectorySync,
+  type Path,
+  tryLockIfSupported,
+  unlinkFile,
+} from '../../base/files/index.ts'
 import { hasCode } from '../../base/index.ts'
 import { isAbsent } from './snapshot-errors.ts'
 import { parseSnapshotId } from './snapshot-id.ts'
@@ -56,32 +62,44 @@ export function stripStateSuffix(name: string): string {
  * @returns The name to pass to {@link finishRemoval} after that flush.
  */
 export function beginRemoval(directory: Path, id: string): string {
+  const [published, removed] = [directory.join(id), directory.join(id + removedSuffix)]
   try {
-    directory.join(id).renameTo(directory.join(id + removedSuffix))
-    return id + removedSuffix
+    published.renameTo(removed)
   } catch (error) {
     if (!hasCode(error, 'EPERM', 'EBUSY')) throw error
-    directory
-      .join(id + markerSuffix)
-      .open('create')
-      .closeSync()
-    return id + markerSuffix
+    if (isBeingRead(published)) {
+      directory
+        .join(id + markerSuffix)
+        .open('create')
+        .closeSync()
+      return id + markerSuffix
+    }
+    // Either the last reader has just finished, or the refusal has another reason and will recur.
+    published.renameTo(removed)
   }
+  return id + removedSuffix
+}
+
+/** Readers pin the data with a shared lock. Without locks, there may be one. */
+function isBeingRead(snapshot: Path): boolean {
+  const data = snapshot.join(dataName)
+  return data.exists() && data.withFile('write', (file) => tryLockIfSupported(file, 'exclusive') !== true)
 }
 
 /** Deletes the files of a durably removed snapshot. Throws and resolves like {@link discard}. */
 export function finishRemoval(directory: Path, name: string): Promise<void> {
   const id = markedId(name)
   if (id === undefined) return discard(directory.join(name))
+  const removeMarker = (): void => {
+    if (directory.join(id).exists()) return
+    // Without its marker, a directory that a power failure brings back would be an incomplete snapshot.
+    flushDirectorySync(directory)
+    directory.join(name).unlink()
+  }
   // A marker that stays is harmless, and the next removal or open tries again.
-  return discard(directory.join(id)).then(() =>
-    bestEffort(() => {
-      if (directory.join(id).exists()) return
-      // Without its marker, a directory that a power failure brings back would be an incomplete snapshot.
-      flushDirectorySync(directory)
-      directory.join(name).unlink()
-    }),
-  )
+  return discard(directory.join(id))
+    .then(removeMarker)
+    .catch(() => undefined)
 }
 
 /**
@@ -103,7 +121,7 @@ export function discard(path: Path, closed?: Promise<void>): Promise<void> {
     // freed.
     released = Promise.allSettled([closed, ...releases.map((release) => release?.())])
   }
-  // A later removal or the next open reports a directory that cannot be deleted.
+  // The next open tries again, and reports a failure.
   return isGone ? Promise.resolve() : released.then(() => bestEffort(() => removeIfEmpty(path)))
 }
 

@@ -132,6 +132,7 @@ export class SnapshotStore {
    * crash. Unrelated files are left untouched. Every snapshot listed afterward is durable.
    *
    * @throws {WriteFailedError} If the directory cannot be created, flushed or cleaned up.
+   * @throws {FeatureDisabledError} If its file system cannot flush a directory.
    * @throws {InvalidArgumentError} If `directory` is a file, or an option is invalid or unknown.
    */
   static open(directory: string, options: SnapshotStoreOptions = {}): SnapshotStore {

@@ -38,5 +38,5 @@ test.each([true, false])('names a file system that cannot flush a directory (new
       ? { kind: 'error', code: 'EINVAL' }
       : undefined
   expect(open).toThrow(FeatureDisabledError)
-  expect(open).toThrow(/Cannot flush the directory .* Move the store to a local disk/)
+  expect(open).toThrow(/Cannot flush the directory .* Use a directory on a local disk/)
 })

@@ -387,3 +387,18 @@ describe('a closed store', () => {
     expect(errorOf(() => kept?.list())).toMatchObject({ kind: 'closed' })
   })
 })
+
+test.each([
+  ['rename', 'stays listed', 1],
+  ['unlink', 'is gone', 0],
+])('a snapshot whose %s is always refused %s, and hinders no other removal', async (refused, _, count) => {
+  const disk = new SimulatedDisk()
+  using store = SnapshotStore.open('/snapshots', { fileSystem: disk })
+  const stuck = await store.create({ index: 1, term: 1 }).end('a').finish()
+  const other = await store.create({ index: 2, term: 1 }).end('b').finish()
+  disk.onCall = ({ syscall, path }) =>
+    syscall === refused && path.includes(stuck.id) ? { kind: 'error', code: 'EPERM' } : undefined
+  await expect(store.remove(stuck.id)).rejects.toThrow('EPERM')
+  await store.remove(other.id)
+  expect(store.list()).toHaveLength(count)
+})

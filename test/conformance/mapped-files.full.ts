@@ -50,6 +50,7 @@ test.each([
   const check = '[ -s f ] && { ! read -r n || grep -q 1 f; }'
   const { output } = crashTest(['--setup', 'echo 0 >f', '--workload', program, '--check', check])
   expect(output).toContain('after a crash that follows')
+  expect(output).not.toContain('kill')
 })
 
 /** Each writer syncs a page of data before the page that commits it. ctypes releases Python's global lock. */

@@ -31,7 +31,8 @@ export async function suggestVolatileFiles(recording: Recording): Promise<string
   }
 
   const names: string[] = []
-  for (const name of listUnsyncedFiles(recording)) if (await isExpendable(name)) names.push(name)
+  for (const name of listUnsyncedFiles(acknowledged, recording.recorder))
+    if (await isExpendable(name)) names.push(name)
   if (names.length === 0) return undefined
   return (
     `the store never syncs ${names.join(' and ')}, and recovers all of its data without ` +
@@ -40,8 +41,7 @@ export async function suggestVolatileFiles(recording: Recording): Promise<string
 }
 
 /** Returns the names of the files that several calls write to, and that nothing syncs. */
-function listUnsyncedFiles({ points, recorder }: Recording): Set<string> {
-  const acknowledged = points.filter(({ isAcknowledgement }) => isAcknowledgement)
+function listUnsyncedFiles(acknowledged: Recording['points'], recorder: Recording['recorder']): Set<string> {
   const disk = acknowledged.at(-1)?.disk
   const writes = disk?.pending().filter(({ kind }) => kind === 'data') ?? []
   const names = new Set<string>()

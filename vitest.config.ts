@@ -37,6 +37,7 @@ export default defineConfig({
     maxWorkers: 3,
     // Loading and compiling the sources again for each file would double the CPU time.
     isolate: false,
+    globalSetup: ['test/support/temporary-root.ts'],
     setupFiles: ['test/support/restore-globals.ts'],
     // Let Node load the built files untransformed, as it does for users.
     server: { deps: { external: [/\/dist\//] } },

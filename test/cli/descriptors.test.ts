@@ -5,6 +5,7 @@ import { type LogStore, openLog, openLogView, ReadFailedError } from '../../src/
 import { SimulatedDisk } from '../../src/base/disk/index.ts'
 import { decorate, type FileSystem, Path } from '../../src/base/files/index.ts'
 import { verifyStores } from '../../src/cli/check-stores.ts'
+import { needs } from '../support/needs.ts'
 import { temporaryDirectory } from '../support/temporary-directory.ts'
 import { main } from './command.ts'
 
@@ -16,22 +17,20 @@ function createLog(directory: string, entries: number, fileSystem?: FileSystem):
   return log
 }
 
-// Holdfast knows the limit only on Linux.
-test.runIf(process.platform === 'linux')(
-  'inspect, verify and dump work on a log with more segments than descriptors',
-  () => {
-    const node = temporaryDirectory()
-    createLog(node, 130).close()
-    expect(readdirSync(node).length).toBeGreaterThan(128)
-    for (const command of ['inspect', 'verify', 'dump']) {
-      const limited = ['-c', 'ulimit -n 128; exec "$@"', 'bash', process.execPath, main, command, node]
-      expect(spawnSync('bash', limited, { encoding: 'utf8', maxBuffer: 2 ** 24 })).toMatchObject({
-        status: 0,
-        stderr: '',
-      })
-    }
-  },
-)
+test('inspect, verify and dump work on a log with more segments than descriptors', () => {
+  // Holdfast knows the limit only on Linux.
+  needs('Linux')
+  const node = temporaryDirectory()
+  createLog(node, 130).close()
+  expect(readdirSync(node).length).toBeGreaterThan(128)
+  for (const command of ['inspect', 'verify', 'dump']) {
+    const limited = ['-c', 'ulimit -n 128; exec "$@"', 'bash', process.execPath, main, command, node]
+    expect(spawnSync('bash', limited, { encoding: 'utf8', maxBuffer: 2 ** 24 })).toMatchObject({
+      status: 0,
+      stderr: '',
+    })
+  }
+})
 
 test('a view does not mistake a trimmed segment that it could not pin for corruption', () => {
   const disk = new SimulatedDisk()

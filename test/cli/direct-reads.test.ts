@@ -54,7 +54,7 @@ test.each(['open', 'read'])('verify warns if a direct %s is refused', async (sys
     },
   })
   const node = new Path('/node', refusing)
-  const warning = expect.stringContaining('direct I/O is not available for /node')
+  const warning = expect.stringContaining(`direct I/O is not available for ${node}`)
   expect(await verifyStores(node)).toMatchObject([{ items: 3, errors: [], warnings: [warning] }])
 })
 

@@ -1,4 +1,5 @@
 /** The tools accept one node layout, and never guess which log a store belongs to. */
+
 import { mkdirSync, renameSync, symlinkSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { expect, test } from 'vitest'
@@ -7,6 +8,7 @@ import { exitCodeForChecks, verifyStores } from '../../src/cli/check-stores.ts'
 import { CliUsageError } from '../../src/cli/errors.ts'
 import { LmdbEnvironment } from '../../src/storage/lmdb/index.ts'
 import { openLmdbLogIn } from '../../src/storage/log/lmdb-log/index.ts'
+import { needs } from '../support/needs.ts'
 import { stoppedNode } from './nodes.ts'
 
 /** Creates `node-1` in a new directory, moves one of its stores, and returns the directory. */
@@ -47,6 +49,7 @@ test('verify does not accept a state without a log, also next to a complete node
 })
 
 test('accepts a store that is linked into place', async () => {
+  needs('POSIX symbolic links')
   const root = await withMovedStore('state', 'a-volume/state')
   symlinkSync('../a-volume/state', root.join('node-1/state').absolute)
   const checks = await verifyStores(root)

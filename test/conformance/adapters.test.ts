@@ -1,4 +1,5 @@
 /** Checks the error messages for invalid adapters. */
+
 import { deflateSync } from 'node:zlib'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { commandUrl, defineAdapter, storageKinds } from '../../conformance/src/adapters/index.ts'
@@ -10,6 +11,7 @@ import { identifyValue, valueToBytes } from '../../conformance/src/core/values.t
 import { drawHistory, drawLongHistory } from '../../conformance/src/faults/draw-steps.ts'
 import { runInProcess } from '../../conformance/src/faults/in-process.ts'
 import { logAdapter } from '../../conformance/src/holdfast/subjects/index.ts'
+import { needs } from '../support/needs.ts'
 
 const valid = { name: 'mine', kind: 'log', open: () => 0, append: () => 0, read: () => ({ entries: [] }) }
 
@@ -26,6 +28,7 @@ test.each([
   ['echo hello', 'Invalid reply to hello: expected a JSON object, got hello'],
   ['sh -c "echo no such file >&2"', 'Before replying to hello, the command exited with code 0: no such file'],
 ])('rejects a command that does not implement the line protocol: %s', async (command, message) => {
+  needs('a POSIX shell')
   await expect(commandUrl(command)).rejects.toThrow(message)
 })
 

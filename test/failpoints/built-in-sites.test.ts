@@ -5,9 +5,8 @@ import { testSiteEffects } from './site-effects.ts'
 import { scenarios } from './site-scenarios.ts'
 
 test('the documentation has the current tables', () => {
-  const { status, stderr } = spawnSync('node_modules/.bin/tsx', ['scripts/failpoint-table.ts', '--check'], {
-    encoding: 'utf8',
-  })
+  const args = ['--import', 'tsx', 'scripts/failpoint-table.ts', '--check']
+  const { status, stderr } = spawnSync(process.execPath, args, { encoding: 'utf8' })
   expect({ status, stderr }).toEqual({ status: 0, stderr: '' })
 })
 

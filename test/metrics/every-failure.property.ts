@@ -129,7 +129,8 @@ const step = fc.record({
   /** The failpoint that fails is the one with this position among those that the call hits. */
   failure: fc.option(fc.tuple(fc.nat(3), fc.constantFrom('EIO', 'ENOSPC', 'EROFS', undefined)), { freq: 2 }),
   fault: fc.constantFrom(...(Object.keys(faults) as (keyof typeof faults)[]), 'none', 'none', 'none'),
-  removesFiles: fc.nat(15).map((draw) => draw === 15),
+  // Windows cannot remove the files of an open store.
+  removesFiles: fc.nat(15).map((draw) => draw === 15 && process.platform !== 'win32'),
 })
 
 test.each(Object.entries(stores))('%s: each failed call changes the scrape', async (kind, open) => {

@@ -13,6 +13,7 @@ import { type LogStore, MemoryLog, openLog } from '../../src/storage/log/index.t
 import { openLmdbLog, openLmdbLogIn, removeLmdbLog } from '../../src/storage/log/lmdb-log/index.ts'
 import { RaftStorage } from '../../src/storage/raft/index.ts'
 import { SnapshotStore } from '../../src/storage/snapshots/index.ts'
+import { needs } from '../support/needs.ts'
 import { temporaryDirectory } from '../support/temporary-directory.ts'
 import { openEvent, writeEvent } from './events.ts'
 import { failuresIn, scrape, seriesWith, valueIn } from './scrape.ts'
@@ -83,6 +84,7 @@ test('a write failure is still exported after a clean close', async () => {
 })
 
 test('a log is reported as failed if its directory is removed', async () => {
+  needs('POSIX rules for deleting and renaming open files')
   const { common, failed } = createFixture()
   const directory = join(temporaryDirectory(), 'log')
   const log = openLog(directory, common)
@@ -103,6 +105,7 @@ test('a failed read throws a typed error and is exported', () => {
 })
 
 test('Raft storage is reported as failed if its snapshots cannot be opened', async () => {
+  needs('POSIX symbolic links')
   const { common, failed } = createFixture()
   const directory = temporaryDirectory()
   RaftStorage.open(directory, common).close()

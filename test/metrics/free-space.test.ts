@@ -1,4 +1,5 @@
 /** Checks that free space is exported while a failure keeps a log closed, which is when an operator needs it. */
+
 import { rmSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import { Registry } from 'prom-client'
@@ -10,6 +11,7 @@ import { MemoryLog, openLog } from '../../src/storage/log/index.ts'
 import { openLmdbLog } from '../../src/storage/log/lmdb-log/index.ts'
 import { PaxosStorage } from '../../src/storage/paxos/index.ts'
 import { RaftStorage } from '../../src/storage/raft/index.ts'
+import { needs } from '../support/needs.ts'
 import { temporaryDirectory } from '../support/temporary-directory.ts'
 import { valueIn } from './scrape.ts'
 
@@ -59,6 +61,7 @@ describe.each([
 test.each([RaftStorage, PaxosStorage])(
   '$name exports free space if its snapshots cannot be opened',
   async (storage) => {
+    needs('POSIX symbolic links')
     const { options, freeBytes } = createFixture()
     const directory = temporaryDirectory()
     openLog(directory, options).close()

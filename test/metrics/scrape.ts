@@ -11,7 +11,8 @@ export async function scrape(registry: Scraped): Promise<ReadonlyMap<string, num
     if (match === null) continue
     const [, name = '', labels = '', value] = match
     const sorted = labels === '' ? '' : `{${labels.split(',').sort().join(',')}}`
-    series.set(name + sorted, Number(value))
+    // The format escapes backslashes, as in the paths of Windows.
+    series.set(name + sorted.replaceAll('\\\\', '\\'), Number(value))
   }
   return series
 }

@@ -109,7 +109,8 @@ test('without faults it behaves like the real file system', () => {
     mkdir: (path: Path) => path.mkdir(),
     rmdir: (path: Path) => path.rmdir(),
     unlink: (path: Path) => path.unlink(),
-    list: (path: Path) => path.names().sort(),
+    // Below a file, Windows reports a missing directory where POSIX reports an error.
+    list: (path: Path) => path.parent.stat()?.kind === 'directory' && path.names().sort(),
     read: (path: Path) => path.stat()?.kind === 'file' && readFileSync(path).toString('hex'),
     create: (path: Path) => createFileSync(path, Buffer.from('new')),
     write: (path: Path, size: number) =>

@@ -12,6 +12,7 @@ import { dirname, join, relative } from 'node:path'
 import { beforeEach, expect, test } from 'vitest'
 import * as files from '../../../src/base/files/index.ts'
 import { InvalidArgumentError } from '../../../src/base/index.ts'
+import { needs } from '../../support/needs.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
 import { thrownBy } from '../../support/thrown-by.ts'
 
@@ -67,7 +68,7 @@ function callsOf(action: () => void): string[] {
 }
 
 function openDescriptors(): number {
-  return readdirSync('/dev/fd').length
+  return readdirSync('/proc/self/fd').length
 }
 
 /** Runs `action` without root privileges, so that file permissions apply. */
@@ -100,6 +101,7 @@ test('flushDirectorySync() syncs the directory', () => {
 })
 
 test('flushDirectorySync() rejects a file', () => {
+  needs('POSIX directory flushes')
   const path = fileIn(temporaryDirectory(), 'a')
   expect(errorOf(() => flushDirectorySync(path))).toMatchObject({ code: 'ENOTDIR' })
   expect(calls).toEqual([])
@@ -173,6 +175,7 @@ test('makeDirectoryDurable() accepts a relative path', () => {
 })
 
 test('makeDirectoryDurable() follows a link to a directory', () => {
+  needs('POSIX symbolic links')
   const directory = temporaryDirectory()
   mkdirSync(join(directory, 'real'))
   symlinkSync('real', join(directory, 'link'))
@@ -181,6 +184,7 @@ test('makeDirectoryDurable() follows a link to a directory', () => {
 })
 
 test('makeDirectoryDurable() accepts a directory with an unreadable parent', () => {
+  needs('POSIX permissions')
   const parent = temporaryDirectory()
   const directory = join(parent, 'a')
   mkdirSync(directory)
@@ -190,6 +194,7 @@ test('makeDirectoryDurable() accepts a directory with an unreadable parent', () 
 })
 
 test('makeDirectoryDurable() propagates other file system errors', () => {
+  needs('POSIX permissions')
   const directory = temporaryDirectory()
   chmodSync(directory, 0o555)
   const error = errorOf(() => unprivileged(() => makeDirectoryDurable(join(directory, 'a'))))
@@ -205,7 +210,10 @@ test.each([
 ])('makeDirectoryDurable() throws InvalidArgumentError if %s', (_, path, message) => {
   const directory = temporaryDirectory()
   fileIn(directory, 'file')
-  symlinkSync('missing', join(directory, 'nowhere'))
+  if (path.startsWith('nowhere')) {
+    needs('POSIX symbolic links')
+    symlinkSync('missing', join(directory, 'nowhere'))
+  }
   const error = errorOf(() => makeDirectoryDurable(join(directory, path)))
   expect(error).toBeInstanceOf(InvalidArgumentError)
   expect(error).toMatchObject({ argument: 'directory', message: expect.stringContaining(message) })
@@ -213,6 +221,7 @@ test.each([
 })
 
 test('file operations do not leak descriptors', () => {
+  needs('Linux')
   const directory = temporaryDirectory()
   const before = openDescriptors()
   makeDirectoryDurable(join(directory, 'a', 'b'))

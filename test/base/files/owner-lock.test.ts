@@ -1,6 +1,6 @@
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
-import { chmodSync, existsSync, statSync, symlinkSync, writeFileSync } from 'node:fs'
+import { chmodSync, statSync, symlinkSync, writeFileSync } from 'node:fs'
 import Module from 'node:module'
 import { hostname } from 'node:os'
 import { join } from 'node:path'
@@ -9,6 +9,7 @@ import { fileURLToPath } from 'node:url'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { findOwner, OwnerLock, Path } from '../../../src/base/files/index.ts'
 import { FeatureDisabledError, LogLockedError, WriteFailedError } from '../../../src/base/index.ts'
+import { needs } from '../../support/needs.ts'
 import { openFiles } from '../../support/open-files.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
 
@@ -230,7 +231,8 @@ test('locks of two directories are independent', () => {
   expect(acquireError(temporaryDirectory())).toBeUndefined()
 })
 
-test.runIf(existsSync('/proc/self/fd'))('a failed acquire() and release() do not leak descriptors', () => {
+test('a failed acquire() and release() do not leak descriptors', () => {
+  needs('Linux')
   const directory = temporaryDirectory()
   const lock = acquire(directory)
   expect(openDescriptors(directory)).toBe(1)
@@ -241,6 +243,7 @@ test.runIf(existsSync('/proc/self/fd'))('a failed acquire() and release() do not
 })
 
 test('acquire() fails with read_only in an unwritable directory', () => {
+  needs('POSIX permissions')
   const directory = temporaryDirectory()
   chmodSync(directory, 0o555)
   const error = unprivileged(() => acquireError(directory))
@@ -253,7 +256,8 @@ test('acquire() propagates other file system errors', () => {
   expect(acquireError(join(temporaryDirectory(), 'missing'))).toMatchObject({ name: 'Error', code: 'ENOENT' })
 })
 
-test.runIf(existsSync('/dev/full'))('acquire() works on a full disk', () => {
+test('acquire() works on a full disk', () => {
+  needs('Linux')
   const directory = temporaryDirectory()
   symlinkSync('/dev/full', lockFile(directory))
   acquire(directory)

@@ -2,6 +2,7 @@ import { existsSync, linkSync, mkdirSync, readdirSync, writeFileSync } from 'nod
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { type OpenFile, openPinned, Path, removeFile, unlinkFile } from '../../../src/base/files/index.ts'
+import { needs } from '../../support/needs.ts'
 import { openFiles } from '../../support/open-files.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
 
@@ -26,18 +27,16 @@ test('removeFile() rejects a directory', () => {
   expect(readdirSync(directory)).toEqual(['file'])
 })
 
-test.skipIf(!existsSync('/proc/self/fd'))(
-  'unlinkFile() keeps the unlinked file open until the returned function is called',
-  async () => {
-    const path = join(temporaryDirectory(), 'file')
-    writeFileSync(path, 'x')
-    const freeSpace = unlinkFile(new Path(path))
-    expect(existsSync(path)).toBe(false)
-    expect(openFiles()).toContain(`${path} (deleted)`)
-    await freeSpace()
-    expect(openFiles()).not.toContain(`${path} (deleted)`)
-  },
-)
+test('unlinkFile() keeps the unlinked file open until the returned function is called', async () => {
+  needs('Linux')
+  const path = join(temporaryDirectory(), 'file')
+  writeFileSync(path, 'x')
+  const freeSpace = unlinkFile(new Path(path))
+  expect(existsSync(path)).toBe(false)
+  expect(openFiles()).toContain(`${path} (deleted)`)
+  await freeSpace()
+  expect(openFiles()).not.toContain(`${path} (deleted)`)
+})
 
 test('unlinkFile() throws ENOENT for a missing file', () => {
   const path = join(temporaryDirectory(), 'file')
@@ -45,6 +44,7 @@ test('unlinkFile() throws ENOENT for a missing file', () => {
 })
 
 test('unlinkFile() truncates a large file in steps, unless it is pinned or has another hard link', async () => {
+  needs('POSIX rules for deleting and renaming open files')
   const bytes = 12 * 1024 * 1024
   const remove = (use: (path: string) => OpenFile) => {
     const path = join(temporaryDirectory(), 'file')

@@ -1,11 +1,12 @@
 /** Creates the stores for a rule, with a private failpoint registry and a recording observer. */
-import { rmSync } from 'node:fs'
+
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { LogStore, StoreObserver } from 'holdfast'
 import { FailpointRegistry } from 'holdfast/failpoints'
 import type { KeyValueStore } from 'holdfast/kv'
 import { createRunDirectory } from '../../../conformance/src/core/cleanup.ts'
+import { removeDirectory } from '../../support/temporary-directory.ts'
 import type { FixtureOptions, MethodCall, OpenBackingStore, StoreApi } from './store-apis.ts'
 
 /** Members that need not throw on a closed or poisoned store. */
@@ -103,7 +104,7 @@ export class Fixture {
 
   dispose(): void {
     for (const store of this.#stores) store.abort()
-    rmSync(this.#root, { recursive: true, force: true })
+    removeDirectory(this.#root)
   }
 }
 

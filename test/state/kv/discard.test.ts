@@ -8,6 +8,7 @@ import { Path } from '../../../src/base/files/index.ts'
 import { IdentityMismatchError } from '../../../src/base/index.ts'
 import { FileStateMachine, type KeyValueStore } from '../../../src/state/kv/index.ts'
 import { openLog } from '../../../src/storage/log/index.ts'
+import { needs } from '../../support/needs.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
 import { backends } from './adapters.ts'
 import { nextBatch, put } from './file-state/fixtures.ts'
@@ -23,6 +24,7 @@ async function fill(store: KeyValueStore): Promise<void> {
 
 describe.each(backends)('$name', ({ create }) => {
   test('discards overwritten files through a symbolic link, and keeps files of others', async () => {
+    needs('POSIX symbolic links')
     const [volume, directory] = [temporaryDirectory(), join(temporaryDirectory(), 'state')]
     symlinkSync(volume, directory)
     await fill(create(directory))

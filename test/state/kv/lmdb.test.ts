@@ -1,4 +1,5 @@
 /** Tests specific to `LmdbStateMachine`: generations, record checksums and LMDB's own failure modes. */
+
 import {
   existsSync,
   mkdirSync,
@@ -17,6 +18,7 @@ import { LmdbGeneration } from '../../../src/state/kv/lmdb-state/generation.ts'
 import { formatVersion } from '../../../src/state/kv/lmdb-state/records.ts'
 import { LmdbEnvironment } from '../../../src/storage/lmdb/index.ts'
 import { pageSizeOf } from '../../storage/lmdb/page-size.ts'
+import { needs } from '../../support/needs.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
 import { applySteps } from './expectations.ts'
 
@@ -177,7 +179,8 @@ test('deletes the old generation after its last view is released', async () => {
   expect(readdirSync(directory).filter((name) => name.startsWith('gen-'))).toEqual(['gen-00000002'])
 })
 
-test.skipIf(!existsSync(bootIdFile))('preserves the state across a reboot', async () => {
+test('preserves the state across a reboot', async () => {
+  needs('Linux')
   const directory = await directoryWith('v')
   // LMDB stores the first group of the boot ID in its meta pages, and may roll back if it differs.
   const bootId = Buffer.from(readFileSync(bootIdFile, 'utf8').slice(0, 8), 'hex').reverse()

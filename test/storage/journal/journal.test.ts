@@ -14,7 +14,7 @@ import {
   truncateSync,
   writeFileSync,
 } from 'node:fs'
-import { join } from 'node:path'
+import { basename, join } from 'node:path'
 import { crc32 } from 'node:zlib'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { Path } from '../../../src/base/files/index.ts'
@@ -29,6 +29,7 @@ import {
 import { FileStateMachine } from '../../../src/state/kv/index.ts'
 import { listSegments, segmentName } from '../../../src/storage/journal/index.ts'
 import { type LogStore, openLog, openLogView } from '../../../src/storage/log/index.ts'
+import { needs } from '../../support/needs.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
 
 const segmentBytes = 4096
@@ -143,7 +144,7 @@ describe('torn writes and corruption', () => {
     modifyByte(file, offsetOf(file, 'entry 2'), (byte) => byte ^ 1)
     const error = caught(() => open(directory)) as CorruptionError
     expect(error).toBeInstanceOf(CorruptionError)
-    expect(error.file).toBe(file.split('/').at(-1))
+    expect(error.file).toBe(basename(file))
     expect(error.offset).toBeGreaterThan(0)
   })
 
@@ -321,6 +322,7 @@ describe('group commit', () => {
   })
 
   test('deleting the tail segment rejects pending writes and poisons the log', async () => {
+    needs('POSIX rules for deleting and renaming open files')
     const directory = createLog(1)
     const log = open(directory)
     rmSync(newest(directory))

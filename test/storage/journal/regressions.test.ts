@@ -108,7 +108,7 @@ test('any flipped byte of the last commit is reported as torn at first, and as c
       observer: createMetrics({ registry }),
     })
     expect(await raft.recover()).toMatchObject({ discardedTail })
-    expect(await registry.metrics()).toContain('holdfast_discarded_tails_total{log="/log"} 1')
+    expect(await registry.metrics()).toMatch(/^holdfast_discarded_tails_total\{log="[^"]*log"\} 1$/m)
     expect(open(torn.crash()).discardedTail).toBeUndefined()
   }
 })

@@ -5,6 +5,7 @@ import { LogLockedError, openLog, WriteFailedError } from '../../../src/api/hold
 import { decorate, nodeFileSystem } from '../../../src/base/files/index.ts'
 import { openLmdbLog } from '../../../src/storage/log/lmdb-log/index.ts'
 import { RaftStorage } from '../../../src/storage/raft/index.ts'
+import { needs } from '../../support/needs.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
 
 function replaceWithCopy(path: string): void {
@@ -19,6 +20,7 @@ test.each<[string, (directory: string) => void]>([
   ['its directory is renamed', (directory) => renameSync(directory, `${directory}.old`)],
   ['its directory is replaced', replaceWithCopy],
 ])('the owner stops acknowledging writes after %s', (_, change) => {
+  needs('POSIX rules for deleting and renaming open files')
   let nowMs = 0
   const fileSystem = decorate(nodeFileSystem, {
     clock: { now: () => nowMs, setTimer: () => () => undefined },
@@ -33,11 +35,12 @@ test.each<[string, (directory: string) => void]>([
   log.abort()
 })
 
-// The second lock is a range lock, which is a documented limit on macOS.
-test.skipIf(process.platform === 'darwin').each([
+test.each([
   ['journal', (directory: string) => openLog(directory, { create: true, segmentBytes: 4096 })],
   ['LMDB log', (directory: string) => openLmdbLog(directory, { create: true })],
 ])('a %s admits no second writer after its lock file is deleted or replaced', (_, open) => {
+  // The second lock is a range lock, which is a documented limit on macOS.
+  needs('Linux')
   for (const change of [rmSync, replaceWithCopy])
     for (const entries of [0, 5]) {
       const directory = join(temporaryDirectory(), 'log')
@@ -63,6 +66,7 @@ test.each<[string, (storage: RaftStorage) => unknown]>([
   ],
   ['a snapshot', (storage) => storage.createSnapshot({ index: 0, term: 0 }).end('state').finish()],
 ])('a previous owner does not write %s into a replaced directory', async (_, write) => {
+  needs('POSIX rules for deleting and renaming open files')
   const directory = join(temporaryDirectory(), 'node')
   const storage = RaftStorage.open(directory, { create: true })
   const listFiles = () =>

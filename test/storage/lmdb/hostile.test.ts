@@ -1,4 +1,5 @@
 /** Tests an open log against API misuse, reentrant calls and external changes to its directory. */
+
 import { readdirSync, renameSync, rmSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, onTestFinished, test } from 'vitest'
@@ -20,6 +21,7 @@ import { maxLogValueBytes } from '../../../src/storage/log/index.ts'
 import { openLmdbLog, openLmdbLogIn } from '../../../src/storage/log/lmdb-log/index.ts'
 import { PaxosStorage, type StopSign } from '../../../src/storage/paxos/index.ts'
 import { captureWarnings } from '../../support/captured.ts'
+import { needs } from '../../support/needs.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text)
@@ -220,6 +222,7 @@ describe('external changes to the directory', () => {
   }
 
   test.each(Object.keys(changes))('acknowledges no write after the directory %s', (change) => {
+    needs('POSIX rules for deleting and renaming open files')
     const directory = join(temporaryDirectory(), 'log')
     const log = openLmdbLog(directory, { create: true })
     log.writeSync([append('a')])
@@ -249,6 +252,7 @@ describe('external changes to the directory', () => {
   })
 
   test('does not take a data file that it cannot examine for a missing one', () => {
+    needs('POSIX symbolic links')
     const directory = temporaryDirectory()
     symlinkSync('data.mdb', join(directory, 'data.mdb'))
     expect(() => openLmdbLog(directory, { create: true })).toThrow('ELOOP')
@@ -268,6 +272,7 @@ describe('external changes to the directory', () => {
   }
 
   test.each(Object.keys(scenarios))('does not create a new log if the data file %s', (scenario) => {
+    if (scenario.includes('symbolic link')) needs('POSIX symbolic links')
     const directory = temporaryDirectory()
     scenarios[scenario]?.(directory)
     for (const create of [true, false])

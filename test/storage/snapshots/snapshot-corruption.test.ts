@@ -1,4 +1,5 @@
 /** Tests the detection of missing, truncated, extended, swapped, unexpected and modified snapshot files. */
+
 import { execFileSync } from 'node:child_process'
 import {
   cpSync,
@@ -15,6 +16,7 @@ import { describe, expect, test } from 'vitest'
 import { encodeFrame } from '../../../src/base/codec/index.ts'
 import { FormatVersionError, SnapshotError } from '../../../src/base/index.ts'
 import type { SnapshotInfo, SnapshotStore } from '../../../src/storage/snapshots/index.ts'
+import { needs } from '../../support/needs.ts'
 import { createFixture, createPattern, readAll, snapshotFilePath, writeSnapshot } from './fixtures.ts'
 
 const chunkBytes = 256 * 1024
@@ -203,6 +205,8 @@ describe('data', () => {
   test.each(['directory', 'pipe', 'link'])(
     'reports a %s in place of the file as corrupt, without blocking',
     async (fileType) => {
+      if (fileType === 'pipe') needs('POSIX named pipes')
+      if (fileType === 'link') needs('POSIX symbolic links')
       const fixture = await twoSnapshots()
       const path = snapshotFilePath(fixture.directory, fixture.info.id, 'data')
       renameSync(path, join(fixture.directory, 'elsewhere'))

@@ -1,4 +1,5 @@
 /** Tests listing, retention, removal, argument validation and closing. */
+
 import { createHash } from 'node:crypto'
 import { mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -10,6 +11,7 @@ import {
   maxMembershipBytes,
   SnapshotStore,
 } from '../../../src/storage/snapshots/index.ts'
+import { needs } from '../../support/needs.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
 import { errorOf } from '../../support/thrown-by.ts'
 import { createFixture, openStore, readAll, snapshotFilePath, writeSnapshot } from './fixtures.ts'
@@ -146,6 +148,7 @@ describe('list()', () => {
   })
 
   test('omits unfinished snapshots and unrelated files', async () => {
+    needs('POSIX symbolic links')
     const { store, directory, names } = createFixture()
     mkdirSync(join(directory, 'lost+found'))
     writeFileSync(join(directory, 'README'), '')

@@ -39,6 +39,8 @@ export function removeTree(directory: Path): void {
 }
 
 function openIfPossible(path: Path): OpenFile | undefined {
+  // Windows may keep the name of an open file, so that its directory could not be removed even after `close`.
+  if (process.platform === 'win32') return undefined
   try {
     return path.open('write')
   } catch {

@@ -103,7 +103,8 @@ export class SimulatedDisk implements FileSystem {
       flushes: 0,
       scheduler: new Scheduler(random, delayTicks),
       random,
-      faultFor: (call) => this.onCall?.(call),
+      faultFor: (call) =>
+        this.onCall?.(sep === '/' ? call : { ...call, path: call.path.replaceAll(sep, '/') }),
       freeBytes: () => this.#freeBytes(),
       stat: (inode) => this.#stat(inode),
       onClose: (inode) => this.#finishDeletion(inode),
@@ -287,7 +288,7 @@ export class SimulatedDisk implements FileSystem {
   }
 
   #begin(syscall: DiskCall['syscall'], path: string): void {
-    const fault = this.onCall?.({ syscall, path })
+    const fault = this.#kernel.faultFor({ syscall, path })
     if (fault?.kind === 'error') throw systemError(fault.code, syscall, path)
   }
 

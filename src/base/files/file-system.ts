@@ -103,7 +103,8 @@ export interface FileStats {
   /** Number of hard links: 0 for an open file that has been deleted. */
   readonly links: number
   readonly device: number
-  readonly inode: number
+  /** Identifies the file on its device. The 64-bit file IDs of NTFS do not fit a number. */
+  readonly inode: number | bigint
   readonly userId: number
   /** The last change of the content or attributes (ctime) in Unix milliseconds, if the file system knows it. */
   readonly changedAtMs?: number

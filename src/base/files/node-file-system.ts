@@ -44,7 +44,7 @@ export const nodeFileSystem: FileSystem = {
   },
   openSync: (path, mode) => (mode === 'read-direct' ? new DirectFile(path) : new NodeFile(path, mode)),
   statSync(path) {
-    const stats = fs.statSync(path, { throwIfNoEntry: false })
+    const stats = fs.statSync(path, { bigint: true, throwIfNoEntry: false })
     return stats && toFileStats(stats)
   },
   readdirSync: (path) =>
@@ -121,7 +121,7 @@ class NodeFile implements OpenFile {
   }
 
   statSync(): FileStats {
-    return toFileStats(fs.fstatSync(this.#descriptor))
+    return toFileStats(fs.fstatSync(this.#descriptor, { bigint: true }))
   }
 
   tryLock(mode: LockMode): boolean {
@@ -189,19 +189,18 @@ class DirectFile extends NodeFile {
   }
 }
 
-function kindOf(entry: fs.Stats | fs.Dirent): FileStats['kind'] {
+function kindOf(entry: fs.BigIntStats | fs.Dirent): FileStats['kind'] {
   return entry.isFile() ? 'file' : entry.isDirectory() ? 'directory' : 'other'
 }
 
-function toFileStats(stats: fs.Stats): FileStats {
-  const { size, nlink, dev, ino } = stats
+function toFileStats(stats: fs.BigIntStats): FileStats {
   return {
     kind: kindOf(stats),
-    size,
-    links: nlink,
-    device: dev,
-    inode: ino,
-    userId: stats.uid,
-    changedAtMs: stats.ctimeMs,
+    size: Number(stats.size),
+    links: Number(stats.nlink),
+    device: Number(stats.dev),
+    inode: stats.ino,
+    userId: Number(stats.uid),
+    changedAtMs: Number(stats.ctimeNs) / 1e6,
   }
 }

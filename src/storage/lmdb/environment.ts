@@ -6,7 +6,7 @@
  */
 
 import { strict as assert } from 'node:assert'
-import { type Stats, statSync } from 'node:fs'
+import { type BigIntStats, statSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { setImmediate } from 'node:timers/promises'
 import type { FailpointRegistry } from '../../../failpoints/index.ts'
@@ -158,7 +158,7 @@ export class LmdbEnvironment {
   /** Stays open, so that a transaction that is visible needs no descriptor for its flush. */
   readonly #fileToFlush: OpenFile | undefined
   /** Device and inode of the opened data file, used to detect its replacement. */
-  readonly #identity: Stats
+  readonly #identity: BigIntStats
   readonly #preallocator: Preallocator
   readonly #databases = new Map<string, LmdbDatabase>()
   /** Guard against reentrant calls, which could observe or join a transaction that may still abort. */
@@ -259,7 +259,7 @@ export class LmdbEnvironment {
     this.#lock = lock
     this.#guard = new WriteGuard({ location: `in ${directory}`, activity: 'transactions' })
     this.#dataFile = dataFilePath(directory)
-    this.#identity = statSync(this.#dataFile)
+    this.#identity = statSync(this.#dataFile, { bigint: true })
     this.#root = openRoot(directory, { hasLargeValues: kind === 'state machine' })
     this.#lastTransactionId = this.#root.env.info().lastTxnId
     this.#preallocator = new Preallocator(this.#dataFile, this.#root)
@@ -798,7 +798,7 @@ export class LmdbEnvironment {
   }
 
   #prepare(): void {
-    const found = statSync(this.#dataFile, { throwIfNoEntry: false })
+    const found = statSync(this.#dataFile, { bigint: true, throwIfNoEntry: false })
     if (found?.ino !== this.#identity.ino || found.dev !== this.#identity.dev)
       throw new DiskChangedError(`${this.#dataFile} was removed or replaced after it was opened`)
     // The owner lock is advisory. Detect a writer that bypassed it, to avoid overwriting its commits.

@@ -1,11 +1,15 @@
 /** Answers of file systems that a Linux machine with a local disk never gives. */
+
 import fs from 'node:fs'
 import { syncBuiltinESMExports } from 'node:module'
+import { dirname, join } from 'node:path'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { openLog } from '../../../src/api/holdfast.ts'
 import { SimulatedDisk } from '../../../src/base/disk/index.ts'
-import { decorate, nodeFileSystem } from '../../../src/base/files/index.ts'
+import { decorate, nodeFileSystem, Path } from '../../../src/base/files/index.ts'
 import { FeatureDisabledError } from '../../../src/base/index.ts'
+import { verifyStores } from '../../../src/cli/check-stores.ts'
+import { temporaryDirectory } from '../../support/temporary-directory.ts'
 
 test.each([
   ['a bind mount of Docker Desktop', { bsize: 2 ** 20, frsize: 4096 }],
@@ -18,6 +22,24 @@ test.each([
     syncBuiltinESMExports()
   })
   expect(nodeFileSystem.statfsSync('.')).toEqual({ totalBytes: 40_960, freeBytes: 12_288 })
+})
+
+test('verify tells apart directories whose file IDs differ only in their lowest bits, as on NTFS', async () => {
+  const root = temporaryDirectory()
+  for (const name of ['a', 'b']) openLog(join(root, name), { create: true }).close()
+  const { statSync } = fs
+  const stat = vi.spyOn(fs, 'statSync').mockImplementation(((path: string, options?: fs.StatOptions) => {
+    const stats = statSync(path, options)
+    const ino = 2n ** 60n + (path.endsWith('a') ? 1n : 2n)
+    if (stats && dirname(path) === root) stats.ino = options?.bigint ? ino : Number(ino)
+    return stats
+  }) as never)
+  syncBuiltinESMExports()
+  onTestFinished(() => {
+    stat.mockRestore()
+    syncBuiltinESMExports()
+  })
+  expect(await verifyStores(new Path(root))).toMatchObject([{ directory: 'a' }, { directory: 'b' }])
 })
 
 test('refuses to create a store on a drive that does not exist', () => {

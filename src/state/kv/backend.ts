@@ -193,8 +193,10 @@ export interface DiskBuilder extends StateBuilder {
 
 /** On-disk state that is written in large transactions. `BufferedBackend` adapts it to `StateBackend`. */
 export interface StateDisk
-  extends Omit<StateBackend, 'durable' | 'stage' | 'collect' | 'flush' | 'checkpoint' | 'build'> {
+  extends Omit<StateBackend, 'durable' | 'stage' | 'collect' | 'flush' | 'checkpoint' | 'build' | 'abort'> {
   build(): DiskBuilder
+  /** Like {@link StateBackend.abort}. A returned promise resolves when the files are closed. */
+  abort(): Promise<void> | undefined
   /**
    * Writes the changes atomically. They are durable and readable by the time the promise resolves.
    *

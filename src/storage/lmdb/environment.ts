@@ -182,7 +182,7 @@ export class LmdbEnvironment {
   #readers = 0
   /** Keeps pages from being reused while another process copies the data file. */
   #copyGuard: NativeTransaction | undefined
-  #resolveClosed: () => void = () => undefined
+  #resolveClosed: (rootClosed: Promise<void> | undefined) => void = () => undefined
   /** Resolves when the data file is closed and the owner lock is released. */
   readonly closed: Promise<void> = new Promise((resolve) => {
     this.#resolveClosed = resolve
@@ -786,14 +786,16 @@ export class LmdbEnvironment {
   }
 
   #releaseResources(): void {
+    let rootClosed: Promise<void> | undefined
     try {
       this.#copyGuard?.done()
-      void this.#root.close()
+      rootClosed = this.#root.close()
       this.#preallocator.close()
       this.#fileToFlush?.closeSync()
     } finally {
       this.#lock.release()
-      this.#resolveClosed()
+      // Until then, Windows refuses to delete the files.
+      this.#resolveClosed(rootClosed)
     }
   }
 

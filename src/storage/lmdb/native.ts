@@ -52,7 +52,8 @@ export interface NativeDatabase {
   getStats(): NativeStats
   /** Deletes the database and closes this handle, even if the transaction then aborts. */
   dropSync(): void
-  close(): unknown
+  /** Closes at once, except for a root that has had a {@link NativeRoot.batch}. */
+  close(): Promise<void>
 }
 
 interface NativeStats {

@@ -19,6 +19,7 @@ import { formatVersion } from '../../../src/state/kv/lmdb-state/records.ts'
 import { LmdbEnvironment } from '../../../src/storage/lmdb/index.ts'
 import { pageSizeOf } from '../../storage/lmdb/page-size.ts'
 import { needs } from '../../support/needs.ts'
+import { openFiles } from '../../support/open-files.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
 import { applySteps } from './expectations.ts'
 
@@ -190,6 +191,18 @@ test('preserves the state across a reboot', async () => {
   for (const page of [0, pageSizeOf(file)]) file.writeUInt32LE(0xdeadbeef, at + page)
   writeFileSync(dataFile(directory), file)
   expect((await start(directory)).applied().index).toBe(2)
+})
+
+test('`closed` waits for the files after a background transaction, as Windows requires for a reopen', async () => {
+  needs('Linux')
+  const directory = temporaryDirectory()
+  const environment = LmdbEnvironment.open(directory, { create: true })
+  const database = environment.openDatabase('rows', { create: true }) ?? expect.unreachable()
+  const writes = [{ database, key: bytes('k'), value: bytes('v') }]
+  await environment.write({ log: 'state', operation: 'apply', priority: 'normal' }, writes)
+  environment.close()
+  await environment.closed
+  expect(openFiles().filter((path) => path.startsWith(directory))).toEqual([])
 })
 
 test('releases the read transaction of a pin whose position is unreadable', async () => {

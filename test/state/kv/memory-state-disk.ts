@@ -160,7 +160,7 @@ export class MemoryStateDisk implements StateDisk {
 
   close(): void {}
 
-  abort(): void {}
+  abort(): undefined {}
 
   #reader(): MemoryReader {
     return new MemoryReader(this.applied, this.#stored.rows)

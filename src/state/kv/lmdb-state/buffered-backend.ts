@@ -41,8 +41,8 @@ const backpressureFactor = 4
 /** As many as the buffer usually holds, so that a refill has a constant cost per entry. At most 1 MiB of keys. */
 const windowEntries = flushThreshold.rows
 
-/** Flushes still in flight after `abort()`, by directory. Recovery waits for them. */
-const orphanedFlushes = new Map<string, Promise<unknown>>()
+/** The work that outlasts `abort()`, by directory: a flush in flight, and closing the files. Recovery waits for it. */
+const unfinishedAborts = new Map<string, Promise<unknown>>()
 
 export class BufferedBackend implements StateBackend {
   readonly name: string
@@ -82,7 +82,7 @@ export class BufferedBackend implements StateBackend {
 
   async recover(options: RecoverOptions): Promise<BackendRecovery> {
     this.#onFailure = options.onFailure
-    await orphanedFlushes.get(this.directory.absolute)
+    await unfinishedAborts.get(this.directory.absolute)
     const recovery = await this.#disk.recover(options)
     this.#resetToDisk()
     return recovery
@@ -169,11 +169,10 @@ export class BufferedBackend implements StateBackend {
 
   abort(): void {
     this.#markClosed()
-    const inFlight = this.#inFlight
-      ?.catch(() => undefined)
-      .finally(() => orphanedFlushes.delete(this.directory.absolute))
-    if (inFlight !== undefined) orphanedFlushes.set(this.directory.absolute, inFlight)
-    this.#disk.abort()
+    const { absolute } = this.directory
+    const finished = Promise.allSettled([unfinishedAborts.get(absolute), this.#inFlight, this.#disk.abort()])
+    unfinishedAborts.set(absolute, finished)
+    void finished.then(() => unfinishedAborts.get(absolute) === finished && unfinishedAborts.delete(absolute))
   }
 
   get #layered(): LayeredState {

@@ -79,7 +79,7 @@ export class LmdbStateDisk implements StateDisk {
         flushFilesSync(this.directory, (name) => name === currentFileName)
         return this.#recover(storeId)
       } catch (error) {
-        this.abort()
+        void this.abort()
         throw error
       }
     })
@@ -129,9 +129,10 @@ export class LmdbStateDisk implements StateDisk {
     this.#lock?.release()
   }
 
-  abort(): void {
+  abort(): Promise<void> | undefined {
     this.#generation?.abort()
     this.#lock?.release()
+    return this.#generation?.environment.closed
   }
 
   #assertExists(): void {

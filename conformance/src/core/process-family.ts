@@ -1,5 +1,5 @@
-/** Finds and stops all processes that a command has started, including daemons. Does nothing outside Linux. */
-import { readdirSync, readFileSync } from 'node:fs'
+/** Finds and stops all processes that a command has started, including daemons. Does nothing without `/proc`. */
+import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { setTimeout } from 'node:timers/promises'
 
 const pollMs = 10
@@ -15,9 +15,12 @@ interface ProcessStatus {
   readonly isMarked: boolean
 }
 
+/** Other systems have no `/proc`, and some sandboxes on Linux hide it. */
+export const hasProcFiles: boolean = process.platform === 'linux' && existsSync('/proc/self')
+
 /** Returns the IDs of all processes. */
 export const listProcesses = (): number[] =>
-  process.platform === 'linux' ? readdirSync('/proc').map(Number).filter(Number.isInteger) : []
+  hasProcFiles ? readdirSync('/proc').map(Number).filter(Number.isInteger) : []
 
 /**
  * The processes with a marker in their environment. Some servers overwrite their environment, so the family

@@ -1,8 +1,8 @@
 /** Observes and stops the processes that run a store. */
 import type { ChildProcess } from 'node:child_process'
-import { readdirSync, readFileSync } from 'node:fs'
 import type { Readable } from 'node:stream'
 import { setTimeout } from 'node:timers/promises'
+import { hasProcFiles, listProcesses, readProcessFile } from './process-family.ts'
 
 /** The line protocol programs that this process has started, with the path of the socket on which each replies. */
 export const runningCommands: Map<ChildProcess, string> = new Map()
@@ -44,19 +44,15 @@ export function killGroup(child: ChildProcess): boolean {
 /** Waits until a child's descendants are gone. They keep their locks while the kernel frees their memory. */
 export async function waitForGroup(child: ChildProcess): Promise<void> {
   const isRunning = (): boolean =>
-    process.platform !== 'linux' || readdirSync('/proc').some((pid) => isLiveMember(pid, child.pid))
+    !hasProcFiles || listProcesses().some((pid) => isLiveMember(pid, child.pid))
   for (let polls = 0; polls < 3000 && killGroup(child) && isRunning(); polls++) await setTimeout(10)
 }
 
 /** Zombies do not count, because a container may have no process that reaps them. */
-function isLiveMember(pid: string, group: number | undefined): boolean {
-  try {
-    const stat = /^\d/.test(pid) ? readFileSync(`/proc/${pid}/stat`, 'utf8') : ''
-    const { 0: state, 2: ownGroup, 17: threads } = stat.slice(stat.lastIndexOf(')') + 2).split(' ')
-    return Number(ownGroup) === group && (state !== 'Z' || Number(threads) > 1)
-  } catch {
-    return false
-  }
+function isLiveMember(pid: number, group: number | undefined): boolean {
+  const stat = readProcessFile(pid, 'stat')
+  const { 0: state, 2: ownGroup, 17: threads } = stat.slice(stat.lastIndexOf(')') + 2).split(' ')
+  return Number(ownGroup) === group && (state !== 'Z' || Number(threads) > 1)
 }
 
 /**

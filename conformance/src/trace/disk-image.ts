@@ -1,8 +1,10 @@
 /** Transfers a disk state to and from a real directory, preserving holes and links. */
+
 import fs from 'node:fs'
 import { join, resolve } from 'node:path'
 import { blockBytes, Content, Directory, DiskState, type Inode, rootInode } from 'holdfast/internal/disk'
 import { IncompleteError } from '../core/incomplete-error.ts'
+import { hasProcFiles } from '../core/process-family.ts'
 import { Layout } from './layout.ts'
 
 /** The name of the store's directory under the disk root. */
@@ -119,8 +121,7 @@ function loadFile(path: string, size: number): Content {
 export function* readBlocks(descriptor: number): Generator<readonly [offset: number, block: Buffer]> {
   const { size, blocks } = fs.fstatSync(descriptor)
   // Mapped files often end in a hole of gigabytes. Node has no SEEK_DATA, but tmpfs counts its blocks exactly.
-  const isCountExact =
-    process.platform === 'linux' && fs.statfsSync(`/proc/self/fd/${descriptor}`).type === tmpfsMagic
+  const isCountExact = hasProcFiles && fs.statfsSync(`/proc/self/fd/${descriptor}`).type === tmpfsMagic
   let unseenBytes = blocks === 0 || isCountExact ? blocks * 512 : size
   // Always read the start, which may be inline data.
   for (let offset = 0; offset < size && (offset === 0 || unseenBytes > 0); offset += chunk.length) {

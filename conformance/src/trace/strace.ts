@@ -1,4 +1,5 @@
 import { spawnSync } from 'node:child_process'
+import { hasProcFiles } from '../core/process-family.ts'
 import { syscallEffects } from './syscall-replayer.ts'
 import type { TracedCall } from './traced-call.ts'
 
@@ -39,6 +40,7 @@ export function straceCommand(calls: readonly string[], output: string, extra: r
 /** Returns why strace cannot run on this host, or `undefined` if it can. */
 export function straceProblem(): string | undefined {
   if (process.platform !== 'linux') return `strace requires Linux, but the platform is ${process.platform}`
+  if (!hasProcFiles) return 'strace needs /proc, which is not mounted'
   const { error, status, stderr } = spawnSync('strace', ['-f', '--seccomp-bpf', '-o', '/dev/null', 'true'])
   if (error !== undefined) return 'strace is not installed'
   return status === 0 ? undefined : `strace cannot trace processes here (${String(stderr).trim()})`

@@ -149,9 +149,14 @@ type Program = readonly (readonly [kind: string, step: Step])[]
 /** Returns the result of each step. Only the codes of system errors are compared, not their messages. */
 async function execute(steps: Program, root: string): Promise<unknown[]> {
   const files: { readonly form: Form; readonly file: unknown }[] = []
+  const closeAll = async () => {
+    for (const { form, file } of files.splice(0)) await call(form, 'close', file)
+  }
   const results: unknown[] = []
   for (const [kind, relative] of steps) {
     const step = { ...relative, path: join(root, relative.path), other: join(root, relative.other) }
+    // What Windows allows on the path of an open file depends on its version, and Wine differs again.
+    if (process.platform === 'win32' && kind in pathActions) await closeAll()
     const latest = files.at(-1)
     try {
       if (kind === 'open')
@@ -162,7 +167,7 @@ async function execute(steps: Program, root: string): Promise<unknown[]> {
       results.push({ error: (error as NodeJS.ErrnoException).code })
     }
   }
-  for (const { form, file } of files) await call(form, 'close', file)
+  await closeAll()
   return results
 }
 

@@ -224,16 +224,23 @@ function* rm(calls: SystemCalls, path: Path, { force, recursive }: fs.RmOptions 
 }
 
 /** Returns the first directory that it has created, if any. */
-function* mkdirWithParents(calls: SystemCalls, path: string, mode?: fs.Mode): Operation<string | undefined> {
+function* mkdirWithParents(
+  calls: SystemCalls,
+  path: string,
+  mode?: fs.Mode,
+  isParent = false,
+): Operation<string | undefined> {
   try {
     yield* calls.mkdir(path, mode)
     return path
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException
     if (code === 'EEXIST' && statSync(path).isDirectory()) return undefined
+    // Only Windows gets here, because it reports a path below a file as missing.
+    if (code === 'EEXIST' && isParent) throw Object.assign(error as Error, { code: 'ENOTDIR' })
     if (code !== 'ENOENT') throw error
   }
-  const firstParent = yield* mkdirWithParents(calls, dirname(path), mode)
+  const firstParent = yield* mkdirWithParents(calls, dirname(path), mode, true)
   // A concurrent call may have created it by now.
   const created = yield* mkdirWithParents(calls, path, mode)
   return firstParent ?? created

@@ -32,6 +32,11 @@ test.each([
   await expect(commandUrl(command)).rejects.toThrow(message)
 })
 
+test('refuses a command on Windows, and names a way out', async () => {
+  vi.spyOn(process, 'platform', 'get').mockReturnValue('win32')
+  await expect(commandUrl('store.exe')).rejects.toThrow(/on Windows.*WSL/)
+})
+
 const subjectOf = (overrides: object) =>
   defineAdapter({ ...valid, ...overrides } as never).subjects.log as AnySubject
 

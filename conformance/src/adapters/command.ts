@@ -10,6 +10,7 @@ import type { Readable } from 'node:stream'
 import type { Adapter, Guarantees } from '../core/adapter.ts'
 import { runEnvironment } from '../core/cleanup.ts'
 import { errorCodes } from '../core/error-facts.ts'
+import { IncompleteError } from '../core/incomplete-error.ts'
 import { describeExit, runningCommands } from '../core/processes.ts'
 import { ReplyFile, replyFileVariable } from '../core/reply-file.ts'
 import { callTimeoutSeconds, withTimeout } from '../core/watchdog.ts'
@@ -124,6 +125,11 @@ function parse(line: string, call: string): Reply {
  * reply, so that child processes can load the same adapter.
  */
 export async function commandUrl(command: string): Promise<string> {
+  if (process.platform === 'win32')
+    throw new IncompleteError(
+      'Cannot use --command on Windows, because it needs a POSIX shell and strace. Run the tests in WSL or in a ' +
+        'Linux container',
+    )
   const storage = new StorageCommand(command)
   const seconds = callTimeoutSeconds(handshakeSeconds)
   const advice = 'Flush standard output after each reply. If the command starts slowly, raise --timeout'

@@ -42,8 +42,13 @@ function startRun(): string {
   child.on('error', () => undefined).unref()
   pipe.on('error', () => undefined).unref()
   process.once('exit', () => {
-    cleanUp(id, loans)
-    child.kill('SIGKILL')
+    try {
+      cleanUp(id, loans)
+      child.kill('SIGKILL')
+    } catch (error) {
+      // Windows keeps the files that a store has left open until its process ends. Then the janitor removes them.
+      if (process.platform !== 'win32') throw error
+    }
   })
   janitor = child
   return id

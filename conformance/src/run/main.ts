@@ -72,19 +72,26 @@ async function run(options: Options, jobOptions: JobOptions): Promise<TestResult
     ...jobs.map(resultOf),
   ]
   // Keep listening while the reports are written, because under npx a Ctrl-C arrives twice.
-  for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'])
+  for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const)
     process.on(signal, () => {
       schedule.cancel(`${signal} interrupted the run`)
       writeReports(listResults(), options, jobOptions.known)
-      // Die of the signal, so that a calling shell stops too. The adapter may have its own listeners.
+      // The adapter may have its own listeners.
       process.removeAllListeners(signal)
-      process.stdout.write('', () => process.kill(process.pid, signal))
+      process.stdout.write('', () => dieOf(signal))
     })
   await schedule.run(baselines)
   if (baselines.some((job) => resultOf(job).outcome === 'failed'))
     schedule.cancel('the store fails without any fault. Fix that first, or list the finding in --known')
   await schedule.run(jobs)
   return listResults()
+}
+
+/** Dies of the signal, so that a calling shell stops too. */
+function dieOf(signal: NodeJS.Signals): void {
+  // On Windows, a killed process exits with 1, which would claim a finding.
+  if (process.platform === 'win32') process.off('exit', onEarlyExit).exit(exitCodes.incomplete)
+  process.kill(process.pid, signal)
 }
 
 /** Runs before the tests, so that a mistyped path does not waste their results. */

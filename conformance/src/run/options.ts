@@ -144,25 +144,35 @@ export function parseRecorder(name: string, text: string | undefined): RecorderN
 /** The options that select a store, and say how it is run. */
 export type StoreOptions = { readonly [K in keyof Options]?: Options[K] | undefined }
 
-function formatCommand(options: StoreOptions, ...more: string[]): string {
+function formatCommand(options: StoreOptions, more: readonly string[], isForWindows: boolean): string {
   const names = ['command', 'workload', ...programOptions, 'filesystem', 'recorder', 'timeout'] as const
   const flags = names.flatMap((name) =>
     [options[name] ?? []].flat().flatMap((value) => [`--${name}`, `${value}`]),
   )
-  const words = ['npx', 'holdfast-conformance', options.adapter ?? [], flags, more].flat()
+  const words = ['holdfast-conformance', options.adapter ?? [], flags, more].flat()
   const loaders = loaderFlags.map((flag) => (/[\s"]/.test(flag) ? JSON.stringify(flag) : flag))
-  const nodeOptions = [process.env['NODE_OPTIONS'], ...loaders].join(' ').trim()
-  const prefix = options.adapter && nodeOptions ? `NODE_OPTIONS=${quoteWord(nodeOptions)} ` : ''
-  return prefix + words.map(quoteWord).join(' ')
+  const nodeOptions = options.adapter && [process.env['NODE_OPTIONS'], ...loaders].join(' ').trim()
+  if (isForWindows) {
+    // The shells of Windows have no common way to set a variable.
+    const npxOptions = nodeOptions ? [`--node-options=${nodeOptions}`] : []
+    return ['npx', ...npxOptions, ...words].map(quoteForWindows).join(' ')
+  }
+  const prefix = nodeOptions ? `NODE_OPTIONS=${quoteWord(nodeOptions)} ` : ''
+  return prefix + ['npx', ...words].map(quoteWord).join(' ')
 }
 
+/** Only double quotes work in all of cmd, PowerShell and Git Bash. */
+const quoteForWindows = (word: string): string =>
+  /^[\w./:-]+$/.test(word) ? word : `"${word.replaceAll('"', '""')}"`
+
 export const formatReplayCommand = (options: StoreOptions, token: string): string =>
-  formatCommand(options, '--replay', token)
+  formatCommand(options, ['--replay', token], process.platform === 'win32')
 
 /** The container gets a `node_modules` of its own, because native addons must be built for Linux. */
 export function formatContainerCommand(options: StoreOptions): string {
   const adapter = options.adapter && toProjectPath(options.adapter)
-  const tests = formatCommand({ ...options, adapter, recorder: options.workload ? undefined : 'strace' })
+  const recorder = options.workload ? undefined : 'strace'
+  const tests = formatCommand({ ...options, adapter, recorder }, [], false)
   const script = `apt-get update && apt-get install -y strace && npm install && ${tests}`
   const image = `node:${Number.parseInt(process.versions.node, 10)}`
   const flags = '--rm --cap-add SYS_PTRACE --shm-size 1g -v .:/project -v /project/node_modules -w /project'

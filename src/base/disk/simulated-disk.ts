@@ -104,7 +104,7 @@ export class SimulatedDisk implements FileSystem {
       scheduler: new Scheduler(random, delayTicks),
       random,
       faultFor: (call) =>
-        this.onCall?.(sep === '/' ? call : { ...call, path: call.path.replaceAll(sep, '/') }),
+        this.onCall?.(sep === '/' ? call : { ...call, path: `/${splitPath(call.path).join('/')}` }),
       freeBytes: () => this.#freeBytes(),
       stat: (inode) => this.#stat(inode),
       onClose: (inode) => this.#finishDeletion(inode),

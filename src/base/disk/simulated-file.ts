@@ -22,7 +22,7 @@ export interface DiskCall {
     | 'unlink'
     | 'rename'
     | 'statfs'
-  /** For a call on an open file, the path that it was opened with. The separator is `/`, even on Windows. */
+  /** For a call on an open file, the path that it was opened with. It has the POSIX form, even on Windows. */
   readonly path: string
   /** The byte range of a read or write. */
   readonly range?: { readonly from: number; readonly to: number } | undefined

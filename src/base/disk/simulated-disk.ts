@@ -249,11 +249,12 @@ export class SimulatedDisk implements FileSystem {
     const replaced = this.#find('rename', to)
     if (replaced === inode) return
     if (resolve('/', to).startsWith(resolve('/', from) + sep)) throw systemError('EINVAL', 'rename', to)
-    if (
-      this.#rules === 'windows' &&
-      [replaced, ...this.#linkedInodes(inode).slice(1)].some((other) => this.#isOpen(other))
-    )
-      throw systemError('EPERM', 'rename', from)
+    if (this.#rules === 'windows') {
+      const replacesDirectory = replaced !== undefined && this.#kindOf(replaced) === 'directory'
+      const affected = [replaced, ...this.#linkedInodes(inode).slice(1)]
+      if (replacesDirectory || affected.some((other) => this.#isOpen(other)))
+        throw systemError('EPERM', 'rename', from)
+    }
     if (replaced !== undefined) this.#checkRemovable('rename', to, this.#kindOf(inode))
     else if (this.renameNeedsSpace && this.#freeBytes() === 0) throw systemError('ENOSPC', 'rename', to)
     this.#kernel.state = this.#kernel.state.rename(

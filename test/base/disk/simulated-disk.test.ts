@@ -133,7 +133,8 @@ test('without faults it behaves like the real file system', () => {
           return { isSystemError: 'syscall' in (error as Error) }
         }
       })
-    expect(run(new SimulatedDisk(), '/')).toEqual(run(nodeFileSystem, temporaryDirectory()))
+    const disk = new SimulatedDisk({ rules: process.platform === 'win32' ? 'windows' : 'posix' })
+    expect(run(disk, '/')).toEqual(run(nodeFileSystem, temporaryDirectory()))
   })
   fc.assert(property, propertyParameters(100))
 })

@@ -27,6 +27,12 @@ test.each([
   disk.renameSync(from, to)
 })
 
+test('refuses to replace a directory, even an empty one', () => {
+  const { disk } = setUp('windows')
+  for (const path of ['/e', '/f']) disk.mkdirSync(path)
+  expect(() => disk.renameSync('/e', '/f')).toThrow(refusal)
+})
+
 test('renames an open file', () => {
   const { disk, directory } = setUp('windows')
   disk.renameSync('/d/open', '/d/closed')

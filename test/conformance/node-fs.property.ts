@@ -164,7 +164,9 @@ async function execute(steps: Program, root: string): Promise<unknown[]> {
       else if (kind in pathActions) results.push(await pathActions[kind]?.(step))
       else if (latest) results.push(await fileActions[kind]?.({ ...step, form: latest.form }, latest.file))
     } catch (error) {
-      results.push({ error: (error as NodeJS.ErrnoException).code })
+      // Windows copies a file in one call, which has error codes of its own.
+      const isComparable = kind !== 'copyFile' || process.platform !== 'win32'
+      results.push({ error: isComparable && (error as NodeJS.ErrnoException).code })
     }
   }
   await closeAll()

@@ -1,18 +1,10 @@
-import {
-  chmodSync,
-  existsSync,
-  mkdirSync,
-  readdirSync,
-  readFileSync,
-  statSync,
-  symlinkSync,
-  writeFileSync,
-} from 'node:fs'
+import { chmodSync, existsSync, mkdirSync, readFileSync, statSync, symlinkSync, writeFileSync } from 'node:fs'
 import { dirname, join, relative } from 'node:path'
 import { beforeEach, expect, test } from 'vitest'
 import * as files from '../../../src/base/files/index.ts'
 import { InvalidArgumentError } from '../../../src/base/index.ts'
 import { needs } from '../../support/needs.ts'
+import { openFiles } from '../../support/open-files.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
 import { thrownBy } from '../../support/thrown-by.ts'
 
@@ -65,10 +57,6 @@ function callsOf(action: () => void): string[] {
   calls.length = 0
   action()
   return [...calls]
-}
-
-function openDescriptors(): number {
-  return readdirSync('/proc/self/fd').length
 }
 
 /** Runs `action` without root privileges, so that file permissions apply. */
@@ -223,11 +211,11 @@ test.each([
 test('file operations do not leak descriptors', () => {
   needs('Linux')
   const directory = temporaryDirectory()
-  const before = openDescriptors()
+  const before = openFiles().length
   makeDirectoryDurable(join(directory, 'a', 'b'))
   flushDirectorySync(directory)
   flushFileSync(fileIn(directory, 'new'))
   publishFile(join(directory, 'new'), join(directory, 'a', 'file'))
   errorOf(() => flushDirectorySync(join(directory, 'a', 'file')))
-  expect(openDescriptors()).toBe(before)
+  expect(openFiles().length).toBe(before)
 })

@@ -1,5 +1,7 @@
 /** Crashes after records are added to the journal but before they are durable. */
+
 import { closeSync, copyFileSync, openSync, writeSync } from 'node:fs'
+import { devNull } from 'node:os'
 import { join } from 'node:path'
 import { setImmediate } from 'node:timers/promises'
 import { expect, test } from 'vitest'
@@ -17,7 +19,7 @@ test('abort() right after write() closes each file once', async () => {
   const written = write(log, 1)
   log.abort()
   // These reuse the freed descriptor numbers, so a double close would invalidate one of them.
-  const descriptors = Array.from({ length: 8 }, () => openSync('/dev/null', 'r'))
+  const descriptors = Array.from({ length: 8 }, () => openSync(devNull, 'r'))
   await expect(written).rejects.toThrow('closed without a flush')
   await setImmediate()
   await setImmediate()

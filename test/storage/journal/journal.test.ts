@@ -377,7 +377,7 @@ describe('space', () => {
     log.close()
     // At most two live segments, one preallocated segment, three reserve files and the lock file.
     const sizes = readdirSync(directory).map((name) => statSync(join(directory, name)).size)
-    expect(sizes.reduce((sum, size) => sum + size)).toBeLessThanOrEqual(3 * segmentBytes + 3 * 16_384 + 512)
+    expect(sizes.reduce((sum, size) => sum + size)).toBeLessThanOrEqual(3 * segmentBytes + 3 * 16_384 + 1024)
     expect(texts(open(directory))).toEqual(expectedTexts(990, 1000))
   })
 

@@ -1,6 +1,7 @@
 /** Model-based test that compares the snapshot store with a plain list under random operations. */
+
 import assert from 'node:assert/strict'
-import { mkdtempSync, readdirSync, rmSync } from 'node:fs'
+import { mkdtempSync, readdirSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import fc from 'fast-check'
@@ -8,6 +9,7 @@ import { test } from 'vitest'
 import { FailpointRegistry } from '../../../failpoints/index.ts'
 import { SnapshotStore, type SnapshotWriter } from '../../../src/storage/snapshots/index.ts'
 import { propertyParameters } from '../../support/property-parameters.ts'
+import { removeDirectory } from '../../support/temporary-directory.ts'
 import { readAll } from './fixtures.ts'
 
 interface ModelSnapshot {
@@ -98,6 +100,8 @@ class Harness {
       case 'crash':
       case 'close':
         if (step.kind === 'close') this.#store.close()
+        // Windows cannot delete the files of a writer that is still running, as it never is after a real crash.
+        if (process.platform === 'win32') for (const { writer } of this.#started) await writer.abort()
         this.#started = []
         this.#store = SnapshotStore.open(this.#directory, { failpoints: this.#failpoints })
         return
@@ -160,7 +164,7 @@ test('the store matches the model after any sequence of operations', async () =>
         }
         await harness.checkData()
       } finally {
-        rmSync(directory, { recursive: true, force: true })
+        removeDirectory(directory)
       }
     }),
     propertyParameters(30),

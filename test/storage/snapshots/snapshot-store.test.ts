@@ -169,6 +169,7 @@ describe('list()', () => {
 
 describe('open()', () => {
   test('cleans up interrupted writes and removals', async () => {
+    needs('POSIX rules for deleting and renaming open files')
     const { store, directory, names } = createFixture()
     const { id } = await writeSnapshot(store)
     const writer = store.create({ index: 2, term: 1 })
@@ -349,6 +350,7 @@ describe('a closed store', () => {
   })
 
   test('aborts open writers before close() returns', async () => {
+    needs('POSIX rules for deleting and renaming open files')
     const { store, names } = createFixture()
     const writer = store.create({ index: 1, term: 1 })
     writer.write('half of it')

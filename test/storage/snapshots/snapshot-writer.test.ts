@@ -1,6 +1,7 @@
 /** Tests writing, publishing and aborting snapshots, including write failures. */
+
 import { once } from 'node:events'
-import { mkdirSync, readdirSync, writeFileSync } from 'node:fs'
+import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { Readable, Writable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
@@ -8,6 +9,8 @@ import { ReadableStream } from 'node:stream/web'
 import { describe, expect, test } from 'vitest'
 import { builtInSites } from '../../../failpoints/index.ts'
 import { SnapshotError, WriteFailedError } from '../../../src/base/index.ts'
+import { needs } from '../../support/needs.ts'
+import { openFiles } from '../../support/open-files.ts'
 import { createFixture, createPattern, openStore, readAll, writeSnapshot } from './fixtures.ts'
 
 const first = { index: 1, term: 1 }
@@ -149,6 +152,7 @@ describe('abort()', () => {
   })
 
   test('deletes the snapshot while finish() is flushing', async () => {
+    needs('POSIX rules for deleting and renaming open files')
     const { store, names } = createFixture()
     const writer = store.create(first)
     writer.end('data')
@@ -202,8 +206,9 @@ describe('abort()', () => {
   })
 
   test('closes its files', async () => {
+    needs('Linux')
     const store = openStore()
-    const count = () => readdirSync('/dev/fd').length
+    const count = () => openFiles().length
     const before = count()
     for (let iteration = 0; iteration < 20; iteration++) {
       const writer = store.create(first)

@@ -1,4 +1,5 @@
 /** Uses each kind of store under each kind of failure. A call that fails must show in the scrape, under its store. */
+
 import { existsSync, mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { buffer } from 'node:stream/consumers'
@@ -13,6 +14,7 @@ import { createMetrics } from '../../src/api/metrics.ts'
 import { PaxosStorage } from '../../src/api/paxos.ts'
 import { RaftStorage, SnapshotStore } from '../../src/api/raft.ts'
 import { Path } from '../../src/base/files/index.ts'
+import { openFiles } from '../support/open-files.ts'
 import { assertReaching, propertyParameters } from '../support/property-parameters.ts'
 import { fastDirectory } from '../support/temporary-directory.ts'
 import { scrape } from './scrape.ts'
@@ -188,6 +190,9 @@ test.each(Object.entries(stores))('%s: each failed call changes the scrape', asy
       failpoints.disarmAll()
     }
     await attempt(() => calls?.at(-1)?.())
+    // A leaked file would keep Windows from opening or deleting the store again.
+    if (process.platform === 'linux')
+      await expect.poll(() => openFiles().filter((path) => path.startsWith(directory))).toEqual([])
   })
   await assertReaching(property, propertyParameters(10), () => [...unreached])
 })

@@ -196,7 +196,7 @@ export interface StateDisk
   extends Omit<StateBackend, 'durable' | 'stage' | 'collect' | 'flush' | 'checkpoint' | 'build' | 'abort'> {
   build(): DiskBuilder
   /** Like {@link StateBackend.abort}. A returned promise resolves when the files are closed. */
-  abort(): Promise<void> | undefined
+  abort(): Promise<unknown> | undefined
   /**
    * Writes the changes atomically. They are durable and readable by the time the promise resolves.
    *

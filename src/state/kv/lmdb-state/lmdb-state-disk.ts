@@ -41,6 +41,8 @@ export class LmdbStateDisk implements StateDisk {
   readonly #context: GenerationContext
   #storeId = ''
   #generation: LmdbGeneration | undefined
+  /** The active generation, any that is being built, and the replaced ones that are still pinned. */
+  readonly #openGenerations = new Set<LmdbGeneration>()
   #lock: OwnerLock | undefined
   #closing: AbortSignal | undefined
   #lastNumber = 0
@@ -115,7 +117,7 @@ export class LmdbStateDisk implements StateDisk {
 
   build(): LmdbBuilder {
     const storeId = this.#storeId
-    const generation = LmdbGeneration.create(this.#context, ++this.#lastNumber, storeId)
+    const generation = this.#track(LmdbGeneration.create(this.#context, ++this.#lastNumber, storeId))
     return new LmdbBuilder({ ...this.#context, storeId }, generation, () => this.#activate(generation))
   }
 
@@ -129,10 +131,17 @@ export class LmdbStateDisk implements StateDisk {
     this.#lock?.release()
   }
 
-  abort(): Promise<void> | undefined {
-    this.#generation?.abort()
+  abort(): Promise<unknown> {
+    const generations = [...this.#openGenerations]
+    for (const generation of generations) generation.abort()
     this.#lock?.release()
-    return this.#generation?.environment.closed
+    return Promise.all([...generations.map(({ environment }) => environment.closed), ...this.#removals])
+  }
+
+  #track(generation: LmdbGeneration): LmdbGeneration {
+    this.#openGenerations.add(generation)
+    void generation.environment.closed.then(() => this.#openGenerations.delete(generation))
+    return generation
   }
 
   #assertExists(): void {
@@ -155,7 +164,7 @@ export class LmdbStateDisk implements StateDisk {
     if (current === undefined && !creating.exists() && numbers.length > 0)
       throw new CorruptionError({ log: this.name }, 'the CURRENT file is missing, but a generation exists')
     this.#lastNumber = Math.max(0, ...taken)
-    if (current !== undefined) this.#generation = LmdbGeneration.open(this.#context, current)
+    if (current !== undefined) this.#generation = this.#track(LmdbGeneration.open(this.#context, current))
     this.#storeId = this.#generation?.tables.storeId() ?? storeId
     const removed = this.#removeOrphans(numbers.filter((number) => number !== current))
     if (current === undefined) {

@@ -254,9 +254,9 @@ export class SimulatedDisk implements FileSystem {
       const affected = [replaced, ...this.#linkedInodes(inode).slice(1)]
       if (replacesDirectory || affected.some((other) => this.#isOpen(other)))
         throw systemError('EPERM', 'rename', from)
-    }
-    if (replaced !== undefined) this.#checkRemovable('rename', to, this.#kindOf(inode))
-    else if (this.renameNeedsSpace && this.#freeBytes() === 0) throw systemError('ENOSPC', 'rename', to)
+    } else if (replaced !== undefined) this.#checkRemovable('rename', to, this.#kindOf(inode))
+    if (replaced === undefined && this.renameNeedsSpace && this.#freeBytes() === 0)
+      throw systemError('ENOSPC', 'rename', to)
     this.#kernel.state = this.#kernel.state.rename(
       this.#link('rename', from),
       this.#link('rename', to),

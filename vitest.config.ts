@@ -14,6 +14,7 @@ function tier(name: string, suffixes: readonly string[], hangsAfterMinutes: numb
     extends: true as const,
     test: {
       name,
+      globalSetup: ['test/support/temporary-root.ts'],
       include: suffixes.map((suffix) => `{,cluster/}test/**/*.${suffix}.ts`),
       // Generous, because it only detects hangs and the machine may be busy.
       testTimeout: hangsAfterMinutes * 60_000 * Math.max(1, Number(process.env['HOLDFAST_EFFORT']) || 1),
@@ -37,7 +38,6 @@ export default defineConfig({
     maxWorkers: 3,
     // Loading and compiling the sources again for each file would double the CPU time.
     isolate: false,
-    globalSetup: ['test/support/temporary-root.ts'],
     setupFiles: ['test/support/restore-globals.ts'],
     // Let Node load the built files untransformed, as it does for users.
     server: { deps: { external: [/\/dist\//] } },

@@ -90,6 +90,8 @@ test.each(['holdfast-cluster', 'holdfast-cluster/replica'])(
     const program = `import '${entry}'; import { failpoints } from 'holdfast/failpoints'; failpoints.sites()`
     const stderrWith = (FAILPOINTS: string) =>
       spawnSync(process.execPath, ['--input-type=module', '-e', program], {
+        // From here, both imports reach the toolkit by one path, even where links are not resolved, as in Wine.
+        cwd: 'cluster',
         env: { ...process.env, FAILPOINTS },
         encoding: 'utf8',
       }).stderr

@@ -1,4 +1,5 @@
 /** Skips tests on a host that lacks something, and records what. */
+import { spawnSync } from 'node:child_process'
 import { TestRunner } from 'vitest'
 import { isStraceMissing } from './strace.ts'
 
@@ -14,6 +15,7 @@ const isPosix = process.platform !== 'win32'
 const features = {
   Linux: process.platform === 'linux',
   strace: !isStraceMissing,
+  openssl: spawnSync('openssl', ['version']).error === undefined,
   'a POSIX shell': isPosix,
   'POSIX directory flushes': isPosix,
   'POSIX permissions': isPosix,

@@ -1,6 +1,5 @@
 import { existsSync } from 'node:fs'
 import type { Reporter } from 'vitest/node'
-import { isOpensslMissing } from './openssl.ts'
 import { isStraceMissing } from './strace.ts'
 
 /** Lists what the host lacks after a run that skipped tests, because the default reporter gives no reasons. */
@@ -15,7 +14,6 @@ export const skipReporter: Reporter = {
         'Skipped the tests of the Raft engine, which need Go.',
       !existsSync('cluster/dist/engines/omnipaxos.wasm') &&
         'Skipped the tests of the Paxos engine, which need Rust.',
-      isOpensslMissing && 'Skipped the tests of TLS, which need openssl.',
       ...Array.from(features, (feature) => `Skipped the tests that need ${feature}.`),
       process.getuid?.() !== 0 && 'Skipped the tests that need root privileges.',
     ]

@@ -1,12 +1,15 @@
 /** Runs the engine build in a copy of its script, with stand-ins for the toolchains. */
+
 import { spawnSync } from 'node:child_process'
 import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
+import { needs } from '../../../test/support/needs.ts'
 
 /** Builds with only `tools` on the PATH. Each is the body of a shell script. */
 function build(tools: Record<string, string>) {
+  needs('a POSIX shell')
   const root = mkdtempSync(join(tmpdir(), 'holdfast-build-'))
   onTestFinished(() => rmSync(root, { recursive: true }))
   for (const name of ['bin', 'engines/etcd-raft', 'engines/omnipaxos'])

@@ -1,7 +1,9 @@
 /** Generates test certificates with `openssl`. */
+
 import { execFileSync } from 'node:child_process'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { needs } from '../../../test/support/needs.ts'
 import { temporaryDirectory } from '../../../test/support/temporary-directory.ts'
 import type { TlsIdentity } from '../../src/tcp/index.ts'
 
@@ -18,6 +20,7 @@ export class Authority {
 
   /** @param parent Makes this an intermediate authority. */
   constructor({ days = 60, parent }: { days?: number; parent?: Authority } = {}) {
+    needs('openssl')
     const subject = ['-subj', parent ? '/CN=intermediate' : '/CN=authority', '-keyout', 'ca.key']
     if (parent === undefined)
       this.#openssl('req', '-x509', ...newKey, ...subject, '-days', `${days}`, '-out', 'ca.pem')

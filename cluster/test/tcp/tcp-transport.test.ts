@@ -5,7 +5,6 @@ import { type ConnectionOptions, connect as connectTls } from 'node:tls'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { eventually } from '../../../test/support/eventually.ts'
 import { freeAddress } from '../../../test/support/free-ports.ts'
-import { isOpensslMissing } from '../../../test/support/openssl.ts'
 import { parseAddress } from '../../src/tcp/address.ts'
 import { readFrames } from '../../src/tcp/frames.ts'
 import { encodeHandshake, maxHandshakeBytes, parseReply, readReply } from '../../src/tcp/handshake.ts'
@@ -25,12 +24,9 @@ async function addresses(count: number): Promise<Map<number, string>> {
   return members
 }
 
-const tlsTest = test.skipIf(isOpensslMissing)
-
 test.for(['plain TCP', 'TLS'])(
   'delivers messages in order and connects both ways over %s',
-  async (protocol, { skip }) => {
-    skip(protocol === 'TLS' && isOpensslMissing)
+  async (protocol) => {
     const tls = protocol === 'TLS' ? { tls: new Authority().identity('127.0.0.1') } : {}
     const members = await addresses(2)
     const member1 = await startMember({ id: 1, members, ...tls })
@@ -97,7 +93,7 @@ const rejections: Record<
   },
 }
 
-tlsTest.each(Object.entries(rejections))('rejects %s and warns on both sides', async (_, rejection) => {
+test.each(Object.entries(rejections))('rejects %s and warns on both sides', async (_, rejection) => {
   const { options, serverWarning, clientWarning = serverWarning } = rejection
   const warnings = recordedWarnings()
   const members = await addresses(3)
@@ -160,7 +156,7 @@ async function greet(to: string, address: string, options: ConnectionOptions) {
   return { reply: await readReply(frames).then(() => 'accepted', String), isResumed, ticket }
 }
 
-tlsTest('a resumed session without a certificate fails the CA check', async () => {
+test('a resumed session without a certificate fails the CA check', async () => {
   recordedWarnings()
   const members = await addresses(2)
   const [address1 = '', address2 = ''] = members.values()
@@ -173,7 +169,7 @@ tlsTest('a resumed session without a certificate fails the CA check', async () =
   expect(member1.greetings).toEqual([])
 })
 
-tlsTest('a certificate for the claimed host does not pass for the host that is dialed', async () => {
+test('a certificate for the claimed host does not pass for the host that is dialed', async () => {
   recordedWarnings()
   const members = await addresses(2)
   const authority = new Authority()
@@ -194,25 +190,22 @@ test('binds the listen address once its name resolves', async () => {
   expect(warnings.join()).toMatch(/Cannot listen on pod-0.*Retrying/)
 })
 
-tlsTest(
-  'uses reloaded credentials in both directions, and keeps them if the next ones are invalid',
-  async () => {
-    recordedWarnings()
-    const members = await addresses(2)
-    const [old, tls] = [new Authority().identity('127.0.0.1'), new Authority().identity('127.0.0.1')]
-    const member1 = await startMember({ id: 1, members, tls: old })
-    member1.transport.setTls(tls)
-    for (const wrong of [{ key: old.key }, { key: '' }, { ca: '' }])
-      expect(() => member1.transport.setTls({ ...tls, ...wrong })).toThrow('Invalid TLS credentials')
-    const member2 = await startMember({ id: 2, members, tls })
-    await expectToReach(member1, member2, 2)
-    await expectToReach(member2, member1, 1)
-  },
-)
+test('uses reloaded credentials in both directions, and keeps them if the next ones are invalid', async () => {
+  recordedWarnings()
+  const members = await addresses(2)
+  const [old, tls] = [new Authority().identity('127.0.0.1'), new Authority().identity('127.0.0.1')]
+  const member1 = await startMember({ id: 1, members, tls: old })
+  member1.transport.setTls(tls)
+  for (const wrong of [{ key: old.key }, { key: '' }, { ca: '' }])
+    expect(() => member1.transport.setTls({ ...tls, ...wrong })).toThrow('Invalid TLS credentials')
+  const member2 = await startMember({ id: 2, members, tls })
+  await expectToReach(member1, member2, 2)
+  await expectToReach(member2, member1, 1)
+})
 
 const dayMs = 86_400_000
 
-tlsTest('a reload refuses a certificate that peers would not accept, and keeps the old one', () => {
+test('a reload refuses a certificate that peers would not accept, and keeps the old one', () => {
   const authority = new Authority({ days: 20 })
   const [old, tls] = [authority.identity('127.0.0.1', 10), authority.identity('127.0.0.1', 30)]
   const transport = tcpTransport({ tls: old })
@@ -240,7 +233,7 @@ tlsTest('a reload refuses a certificate that peers would not accept, and keeps t
   expect(daysLeft()).toBe(5)
 })
 
-tlsTest('a reload refuses a certificate for another host or use', async () => {
+test('a reload refuses a certificate for another host or use', async () => {
   const authority = new Authority()
   const usedFor = (usage: string) => authority.identity('127.0.0.1', 30, `extendedKeyUsage=${usage}`)
   const { transport } = await startMember({
@@ -253,7 +246,7 @@ tlsTest('a reload refuses a certificate for another host or use', async () => {
   transport.setTls(usedFor('serverAuth,clientAuth'))
 })
 
-tlsTest('replacing the authority closes the links of the old one, and only those', async () => {
+test('replacing the authority closes the links of the old one, and only those', async () => {
   recordedWarnings()
   const members = await addresses(3)
   const stolen = new Authority().identity('127.0.0.1')
@@ -298,8 +291,7 @@ tlsTest('replacing the authority closes the links of the old one, and only those
 
 test.for(['plain TCP', 'TLS'])(
   'strangers do not use up the warnings about peers over %s',
-  async (protocol, { skip }) => {
-    skip(protocol === 'TLS' && isOpensslMissing)
+  async (protocol) => {
     const warnings = recordedWarnings()
     const tls = protocol === 'TLS' ? new Authority().identity('127.0.0.1') : undefined
     const members = await addresses(2)

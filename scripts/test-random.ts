@@ -8,15 +8,19 @@ if (!/^[1-9]\d*$/.test(count)) {
   process.exit(2)
 }
 
-const command = ['vitest', 'run', '--project', 'quick', ...files]
+// Not through npx, which on Windows only a shell can start.
+const vitest = 'node_modules/vitest/vitest.mjs'
+const args = ['run', '--project', 'quick', ...files]
 const effort = process.env['HOLDFAST_EFFORT'] || 1
-const replay = (seed: number) => `HOLDFAST_SEED=${seed} HOLDFAST_EFFORT=${effort} npx ${command.join(' ')}`
+const replay = (seed: number) =>
+  `HOLDFAST_SEED=${seed} HOLDFAST_EFFORT=${effort} npx vitest ${args.join(' ')}`
 const failed: number[] = []
 for (let run = 1; run <= Number(count); run++) {
   const seed = randomInt(2 ** 31)
   process.stdout.write(`Seed ${run} of ${count}: ${replay(seed)}\n`)
   const env = { ...process.env, HOLDFAST_SEED: String(seed) }
-  if (spawnSync('npx', command, { env, stdio: 'inherit' }).status !== 0) failed.push(seed)
+  if (spawnSync(process.execPath, [vitest, ...args], { env, stdio: 'inherit' }).status !== 0)
+    failed.push(seed)
 }
 for (const seed of failed) process.stdout.write(`FAILED. Replay: ${replay(seed)}\n`)
 process.stdout.write(`${Number(count) - failed.length} of ${count} seeds passed\n`)

@@ -1,4 +1,4 @@
-// Runs the benchmarks of docs/benchmarks.md.
+// Runs the benchmarks of docs/benchmarks.md. They need Linux.
 // Usage: npm run bench -- --help
 import { parseArgs } from 'node:util'
 import { benchFootprint } from './footprint.ts'

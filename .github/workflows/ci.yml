@@ -20,7 +20,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        part: ${{ fromJSON(inputs.full && '["checks", "histories", "crashes", "stores", "bugs"]' || '["checks"]') }}
+        part: ${{ fromJSON(inputs.full && '["checks", "histories", "crashes", "stores", "bugs", "wine"]' || '["checks"]') }}
     steps:
       - uses: actions/checkout@v5
         with:
@@ -35,9 +35,13 @@ jobs:
           cache-dependency-path: "**/go.sum"
       - run: .ci/run ${{ inputs.full && format('--full {0}', matrix.part) || '' }}
 
-  macos:
-    runs-on: macos-15
-    timeout-minutes: 30
+  readme:
+    runs-on: ${{ matrix.host }}
+    timeout-minutes: 45
+    strategy:
+      fail-fast: false
+      matrix:
+        host: [macos-15, windows-2025, ubuntu-24.04-arm]
     steps:
       - uses: actions/checkout@v5
         with:
@@ -52,5 +56,5 @@ jobs:
           cache-dependency-path: "**/go.sum"
       - run: npm ci && npm start
       # Without its engine, a protocol's tests would be skipped.
-      - run: npm run build:engines -- --require
+      - run: npx tsx cluster/scripts/build-engines.ts --require
       - run: npm test

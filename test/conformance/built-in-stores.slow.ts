@@ -1,8 +1,11 @@
 /** Checks the run without an adapter, which `npm start` makes. */
+
+import { spawnSync } from 'node:child_process'
 import { expect, test } from 'vitest'
 import type { TestResult } from '../../conformance/src/report/index.ts'
 import { runWithEdits } from '../support/mutation.ts'
-import { crashTest } from './command.ts'
+import { canMount } from '../support/tmpfs.ts'
+import { crashTest, projectPath } from './command.ts'
 
 const stores = ['log', 'file-state-machine', 'lmdb-log', 'lmdb-state-machine']
 
@@ -32,6 +35,21 @@ test('records the journal without strace, and says why LMDB is skipped', () => {
   expect(output).toMatch(
     /^skipped +power-loss, io-errors \(lmdb-log, lmdb-state-machine\): .* strace is not installed$/m,
   )
+})
+
+test.runIf(canMount())('cuts the power under the journal without /proc (needs permission to mount)', () => {
+  const run = [
+    process.execPath,
+    projectPath('conformance/dist/run/main.js'),
+    '--kind=log',
+    '--fault=power-loss',
+  ]
+  const hideProc = ['--mount', 'sh', '-c', 'mount -t tmpfs none /proc && exec "$@"', 'sh']
+  const { status, stdout, stderr } = spawnSync('unshare', [...hideProc, ...run, '--seed=1'], {
+    encoding: 'utf8',
+  })
+  expect(status, stdout + stderr).toBe(0)
+  expect(stdout).toMatch(/^power-loss .* passed \(\d+\) +skipped$/m)
 })
 
 test('replays a finding on the store that had it', async () => {

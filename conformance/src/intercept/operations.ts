@@ -193,7 +193,7 @@ export function* writeAll(
 /** As in libuv, a copy onto the source itself changes nothing, and a failed copy is removed. */
 function copyFile(calls: SystemCalls, from: Path, to: Path, flags = 0): Operation<void> {
   return withFile(calls, from, { flag: 'r' }, function* (source) {
-    const { dev, ino, mode } = fstatSync(source, { bigint: true })
+    const { dev, ino, mode } = statSync(from, { bigint: true })
     const flag = flags & fs.constants.COPYFILE_EXCL ? 'wx' : 'w'
     const existing = flag === 'w' && existsSync(to) ? statSync(to, { bigint: true }) : undefined
     if (existing?.isFile() && existing.ino === ino && existing.dev === dev) return

@@ -55,11 +55,22 @@ export class Path {
     return this.stat() !== undefined
   }
 
+  /** Returns whether the file is gone, or has only its name left: Windows can keep that until it is closed. */
+  isDeleted(): boolean {
+    try {
+      return !this.exists()
+    } catch (error) {
+      return hasCode(error, 'EPERM')
+    }
+  }
+
   /** @throws {DiskChangedError} If this path no longer names `file`, so that writes to it would be lost. */
   assertNames(file: OpenFile): void {
     const opened = file.statSync()
     const found = this.stat()
-    if (found?.inode !== opened.inode || found.device !== opened.device)
+    // On Windows, Node.js 22.12 to 22.16 and 24.0 to 24.1 report different devices for a path and a descriptor.
+    const isOtherDevice = found?.device !== opened.device && process.platform !== 'win32'
+    if (found?.inode !== opened.inode || isOtherDevice)
       throw new DiskChangedError(`${this} was removed or replaced after it was opened`)
   }
 

@@ -61,7 +61,7 @@ export function claimJournal(directory: Path, options: ClaimOptions): OwnerLock 
     for (const name of directory.names().filter(isTemporaryName))
       bestEffort(
         () => directory.join(name).unlink(),
-        (error) => options.report('clean_up', error),
+        (error) => directory.join(name).isDeleted() || options.report('clean_up', error),
       )
     flushStore(lock)
     if (create) {

@@ -235,7 +235,11 @@ export class SegmentAllocator {
   close(): void {
     this.#isClosed = true
     // The next open deletes a file that remains, or reports that it cannot.
-    bestEffort(() => this.#filling?.path.unlink())
+    const { path, done } = this.#filling ?? {}
+    const remove = (): void => bestEffort(() => path?.unlink())
+    // Windows could keep the name of the open file, but refuse to read it. That would fail a copy of the directory.
+    if (process.platform === 'win32') void done?.then(remove)
+    else remove()
   }
 
   /** Runs work for which no caller waits, and reports an I/O error. Any other error is a bug, and poisons the journal. */

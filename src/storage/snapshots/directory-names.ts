@@ -129,17 +129,8 @@ function unlinkIfPresent(path: Path): (() => Promise<void>) | undefined {
   try {
     return unlinkFile(path)
   } catch (error) {
-    if (isAbsent(error) || (hasCode(error, 'EPERM') && isBeingDeleted(path))) return undefined
+    if (isAbsent(error) || (hasCode(error, 'EPERM') && path.isDeleted())) return undefined
     throw error
-  }
-}
-
-/** Windows refuses even to stat a file that has been deleted, but is still open. */
-function isBeingDeleted(path: Path): boolean {
-  try {
-    return !path.exists()
-  } catch (error) {
-    return hasCode(error, 'EPERM')
   }
 }
 

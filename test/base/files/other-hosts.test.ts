@@ -42,6 +42,30 @@ test('verify tells apart directories whose file IDs differ only in their lowest 
   expect(await verifyStores(new Path(root))).toMatchObject([{ directory: 'a' }, { directory: 'b' }])
 })
 
+test('keeps writing on Windows if a path and its descriptor report different devices', () => {
+  vi.spyOn(process, 'platform', 'get').mockReturnValue('win32')
+  const disk = new SimulatedDisk()
+  const statSync = (path: string) => {
+    const stats = disk.statSync(path)
+    return stats && { ...stats, device: 7 }
+  }
+  using log = openLog('/log', { create: true, fileSystem: decorate(disk, { statSync }) })
+  log.writeSync([{ kind: 'append', entries: [Buffer.from('a')] }])
+  expect(log.durableIndex).toBe(1)
+})
+
+test('reopens on Windows without a failure while the last owner is still filling a file', async () => {
+  const [fileSystem, onFailure] = [new SimulatedDisk({ rules: 'windows' }), vi.fn()]
+  const open = () =>
+    openLog('/log', { create: true, fileSystem, segmentBytes: 4096, observer: { onFailure } })
+  const log = open()
+  for (let count = 0; count < 20; count++) log.writeSync([{ kind: 'append', entries: [Buffer.alloc(2000)] }])
+  log.close()
+  open().close()
+  await fileSystem.idle()
+  expect(onFailure).not.toHaveBeenCalled()
+})
+
 test('refuses to create a store on a drive that does not exist', () => {
   let calls = 0
   const statSync = () => void expect(calls++).toBeLessThan(100)

@@ -42,13 +42,15 @@ jobs:
       fail-fast: false
       matrix:
         host: [macos-15, windows-2025, ubuntu-24.04-arm]
+        # The two versions delete open files differently on Windows.
+        node: [20, 24]
     steps:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
       - uses: actions/setup-node@v5
         with:
-          node-version: 20
+          node-version: ${{ matrix.node }}
           cache: npm
       - uses: actions/setup-go@v6
         with:

@@ -130,7 +130,7 @@ export const plantedBugs: ModelBugs = {
   ],
   'value written on the event loop': [
     eventLoop,
-    'src/storage/log/journal-log/journal-backend.ts',
+    'src/storage/log/journal-log/commit-writer.ts',
     'journal.canAllocateLater(value.length)',
     'false',
   ],
@@ -473,7 +473,7 @@ export const plantedBugs: ModelBugs = {
   ],
   'value file deleted early': [
     log,
-    'src/storage/log/journal-log/journal-backend.ts',
+    'src/storage/log/journal-log/commit-writer.ts',
     'journal.whenDurable(() => values.remove(file))',
     'values.remove(file)',
   ],

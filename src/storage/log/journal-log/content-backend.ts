@@ -2,17 +2,26 @@
 
 import { knownFreeBytes, type Path } from '../../../base/files/index.ts'
 import type { DiscardedTail, Durability } from '../../../base/index.ts'
-import { ClosedError, WriteFailedError } from '../../../base/index.ts'
+import { ClosedError, partitionPoint, WriteFailedError } from '../../../base/index.ts'
 import type { BackendStats, LogBackend, LogWrites } from '../backend.ts'
 import type { LogBounds } from '../bounds.ts'
 import type { AuditFinding } from '../log-store.ts'
-import type { LogContent } from './log-content.ts'
+import type { MetaValue } from './change.ts'
 import type { ValueFiles } from './value-files.ts'
+
+/** What a log holds. */
+export interface ReadableContent {
+  readonly bounds: LogBounds
+  readonly meta: ReadonlyMap<string, MetaValue>
+  /** The indexes `[from, to)` that have an entry, in ascending order. */
+  readonly ranges: readonly { readonly from: number; readonly to: number }[]
+  entry(index: number): Uint8Array | undefined
+}
 
 export interface ContentBackendDeps {
   readonly name: string
   readonly directory: Path
-  readonly content: LogContent
+  readonly content: ReadableContent
   readonly values: ValueFiles
   readonly discardedTail?: DiscardedTail | undefined
   /** Called when the backend is closed. */
@@ -59,11 +68,20 @@ export class ContentBackend implements LogBackend {
   }
 
   storedIndexes(from: number, to: number, limit: number): number[] {
-    return this.#deps.content.entries.indexesIn(from, to, limit)
+    const { ranges } = this.#deps.content
+    const indexes: number[] = []
+    for (let at = partitionPoint(ranges, (range) => range.to <= from); indexes.length < limit; at++) {
+      const range = ranges[at]
+      if (range === undefined || range.from >= to) break
+      const end = Math.min(range.to, to)
+      for (let index = Math.max(range.from, from); index < end && indexes.length < limit; index++)
+        indexes.push(index)
+    }
+    return indexes
   }
 
   lastStoredIndex(): number | undefined {
-    const last = this.#deps.content.entries.ranges.at(-1)
+    const last = this.#deps.content.ranges.at(-1)
     return last && last.to - 1
   }
 

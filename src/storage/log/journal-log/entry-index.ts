@@ -99,19 +99,6 @@ export class EntryIndex {
     return range !== undefined && range.from <= index ? range : undefined
   }
 
-  /** Returns the first `limit` indexes in `[from, to)` that have an entry. */
-  indexesIn(from: number, to: number, limit: number): number[] {
-    const indexes: number[] = []
-    for (let at = this.#positionOf(from); at < this.#ranges.length && indexes.length < limit; at++) {
-      const range = this.#ranges[at] as EntryRange
-      const end = Math.min(range.to, to)
-      for (let index = Math.max(range.from, from); index < end && indexes.length < limit; index++)
-        indexes.push(index)
-      if (range.to >= to) break
-    }
-    return indexes
-  }
-
   /** Finds the first range that ends above `index` by binary search, and returns its position. */
   #positionOf(index: number): number {
     return partitionPoint(this.#ranges, ({ to }) => to <= index)

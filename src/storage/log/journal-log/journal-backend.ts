@@ -1,37 +1,33 @@
 /** The writable backend of a journal-backed log. It encodes each commit as one or more journal records. */
+
 import assert from 'node:assert/strict'
 import type { FailpointRegistry } from '../../../../failpoints/index.ts'
-import {
-  classifyWriteFailure,
-  type Durability,
-  hitLikeSystemCall,
-  PoisonedError,
-  toInDoubtError,
-  toRecoverableError,
-  WriteFailedError,
-} from '../../../base/index.ts'
+import { type Durability, PoisonedError } from '../../../base/index.ts'
 import { type Journal, recordBytes } from '../../journal/index.ts'
 import { type BackendStats, firstChangedIndex, type LogWrites } from '../backend.ts'
-import { encodeChange, isFile, type LogChange, type MetaValue } from './change.ts'
+import { encodeChange, type LogChange } from './change.ts'
+import { CommitWriter } from './commit-writer.ts'
 import { ContentBackend, type ContentBackendDeps } from './content-backend.ts'
 import { type RecordPart, splitIntoRecords, writePart } from './entry-records.ts'
-import type { ObsoleteFiles } from './log-content.ts'
-import { fitsReserve, requiredReserveBytes } from './summary-budget.ts'
-import { maxInlineBytes } from './value-files.ts'
+import { type LogContent, type ObsoleteFiles } from './log-content.ts'
+import { requiredReserveBytes } from './summary-budget.ts'
 
 interface JournalBackendDeps extends Omit<ContentBackendDeps, 'sizes'> {
+  readonly content: LogContent
   readonly journal: Journal
   readonly failpoints: FailpointRegistry | undefined
 }
 
 export class JournalBackend extends ContentBackend {
   readonly #deps: JournalBackendDeps
+  readonly #writer: CommitWriter
   /** Number of truncated entries not yet replaced. Their replacements may use the reserve on a full disk. */
   #truncated = 0
 
   constructor(deps: JournalBackendDeps) {
     super({ ...deps, sizes: () => deps.journal })
     this.#deps = deps
+    this.#writer = new CommitWriter(deps)
   }
 
   override get isPoisoned(): boolean {
@@ -49,24 +45,21 @@ export class JournalBackend extends ContentBackend {
   }
 
   override canDefer(meta: LogWrites['meta']): boolean {
-    const { content, journal } = this.#deps
-    for (const value of meta.values()) if (value !== undefined && value.length > maxInlineBytes) return false
-    return fitsReserve(content, meta, journal.reserveBytes)
+    return this.#writer.canDefer(meta)
   }
 
   override stage(writes: LogWrites, operation: string, durability: Durability): void {
     const { journal, content } = this.#deps
-    if (durability === 'blocking') journal.failpoints.assertCanBlock()
-    this.#hitAndPoisonIfInDoubt('log.commit.before', operation)
+    this.#writer.begin(operation, durability)
     const change = content.onlyAppends(writes)
       ? undefined
-      : this.#prepareChange(writes, operation, durability)
+      : this.#writer.prepareChange(writes, operation, durability)
     const encoded = change && encodeChange(change)
     const parts = splitIntoRecords(writes.runs, encoded?.length ?? 0)
     try {
       this.#reserveSpace(parts, writes, change, operation, durability)
     } catch (error) {
-      this.#removeValueFiles(change?.meta)
+      this.#writer.removeValueFiles(change?.meta)
       throw error
     }
     journal.trackIndex(firstChangedIndex(content.bounds, writes))
@@ -84,27 +77,11 @@ export class JournalBackend extends ContentBackend {
   }
 
   override flushSync(operation: string): void {
-    this.#deps.journal.failpoints.assertCanBlock()
-    try {
-      this.#deps.journal.allocatePendingSync()
-    } catch (cause) {
-      throw this.#toWriteError(cause, operation)
-    }
-    try {
-      this.#deps.journal.flushSync()
-      hitLikeSystemCall(this.#deps.failpoints, 'log.commit.after')
-    } catch (cause) {
-      throw this.#failInDoubt(cause, operation)
-    }
+    this.#writer.flushSync(operation)
   }
 
-  override async flush(operation: string): Promise<void> {
-    try {
-      await this.#deps.journal.flush()
-      hitLikeSystemCall(this.#deps.failpoints, 'log.commit.after')
-    } catch (cause) {
-      throw this.#failInDoubt(cause, operation)
-    }
+  override flush(operation: string): Promise<void> {
+    return this.#writer.flush(operation)
   }
 
   releaseHolds(): void {
@@ -125,59 +102,8 @@ export class JournalBackend extends ContentBackend {
     try {
       this.#deps.journal.close()
     } catch (cause) {
-      throw this.#failInDoubt(cause, 'close')
+      throw this.#writer.failInDoubt(cause, 'close')
     }
-  }
-
-  /** Builds the commit's change, in which large metadata values refer to their own files. */
-  #prepareChange(
-    { bounds, truncateFrom, meta }: LogWrites,
-    operation: string,
-    durability: Durability,
-  ): LogChange {
-    const stored = new Map<string, MetaValue | undefined>()
-    try {
-      for (const [key, value] of meta) stored.set(key, value && this.#storeValue(key, value, durability))
-    } catch (error) {
-      this.#removeValueFiles(stored)
-      throw this.#toWriteError(error, operation)
-    }
-    return { bounds, truncateFrom, meta: stored }
-  }
-
-  #storeValue(key: string, value: Uint8Array, durability: Durability): MetaValue {
-    if (value.length <= maxInlineBytes) return new Uint8Array(value)
-    const { values, content, journal } = this.#deps
-    // A purge rewrites Raft's table of terms, which can be large. So that it works on a full disk, a value
-    // that does not grow may be stored inline. In the background, a full disk would be noticed too late.
-    const previous = content.meta.get(key)
-    const mayBeInline = value.length <= (isFile(previous) ? previous.bytes : (previous?.length ?? 0))
-    const isBackground = durability === 'background' && journal.canAllocateLater(value.length)
-    if (isBackground && mayBeInline && fitsReserve(content, new Map([[key, value]]), journal.reserveBytes))
-      return new Uint8Array(value)
-    if (!isBackground) journal.allocatePendingSync()
-    const file = values.add(value)
-    if (isBackground) {
-      journal.require({
-        bytes: file.bytes,
-        run: () => values.write(file),
-        runSync: () => values.writeSync(file),
-      })
-      return file
-    }
-    try {
-      values.writeSync(file)
-      return file
-    } catch (error) {
-      values.remove(file)
-      if (classifyWriteFailure(error)?.reason !== 'no_space' || !mayBeInline) throw error
-      return new Uint8Array(value)
-    }
-  }
-
-  /** Deletes the value files of a rejected commit. */
-  #removeValueFiles(meta: LogChange['meta'] | undefined): void {
-    for (const value of meta?.values() ?? []) if (isFile(value)) this.#deps.values.remove(value)
   }
 
   #reserveSpace(
@@ -199,45 +125,18 @@ export class JournalBackend extends ContentBackend {
       const reserveBytes = requiredReserveBytes(content, change?.meta, runs.length, priority)
       journal.reserveSpace({ bytes, priority, reserveBytes, durability })
     } catch (cause) {
-      throw this.#toWriteError(cause, operation)
+      throw this.#writer.toWriteError(cause, operation)
     }
     if (journal.sequence !== previousTail) {
       content.resetReadCursor()
       if (!content.entries.sequences.has(previousTail)) journal.free(previousTail)
     }
-    this.#hitAndPoisonIfInDoubt('log.commit.inside', operation)
+    this.#writer.hitAndPoisonIfInDoubt('log.commit.inside', operation)
     this.#truncated = Math.max(0, truncated - added)
   }
 
   #free({ sequences, files }: ObsoleteFiles): void {
-    const { journal, values } = this.#deps
-    for (const sequence of sequences) journal.free(sequence)
-    for (const file of files) journal.whenDurable(() => values.remove(file))
-  }
-
-  #toWriteError(cause: unknown, operation: string): unknown {
-    if (this.isPoisoned) return this.#failInDoubt(cause, operation)
-    return toRecoverableError({ log: this.name, operation }, cause)
-  }
-
-  #failInDoubt(cause: unknown, operation: string): unknown {
-    if (classifyWriteFailure(cause) === undefined && !this.isPoisoned) return cause
-    this.#deps.journal.fail(cause)
-    return toInDoubtError({ log: this.name, operation }, cause)
-  }
-
-  /**
-   * Evaluates a failpoint before the write. An injected error is classified like a real one, so it may poison
-   * the log even though nothing was written.
-   */
-  #hitAndPoisonIfInDoubt(site: string, operation: string): void {
-    try {
-      hitLikeSystemCall(this.#deps.failpoints, site)
-    } catch (cause) {
-      const failure = classifyWriteFailure(cause)
-      if (failure === undefined) throw cause
-      if (failure.inDoubt) this.#deps.journal.fail(cause)
-      throw new WriteFailedError({ log: this.name, operation, cause, ...failure })
-    }
+    for (const sequence of sequences) this.#deps.journal.free(sequence)
+    this.#writer.removeWhenDurable(files)
   }
 }

@@ -71,6 +71,10 @@ export class LogContent {
     return this.#entries
   }
 
+  get ranges(): readonly Readonly<EntryRange>[] {
+    return this.#entries.ranges
+  }
+
   /** An upper bound on the size of the next summary, including the journal's headers and segment table. */
   get summaryBudget(): number {
     return 512 + this.#metaBudget + rangeBudget * this.#entries.ranges.length

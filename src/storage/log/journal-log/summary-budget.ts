@@ -16,7 +16,7 @@ const smallValueBytes = 320
 /** The bytes that an entry range occupies in the summary, with its segment's row in the journal's table. */
 export const rangeBudget = 64
 
-interface Budgeted {
+export interface Budgeted {
   readonly summaryBudget: number
   readonly meta: ReadonlyMap<string, MetaValue>
 }

@@ -2,7 +2,10 @@
 import { constants } from 'node:os'
 import { isNativeError } from 'node:util/types'
 
-const errnos: ReadonlyMap<unknown, number> = new Map(Object.entries(constants.errno))
+/** The C library of Windows has no `EDQUOT`, but a test may inject it. It gets Windows's own code for an exceeded quota. */
+export const errnoValues: typeof constants.errno = Object.assign({ EDQUOT: 1295 }, constants.errno)
+
+const errnos: ReadonlyMap<unknown, number> = new Map(Object.entries(errnoValues))
 
 /**
  * Returns the positive errno or the negative LMDB code of `error`, or `undefined` if it has neither.

@@ -4,7 +4,6 @@
  * success for the next fsync, so it must never be retried ("fsyncgate", Rebello et al., USENIX ATC 2020).
  */
 
-import { constants } from 'node:os'
 import { isNativeError } from 'node:util/types'
 import { FailpointError, type FailpointRegistry, type FailpointReturn } from '../../failpoints/index.ts'
 import {
@@ -15,7 +14,7 @@ import {
   ReadFailedError,
   WriteFailedError,
 } from './errors.ts'
-import { errnoOf, hasCode } from './system-errors.ts'
+import { errnoOf, errnoValues, hasCode } from './system-errors.ts'
 
 interface WriteFailure {
   readonly reason: FailureReason
@@ -39,7 +38,7 @@ const lmdbCorruptionCodes = [
   -30779, // MDB_PROBLEM
 ]
 
-const { EIO, ENOENT, ENOMEM, ENOSPC, EFBIG, EDQUOT, EMFILE, ENFILE, EROFS, EACCES, EPERM } = constants.errno
+const { EIO, ENOENT, ENOMEM, ENOSPC, EFBIG, EDQUOT, EMFILE, ENFILE, EROFS, EACCES, EPERM } = errnoValues
 
 const failures = new Map<number, WriteFailure>([
   [ENOSPC, { reason: 'no_space', inDoubt: false }],

@@ -116,7 +116,10 @@ test('without faults it behaves like the real file system', () => {
     write: (path: Path, size: number) =>
       path.withFile('create', (file) => file.writeSync(Buffer.alloc(size, 1), size)),
     truncate: (path: Path, size: number) => path.withFile('write', (file) => file.truncateSync(size)),
-    rename: (path: Path, _: number, other: Path) => path.renameTo(other),
+    rename(path: Path, _: number, other: Path) {
+      // Wine deletes the target before it refuses to move a directory into itself.
+      if (process.platform !== 'win32' || other.parent.absolute !== path.absolute) path.renameTo(other)
+    },
   }
   const step = fc.tuple(fc.constantFrom(...Object.values(operations)), name, fc.nat(9000), name)
   const property = fc.property(fc.array(step, { maxLength: 40, size: 'max' }), (steps) => {

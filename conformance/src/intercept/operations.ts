@@ -11,6 +11,7 @@ import { type Position, type SystemCalls, toText } from './system-calls.ts'
 /** Copied when this module loads, which is before they are replaced. */
 const {
   accessSync,
+  copyFileSync,
   existsSync,
   fchmodSync,
   fstatSync,
@@ -194,6 +195,8 @@ export function* writeAll(
 function copyFile(calls: SystemCalls, from: Path, to: Path, flags = 0): Operation<void> {
   return withFile(calls, from, { flag: 'r' }, function* (source) {
     const { dev, ino, mode } = statSync(from, { bigint: true })
+    // Windows refuses a directory before it touches the target.
+    if (process.platform === 'win32' && statSync(from).isDirectory()) return copyFileSync(from, to)
     const flag = flags & fs.constants.COPYFILE_EXCL ? 'wx' : 'w'
     const existing = flag === 'w' && existsSync(to) ? statSync(to, { bigint: true }) : undefined
     if (existing?.isFile() && existing.ino === ino && existing.dev === dev) return

@@ -100,6 +100,11 @@ export const builtInSites: readonly BuiltInSite[] = [
   site('log.commit.after', 'After a commit is durable, before its caller is told.', inDoubtKept),
   site('log.segment.next', 'Before a commit moves on to the next segment. Not in LMDB.', rejected),
   site('log.segment.remove', `Before an obsolete segment is removed. ${staysOnDisk} Not in LMDB.`, ignored),
+  site(
+    'log.shared.rewrite',
+    'Before a shared journal copies entries out of an old segment. After a failure, a later write tries again.',
+    ignored,
+  ),
   site('log.defer', 'Before deferred operations become visible.', rejected),
   site(
     'log.flush',

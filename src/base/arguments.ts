@@ -123,3 +123,12 @@ export function checkFields(
     `Unknown field "${unknown}" in ${argument}: expected one of ${names.join(', ')}`,
   )
 }
+
+/** Checks the name of a log in a shared journal, or of a log or database in an LMDB environment. */
+export function checkLogName(name: unknown): asserts name is string {
+  if (typeof name === 'string' && /^[\w.:/-]{1,200}$/.test(name)) return
+  throw new InvalidArgumentError(
+    'name',
+    `Invalid log name ${formatValue(name)}: expected 1 to 200 letters, digits or any of _ . : / -`,
+  )
+}

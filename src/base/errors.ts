@@ -388,10 +388,14 @@ export class PoisonedError extends HoldfastError {
   readonly reason = 'poisoned'
   readonly log: string
 
-  constructor(log: string, operation: string, cause: unknown) {
+  constructor(
+    log: string,
+    operation: string,
+    cause: unknown,
+    advice = 'Close and reopen the log, then check its contents',
+  ) {
     super(
-      `Cannot ${operation}: log "${log}" is poisoned: an earlier write failed and may or may not be on disk. ` +
-        'Close and reopen the log, then check its contents',
+      `Cannot ${operation}: log "${log}" is poisoned: an earlier write failed and may or may not be on disk. ${advice}`,
       { cause },
     )
     this.log = log

@@ -36,7 +36,7 @@ export interface LogStats {
   /** The age of the oldest `write` that is not yet durable, or 0 if there are none. */
   readonly longestWaitMs: number
   readonly isPoisoned: boolean
-  /** The size of the data files. All logs in an LMDB environment share one file. */
+  /** The size of the data files. All logs in a shared journal or an LMDB environment share them. */
   readonly sizeBytes: number
   /** The part of `sizeBytes` that has been used. For LMDB, this includes pages that were later freed. */
   readonly usedBytes: number
@@ -81,7 +81,7 @@ export interface StateStats {
   readonly hasFailed: boolean
 }
 
-/** The kinds of store that report when they open and close. */
+/** The kinds of store that report when they open and close. An `environment` holds logs: it is LMDB or a shared journal. */
 export type StoreKind = 'log' | 'environment' | 'state'
 
 /** A store or a component of an engine that has opened, and a function that reads its statistics. */
@@ -103,7 +103,8 @@ export interface Recovered {
 /** A store has been opened and recovered. */
 export type OpenEvent =
   | (Opened<'log', LogStats> & Recovered)
-  | Opened<'environment', Pick<LogStats, 'isPoisoned' | 'filesystemAvailBytes'>>
+  | (Opened<'environment', Pick<LogStats, 'isPoisoned' | 'filesystemAvailBytes'>> &
+      Pick<Recovered, 'discardedTail'>)
   | (Opened<'state', StateStats> & Recovered)
 
 /** A store has been closed, including by `abort()`, or has failed to open. */
@@ -195,7 +196,7 @@ export interface StoreObserver<EngineOpen = never, EngineOperation = never> {
    * the background, such as `allocate`, `clean_up` and `record_durable_end`, even if no call fails.
    */
   onFailure?(event: FailureEvent): void
-  /** Called after `removeLmdbLog` has deleted a log. */
+  /** Called after `removeSharedLog` or `removeLmdbLog` has deleted a log. */
   onRemove?(event: RemoveEvent): void
 }
 
@@ -230,12 +231,14 @@ export function reportFailure(
  * - `background_write`: an asynchronous write whose commits a blocking one has already made durable.
  * - `clean_up`: sealing, recycling or deleting a file that is full or obsolete.
  * - `record_durable_end`: noting in the lock file how much of the store is durable.
+ * - `rewrite`: copying the live entries out of an old segment of a shared journal.
  */
 export const backgroundOperations = [
   'allocate',
   'background_write',
   'clean_up',
   'record_durable_end',
+  'rewrite',
 ] as const
 
 export type BackgroundOperation = (typeof backgroundOperations)[number]

@@ -46,7 +46,7 @@ Exit codes:
   70  internal error; please report it`
 
 const json = { '--json': 'print JSON' }
-const log = { '--log <name>': 'select one log of an LMDB environment' }
+const log = { '--log <name>': 'select one log of a shared journal or of LMDB' }
 const decode = { '--decode <module>': 'decode payloads with: export default (data, item) => ...' }
 
 /**

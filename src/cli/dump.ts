@@ -11,8 +11,8 @@ import type { InspectOptions } from './inspect.ts'
 import { writeError, writeLines } from './output.ts'
 import { noProgress } from './progress.ts'
 import { BadSectors } from './stores/bad-sectors.ts'
+import { DirectoryViews } from './stores/directory-views.ts'
 import { findStores, type StoreLocation } from './stores/find-stores.ts'
-import { LmdbViews } from './stores/lmdb-views.ts'
 import {
   type IndexRange,
   type IntegrityError,
@@ -48,7 +48,7 @@ export async function* readItems(
   { log, extension, from, to }: InspectOptions & IndexRange = {},
 ): AsyncGenerator<Item | IntegrityError> {
   const badSectors = new BadSectors(root)
-  const views = new LmdbViews()
+  const views = new DirectoryViews()
   let store: Store | undefined
   try {
     const locations = findStores(badSectors.root, views, { log, extension })

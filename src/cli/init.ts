@@ -5,7 +5,7 @@
 import { statfsSync } from 'node:fs'
 import { Path } from '../base/files/index.ts'
 import { LogNotFoundError } from '../base/index.ts'
-import { openLog } from '../storage/log/index.ts'
+import { openLog, SharedJournal } from '../storage/log/index.ts'
 import { CliUsageError } from './errors.ts'
 import { type ExitCode, exitCodes } from './exit-codes.ts'
 import { writeError, writeLines } from './output.ts'
@@ -28,10 +28,16 @@ const fileSystemWarnings: ReadonlyMap<number, string> = new Map([
 /** The free space needed for several segments and the reserve file. */
 const minFreeBytes = 64 * 1024 * 1024
 
-export async function init(directory: string): Promise<ExitCode> {
-  if (logExists(directory))
+export async function init(
+  directory: string,
+  { shared = false }: { readonly shared?: boolean } = {},
+): Promise<ExitCode> {
+  if (exists(() => openLog(directory)) || exists(() => SharedJournal.open(directory)))
     throw new CliUsageError(`${directory} already contains a store: nothing was changed`)
-  openLog(directory, { create: true }).close()
+  const store = shared
+    ? SharedJournal.open(directory, { create: true })
+    : openLog(directory, { create: true })
+  store.close()
   await writeLines([`Created an empty store in ${directory}. Run this command only once per node.`])
   const warning = findFileSystemWarning(directory)
   if (warning !== undefined) writeError(`warning: ${directory} ${warning}`)
@@ -45,10 +51,10 @@ function findFileSystemWarning(directory: string): string | undefined {
   return `has only ${freeBytes} bytes free, so new entries will soon be rejected. Free some space`
 }
 
-/** Returns whether `directory` contains a log. Throws if one exists but is corrupt or locked. */
-function logExists(directory: string): boolean {
+/** Returns whether `open` finds a store. Throws if one exists but is corrupt or locked. */
+function exists(open: () => { close(): void }): boolean {
   try {
-    openLog(directory).close()
+    open().close()
     return true
   } catch (error) {
     if (error instanceof LogNotFoundError) return false

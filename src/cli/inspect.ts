@@ -6,8 +6,8 @@ import { loadDecoder } from './decoder.ts'
 import { type ExitCode, exitCodes } from './exit-codes.ts'
 import { formatFields, toJson } from './format.ts'
 import { writeJson, writeLines } from './output.ts'
+import { type DirectoryViews, withDirectoryViews } from './stores/directory-views.ts'
 import { type FindOptions, findStores, type StoreLocation } from './stores/find-stores.ts'
-import { type LmdbViews, withLmdbViews } from './stores/lmdb-views.ts'
 import { isIntegrityError, type ReportFields, tryReadAsync } from './stores/store.ts'
 
 export interface InspectOptions extends FindOptions {
@@ -24,7 +24,7 @@ export interface InspectOptions extends FindOptions {
 export async function inspect(directory: string, options: InspectOptions): Promise<ExitCode> {
   const decode = await loadDecoder(options.decode)
   const reports: StoreReport[] = []
-  await withLmdbViews(async (views) => {
+  await withDirectoryViews(async (views) => {
     for (const location of findStores(new Path(directory), views, options))
       reports.push(await inspectStore(directory, location, views))
   })
@@ -46,7 +46,7 @@ interface StoreReport extends Pick<StoreLocation, 'log'> {
 async function inspectStore(
   root: string,
   { directory, relativePath, log, open }: StoreLocation,
-  views: LmdbViews,
+  views: DirectoryViews,
 ): Promise<StoreReport> {
   const location = {
     directory: join(root, relativePath),

@@ -13,7 +13,8 @@ process.exitCode = await runCommandLine({
     {
       usage: 'init <dir>',
       description: 'create an empty log (run only once per node)',
-      run: async ([directory = '']) => (await import('./init.ts')).init(directory),
+      options: { '--shared': 'create a shared journal for many logs instead' },
+      run: async ([directory = ''], flags) => (await import('./init.ts')).init(directory, flags),
     },
   ],
 })

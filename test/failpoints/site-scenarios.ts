@@ -1,7 +1,7 @@
 /** For each built-in site, the stores and calls that reach it. */
 import { buffer } from 'node:stream/consumers'
 import type { FailpointRegistry } from '../../failpoints/index.ts'
-import { type LogStore, openLog } from '../../src/api/holdfast.ts'
+import { type LogStore, openLog, openSharedLog, SharedJournal } from '../../src/api/holdfast.ts'
 import { SimulatedDisk } from '../../src/base/disk/index.ts'
 import { FileStateMachine, type KeyValueStore, LmdbStateMachine } from '../../src/state/kv/index.ts'
 import { openLmdbLog } from '../../src/storage/log/lmdb-log/index.ts'
@@ -76,7 +76,41 @@ function lmdbLog(failpoints: FailpointRegistry): Fixture<LogStore> {
   const directory = temporaryDirectory()
   return { ...logCalls, open: () => openLmdbLog(directory, { failpoints, create: true }) }
 }
+interface SharedLogs {
+  readonly journal: SharedJournal
+  readonly busy: LogStore
+  readonly quiet: LogStore
+}
+function sharedLogs(failpoints: FailpointRegistry): Fixture<SharedLogs> {
+  const options = { ...onDisk(failpoints), segmentBytes: 16_384 }
+  return {
+    open() {
+      const journal = SharedJournal.open('/log', options)
+      const open = (name: string) => openSharedLog(journal, name, { create: true })
+      return { journal, busy: open('busy'), quiet: open('quiet') }
+    },
+    probe: ({ quiet }) => quiet.nextIndex,
+    close: ({ journal }) => journal.close(),
+    crash: ({ journal }) => journal.abort(),
+  }
+}
 const logs = [
+  ...scenariosOf('shared journal', sharedLogs, {
+    'log.commit.before log.commit.inside log.commit.after log.journal.write log.journal.flush': {
+      act: ({ busy }) => busy.write(append()),
+      hasChange: ({ busy }) => hasEntry(busy),
+    },
+    'log.shared.rewrite': {
+      prepare({ busy, quiet }) {
+        for (let count = 0; count < 30; count++) {
+          busy.writeSync(append(large))
+          quiet.writeSync(append())
+        }
+      },
+      act: ({ busy }) => busy.writeSync([{ kind: 'trim', upTo: 30 }, ...append(large)]),
+      hasChange: ({ busy }) => busy.firstIndex === 30,
+    },
+  }),
   ...scenariosOf('LMDB log', lmdbLog, anyLog),
   ...scenariosOf('journal log', journalLog, {
     ...anyLog,

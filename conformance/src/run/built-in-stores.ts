@@ -2,6 +2,7 @@
 
 export const builtInAdapterUrls: readonly string[] = [
   'log',
+  'shared-log',
   'file-state-machine',
   'lmdb-log',
   'lmdb-state-machine',

@@ -10,8 +10,8 @@ import { dirname } from 'node:path'
 import { type Path, PinLostError, readLockFile } from '../../base/files/index.ts'
 import { InconclusiveError } from '../errors.ts'
 import { asUnreadable } from './bad-sectors.ts'
+import { DirectoryViews } from './directory-views.ts'
 import { type FindOptions, findSnapshotStores, findStores, type StoreLocation } from './find-stores.ts'
-import { LmdbViews } from './lmdb-views.ts'
 import { LogOnDisk } from './log-store.ts'
 import { findInconsistency, findNodes, isGap, type NodeStores, type OpenStore } from './nodes.ts'
 import { isIntegrityError, tryReadAsync, unreadableStore } from './store.ts'
@@ -40,7 +40,7 @@ export async function withCapture<T>(
 ): Promise<T> {
   for (let attempt = 1; attempt <= maxAttempts; attempt++) {
     const opened: OpenStore[] = []
-    const views = [new LmdbViews(), new LmdbViews()] as const
+    const views = [new DirectoryViews(), new DirectoryViews()] as const
     try {
       const capture = await captureOnce(root, options, opened, views)
       if (attempt < attemptsToConfirm && hasSuspectRunningStore(capture)) continue
@@ -61,7 +61,7 @@ async function captureOnce(
   root: Path,
   options: FindOptions,
   opened: OpenStore[],
-  [firstViews, secondViews]: readonly [LmdbViews, LmdbViews],
+  [firstViews, secondViews]: readonly [DirectoryViews, DirectoryViews],
 ): Promise<Capture> {
   const open = async (locations: readonly StoreLocation[], views = firstViews): Promise<OpenStore[]> => {
     const first = opened.length

@@ -12,15 +12,16 @@ import { CorruptionError } from '../../base/index.ts'
 import { generationName, listGenerations, readCurrent } from '../../state/kv/index.ts'
 import { identifyJournal } from '../../storage/journal/index.ts'
 import { isDataFile } from '../../storage/lmdb/index.ts'
+import { type SharedJournalView } from '../../storage/log/index.ts'
 import { findLogs } from '../../storage/log/lmdb-log/index.ts'
 import { parseSnapshotId } from '../../storage/snapshots/index.ts'
 import { CliUsageError, InconclusiveError } from '../errors.ts'
 import type { ToolExtension } from '../extension.ts'
-import type { LmdbViews } from './lmdb-views.ts'
-import { openFileLog, openLogInLmdb } from './log-store.ts'
+import type { DirectoryViews } from './directory-views.ts'
+import { LogOnDisk, openFileLog, openLogInLmdb } from './log-store.ts'
 import { openSnapshots } from './snapshots-store.ts'
 import { openStateInFiles, openStateInLmdb } from './state-store.ts'
-import { isIntegrityError, type Store, tryRead } from './store.ts'
+import { emptyStore, isIntegrityError, type Store, tryRead } from './store.ts'
 import { type Listing, walkTree } from './walk-tree.ts'
 
 export interface StoreLocation {
@@ -28,14 +29,14 @@ export interface StoreLocation {
   /** Relative to the searched directory, which is `.`. */
   readonly relativePath: string
   readonly role: 'log' | 'state' | 'snapshots'
-  /** The log's name in an LMDB environment. */
+  /** The log's name in a shared journal or an LMDB environment. */
   readonly log?: string | undefined
   /** @throws {CorruptionError} If nothing can be read. */
-  readonly open: (views: LmdbViews) => Store | Promise<Store>
+  readonly open: (views: DirectoryViews) => Store | Promise<Store>
 }
 
 export interface FindOptions {
-  /** Selects one log of an LMDB environment. */
+  /** Selects one log of a shared journal or an LMDB environment. */
   readonly log?: string | undefined
   readonly extension?: ToolExtension | undefined
 }
@@ -43,10 +44,14 @@ export interface FindOptions {
 /**
  * Finds the stores under `root`, without opening them.
  *
- * @param views Receives the views in which LMDB logs are found. Pass it to `open` to use them again.
+ * @param views Receives the views in which named logs are found. Pass it to `open` to use them again.
  * @throws {CliUsageError} If there is no store.
  */
-export function findStores(root: Path, views: LmdbViews, { log, extension }: FindOptions): StoreLocation[] {
+export function findStores(
+  root: Path,
+  views: DirectoryViews,
+  { log, extension }: FindOptions,
+): StoreLocation[] {
   const kind = root.stat()?.kind
   const advice = 'check the path, and that its volume is mounted'
   if (kind === undefined) throw new CliUsageError(`Directory ${root} does not exist: ${advice}`)
@@ -83,7 +88,7 @@ function snapshotsIn(
 
 function storesIn(
   { directory, relativePath, names, isLmdbState }: Listing,
-  views: LmdbViews,
+  views: DirectoryViews,
   extension: ToolExtension | undefined,
 ): StoreLocation[] {
   const at = { directory, relativePath }
@@ -93,6 +98,8 @@ function storesIn(
   if (parseNumberedNames('segment', names).length > 0) {
     const identity = tryRead(() => identifyJournal(directory))
     if (identity === undefined && !isExpected) return []
+    if (!isIntegrityError(identity) && identity?.kind === 'shared journal')
+      return sharedLogsIn(at, views, extension)
     return [
       !isIntegrityError(identity) && identity?.kind === 'state machine'
         ? { ...at, role: 'state', open: () => openStateInFiles(directory) }
@@ -107,14 +114,14 @@ function storesIn(
       : isDataFile(directory.join('data.mdb'))
   ) {
     try {
-      const view = views.of(directory)
+      const view = views.ofLmdb(directory)
       if (view.catalog.environmentKind === 'state machine')
         return [{ ...at, role: 'state', open: () => openStateInLmdb(directory.absolute) }]
       return findLogs(view).map((log) => ({
         ...at,
         role: 'log',
         log,
-        open: (current) => openLogInLmdb(current.of(directory), log, extension),
+        open: (current) => openLogInLmdb(current.ofLmdb(directory), log, extension),
       }))
     } catch (error) {
       if (isIntegrityError(error) || names.includes(lockFileName))
@@ -124,6 +131,28 @@ function storesIn(
   if (!hasStoreId(directory)) return []
   const error = new CorruptionError({ log: directory.absolute }, 'all of its files are missing')
   return [{ ...at, role: 'log', open: () => Promise.reject(error) }]
+}
+
+function sharedLogsIn(
+  at: Pick<StoreLocation, 'directory' | 'relativePath'>,
+  views: DirectoryViews,
+  extension: ToolExtension | undefined,
+): StoreLocation[] {
+  const { directory } = at
+  let view: SharedJournalView
+  try {
+    view = views.ofSharedJournal(directory)
+  } catch (error) {
+    return [{ ...at, role: 'log', open: () => Promise.reject(error) }]
+  }
+  if (view.logNames.length === 0)
+    return [{ ...at, role: 'log', open: () => emptyStore('empty shared journal') }]
+  return view.logNames.map((log) => ({
+    ...at,
+    role: 'log',
+    log,
+    open: (current) => new LogOnDisk(current.ofSharedJournal(directory).openLog(log), 'journal', extension),
+  }))
 }
 
 function currentGeneration(directory: string): string {

@@ -39,17 +39,22 @@ export interface Store {
   close(): void
 }
 
-/** Returns a placeholder for a store that is entirely unreadable. */
-export function unreadableStore(error: IntegrityError): Store {
+/** Returns a store without any content. */
+export function emptyStore(kind: string): Store {
   return {
-    kind: 'store',
+    kind,
     unit: 'items',
     workUnits: 0,
-    openErrors: [error],
+    openErrors: [],
     summary: () => ({}),
     items: () => [],
     close() {},
   }
+}
+
+/** Returns a placeholder for a store that is entirely unreadable. */
+export function unreadableStore(error: IntegrityError): Store {
+  return { ...emptyStore('store'), openErrors: [error] }
 }
 
 /** Fields to print. A `Uint8Array` is printed exactly, and `undefined` is omitted. */

@@ -39,6 +39,8 @@ interface ClaimOptions {
   readonly create: boolean
   readonly allowUnlocked?: boolean | undefined
   readonly segmentBytes: number | undefined
+  /** Returns one size for both the segments and the reserve files of a new journal. Default: they differ. */
+  readonly uniformBytes?: () => number
   /** Returns the body of the segment summary for an empty store. */
   readonly segmentSummary: () => Uint8Array
   readonly report: BackgroundReporter
@@ -126,11 +128,13 @@ function assertNoWriter(directory: Path): void {
   }
 }
 
-function createFirstSegment(directory: Path, { kind, segmentBytes, segmentSummary }: ClaimOptions): void {
+function createFirstSegment(directory: Path, options: ClaimOptions): void {
+  const { kind, segmentBytes, segmentSummary } = options
+  const uniformBytes = options.uniformBytes?.()
   // The reserve comes first, so that no journal ever exists without one.
-  const reserve = new Reserve(directory, defaultReserveBytes(directory, segmentBytes))
+  const reserve = new Reserve(directory, uniformBytes ?? defaultReserveBytes(directory, segmentBytes))
   reserve.replenish()
-  const fileBytes = segmentBytes ?? defaultSegmentBytes(directory, 1)
+  const fileBytes = uniformBytes ?? segmentBytes ?? defaultSegmentBytes(directory, 1)
   const identity = { journalId: randomBytes(journalIdBytes), sequence: 1 }
   const body = encodeSegmentSummary({ sealed: new Map(), body: segmentSummary() })
   createSegment(directory, { ...identity, kind, fileBytes, reserveBytes: reserve.fileBytes }, body)

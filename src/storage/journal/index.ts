@@ -7,7 +7,7 @@ export { type Commit, commitsFrom, type JournalRecord } from './commits.ts'
 export { commitsSince, type JournalPosition } from './commits-since.ts'
 export { readConsistentView } from './consistent-view.ts'
 export { type FoundJournal, findJournal, listSegments, type SealedSegment } from './find-journal.ts'
-export { Journal } from './journal.ts'
+export { Journal, type SpaceRequest } from './journal.ts'
 export {
   readRecordBody,
   readRecordHeader,
@@ -17,9 +17,10 @@ export {
   type SegmentBytes,
   uncheckedBodyBytes,
 } from './record.ts'
-export type { WritePriority } from './reserve.ts'
+export { minReserveBytes, type WritePriority } from './reserve.ts'
 export { identifyJournal, salvageJournal } from './salvage.ts'
 export { isTemporaryName } from './segment-file.ts'
-export { segmentCorruption, segmentName } from './segment-header.ts'
+export { segmentCorruption, segmentHeaderBytes, segmentName } from './segment-header.ts'
 export { SegmentReader } from './segment-reader.ts'
+export { fullSegmentBytes } from './segment-size.ts'
 export { checkSegmentBytes, type StoreOptions } from './store-options.ts'

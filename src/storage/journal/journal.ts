@@ -65,7 +65,8 @@ interface JournalOptions {
   readonly needed: ReadonlySet<number>
   /** Whether a needed segment may be missing. Reading it then throws `CorruptionError`. Default: false. */
   readonly allowMissingSegments?: boolean | undefined
-  readonly segmentBytes: number | undefined
+  /** With `as reserve`, segments have the size of the reserve files, so that each can take the place of one. */
+  readonly segmentBytes: number | 'as reserve' | undefined
   /** Returns the store's summary of all earlier records, for the start of a new segment. */
   readonly segmentSummary: () => Uint8Array
   /** Called before an idle journal frees its buffers. The store must let go of the results of `read`. */
@@ -87,7 +88,7 @@ interface Prerequisite {
   runSync(): void
 }
 
-interface SpaceRequest {
+export interface SpaceRequest {
   /** The total size of the commit's records. See {@link recordBytes}. */
   readonly bytes: number
   readonly priority: WritePriority
@@ -100,6 +101,8 @@ interface SpaceRequest {
    *   journal allocates at once instead unless it {@link Journal.canAllocateLater}.
    */
   readonly durability?: Durability
+  /** Whether to move to a new segment even if the commit fits into the tail. Default: false. */
+  readonly startsSegment?: boolean
 }
 
 /**
@@ -156,7 +159,9 @@ export class Journal {
    * @throws {CorruptionError} If a needed segment is missing.
    */
   constructor(found: FoundJournal, options: JournalOptions) {
-    const { directory, log, kind, lock, needed, segmentBytes, report } = options
+    const { directory, log, kind, lock, needed, report } = options
+    const isUniform = options.segmentBytes === 'as reserve'
+    const segmentBytes = isUniform ? undefined : options.segmentBytes
     const { segment: image, sequence, end, older, journalId } = found
     for (const [number, sealed] of found.segmentSummary.sealed)
       if (needed.has(number)) this.#sealed.set(number, sealed)
@@ -184,7 +189,7 @@ export class Journal {
         // Grow with the summary, or a large one would leave room for only one commit per segment.
         fileBytes: () =>
           Math.max(
-            segmentBytes ??
+            (isUniform ? this.reserveBytes : segmentBytes) ??
               Math.max(
                 defaultSegmentBytes(directory, this.sequence + 1, this.usedBytes),
                 segmentBytesForCommits(directory, this.#largestCommitBytes),
@@ -229,6 +234,11 @@ export class Journal {
     return this.#tail.sequence
   }
 
+  /** The size of the tail's file. */
+  get tailBytes(): number {
+    return this.#tail.fileBytes
+  }
+
   get isDurable(): boolean {
     return this.#tail.durableEnd === this.#tail.end
   }
@@ -252,14 +262,15 @@ export class Journal {
    * @throws {InvalidArgumentError} If recovery could not read the resulting segment.
    * @throws A system error. The journal is unchanged, unless {@link failure} is set.
    */
-  reserveSpace({ bytes, priority, reserveBytes = 0, durability = 'blocking' }: SpaceRequest): void {
+  reserveSpace(request: SpaceRequest): void {
+    const { bytes, priority, reserveBytes = 0, durability = 'blocking', startsSegment = false } = request
     checkCommitSize(this.#options.log, bytes, reserveBytes)
     // Its flush would have to, but could no longer reject this commit.
     if (durability === 'blocking') this.allocatePendingSync()
     const { reserve } = this.#allocator
     if (!reserve.admits(priority) || reserve.fileBytes < reserveBytes)
       this.#growReserve(reserveBytes, durability)
-    if (this.#tail.fileBytes - this.#tail.end < bytes + trailerBytes)
+    if (startsSegment || this.#tail.fileBytes - this.#tail.end < bytes + trailerBytes)
       this.#rotate(bytes, priority, durability)
     if (this.#failure !== undefined) throw this.#failure.cause
   }

@@ -2,8 +2,8 @@
  * Preallocated files that keep votes and purges working on a full disk.
  *
  * Two files suffice indefinitely: a segment without entries is obsolete as soon as the next one is durable,
- * and then returns to the reserve. The third is for entries that replace truncated ones. New entries are
- * accepted only while the reserve is complete, so they can never use it up.
+ * and then returns to the reserve. The third is for entries that replace truncated ones, or in a shared journal
+ * for those that it rewrites. New entries are accepted only while the reserve is complete, so they can never use it up.
  */
 import assert from 'node:assert/strict'
 import {
@@ -29,11 +29,11 @@ const filesToKeep: Readonly<Record<WritePriority, number>> = {
   replacement: filesForVotes,
   essential: 0,
 }
-const minFileBytes = 16 * 1024
+export const minReserveBytes: number = 16 * 1024
 
 /** Returns the default size of a reserve file, which is reduced if segments are small. */
 export function defaultReserveBytes(directory: Path, segmentBytes: number | undefined): number {
-  return Math.max(minFileBytes, Math.min(256 * 1024, segmentBytes ?? fullSegmentBytes(directory)))
+  return Math.max(minReserveBytes, Math.min(256 * 1024, segmentBytes ?? fullSegmentBytes(directory)))
 }
 
 /** Leaves headroom, so that a growing summary does not enlarge the reserve with every commit. */
@@ -54,7 +54,7 @@ export class Reserve {
     for (let number = 1; number <= filesToKeep.normal; number++) {
       const path = directory.join(numberedName('reserve', number))
       const size = path.stat()?.size ?? 0
-      if (size < minFileBytes) this.#missing.push(path)
+      if (size < minReserveBytes) this.#missing.push(path)
       else {
         this.#present.push(path)
         sizes.push(size)

@@ -21,7 +21,7 @@ export const journalIdBytes = 16
 const magic = Buffer.from('HOLDFAST')
 const version = 4
 
-const journalKinds = ['log', 'state machine'] as const
+const journalKinds = ['log', 'state machine', 'shared journal'] as const
 export type JournalKind = (typeof journalKinds)[number]
 
 export interface SegmentHeader {

@@ -37,11 +37,18 @@ export class SegmentReader {
     this.#journalId = journalId
   }
 
-  /** Reads `[from, to)` of a segment, or less if the file ends earlier. The next read overwrites the result. */
-  read(sequence: number, from: number, to: number): SegmentBytes {
+  /**
+   * Reads `[from, to)` of a segment, or less if the file ends earlier. The next read overwrites the result.
+   * @param buffer Receives the bytes, and must be large enough. Default: a buffer of the reader.
+   */
+  read(sequence: number, from: number, to: number, buffer?: Buffer): SegmentBytes {
     const { file, seed } = this.#files.get(sequence) ?? this.#open(sequence)
     try {
-      return wrapSegment(readFullySync(file, this.#allocate(to - from), from), seed, from)
+      return wrapSegment(
+        readFullySync(file, buffer?.subarray(0, to - from) ?? this.#allocate(to - from), from),
+        seed,
+        from,
+      )
     } catch (error) {
       this.closeFile(sequence)
       throw error

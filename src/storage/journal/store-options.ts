@@ -20,10 +20,8 @@ export interface StoreOptions extends FileSystemOptions {
   readonly allowUnlocked?: boolean | undefined
 }
 
-const minSegmentBytes = 4096
-
 /** @throws {InvalidArgumentError} If the option is set and out of range. */
-export function checkSegmentBytes(segmentBytes: unknown): void {
+export function checkSegmentBytes(segmentBytes: unknown, minSegmentBytes = 4096): void {
   const bytes = Number.isSafeInteger(segmentBytes) ? (segmentBytes as number) : 0
   const isValid = bytes >= minSegmentBytes && bytes <= maxSegmentBytes && bytes % 8 === 0
   if (segmentBytes === undefined || isValid) return

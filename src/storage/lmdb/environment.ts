@@ -27,6 +27,7 @@ import {
   ClosedError,
   CorruptionError,
   checkDirectory,
+  checkLogName,
   checkStoreOptions,
   classifyWriteFailure,
   DiskChangedError,
@@ -67,7 +68,7 @@ import {
   type SpaceEstimate,
   WriteTally,
 } from './preallocator.ts'
-import { checkDatabaseName, dataFilePath, prepareDataFile, prepareDirectory } from './prepare-files.ts'
+import { dataFilePath, prepareDataFile, prepareDirectory } from './prepare-files.ts'
 import { type EnvironmentStats, readEnvironmentStats } from './stats.ts'
 
 /** Options of {@link LmdbEnvironment.open}. */
@@ -307,7 +308,7 @@ export class LmdbEnvironment {
    * @throws {WriteFailedError} If creation fails. If `inDoubt` is set, the environment is poisoned.
    */
   openDatabase(name: string, options: { readonly create: boolean }): LmdbDatabase | undefined {
-    checkDatabaseName(name)
+    checkLogName(name)
     this.assertUsable(name, 'open')
     const cached = this.#databases.get(name)
     if (cached) return cached

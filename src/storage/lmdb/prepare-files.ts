@@ -14,7 +14,7 @@ import {
   parseNumberedNames,
   publishFile,
 } from '../../base/files/index.ts'
-import { CorruptionError, formatValue, InvalidArgumentError, LogNotFoundError } from '../../base/index.ts'
+import { CorruptionError, LogNotFoundError } from '../../base/index.ts'
 import { checkDataFile } from './data-file.ts'
 import { openRoot } from './native.ts'
 
@@ -23,14 +23,6 @@ const readerTableBytes = 16_384
 
 export function dataFilePath(directory: string): string {
   return join(directory, 'data.mdb')
-}
-
-export function checkDatabaseName(name: unknown): asserts name is string {
-  if (typeof name === 'string' && /^[\w.:/-]{1,200}$/.test(name)) return
-  throw new InvalidArgumentError(
-    'name',
-    `Invalid log name ${formatValue(name)}: expected 1 to 200 letters, digits or any of _ . : / -`,
-  )
 }
 
 /**

@@ -1,5 +1,5 @@
 /** Interface between `StoredLog` and its storage engine, which is a journal or LMDB. */
-import type { DiscardedTail, Durability } from '../../base/index.ts'
+import { type DiscardedTail, type Durability, InjectedFailure, WriteFailedError } from '../../base/index.ts'
 import { type LogBounds, nextIndex } from './bounds.ts'
 import type { AuditFinding, LogStats } from './log-store.ts'
 
@@ -17,6 +17,12 @@ export interface LogWrites {
 /** Returns the lowest index that a crash can remove or change until `writes`, which follow `before`, are durable. */
 export function firstChangedIndex(before: LogBounds, { truncateFrom, runs }: LogWrites): number {
   return Math.min(nextIndex(before), truncateFrom, runs[0]?.from ?? truncateFrom)
+}
+
+/** Excludes an injected `ENOSPC`, which a retry would hide from the test that armed it. */
+export function isDiskFull(error: unknown): boolean {
+  if (!(error instanceof WriteFailedError) || error.cause instanceof InjectedFailure) return false
+  return error.reason === 'no_space' && !error.inDoubt
 }
 
 /** Consecutive entries starting at index `from`. */

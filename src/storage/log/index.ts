@@ -22,5 +22,14 @@ export type {
 } from './log-store.ts'
 export { MemoryLog, type MemoryLogOptions } from './memory-log.ts'
 export { kindKey, recordKind, reservedPrefix, writeReserved } from './reserved-keys.ts'
+export {
+  listSharedLogs,
+  openSharedLog,
+  removeSharedLog,
+  SharedJournal,
+  type SharedJournalOptions,
+  type SharedLogOptions,
+} from './shared-log/shared-journal.ts'
+export { openSharedJournalView, type SharedJournalView } from './shared-log/shared-view.ts'
 export { checkCodec, readCodecName, StoredCodec } from './stored-codec.ts'
 export type { StoredLog, StoredLogOptions } from './stored-log.ts'

@@ -16,12 +16,11 @@ import {
   InjectedFailure,
   type StoreObserver,
   silentObserver,
-  WriteFailedError,
   WriteGuard,
   withOpenErrors,
 } from '../../base/index.ts'
 import { auditLog } from './audit.ts'
-import type { LogBackend } from './backend.ts'
+import { isDiskFull, type LogBackend } from './backend.ts'
 import type { LogBounds } from './bounds.ts'
 import * as logBounds from './bounds.ts'
 import { checkDeferrable, checkMaxBytes, checkMetaKey, checkOps } from './check-arguments.ts'
@@ -406,12 +405,6 @@ export class StoredLog implements LogStore {
 /** The log and its caller never share a buffer. */
 function copyOptionalBytes(bytes: Uint8Array | undefined): Uint8Array | undefined {
   return bytes && new Uint8Array(bytes)
-}
-
-/** Excludes an injected `ENOSPC`, which a retry would hide from the test that armed it. */
-function isDiskFull(error: unknown): boolean {
-  if (!(error instanceof WriteFailedError) || error.cause instanceof InjectedFailure) return false
-  return error.reason === 'no_space' && !error.inDoubt
 }
 
 /** Copies the operation's value, because the caller may reuse its buffer while the operation is deferred. */

@@ -9,6 +9,7 @@ import { runOnSimulatedDisk } from '../../../conformance/src/holdfast/simulated/
 import fileStateMachine from '../../../conformance/src/holdfast/stores/file-state-machine.ts'
 import lmdbLog from '../../../conformance/src/holdfast/stores/lmdb-log.ts'
 import log from '../../../conformance/src/holdfast/stores/log.ts'
+import sharedLog from '../../../conformance/src/holdfast/stores/shared-log.ts'
 import { assertReaching, propertyParameters } from '../../support/property-parameters.ts'
 import { snapshotSubject } from './snapshot-subject.ts'
 
@@ -44,6 +45,9 @@ test.each(
         [547575697, [175074525, 80167039]],
       ] satisfies [number, number[]][],
     },
+    { name: 'shared log', subject: sharedLog.subjects.log },
+    { name: 'shared Raft storage', subject: sharedLog.subjects.raft },
+    { name: 'shared Paxos storage', subject: sharedLog.subjects.paxos },
     {
       name: 'snapshot store',
       subject: snapshotSubject,

@@ -32,7 +32,10 @@ export interface RecordPart {
 const noEntries: readonly Uint8Array[] = []
 
 /** Splits a commit into records. A commit without entries still gets one, to carry its change. */
-export function splitIntoRecords(runs: readonly EntryRun[], changeBytes: number): RecordPart[] {
+export function splitIntoRecords(
+  runs: readonly Omit<EntryRun, 'bytes'>[],
+  changeBytes: number,
+): RecordPart[] {
   const parts: RecordPart[] = []
   for (const { from, entries } of runs) {
     for (let start = 0, end = 0; start < entries.length; start = end) {

@@ -2,6 +2,7 @@ import { type FileSystemOptions, Path, type PinnedFiles } from '../../../base/fi
 import { CorruptionError, checkDirectory, checkStoreOptions } from '../../../base/index.ts'
 import {
   assertJournalExists,
+  type FoundJournal,
   findJournal,
   readConsistentView,
   SegmentReader,
@@ -10,7 +11,7 @@ import {
 } from '../../journal/index.ts'
 import type { LogStore } from '../log-store.ts'
 import { StoredLog } from '../stored-log.ts'
-import { isFile } from './change.ts'
+import { isFile, type ValueFile } from './change.ts'
 import { ContentBackend } from './content-backend.ts'
 import type { ReadSegment } from './entry-reader.ts'
 import { recoverLogContent } from './log-content.ts'
@@ -51,27 +52,17 @@ function pinLog(pins: PinnedFiles, log: string): ContentBackend {
   const { directory } = pins
   assertJournalExists(directory, { log, kind: 'log' })
   const found = findJournal(directory, { log, kind: 'log' })
-  const { journalId, sequence: tail, segment, end, segmentSummary, discardedTail } = found
+  const { journalId, sequence: tail, segment, discardedTail } = found
   const reader = new SegmentReader(directory, journalId)
   const readSegment: ReadSegment = (sequence, from, to) =>
     sequence === tail ? segment : reader.read(sequence, from, to)
   const content = recoverLogContent(log, readSegment, found)
   const needed = [...content.entries.sequences].filter((sequence) => sequence !== tail)
   // Pins are limited. Any commit can replace a value file, whereas a purge starts with the oldest segments.
-  // A value without a pin is read now: it would be gone after every pass over a long log, however often retried.
-  const values = new ValueFiles(directory, log)
-  for (const value of [...content.meta.values()].filter(isFile)) {
-    const file = valueFileName(value.number)
-    if (!pins.pin(file)) throw new CorruptionError({ log, file }, `${file} is missing`)
-    if (!pins.isPinned(file)) values.load(value)
-  }
+  const values = pinValues(pins, log, [...content.meta.values()].filter(isFile))
   for (const sequence of needed)
     if (!pins.pin(segmentName(sequence))) throw segmentCorruption(log, sequence, 'is missing')
-  const sealed = needed.flatMap((sequence) => segmentSummary.sealed.get(sequence) ?? [])
-  const sizes = {
-    fileBytes: sealed.reduce((sum, { fileBytes }) => sum + fileBytes, segment.bytes.length),
-    usedBytes: sealed.reduce((sum, file) => sum + file.end, end),
-  }
+  const sizes = sizesOf(found, needed)
   return new ContentBackend({
     name: log,
     directory,
@@ -84,4 +75,28 @@ function pinLog(pins: PinnedFiles, log: string): ContentBackend {
       pins.release()
     },
   })
+}
+
+/** @throws {CorruptionError} If a file is missing. */
+export function pinValues(pins: PinnedFiles, log: string, files: readonly ValueFile[]): ValueFiles {
+  const values = new ValueFiles(pins.directory, log)
+  for (const value of files) {
+    const file = valueFileName(value.number)
+    if (!pins.pin(file)) throw new CorruptionError({ log, file }, `${file} is missing`)
+    // A value without a pin is read now: it would be gone after every pass over a long log, however often retried.
+    if (!pins.isPinned(file)) values.load(value)
+  }
+  return values
+}
+
+/** Returns the size of the tail and the sealed segments `needed`. */
+export function sizesOf(
+  { segment, end, segmentSummary }: FoundJournal,
+  needed: readonly number[],
+): { readonly fileBytes: number; readonly usedBytes: number } {
+  const sealed = needed.flatMap((sequence) => segmentSummary.sealed.get(sequence) ?? [])
+  return {
+    fileBytes: sealed.reduce((sum, { fileBytes }) => sum + fileBytes, segment.bytes.length),
+    usedBytes: sealed.reduce((sum, file) => sum + file.end, end),
+  }
 }

@@ -1,0 +1,194 @@
+/**
+ * One log of a shared journal. A segment summary holds its state in this format. Integers are little-endian.
+ *
+ *     u48  log ID
+ *     u48  current generation
+ *     u32  number of ranges
+ *     u8   length of the name
+ *          the name
+ *          for each range: u48 generation, u64 first index, u64 end
+ *          the bounds and all metadata: see `encodeChange`
+ */
+import { partitionPoint } from '../../../base/index.ts'
+import { emptyBounds, type LogBounds } from '../bounds.ts'
+import {
+  decodeChange,
+  encodeChange,
+  isFile,
+  type LogChange,
+  type MetaValue,
+  type ValueFile,
+} from '../journal-log/change.ts'
+import { readIndex, writeIndex } from '../journal-log/entry-records.ts'
+import { budgetOf, rangeBudget } from '../journal-log/summary-budget.ts'
+import { counterBytes, type Owner } from './records.ts'
+import type { EntryRecord, Segments } from './segments.ts'
+
+/** The entries `[from, to)` exist, and were written in one generation. */
+export interface Range extends Owner {
+  from: number
+  to: number
+  /** Where they are, in ascending order. A gap means that a record is lost. */
+  records: EntryRecord[]
+}
+
+const headerBytes = 2 * counterBytes + 5
+const rangeBytes = counterBytes + 16
+/** Every log is charged for this much metadata from the start. It covers the five keys of Raft, or of a Paxos acceptor. */
+const minMetaBudget = 2048
+
+export class LogState {
+  readonly id: number
+  readonly name: string
+  readonly #meta = new Map<string, MetaValue>()
+  /**
+   * The lowest index that each commit changes, until it is durable. A commit is left out if a later one changes a lower
+   * index, so the first is the lowest of all.
+   */
+  readonly #pending: { readonly from: number }[] = []
+  #ranges: Range[] = []
+  #bounds = emptyBounds
+  #generation = 0
+  #metaBudget = 0
+  #prepaidBudget = minMetaBudget
+
+  constructor(id: number, name: string) {
+    this.id = id
+    this.name = name
+  }
+
+  /** Decodes the state at the start of `bytes`. `end` is the offset after it. */
+  static decode(bytes: Buffer, segments: Segments): { readonly log: LogState; readonly end: number } {
+    let at = headerBytes + bytes.readUInt8(headerBytes - 1)
+    const log = new LogState(bytes.readUIntLE(0, counterBytes), bytes.toString('latin1', headerBytes, at))
+    log.#generation = bytes.readUIntLE(counterBytes, counterBytes)
+    for (let left = bytes.readUInt32LE(2 * counterBytes); left > 0; left--, at += rangeBytes)
+      log.#ranges.push({
+        logId: log.id,
+        generation: bytes.readUIntLE(at, counterBytes),
+        from: readIndex(bytes, at + counterBytes),
+        to: readIndex(bytes, at + counterBytes + 8),
+        records: [],
+      })
+    const change = decodeChange(bytes.subarray(at))
+    log.change(change, segments)
+    return { log, end: at + change.end }
+  }
+
+  encode(): Buffer[] {
+    const bytes = Buffer.allocUnsafe(headerBytes + this.name.length + this.#ranges.length * rangeBytes)
+    let at = bytes.writeUIntLE(this.id, 0, counterBytes)
+    at = bytes.writeUIntLE(this.#generation, at, counterBytes)
+    at = bytes.writeUInt8(this.name.length, bytes.writeUInt32LE(this.#ranges.length, at))
+    at += bytes.write(this.name, at, 'latin1')
+    for (const { generation, from, to } of this.#ranges)
+      at = writeIndex(bytes, to, writeIndex(bytes, from, bytes.writeUIntLE(generation, at, counterBytes)))
+    return [
+      bytes,
+      encodeChange({ bounds: this.#bounds, truncateFrom: Number.MAX_SAFE_INTEGER, meta: this.#meta }),
+    ]
+  }
+
+  get bounds(): LogBounds {
+    return this.#bounds
+  }
+
+  get meta(): ReadonlyMap<string, MetaValue> {
+    return this.#meta
+  }
+
+  get ranges(): readonly Range[] {
+    return this.#ranges
+  }
+
+  get generation(): number {
+    return this.#generation
+  }
+
+  /** An upper bound on the size of {@link encode}. */
+  get budget(): number {
+    return (
+      this.name.length +
+      Math.max(this.#prepaidBudget, this.#metaBudget) +
+      rangeBudget * (this.#ranges.length + 1)
+    )
+  }
+
+  /** Returns whether `changes` would raise the {@link budget}. */
+  outgrowsBudget(changes: LogChange['meta']): boolean {
+    return this.#metaBudgetAfter(changes) > Math.max(this.#prepaidBudget, this.#metaBudget)
+  }
+
+  /** Raises the {@link budget} now, so that a later commit of `changes` does not. */
+  prepay(changes: LogChange['meta']): void {
+    this.#prepaidBudget = Math.max(this.#prepaidBudget, this.#metaBudgetAfter(changes))
+  }
+
+  #metaBudgetAfter(changes: LogChange['meta']): number {
+    let budget = this.#metaBudget
+    for (const [key, value] of changes) budget += budgetOf(key, value) - budgetOf(key, this.#meta.get(key))
+    return budget
+  }
+
+  /** The lowest index that a crash could remove or change, or `Infinity` if all commits are durable. */
+  get undurableFrom(): number {
+    return this.#pending[0]?.from ?? Number.POSITIVE_INFINITY
+  }
+
+  /** Notes a commit that changes the indexes from `from` on. Call the result when it is durable, in order. */
+  trackCommit(from: number): () => void {
+    const commit = { from }
+    while ((this.#pending.at(-1)?.from ?? -1) >= from) this.#pending.pop()
+    this.#pending.push(commit)
+    return () => void (this.#pending[0] === commit && this.#pending.shift())
+  }
+
+  /** Applies the change of a commit, before its entries are added. Returns the value files that it has replaced. */
+  change({ bounds, truncateFrom, meta }: LogChange, segments: Segments): ValueFile[] {
+    const files: ValueFile[] = []
+    for (const [key, value] of meta) {
+      const before = this.#meta.get(key)
+      this.#metaBudget += budgetOf(key, value) - budgetOf(key, before)
+      if (isFile(before)) files.push(before)
+      if (value === undefined) this.#meta.delete(key)
+      else this.#meta.set(key, value)
+    }
+    // Only a truncation lets an index be written again.
+    if (truncateFrom < this.#bounds.end) this.#generation += 1
+    this.#bounds = bounds
+    this.#cut(bounds.first, truncateFrom, segments)
+    return files
+  }
+
+  /** Adds the entries `[from, to)`, unless their own commit has trimmed them all. Returns their range. */
+  addEntries(from: number, to: number): Range | undefined {
+    const first = Math.max(from, this.#bounds.first)
+    if (first >= to) return undefined
+    const last = this.#ranges.at(-1)
+    if (last?.generation === this.#generation && last.to === first) last.to = to
+    else this.#ranges.push({ logId: this.id, generation: this.#generation, from: first, to, records: [] })
+    return this.#ranges.at(-1)
+  }
+
+  /** Returns the first range that ends above `index`, if any. */
+  rangeFrom(index: number): Range | undefined {
+    return this.#ranges[partitionPoint(this.#ranges, ({ to }) => to <= index)]
+  }
+
+  /** Removes the entries outside of `[from, to)`. */
+  #cut(from: number, to: number, segments: Segments): void {
+    if (from <= (this.#ranges[0]?.from ?? from) && to >= (this.#ranges.at(-1)?.to ?? to)) return
+    for (const range of this.#ranges) {
+      const { records } = range
+      const cut = (record: EntryRecord | undefined) => record && segments.cut(record, from, to)
+      const belowCount = partitionPoint(records, (record) => record.to <= from)
+      records.splice(0, belowCount).forEach(cut)
+      while ((records.at(-1)?.from ?? -1) >= to || (from >= to && records.length > 0)) cut(records.pop())
+      cut(records[0])
+      cut(records.at(-1))
+      range.from = Math.max(range.from, from)
+      range.to = Math.min(range.to, to)
+    }
+    this.#ranges = this.#ranges.filter((range) => range.from < range.to)
+  }
+}

@@ -1,0 +1,41 @@
+/** Adds labeled records to the journal, for the commits of the logs and for rewrites. */
+import { type Journal, recordBytes, type SpaceRequest } from '../../journal/index.ts'
+import { type RecordPart, writePart } from '../journal-log/entry-records.ts'
+import { type Label, labelBytes, writeLabel } from './records.ts'
+import type { Segments } from './segments.ts'
+
+/** Returns the size of the record that holds `part`. */
+export function bytesOf({ bodyBytes }: RecordPart): number {
+  return recordBytes(labelBytes + bodyBytes)
+}
+
+export function totalBytesOf(parts: readonly RecordPart[]): number {
+  return parts.reduce((sum, part) => sum + bytesOf(part), 0)
+}
+
+export class RecordWriter {
+  readonly #journal: Journal
+  readonly #segments: Segments
+
+  constructor(journal: Journal, segments: Segments) {
+    this.#journal = journal
+    this.#segments = segments
+  }
+
+  /**
+   * Makes a commit fit into the tail. A new segment's summary can become durable without that commit, so the commit
+   * must not have changed any state, or freed any segment, before this call.
+   */
+  reserveSpace(request: SpaceRequest): void {
+    this.#journal.reserveSpace(request)
+    this.#segments.moveTo(this.#journal.sequence, this.#journal.tailBytes)
+  }
+
+  /** Returns the record's offset in the tail. */
+  add(label: Label, part: RecordPart, change: Uint8Array | undefined, endsCommit: boolean): number {
+    return this.#journal.add(labelBytes + part.bodyBytes, endsCommit ? 'last' : 'part', (image, at) => {
+      writeLabel(image, at, label)
+      writePart(image, at + labelBytes, part, change)
+    })
+  }
+}

@@ -1,0 +1,227 @@
+/** Copies the last live entries of old segments to the tail, so that the segments can be freed. See README.md. */
+import assert from 'node:assert/strict'
+import type { FailpointRegistry } from '../../../../failpoints/index.ts'
+import {
+  type BackgroundReporter,
+  classifyWriteFailure,
+  type Durability,
+  hitNeverInDoubt,
+  InjectedFailure,
+  isOutOfDescriptors,
+  nextTurn,
+  toReadError,
+  type WriteGuard,
+} from '../../../base/index.ts'
+import type { Journal, WritePriority } from '../../journal/index.ts'
+import type { CommitWriter } from '../journal-log/commit-writer.ts'
+import { type RecordPart, splitIntoRecords } from '../journal-log/entry-records.ts'
+import { bytesOf, type RecordWriter, totalBytesOf } from './record-writer.ts'
+import type { EntryRecord, Segment } from './segments.ts'
+import type { SharedContent } from './shared-content.ts'
+
+interface RewriterDeps {
+  /** The journal's name in errors. */
+  readonly name: string
+  readonly journal: Journal
+  readonly content: SharedContent
+  readonly records: RecordWriter
+  readonly writer: CommitWriter
+  readonly guard: WriteGuard
+  readonly failpoints: FailpointRegistry | undefined
+  readonly report: BackgroundReporter
+}
+
+interface Copy {
+  readonly original: EntryRecord
+  readonly part: RecordPart
+}
+
+/** How many times the size of the live entries the sealed segments may take. */
+const maxSpaceFactor = 3
+const maxStepBytes = 256 * 1024
+const operation = 'rewrite'
+
+const isSparse = ({ liveBytes, fileBytes }: Segment): boolean => maxSpaceFactor * liveBytes <= fileBytes
+/** A copy has no dead bytes, so a disk that stays full cannot cause the same entries to be copied again and again. */
+const hasRoomToGain = ({ deadBytes, fileBytes }: Segment): boolean => 8 * deadBytes >= fileBytes
+
+export class Rewriter {
+  readonly #deps: RewriterDeps
+  /** What the logs have written since the last step within a commit. */
+  #writtenBytes = 0
+  #isRunning = false
+  #isStopped = false
+
+  constructor(deps: RewriterDeps) {
+    this.#deps = deps
+  }
+
+  get #isTooLarge(): boolean {
+    const { journal, content } = this.#deps
+    return (
+      content.segments.sealedBytes > maxSpaceFactor * content.segments.liveBytes + 2 * journal.reserveBytes
+    )
+  }
+
+  get #stepBytes(): number {
+    return Math.min(maxStepBytes, this.#deps.journal.reserveBytes / 16)
+  }
+
+  /** Call it at the end of a commit that has added or removed entries, and has written `bytes`. Never throws. */
+  keepPace(bytes: number, durability: Durability): void {
+    this.#writtenBytes += bytes
+    for (; this.#writtenBytes >= this.#stepBytes; this.#writtenBytes -= this.#stepBytes)
+      if (!this.#shrink(this.#deps.journal.sequence - 1, durability)) {
+        this.#writtenBytes = 0
+        break
+      }
+    if (this.#isTooLarge && !this.#isRunning) void this.#shrinkInBackground()
+  }
+
+  /**
+   * Takes a step towards room for a commit that has found the disk full. Returns false if there is none to take.
+   * @param lastSequence The tail when the commit first failed. Later segments hold only copies.
+   */
+  makeRoom(lastSequence: number): boolean {
+    const { journal, content, records } = this.#deps
+    const victims = this.#victims(lastSequence, (segment) => isSparse(segment) || hasRoomToGain(segment))
+    if (this.#step(victims, 'blocking')) return true
+    if (journal.sequence > lastSequence || !hasRoomToGain(content.segments.tail)) return false
+    // Only a sealed segment can be freed.
+    return this.#attempt(() =>
+      records.reserveSpace({ bytes: 0, priority: 'essential', durability: 'blocking', startsSegment: true }),
+    )
+  }
+
+  stop(): void {
+    this.#isStopped = true
+  }
+
+  async #shrinkInBackground(): Promise<void> {
+    const { journal, writer, guard, report } = this.#deps
+    const lastSequence = journal.sequence - 1
+    this.#isRunning = true
+    try {
+      for (await nextTurn(); !this.#isStopped; await nextTurn()) {
+        guard.enter(operation)
+        const hasStepped = this.#shrink(lastSequence, 'background')
+        guard.leave()
+        if (!hasStepped) break
+        await writer.flush(operation)
+      }
+    } catch (error) {
+      if (!this.#isStopped) report(operation, error)
+    }
+    this.#isRunning = false
+  }
+
+  /** Takes a step if the journal is too large. Returns whether there may be another. */
+  #shrink(lastSequence: number, durability: Durability): boolean {
+    return this.#isTooLarge && this.#step(this.#victims(lastSequence, isSparse), durability)
+  }
+
+  /** Returns the segments to rewrite, with the least work first. */
+  #victims(lastSequence: number, qualifies: (segment: Segment) => boolean): Segment[] {
+    return [...this.#deps.content.segments.sealed.values()]
+      .filter((segment) => segment.sequence <= lastSequence && !segment.isDamaged && qualifies(segment))
+      .sort((a, b) => a.liveBytes - b.liveBytes)
+  }
+
+  /** Copies a part of the first victim. Returns whether it has, or has at least ruled out a victim. */
+  #step(victims: readonly Segment[], durability: Durability): boolean {
+    const { name, failpoints } = this.#deps
+    const [victim] = victims
+    if (victim === undefined) return false
+    const hasCopied = this.#attempt(() => {
+      hitNeverInDoubt(failpoints, 'log.shared.rewrite', { log: name, operation })
+      const copies = this.#read(victim, this.#stepBytes)
+      try {
+        this.#write(copies, 'normal', durability)
+      } catch (error) {
+        if (classifyWriteFailure(error)?.reason !== 'no_space' || error instanceof InjectedFailure)
+          throw error
+        if (!this.#rewriteIntoReserve(victims)) throw error
+      }
+    })
+    return hasCopied || victims.some(({ isDamaged }) => isDamaged)
+  }
+
+  /**
+   * Copies whole segments in one commit, into a reserve file. Returns false unless they are large enough to replace that
+   * file. One segment suffices, unless the reserve has grown since it was written.
+   */
+  #rewriteIntoReserve(victims: readonly Segment[]): boolean {
+    const { journal, records, writer } = this.#deps
+    const batch: Segment[] = []
+    let [fileBytes, liveBytes] = [0, 0]
+    for (const victim of victims) {
+      if (fileBytes >= journal.reserveBytes) break
+      batch.push(victim)
+      fileBytes += victim.fileBytes
+      liveBytes += victim.liveBytes
+    }
+    if (fileBytes < journal.reserveBytes || liveBytes > journal.reserveBytes) return false
+    const copies = batch.flatMap((victim) => this.#read(victim, Number.POSITIVE_INFINITY))
+    // A tail with only votes may be a reserve file. It returns to the reserve once its successor is durable, and only
+    // then is it known whether two files remain for votes.
+    const bytes = totalBytesOf(copies.map(({ part }) => part))
+    records.reserveSpace({ bytes, priority: 'essential', durability: 'blocking' })
+    writer.flushSync(operation)
+    this.#write(copies, 'replacement', 'blocking')
+    return true
+  }
+
+  /** Reads and verifies the last live records of `victim`, until they exceed `maxBytes`. */
+  #read(victim: Segment, maxBytes: number): Copy[] {
+    const { name, content } = this.#deps
+    const { records } = victim
+    const isLive = ({ segment, from, to }: EntryRecord): boolean => segment === victim && from < to
+    while (!isLive(records.at(-1) as EntryRecord)) records.pop()
+    const copies: Copy[] = []
+    try {
+      for (let at = records.length - 1, bytes = 0; at >= 0 && bytes < maxBytes; at--) {
+        const original = records[at] as EntryRecord
+        if (!isLive(original)) continue
+        const [part, another] = splitIntoRecords(
+          [{ from: original.from, entries: content.readEntries(original) }],
+          0,
+        )
+        assert(part !== undefined && another === undefined, 'a copy is one record, like its original')
+        copies.push({ original, part })
+        bytes += bytesOf(part)
+      }
+    } catch (error) {
+      victim.isDamaged = !isOutOfDescriptors(error)
+      throw toReadError(name, error)
+    }
+    return copies.reverse()
+  }
+
+  #write(copies: readonly Copy[], priority: WritePriority, durability: Durability): void {
+    const { content, records } = this.#deps
+    records.reserveSpace({ bytes: totalBytesOf(copies.map(({ part }) => part)), priority, durability })
+    for (const [at, { original, part }] of copies.entries()) {
+      const { logId, generation } = original.owner
+      const offset = records.add(
+        { kind: 'copy', logId, generation },
+        part,
+        undefined,
+        at === copies.length - 1,
+      )
+      content.segments.move(original, offset, bytesOf(part))
+    }
+  }
+
+  /** Returns whether `work` has succeeded. No caller waits for a rewrite, so a failure goes to the observer. */
+  #attempt(work: () => void): boolean {
+    const { journal, writer, report } = this.#deps
+    if (journal.failure !== undefined) return false
+    try {
+      work()
+      return true
+    } catch (error) {
+      report(operation, writer.toWriteError(error, operation))
+      return false
+    }
+  }
+}

@@ -1,0 +1,213 @@
+/**
+ * The logs of a shared journal, as the last segment records them. Its summary has this format. Integers are
+ * little-endian.
+ *
+ *     u32  format version of the summary and of the records that follow it
+ *     u48  the ID of the next log
+ *          the state of each log: see `log-state.ts`
+ */
+import assert from 'node:assert/strict'
+import { CorruptionError, FormatVersionError, partitionPoint } from '../../../base/index.ts'
+import {
+  commitsFrom,
+  type FoundJournal,
+  readRecordBody,
+  readRecordHeader,
+  segmentCorruption,
+} from '../../journal/index.ts'
+import { emptyBounds } from '../bounds.ts'
+import { decodeChange, isFile, type LogChange, type ValueFile } from '../journal-log/change.ts'
+import type { ReadableContent } from '../journal-log/content-backend.ts'
+import type { ReadSegment } from '../journal-log/entry-reader.ts'
+import { lengthBytes, maxEntryBytesPerRecord, readPart } from '../journal-log/entry-records.ts'
+import { rangeBudget } from '../journal-log/summary-budget.ts'
+import { LogState, type Range } from './log-state.ts'
+import { counterBytes, labelBytes, readLabel } from './records.ts'
+import { createSegment, type EntryRecord, Segments } from './segments.ts'
+
+const version = 1
+const headerBytes = 4 + counterBytes
+
+export function encodeSummary(nextId: number, logs: Iterable<LogState>): Buffer {
+  const header = Buffer.alloc(headerBytes)
+  header.writeUIntLE(nextId, header.writeUInt32LE(version), counterBytes)
+  const chunks: Buffer[] = [header]
+  for (const log of logs) chunks.push(...log.encode())
+  return Buffer.concat(chunks)
+}
+
+interface SharedContentDeps {
+  /** The journal's name in errors. */
+  readonly name: string
+  readonly readSegment: ReadSegment
+  /** Called for a sealed segment that has lost its last live entry. */
+  readonly free: (sequence: number) => void
+}
+
+export class SharedContent {
+  readonly segments: Segments
+  readonly #deps: SharedContentDeps
+  readonly #byName = new Map<string, LogState>()
+  readonly #byId = new Map<number, LogState>()
+  #nextId: number
+  #logsBudget = 0
+  /** The record that was read last, so that a sequential read verifies each record once. */
+  #lastRead:
+    | { readonly record: EntryRecord; readonly from: number; readonly entries: Uint8Array[] }
+    | undefined
+
+  /**
+   * Replays the tail on top of its summary. No entry can be read until `locateEntries` has run.
+   * @throws {FormatVersionError} If another version wrote the summary.
+   */
+  constructor({ sequence, segment, segmentSummary }: FoundJournal, deps: SharedContentDeps) {
+    this.#deps = deps
+    this.segments = new Segments(createSegment(sequence, segment.bytes.length), deps.free)
+    const { buffer, byteOffset, length } = segmentSummary.body
+    const summary = Buffer.from(buffer, byteOffset, length)
+    if (summary.readUInt32LE() !== version)
+      throw new FormatVersionError(deps.name, summary.readUInt32LE(), version, 'a shared journal')
+    this.#nextId = summary.readUIntLE(4, counterBytes)
+    for (let at = headerBytes; at < length; ) {
+      const { log, end } = LogState.decode(summary.subarray(at), this.segments)
+      this.add(log)
+      at += end
+    }
+    for (const { records } of commitsFrom(segment, segmentSummary.end))
+      for (const { body } of records) if (body.length > 0) this.#replay(body)
+  }
+
+  #replay(body: Buffer): void {
+    const { kind, logId } = readLabel(body)
+    const { change, from, count } = readPart(body.subarray(labelBytes))
+    if (kind === 'create') this.add(new LogState(logId, String(change)))
+    const log = this.#byId.get(logId)
+    assert(log !== undefined, 'a record belongs to a log that exists')
+    if (kind === 'remove') this.remove(log)
+    if (kind !== 'write') return
+    if (change !== undefined) this.change(log, decodeChange(change))
+    this.addEntries(log, from, from + count)
+  }
+
+  get logs(): ReadonlyMap<string, LogState> {
+    return this.#byName
+  }
+
+  get nextId(): number {
+    return this.#nextId
+  }
+
+  /** An upper bound on the size of the next summary, including the journal's headers and segment table. */
+  get summaryBudget(): number {
+    return 512 + this.#logsBudget + rangeBudget * this.segments.sealed.size
+  }
+
+  get valueFiles(): ValueFile[] {
+    return [...this.#byName.values()].flatMap(({ meta }) => [...meta.values()].filter(isFile))
+  }
+
+  logWithId(id: number): LogState | undefined {
+    return this.#byId.get(id)
+  }
+
+  /** Returns the name of `log` in errors and metrics. */
+  nameOf(log: string): string {
+    return `${this.#deps.name}#${log}`
+  }
+
+  add(log: LogState): void {
+    this.#byName.set(log.name, log)
+    this.#byId.set(log.id, log)
+    this.#nextId = Math.max(this.#nextId, log.id + 1)
+    this.#logsBudget += log.budget
+  }
+
+  /** Returns the value files that are obsolete now, as {@link change} does. */
+  remove(log: LogState): ValueFile[] {
+    const meta = new Map(Array.from(log.meta.keys(), (key) => [key, undefined]))
+    const files = this.change(log, { bounds: emptyBounds, truncateFrom: 0, meta })
+    this.#byName.delete(log.name)
+    this.#byId.delete(log.id)
+    this.#logsBudget -= log.budget
+    return files
+  }
+
+  change(log: LogState, change: LogChange): ValueFile[] {
+    return this.#update(log, () => log.change(change, this.segments))
+  }
+
+  addEntries(log: LogState, from: number, to: number): Range | undefined {
+    return this.#update(log, () => log.addEntries(from, to))
+  }
+
+  prepay(log: LogState, changes: LogChange['meta']): void {
+    this.#update(log, () => log.prepay(changes))
+  }
+
+  /** Keeps the sum of the budgets up to date. */
+  #update<T>(log: LogState, work: () => T): T {
+    this.#logsBudget -= log.budget
+    const result = work()
+    this.#logsBudget += log.budget
+    return result
+  }
+
+  /** Returns `log` in the form that a backend reads. */
+  readable(log: LogState): ReadableContent {
+    return {
+      get bounds() {
+        return log.bounds
+      },
+      get ranges() {
+        return log.ranges
+      },
+      meta: log.meta,
+      entry: (index) => this.#entry(log, index),
+    }
+  }
+
+  /** @throws {CorruptionError} If the entry exists, but its record is corrupt or lost. */
+  #entry(log: LogState, index: number): Uint8Array | undefined {
+    const range = log.rangeFrom(index)
+    if (range === undefined || index < range.from) return undefined
+    const record = range.records[partitionPoint(range.records, ({ to }) => to <= index)]
+    if (record === undefined || index < record.from) throw this.lostEntryError(log, index)
+    let read = this.#lastRead
+    if (read?.record !== record)
+      read = { record, from: record.from, entries: this.readEntries(record, index) }
+    this.#lastRead = record.bytes <= 2 * maxEntryBytesPerRecord ? read : undefined
+    return read.entries[index - read.from]?.slice()
+  }
+
+  lostEntryError({ name }: LogState, index: number): CorruptionError {
+    const detail = `entry ${index} is lost: the segment that held it is corrupt or missing`
+    return new CorruptionError({ log: this.nameOf(name), index }, detail)
+  }
+
+  /**
+   * Returns the live entries of `record`, in memory of their own.
+   * @param index The entry to name in an error.
+   * @throws {CorruptionError} If the record is corrupt.
+   */
+  readEntries(record: EntryRecord, index: number = record.from): Uint8Array[] {
+    const { segment, offset, bytes, owner } = record
+    const stored = this.#deps.readSegment(segment.sequence, offset, offset + bytes)
+    const header = readRecordHeader(stored, offset)
+    const body = header && readRecordBody(stored, header)
+    if (body === undefined) {
+      const log = this.nameOf(this.#byId.get(owner.logId)?.name ?? '')
+      const problem = `is corrupt at offset ${offset}: entry ${index} cannot be read`
+      throw segmentCorruption(log, segment.sequence, problem, offset, index)
+    }
+    // A record is valid only at its original position, so this is the one that was located there.
+    const { from, entriesAt } = readPart(body.subarray(labelBytes))
+    const copy = new Uint8Array(body)
+    const entries: Uint8Array[] = []
+    for (let at = labelBytes + entriesAt, next = from; next < record.to; next++) {
+      const end = at + lengthBytes + body.readUInt32LE(at)
+      if (next >= record.from) entries.push(copy.subarray(at + lengthBytes, end))
+      at = end
+    }
+    return entries
+  }
+}

@@ -1,0 +1,80 @@
+/** Read-only, point-in-time access to a shared journal, for tools. It never blocks the owner. */
+import type { Path, PinnedFiles } from '../../../base/files/index.ts'
+import { CorruptionError, LogNotFoundError } from '../../../base/index.ts'
+import {
+  assertJournalExists,
+  findJournal,
+  readConsistentView,
+  SegmentReader,
+  segmentName,
+} from '../../journal/index.ts'
+import { ContentBackend } from '../journal-log/content-backend.ts'
+import { type LogView, pinValues, sizesOf } from '../journal-log/log-view.ts'
+import { StoredLog } from '../stored-log.ts'
+import { locateEntries } from './locate-entries.ts'
+import { SharedContent } from './shared-content.ts'
+
+export interface SharedJournalView {
+  /** Sorted. */
+  readonly logNames: readonly string[]
+  /** @throws {LogNotFoundError} If the log does not exist. */
+  openLog(name: string): LogView
+  /** Ends the view and its logs. Idempotent. */
+  close(): void
+}
+
+/**
+ * Opens a view. Entries that are lost stay in their logs, and reading them throws `CorruptionError`.
+ *
+ * @throws {CorruptionError} If the last segment is corrupt, or a value file is missing.
+ * @throws {FormatVersionError} If the journal has another format version.
+ */
+export function openSharedJournalView(directory: Path): SharedJournalView {
+  try {
+    // The owner may have rewritten an entry and freed its segment since the tail was read. Only a real loss repeats.
+    return readConsistentView(directory, (pins) => pinJournal(pins, false))
+  } catch (error) {
+    if (!(error instanceof CorruptionError)) throw error
+    return readConsistentView(directory, (pins) => pinJournal(pins, true))
+  }
+}
+
+function pinJournal(pins: PinnedFiles, acceptsLoss: boolean): SharedJournalView {
+  const { directory } = pins
+  const identity = { log: directory.absolute, kind: 'shared journal' } as const
+  assertJournalExists(directory, identity)
+  const found = findJournal(directory, identity)
+  const older = [...found.segmentSummary.sealed.keys()].filter((sequence) => pins.pin(segmentName(sequence)))
+  const reader = new SegmentReader(directory, found.journalId)
+  const content = new SharedContent(found, {
+    name: identity.log,
+    readSegment: (sequence, from, to) =>
+      sequence === found.sequence ? found.segment : reader.read(sequence, from, to),
+    free: () => undefined,
+  })
+  const values = pinValues(pins, identity.log, content.valueFiles)
+  const loss = locateEntries(content, { ...found, older }, reader)
+  if (loss !== undefined && !acceptsLoss) throw loss.error
+  const sizes = sizesOf(found, [...content.segments.sealed.keys()])
+  return {
+    logNames: [...content.logs.keys()].sort(),
+    openLog(logName) {
+      const [name, log] = [content.nameOf(logName), content.logs.get(logName)]
+      if (log === undefined) throw new LogNotFoundError(name, `No log "${logName}" found in ${directory}`)
+      const { discardedTail } = found
+      const deps = {
+        name,
+        directory,
+        values,
+        discardedTail,
+        content: content.readable(log),
+        sizes: () => sizes,
+      }
+      return new StoredLog(new ContentBackend(deps))
+    },
+    close() {
+      reader.release()
+      pins.release()
+    },
+  }
+}

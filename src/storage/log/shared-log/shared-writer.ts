@@ -1,0 +1,217 @@
+/** The write path of a shared journal: the commits that create, change and remove its logs. */
+import type { FailpointRegistry } from '../../../../failpoints/index.ts'
+import { type BackgroundReporter, type Durability, HoldfastError, WriteGuard } from '../../../base/index.ts'
+import type { Journal, SpaceRequest } from '../../journal/index.ts'
+import { firstChangedIndex, isDiskFull, type LogWrites } from '../backend.ts'
+import { encodeChange } from '../journal-log/change.ts'
+import { CommitWriter } from '../journal-log/commit-writer.ts'
+import { type RecordPart, splitIntoRecords } from '../journal-log/entry-records.ts'
+import { type Budgeted, requiredReserveBytes } from '../journal-log/summary-budget.ts'
+import type { ValueFiles } from '../journal-log/value-files.ts'
+import { LogState } from './log-state.ts'
+import { bytesOf, RecordWriter, totalBytesOf } from './record-writer.ts'
+import { Rewriter } from './rewriter.ts'
+import type { SharedContent } from './shared-content.ts'
+
+export interface SharedWriterDeps {
+  /** The journal's name in errors. */
+  readonly name: string
+  readonly journal: Journal
+  readonly content: SharedContent
+  readonly values: ValueFiles
+  readonly failpoints: FailpointRegistry | undefined
+  readonly report: BackgroundReporter
+}
+
+/** The call of a log that a commit serves. */
+export interface Call {
+  /** Has the log's name and failpoints. */
+  readonly writer: CommitWriter
+  readonly operation: string
+  readonly durability: Durability
+}
+
+export class SharedWriter {
+  /** Keeps a failpoint's callback from writing to one log in the middle of another's commit. */
+  readonly guard: WriteGuard
+  readonly #deps: SharedWriterDeps
+  readonly #records: RecordWriter
+  readonly #rewriter: Rewriter
+  /** For each log that has deferred operations, a function that stages them. */
+  readonly #deferring = new Map<LogState, () => void>()
+
+  constructor(deps: SharedWriterDeps) {
+    const { name, journal, content } = deps
+    this.#deps = deps
+    this.guard = new WriteGuard({ location: `in ${name}`, activity: 'writes' })
+    this.#records = new RecordWriter(journal, content.segments)
+    const writer = this.writerFor(name, undefined, undefined)
+    this.#rewriter = new Rewriter({ ...deps, records: this.#records, writer, guard: this.guard })
+  }
+
+  /** Returns the writer for the calls of `log`, which has `name` in errors. */
+  writerFor(
+    name: string,
+    log: LogState | undefined,
+    failpoints: FailpointRegistry | undefined,
+  ): CommitWriter {
+    const { journal, values } = this.#deps
+    return new CommitWriter({ name, journal, values, failpoints, content: this.#budgetFor(log) })
+  }
+
+  /** Stages a commit of `log`. See `LogBackend.stage`. */
+  write(log: LogState, writes: LogWrites, call: Call): void {
+    const { journal, content } = this.#deps
+    const { writer, operation, durability } = call
+    this.forgetDeferred(log)
+    this.#commit(call, () => {
+      const change = writer.prepareChange(writes, operation, durability)
+      const encoded = encodeChange(change)
+      const parts = splitIntoRecords(writes.runs, encoded.length)
+      const bytes = totalBytesOf(parts)
+      const priority = writes.runs.some(({ entries }) => entries.length > 0) ? 'normal' : 'essential'
+      const isPaidFor = priority === 'essential' && !log.outgrowsBudget(change.meta)
+      try {
+        const reserveBytes = isPaidFor
+          ? 0
+          : requiredReserveBytes(this.#budgetFor(log), change.meta, writes.runs.length, priority)
+        this.#reserveSpace({ bytes, priority, reserveBytes, durability }, call)
+      } catch (error) {
+        writer.removeValueFiles(change.meta)
+        throw error
+      }
+
+      const { liveBytes } = content.segments
+      journal.whenDurable(log.trackCommit(firstChangedIndex(log.bounds, writes)))
+      writer.removeWhenDurable(content.change(log, change))
+      const label = { kind: 'write', logId: log.id, generation: log.generation } as const
+      for (const [at, part] of parts.entries()) {
+        const offset = this.#records.add(label, part, at === 0 ? encoded : undefined, at === parts.length - 1)
+        this.#addEntries(log, part, offset)
+      }
+      if (priority === 'normal' || content.segments.liveBytes < liveBytes)
+        this.#rewriter.keepPace(bytes, durability)
+    })
+  }
+
+  /** Sets room aside for the deferred changes `meta`, which the other logs could otherwise take. */
+  defer(log: LogState, meta: LogWrites['meta'], stageDeferred: () => void): void {
+    this.#deps.content.prepay(log, meta)
+    this.#deferring.set(log, stageDeferred)
+  }
+
+  forgetDeferred(log: LogState): void {
+    this.#deferring.delete(log)
+  }
+
+  /** Creates the log `name`. It is durable on return. */
+  create(name: string, writer: CommitWriter): LogState {
+    const { content } = this.#deps
+    const log = new LogState(content.nextId, name)
+    const call = { writer, operation: 'open', durability: 'blocking' } as const
+    const encoded = Buffer.from(name)
+    const [part] = splitIntoRecords([], encoded.length) as [RecordPart]
+    this.#commit(call, () => {
+      const reserveBytes = 2 * (content.summaryBudget + log.budget)
+      this.#reserveSpace({ bytes: bytesOf(part), priority: 'normal', reserveBytes }, call)
+      content.add(log)
+      this.#records.add({ kind: 'create', logId: log.id, generation: 0 }, part, encoded, true)
+    })
+    this.flushSync(writer, call.operation)
+    return log
+  }
+
+  /** Removes `log`. That is durable on return. */
+  remove(log: LogState, writer: CommitWriter): void {
+    const call = { writer, operation: 'remove', durability: 'blocking' } as const
+    const [part] = splitIntoRecords([], 0) as [RecordPart]
+    this.#commit(call, () => {
+      this.#reserveSpace({ bytes: bytesOf(part), priority: 'essential' }, call)
+      writer.removeWhenDurable(this.#deps.content.remove(log))
+      this.#records.add({ kind: 'remove', logId: log.id, generation: 0 }, part, undefined, true)
+      this.#rewriter.keepPace(0, call.durability)
+    })
+    this.flushSync(writer, call.operation)
+  }
+
+  flushSync(writer: CommitWriter, operation: string): void {
+    this.#exclusively(operation, () => writer.flushSync(operation))
+  }
+
+  stop(): void {
+    this.#rewriter.stop()
+  }
+
+  /** Runs `stage`. While that finds the disk full, it frees space and tries again. */
+  #commit({ writer, operation, durability }: Call, stage: () => void): void {
+    const { journal } = this.#deps
+    const lastSequence = journal.sequence
+    this.#exclusively(operation, () => writer.begin(operation, durability))
+    for (;;) {
+      try {
+        return this.#exclusively(operation, stage)
+      } catch (error) {
+        if (!isDiskFull(error)) throw error
+        // Trims free their space only once they are durable, whichever log has made them.
+        this.#stageDeferred()
+        const hasStaged =
+          !journal.isDurable || this.#exclusively(operation, () => this.#rewriter.makeRoom(lastSequence))
+        if (!hasStaged && journal.failure === undefined) throw error
+        this.flushSync(writer, operation)
+      }
+    }
+  }
+
+  #stageDeferred(): void {
+    const stages = [...this.#deferring.values()]
+    this.#deferring.clear()
+    for (const stage of stages)
+      try {
+        stage()
+      } catch (error) {
+        // That log has reported the failure, and keeps the operations for its next write.
+        if (!(error instanceof HoldfastError)) throw error
+      }
+  }
+
+  #reserveSpace(request: SpaceRequest, { writer, operation }: Call): void {
+    try {
+      this.#records.reserveSpace(request)
+    } catch (cause) {
+      throw writer.toWriteError(cause, operation)
+    }
+    writer.hitAndPoisonIfInDoubt('log.commit.inside', operation)
+  }
+
+  #addEntries(log: LogState, part: RecordPart, offset: number): void {
+    const { content } = this.#deps
+    const to = part.from + part.end - part.start
+    const range = content.addEntries(log, part.from, to)
+    if (range === undefined) return
+    const bytes = bytesOf(part)
+    const from = Math.max(part.from, range.from)
+    const record = { owner: range, from, to, segment: content.segments.tail, offset, bytes, liveBytes: bytes }
+    range.records.push(record)
+    content.segments.add(record)
+  }
+
+  /** The metadata of one log, which must fit into the summary of all. */
+  #budgetFor(log: LogState | undefined): Budgeted {
+    const { content } = this.#deps
+    return {
+      get summaryBudget() {
+        return content.summaryBudget
+      },
+      meta: log?.meta ?? new Map(),
+    }
+  }
+
+  #exclusively<T>(operation: string, work: () => T): T {
+    this.guard.enter(operation)
+    try {
+      return work()
+    } finally {
+      this.guard.leave()
+    }
+  }
+}

@@ -4,7 +4,7 @@ import { randomBytes } from 'node:crypto'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { setImmediate as yieldToEventLoop } from 'node:timers/promises'
-import { bytesCodec } from 'holdfast'
+import { bytesCodec, openSharedLog, SharedJournal } from 'holdfast'
 import { LmdbEnvironment, openLmdbLog, openLmdbLogIn } from 'holdfast/lmdb'
 import { PaxosStorage } from 'holdfast/paxos'
 import { type RaftEntry, RaftStorage, SnapshotStore } from 'holdfast/raft'
@@ -19,7 +19,7 @@ interface Store {
 type Request = Record<'ms' | 'calls' | 'entries' | 'purgeBytes' | 'groups', number> & { data: Buffer }
 type Command = (request: Request) => unknown
 
-const [kind, directory] = process.argv.slice(2) as [keyof typeof stores, string]
+const [kind, directory] = process.argv.slice(2) as [keyof typeof stores | 'shared', string]
 const payload = randomBytes(4 * 2 ** 20)
 
 function onRaft(storage: RaftStorage, method: 'save' | 'saveSync'): Store {
@@ -77,7 +77,7 @@ let [random, position] = [1, 0]
 
 const commands = {
   open() {
-    log = { ...stores[kind](), last: 0, term: 1, purgeIndex: 0, unpurgedBytes: 0 }
+    log = { ...stores[kind as keyof typeof stores](), last: 0, term: 1, purgeIndex: 0, unpurgedBytes: 0 }
   },
   close: () => log.close(),
   save({ entries, data, purgeBytes }) {
@@ -105,20 +105,26 @@ const commands = {
   },
 } satisfies Record<string, Command>
 
-let environment: LmdbEnvironment | undefined
+let container: LmdbEnvironment | SharedJournal | undefined
 let groupLogs: Store[]
 let groupLast: number
+let steadyTurns = 0
 
 function openGroup(name: string, create: boolean) {
-  if (environment === undefined) return RaftStorage.open(join(directory, name), { create })
+  if (container === undefined) return RaftStorage.open(join(directory, name), { create })
   const snapshots = SnapshotStore.open(join(directory, 'snapshots', name))
-  return new RaftStorage({ log: openLmdbLogIn(environment, name, { create }), snapshots })
+  const log =
+    container instanceof SharedJournal
+      ? openSharedLog(container, name, { create })
+      : openLmdbLogIn(container, name, { create })
+  return new RaftStorage({ log, snapshots })
 }
 
 const groupCommands: Record<string, Command> = {
   open({ groups, entries }) {
     const create = entries === 0
-    if (kind === 'LMDB') environment = LmdbEnvironment.open(join(directory, 'logs'), { create })
+    if (kind === 'LMDB') container = LmdbEnvironment.open(join(directory, 'logs'), { create })
+    if (kind === 'shared') container = SharedJournal.open(join(directory, 'logs'), { create })
     groupLogs = Array.from({ length: groups }, (_, group) => {
       const storage = openGroup(`group-${group}`, create)
       assert.equal(storage.durable.index, entries)
@@ -128,13 +134,28 @@ const groupCommands: Record<string, Command> = {
   },
   close() {
     for (const log of groupLogs) log.close()
-    environment?.close()
+    container?.close()
   },
   async save({ entries, data }) {
     // Otherwise the end of one turn and the start of the next would count as one stall.
     await yieldToEventLoop()
     await Promise.all(groupLogs.map((log) => log.save(groupLast, entries, data, 1)))
     groupLast += entries
+  },
+  async steady({ entries, data }) {
+    await yieldToEventLoop()
+    const turn = steadyTurns++
+    const saves = groupLogs.map((log, group) => {
+      if (group % 10 === 0)
+        return (
+          turn % 20 === (group / 10) % 20 &&
+          log.save(groupLast + Math.floor(turn / 20) * entries, entries, data, 1)
+        )
+      const last = groupLast + turn * entries
+      if (turn % 10 === group % 10) log.purge(last - 100)
+      return log.save(last, entries, data, 1)
+    })
+    await Promise.all(saves)
   },
 }
 

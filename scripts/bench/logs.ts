@@ -1,14 +1,15 @@
 // Compares Holdfast's logs with those of Go and Rust libraries. Each store runs in a worker process, which reads
 // one request per line:
 //
-//     open|close|save|replace|scan|get MS CALLS ENTRIES BYTES WRITERS PURGE_BYTES GROUPS
+//     open|close|save|steady|replace|scan|get MS CALLS ENTRIES BYTES WRITERS PURGE_BYTES GROUPS
 //
 // Each of its writers repeats the command until either limit, MS or CALLS, is reached. The reply is one line of
 // JSON, `{ ms, times }`, with the elapsed milliseconds in total and for each call.
 //
 // Unless GROUPS is 0, `open`, `save` and `close` apply to that many logs. `open` creates them if ENTRIES is
 // 0, and otherwise checks that each has that many entries. One call of `save` saves to all of them
-// concurrently. A Node worker adds `stallMs` to its reply, the longest stall of its event loop.
+// concurrently. `steady` is like it, but every tenth group is quiet: it saves in one call out of 20, and never purges. In one
+// call out of 10, each of the others first purges all but its last 100 entries. A Node worker adds `stallMs` to its reply, the longest stall of its event loop.
 
 import { execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -20,10 +21,11 @@ import { type ChartRow, drawChart } from './chart.ts'
 import type { Print } from './publish.ts'
 import type { Program } from './run-parts.ts'
 import { formatFigure, quantileOf } from './statistics.ts'
+import { writtenBytes } from './written-bytes.ts'
 
 type StoreName = keyof typeof stores
 type Workload = 'growing' | 'purged' | 'writers' | 'reads' | 'replace'
-type Command = 'open' | 'close' | 'save' | 'replace' | 'scan' | 'get'
+type Command = 'open' | 'close' | 'save' | 'steady' | 'replace' | 'scan' | 'get'
 type Request = {
   [Field in 'ms' | 'calls' | 'entries' | 'bytes' | 'writers' | 'purgeBytes' | 'groups']?: number
 }
@@ -62,6 +64,7 @@ export const stores = {
   saveSync: { program: node, lacks: ['writers'] },
   Paxos: { program: node, lacks: [] },
   LMDB: { program: node, lacks: [] },
+  shared: { program: node, lacks: [] },
   'raft-wal': { program: go, lacks: [] },
   'etcd-wal': { program: go, lacks: ['reads'] },
   'raft-boltdb': { program: go, lacks: [] },
@@ -70,6 +73,7 @@ export const stores = {
 
 /** The stores that run many groups, with their headings. */
 export const groupStores: Partial<Record<StoreName, string>> = {
+  shared: 'Holdfast, one shared journal',
   LMDB: 'Holdfast, one LMDB environment',
   save: 'Holdfast, a journal per group',
   'raft-engine': 'raft-engine, one engine',
@@ -223,7 +227,9 @@ function formatCell(turns: Reply[] | undefined) {
 
 /** Prints a Markdown table, and returns a chart. It has every row, so that no selection can favor a store. */
 export async function benchLogs(root: string, print: Print, options: LogOptions) {
-  const { storeNames, workloadNames, turnSeconds, setup } = options
+  const { workloadNames, turnSeconds, setup } = options
+  // With a single log, a shared journal is of no use.
+  const storeNames = options.storeNames.filter((name) => name !== 'shared')
   const chartRows: ChartRow[] = []
   const all = storeNames.map((name) => new Worker(name, join(root, `log-${name}`)))
   const printRow = (cells: string[]) => print(`| ${cells.join(' | ')} |`)
@@ -275,12 +281,44 @@ async function openFilledGroups(name: StoreName, directory: string, groups: numb
   return { worker, openMs: ms }
 }
 
+function longestStallMs(replies: Reply[]) {
+  const stalls = replies.flatMap(({ stallMs }) => stallMs ?? [])
+  return stalls.length > 0 ? Math.max(...stalls) : undefined
+}
+
+/**
+ * Returns the time per save, the longest stall, and the bytes that the device writes for each byte of an entry. That
+ * counter includes all processes, so the stores run one after another.
+ */
+async function measureSteadyState(worker: Worker, groups: number, saves: number) {
+  const request = { groups, entries: 10, bytes: 256, calls: 20 * Math.ceil(saves / groups / 20) }
+  const savesDone = request.calls * groups * (0.9 + 0.1 / 20)
+  // The first run purges what the groups were filled with, and leaves segments in which only quiet groups live.
+  await worker.run('steady', request)
+  execFileSync('sync')
+  const bytesBefore = writtenBytes(worker.directory)
+  const reply = await worker.run('steady', request)
+  execFileSync('sync')
+  const bytes = writtenBytes(worker.directory) - bytesBefore
+  return [(1000 * reply.ms) / savesDone, reply.stallMs, bytes / (savesDone * request.entries * request.bytes)]
+}
+
 /** Prints a Markdown table. Rounds have no time limit, so that all stores end with logs of equal length. */
 export async function benchGroups(root: string, print: Print, storeNames: StoreName[], saves: number) {
   if (!(saves > 0)) throw new Error(`Invalid --saves ${saves}: expected a positive number`)
   checkDescriptorLimit(descriptorsPerGroup * Math.max(...groupCounts))
   const printRow = (cells: string[]) => print(`| ${cells.join(' | ')} |`)
-  const headings = ['Groups', 'Store', 'µs per save', 'Longest stall ms', 'Open ms', 'Anonymous RSS MiB']
+  const headings = [
+    'Groups',
+    'Store',
+    'µs per save',
+    'Longest stall ms',
+    'Open ms',
+    'Anonymous RSS MiB',
+    'Steady: µs per save',
+    'Steady: longest stall ms',
+    'Steady: bytes written per byte',
+  ]
   printRow(headings)
   printRow(headings.map(() => '---'))
   for (const groups of groupCounts) {
@@ -291,12 +329,12 @@ export async function benchGroups(root: string, print: Print, storeNames: StoreN
     const turns = await measure(workers, 'save', { groups, entries: 10, calls: Math.ceil(saves / groups) })
     for (const { worker, openMs } of opened) {
       const replies = turns.get(worker.name) ?? []
-      const stalls = replies.flatMap(({ stallMs }) => stallMs ?? [])
       const figures = [
         meanMicroseconds(replies) / groups,
-        stalls.length > 0 ? Math.max(...stalls) : undefined,
+        longestStallMs(replies),
         openMs,
         replies.at(-1)?.memoryMebibytes,
+        ...(await measureSteadyState(worker, groups, 40 * saves)),
       ]
       const cells = figures.map((figure) => (figure === undefined ? '' : formatFigure(figure)))
       printRow([formatFigure(groups), groupStores[worker.name] ?? worker.name, ...cells])
@@ -306,4 +344,7 @@ export async function benchGroups(root: string, print: Print, storeNames: StoreN
     }
   }
   print(`\nEach store had a round to warm up, and then ${rounds} rounds of ${formatFigure(saves)} saves.`)
+  print(
+    `The steady state then had two rounds of about ${formatFigure(40 * saves)} saves, of which the second counts.`,
+  )
 }

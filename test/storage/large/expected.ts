@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto'
 import { crc32 } from 'node:zlib'
 
-export type StoreKind = 'LMDB logs' | 'journals' | 'file state' | 'LMDB state'
+export type StoreKind = 'shared logs' | 'LMDB logs' | 'journals' | 'file state' | 'LMDB state'
 
 /**
  * One atomic write. It concerns `count` entries from the index `from`, or `count` keys, `stride` apart. `compact` is a

@@ -9,7 +9,11 @@ import {
   LogNotFoundError,
   type LogOp,
   type LogStore,
+  listSharedLogs,
   openLog,
+  openSharedLog,
+  removeSharedLog,
+  SharedJournal,
   WriteFailedError,
 } from 'holdfast'
 import { FileStateMachine, LmdbStateMachine } from 'holdfast/kv'
@@ -145,17 +149,23 @@ function findDifference(
   return undefined
 }
 
-function openLogs(environment?: LmdbEnvironment): Stores {
+/** A directory with many logs. */
+interface LogDirectory {
+  open(name: string, options: { readonly create: boolean }): LogStore
+  list?(): string[]
+  remove?(name: string): void
+  close?(): void
+}
+
+function openLogs(logDirectory: LogDirectory): Stores {
   const logs = new Map<string, Group>()
   const openOne = (name: string, options: { readonly create: boolean }): Group => {
-    const log = environment
-      ? openLmdbLogIn(environment, name, options)
-      : openLog(join(directory, name), options)
+    const log = logDirectory.open(name, options)
     const group = (name.startsWith('paxos') ? paxosGroup : plainGroup)(name, log)
     logs.set(name, group)
     return group
   }
-  const listed = environment && listLmdbLogs(environment)
+  const listed = logDirectory.list && new Set(logDirectory.list())
   return {
     recover(name, { writes, acknowledged }) {
       try {
@@ -163,7 +173,7 @@ function openLogs(environment?: LmdbEnvironment): Stores {
       } catch (error) {
         if (!(error instanceof LogNotFoundError)) throw error
       }
-      if (listed) assert.equal(listed.includes(name), logs.has(name), `${name} is listed if it exists`)
+      if (listed) assert.equal(listed.has(name), logs.has(name), `${name} is listed if it exists`)
       for (let count = writes.length; ; count--) {
         const difference = findDifference(name, logs.get(name), writes.slice(0, count))
         if (difference === undefined) return count
@@ -175,13 +185,13 @@ function openLogs(environment?: LmdbEnvironment): Stores {
       if (write.kind === 'close' || write.kind === 'retire') {
         logs.delete(name)
         group.log.close()
-        if (write.kind === 'retire' && environment) removeLmdbLog(environment, name)
+        if (write.kind === 'retire') logDirectory.remove?.(name)
       } else if (write.kind !== 'create') await group.write(write)
       return 'durable'
     },
     close() {
       for (const { log } of logs.values()) log.close()
-      environment?.close()
+      logDirectory.close?.()
     },
   }
 }
@@ -254,8 +264,25 @@ async function reportTrees(): Promise<void> {
 }
 
 const openers = {
-  'LMDB logs': () => openLogs(LmdbEnvironment.open(directory, { create })),
-  journals: () => openLogs(),
+  'shared logs'() {
+    const journal = SharedJournal.open(directory, { create })
+    return openLogs({
+      open: (name, options) => openSharedLog(journal, name, options),
+      list: () => listSharedLogs(journal),
+      remove: (name) => removeSharedLog(journal, name),
+      close: () => journal.close(),
+    })
+  },
+  'LMDB logs'() {
+    const environment = LmdbEnvironment.open(directory, { create })
+    return openLogs({
+      open: (name, options) => openLmdbLogIn(environment, name, options),
+      list: () => listLmdbLogs(environment),
+      remove: (name) => removeLmdbLog(environment, name),
+      close: () => environment.close(),
+    })
+  },
+  journals: () => openLogs({ open: (name, options) => openLog(join(directory, name), options) }),
   'file state': () => openState(new FileStateMachine(directory, { create })),
   'LMDB state': () => openState(new LmdbStateMachine(directory, { create })),
 }

@@ -2,6 +2,7 @@
  * Several logs in one shared journal, under uneven load, with crashes, I/O errors, full disks and corruption. The model
  * of one log in `stores.model.ts` covers the operations. This one covers what the logs do to each other.
  */
+
 import assert from 'node:assert/strict'
 import { setImmediate } from 'node:timers/promises'
 import fc from 'fast-check'
@@ -22,6 +23,7 @@ import {
 } from '../../../src/api/holdfast.ts'
 import { type DiskCall, type DiskFault, SimulatedDisk } from '../../../src/base/disk/index.ts'
 import { Path } from '../../../src/base/files/index.ts'
+import { findJournal, segmentName } from '../../../src/storage/journal/index.ts'
 import { openSharedJournalView } from '../../../src/storage/log/index.ts'
 import { assertReaching, propertyParameters } from '../../support/property-parameters.ts'
 
@@ -401,24 +403,20 @@ class Run {
     view.close()
     for (const [name, log] of this.#logs) assert(holds(log, this.#visible(name)), `"${name}" differs`)
 
-    const files = new Path(directory, this.#disk).names().map((name) => `${directory}/${name}`)
     const sizeOf = (path: string): number => this.#disk.statSync(path)?.size ?? 0
-    const segments = files.filter((path) => path.includes('/segment-'))
+    const pathOf = (sequence: number): string => `${directory}/${segmentName(sequence)}`
+    const found = findJournal(new Path(directory, this.#disk), { log: directory, kind: 'shared journal' })
     const entries = [...this.#versions.keys()].flatMap((name) => this.#visible(name).entries)
     // Each entry may be alone in a record, which may also hold metadata.
     const liveBytes = entries.reduce((sum, { length }) => sum + length + 400, 0)
-    // The tail and the next file do not count. Each may have the size of a large commit.
-    const sealedBytes = segments
-      .sort()
-      .slice(0, -2)
-      .reduce((sum, path) => sum + sizeOf(path), 0)
+    const sealedBytes = found.older.reduce((sum, sequence) => sum + sizeOf(pathOf(sequence)), 0)
     const maxBytes = 3 * liveBytes + 3 * sizeOf(`${directory}/reserve-0000000001`)
     assert(
       sealedBytes <= maxBytes,
       `the sealed segments take ${sealedBytes} bytes, expected at most ${maxBytes}`,
     )
 
-    const path = segments[this.#draw.below(segments.length)] as string
+    const path = pathOf(this.#draw.pick([found.sequence, ...found.older]))
     this.#checkCorruption(path, this.#draw.below(sizeOf(path)))
   }
 

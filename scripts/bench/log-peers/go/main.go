@@ -48,6 +48,7 @@ type log struct {
 	close                                 func() error
 	directory                             string
 	last, term, purgeIndex, unpurgedBytes uint64
+	steadyTurns                           int
 }
 
 func open(kind, directory string, segmentBytes int) *log {
@@ -162,6 +163,19 @@ func (l *log) replace(r request) {
 	l.save(1, r)
 }
 
+func (l *log) steady(group int, r request) {
+	turn := l.steadyTurns
+	l.steadyTurns++
+	if group%10 == 0 {
+		if turn%20 != group/10%20 {
+			return
+		}
+	} else if turn%10 == group%10 {
+		l.purge(l.last - 100)
+	}
+	l.save(r.entries, r)
+}
+
 // raft-wal preallocates each segment, so its default of 64 MiB would take 62.5 GiB for 1,000 groups.
 const groupSegmentBytes = 4 << 20
 
@@ -183,6 +197,8 @@ func runOnGroups(logs []*log, command string, r request) {
 				logs[group] = l
 			case "save":
 				logs[group].save(r.entries, r)
+			case "steady":
+				logs[group].steady(group, r)
 			case "close":
 				check(logs[group].close())
 			}

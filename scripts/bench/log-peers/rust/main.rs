@@ -1,6 +1,6 @@
 //! The worker for raft-engine. See logs.ts for its commands.
 use protobuf::well_known_types::BytesValue;
-use raft_engine::{Config, Engine, LogBatch, MessageExt, ReadableSize};
+use raft_engine::{Command, Config, Engine, LogBatch, MessageExt, ReadableSize};
 use std::{io::Read, sync::mpsc, thread, time::Instant};
 
 const GROUP: u64 = 1;
@@ -29,6 +29,16 @@ struct Log {
     last: u64,
     purge_index: u64,
     unpurged_bytes: u64,
+    steady_turns: u64,
+}
+
+fn add_entries(batch: &mut LogBatch, group: u64, after: u64, count: u64, request: &Request) {
+    let entry = |index: u64| BytesValue {
+        value: [&index.to_le_bytes(), &1u64.to_le_bytes(), request.data].concat(),
+        ..Default::default()
+    };
+    let entries: Vec<_> = (after + 1..=after + count).map(entry).collect();
+    batch.add_entries::<Entries>(group, &entries).unwrap();
 }
 
 impl Log {
@@ -50,6 +60,7 @@ impl Log {
             engine,
             purge_index: 0,
             unpurged_bytes: 0,
+            steady_turns: 0,
         }
     }
 
@@ -59,19 +70,37 @@ impl Log {
             self.engine.purge_expired_files().unwrap();
             (self.purge_index, self.unpurged_bytes) = (self.last, 0);
         }
-        let entry = |index: u64| BytesValue {
-            value: [&index.to_le_bytes(), &1u64.to_le_bytes(), request.data].concat(),
-            ..Default::default()
-        };
         // Each group is a region, and all of them share one synced batch.
         let mut batch = LogBatch::default();
         for group in GROUP..GROUP + request.groups.max(1) {
-            let entries: Vec<_> = (self.last + 1..=self.last + count).map(entry).collect();
-            batch.add_entries::<Entries>(group, &entries).unwrap();
+            add_entries(&mut batch, group, self.last, count, request);
         }
         self.engine.write(&mut batch, true).unwrap();
         self.last += count;
         self.unpurged_bytes += count * request.data.len() as u64;
+    }
+
+    fn steady(&mut self, request: &Request) {
+        let turn = self.steady_turns;
+        self.steady_turns += 1;
+        let mut batch = LogBatch::default();
+        for number in 0..request.groups {
+            let group = GROUP + number;
+            let last = self.engine.last_index(group).unwrap();
+            if number % 10 == 0 {
+                if turn % 20 != number / 10 % 20 {
+                    continue;
+                }
+            } else if turn % 10 == number % 10 {
+                batch.add_command(group, Command::Compact { index: last - 99 });
+            }
+            add_entries(&mut batch, group, last, request.entries, request);
+        }
+        self.engine.write(&mut batch, true).unwrap();
+        // It rewrites and deletes files only when asked to.
+        if turn % 10 == 0 {
+            self.engine.purge_expired_files().unwrap();
+        }
     }
 
     /// One group's entries must arrive in order, so they are batched in front of the engine.
@@ -152,6 +181,7 @@ fn main() {
             ("close", _) => repeat(request, || opened = None),
             ("save", Some(log)) if request.writers > 1 => log.save_concurrently(request),
             ("save", Some(log)) => repeat(request, || log.save(request.entries, request)),
+            ("steady", Some(log)) => repeat(request, || log.steady(request)),
             ("replace", Some(log)) => repeat(request, || {
                 log.last -= request.entries;
                 log.save(1, request)

@@ -239,6 +239,11 @@ export class Journal {
     return this.#tail.fileBytes
   }
 
+  /** The space that the summary took when a segment was last started, or when that failed. */
+  get summaryBytes(): number {
+    return this.#summaryBytes
+  }
+
   get isDurable(): boolean {
     return this.#tail.durableEnd === this.#tail.end
   }
@@ -529,6 +534,11 @@ export class Journal {
       this.failpoints.assertCanBlock()
       this.allocatePendingSync()
       this.flushSync()
+    }
+    // A summary can take many milliseconds to encode, which each commit that a full disk rejects would pay.
+    if (priority === 'normal' && this.#allocator.hasFailedToAllocate) {
+      this.allocatePendingSync()
+      this.#allocator.prepareSync(bytes + trailerBytes)
     }
     const previous = { end: this.#tail.end, fileBytes: this.#tail.fileBytes }
     const sealed = new Map([...this.#sealed, [this.sequence, previous]])

@@ -103,6 +103,10 @@ export class SegmentAllocator {
     return (this.#next?.bytes ?? 0) + spareBytes + this.reserve.totalBytes
   }
 
+  get hasFailedToAllocate(): boolean {
+    return this.#lastAllocation === 'failed'
+  }
+
   get hasSpares(): boolean {
     return this.#spares.length > 0
   }

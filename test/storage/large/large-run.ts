@@ -243,11 +243,11 @@ class LargeRun {
 
   async #runTool(command: string): Promise<void> {
     let isRunning = true
-    const tool = promisify(execFile)(process.execPath, [
-      join(root, 'dist/src/cli/main.js'),
-      ...command.split(' '),
-      this.#directory,
-    ])
+    const tool = promisify(execFile)(
+      process.execPath,
+      [join(root, 'dist/src/cli/main.js'), ...command.split(' '), this.#directory],
+      { maxBuffer: 2 ** 26 },
+    )
       .then(
         () => undefined,
         ({ code, stdout, stderr }) => `exit code ${code}\n${stdout.replace(/^ok.*\n/gm, '')}${stderr}`,

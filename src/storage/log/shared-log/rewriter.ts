@@ -12,7 +12,7 @@ import {
   toReadError,
   type WriteGuard,
 } from '../../../base/index.ts'
-import type { Journal, WritePriority } from '../../journal/index.ts'
+import type { Journal } from '../../journal/index.ts'
 import type { CommitWriter } from '../journal-log/commit-writer.ts'
 import { type RecordPart, splitIntoRecords } from '../journal-log/entry-records.ts'
 import { bytesOf, type RecordWriter, totalBytesOf } from './record-writer.ts'
@@ -129,14 +129,15 @@ export class Rewriter {
 
   /** Copies a part of the first victim. Returns whether it has, or has at least ruled out a victim. */
   #step(victims: readonly Segment[], durability: Durability): boolean {
-    const { name, failpoints } = this.#deps
+    const { name, records, failpoints } = this.#deps
     const [victim] = victims
     if (victim === undefined) return false
     const hasCopied = this.#attempt(() => {
       hitNeverInDoubt(failpoints, 'log.shared.rewrite', { log: name, operation })
-      const copies = this.#read(victim, this.#stepBytes)
       try {
-        this.#write(copies, 'normal', durability)
+        this.#copy([victim], this.#stepBytes, (bytes) =>
+          records.reserveSpace({ bytes, priority: 'normal', durability }),
+        )
       } catch (error) {
         if (classifyWriteFailure(error)?.reason !== 'no_space' || error instanceof InjectedFailure)
           throw error
@@ -160,15 +161,35 @@ export class Rewriter {
       fileBytes += victim.fileBytes
       liveBytes += victim.liveBytes
     }
-    if (fileBytes < journal.reserveBytes || liveBytes > journal.reserveBytes) return false
-    const copies = batch.flatMap((victim) => this.#read(victim, Number.POSITIVE_INFINITY))
-    // A tail with only votes may be a reserve file. It returns to the reserve once its successor is durable, and only
-    // then is it known whether two files remain for votes.
-    const bytes = totalBytesOf(copies.map(({ part }) => part))
-    records.reserveSpace({ bytes, priority: 'essential', durability: 'blocking' })
-    writer.flushSync(operation)
-    this.#write(copies, 'replacement', 'blocking')
+    if (fileBytes < journal.reserveBytes || journal.summaryBytes + liveBytes > journal.reserveBytes)
+      return false
+    this.#copy(batch, Number.POSITIVE_INFINITY, (bytes) => {
+      // A tail with only votes may be a reserve file. It returns to the reserve once its successor is durable, and only
+      // then is it known whether two files remain for votes.
+      records.reserveSpace({ bytes, priority: 'essential' })
+      writer.flushSync(operation)
+      records.reserveSpace({ bytes, priority: 'replacement' })
+    })
     return true
+  }
+
+  /** Copies about `maxBytes` of each victim, in one commit. `reserveSpace` must make that fit into the tail. */
+  #copy(victims: readonly Segment[], maxBytes: number, reserveSpace: (bytes: number) => void): void {
+    const { content, records } = this.#deps
+    // Try with an estimate first, or each commit that a full disk rejects would read the victims in vain.
+    reserveSpace(victims.reduce((sum, { liveBytes }) => sum + Math.min(liveBytes, maxBytes), 0))
+    const copies = victims.flatMap((victim) => this.#read(victim, maxBytes))
+    reserveSpace(totalBytesOf(copies.map(({ part }) => part)))
+    for (const [at, { original, part }] of copies.entries()) {
+      const { logId, generation } = original.owner
+      const offset = records.add(
+        { kind: 'copy', logId, generation },
+        part,
+        undefined,
+        at === copies.length - 1,
+      )
+      content.segments.move(original, offset, bytesOf(part))
+    }
   }
 
   /** Reads and verifies the last live records of `victim`, until they exceed `maxBytes`. */
@@ -188,6 +209,7 @@ export class Rewriter {
         )
         assert(part !== undefined && another === undefined, 'a copy is one record, like its original')
         copies.push({ original, part })
+        content.segments.measure(original, bytesOf(part))
         bytes += bytesOf(part)
       }
     } catch (error) {
@@ -195,21 +217,6 @@ export class Rewriter {
       throw toReadError(name, error)
     }
     return copies.reverse()
-  }
-
-  #write(copies: readonly Copy[], priority: WritePriority, durability: Durability): void {
-    const { content, records } = this.#deps
-    records.reserveSpace({ bytes: totalBytesOf(copies.map(({ part }) => part)), priority, durability })
-    for (const [at, { original, part }] of copies.entries()) {
-      const { logId, generation } = original.owner
-      const offset = records.add(
-        { kind: 'copy', logId, generation },
-        part,
-        undefined,
-        at === copies.length - 1,
-      )
-      content.segments.move(original, offset, bytesOf(part))
-    }
   }
 
   /** Returns whether `work` has succeeded. No caller waits for a rewrite, so a failure goes to the observer. */

@@ -99,6 +99,11 @@ export class Segments {
     if (record.from === record.to) this.#remove(record)
   }
 
+  /** Replaces the estimate of a copy's size with the real one. */
+  measure(record: EntryRecord, liveBytes: number): void {
+    this.#release(record, record.liveBytes - liveBytes)
+  }
+
   /** Locates the entries of `record` in their copy, which is at `offset` of the tail. */
   move(record: EntryRecord, offset: number, bytes: number): void {
     this.#release(record, record.liveBytes)

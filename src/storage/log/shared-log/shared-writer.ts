@@ -3,10 +3,10 @@ import type { FailpointRegistry } from '../../../../failpoints/index.ts'
 import { type BackgroundReporter, type Durability, HoldfastError, WriteGuard } from '../../../base/index.ts'
 import type { Journal, SpaceRequest } from '../../journal/index.ts'
 import { firstChangedIndex, isDiskFull, type LogWrites } from '../backend.ts'
-import { encodeChange } from '../journal-log/change.ts'
+import { encodeChange, type LogChange } from '../journal-log/change.ts'
 import { CommitWriter } from '../journal-log/commit-writer.ts'
 import { type RecordPart, splitIntoRecords } from '../journal-log/entry-records.ts'
-import { type Budgeted, requiredReserveBytes } from '../journal-log/summary-budget.ts'
+import { type Budgeted, rangeBudget, requiredReserveBytes } from '../journal-log/summary-budget.ts'
 import type { ValueFiles } from '../journal-log/value-files.ts'
 import { LogState } from './log-state.ts'
 import { bytesOf, RecordWriter, totalBytesOf } from './record-writer.ts'
@@ -55,8 +55,15 @@ export class SharedWriter {
     log: LogState | undefined,
     failpoints: FailpointRegistry | undefined,
   ): CommitWriter {
-    const { journal, values } = this.#deps
-    return new CommitWriter({ name, journal, values, failpoints, content: this.#budgetFor(log) })
+    const { journal, values, content } = this.#deps
+    // The metadata of one log must fit into the summary of all.
+    const budget: Budgeted = {
+      get summaryBudget() {
+        return content.summaryBudget
+      },
+      meta: log?.meta ?? new Map(),
+    }
+    return new CommitWriter({ name, journal, values, failpoints, content: budget })
   }
 
   /** Stages a commit of `log`. See `LogBackend.stage`. */
@@ -70,11 +77,8 @@ export class SharedWriter {
       const parts = splitIntoRecords(writes.runs, encoded.length)
       const bytes = totalBytesOf(parts)
       const priority = writes.runs.some(({ entries }) => entries.length > 0) ? 'normal' : 'essential'
-      const isPaidFor = priority === 'essential' && !log.outgrowsBudget(change.meta)
       try {
-        const reserveBytes = isPaidFor
-          ? 0
-          : requiredReserveBytes(this.#budgetFor(log), change.meta, writes.runs.length, priority)
+        const reserveBytes = this.#requiredReserveBytes(log, change.meta, writes.runs.length)
         this.#reserveSpace({ bytes, priority, reserveBytes, durability }, call)
       } catch (error) {
         writer.removeValueFiles(change.meta)
@@ -174,6 +178,17 @@ export class SharedWriter {
       }
   }
 
+  /**
+   * Metadata may grow the summary to five eighths of a reserve file, and entries to three quarters. So metadata that has
+   * taken all its room on a full disk cannot keep appends from resuming.
+   */
+  #requiredReserveBytes(log: LogState, meta: LogChange['meta'], runs: number): number {
+    const { summaryBudget } = this.#deps.content
+    if (log.outgrowsBudget(meta))
+      return requiredReserveBytes({ summaryBudget, meta: log.meta }, meta, runs, 'replacement')
+    return runs === 0 ? 0 : (4 / 3) * (summaryBudget + runs * rangeBudget)
+  }
+
   #reserveSpace(request: SpaceRequest, { writer, operation }: Call): void {
     try {
       this.#records.reserveSpace(request)
@@ -193,17 +208,6 @@ export class SharedWriter {
     const record = { owner: range, from, to, segment: content.segments.tail, offset, bytes, liveBytes: bytes }
     range.records.push(record)
     content.segments.add(record)
-  }
-
-  /** The metadata of one log, which must fit into the summary of all. */
-  #budgetFor(log: LogState | undefined): Budgeted {
-    const { content } = this.#deps
-    return {
-      get summaryBudget() {
-        return content.summaryBudget
-      },
-      meta: log?.meta ?? new Map(),
-    }
   }
 
   #exclusively<T>(operation: string, work: () => T): T {

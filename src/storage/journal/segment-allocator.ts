@@ -302,7 +302,7 @@ export class SegmentAllocator {
       const isRecycled = path.withFile('write', (file) => {
         // Without locks, assume that the previous owner may still be writing to its tail.
         if (!(tryLockIfSupported(file, 'exclusive') ?? sequence > this.#options.sequence)) return false
-        this.#hasShrunk ||= isForReserve
+        this.#hasShrunk ||= isForReserve && stats.size > this.reserve.fileBytes
         if (isForReserve) this.reserve.adopt(path, file)
         else this.#install(path, stats.size)
         return true

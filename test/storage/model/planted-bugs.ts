@@ -25,6 +25,7 @@ const discarded = ['journal', 'a discarded commit'] as const
 const recycled = ['journal', 'a recycled segment'] as const
 const failures = ['failures', 'a failure is reported once'] as const
 const descriptors = ['descriptors', 'a lack of descriptors'] as const
+const shared = ['shared-journal', 'the logs of a shared journal'] as const
 const oneFaultInLog = ['single-faults', 'the log survives'] as const
 const oneFaultInSnapshot = ['single-faults', 'the snapshot store survives'] as const
 
@@ -536,5 +537,89 @@ export const plantedBugs: ModelBugs = {
     'src/storage/paxos/check-operations.ts',
     'compactedIdx < firstIndex',
     'compactedIdx + 1 < firstIndex',
+  ],
+  'shared journal: a truncation keeps the generation': [
+    shared,
+    'src/storage/log/shared-log/log-state.ts',
+    'if (truncateFrom < this.#bounds.end) this.#generation += 1',
+    '',
+  ],
+  'shared journal: the summary forgets the generation': [
+    shared,
+    'src/storage/log/shared-log/log-state.ts',
+    'log.#generation = bytes.readUIntLE(counterBytes, counterBytes)',
+    '',
+  ],
+  'shared journal: the summary forgets the next log ID': [
+    shared,
+    'src/storage/log/shared-log/shared-content.ts',
+    'this.#nextId = summary.readUIntLE(4, counterBytes)',
+    'this.#nextId = 0',
+  ],
+  'shared journal: a damaged segment is deleted': [
+    shared,
+    'src/storage/log/shared-log/locate-entries.ts',
+    'segment.liveRecords += 1',
+    '',
+  ],
+  'shared journal: an unverified record is located': [
+    shared,
+    'src/storage/log/shared-log/locate-entries.ts',
+    'readRecordBody(stored, header)',
+    'stored.bytes.subarray(offset + 24, offset + 24 + header.bodyBytes)',
+  ],
+  'shared journal: a copy has the current generation': [
+    shared,
+    'src/storage/log/shared-log/rewriter.ts',
+    'const { logId, generation } = original.owner',
+    'const { logId } = original.owner\n      const generation = content.logWithId(logId)?.generation ?? 0',
+  ],
+  'shared journal: a copy begins with trimmed entries': [
+    shared,
+    'src/storage/log/shared-log/shared-content.ts',
+    'if (next >= record.from) entries.push',
+    'entries.push',
+  ],
+  'shared journal: a segment is freed with one live record': [
+    shared,
+    'src/storage/log/shared-log/segments.ts',
+    'segment.liveRecords > 0 ||',
+    'segment.liveRecords > 1 ||',
+  ],
+  'shared journal: a rewrite cannot use the reserve': [
+    shared,
+    'src/storage/log/shared-log/rewriter.ts',
+    'if (!this.#rewriteIntoReserve(victims)) throw error',
+    'throw error',
+  ],
+  'shared journal: deferred trims of other logs are not staged': [
+    shared,
+    'src/storage/log/shared-log/shared-writer.ts',
+    'this.#stageDeferred()\n',
+    '',
+  ],
+  'shared journal: no rewrites in the background': [
+    shared,
+    'src/storage/log/shared-log/rewriter.ts',
+    'void this.#shrinkInBackground()',
+    'return',
+  ],
+  'shared journal: a pending truncation does not lower the durable index': [
+    shared,
+    'src/storage/log/shared-log/log-state.ts',
+    'while ((this.#pending.at(-1)?.from ?? -1) >= from) this.#pending.pop()',
+    '',
+  ],
+  'shared journal: an aborted log reopens with staged commits': [
+    shared,
+    'src/storage/log/shared-log/shared-journal.ts',
+    "shared.flushSync(writer, 'open')",
+    'void 0',
+  ],
+  'shared journal: a removal is not flushed': [
+    shared,
+    'src/storage/log/shared-log/shared-writer.ts',
+    'this.#rewriter.keepPace(0, call.durability)\n    })\n    this.flushSync(writer, call.operation)',
+    '})',
   ],
 }

@@ -22,7 +22,7 @@ import {
   WriteFailedError,
 } from '../../../src/api/holdfast.ts'
 import { type DiskCall, type DiskFault, SimulatedDisk } from '../../../src/base/disk/index.ts'
-import { Path } from '../../../src/base/files/index.ts'
+import { Path, readFileSync } from '../../../src/base/files/index.ts'
 import { findJournal, segmentName } from '../../../src/storage/journal/index.ts'
 import { openSharedJournalView } from '../../../src/storage/log/index.ts'
 import { assertReaching, propertyParameters } from '../../support/property-parameters.ts'
@@ -333,7 +333,7 @@ class Run {
 
   /** A power failure now must keep what each log calls durable. */
   #checkDurableIndexes(): void {
-    if (![...this.#logs.values()].some((log) => log.hasPendingWrites) || this.#draw.below(3) > 0) return
+    if (![...this.#logs.values()].some((log) => log.hasPendingWrites)) return
     const journal = this.#open(this.#disk.crash({ unsynced: 'lost' }))
     for (const [name, log] of this.#logs) {
       const survivor = openSharedLog(journal, name)
@@ -416,12 +416,20 @@ class Run {
       `the sealed segments take ${sealedBytes} bytes, expected at most ${maxBytes}`,
     )
 
-    const path = pathOf(this.#draw.pick([found.sequence, ...found.older]))
-    this.#checkCorruption(path, this.#draw.below(sizeOf(path)))
+    for (let count = 0; count < 3; count++) {
+      const sequence = this.#draw.pick([found.sequence, ...found.older])
+      const bytes = readFileSync(new Path(pathOf(sequence), this.#disk))
+      // Favor the live entries, and the headers and labels before them.
+      const offsets = entries
+        .slice(-200)
+        .map((entry) => bytes.indexOf(entry) - this.#draw.pick([0, 40, 70, 75, 100]))
+      const offset = this.#draw.pick([this.#draw.below(bytes.length), ...offsets.filter((at) => at >= 0)])
+      this.#checkCorruption(pathOf(sequence), offset, sequence === found.sequence)
+    }
   }
 
   /** A flipped bit may make entries unreadable, but never wrong or absent. They return when the disk recovers. */
-  #checkCorruption(path: string, offset: number): void {
+  #checkCorruption(path: string, offset: number, isTail: boolean): void {
     const disk = this.#disk.kill()
     const inode = disk.statSync(path)?.inode
     disk.flipBit(path, offset)
@@ -432,7 +440,7 @@ class Run {
         isDetected = true
       })
     } catch (error) {
-      if (!(error instanceof CorruptionError)) throw error
+      if (!isTail || !(error instanceof CorruptionError)) throw error
       isDetected = true
     }
     if (!isDetected) return

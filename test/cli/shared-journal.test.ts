@@ -1,0 +1,82 @@
+/** The `holdfast` command on a shared journal. */
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { expect, test } from 'vitest'
+import { openSharedLog, SharedJournal } from '../../src/api/holdfast.ts'
+import { MemorySnapshotStore, RaftStorage } from '../../src/api/raft.ts'
+import { SimulatedDisk } from '../../src/base/disk/index.ts'
+import { decorate, Path } from '../../src/base/files/index.ts'
+import { verifyStores } from '../../src/cli/check-stores.ts'
+import { temporaryDirectory } from '../support/temporary-directory.ts'
+import { run } from './command.ts'
+
+const append = (text: string, bytes = text.length) =>
+  [{ kind: 'append', entries: [Buffer.alloc(bytes, text)] }] as const
+
+test('init --shared creates a journal once, which verify accepts while it is empty', async () => {
+  const directory = join(temporaryDirectory(), 'groups')
+  expect(await run(['init', '--shared', directory])).toMatchObject({ code: 0 })
+  expect(await run(['init', directory])).toMatchObject({
+    code: 2,
+    stderr: expect.stringContaining('already'),
+  })
+  expect(await run(['verify', directory])).toMatchObject({ code: 0 })
+  SharedJournal.open(directory).close()
+})
+
+test('inspect, verify and dump show each log of an open journal, and blame only the corrupt one', async () => {
+  const directory = temporaryDirectory()
+  using journal = SharedJournal.open(directory, { create: true, segmentBytes: 16_384 })
+  const open = (name: string) => openSharedLog(journal, name, { create: true })
+  const [plain, raft] = [
+    open('plain'),
+    new RaftStorage({ log: open('raft'), snapshots: new MemorySnapshotStore() }),
+  ]
+  raft.saveSync({ hardState: { currentTerm: 3, votedFor: 1 } })
+  for (const text of ['first', 'second', 'x', 'y'])
+    plain.writeSync(append(text, text.length > 1 ? text.length : 9000))
+
+  const { stdout } = await run(['inspect', directory])
+  expect(stdout).toMatch(/log "plain": log, open in[\s\S]*log "raft": Raft storage/)
+  expect((await run(['dump', directory])).stderr).toContain('--log plain, --log raft')
+  expect((await run(['dump', directory, '--log', 'plain', '--to', '2'])).stdout).toMatch(/first[\s\S]*second/)
+  expect(await run(['verify', directory])).toMatchObject({ code: 0 })
+
+  const path = join(directory, readdirSync(directory).find((name) => name.startsWith('segment-')) ?? '')
+  writeFileSync(path, readFileSync(path, 'latin1').replace('first', 'fxrst'), {
+    encoding: 'latin1',
+    flag: 'r+',
+  })
+  expect(await verifyStores(new Path(directory))).toMatchObject([
+    { log: 'plain', items: 3, errors: [{ index: 0 }] },
+    { log: 'raft', errors: [] },
+  ])
+})
+
+test('verify tries again if the owner rewrites a segment that it has not pinned yet', async () => {
+  const disk = new SimulatedDisk()
+  const journal = SharedJournal.open('/j', { create: true, segmentBytes: 16_384, fileSystem: disk })
+  const [busy, quiet] = ['busy', 'quiet'].map((name) => openSharedLog(journal, name, { create: true }))
+  const write = (rounds: number) => {
+    for (let round = 0; round < rounds; round++) {
+      quiet?.writeSync(append('q'))
+      busy?.writeSync([{ kind: 'trim', upTo: busy.nextIndex }, ...append('b', 9000)])
+    }
+  }
+  write(3)
+  let hasRaced = false
+  const racing = decorate(disk, {
+    openSync(path, mode) {
+      if (!hasRaced && path.endsWith('segment-0000000001')) {
+        hasRaced = true
+        write(30)
+      }
+      return disk.openSync(path, mode)
+    },
+  })
+  expect(await verifyStores(new Path('/j', racing))).toMatchObject([
+    { errors: [] },
+    { errors: [], items: 33 },
+  ])
+  expect(disk.statSync('/j/segment-0000000001')).toBeUndefined()
+})

@@ -1,0 +1,309 @@
+/** The calls of a shared journal, and its rare states. `test/storage/model` has its generated tests. */
+import { Registry } from 'prom-client'
+import { describe, expect, test, vi } from 'vitest'
+import { FailpointRegistry } from '../../../failpoints/index.ts'
+import {
+  ClosedError,
+  CorruptionError,
+  InvalidArgumentError,
+  LogLockedError,
+  LogNotFoundError,
+  type LogStore,
+  listSharedLogs,
+  openLog,
+  openSharedLog,
+  removeSharedLog,
+  SharedJournal,
+  type SharedJournalOptions,
+} from '../../../src/api/holdfast.ts'
+import { createMetrics } from '../../../src/api/metrics.ts'
+import { PaxosStorage } from '../../../src/api/paxos.ts'
+import { MemorySnapshotStore, RaftStorage } from '../../../src/api/raft.ts'
+import { SimulatedDisk } from '../../../src/base/disk/index.ts'
+import { Path, readFileSync } from '../../../src/base/files/index.ts'
+import { failuresIn, seriesWith } from '../../metrics/scrape.ts'
+
+const create = { create: true }
+const segmentBytes = 16_384
+const noSpace = expect.objectContaining({ reason: 'no_space', inDoubt: false })
+const append = (text: string, bytes = text.length) =>
+  [{ kind: 'append', entries: [Buffer.alloc(bytes, text)] }] as const
+const textAt = (log: LogStore, index: number) => Buffer.from(log.get(index) ?? []).toString()
+
+function setUp(options: SharedJournalOptions = {}) {
+  const disk = new SimulatedDisk()
+  const open = (more: SharedJournalOptions = {}) =>
+    SharedJournal.open('/j', { fileSystem: disk, segmentBytes, ...options, ...more })
+  const journal = open(create)
+  const segments = () => new Path('/j', disk).names().filter((name) => name.startsWith('segment-'))
+  /** Returns the path and the offset of the first bytes that spell `text`. */
+  const find = (text: string): [path: string, offset: number] => {
+    const offsetIn = (name: string) => readFileSync(new Path(`/j/${name}`, disk)).indexOf(text)
+    const name = segments().find((segment) => offsetIn(segment) >= 0) ?? expect.unreachable()
+    return [`/j/${name}`, offsetIn(name)]
+  }
+  return { disk, open, journal, segments, find, log: (name: string) => openSharedLog(journal, name, create) }
+}
+
+/** Writes `count` segments, in each of which the quiet log has a few entries. */
+function interleave(busy: LogStore, quiet: LogStore, count: number, bytes = segmentBytes): void {
+  for (let at = 0; at < 5 * count; at++) {
+    busy.writeSync(append('b', Math.floor(bytes / 6)))
+    quiet.writeSync(append(`quiet ${quiet.nextIndex}.`))
+  }
+}
+
+async function settle(disk: SimulatedDisk): Promise<void> {
+  for (let turn = 0; turn < 300; turn++) await disk.idle().then(() => new Promise(setImmediate))
+}
+
+describe('named logs', () => {
+  test('are created only on request, listed, and opened once at a time', () => {
+    const { journal, log } = setUp()
+    expect(() => openSharedLog(journal, 'a')).toThrow(LogNotFoundError)
+    log('b').close()
+    const a = log('a')
+    expect([listSharedLogs(journal), a.name]).toEqual([['a', 'b'], `${journal.directory}#a`])
+    expect(() => openSharedLog(journal, 'a')).toThrow(LogLockedError)
+    expect(() => removeSharedLog(journal, 'a')).toThrow(LogLockedError)
+    expect(() => removeSharedLog(journal, 'c')).toThrow(LogNotFoundError)
+  })
+
+  test('reject invalid arguments', () => {
+    const { journal, open } = setUp()
+    for (const call of [
+      () => openSharedLog(journal, 'a b', create),
+      () => openSharedLog(journal, 'a', { creat: true } as never),
+      () => openSharedLog({} as never, 'a'),
+      () => removeSharedLog(journal, ''),
+      () => open({ segmentBytes: 4096 }),
+    ])
+      expect(call).toThrow(InvalidArgumentError)
+  })
+
+  test('are closed with their journal, which flushes their deferred operations', () => {
+    const { journal, log, open } = setUp()
+    const a = log('a')
+    a.defer([{ kind: 'setCompactedIndex', index: 7 }])
+    journal.close()
+    a.close()
+    for (const call of [() => a.nextIndex, () => listSharedLogs(journal), () => log('a')])
+      expect(call).toThrow(ClosedError)
+    expect(openSharedLog(open(), 'a').compactedIndex).toBe(7)
+  })
+
+  test('cannot be written from inside the commit of another', () => {
+    const failpoints = new FailpointRegistry()
+    const { log } = setUp({ failpoints })
+    const [a, b] = [log('a'), log('b')]
+    failpoints.arm('log.commit.inside', () =>
+      expect(() => b.writeSync(append('b'))).toThrow(InvalidArgumentError),
+    )
+    a.writeSync(append('a'))
+    expect([a.nextIndex, b.nextIndex]).toEqual([1, 0])
+  })
+})
+
+test('a shared journal is never created implicitly, has one owner, and is not a log', () => {
+  const { disk, open, journal } = setUp()
+  const fileSystem = disk
+  expect(open).toThrow(LogLockedError)
+  journal.close()
+  expect(() => openLog('/j', { fileSystem, ...create })).toThrow('the directory holds a shared journal')
+  expect(() => SharedJournal.open('/log', { fileSystem })).toThrow(LogNotFoundError)
+  openLog('/log', { fileSystem, ...create }).close()
+  expect(() => SharedJournal.open('/log', { fileSystem, ...create })).toThrow('the directory holds a log')
+})
+
+test('the writes of a turn share one flush, which none of them waits for on the event loop', async () => {
+  const { disk, log } = setUp({ segmentBytes: 2 ** 20 })
+  const logs = Array.from({ length: 100 }, (_, at) => log(`${at}`))
+  await disk.idle()
+  const before = disk.flushes
+  const written = Promise.all(logs.map((each) => each.write(append('a'))))
+  expect(disk.flushes).toBe(before)
+  await written
+  expect(disk.flushes).toBe(before + 1)
+})
+
+test('a failed flush poisons every log, says so, and shows in a scrape', async () => {
+  const registry = new Registry()
+  const { disk, log } = setUp({ observer: createMetrics({ registry }) })
+  const [a, b] = [log('a'), log('b')]
+  disk.onCall = ({ syscall }) => (syscall === 'fsync' ? { kind: 'error', code: 'EIO' } : undefined)
+  await expect(a.write(append('a'))).rejects.toMatchObject({ reason: 'io', inDoubt: true })
+  expect(() => b.nextIndex).toThrow('So are all logs of its shared journal')
+  expect(await failuresIn(registry)).toContain('1 append io')
+  expect((await registry.metrics()).match(/^holdfast_failed\{.* 1$/gm)).toHaveLength(3)
+})
+
+test('the metrics drop the series of a removed log', async () => {
+  const registry = new Registry()
+  const { journal, log } = setUp({ observer: createMetrics({ registry }) })
+  const gone = log('gone')
+  expect(() => gone.writeSync([{ kind: 'trim', upTo: -1 }])).toThrow()
+  gone.close()
+  expect(await seriesWith(registry, '#gone')).not.toEqual([])
+  removeSharedLog(journal, 'gone')
+  expect(await seriesWith(registry, '#gone')).toEqual([])
+})
+
+describe('rewriting', () => {
+  test('frees the segments of a quiet log without any further write', async () => {
+    const { disk, log, segments } = setUp()
+    const [busy, quiet] = [log('busy'), log('quiet')]
+    interleave(busy, quiet, 50)
+    await busy.write([{ kind: 'trim', upTo: busy.nextIndex }])
+    await settle(disk)
+    for (let round = 0; round < 3; round++) disk.advanceTime(600_000)
+    await settle(disk)
+    expect(segments().length).toBeLessThan(10)
+    expect([textAt(quiet, 0), textAt(quiet, 249)]).toEqual(['quiet 0.', 'quiet 249.'])
+  })
+
+  test('keeps pace with a program that never yields, and writes less than 1.5 bytes for each byte', () => {
+    const { disk, log } = setUp({ segmentBytes: 2 ** 17 })
+    const [busy, quiet] = [log('busy'), log('quiet')]
+    let writtenBytes = 0
+    disk.onCall = ({ syscall, range }) => {
+      if (syscall === 'write' && range !== undefined) writtenBytes += range.to - range.from
+      return undefined
+    }
+    for (let round = 0; round < 100; round++) {
+      interleave(busy, quiet, 1, 2 ** 17)
+      busy.writeSync([{ kind: 'trim', upTo: busy.nextIndex }])
+    }
+    expect(busy.stats().usedBytes).toBeLessThan(6 * 2 ** 17)
+    expect(writtenBytes).toBeLessThan((1.5 * 500 * 2 ** 17) / 6)
+  })
+
+  test('reports a segment with a corrupt record once, keeps it, and rewrites the others', async () => {
+    const onFailure = vi.fn()
+    const { disk, log, find } = setUp({ observer: { onFailure } })
+    const [busy, quiet] = [log('busy'), log('quiet')]
+    interleave(busy, quiet, 30)
+    const [path, offset] = find('quiet 7.')
+    disk.flipBit(path, offset)
+    // Until then, it has more live entries than the others, and is not the first choice.
+    for (let round = 0; round < 10; round++) {
+      await busy.write([{ kind: 'trim', upTo: busy.nextIndex }])
+      await settle(disk)
+      interleave(busy, quiet, 3)
+    }
+    expect(onFailure.mock.calls).toMatchObject([[{ operation: 'rewrite', reason: 'corrupt' }]])
+    expect(() => quiet.get(7)).toThrow(CorruptionError)
+    expect(quiet.stats().usedBytes).toBeLessThan(15 * segmentBytes)
+    disk.flipBit(path, offset)
+    expect(textAt(quiet, 7)).toBe('quiet 7.')
+  })
+})
+
+describe('a corrupt record', () => {
+  /** Seals the tail, and closes the journal. */
+  function seal(journal: SharedJournal): void {
+    const filler = openSharedLog(journal, 'filler', create)
+    for (let count = 0; count < 3; count++) filler.writeSync(append('f', 9000))
+    journal.close()
+  }
+
+  test('is not replaced by the entry that it has replaced, and fails no other entry', () => {
+    const { disk, journal, log, find, open } = setUp()
+    const a = log('a')
+    for (const text of ['kept', 'old']) a.writeSync(append(text))
+    a.writeSync([{ kind: 'replaceSuffix', from: 1, entries: [Buffer.from('replacement')] }])
+    seal(journal)
+    disk.flipBit(...find('replacement'))
+    const onFailure = vi.fn()
+    const reopened = openSharedLog(open({ observer: { onFailure } }), 'a')
+    expect(onFailure.mock.calls).toMatchObject([[{ operation: 'read', reason: 'corrupt' }]])
+    expect(() => reopened.get(1)).toThrow(CorruptionError)
+    expect([reopened.nextIndex, textAt(reopened, 0)]).toEqual([2, 'kept'])
+  })
+
+  test('is not replaced by that of an earlier log of the same name, even after a restart in between', () => {
+    const { disk, journal, log, find, open } = setUp()
+    log('keeper').writeSync(append('keeps the segment alive'))
+    const first = log('a')
+    first.writeSync(append('earlier'))
+    first.close()
+    removeSharedLog(journal, 'a')
+    journal.close()
+    const second = open()
+    openSharedLog(second, 'a', create).writeSync(append('later'))
+    seal(second)
+    disk.flipBit(...find('later'))
+    expect(() => openSharedLog(open(), 'a').get(0)).toThrow(CorruptionError)
+  })
+
+  test('in a missing segment fails the open, unless that is allowed', () => {
+    const { disk, journal, log, find, open } = setUp()
+    log('a').writeSync(append('lost'))
+    seal(journal)
+    disk.unlinkSync(find('lost')[0])
+    expect(open).toThrow(CorruptionError)
+    const allowed = open({ allowMissingSegments: true })
+    for (const name of listSharedLogs(allowed)) removeSharedLog(allowed, name)
+    allowed.close()
+    expect(listSharedLogs(open())).toEqual([])
+  })
+})
+
+describe('on a full disk', () => {
+  function fill(disk: SimulatedDisk, write: () => void): void {
+    disk.capacityBytes = 0
+    expect(() => {
+      for (;;) write()
+    }).toThrow(noSpace)
+  }
+
+  test('each of hundreds of groups casts its first vote and many more, whatever metadata the others add', async () => {
+    const { disk, log } = setUp()
+    const rafts = Array.from(
+      { length: 100 },
+      (_, at) => new RaftStorage({ log: log(`raft-${at}`), snapshots: new MemorySnapshotStore() }),
+    )
+    const acceptors = Array.from({ length: 100 }, (_, at) => new PaxosStorage(log(`paxos-${at}`)))
+    const greedy = log('greedy')
+    await disk.idle()
+    fill(disk, () => greedy.writeSync(append('g', 5000)))
+    let keys = 0
+    fill(disk, () => greedy.writeSync([{ kind: 'setMeta', key: `${keys++}`, value: new Uint8Array(300) }]))
+    for (let round = 1; round <= 40; round++)
+      await Promise.all([
+        ...rafts.map((raft) => raft.save({ hardState: { currentTerm: round, votedFor: 'n'.repeat(200) } })),
+        ...acceptors.map((paxos) =>
+          paxos.batch(() => paxos.setPromise({ configId: 1, n: round, priority: 0, pid: 1 })),
+        ),
+      ])
+    expect(rafts.map(({ hardState }) => hardState?.currentTerm)).toEqual(Array(100).fill(40))
+  })
+
+  test('appends resume after a trim, although others take all freed space, and metadata has taken all its room', async () => {
+    const { disk, log } = setUp({ segmentBytes: 2 ** 16 })
+    const [busy, quiet] = [log('busy'), log('quiet')]
+    interleave(busy, quiet, 5, 2 ** 16)
+    await disk.idle()
+    fill(disk, () => interleave(busy, quiet, 1, 2 ** 16))
+    let keys = 0
+    fill(disk, () => busy.writeSync([{ kind: 'setMeta', key: `${keys++}`, value: Buffer.of(1) }]))
+    for (let round = 0; round < 20; round++) {
+      busy.defer([{ kind: 'trim', upTo: busy.nextIndex }])
+      quiet.writeSync(append('q'))
+      interleave(busy, quiet, 1, 2 ** 16)
+    }
+    expect(textAt(quiet, 0)).toBe('quiet 0.')
+  })
+
+  test('appends resume after a trim that concerns only the tail', async () => {
+    const { disk, log } = setUp()
+    const [busy, quiet] = [log('busy'), log('quiet')]
+    await disk.idle()
+    for (let count = 0; count < 8; count++) quiet.writeSync(append('q', 1900))
+    disk.capacityBytes = 0
+    quiet.writeSync(append('q', 1900))
+    fill(disk, () => busy.writeSync(append('b', 1900)))
+    busy.writeSync([{ kind: 'trim', upTo: busy.nextIndex }])
+    busy.writeSync(append('b', 5000))
+    expect(quiet.read(0, 9)).toHaveLength(9)
+  })
+})

@@ -7,21 +7,12 @@ const fullDiskStates = canFillDisk ? ['vote on a full disk', 'trim on a full dis
 
 /** LMDB preallocates for its largest transaction, and each journal keeps segments of up to 32 MiB ready. */
 const spaceOfLogs = { multiple: 3, fixedBytes: 128 * 2 ** 20 }
-/** Besides the live data, it has up to nine files of at most 7 KiB for each log. */
-const spaceOfSharedLogs = { multiple: 3, fixedBytes: 9 * 10_000 * 7 * 1024 }
 /** On files, it keeps several segments between checkpoints. On LMDB, it preallocates three pages for each changed key. */
 const spaceOfState = { multiple: 3, fixedBytes: 384 * 2 ** 20 }
 
 /** `scale` multiplies the data of the logs. */
 export function largeRuns(scale: number) {
   return {
-    '10,000 logs in one shared journal': {
-      kind: 'shared logs',
-      workload: (draw) =>
-        logWorkload(draw, { logs: 10_000, longestLog: 30_000, maxOtherLog: 30 * scale, canRetire: true }),
-      states: [...logStates, ...fullDiskStates, 'retire'],
-      space: spaceOfSharedLogs,
-    },
     '1,000 logs in one LMDB environment': {
       kind: 'LMDB logs',
       workload: (draw) =>
@@ -49,6 +40,15 @@ export function largeRuns(scale: number) {
       space: spaceOfState,
     },
   } satisfies Record<string, LargeRunOptions>
+}
+
+export const sharedJournalRun: LargeRunOptions = {
+  kind: 'shared logs',
+  workload: (draw) =>
+    logWorkload(draw, { logs: 10_000, longestLog: 30_000, maxOtherLog: 30, canRetire: true }),
+  states: [...logStates, ...fullDiskStates, 'retire'],
+  // Besides the live data, it has up to nine files of at most 7 KiB for each log.
+  space: { multiple: 3, fixedBytes: 9 * 10_000 * 7 * 1024 },
 }
 
 /** Defines a test for each kind of store, with `scale` times the data and the faults. */

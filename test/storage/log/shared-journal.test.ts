@@ -223,11 +223,12 @@ describe('a corrupt record', () => {
   test('is not replaced by that of an earlier log of the same name, even after a restart in between', () => {
     const { disk, journal, log, find, open } = setUp()
     log('keeper').writeSync(append('keeps the segment alive'))
+    log('filler').close()
     const first = log('a')
     first.writeSync(append('earlier'))
     first.close()
     removeSharedLog(journal, 'a')
-    journal.close()
+    seal(journal)
     const second = open()
     openSharedLog(second, 'a', create).writeSync(append('later'))
     seal(second)

@@ -144,12 +144,23 @@ class Run {
       burst: () => this.#burst(),
       tick: () => setImmediate(),
       endLog: () => this.#endLog(),
+      reuseName: () => this.#reuseName(),
       crash: () => this.#crash(),
       reopen: () => this.#reopen(),
       idle: () => this.#idle(),
       fillDisk: () => this.#fillDisk(),
     }
-    const weights = { write: 16, burst: 4, tick: 6, endLog: 3, crash: 2, reopen: 1, idle: 2, fillDisk: 1 }
+    const weights = {
+      write: 16,
+      burst: 4,
+      tick: 6,
+      endLog: 3,
+      reuseName: 1,
+      crash: 2,
+      reopen: 1,
+      idle: 2,
+      fillDisk: 1,
+    }
     const kind = this.#draw.weighted(weights)
     this.#injectsErrors = this.#hasErrors && ['write', 'burst', 'tick', 'endLog'].includes(kind)
     try {
@@ -315,6 +326,22 @@ class Run {
     this.#injectsErrors = this.#hasErrors
     if (this.#draw.below(2) === 0)
       this.#change(name, undefined, true, () => removeSharedLog(this.#journal, name))
+  }
+
+  /** Creates a log twice. The records of the first may still exist when the second is recovered. */
+  async #reuseName(): Promise<void> {
+    const name = 'short-lived'
+    for (let life = 0; life < 2; life++) {
+      if (this.#versions.get(name)?.at(-1) !== undefined) {
+        this.#log(name).close()
+        this.#logs.delete(name)
+        this.#change(name, undefined, true, () => removeSharedLog(this.#journal, name))
+        if (this.#draw.below(2) === 0) this.#write('busy', 'writeSync', [this.#append(30_000)])
+        if (this.#draw.below(2) === 0) await this.#reopen()
+      }
+      for (let count = 0; count < 3; count++)
+        this.#write(name, 'writeSync', [this.#append(20, this.#draw.between(1, 3))])
+    }
   }
 
   /** A failed flush must poison every log. */

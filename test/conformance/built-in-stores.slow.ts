@@ -7,7 +7,7 @@ import { runWithEdits } from '../support/mutation.ts'
 import { canMount } from '../support/tmpfs.ts'
 import { crashTest, projectPath } from './command.ts'
 
-const stores = ['log', 'file-state-machine', 'lmdb-log', 'lmdb-state-machine']
+const stores = ['log', 'shared-log', 'file-state-machine', 'lmdb-log', 'lmdb-state-machine']
 
 const storesThatPass = (results: readonly TestResult[], mode: string): string[] =>
   results
@@ -30,7 +30,7 @@ test('records the journal without strace, and says why LMDB is skipped', () => {
   )
   expect(status, output).toBe(0)
   for (const mode of ['power-loss', 'io-errors'])
-    expect(storesThatPass(results, mode)).toEqual(stores.slice(0, 2))
+    expect(storesThatPass(results, mode)).toEqual(stores.slice(0, 3))
   expect(output).toMatch(/^power-loss .* skipped +skipped$/m)
   expect(output).toMatch(
     /^skipped +power-loss, io-errors \(lmdb-log, lmdb-state-machine\): .* strace is not installed$/m,

@@ -9,7 +9,7 @@ import { encodeChange, type LogChange } from './change.ts'
 import { CommitWriter } from './commit-writer.ts'
 import { ContentBackend, type ContentBackendDeps } from './content-backend.ts'
 import { type RecordPart, splitIntoRecords, writePart } from './entry-records.ts'
-import { type LogContent, type ObsoleteFiles } from './log-content.ts'
+import type { LogContent, ObsoleteFiles } from './log-content.ts'
 import { requiredReserveBytes } from './summary-budget.ts'
 
 interface JournalBackendDeps extends Omit<ContentBackendDeps, 'sizes'> {

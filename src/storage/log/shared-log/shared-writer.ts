@@ -153,7 +153,8 @@ export class SharedWriter {
     this.#exclusively(operation, () => writer.begin(operation, durability))
     for (;;) {
       try {
-        return this.#exclusively(operation, stage)
+        this.#exclusively(operation, stage)
+        return
       } catch (error) {
         if (!isDiskFull(error)) throw error
         // Trims free their space only once they are durable, whichever log has made them.

@@ -147,6 +147,8 @@ export class Journal {
   #inFlight: CommitGroup | undefined
   #lastWriteMs = Number.POSITIVE_INFINITY
   #isScheduled = false
+  /** Whether the write in flight has no I/O in progress for that reason. */
+  #isWaitingForDescriptors = false
   #linksCheckedAtMs = Number.NEGATIVE_INFINITY
   #hasCloseMarker: boolean
   #isInCommit = false
@@ -620,7 +622,9 @@ export class Journal {
         if (isFirst) this.#report('allocate', error)
       }
       // Unlike a timer of the file system's clock, this keeps the process alive for the callers who wait.
+      this.#isWaitingForDescriptors = true
       await scheduler.wait(descriptorRetryMs)
+      this.#isWaitingForDescriptors = false
     }
   }
 
@@ -744,7 +748,8 @@ export class Journal {
     this.#durableEnd.stop()
     this.#idleTimer.stop()
     this.#takeWaiting().fail(new Error('the journal was closed without a flush'))
-    if (this.#inFlight === undefined || this.failpoints.isHolding) this.#closeFiles()
+    if (this.#inFlight === undefined || this.failpoints.isHolding || this.#isWaitingForDescriptors)
+      this.#closeFiles()
     // After a failure the write in flight may change the file, so the lock is kept until it completes.
     else if (this.#failure === undefined) {
       for (const { file } of this.#open) file?.pin()

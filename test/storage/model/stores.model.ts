@@ -45,7 +45,14 @@ test.each(
         [547575697, [175074525, 80167039]],
       ] satisfies [number, number[]][],
     },
-    { name: 'shared log', subject: sharedLog.subjects.log },
+    {
+      name: 'shared log',
+      subject: sharedLog.subjects.log,
+      examples: [
+        // A poisoned journal kept its lock while it only waited for a descriptor.
+        [1887492382, [1279055277, 228936643, 1806214473, 1684071924, 564846580]],
+      ] satisfies [number, number[]][],
+    },
     { name: 'shared Raft storage', subject: sharedLog.subjects.raft },
     { name: 'shared Paxos storage', subject: sharedLog.subjects.paxos },
     {

@@ -46,6 +46,22 @@ test('commit() does not acknowledge data whose writeback error went to a concurr
   }
 })
 
+test('a poisoned log can be reopened at once if its last write only waits for a descriptor', async () => {
+  const disk = new SimulatedDisk()
+  const onFailure = vi.fn()
+  const log = openLog('/log', { ...options, fileSystem: disk, observer: { onFailure } })
+  await disk.idle()
+  const written = log.write([largeValue(1)]).catch(() => undefined)
+  disk.onCall = ({ syscall }) => (syscall === 'open' ? { kind: 'error', code: 'EMFILE' } : undefined)
+  while (onFailure.mock.calls.length === 0) await new Promise(setImmediate)
+  disk.onCall = ({ syscall }) => (syscall === 'fsync' ? eio : undefined)
+  expect(() => log.writeSync([append('a')])).toThrow(WriteFailedError)
+  log.close()
+  disk.onCall = undefined
+  open(disk).close()
+  await written
+})
+
 test('a failed recovery keeps the value that an unflushed commit replaced', () => {
   const disk = new SimulatedDisk()
   const log = open(disk)

@@ -53,30 +53,61 @@ test('inspect, verify and dump show each log of an open journal, and blame only 
   ])
 })
 
-test('verify tries again if the owner rewrites a segment that it has not pinned yet', async () => {
+/** Returns a journal on a simulated disk, and a function that writes about one segment in each round. */
+function simulatedJournal() {
   const disk = new SimulatedDisk()
   const journal = SharedJournal.open('/j', { create: true, segmentBytes: 16_384, fileSystem: disk })
-  const [busy, quiet] = ['busy', 'quiet'].map((name) => openSharedLog(journal, name, { create: true }))
+  const open = (name: string) => openSharedLog(journal, name, { create: true })
+  const [busy, quiet] = [open('busy'), open('quiet')]
   const write = (rounds: number) => {
     for (let round = 0; round < rounds; round++) {
-      quiet?.writeSync(append('q'))
-      busy?.writeSync([{ kind: 'trim', upTo: busy.nextIndex }, ...append('b', 9000)])
+      quiet.writeSync(append('q'))
+      busy.writeSync([{ kind: 'trim', upTo: busy.nextIndex }, ...append('b', 9000)])
     }
   }
+  return { disk, journal, quiet, write }
+}
+
+test('verify tries again as often as the owner rewrites a segment that it has not pinned yet', async () => {
+  const { disk, write } = simulatedJournal()
   write(3)
-  let hasRaced = false
+  let races = 0
+  let isTailRead = false
   const racing = decorate(disk, {
     openSync(path, mode) {
-      if (!hasRaced && path.endsWith('segment-0000000001')) {
-        hasRaced = true
+      // An attempt reads the lock file, then the last two segments, and then pins the oldest.
+      const oldest = disk
+        .readdirSync('/j')
+        .map(({ name }) => name)
+        .sort()
+        .find((name) => name.startsWith('segment'))
+      if (path.endsWith('holdfast.lock')) isTailRead = true
+      else if (isTailRead && path.endsWith(`${oldest}`) && races++ < 8) {
+        isTailRead = false
         write(30)
       }
       return disk.openSync(path, mode)
     },
   })
-  expect(await verifyStores(new Path('/j', racing))).toMatchObject([
-    { errors: [] },
-    { errors: [], items: 33 },
+  expect(await verifyStores(new Path('/j', racing))).toMatchObject([{ errors: [] }, { errors: [] }])
+  expect(races).toBeGreaterThan(8)
+})
+
+test('verify blames a missing value file only on its log', async () => {
+  const { disk, quiet } = simulatedJournal()
+  quiet.writeSync([{ kind: 'setMeta', key: 'large', value: new Uint8Array(5000) }])
+  disk.unlinkSync('/j/value-0000000001')
+  expect(await verifyStores(new Path('/j', disk))).toMatchObject([
+    { log: 'busy', errors: [] },
+    { log: 'quiet', errors: [{ file: 'value-0000000001' }] },
   ])
-  expect(disk.statSync('/j/segment-0000000001')).toBeUndefined()
+})
+
+test('verify --log reports a corrupt last segment, and not a missing log', async () => {
+  const { disk, journal } = simulatedJournal()
+  journal.close()
+  disk.flipBit('/j/segment-0000000001', 100)
+  expect(await verifyStores(new Path('/j', disk), { log: 'quiet' })).toMatchObject([
+    { errors: [{ reason: 'corrupt' }] },
+  ])
 })

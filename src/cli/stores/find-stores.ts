@@ -31,6 +31,8 @@ export interface StoreLocation {
   readonly role: 'log' | 'state' | 'snapshots'
   /** The log's name in a shared journal or an LMDB environment. */
   readonly log?: string | undefined
+  /** Set if the directory may hold named logs, but cannot be read. */
+  readonly hidesLogs?: true
   /** @throws {CorruptionError} If nothing can be read. */
   readonly open: (views: DirectoryViews) => Store | Promise<Store>
 }
@@ -67,7 +69,9 @@ export function findStores(
     ...storesIn(listing, views, extension),
     ...snapshotsIn(listing, extension),
   ])
-  const selected = locations.filter((location) => log === undefined || location.log === log)
+  const selected = locations.filter(
+    (location) => log === undefined || location.log === log || location.hidesLogs,
+  )
   if (selected.length > 0) return selected
   throw new CliUsageError(
     `${log === undefined ? 'No store' : `No log ${JSON.stringify(log)}`} found in ${root}: ${advice}`,
@@ -125,7 +129,7 @@ function storesIn(
       }))
     } catch (error) {
       if (isIntegrityError(error) || names.includes(lockFileName))
-        return [{ ...at, role: 'log', open: () => Promise.reject(error) }]
+        return [{ ...at, role: 'log', hidesLogs: true, open: () => Promise.reject(error) }]
     }
   }
   if (!hasStoreId(directory)) return []
@@ -143,7 +147,7 @@ function sharedLogsIn(
   try {
     view = views.ofSharedJournal(directory)
   } catch (error) {
-    return [{ ...at, role: 'log', open: () => Promise.reject(error) }]
+    return [{ ...at, role: 'log', hidesLogs: true, open: () => Promise.reject(error) }]
   }
   if (view.logNames.length === 0)
     return [{ ...at, role: 'log', open: () => emptyStore('empty shared journal') }]

@@ -2,7 +2,7 @@ import { findOwner, type Path, PinLostError, PinnedFiles } from '../../base/file
 import { CorruptionError, hasCode, LogLockedError } from '../../base/index.ts'
 
 const maxAttempts = 1000
-const repeatsToConfirm = 3
+export const repeatsToConfirm = 3
 
 /**
  * Runs `read`, which finds the journal and pins the files that it needs, until it gets a consistent view.

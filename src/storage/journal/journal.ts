@@ -540,7 +540,7 @@ export class Journal {
     // A summary can take many milliseconds to encode, which each commit that a full disk rejects would pay.
     if (priority === 'normal' && this.#allocator.hasFailedToAllocate) {
       this.allocatePendingSync()
-      this.#allocator.prepareSync(bytes + trailerBytes)
+      this.#allocator.prepareSync()
     }
     const previous = { end: this.#tail.end, fileBytes: this.#tail.fileBytes }
     const sealed = new Map([...this.#sealed, [this.sequence, previous]])

@@ -62,6 +62,16 @@ test('a poisoned log can be reopened at once if its last write only waits for a 
   await written
 })
 
+test('after a full disk, a large commit needs no more than its own size', () => {
+  const disk = new SimulatedDisk()
+  const log = open(disk)
+  const write = () => log.writeSync([{ kind: 'append', entries: [Buffer.alloc(2 ** 20)] }])
+  disk.capacityBytes = disk.usedBytes
+  expect(write).toThrow(WriteFailedError)
+  disk.capacityBytes += 1.5 * 2 ** 20
+  write()
+})
+
 test('a failed recovery keeps the value that an unflushed commit replaced', () => {
   const disk = new SimulatedDisk()
   const log = open(disk)

@@ -82,10 +82,13 @@ describe('named logs', () => {
   })
 
   test('are closed with their journal, which flushes their deferred operations', () => {
-    const { journal, log, open } = setUp()
+    const { disk, journal, log, open } = setUp({ segmentBytes: 2 ** 20 })
     const a = log('a')
-    a.defer([{ kind: 'setCompactedIndex', index: 7 }])
+    for (const each of [a, ...Array.from({ length: 50 }, (_, at) => log(`${at}`))])
+      each.defer([{ kind: 'setCompactedIndex', index: 7 }])
+    const before = disk.flushes
     journal.close()
+    expect(disk.flushes - before).toBeLessThan(5)
     a.close()
     for (const call of [() => a.nextIndex, () => listSharedLogs(journal), () => log('a')])
       expect(call).toThrow(ClosedError)
@@ -236,12 +239,31 @@ describe('a corrupt record', () => {
     expect(() => openSharedLog(open(), 'a').get(0)).toThrow(CorruptionError)
   })
 
+  test('without live entries does not keep its segment from being rewritten', () => {
+    const { disk, journal, log, find, open } = setUp()
+    log('quiet').writeSync(append('quiet'))
+    log('busy').writeSync([...append('trimmed'), { kind: 'trim', upTo: 1 }])
+    seal(journal)
+    const [path, offset] = find('trimmed')
+    disk.flipBit(path, offset)
+    const reopened = open()
+    removeSharedLog(reopened, 'filler')
+    const [busy, quiet] = [openSharedLog(reopened, 'busy'), openSharedLog(reopened, 'quiet')]
+    for (let round = 0; round < 20; round++) {
+      interleave(busy, quiet, 1)
+      busy.writeSync([{ kind: 'trim', upTo: busy.nextIndex }])
+    }
+    reopened.close()
+    expect(disk.statSync(path)).toBeUndefined()
+  })
+
   test('in a missing segment fails the open, unless that is allowed', () => {
     const { disk, journal, log, find, open } = setUp()
     log('a').writeSync(append('lost'))
     seal(journal)
     disk.unlinkSync(find('lost')[0])
     expect(open).toThrow(CorruptionError)
+    expect(open).toThrow('allowMissingSegments')
     const allowed = open({ allowMissingSegments: true })
     for (const name of listSharedLogs(allowed)) removeSharedLog(allowed, name)
     allowed.close()
@@ -293,6 +315,29 @@ describe('on a full disk', () => {
       interleave(busy, quiet, 1, 2 ** 16)
     }
     expect(textAt(quiet, 0)).toBe('quiet 0.')
+  })
+
+  test('appends resume after a trim of the one large entry of each record', async () => {
+    const { disk, log } = setUp({ segmentBytes: 2 ** 18 })
+    const logs = Array.from({ length: 50 }, (_, at) => log(`${at}`))
+    const entries = [Buffer.alloc(15_000), ...Array(19).fill(Buffer.of(1))]
+    for (const each of logs) each.writeSync([{ kind: 'append', entries }])
+    const other = log('other')
+    await disk.idle()
+    fill(disk, () => other.writeSync(append('o', 5000)))
+    for (const each of logs) each.writeSync([{ kind: 'trim', upTo: 1 }])
+    for (let count = 0; count < 100; count++) other.writeSync(append('o', 5000))
+  })
+
+  test('a trim can shrink a large value, as a purge does with the terms of Raft', () => {
+    const { disk, log } = setUp({ segmentBytes: 2 ** 17 })
+    const logs = Array.from({ length: 30 }, (_, at) => log(`${at}`))
+    const terms = (bytes: number) =>
+      ({ kind: 'setMeta', key: 'terms', value: new Uint8Array(bytes) }) as const
+    for (const each of logs) each.writeSync([terms(6000), ...append('a')])
+    disk.capacityBytes = 0
+    logs[0]?.writeSync([terms(4000), { kind: 'trim', upTo: 1 }])
+    expect(logs[0]?.firstIndex).toBe(1)
   })
 
   test('appends resume after a trim that concerns only the tail', async () => {

@@ -559,7 +559,7 @@ export const plantedBugs: ModelBugs = {
   'shared journal: a damaged segment is deleted': [
     shared,
     'src/storage/log/shared-log/locate-entries.ts',
-    'segment.liveRecords += 1',
+    'if (segment.isDamaged) segment.liveRecords += 1',
     '',
   ],
   'shared journal: an unverified record is located': [
@@ -595,7 +595,7 @@ export const plantedBugs: ModelBugs = {
   'shared journal: deferred trims of other logs are not staged': [
     shared,
     'src/storage/log/shared-log/shared-writer.ts',
-    'this.#stageDeferred()\n',
+    'this.stageDeferred()\n',
     '',
   ],
   'shared journal: no rewrites in the background': [

@@ -59,7 +59,9 @@ function pinLog(pins: PinnedFiles, log: string): ContentBackend {
   const content = recoverLogContent(log, readSegment, found)
   const needed = [...content.entries.sequences].filter((sequence) => sequence !== tail)
   // Pins are limited. Any commit can replace a value file, whereas a purge starts with the oldest segments.
-  const values = pinValues(pins, log, [...content.meta.values()].filter(isFile))
+  const values = pinValues(pins, log, [...content.meta.values()].filter(isFile), (error) => {
+    throw error
+  })
   for (const sequence of needed)
     if (!pins.pin(segmentName(sequence))) throw segmentCorruption(log, sequence, 'is missing')
   const sizes = sizesOf(found, needed)
@@ -77,14 +79,18 @@ function pinLog(pins: PinnedFiles, log: string): ContentBackend {
   })
 }
 
-/** @throws {CorruptionError} If a file is missing. */
-export function pinValues(pins: PinnedFiles, log: string, files: readonly ValueFile[]): ValueFiles {
+export function pinValues(
+  pins: PinnedFiles,
+  log: string,
+  files: readonly ValueFile[],
+  onMissing: (error: CorruptionError) => void,
+): ValueFiles {
   const values = new ValueFiles(pins.directory, log)
   for (const value of files) {
     const file = valueFileName(value.number)
-    if (!pins.pin(file)) throw new CorruptionError({ log, file }, `${file} is missing`)
+    if (!pins.pin(file)) onMissing(new CorruptionError({ log, file }, `${file} is missing`))
     // A value without a pin is read now: it would be gone after every pass over a long log, however often retried.
-    if (!pins.isPinned(file)) values.load(value)
+    else if (!pins.isPinned(file)) values.load(value)
   }
   return values
 }

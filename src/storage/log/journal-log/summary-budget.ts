@@ -11,7 +11,7 @@ import { isFile, type MetaValue } from './change.ts'
  * Every value is charged at least the size of the largest vote, so that changing a vote never counts as
  * growth.
  */
-const smallValueBytes = 320
+export const smallValueBytes = 320
 
 /** The bytes that an entry range occupies in the summary, with its segment's row in the journal's table. */
 export const rangeBudget = 64

@@ -20,6 +20,8 @@ export interface Loss {
   readonly error: CorruptionError
   /** Whether all segments that exist are intact, so that the cause must be a missing file. */
   readonly isFileMissing: boolean
+  /** The oldest segment that is damaged or missing. */
+  readonly firstSuspect: number | undefined
 }
 
 /**
@@ -58,16 +60,15 @@ export function locateEntries(
       }
     }
 
-  const isFileMissing = !listed.some(({ isDamaged }) => isDamaged)
-  for (const segment of listed) {
-    // The lost entries may be in any of these. The disk may recover, or an operator may bring a file back.
-    if (error !== undefined && (segment.isDamaged || !present.has(segment.sequence))) {
-      segment.isDamaged = true
-      segment.liveRecords += 1
-    }
-    if (segment.liveRecords > 0) segments.addSealed(segment)
+  const suspects = listed.filter(({ sequence, isDamaged }) => isDamaged || !present.has(sequence))
+  const isFileMissing = !suspects.some(({ isDamaged }) => isDamaged)
+  // Lost entries may be in any of them. The disk may recover, or an operator may bring a file back.
+  for (const segment of suspects) {
+    segment.isDamaged = error !== undefined
+    if (segment.isDamaged) segment.liveRecords += 1
   }
-  return error && { error, isFileMissing }
+  for (const segment of listed) if (segment.liveRecords > 0) segments.addSealed(segment)
+  return error && { error, isFileMissing, firstSuspect: suspects[0]?.sequence }
 }
 
 /** Adds the records with live entries to their ranges. Returns whether all records before `end` are intact. */

@@ -114,9 +114,9 @@ export class LogState {
     )
   }
 
-  /** Returns whether `changes` would raise the {@link budget}. */
-  outgrowsBudget(changes: LogChange['meta']): boolean {
-    return this.#metaBudgetAfter(changes) > Math.max(this.#prepaidBudget, this.#metaBudget)
+  /** Returns by how much `changes` would raise the {@link budget}. */
+  budgetGrowth(changes: LogChange['meta']): number {
+    return Math.max(0, this.#metaBudgetAfter(changes) - Math.max(this.#prepaidBudget, this.#metaBudget))
   }
 
   /** Raises the {@link budget} now, so that a later commit of `changes` does not. */

@@ -84,6 +84,9 @@ export class Rewriter {
    */
   makeRoom(lastSequence: number): boolean {
     const { journal, content, records } = this.#deps
+    // A trim may have removed the one large entry of a record.
+    for (const record of content.segments.estimated)
+      if (!record.segment.isDamaged) this.#attempt(() => this.#readPart(record))
     const victims = this.#victims(lastSequence, (segment) => isSparse(segment) || hasRoomToGain(segment))
     if (this.#step(victims, 'blocking')) return true
     if (journal.sequence > lastSequence || !hasRoomToGain(content.segments.tail)) return false
@@ -194,29 +197,34 @@ export class Rewriter {
 
   /** Reads and verifies the last live records of `victim`, until they exceed `maxBytes`. */
   #read(victim: Segment, maxBytes: number): Copy[] {
-    const { name, content } = this.#deps
     const { records } = victim
     const isLive = ({ segment, from, to }: EntryRecord): boolean => segment === victim && from < to
     while (!isLive(records.at(-1) as EntryRecord)) records.pop()
     const copies: Copy[] = []
-    try {
-      for (let at = records.length - 1, bytes = 0; at >= 0 && bytes < maxBytes; at--) {
-        const original = records[at] as EntryRecord
-        if (!isLive(original)) continue
-        const [part, another] = splitIntoRecords(
-          [{ from: original.from, entries: content.readEntries(original) }],
-          0,
-        )
-        assert(part !== undefined && another === undefined, 'a copy is one record, like its original')
-        copies.push({ original, part })
-        content.segments.measure(original, bytesOf(part))
-        bytes += bytesOf(part)
-      }
-    } catch (error) {
-      victim.isDamaged = !isOutOfDescriptors(error)
-      throw toReadError(name, error)
+    for (let at = records.length - 1, bytes = 0; at >= 0 && bytes < maxBytes; at--) {
+      const original = records[at] as EntryRecord
+      if (!isLive(original)) continue
+      copies.push({ original, part: this.#readPart(original) })
+      bytes += original.liveBytes
     }
     return copies.reverse()
+  }
+
+  /** Returns the content of a copy of `record`, and notes its size. */
+  #readPart(record: EntryRecord): RecordPart {
+    const { name, content } = this.#deps
+    try {
+      const [part, another] = splitIntoRecords(
+        [{ from: record.from, entries: content.readEntries(record) }],
+        0,
+      )
+      assert(part !== undefined && another === undefined, 'a copy is one record, like its original')
+      content.segments.measure(record, bytesOf(part))
+      return part
+    } catch (error) {
+      record.segment.isDamaged ||= !isOutOfDescriptors(error)
+      throw toReadError(name, error)
+    }
   }
 
   /** Returns whether `work` has succeeded. No caller waits for a rewrite, so a failure goes to the observer. */

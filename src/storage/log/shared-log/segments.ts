@@ -37,6 +37,7 @@ export function createSegment(sequence: number, fileBytes: number): Segment {
 
 export class Segments {
   readonly #sealed = new Map<number, Segment>()
+  readonly #estimated = new Set<EntryRecord>()
   readonly #free: (sequence: number) => void
   #tail: Segment
   #sealedBytes = 0
@@ -66,6 +67,11 @@ export class Segments {
     return this.#liveBytes
   }
 
+  /** The records whose `liveBytes` is an estimate. Only those at the ends of a range can be. */
+  get estimated(): ReadonlySet<EntryRecord> {
+    return this.#estimated
+  }
+
   addSealed(segment: Segment): void {
     this.#sealed.set(segment.sequence, segment)
     this.#sealedBytes += segment.fileBytes
@@ -87,6 +93,7 @@ export class Segments {
     segment.liveBytes += liveBytes
     segment.deadBytes += bytes - liveBytes
     this.#liveBytes += liveBytes
+    if (liveBytes < bytes) this.#estimated.add(record)
   }
 
   /** Keeps only those entries of `record` that lie in `[from, to)`. */
@@ -97,10 +104,12 @@ export class Segments {
     const liveBytes = Math.ceil((record.liveBytes * (record.to - record.from)) / count)
     this.#release(record, record.liveBytes - liveBytes)
     if (record.from === record.to) this.#remove(record)
+    else if (record.to - record.from < count) this.#estimated.add(record)
   }
 
   /** Replaces the estimate of a copy's size with the real one. */
   measure(record: EntryRecord, liveBytes: number): void {
+    this.#estimated.delete(record)
     this.#release(record, record.liveBytes - liveBytes)
   }
 
@@ -118,7 +127,9 @@ export class Segments {
     this.#liveBytes -= bytes
   }
 
-  #remove({ segment }: EntryRecord): void {
+  #remove(record: EntryRecord): void {
+    const { segment } = record
+    this.#estimated.delete(record)
     segment.liveRecords -= 1
     this.#freeIfEmpty(segment)
   }

@@ -3,6 +3,7 @@ import { freeBytesReader, guardDirectory, Path, thisProcess } from '../../../bas
 import {
   backgroundReporter,
   ClosedError,
+  CorruptionError,
   checkDirectory,
   checkLogName,
   checkStoreOptions,
@@ -235,6 +236,8 @@ export class SharedJournal {
     this.#isClosed = true
     this.#shared.stop()
     journal.failpoints.releaseHolds()
+    // Then the first log's flush serves all.
+    if (mode === 'close' && journal.failure === undefined) this.#shared.stageDeferred()
     const errors: unknown[] = []
     for (const log of this.#openLogs.values())
       try {
@@ -295,7 +298,11 @@ function recover(directory: Path, options: SharedJournalOptions): Recovered {
       free: (sequence) => journal.free(sequence),
     })
     const loss = locateEntries(content, found, new SegmentReader(path, found.journalId))
-    if (loss?.isFileMissing && !options.allowMissingSegments) throw loss.error
+    if (loss?.isFileMissing && !options.allowMissingSegments) {
+      const detail =
+        'a segment is missing. To trim or remove the logs that have lost entries, open it with `allowMissingSegments`'
+      throw new CorruptionError({ log: name }, detail, { cause: loss.error })
+    }
     const journal: Journal = new Journal(found, {
       directory: path,
       log: name,

@@ -5,6 +5,7 @@ import {
   assertJournalExists,
   findJournal,
   readConsistentView,
+  repeatsToConfirm,
   SegmentReader,
   segmentName,
 } from '../../journal/index.ts'
@@ -24,22 +25,24 @@ export interface SharedJournalView {
 }
 
 /**
- * Opens a view. Entries that are lost stay in their logs, and reading them throws `CorruptionError`.
+ * Opens a view. Entries and values that are lost stay in their logs, and reading them throws `CorruptionError`.
  *
- * @throws {CorruptionError} If the last segment is corrupt, or a value file is missing.
+ * @throws {CorruptionError} If the last segment is corrupt.
  * @throws {FormatVersionError} If the journal has another format version.
  */
 export function openSharedJournalView(directory: Path): SharedJournalView {
-  try {
-    // The owner may have rewritten an entry and freed its segment since the tail was read. Only a real loss repeats.
-    return readConsistentView(directory, (pins) => pinJournal(pins, false))
-  } catch (error) {
-    if (!(error instanceof CorruptionError)) throw error
-    return readConsistentView(directory, (pins) => pinJournal(pins, true))
+  const counts = new Map<string, number>()
+  // Since the tail was read, the owner may have replaced a value, or rewritten an entry and freed its segment. But then
+  // the next attempts do not miss the same files, whereas the owner keeps a damaged segment for as long as it matters.
+  const retryUnlessConfirmed = (losses: string): void => {
+    counts.set(losses, (counts.get(losses) ?? 0) + 1)
+    if (counts.get(losses) !== repeatsToConfirm)
+      throw new CorruptionError({ log: directory.absolute }, losses)
   }
+  return readConsistentView(directory, (pins) => pinJournal(pins, retryUnlessConfirmed))
 }
 
-function pinJournal(pins: PinnedFiles, acceptsLoss: boolean): SharedJournalView {
+function pinJournal(pins: PinnedFiles, onLoss: (description: string) => void): SharedJournalView {
   const { directory } = pins
   const identity = { log: directory.absolute, kind: 'shared journal' } as const
   assertJournalExists(directory, identity)
@@ -52,9 +55,11 @@ function pinJournal(pins: PinnedFiles, acceptsLoss: boolean): SharedJournalView 
       sequence === found.sequence ? found.segment : reader.read(sequence, from, to),
     free: () => undefined,
   })
-  const values = pinValues(pins, identity.log, content.valueFiles)
+  const losses: string[] = []
+  const values = pinValues(pins, identity.log, content.valueFiles, ({ detail }) => losses.push(detail))
   const loss = locateEntries(content, { ...found, older }, reader)
-  if (loss !== undefined && !acceptsLoss) throw loss.error
+  if (loss !== undefined) losses.push(`entries are lost, in or after segment ${loss.firstSuspect}`)
+  if (losses.length > 0) onLoss(losses.join())
   const sizes = sizesOf(found, [...content.segments.sealed.keys()])
   return {
     logNames: [...content.logs.keys()].sort(),

@@ -3,10 +3,10 @@ import type { FailpointRegistry } from '../../../../failpoints/index.ts'
 import { type BackgroundReporter, type Durability, HoldfastError, WriteGuard } from '../../../base/index.ts'
 import type { Journal, SpaceRequest } from '../../journal/index.ts'
 import { firstChangedIndex, isDiskFull, type LogWrites } from '../backend.ts'
-import { encodeChange, type LogChange } from '../journal-log/change.ts'
+import { encodeChange, isFile, type LogChange } from '../journal-log/change.ts'
 import { CommitWriter } from '../journal-log/commit-writer.ts'
 import { type RecordPart, splitIntoRecords } from '../journal-log/entry-records.ts'
-import { type Budgeted, rangeBudget, requiredReserveBytes } from '../journal-log/summary-budget.ts'
+import { type Budgeted, rangeBudget, smallValueBytes } from '../journal-log/summary-budget.ts'
 import type { ValueFiles } from '../journal-log/value-files.ts'
 import { LogState } from './log-state.ts'
 import { bytesOf, RecordWriter, totalBytesOf } from './record-writer.ts'
@@ -70,8 +70,7 @@ export class SharedWriter {
   write(log: LogState, writes: LogWrites, call: Call): void {
     const { journal, content } = this.#deps
     const { writer, operation, durability } = call
-    this.forgetDeferred(log)
-    this.#commit(call, () => {
+    this.#commit(call, log, () => {
       const change = writer.prepareChange(writes, operation, durability)
       const encoded = encodeChange(change)
       const parts = splitIntoRecords(writes.runs, encoded.length)
@@ -85,6 +84,7 @@ export class SharedWriter {
         throw error
       }
 
+      this.forgetDeferred(log)
       const { liveBytes } = content.segments
       journal.whenDurable(log.trackCommit(firstChangedIndex(log.bounds, writes)))
       writer.removeWhenDurable(content.change(log, change))
@@ -115,7 +115,7 @@ export class SharedWriter {
     const call = { writer, operation: 'open', durability: 'blocking' } as const
     const encoded = Buffer.from(name)
     const [part] = splitIntoRecords([], encoded.length) as [RecordPart]
-    this.#commit(call, () => {
+    this.#commit(call, log, () => {
       const reserveBytes = 2 * (content.summaryBudget + log.budget)
       this.#reserveSpace({ bytes: bytesOf(part), priority: 'normal', reserveBytes }, call)
       content.add(log)
@@ -129,7 +129,7 @@ export class SharedWriter {
   remove(log: LogState, writer: CommitWriter): void {
     const call = { writer, operation: 'remove', durability: 'blocking' } as const
     const [part] = splitIntoRecords([], 0) as [RecordPart]
-    this.#commit(call, () => {
+    this.#commit(call, log, () => {
       this.#reserveSpace({ bytes: bytesOf(part), priority: 'essential' }, call)
       writer.removeWhenDurable(this.#deps.content.remove(log))
       this.#records.add({ kind: 'remove', logId: log.id, generation: 0 }, part, undefined, true)
@@ -147,7 +147,7 @@ export class SharedWriter {
   }
 
   /** Runs `stage`. While that finds the disk full, it frees space and tries again. */
-  #commit({ writer, operation, durability }: Call, stage: () => void): void {
+  #commit({ writer, operation, durability }: Call, log: LogState, stage: () => void): void {
     const { journal } = this.#deps
     const lastSequence = journal.sequence
     this.#exclusively(operation, () => writer.begin(operation, durability))
@@ -157,8 +157,10 @@ export class SharedWriter {
         return
       } catch (error) {
         if (!isDiskFull(error)) throw error
-        // Trims free their space only once they are durable, whichever log has made them.
-        this.#stageDeferred()
+        // Trims free their space only once they are durable, whichever log has made them. This log is in the
+        // middle of a call, and stages its own if that fails.
+        this.forgetDeferred(log)
+        this.stageDeferred()
         const hasStaged =
           !journal.isDurable || this.#exclusively(operation, () => this.#rewriter.makeRoom(lastSequence))
         if (!hasStaged && journal.failure === undefined) throw error
@@ -167,7 +169,8 @@ export class SharedWriter {
     }
   }
 
-  #stageDeferred(): void {
+  /** Stages the deferred operations of all logs. */
+  stageDeferred(): void {
     const stages = [...this.#deferring.values()]
     this.#deferring.clear()
     for (const stage of stages)
@@ -179,15 +182,18 @@ export class SharedWriter {
       }
   }
 
-  /**
-   * Metadata may grow the summary to five eighths of a reserve file, and entries to three quarters. So metadata that has
-   * taken all its room on a full disk cannot keep appends from resuming.
-   */
+  /** Divides the summary's budget by the share of a reserve file that it may take. README.md explains the shares. */
   #requiredReserveBytes(log: LogState, meta: LogChange['meta'], runs: number): number {
-    const { summaryBudget } = this.#deps.content
-    if (log.outgrowsBudget(meta))
-      return requiredReserveBytes({ summaryBudget, meta: log.meta }, meta, runs, 'replacement')
-    return runs === 0 ? 0 : (4 / 3) * (summaryBudget + runs * rangeBudget)
+    const growth = log.budgetGrowth(meta)
+    const budget = this.#deps.content.summaryBudget + growth + runs * rangeBudget
+    if (growth === 0) return runs === 0 ? 0 : budget / (3 / 4)
+    // A large value that shrinks can move from its file into the summary, as Raft's table of terms does in a purge.
+    const addsLargeValue = [...meta].some(([key, value]) => {
+      const before = log.meta.get(key)
+      const beforeBytes = isFile(before) ? before.bytes : (before?.length ?? 0)
+      return !isFile(value) && (value?.length ?? 0) > Math.max(smallValueBytes, beforeBytes)
+    })
+    return budget / (addsLargeValue ? 1 / 2 : 5 / 8)
   }
 
   #reserveSpace(request: SpaceRequest, { writer, operation }: Call): void {
@@ -205,10 +211,19 @@ export class SharedWriter {
     const range = content.addEntries(log, part.from, to)
     if (range === undefined) return
     const bytes = bytesOf(part)
-    const from = Math.max(part.from, range.from)
-    const record = { owner: range, from, to, segment: content.segments.tail, offset, bytes, liveBytes: bytes }
+    const record = {
+      owner: range,
+      from: part.from,
+      to,
+      segment: content.segments.tail,
+      offset,
+      bytes,
+      liveBytes: bytes,
+    }
     range.records.push(record)
     content.segments.add(record)
+    // The commit may also have trimmed some of them.
+    if (part.from < range.from) content.segments.cut(record, range.from, to)
   }
 
   #exclusively<T>(operation: string, work: () => T): T {

@@ -334,7 +334,7 @@ export async function benchGroups(root: string, print: Print, storeNames: StoreN
         longestStallMs(replies),
         openMs,
         replies.at(-1)?.memoryMebibytes,
-        ...(await measureSteadyState(worker, groups, 40 * saves)),
+        ...(await measureSteadyState(worker, groups, 20 * saves)),
       ]
       const cells = figures.map((figure) => (figure === undefined ? '' : formatFigure(figure)))
       printRow([formatFigure(groups), groupStores[worker.name] ?? worker.name, ...cells])
@@ -345,6 +345,6 @@ export async function benchGroups(root: string, print: Print, storeNames: StoreN
   }
   print(`\nEach store had a round to warm up, and then ${rounds} rounds of ${formatFigure(saves)} saves.`)
   print(
-    `The steady state then had two rounds of about ${formatFigure(40 * saves)} saves, of which the second counts.`,
+    `The steady state then had two rounds of about ${formatFigure(20 * saves)} saves, of which the second counts.`,
   )
 }

@@ -65,7 +65,7 @@ function simulatedJournal() {
       busy.writeSync([{ kind: 'trim', upTo: busy.nextIndex }, ...append('b', 9000)])
     }
   }
-  return { disk, journal, quiet, write }
+  return { disk, journal, busy, quiet, write }
 }
 
 test('verify tries again as often as the owner rewrites a segment that it has not pinned yet', async () => {
@@ -91,6 +91,28 @@ test('verify tries again as often as the owner rewrites a segment that it has no
   })
   expect(await verifyStores(new Path('/j', racing))).toMatchObject([{ errors: [] }, { errors: [] }])
   expect(races).toBeGreaterThan(8)
+})
+
+test('verify tries again while the owner rewrites one segment after another into the same tail', async () => {
+  const { disk, busy, quiet } = simulatedJournal()
+  for (let count = 0; count < 20; count++) {
+    quiet.writeSync(append('q'))
+    busy.writeSync(append('b', count < 19 ? 15_000 : 2000))
+  }
+  // Too little space for spare segments, which would keep their names.
+  disk.capacityBytes = disk.usedBytes + 50_000
+  busy.writeSync([{ kind: 'trim', upTo: 20 }])
+  let races = 0
+  const racing = decorate(disk, {
+    openSync(path, mode) {
+      if (path.endsWith('segment-0000000001') && races++ < 6) busy.writeSync(append('b', 1024))
+      return disk.openSync(path, mode)
+    },
+  })
+  expect(await verifyStores(new Path('/j', racing))).toMatchObject([
+    { errors: [] },
+    { errors: [], items: 20 },
+  ])
 })
 
 test('verify blames a missing value file only on its log', async () => {

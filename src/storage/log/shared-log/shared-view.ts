@@ -33,7 +33,7 @@ export interface SharedJournalView {
 export function openSharedJournalView(directory: Path): SharedJournalView {
   const counts = new Map<string, number>()
   // Since the tail was read, the owner may have replaced a value, or rewritten an entry and freed its segment. But then
-  // the next attempts do not miss the same files, whereas the owner keeps a damaged segment for as long as it matters.
+  // the next attempts do not miss the same value, or the same entry in the same segment. A real loss repeats exactly.
   const retryUnlessConfirmed = (losses: string): void => {
     counts.set(losses, (counts.get(losses) ?? 0) + 1)
     if (counts.get(losses) !== repeatsToConfirm)
@@ -58,7 +58,7 @@ function pinJournal(pins: PinnedFiles, onLoss: (description: string) => void): S
   const losses: string[] = []
   const values = pinValues(pins, identity.log, content.valueFiles, ({ detail }) => losses.push(detail))
   const loss = locateEntries(content, { ...found, older }, reader)
-  if (loss !== undefined) losses.push(`entries are lost, in or after segment ${loss.firstSuspect}`)
+  if (loss !== undefined) losses.push(`${loss.error.message}, in or after segment ${loss.firstSuspect}`)
   if (losses.length > 0) onLoss(losses.join())
   const sizes = sizesOf(found, [...content.segments.sealed.keys()])
   return {

@@ -29,6 +29,9 @@ export interface LogChange {
   readonly meta: ReadonlyMap<string, MetaValue | undefined>
 }
 
+/** The `truncateFrom` of a commit without a truncation. It is above every entry index. */
+export const nothingTruncated: number = Number.MAX_SAFE_INTEGER
+
 const boundsBytes = 40
 const keyHeaderBytes = 8
 const fileBytes = 12
@@ -52,7 +55,7 @@ export function encodeChange({ bounds, truncateFrom, meta }: LogChange): Buffer 
       value === undefined ? forms.deleted : isFile(value) ? forms.file : forms.inline,
       at,
     )
-    at = bytes.writeUInt32LE(isFile(value) ? value.bytes : (value?.length ?? 0), at)
+    at = bytes.writeUInt32LE(valueBytes(value), at)
     at += key.copy(bytes, at)
     if (isFile(value)) {
       at = bytes.writeUInt32LE(value.checksum, writeIndex(bytes, value.number, at))
@@ -95,4 +98,9 @@ export function decodeChange(bytes: Buffer): LogChange & { readonly end: number 
 
 export function isFile(value: MetaValue | undefined): value is ValueFile {
   return value !== undefined && 'checksum' in value
+}
+
+/** Returns the length of a value, wherever it is stored. A missing value has length 0. */
+export function valueBytes(value: MetaValue | undefined): number {
+  return isFile(value) ? value.bytes : (value?.length ?? 0)
 }

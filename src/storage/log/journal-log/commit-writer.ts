@@ -13,7 +13,7 @@ import {
 } from '../../../base/index.ts'
 import type { Journal } from '../../journal/index.ts'
 import type { LogWrites } from '../backend.ts'
-import { isFile, type LogChange, type MetaValue, type ValueFile } from './change.ts'
+import { isFile, type LogChange, type MetaValue, type ValueFile, valueBytes } from './change.ts'
 import { type Budgeted, fitsReserve } from './summary-budget.ts'
 import { maxInlineBytes, type ValueFiles } from './value-files.ts'
 
@@ -71,7 +71,7 @@ export class CommitWriter {
     // A purge rewrites Raft's table of terms, which can be large. So that it works on a full disk, a value
     // that does not grow may be stored inline. In the background, a full disk would be noticed too late.
     const previous = content.meta.get(key)
-    const mayBeInline = value.length <= (isFile(previous) ? previous.bytes : (previous?.length ?? 0))
+    const mayBeInline = value.length <= valueBytes(previous)
     const isBackground = durability === 'background' && journal.canAllocateLater(value.length)
     if (isBackground && mayBeInline && fitsReserve(content, new Map([[key, value]]), journal.reserveBytes))
       return new Uint8Array(value)

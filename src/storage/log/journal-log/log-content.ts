@@ -9,19 +9,18 @@ import { afterAppend, boundsEqual, emptyBounds, type LogBounds } from '../bounds
 import {
   decodeChange,
   encodeChange,
-  isFile,
   type LogChange,
   type MetaValue,
+  nothingTruncated,
   type ValueFile,
 } from './change.ts'
 import { EntryIndex, type EntryRange } from './entry-index.ts'
 import { EntryReader, type ReadSegment } from './entry-reader.ts'
 import { readIndex, readPart, writeIndex } from './entry-records.ts'
-import { budgetOf, rangeBudget } from './summary-budget.ts'
+import { LogMeta } from './log-meta.ts'
+import { rangeBudget } from './summary-budget.ts'
 
 const rangeBytes = 40
-/** The `truncateFrom` of a commit without a truncation. It is above every entry index. */
-const nothingTruncated: number = Number.MAX_SAFE_INTEGER
 
 export const emptyLogSummary: Uint8Array = encodeLogSummary(emptyBounds, new Map(), [])
 
@@ -35,8 +34,7 @@ export interface ObsoleteFiles {
 export class LogContent {
   readonly #entries: EntryIndex
   readonly #reader: EntryReader
-  readonly #meta: Map<string, MetaValue>
-  #metaBudget = 0
+  readonly #meta = new LogMeta()
   #bounds: LogBounds
 
   /** @param body The body of the segment summary to start from. */
@@ -53,8 +51,7 @@ export class LogContent {
         endOffset: readIndex(bytes, at + 32),
       })
     this.#bounds = bounds
-    this.#meta = meta as Map<string, MetaValue>
-    for (const [key, value] of meta) this.#metaBudget += budgetOf(key, value)
+    this.#meta.apply(meta)
     this.#entries = new EntryIndex(ranges)
     this.#reader = new EntryReader(log, readSegment)
   }
@@ -64,7 +61,7 @@ export class LogContent {
   }
 
   get meta(): ReadonlyMap<string, MetaValue> {
-    return this.#meta
+    return this.#meta.values
   }
 
   get entries(): EntryIndex {
@@ -77,12 +74,12 @@ export class LogContent {
 
   /** An upper bound on the size of the next summary, including the journal's headers and segment table. */
   get summaryBudget(): number {
-    return 512 + this.#metaBudget + rangeBudget * this.#entries.ranges.length
+    return 512 + this.#meta.budget + rangeBudget * this.#entries.ranges.length
   }
 
   /** Encodes the bounds, metadata and entry ranges for the next segment's summary. */
   encodeSummary(): Uint8Array {
-    return encodeLogSummary(this.#bounds, this.#meta, this.#entries.ranges)
+    return encodeLogSummary(this.#bounds, this.meta, this.#entries.ranges)
   }
 
   /** Applies a commit recovered from segment `sequence`. */
@@ -118,14 +115,7 @@ export class LogContent {
   }
 
   change({ bounds, truncateFrom, meta }: LogChange): ObsoleteFiles {
-    const files: ValueFile[] = []
-    for (const [key, value] of meta) {
-      const before = this.#meta.get(key)
-      this.#metaBudget += budgetOf(key, value) - budgetOf(key, before)
-      if (isFile(before)) files.push(before)
-      if (value === undefined) this.#meta.delete(key)
-      else this.#meta.set(key, value)
-    }
+    const files = this.#meta.apply(meta)
     this.#bounds = bounds
     return { sequences: this.#entries.cut(bounds.first, truncateFrom), files }
   }

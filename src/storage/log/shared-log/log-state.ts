@@ -9,18 +9,20 @@
  *          for each range: u48 generation, u64 first index, u64 end
  *          the bounds and all metadata: see `encodeChange`
  */
+
 import { partitionPoint } from '../../../base/index.ts'
 import { emptyBounds, type LogBounds } from '../bounds.ts'
 import {
   decodeChange,
   encodeChange,
-  isFile,
   type LogChange,
   type MetaValue,
+  nothingTruncated,
   type ValueFile,
 } from '../journal-log/change.ts'
 import { readIndex, writeIndex } from '../journal-log/entry-records.ts'
-import { budgetOf, rangeBudget } from '../journal-log/summary-budget.ts'
+import { LogMeta } from '../journal-log/log-meta.ts'
+import { rangeBudget } from '../journal-log/summary-budget.ts'
 import { counterBytes, type Owner } from './records.ts'
 import type { EntryRecord, Segments } from './segments.ts'
 
@@ -40,7 +42,7 @@ const minMetaBudget = 2048
 export class LogState {
   readonly id: number
   readonly name: string
-  readonly #meta = new Map<string, MetaValue>()
+  readonly #meta = new LogMeta()
   /**
    * The lowest index that each commit changes, until it is durable. A commit is left out if a later one changes a lower
    * index, so the first is the lowest of all.
@@ -49,7 +51,6 @@ export class LogState {
   #ranges: Range[] = []
   #bounds = emptyBounds
   #generation = 0
-  #metaBudget = 0
   #prepaidBudget = minMetaBudget
 
   constructor(id: number, name: string) {
@@ -83,10 +84,7 @@ export class LogState {
     at += bytes.write(this.name, at, 'latin1')
     for (const { generation, from, to } of this.#ranges)
       at = writeIndex(bytes, to, writeIndex(bytes, from, bytes.writeUIntLE(generation, at, counterBytes)))
-    return [
-      bytes,
-      encodeChange({ bounds: this.#bounds, truncateFrom: Number.MAX_SAFE_INTEGER, meta: this.#meta }),
-    ]
+    return [bytes, encodeChange({ bounds: this.#bounds, truncateFrom: nothingTruncated, meta: this.meta })]
   }
 
   get bounds(): LogBounds {
@@ -94,7 +92,7 @@ export class LogState {
   }
 
   get meta(): ReadonlyMap<string, MetaValue> {
-    return this.#meta
+    return this.#meta.values
   }
 
   get ranges(): readonly Range[] {
@@ -109,25 +107,19 @@ export class LogState {
   get budget(): number {
     return (
       this.name.length +
-      Math.max(this.#prepaidBudget, this.#metaBudget) +
+      Math.max(this.#prepaidBudget, this.#meta.budget) +
       rangeBudget * (this.#ranges.length + 1)
     )
   }
 
   /** Returns by how much `changes` would raise the {@link budget}. */
   budgetGrowth(changes: LogChange['meta']): number {
-    return Math.max(0, this.#metaBudgetAfter(changes) - Math.max(this.#prepaidBudget, this.#metaBudget))
+    return Math.max(0, this.#meta.budgetAfter(changes) - Math.max(this.#prepaidBudget, this.#meta.budget))
   }
 
   /** Raises the {@link budget} now, so that a later commit of `changes` does not. */
   prepay(changes: LogChange['meta']): void {
-    this.#prepaidBudget = Math.max(this.#prepaidBudget, this.#metaBudgetAfter(changes))
-  }
-
-  #metaBudgetAfter(changes: LogChange['meta']): number {
-    let budget = this.#metaBudget
-    for (const [key, value] of changes) budget += budgetOf(key, value) - budgetOf(key, this.#meta.get(key))
-    return budget
+    this.#prepaidBudget = Math.max(this.#prepaidBudget, this.#meta.budgetAfter(changes))
   }
 
   /** The lowest index that a crash could remove or change, or `Infinity` if all commits are durable. */
@@ -145,14 +137,7 @@ export class LogState {
 
   /** Applies the change of a commit, before its entries are added. Returns the value files that it has replaced. */
   change({ bounds, truncateFrom, meta }: LogChange, segments: Segments): ValueFile[] {
-    const files: ValueFile[] = []
-    for (const [key, value] of meta) {
-      const before = this.#meta.get(key)
-      this.#metaBudget += budgetOf(key, value) - budgetOf(key, before)
-      if (isFile(before)) files.push(before)
-      if (value === undefined) this.#meta.delete(key)
-      else this.#meta.set(key, value)
-    }
+    const files = this.#meta.apply(meta)
     // Only a truncation lets an index be written again.
     if (truncateFrom < this.#bounds.end) this.#generation += 1
     this.#bounds = bounds

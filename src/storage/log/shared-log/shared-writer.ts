@@ -3,7 +3,7 @@ import type { FailpointRegistry } from '../../../../failpoints/index.ts'
 import { type BackgroundReporter, type Durability, HoldfastError, WriteGuard } from '../../../base/index.ts'
 import type { Journal, SpaceRequest } from '../../journal/index.ts'
 import { firstChangedIndex, isDiskFull, type LogWrites } from '../backend.ts'
-import { encodeChange, isFile, type LogChange } from '../journal-log/change.ts'
+import { encodeChange, isFile, type LogChange, valueBytes } from '../journal-log/change.ts'
 import { CommitWriter } from '../journal-log/commit-writer.ts'
 import { type RecordPart, splitIntoRecords } from '../journal-log/entry-records.ts'
 import { type Budgeted, rangeBudget, smallValueBytes } from '../journal-log/summary-budget.ts'
@@ -190,7 +190,7 @@ export class SharedWriter {
     // A large value that shrinks can move from its file into the summary, as Raft's table of terms does in a purge.
     const addsLargeValue = [...meta].some(([key, value]) => {
       const before = log.meta.get(key)
-      const beforeBytes = isFile(before) ? before.bytes : (before?.length ?? 0)
+      const beforeBytes = valueBytes(before)
       return !isFile(value) && (value?.length ?? 0) > Math.max(smallValueBytes, beforeBytes)
     })
     return budget / (addsLargeValue ? 1 / 2 : 5 / 8)

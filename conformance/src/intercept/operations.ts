@@ -194,15 +194,15 @@ export function* writeAll(
 /** As in libuv, a copy onto the source itself changes nothing, and a failed copy is removed. */
 function copyFile(calls: SystemCalls, from: Path, to: Path, flags = 0): Operation<void> {
   return withFile(calls, from, { flag: 'r' }, function* (source) {
-    const { dev, ino, mode } = statSync(from, { bigint: true })
+    const stats = statSync(from, { bigint: true })
     // Windows refuses a directory before it touches the target.
-    if (process.platform === 'win32' && statSync(from).isDirectory()) return copyFileSync(from, to)
+    if (process.platform === 'win32' && stats.isDirectory()) return copyFileSync(from, to)
     const flag = flags & fs.constants.COPYFILE_EXCL ? 'wx' : 'w'
     const existing = flag === 'w' && existsSync(to) ? statSync(to, { bigint: true }) : undefined
-    if (existing?.isFile() && existing.ino === ino && existing.dev === dev) return
+    if (existing?.isFile() && existing.ino === stats.ino && existing.dev === stats.dev) return
     yield* withFile(calls, to, { flag }, function* (target) {
       try {
-        fchmodSync(target, Number(mode & 0o777n))
+        fchmodSync(target, Number(stats.mode & 0o777n))
         yield* writeAll(calls, target, yield* calls.readToEnd(source))
       } catch (error) {
         yield* calls.remove('unlink', to)

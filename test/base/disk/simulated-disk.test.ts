@@ -110,7 +110,8 @@ test('without faults it behaves like the real file system', () => {
     rmdir: (path: Path) => path.rmdir(),
     unlink: (path: Path) => path.unlink(),
     // Below a file, Windows reports a missing directory where POSIX reports an error.
-    list: (path: Path) => path.parent.stat()?.kind === 'directory' && path.names().sort(),
+    list: (path: Path) =>
+      (process.platform !== 'win32' || path.parent.stat()?.kind === 'directory') && path.names().sort(),
     read: (path: Path) => path.stat()?.kind === 'file' && readFileSync(path).toString('hex'),
     create: (path: Path) => createFileSync(path, Buffer.from('new')),
     write: (path: Path, size: number) =>

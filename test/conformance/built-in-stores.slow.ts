@@ -31,7 +31,8 @@ test('records the journal without strace, and says why LMDB is skipped', () => {
   expect(status, output).toBe(0)
   for (const mode of ['power-loss', 'io-errors'])
     expect(storesThatPass(results, mode)).toEqual(stores.slice(0, 3))
-  expect(output).toMatch(/^power-loss .* skipped +skipped$/m)
+  // The table has too many stores for one line, so LMDB's two are in different parts of it.
+  expect(output.match(/^power-loss .* skipped$/gm)).toHaveLength(2)
   expect(output).toMatch(
     /^skipped +power-loss, io-errors \(lmdb-log, lmdb-state-machine\): .* strace is not installed$/m,
   )

@@ -10,34 +10,34 @@ import {
 } from '../hosts/simulated-cluster.ts'
 import { stepMs, Timeline } from '../hosts/timeline.ts'
 import { MemoryNetwork } from '../network/index.ts'
-import type { FaultEvent, FaultSchedule } from '../schedule/fault-schedule.ts'
+import type { FaultEvent } from '../schedule/fault-schedule.ts'
 import type { EngineFault } from '../schedule/scenarios.ts'
 import type { ScheduleViolation } from '../schedule/seeds.ts'
-import { type EngineReport, emptyEngineReport } from './engine.ts'
+import { type EngineCounts, emptyEngineCounts } from './engine.ts'
 import { EngineHistory } from './engine-history.ts'
 import { type Engine, EngineHost, type EngineWorld } from './engine-process.ts'
+import { type EngineSchedule, nominalElectionSteps, phaseSteps, stretch } from './engine-schedule.ts'
 import type { NodeEvent } from './node-events.ts'
 import { SafetyMonitor } from './safety-monitor.ts'
 import type { Subject } from './story.ts'
 
 export interface EngineViolation extends ScheduleViolation {
-  readonly schedule: FaultSchedule
+  readonly schedule: EngineSchedule
   readonly events: readonly NodeEvent[]
   readonly subject: Subject | undefined
 }
 
 export interface EngineRun {
   readonly violation: EngineViolation | undefined
-  readonly report: EngineReport
+  readonly report: EngineCounts
   readonly events: readonly NodeEvent[]
 }
 
-export const phases = 5
-/** The steps of the schedule that are set aside for each phase. It ends after its last event. */
-export const phaseSteps = 400
 /** Number of commands that a follower misses. An engine that compacts more often must then send a snapshot. */
 const missedCommands = 50
 const retrySteps = 10
+/** Twice the longest election timeout that is supported. */
+const maxElectionSteps = 800
 
 const noLeaderAdvice =
   'Check that `status` reports `isLeader`, that `receive` and `send` are connected, and that the engine runs on ' +
@@ -48,17 +48,28 @@ const noClaimAdvice =
 
 /** @param isWatched Whether to record the writes too, which a story needs. */
 export async function runEngine(
-  schedule: FaultSchedule,
+  schedule: EngineSchedule,
   engine: Engine,
   faults: readonly EngineFault[],
   isWatched = false,
 ): Promise<EngineRun> {
   const timeline = new Timeline()
-  const [history, report] = [new EngineHistory(timeline, engine.ignore), emptyEngineReport()]
+  const [history, report] = [new EngineHistory(timeline, engine.ignore), emptyEngineCounts()]
   const network = new MemoryNetwork({ manual: true })
   const hosts = new Map<number, EngineHost>()
   const monitor = new SafetyMonitor(hosts, history)
-  const world = { engine, faults, schedule, timeline, network, history, monitor, report, hosts }
+  const world = {
+    engine,
+    faults,
+    schedule,
+    timeline,
+    network,
+    history,
+    monitor,
+    report,
+    hosts,
+    isReading: true,
+  }
   const cluster = new EngineCluster(world)
   if (isWatched) for (const host of hosts.values()) history.watch(host)
   const random = new SeededRandom(schedule.seed, 'phases')
@@ -66,11 +77,12 @@ export async function runEngine(
   await cluster.run(async () => {
     // Most runs let the cluster form first, however long its elections take.
     if (random.chance(0.7)) await cluster.commit('the new cluster', [...hosts.values()])
-    for (let phase = 0; phase < phases; phase++) {
-      const isLast = phase === phases - 1
-      if (isLast && canLose('partition')) await cluster.leaveBehind(random.integer(1, hosts.size))
-      const last = schedule.events.findLast(({ at }) => at < (phase + 1) * phaseSteps)
-      await cluster.injectFaults(phase * phaseSteps, (last?.at ?? 0) + retrySteps)
+    for (let phase = 0; phase < schedule.phases.length; phase++) {
+      const isLast = phase === schedule.phases.length - 1
+      world.isReading = phase < schedule.phasesWithReads
+      if (isLast && canLose('partition'))
+        await cluster.leaveBehind(random.integer(1, hosts.size), random.chance(0.5))
+      await cluster.injectPhase(phase)
       if (phase % 2 === 1 && canLose(schedule.lastingFault === 'down' ? 'crash' : 'partition'))
         await cluster.commit('a healthy quorum', cluster.breakMinority())
       await cluster.converge()
@@ -89,6 +101,7 @@ export async function runEngine(
 
 class EngineCluster extends SimulatedCluster<EngineHost, EngineWorld> {
   #probes = 0
+  #electionSteps: number | undefined
 
   constructor(world: EngineWorld) {
     super(world, 'node')
@@ -104,10 +117,45 @@ class EngineCluster extends SimulatedCluster<EngineHost, EngineWorld> {
     return [...this.world.hosts.values()].filter(({ status }) => status?.isLeader)
   }
 
-  /** Makes a node need a snapshot, which it then receives amid the next faults. */
-  async leaveBehind(id: number): Promise<void> {
+  async injectPhase(phase: number): Promise<void> {
+    const { schedule } = this.world
+    const from = phase * phaseSteps
+    let events = schedule.events
+      .filter(({ at }) => from <= at && at < from + phaseSteps)
+      .map((event): FaultEvent => ({ ...event, at: event.at - from }))
+    if (schedule.phases[phase] === 'takeovers' && events.length > 0) {
+      this.#electionSteps ??= await this.#timeElection()
+      const factor = this.#electionSteps / nominalElectionSteps
+      events = events.map((event) => stretch(event, factor))
+    }
+    const ends = events.map((event) => event.at + (event.kind === 'election' ? event.durationSteps : 0))
+    await this.injectFaults(events, Math.max(0, ...ends) + retrySteps)
+  }
+
+  /** Returns the number of steps in which the engine replaces a leader that is cut off. Only it knows its timeouts. */
+  async #timeElection(): Promise<number> {
+    const { hosts, timeline } = this.world
+    await this.converge()
+    const start = timeline.step
+    const election = { kind: 'election', order: [...hosts.keys()], rival: undefined, isSplit: true } as const
+    await this.injectFaults(
+      [{ ...election, durationSteps: 0, waitSteps: maxElectionSteps, at: 0, member: 1 }],
+      1,
+    )
+    const steps = timeline.step - start
+    await this.converge()
+    return steps
+  }
+
+  /**
+   * Makes a node need a snapshot, which it then receives amid the next faults.
+   *
+   * @param canReceive Whether only its answers are lost. It then seems further behind than it is.
+   */
+  async leaveBehind(id: number, canReceive: boolean): Promise<void> {
     const { hosts, network } = this.world
-    network.isolate(id)
+    if (canReceive) network.inject({ kind: 'drop', from: id })
+    else network.isolate(id)
     await this.commit(
       'a healthy quorum',
       [...hosts.values()].filter((host) => host.id !== id),

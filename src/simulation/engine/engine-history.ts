@@ -20,8 +20,8 @@ export const ignorableRules = [
 /** The rules after whose violation a run of `simulateEngine` can continue. */
 export type IgnorableRule = (typeof ignorableRules)[number]
 
-/** The rules that `docs/testing.md` defines. */
-type Rule = IgnorableRule | 'State Machine Safety' | 'Liveness' | 'Node Interface'
+/** The rules that `docs/testing.md` defines, and the one failure that breaks no rule of consensus. */
+type Rule = IgnorableRule | 'State Machine Safety' | 'Liveness' | 'Node Interface' | 'Uncaught exception'
 
 /** Far above what a step needs, and low enough to be reached before the memory is exhausted. */
 const maxEventsPerStep = 5000
@@ -32,6 +32,8 @@ export class EngineHistory {
   /** The longest sequence of commands that any node has applied. */
   readonly applied: string[] = []
   readonly acknowledged: EventOf<'acknowledge'>[] = []
+  /** For each command that a client has seen, the event that first showed it. A read stands for its last command. */
+  readonly seen: EventOf<'acknowledge' | 'answer'>[] = []
   /** The leader of each term, by its description. */
   readonly leaders: Map<string, number> = new Map()
   /** Description of the first violation found, and the error behind it. */
@@ -58,7 +60,7 @@ export class EngineHistory {
   blame(rule: Rule, subject: Subject, offense: string, cause?: unknown): void {
     if (this.failure !== undefined || this.#ignored.includes(rule)) return
     this.recordWrites()
-    this.failure = `${rule} violated: node ${subject.id} ${offense}`
+    this.failure = `${rule === 'Uncaught exception' ? `${rule} in` : `${rule} violated:`} node ${subject.id} ${offense}`
     this.rule = rule
     this.subject = subject
     this.cause = cause
@@ -99,7 +101,16 @@ export class EngineHistory {
   }
 
   recordAcknowledgement(id: number, command: string): void {
-    this.acknowledged.push(this.record(id, { kind: 'acknowledge', command }))
+    const acknowledgement = this.record(id, { kind: 'acknowledge', command })
+    this.acknowledged.push(acknowledgement)
+    if (!this.#isSeen(command)) this.seen.push(acknowledgement)
+  }
+
+  /** `commands` must have passed {@link recordApplied}, so a read that contains the last of them contains all. */
+  recordAnswer(id: number, commands: readonly string[]): void {
+    const command = commands.at(-1)
+    if (command !== undefined && !this.#isSeen(command))
+      this.seen.push(this.record(id, { kind: 'answer', command }))
   }
 
   isApplied(command: string): boolean {
@@ -153,19 +164,20 @@ export class EngineHistory {
     return newest
   }
 
-  /** @param count The number of commands that were acknowledged when the read began. */
+  /** @param count The length of {@link seen} when the read began. */
   checkRead(read: NodeEvent, count: number, result: readonly string[]): void {
-    const seen = new Set(result)
-    const missed = this.acknowledged.slice(0, count).findLast(({ command }) => !seen.has(command))
+    const returned = new Set(result)
+    const missed = this.seen.slice(0, count).findLast(({ command }) => !returned.has(command))
     if (missed === undefined) return
     const missing = missed.command
     const isInDoubt = !this.isApplied(missing)
     const doubt = isInDoubt ? '. No node has applied it, so the acknowledgement may be at fault' : ''
+    const shown = missed.kind === 'answer' ? 'returned from another read' : 'acknowledged'
     this.blame(
       'Linearizable Reads',
       { id: read.id, read: { start: read, missing }, commands: isInDoubt ? [missing] : [] },
       `answered a read at step ${this.#timeline.step} without ${missing}, which node ${missed.id} ` +
-        `had acknowledged before the read began at step ${read.step}${doubt}`,
+        `had ${shown} before the read began at step ${read.step}${doubt}`,
     )
   }
 
@@ -180,5 +192,9 @@ export class EngineHistory {
       `acknowledged ${command}, but that command was lost. The promise that \`propose\` returns ` +
         'must not be fulfilled before the command is committed. Return no promise if the engine cannot tell',
     )
+  }
+
+  #isSeen(command: string): boolean {
+    return this.seen.findLast((event) => event.command === command) !== undefined
   }
 }

@@ -36,8 +36,9 @@ import { storeDirectory } from '../hosts/volume.ts'
 import type { Transport } from '../network/index.ts'
 import type { CrashSites } from '../schedule/fault-schedule.ts'
 import type { EngineFault } from '../schedule/scenarios.ts'
-import type { EngineContext, EngineNode, EngineReport, EngineStatus } from './engine.ts'
+import type { EngineContext, EngineCounts, EngineNode, EngineStatus } from './engine.ts'
 import type { EngineHistory, IgnorableRule } from './engine-history.ts'
+import type { EngineSchedule } from './engine-schedule.ts'
 import type { EventOf } from './node-events.ts'
 import type { SafetyMonitor } from './safety-monitor.ts'
 
@@ -55,10 +56,13 @@ export interface Engine {
 
 export interface EngineWorld extends Environment<EngineHost> {
   readonly engine: Engine
+  readonly schedule: EngineSchedule
   readonly faults: readonly EngineFault[]
   readonly history: EngineHistory
   readonly monitor: SafetyMonitor
-  readonly report: EngineReport
+  readonly report: EngineCounts
+  /** Whether reads are started and checked. */
+  isReading: boolean
 }
 
 /** Every write to the log starts at one of these. */
@@ -80,8 +84,8 @@ export const crashSites: CrashSites = {
 
 /** Twice the longest election timeout that is supported. */
 const maxTimeoutTicks = 200
-/** The chance of a read in one step. */
-const readShare = 0.03
+/** The chance of a read in one step, on a leader that lacks a command which a client has seen. */
+const staleLeaderReadShare = 0.2
 const maxReplayedMessages = 10
 
 export class EngineHost extends Host<EngineWorld, EngineProcess> {
@@ -151,8 +155,8 @@ export class EngineProcess implements HostProcess {
   #lastReign: string | undefined
   /** The messages that arrived from peers during the last read that was answered. */
   #confirmations: EventOf<'send'>[] = []
-  /** The number of acknowledged commands in the last step, if the node led then. */
-  #acknowledgedInLastStep: number | undefined
+  /** The number of commands that clients had seen in the last step, if the node led then. */
+  #seenInLastStep: number | undefined
   /** How far the clock may still run ahead. It stops when the node acts, so that just one election starts. */
   #urgentTicks = 0
   #hasUncheckedWrite = false
@@ -197,9 +201,7 @@ export class EngineProcess implements HostProcess {
         world.engine.start({ id, ids, storage, fileSystem, clock, random, send }),
       )
       if (!this.#isAlive) return
-      checkObject('result of start', node, '{ receive, propose, status }')
-      for (const name of ['receive', 'propose', 'status'] as const) checkFunction(`node.${name}`, node[name])
-      if (node.read !== undefined) checkFunction('node.read', node.read)
+      if (!this.#conforms('start', () => checkNode(node))) return
       this.#node = node
       await this.#connect(ids)
     } catch (error) {
@@ -281,27 +283,27 @@ export class EngineProcess implements HostProcess {
   }
 
   /**
-   * A read can be stale only on a node that lags behind the acknowledgements. A leader does so just briefly, when it
-   * is new or deposed, so that moment is not left to chance.
+   * A read can be stale only on a node that lacks a command which a client has seen. A leader does so just briefly, when
+   * it is new or deposed, so that moment is not left to chance. A read on a node that is ahead shows the clients more.
    */
   #isReadDue(): boolean {
-    if (this.#node?.read === undefined || this.status === undefined) return false
     const { random, world } = this.#host
-    const { acknowledged } = world.history
+    if (!world.isReading || this.#node?.read === undefined || this.status === undefined) return false
+    const { seen } = world.history
     const { isLeader, applied } = this.status
-    const last = acknowledged.at(-1)
-    const lags = last !== undefined && applied.lastIndexOf(last.command) < 0
-    const isUntried = this.#acknowledgedInLastStep !== acknowledged.length
-    this.#acknowledgedInLastStep = isLeader ? acknowledged.length : undefined
-    if (isLeader && lags && isUntried) return true
-    return (isLeader || lags) && random.chance(readShare)
+    const last = seen.at(-1)?.command
+    const lags = last !== undefined && applied.lastIndexOf(last) < 0
+    const isUntried = this.#seenInLastStep !== seen.length
+    this.#seenInLastStep = isLeader ? seen.length : undefined
+    if (isLeader && lags) return isUntried || random.chance(staleLeaderReadShare)
+    return (isLeader || applied.at(-1) !== last) && random.chance(world.schedule.readShare)
   }
 
   async #read(): Promise<void> {
     const { id, world } = this.#host
     const term = this.status?.isLeader ? this.status.term : undefined
     const read = world.history.record(id, { kind: 'read', count: this.#appliedCount, term })
-    const acknowledged = world.history.acknowledged.length
+    const seen = world.history.seen.length
     if (term !== undefined && this.#appliedCount < world.history.applied.length)
       world.timeline.after(1, () => this.#replayConfirmations())
     let result: unknown
@@ -311,7 +313,7 @@ export class EngineProcess implements HostProcess {
       if (isStoreError(error) || isMistake(error)) throw error
       return
     }
-    if (!this.#isAlive) return
+    if (!this.#isAlive || !world.isReading) return
     if (!Array.isArray(result)) {
       const offense = `answered a read with ${formatValue(result)}. Return an array of commands, or throw to refuse`
       world.history.blame('Node Interface', { id }, offense)
@@ -324,8 +326,9 @@ export class EngineProcess implements HostProcess {
         event.kind === 'receive' && event.id === id && event.sent.id !== id ? [event.sent] : [],
       )
       .slice(-maxReplayedMessages)
-    world.history.checkRead(read, acknowledged, result)
+    world.history.checkRead(read, seen, result)
     this.#checkApplied(result, 'answered a read with')
+    world.history.recordAnswer(id, result)
   }
 
   /** What confirmed one read must not confirm the next. A random replay rarely hits the read of a deposed leader. */
@@ -442,7 +445,7 @@ export class EngineProcess implements HostProcess {
       if (awaitsReply) checkFunction('onReply', onReply)
       const bytes = serialize(message)
       const route = { from: id, to, request: request && cloneMessage(request) }
-      const claim = world.engine.claims(message, route) ?? undefined
+      const claim = this.#claimOf(message, route)
       if (claim !== undefined) checkClaim(claim, world.engine.protocol)
       const shape = shapeOf(message, bytes, claim)
       const { at } = world.history.record(id, { kind: 'send', to, bytes, claim, shape, awaitsReply, request })
@@ -463,19 +466,37 @@ export class EngineProcess implements HostProcess {
     }
   }
 
+  #claimOf(...values: Parameters<Engine['claims']>): unknown {
+    try {
+      return this.#host.world.engine.claims(...values) ?? undefined
+    } catch (error) {
+      this.#blameException('in `claims`', error)
+      return undefined
+    }
+  }
+
+  /** Returns whether `check` accepts a value that the node has returned. */
+  #conforms(method: string, check: () => void): boolean {
+    const { id, world } = this.#host
+    try {
+      check()
+      return true
+    } catch (error) {
+      const offense = `returned an invalid value from \`${method}\`: ${messageOf(error)}`
+      world.history.blame('Node Interface', { id }, offense, error)
+      return false
+    }
+  }
+
   #observe(): void {
     const { id, world } = this.#host
-    const status = this.#node?.status()
-    if (this.#node === undefined || !this.#isAlive) return
-    checkObject('status', status, '{ isLeader, term, applied }')
+    if (this.#node === undefined) return
+    const status = this.#node.status()
+    if (!this.#isAlive || !this.#conforms('status', () => checkStatus(status))) return
     const { isLeader, term, applied } = status
-    checkBoolean('status.isLeader', isLeader)
-    if (!Array.isArray(applied)) throw invalidArgument('status.applied', 'an array of commands', applied)
     if (this.status?.isLeader && !isLeader)
       world.history.record(id, { kind: 'step down', term: this.status.term ?? 0 })
-    if (isLeader) {
-      if (typeof term === 'object') checkBallot('status.term', term)
-      else checkIndex('status.term', term)
+    if (isLeader && term !== undefined) {
       const reign = formatTerm(term)
       const isNew = reign !== this.#lastReign
       this.#lastReign = reign
@@ -534,14 +555,34 @@ export class EngineProcess implements HostProcess {
     if (!this.#isAlive) return
     // The store does not report the failures of the node's other files.
     const isExcused = this.diskErrorStep || host.has('full disk') || findStorageFailure(error)
-    const verb = this.status ? 'stopped' : 'cannot start or close'
-    const context = isExcused ? 'while it handled a disk error' : 'on a healthy disk'
     if (!isExcused || isMistake(error))
-      history.blame('Liveness', { id: host.id }, `${verb} ${context}: ${messageOf(error)}`, error)
+      this.#blameException(isExcused ? 'while it handled a disk error' : 'on a healthy disk', error)
     history.record(host.id, { kind: 'exit', error: messageOf(error) })
     host.inject('down', restartSteps)
     host.halt(false)
   }
+
+  #blameException(context: string, error: unknown): void {
+    const { id, world } = this.#host
+    const stack = (error instanceof Error && error.stack) || formatValue(error)
+    world.history.blame('Uncaught exception', { id }, `${context}: ${stack}`, error)
+  }
+}
+
+function checkNode(node: EngineNode<unknown>): void {
+  checkObject('result of start', node, '{ receive, propose, status }')
+  for (const name of ['receive', 'propose', 'status'] as const) checkFunction(`node.${name}`, node[name])
+  if (node.read !== undefined) checkFunction('node.read', node.read)
+}
+
+function checkStatus(status: EngineStatus): void {
+  checkObject('status', status, '{ isLeader, term, applied }')
+  const { isLeader, term, applied } = status
+  checkBoolean('status.isLeader', isLeader)
+  if (!Array.isArray(applied)) throw invalidArgument('status.applied', 'an array of commands', applied)
+  if (!isLeader) return
+  if (typeof term === 'object') checkBallot('status.term', term)
+  else checkIndex('status.term', term)
 }
 
 /** Copies the bytes first, because the buffers in the result share their memory. */
@@ -556,7 +597,7 @@ function shapeOf(message: unknown, bytes: Uint8Array, claim: Claim | undefined):
   return `${[kind, type, Object.keys(fields), Object.keys(claim ?? {}), commandsIn(bytes).length > 0]}`
 }
 
-function countClaim(report: EngineReport, claim: Claim): void {
+function countClaim(report: EngineCounts, claim: Claim): void {
   const [vote, round] = 'term' in claim ? [claim.vote] : [claim.promise, claim.acceptedRound]
   report.claims += 1
   if (vote !== undefined) report.voteClaims += 1

@@ -44,8 +44,8 @@ export interface EngineNode<Message> {
   propose(command: string): unknown
   /**
    * Performs a linearizable read, and returns the commands that the node has applied, as in {@link status}. They
-   * must include every command that was acknowledged before the call. Called on followers too. Throw or reject to
-   * refuse it. A read may also stay pending forever.
+   * must include every command that was acknowledged before the call, or that an earlier completed read has returned.
+   * Called on followers too. Throw or reject to refuse it. A read may also stay pending forever.
    */
   read?(): readonly string[] | PromiseLike<readonly string[]>
   /** Called in every step, so it should be cheap. */
@@ -67,8 +67,12 @@ export interface EngineStatus {
   readonly applied: readonly string[]
 }
 
-/** Event counters, which show how much {@link simulateEngine} has covered. */
+/** The seeds with which {@link simulateEngine} has passed, and event counters that show how much they have covered. */
 export interface EngineReport {
+  /** The seed of the first run. To repeat all runs, pass it as an option together with {@link seeds}. */
+  seed: number
+  /** The number of runs, which had consecutive seeds. */
+  seeds: number
   /** Messages delivered. */
   messages: number
   /** Messages whose claims were checked. */
@@ -94,7 +98,9 @@ export interface EngineReport {
   diskErrors: number
 }
 
-export function emptyEngineReport(): EngineReport {
+export type EngineCounts = Omit<EngineReport, 'seed' | 'seeds'>
+
+export function emptyEngineCounts(): EngineCounts {
   return {
     messages: 0,
     claims: 0,

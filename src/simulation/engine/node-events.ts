@@ -59,6 +59,8 @@ export type NodeAction =
   | { readonly kind: 'disk error' | 'exit'; readonly error: string }
   | { readonly kind: 'lead' | 'step down'; readonly term: Term }
   | { readonly kind: 'propose' | 'acknowledge'; readonly command: string }
+  /** A completed read that ends with `command`, which no client had seen before. */
+  | { readonly kind: 'answer'; readonly command: string }
   | { readonly kind: 'apply'; readonly commands: readonly string[]; readonly count: number }
   | { readonly kind: 'read'; readonly count: number; readonly term: Term | undefined }
 
@@ -108,6 +110,8 @@ export function formatNodeEvent(event: NodeEvent): string {
       return `${node} is asked to propose ${event.command}`
     case 'acknowledge':
       return `${node} acknowledges ${event.command} to its client`
+    case 'answer':
+      return `${node} answers a read with the commands through ${event.command}`
     case 'apply':
       return `${node} has applied ${abridge(event.commands)}, for a total of ${event.count}`
     case 'read': {

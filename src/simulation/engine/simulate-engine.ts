@@ -1,18 +1,21 @@
 /** Tests a user's consensus engine on Holdfast's storage. See `docs/testing.md`. */
 import { randomInt } from 'node:crypto'
 import { isDeepStrictEqual } from 'node:util'
-import { SeededRandom } from '../../../failpoints/index.ts'
 import type { Codec } from '../../base/codec/index.ts'
-import { checkFunction, checkOptions, invalidArgument, resolveProtocol } from '../../base/index.ts'
+import {
+  checkBoolean,
+  checkFunction,
+  checkOptions,
+  invalidArgument,
+  resolveProtocol,
+} from '../../base/index.ts'
 import { checkCodec } from '../../storage/log/index.ts'
 import type { PaxosStorage } from '../../storage/paxos/index.ts'
 import type { RaftStorage } from '../../storage/raft/index.ts'
-import { nameCommand, type PaxosClaim, type RaftClaim } from '../hosts/claims.ts'
+import { type PaxosClaim, type RaftClaim } from '../hosts/claims.ts'
 import { withReplacedGlobals } from '../hosts/process-globals.ts'
 import { formatStep } from '../hosts/timeline.ts'
-import type { FaultSchedule } from '../schedule/fault-schedule.ts'
-import { generateEvents } from '../schedule/generate-events.ts'
-import { type EngineFault, faultScenarios, workload } from '../schedule/scenarios.ts'
+import { type EngineFault, faultScenarios } from '../schedule/scenarios.ts'
 import {
   addReport,
   checkSeedOptions,
@@ -22,10 +25,11 @@ import {
   SimulationError,
   seedOptionNames,
 } from '../schedule/seeds.ts'
-import { type EngineContext, type EngineNode, type EngineReport, emptyEngineReport } from './engine.ts'
-import { type EngineRun, type EngineViolation, phaseSteps, phases, runEngine } from './engine-cluster.ts'
+import { type EngineContext, type EngineNode, type EngineReport, emptyEngineCounts } from './engine.ts'
+import { type EngineRun, type EngineViolation, runEngine } from './engine-cluster.ts'
 import { type IgnorableRule, ignorableRules } from './engine-history.ts'
 import { crashSites, type Engine } from './engine-process.ts'
+import { type EngineSchedule, generateEngineSchedule } from './engine-schedule.ts'
 import { formatNodeEvent, type NodeEvent, sendOf } from './node-events.ts'
 import { tellStory } from './story.ts'
 
@@ -52,6 +56,12 @@ export interface EngineOptions<Storage, Message, Claim> extends SeedOptions<Engi
   ) => Claim | undefined
   /** Number of nodes, at least 2. Default: from 3 to 5, depending on the seed. */
   readonly nodes?: number | undefined
+  /**
+   * Set this if the engine answers reads under a lease, which assumes that all clocks run at the same rate. Each run
+   * then begins with phases in which they do, and in which leaders are cut off or delayed while they still get reads.
+   * The faults `clock`, `pause` and `churn` follow only after the last read. Default: false.
+   */
+  readonly leases?: boolean | undefined
   /** Rules not to check, to see what lies behind a known bug. That bug may break other rules too. Default: none. */
   readonly ignore?: readonly IgnorableRule[] | undefined
 }
@@ -87,8 +97,8 @@ const determinismAdvice =
  *
  * Within the nodes, the global timers, clocks and `Math.random` are simulated. Other code is unaffected.
  *
- * @throws {SimulationError} If the engine breaks a rule of consensus, which the message names. Also if a run checks
- *   no claim, elects no leader or is not deterministic.
+ * @throws {SimulationError} If the engine breaks a rule of consensus, which the message names. Also if its code throws
+ *   an exception, or if a run checks no claim, elects no leader or is not deterministic.
  * @throws {InvalidArgumentError} If an option is unknown or invalid.
  */
 export async function simulateEngine<Message, T = Uint8Array>(
@@ -100,11 +110,12 @@ export async function simulateEngine<Message, T = unknown, S = unknown>(
 export async function simulateEngine(options: AnyOptions): Promise<EngineReport> {
   const engine = toEngine(options)
   const { seeds = 10, seed: first = randomInt(2 ** 32), shrink = true, faults = engineFaults } = options
-  const run = (schedule: FaultSchedule) => runEngine(schedule, engine, faults)
-  const total = emptyEngineReport()
+  const { nodes, leases = false } = options
+  const run = (schedule: EngineSchedule) => runEngine(schedule, engine, faults)
+  const total = emptyEngineCounts()
   await withReplacedGlobals(async () => {
     for (let seed = first; seed < first + seeds; seed++) {
-      const schedule = generateEngineSchedule(seed, options)
+      const schedule = generateEngineSchedule(seed, { nodes, faults, leases, crashSites })
       const result = await run(schedule)
       const { violation, report } = result
       const divergence = seed === first || violation ? findDivergence(result, await run(schedule)) : undefined
@@ -117,73 +128,27 @@ export async function simulateEngine(options: AnyOptions): Promise<EngineReport>
       addReport(total, report)
     }
   })
-  return total
+  return { seed: first, seeds, ...total }
 }
 
 type AnyOptions = RaftEngineOptions<unknown, unknown> | PaxosEngineOptions<unknown, unknown, unknown>
 
 function toEngine(options: AnyOptions): Engine {
   const protocol = resolveProtocol(options?.protocol)
-  const names = ['protocol', 'start', 'claims', 'nodes', 'ignore']
+  const names = ['protocol', 'start', 'claims', 'nodes', 'leases', 'ignore']
   checkOptions(options, [...names, ...codecNames[protocol], ...seedOptionNames])
-  const { start, claims, nodes = 3, ignore = [] } = options
+  const { start, claims, nodes = 3, leases = false, ignore = [] } = options
   checkFunction('start', start)
   checkFunction('claims', claims)
   if (!Number.isSafeInteger(nodes) || nodes < 2)
     throw invalidArgument('nodes', 'an integer of at least 2', nodes)
+  checkBoolean('leases', leases)
   if (!Array.isArray(ignore) || !ignore.every((rule) => ignorableRules.includes(rule)))
     throw invalidArgument('ignore', `an array with any of ${ignorableRules.join(', ')}`, ignore)
   checkSeedOptions(options, engineFaults)
   const codecs = Object.fromEntries(codecNames[protocol].map((name) => [name, Reflect.get(options, name)]))
   for (const [name, codec] of Object.entries(codecs)) if (codec !== undefined) checkCodec(name, codec)
   return { protocol, codecs, ignore, start: start as Engine['start'], claims }
-}
-
-/** Each phase of a run has its own subset of the faults. In all but one, rounds of churn inject them. */
-function generateEngineSchedule(seed: number, { nodes, faults = engineFaults }: AnyOptions): FaultSchedule {
-  const random = new SeededRandom(seed, 'engine')
-  const members = nodes ?? ([3, 5, 3, 4, 5][seed % 5] as number)
-  let number = 0
-  const request = () => ({
-    number: ++number,
-    command: nameCommand('command', number),
-    hasKey: false,
-    abortSteps: undefined,
-  })
-  const calmPhase = random.integer(0, phases - 1)
-  const events = Array.from({ length: phases }, (_, phase) => {
-    const isChurning = faults.includes('churn') && phase !== calmPhase
-    const swarm = faults.filter((fault) => fault !== 'churn' && random.chance(0.5))
-    if (phase > 0 && faults.length === 0) return []
-    const from = phase * phaseSteps
-    const scenarios = isChurning
-      ? [faultScenarios.churn]
-      : [...workload, ...swarm.map((fault) => faultScenarios[fault])]
-    return generateEvents(
-      random,
-      { members, faults: swarm, crashSites, scenarios, request },
-      from,
-      from + (isChurning ? 90 : 230),
-    )
-  })
-  const lasting = (['down', 'isolated'] as const).filter((fault) =>
-    faults.includes(fault === 'down' ? 'crash' : 'partition'),
-  )
-  return {
-    seed,
-    members,
-    durationSteps: phases * phaseSteps,
-    // Reads depend on the state of a node, and an engine decides itself when to take a snapshot.
-    events: events.flat().filter(({ kind }) => kind !== 'read' && kind !== 'snapshot'),
-    // With one turn, every write outlasts the step that began it.
-    turnsPerStep: random.pick([1, 2, 4]),
-    // Progress with one-way or slow links takes extensions, such as PreVote, that a correct engine may lack.
-    lastingFault: random.pick(lasting) ?? 'down',
-    lastingDelaySteps: 0,
-    maxSkewMs: random.pick([50, 5000, 100_000_000]),
-    // Each check of a claim may read the last segment.
-    segmentBytes: 4096,
-  }
 }
 
 function withStory({ message, cause, events, subject }: EngineViolation): ScheduleViolation {

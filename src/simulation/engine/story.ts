@@ -165,11 +165,11 @@ function commitThread(events: Events, command: string): Thread {
   ]
 }
 
-/** The acknowledgement that a read has missed, and whom the node consulted before it answered. */
+/** The acknowledgement or the earlier read that a read has missed, and whom the node consulted before it answered. */
 function readThread(events: Events, read: NodeEvent, missing: string): Thread {
   const during = events.slice(read.at).filter(({ id }) => id === read.id)
   return [
-    all(events, 'acknowledge').find(({ command }) => command === missing),
+    all(events, 'acknowledge', 'answer').find(({ command }) => command === missing),
     read,
     all(during, 'send')[0],
     ...withoutRepeats(all(during, 'receive')).slice(-5),

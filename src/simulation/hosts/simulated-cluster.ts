@@ -99,10 +99,13 @@ export abstract class SimulatedCluster<H extends Host, W extends Environment<H>>
     }
   }
 
-  /** Executes the events in the steps `[from, to)` of the schedule, starting now. */
-  async injectFaults(from = 0, to: number = this.world.schedule.durationSteps): Promise<void> {
-    let now = from
-    for (const event of this.world.schedule.events.filter(({ at }) => from <= at && at < to)) {
+  /** Executes `events`, with the present as step 0, and returns after step `to`. */
+  async injectFaults(
+    events: readonly FaultEvent[] = this.world.schedule.events,
+    to: number = this.world.schedule.durationSteps,
+  ): Promise<void> {
+    let now = 0
+    for (const event of events.filter(({ at }) => at < to)) {
       for (; now < event.at; now++) await this.step()
       if (event.kind === 'election') await this.#elect(event)
       else this.perform(event)
@@ -111,8 +114,20 @@ export abstract class SimulatedCluster<H extends Host, W extends Environment<H>>
   }
 
   perform(event: InstantEvent): void {
-    const host = event.member === 'leader' ? this.leader : this.world.hosts.get(event.member)
+    const { hosts } = this.world
+    const { leader } = this
+    if (event.member === 'followers') {
+      for (const host of hosts.values()) if (host !== leader) this.#performOn(host, event)
+      return
+    }
+    const host = event.member === 'leader' ? leader : hosts.get(event.member)
     if (host === undefined) return
+    if (event.kind === 'link' && event.end)
+      this.#performOn(host, { ...event, fault: { ...event.fault, [event.end]: host.id } })
+    else this.#performOn(host, event)
+  }
+
+  #performOn(host: H, event: InstantEvent): void {
     const { timeline, network } = this.world
     const { id, process } = host
     this.note({ ...event, member: id })
@@ -179,7 +194,7 @@ export abstract class SimulatedCluster<H extends Host, W extends Environment<H>>
     for (const host of this.world.hosts.values()) host.step()
   }
 
-  /** The voters campaign in turn, because one with a stale log or term loses. Returns as soon as one leads. */
+  /** Returns as soon as one of the voters leads. */
   async #elect(event: FaultEvent & ElectionEvent): Promise<void> {
     const { hosts, network, timeline } = this.world
     const { leader } = this
@@ -190,10 +205,17 @@ export abstract class SimulatedCluster<H extends Host, W extends Environment<H>>
     const isElected = (): boolean => this.leader !== leader && voters.includes(this.leader?.id ?? 0)
     // Let the links of the last round come up again.
     await this.step()
-    if (event.rival !== voters[0]) hosts.get(event.rival ?? 0)?.campaign()
-    for (const id of [...voters, ...voters]) {
-      if (!isElected()) hosts.get(id)?.campaign()
-      for (let step = 0; step < campaignSteps && !isElected(); step++) await this.step()
+    const waitForLeader = async (maxSteps: number): Promise<void> => {
+      for (let step = 0; step < maxSteps && !isElected(); step++) await this.step()
+    }
+    if (event.waitSteps !== undefined) await waitForLeader(event.waitSteps)
+    else {
+      if (event.rival !== voters[0]) hosts.get(event.rival ?? 0)?.campaign()
+      // The voters campaign in turn, because one with a stale log or term loses.
+      for (const id of [...voters, ...voters]) {
+        if (!isElected()) hosts.get(id)?.campaign()
+        await waitForLeader(campaignSteps)
+      }
     }
     timeline.after(event.durationSteps, heal)
   }

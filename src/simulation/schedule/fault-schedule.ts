@@ -52,6 +52,16 @@ export interface ElectionEvent {
   /** Whether that majority is cut off from the others, until `durationSteps` after the election. */
   readonly isSplit: boolean
   readonly durationSteps: number
+  /** If set, the members get this long to time out by themselves. Otherwise, their clocks run ahead. */
+  readonly waitSteps?: number
+}
+
+export interface LinkEvent {
+  readonly kind: 'link'
+  readonly fault: LinkFault
+  /** The end of the link that is the event's member, in place of the one in `fault`. */
+  readonly end?: 'from' | 'to'
+  readonly durationSteps: number
 }
 
 /** `Own` is an action that only the program on the hosts understands. */
@@ -63,13 +73,14 @@ export type FaultAction<Own = never> =
   | { readonly kind: 'restart' | 'isolate'; readonly durationSteps: number }
   | { readonly kind: 'host fault'; readonly fault: HostFault; readonly durationSteps: number }
   | { readonly kind: 'clock'; readonly ticks: number; readonly wallMs: number }
-  | { readonly kind: 'link'; readonly fault: LinkFault; readonly durationSteps: number }
+  | LinkEvent
   | { readonly kind: 'own'; readonly action: Own }
 
 /** An action at step `at`. It is skipped if its member does not exist then. */
 export type FaultEvent<Own = unknown> = FaultAction<Own> & {
   readonly at: number
-  readonly member: number | 'leader'
+  /** `followers` stands for each member but the leader. */
+  readonly member: number | 'leader' | 'followers'
 }
 
 /** The ways in which a minority stays broken while the quorum must make progress. */
@@ -102,7 +113,7 @@ export function formatEvent<Own>(
   noun: string,
   formatOwn: (action: Own, who: string) => string = String,
 ): string {
-  const who = event.member === 'leader' ? 'the leader' : `${noun} ${event.member}`
+  const who = typeof event.member === 'number' ? `${noun} ${event.member}` : `the ${event.member}`
   switch (event.kind) {
     case 'propose':
       return `${who} proposes ${formatRequest(event)}`

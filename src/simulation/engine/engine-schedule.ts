@@ -1,0 +1,247 @@
+/**
+ * Turns a seed into the schedule of one run of a user's engine.
+ *
+ * Runs that all mix every fault with a steady load find the same bugs again and again, because one condition masks
+ * another: a write cures what an idle cluster gets wrong, and a crash ends what a delay has begun. Each seed therefore
+ * has its own load, delays and share of the faults (swarm testing, Groce et al. 2012).
+ */
+import { SeededRandom } from '../../../failpoints/index.ts'
+import { nameCommand } from '../hosts/claims.ts'
+import type { ClientRequest, CrashSites, FaultEvent, FaultSchedule } from '../schedule/fault-schedule.ts'
+import { generateEvents } from '../schedule/generate-events.ts'
+import { crash, type EngineFault, faultScenarios, type Stage, workload } from '../schedule/scenarios.ts'
+
+/**
+ * - `churn`: many short rounds, in each of which a clock runs ahead to force an election.
+ * - `takeovers`: a few long rounds, in each of which the leader is replaced on the engine's own timeouts.
+ * - `mix`: independent faults at random moments.
+ */
+export type PhaseKind = 'churn' | 'takeovers' | 'mix'
+
+export interface EngineSchedule extends FaultSchedule {
+  /** Phase `n` has the events from step `n * phaseSteps` on, and ends soon after the last of them. */
+  readonly phases: readonly PhaseKind[]
+  /** The number of phases, from the first on, in which the nodes are asked to read. */
+  readonly phasesWithReads: number
+  /** The chance that a client reads from a node in one step. */
+  readonly readShare: number
+}
+
+export interface ScheduleOptions {
+  readonly nodes: number | undefined
+  readonly faults: readonly EngineFault[]
+  readonly leases: boolean
+  readonly crashSites: CrashSites
+}
+
+export const phaseSteps = 1000
+
+/** The time that an election is taken to last in a phase of takeovers. The phase is then stretched to the real time. */
+export const nominalElectionSteps = 40
+
+/** The faults that break every bound on clock drift, and so every lease. */
+const clockFaults: readonly EngineFault[] = ['clock', 'pause', 'churn']
+
+const clientLoads = [
+  { name: 'steady', readShare: 0.03 },
+  { name: 'busy', readShare: 0.1 },
+  { name: 'idle', readShare: 0.01 },
+] as const
+
+/** What stays the same throughout a run. */
+interface Conditions {
+  readonly random: SeededRandom
+  readonly members: number
+  readonly load: (typeof clientLoads)[number]['name']
+  /** The chance that a phase includes a given fault. */
+  readonly faultShare: number
+  /** The longest lasting delay of a link. */
+  readonly maxDelaySteps: number
+  readonly crashSites: CrashSites
+  request(): ClientRequest
+}
+
+export function generateEngineSchedule(seed: number, options: ScheduleOptions): EngineSchedule {
+  const { nodes, faults, leases, crashSites } = options
+  const random = new SeededRandom(seed, 'engine')
+  // The lengths of these lists are coprime, so consecutive seeds go through all combinations of their items.
+  const inTurn = <T>(items: readonly T[]): T => items[seed % items.length] as T
+  const members = nodes ?? inTurn([3, 5, 3, 4, 5])
+  const { name: load, readShare } = inTurn(clientLoads)
+  const timedKind = inTurn<PhaseKind>(['takeovers', 'mix'])
+
+  let number = 0
+  const conditions: Conditions = {
+    random,
+    members,
+    load,
+    faultShare: random.pick([0.3, 0.5, 0.7]),
+    maxDelaySteps: random.pick([2, 6, nominalElectionSteps]),
+    crashSites,
+    request: () => ({
+      number: ++number,
+      command: nameCommand('command', number),
+      hasKey: false,
+      abortSteps: undefined,
+    }),
+  }
+
+  // A lease stays broken for an unknown time after a clock fault, so the phases that test it come first.
+  const soundKinds = leases ? random.shuffled<PhaseKind>(['takeovers', 'takeovers', 'mix']) : []
+  const otherKinds: readonly PhaseKind[] = leases
+    ? ['churn', 'churn', 'churn']
+    : random.shuffled(['churn', 'churn', 'churn', 'churn', timedKind])
+  const phases = [...soundKinds, ...otherKinds].map((kind, phase): PhaseKind => {
+    if (kind === 'churn' && faults.includes('churn')) return kind
+    const isTakeover = kind === 'takeovers' || (kind === 'churn' && phase % 2 === 1)
+    return isTakeover && members > 2 && faults.includes('partition') ? 'takeovers' : 'mix'
+  })
+  const soundFaults = faults.filter((fault) => !clockFaults.includes(fault))
+  const events = phases.flatMap((kind, phase) => {
+    if (phase > 0 && faults.length === 0) return []
+    const allowed = phase < soundKinds.length ? soundFaults : faults
+    return generatePhase(conditions, kind, allowed).map((event) => ({
+      ...event,
+      at: phase * phaseSteps + event.at,
+    }))
+  })
+
+  const lasting = (['down', 'isolated'] as const).filter((fault) =>
+    faults.includes(fault === 'down' ? 'crash' : 'partition'),
+  )
+  return {
+    seed,
+    members,
+    phases,
+    phasesWithReads: leases ? soundKinds.length : phases.length,
+    readShare,
+    durationSteps: phases.length * phaseSteps,
+    events,
+    // With one turn, every write outlasts the step that began it.
+    turnsPerStep: random.pick([1, 2, 4]),
+    // Progress with one-way or slow links takes extensions, such as PreVote, that a correct engine may lack.
+    lastingFault: random.pick(lasting) ?? 'down',
+    lastingDelaySteps: 0,
+    maxSkewMs: random.pick([50, 5000, 100_000_000]),
+    // Each check of a claim may read the last segment.
+    segmentBytes: 4096,
+  }
+}
+
+/** Returns the events of one phase, which starts at step 0 and has its own subset of the faults. */
+function generatePhase(
+  conditions: Conditions,
+  kind: PhaseKind,
+  allowed: readonly EngineFault[],
+): FaultEvent[] {
+  const { random, load, faultShare } = conditions
+  const faults = allowed.filter((fault) => fault !== 'churn' && random.chance(faultShare))
+  const { scenarios, steps } = {
+    churn: { scenarios: [faultScenarios.churn], steps: 90 },
+    takeovers: { scenarios: [[1, takeover] as const], steps: 250 },
+    mix: { scenarios: [...workload, ...faults.map((fault) => faultScenarios[fault])], steps: 230 },
+  }[kind]
+  const isKept = (event: FaultEvent): boolean => {
+    // Reads depend on the state of a node, and an engine decides itself when to take a snapshot.
+    if (event.kind === 'read' || event.kind === 'snapshot') return false
+    // A takeover has hardly more than the one proposal that it needs.
+    return event.kind !== 'propose' || load !== 'idle' || kind === 'takeovers' || random.chance(0.25)
+  }
+  return [
+    ...(faults.includes('slow links') ? unevenDelays(conditions) : []),
+    ...generateEvents<never>(random, { ...conditions, faults, scenarios }, 0, steps).filter(isKept),
+    ...(load === 'busy' ? busyClients(conditions, steps) : []),
+  ].sort((a, b) => a.at - b.at)
+}
+
+/** Gives some links a delay for the whole phase. The two directions between a pair of nodes are independent. */
+function unevenDelays({ random, members, maxDelaySteps }: Conditions): FaultEvent[] {
+  const ids = Array.from({ length: members }, (_, index) => index + 1)
+  const links = ids.flatMap((from) => ids.filter((to) => to !== from).map((to) => ({ from, to })))
+  return links
+    .filter(() => random.chance(0.3))
+    .map((link) => ({
+      kind: 'link',
+      fault: { kind: 'delay', ...link, delaySteps: random.integer(1, maxDelaySteps) },
+      durationSteps: phaseSteps,
+      at: 0,
+      member: link.from,
+    }))
+}
+
+/** Proposes so often that a node which misses a few rounds needs a snapshot. */
+function busyClients({ random, members, request }: Conditions, steps: number): FaultEvent[] {
+  const rushSteps = random.pick([20, 50, steps])
+  const start = random.integer(0, steps - rushSteps)
+  return Array.from({ length: 50 }, () => ({
+    kind: 'propose',
+    ...request(),
+    at: start + random.integer(0, rushSteps),
+    member: random.integer(1, members),
+  }))
+}
+
+/**
+ * One round in which the leader is cut off or delayed, while a majority elects a successor and commits a command. No
+ * clock is touched, so the old leader must notice by itself that it may no longer answer reads.
+ *
+ *     0 ......... links may degrade ......... cut | election | proposal ......... the links heal
+ */
+function takeover({ add, wait, faults, ids, member, random, request }: Stage): void {
+  const election = nominalElectionSteps
+  const has = (fault: EngineFault, share: number): boolean => faults.includes(fault) && random.chance(share)
+  // The previous leader first needs some time to rejoin.
+  const start = election / 4
+  const hasEarlyCandidate = random.chance(0.5)
+  const cut = start + random.integer(0, election) + (hasEarlyCandidate ? election / 2 : 0)
+  const durationSteps = random.integer(election / 4, election)
+  const impair = (
+    end: 'from' | 'to',
+    fault: { kind: 'drop' | 'delay'; from?: number; to?: number; delaySteps?: number },
+    at: number,
+  ): void => add('leader', { kind: 'link', fault, end, durationSteps: cut - at + 2 * election }, at)
+
+  // A follower that has lost the leader earlier is ready to campaign at the moment of the cut.
+  if (hasEarlyCandidate) {
+    impair('from', { kind: 'drop', to: member }, start)
+    if (random.chance(0.7)) impair('to', { kind: 'drop', from: member }, start)
+  }
+  // What is in flight at the cut still arrives, and tells the leader of a time that is long past.
+  const isSplit = !has('slow links', 0.25)
+  for (const end of ['from', 'to'] as const) {
+    const delaySteps = isSplit ? random.integer(1, 1.5 * election) : random.integer(election, 2 * election)
+    if (!isSplit) impair(end, { kind: 'delay', delaySteps }, cut)
+    else if (has('slow links', end === 'to' ? 0.7 : 0.2))
+      impair(end, { kind: 'delay', delaySteps }, Math.max(start, cut - random.integer(0, election)))
+  }
+  // A restart makes the followers forget when they last heard of the leader.
+  if (has('crash', 0.4) || has('blackout', 0.4)) add('followers', crash(random, { durationSteps: 0 }), cut)
+  for (const fault of ['slow disk', 'hung disk'] as const)
+    if (has(fault, 0.2))
+      add('leader', { kind: 'host fault', fault, durationSteps: 2 * election }, random.integer(start, cut))
+  if (has('old messages', 0.4))
+    add(
+      'followers',
+      { kind: 'host fault', fault: 'replay of old messages', durationSteps: 2 * election },
+      cut,
+    )
+  for (let left = random.pick([0, 0, 0, 1, 3]); left > 0; left--)
+    add('leader', { kind: 'propose', ...request() }, random.integer(0, cut))
+
+  const order = [member, ...random.shuffled(ids.filter((id) => id !== member))]
+  const waitSteps = 3 * election
+  add(member, { kind: 'election', order, rival: undefined, isSplit, durationSteps, waitSteps }, cut)
+  add('leader', { kind: 'propose', ...request() }, cut)
+  wait(cut + durationSteps)
+}
+
+/** Returns the event as it would be for an engine whose elections take `factor` times as long. */
+export function stretch(event: FaultEvent, factor: number): FaultEvent {
+  const scale = (steps: number): number => Math.round(steps * factor)
+  const at = scale(event.at)
+  if (!('durationSteps' in event)) return { ...event, at }
+  const times = { at, durationSteps: scale(event.durationSteps) }
+  if (event.kind === 'election') return { ...event, ...times, waitSteps: scale(event.waitSteps ?? 0) }
+  if (event.kind !== 'link') return { ...event, ...times }
+  return { ...event, ...times, fault: { ...event.fault, delaySteps: scale(event.fault.delaySteps ?? 1) } }
+}

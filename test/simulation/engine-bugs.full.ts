@@ -2,7 +2,8 @@
 import { expect, test } from 'vitest'
 import { simulateEngine } from '../../src/simulation/index.ts'
 import { propertyParameters } from '../support/property-parameters.ts'
-import { blatantBugs, subtleBugs } from './engine-bugs.ts'
+import { blatantBugs, subtleBugs, timingBugs } from './engine-bugs.ts'
+import { leaseRaft } from './lease-raft.ts'
 import { smallPaxos } from './small-paxos.ts'
 import { smallRaft } from './small-raft.ts'
 
@@ -41,7 +42,7 @@ const causes: Record<string, RegExp> = {
   'Paxos: promise for an earlier ballot': /'promise'.*is already in ballot/,
 }
 
-test.for(subtleBugs)(
+test.for([...subtleBugs, ...timingBugs])(
   'finds $name, names the rule and shows the cause',
   async ({ name, simulate, violation }, { annotate }) => {
     // A bug may break several rules, and the seed decides which one first.
@@ -83,4 +84,10 @@ test('the correct Paxos engine passes', async () => {
   const report = await simulateEngine({ ...smallPaxos(), seed: first, seeds })
   expect(report.acknowledged).toBeGreaterThan(50 * seeds)
   expect(report.reads).toBeGreaterThan(seeds)
+})
+
+test('the correct engine with leases passes', async () => {
+  const report = await simulateEngine({ ...leaseRaft(), seed: first, seeds })
+  expect(report.reads).toBeGreaterThan(10 * seeds)
+  expect(report.snapshotClaims).toBeGreaterThan(0)
 })

@@ -1,6 +1,7 @@
 /** Bugs to plant in the small engines, and how `simulateEngine` must report them. */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
+import * as consumers from 'node:stream/consumers'
 import typescript from 'typescript'
 import {
   type EngineFault,
@@ -18,12 +19,20 @@ interface EngineBug {
   simulate(options: SeedOptions<EngineFault>): Promise<EngineReport>
 }
 
+/** Each engine's file, the function that it exports, and the one module that it needs at run time. */
+const engines = {
+  Raft: ['small-raft', 'smallRaft', undefined],
+  Paxos: ['small-paxos', 'smallPaxos', ballots],
+  'Raft with leases': ['lease-raft', 'leaseRaft', consumers],
+} as const
+
 /** Returns the options of a small engine whose source has been edited. */
 export function editEngine(
-  protocol: 'Raft' | 'Paxos',
+  engine: keyof typeof engines,
   ...edits: readonly Edit[]
 ): Parameters<typeof simulateEngine>[0] {
-  let source = readFileSync(`test/simulation/small-${protocol.toLowerCase()}.ts`, 'utf8')
+  const [file, create, imported] = engines[engine]
+  let source = readFileSync(`test/simulation/${file}.ts`, 'utf8')
   for (const [find, replace] of edits) {
     assert.equal(source.split(find).length, 2, `The engine must contain this exactly once: ${find}`)
     source = source.replace(find, () => replace)
@@ -32,17 +41,17 @@ export function editEngine(
     target: typescript.ScriptTarget.ES2022,
     module: typescript.ModuleKind.CommonJS,
   })
-  return new Function('exports', 'require', `${code}; return small${protocol}()`)({}, () => ballots)
+  return new Function('exports', 'require', `${code}; return ${create}()`)({}, () => imported)
 }
 
 const bugIn =
-  (protocol: 'Raft' | 'Paxos') =>
+  (engine: keyof typeof engines) =>
   (name: string, violation: RegExp, ...edits: readonly Edit[]): EngineBug => ({
-    name: `${protocol}: ${name}`,
+    name: `${engine}: ${name}`,
     violation,
-    simulate: (options) => simulateEngine({ ...editEngine(protocol, ...edits), ...options }),
+    simulate: (options) => simulateEngine({ ...editEngine(engine, ...edits), ...options }),
   })
-const [raft, paxos] = [bugIn('Raft'), bugIn('Paxos')]
+const [raft, paxos, leased] = [bugIn('Raft'), bugIn('Paxos'), bugIn('Raft with leases')]
 
 const before = (find: string, code: string): Edit => [find, `${code}; ${find}`]
 const staleTerm = 'message.term < term'
@@ -214,4 +223,83 @@ export const subtleBugs: readonly EngineBug[] = [
     staleBallot,
     `${staleBallot} && message.kind !== 'accepted'`,
   ]),
+]
+
+/** These depend on timing. Each is adapted from the public report that its comment names. */
+export const timingBugs: readonly EngineBug[] = [
+  // tikv/tikv, issue 15035
+  leased('restarted follower votes during a lease', staleRead, [
+    'let heardAt = clock.now()',
+    'let heardAt = -Infinity',
+  ]),
+  // sofastack/sofa-jraft, pull request 34
+  leased(
+    'lease checked by a periodic timer',
+    staleRead,
+    ['unconfirmedMs() < leaseMs', 'passedCheck'],
+    before(
+      'let isWritingSnapshot',
+      `let passedCheck = false
+      setInterval(() => (passedCheck = role === 'leader' && unconfirmedMs() < electionMs), electionMs / 2)`,
+    ),
+  ),
+  // hashicorp/raft, issue 108
+  leased('lease counted from the arrival of the answer', staleRead, [
+    'Math.max(peer.confirmedAt, answer.sentAt)',
+    'clock.now()',
+  ]),
+  // etcd-io/etcd, pull request 1763
+  leased(
+    'snapshot discards the matching entries behind it',
+    /Durability violated: node \d removed/,
+    before('const sent = sendDurably(', 'if (log.lastIndex > last.index) log.truncateSync(last.index + 1)'),
+  ),
+  // eBay/NuRaft, pull request 407
+  leased(
+    'snapshot overtaken by the log while it is written',
+    /State Machine Safety violated/,
+    ['if (last.index > applied.index) {', 'const isAhead = last.index > applied.index; if (isAhead) {'],
+    ['if (last.index <= applied.index) return', 'if (!isAhead) return'],
+    ['[...received], last]', '[...received], last.index > applied.index ? last : applied]'],
+  ),
+  // tikv/tikv, issue 4764
+  leased('read ids start again after a restart', staleRead, ['Math.floor(random() * 2 ** 52)', '0']),
+  // etcd-io/etcd, issue 8243
+  leased('prevote request from an earlier term dropped silently', /Liveness violated/, [
+    "return kind === 'outdated' ||",
+    "return kind === 'outdated' || kind === 'request prevote' ||",
+  ]),
+  // scylladb/scylladb, issue 10578
+  leased(
+    'read index taken as a commit index',
+    /State Machine Safety violated/,
+    before('if (read) read.index ??= index', 'applyThrough(Math.min(index, log.lastIndex))'),
+  ),
+  // atomix/copycat, issue 29
+  leased(
+    'match index kept from an earlier leadership',
+    /(Commit Quorum|Liveness) violated/,
+    ['{ next, match: 0,', '{ next, match: progress.get(peer)?.match ?? 0,'],
+    // These two only keep a stale match from pointing outside the log.
+    [
+      'Math.max(peer.next, peer.match + 1)',
+      'Math.min(Math.max(peer.next, peer.match + 1), log.lastIndex + 1)',
+    ],
+    ['index > applied.index && log.term', 'index > applied.index && index <= log.lastIndex && log.term'],
+  ),
+  // redpanda-data/redpanda, pull request 3003
+  leased(
+    'proposal judged at the change of term, before the truncation',
+    /(Commit Quorum|Linearizable Reads) violated/,
+    before('let isWritingSnapshot', 'const proposed = new Map()'),
+    before('void extendLog(', 'proposed.set(command, { index, term })'),
+    before(
+      'if (asksForVote) return vote(from, message)',
+      `for (const [command, entry] of proposed) {
+        if (entry.term === term) continue
+        if (log.match(entry).kind === 'same') proposals.get(command)?.()
+        proposed.delete(command)
+      }`,
+    ),
+  ),
 ]

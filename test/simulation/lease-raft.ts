@@ -36,6 +36,7 @@ const snapshotEntries = 15
 
 export function leaseRaft(): RaftEngineOptions<LeaseMessage, Uint8Array> {
   return {
+    leases: true,
     start,
     claims(message, { from, to }) {
       const { kind, term } = message

@@ -4,7 +4,8 @@ import { setImmediate as nextTurn, scheduler, setTimeout as sleep } from 'node:t
 import { expect, test } from 'vitest'
 import { InvalidArgumentError } from '../../src/api/holdfast.ts'
 import { type RaftEngineOptions, SimulationError, simulateEngine } from '../../src/simulation/index.ts'
-import { blatantBugs, editEngine } from './engine-bugs.ts'
+import { blatantBugs, editEngine, timingBugs } from './engine-bugs.ts'
+import { leaseRaft } from './lease-raft.ts'
 import { smallPaxos } from './small-paxos.ts'
 import { type RaftMessage, smallRaft } from './small-raft.ts'
 
@@ -153,6 +154,100 @@ test.for([
   await expect(simulateEngine({ ...engine, ...quick, seeds: 10 })).rejects.toThrow(violation)
 })
 
+test('a read must contain what an earlier read returned, even if nothing is acknowledged', async () => {
+  const engine = editEngine(
+    'Raft',
+    ['async read() {', 'async read() { return applied;'],
+    [
+      'async propose(command) {',
+      'propose(command) { void this.replicate(command) }, async replicate(command) {',
+    ],
+  )
+  await expect(simulateEngine({ ...engine, ...quick, seeds: 10 })).rejects.toThrow(
+    /Linearizable Reads violated: .* without (\S+), which node \d had returned from another read.*answers a read with the commands through \1/s,
+  )
+})
+
+test('a correct lease passes, because the clocks are sound for as long as the nodes get reads', async () => {
+  const engine = leaseRaft()
+  const drifts = { beforeLastRead: 0, inAll: 0 }
+  const start: typeof engine.start = async (context) => {
+    // The wall clock follows the simulation's time.
+    const offset = () => Date.now() - context.clock.now()
+    const node = await engine.start(context)
+    let expected: number | undefined
+    return {
+      ...node,
+      tick() {
+        expected ??= offset()
+        if (offset() !== expected) drifts.inAll++
+        return node.tick?.()
+      },
+      read() {
+        drifts.beforeLastRead = drifts.inAll
+        return node.read?.() ?? []
+      },
+      status() {
+        // The first seed runs twice.
+        if (context.storage.log.lastIndex === 0) drifts.inAll = 0
+        return node.status()
+      },
+    }
+  }
+  const report = await simulateEngine({ ...engine, start, seed: 2, seeds: 1 })
+  expect(report.reads).toBeGreaterThan(0)
+  expect(drifts.beforeLastRead).toBe(0)
+  expect(drifts.inAll).toBeGreaterThan(0)
+})
+
+test.for(timingBugs.filter(({ name }) => name.includes('arrival')))('finds $name', async (bug) => {
+  await expect(bug.simulate({ seed: 1, shrink: false })).rejects.toThrow(bug.violation)
+})
+
+test('the delays grow with the election timeout', async () => {
+  const engine = editEngine(
+    'Raft with leases',
+    ['electionMs = 600', 'electionMs = 4000'],
+    ['leaseMs = 550', 'leaseMs = 1000'],
+    // Only an answer that takes three seconds shows this bug.
+    ['Math.max(peer.confirmedAt, answer.sentAt)', 'clock.now()'],
+  )
+  await expect(
+    simulateEngine({ ...engine, seed: 1, shrink: false, faults: ['partition', 'slow links'] }),
+  ).rejects.toThrow('Linearizable Reads violated')
+})
+
+test('a pass reports the seeds that repeat it', async () => {
+  const report = await run({ seed: undefined, seeds: 2 })
+  expect(report.seeds).toBe(2)
+  expect(await run({ seed: report.seed, seeds: report.seeds }), `seed ${report.seed}`).toEqual(report)
+})
+
+test('consecutive seeds have busy and idle clients', async () => {
+  const commands: number[] = []
+  for (const seed of [1, 2]) commands.push((await run({ seed })).commands)
+  expect(commands[0]).toBeGreaterThan(3 * (commands[1] ?? 0))
+})
+
+test.for(['receive', 'tick', 'status', 'propose', 'read', 'start', 'claims'])(
+  'an exception in %s is reported with its stack',
+  async (method) => {
+    const faulty = {
+      [method]: function faultyMethod() {
+        return BigInt(null as never)
+      },
+    }
+    const error = await run(['start', 'claims'].includes(method) ? faulty : withNode(faulty)).catch(
+      (caught) => caught,
+    )
+    expect(error.message).toMatch(
+      /: Uncaught exception in node \d .*: TypeError: .*\n(.*\n)? +at .*faultyMethod/,
+    )
+    expect(error.message).not.toContain('violated')
+    expect(error.cause).toBeInstanceOf(TypeError)
+  },
+)
+
 test('nodes may store equal entries as different bytes', async () => {
   let writes = 0
   const encode = (data: Uint8Array | string) => Buffer.concat([Buffer.of(writes++), Buffer.from(data)])
@@ -200,7 +295,7 @@ test('a handled disk error does not excuse a later crash', async () => {
     '=== false) return void clock.setTimer(5000, () => { throw new Error("boom") })',
   ])
   await expect(simulateEngine({ ...engine, ...quick, faults: ['full disk'], seeds: 10 })).rejects.toThrow(
-    'on a healthy disk: boom',
+    'on a healthy disk: Error: boom',
   )
 })
 
@@ -376,7 +471,7 @@ test.for(
   }),
 )('an error in %s ends only the simulated process', async ([, work]) => {
   const error = await inNode(work).catch((caught) => caught)
-  expect(error.message).toMatch(/node 1 .* on a healthy disk: boom/)
+  expect(error.message).toMatch(/node 1 on a healthy disk: Error: boom/)
   expect(error.cause.message).toBe('boom')
 })
 
@@ -450,7 +545,11 @@ const withApplied = (change: (applied: readonly string[]) => string[]): Partial<
 test.for<[string, Partial<Options>, RegExp]>([
   ['a malformed claim', { claims: () => ({ index: 1 }) as never }, /Unknown field "index" in claim/],
   ['a node without status', withNode({ status: undefined }), /Invalid node.status: expected a function/],
-  ['a malformed status', withNode({ status: () => ({ isLeader: false }) }), /Invalid status.applied/],
+  [
+    'a malformed status',
+    withNode({ status: () => ({ isLeader: false }) }),
+    /Node Interface violated.*Invalid status.applied/,
+  ],
   [
     'a no-op among the commands',
     withNode({ status: () => ({ isLeader: false, applied: [null] }) }),
@@ -458,9 +557,7 @@ test.for<[string, Partial<Options>, RegExp]>([
   ],
   ['a read that is no function', withNode({ read: [] }), /Invalid node.read: expected a function/],
   ['a read without a result', withNode({ read: () => undefined }), /answered a read with undefined/],
-  ['a mistake in read', withNode({ read: () => BigInt(null as never) }), /stopped on a healthy disk/],
   ['constant refusals', withNode({ propose: fail }), /It refused its last proposal: boom/],
-  ['a mistake in propose', withNode({ propose: () => BigInt(null as never) }), /stopped on a healthy disk/],
   ['a start that waits', { start: () => new Promise(() => undefined) }, /waiting for `start`/],
   ['a command that is applied twice', withApplied((list) => list.flatMap((one) => [one, one])), /\d twice/],
   ['a state that shrinks', withApplied((list) => list.slice(0, list.length % 5)), /went back from \d to/],
@@ -493,6 +590,7 @@ test.for([
   { start: undefined },
   { claims: 1 },
   { nodes: 1 },
+  { leases: 500 },
   { ignore: 'Durability' },
   { ignore: ['Liveness'] },
   { seeds: 0 },

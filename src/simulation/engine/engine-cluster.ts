@@ -3,6 +3,7 @@
 import { SeededRandom } from '../../../failpoints/index.ts'
 import { compareTerms, nameCommand } from '../hosts/claims.ts'
 import {
+  forever,
   type InstantEvent,
   type OwnEvent,
   patienceSteps,
@@ -36,6 +37,8 @@ export interface EngineRun {
 /** Number of commands that a follower misses. An engine that compacts more often must then send a snapshot. */
 const missedCommands = 50
 const retrySteps = 10
+/** A story marks each message that these deliver. */
+const replayFaults = ['replay of old messages', 'repetition of its last messages']
 /** Twice the longest election timeout that is supported. */
 const maxElectionSteps = 800
 
@@ -80,10 +83,9 @@ export async function runEngine(
     for (let phase = 0; phase < schedule.phases.length; phase++) {
       const isLast = phase === schedule.phases.length - 1
       world.isReading = phase < schedule.phasesWithReads
-      if (isLast && canLose('partition'))
-        await cluster.leaveBehind(random.integer(1, hosts.size), random.chance(0.5))
+      if (isLast && canLose('partition')) await cluster.leaveBehind(random)
       await cluster.injectPhase(phase)
-      if (phase % 2 === 1 && canLose(schedule.lastingFault === 'down' ? 'crash' : 'partition'))
+      if (canLose(schedule.lastingFault === 'down' ? 'crash' : 'partition'))
         await cluster.commit('a healthy quorum', cluster.breakMinority())
       await cluster.converge()
     }
@@ -148,20 +150,22 @@ class EngineCluster extends SimulatedCluster<EngineHost, EngineWorld> {
   }
 
   /**
-   * Makes a node need a snapshot, which it then receives amid the next faults.
-   *
-   * @param canReceive Whether only its answers are lost. It then seems further behind than it is.
+   * Makes a node need a snapshot, which it then receives amid the next faults. If only its answers are lost, it seems
+   * further behind than it is. The snapshot then meets a log that reaches beyond it, and that a slow disk or a restart
+   * keeps the node from having applied.
    */
-  async leaveBehind(id: number, canReceive: boolean): Promise<void> {
-    const { hosts, network } = this.world
-    if (canReceive) network.inject({ kind: 'drop', from: id })
-    else network.isolate(id)
-    await this.commit(
-      'a healthy quorum',
-      [...hosts.values()].filter((host) => host.id !== id),
-      missedCommands,
-    )
-    network.heal()
+  async leaveBehind(random: SeededRandom): Promise<void> {
+    const { hosts, network, faults } = this.world
+    const lagging = random.pick([...hosts.values()])
+    const canReceive = random.chance(0.5)
+    const has = (fault: EngineFault): boolean => canReceive && faults.includes(fault) && random.chance(0.5)
+    if (canReceive) network.inject({ kind: 'drop', from: lagging.id })
+    else network.isolate(lagging.id)
+    if (has('slow disk')) lagging.inject('slow disk', forever)
+    const others = [...hosts.values()].filter((host) => host !== lagging)
+    await this.commit('a healthy quorum', others, missedCommands)
+    this.heal()
+    if (has('crash')) lagging.crash({ isPowerLost: false, durationSteps: 0 })
   }
 
   /** Ends all faults, and waits until every node has applied a new command. */
@@ -208,7 +212,7 @@ class EngineCluster extends SimulatedCluster<EngineHost, EngineWorld> {
   /** Records the faults whose effects the other events do not show. */
   override note(fault: FaultEvent | string): void {
     if (typeof fault === 'string') return
-    const isImpaired = fault.kind === 'host fault' && fault.fault !== 'replay of old messages'
+    const isImpaired = fault.kind === 'host fault' && !replayFaults.includes(fault.fault)
     if (isImpaired || fault.kind === 'clock' || fault.kind === 'isolate')
       this.world.history.record(Number(fault.member), { kind: 'fault', fault })
   }

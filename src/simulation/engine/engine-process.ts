@@ -148,6 +148,8 @@ export class EngineProcess implements HostProcess {
   readonly #globals: ProcessGlobals
   /** The unanswered requests, by their position in the history. */
   readonly #replyHandlers = new Map<number, ReplyHandler>()
+  /** The last packet that went to each peer. */
+  readonly #lastPackets = new Map<number, Uint8Array>()
   /** The node, from the end of its start until its shutdown. */
   #node: EngineNode<unknown> | undefined
   #appliedCount = 0
@@ -217,6 +219,8 @@ export class EngineProcess implements HostProcess {
       const old = host.pickOldMessage(peer.id, peer.status?.isLeader ? 1 : 0.25)
       if (old && peer.process && !peer.has('pause')) peer.process.#receive(old)
     }
+    if (host.has('repetition of its last messages'))
+      for (const [to, packet] of this.#lastPackets) this.#transport.send([to], [packet])
     this.#runToTimeout()
     host.stepDisk()
     if (host.isTickDue) this.#call(() => this.#node?.tick?.())
@@ -458,6 +462,7 @@ export class EngineProcess implements HostProcess {
       if (to === id) world.timeline.after(1, () => this.#receive(packet))
       else {
         this.#host.recordSend(to, shape, packet)
+        this.#lastPackets.set(to, packet)
         this.#transport.send([to], [packet])
       }
     } catch (error) {

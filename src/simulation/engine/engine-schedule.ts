@@ -7,7 +7,14 @@
  */
 import { SeededRandom } from '../../../failpoints/index.ts'
 import { nameCommand } from '../hosts/claims.ts'
-import type { ClientRequest, CrashSites, FaultEvent, FaultSchedule } from '../schedule/fault-schedule.ts'
+import type { LinkFault } from '../network/index.ts'
+import type {
+  ClientRequest,
+  CrashSites,
+  FaultEvent,
+  FaultSchedule,
+  HostFault,
+} from '../schedule/fault-schedule.ts'
 import { generateEvents } from '../schedule/generate-events.ts'
 import { crash, type EngineFault, faultScenarios, type Stage, workload } from '../schedule/scenarios.ts'
 
@@ -87,7 +94,7 @@ export function generateEngineSchedule(seed: number, options: ScheduleOptions): 
   }
 
   // A lease stays broken for an unknown time after a clock fault, so the phases that test it come first.
-  const soundKinds = leases ? random.shuffled<PhaseKind>(['takeovers', 'takeovers', 'mix']) : []
+  const soundKinds = leases ? random.shuffled<PhaseKind>(['takeovers', 'takeovers', 'takeovers', 'mix']) : []
   const otherKinds: readonly PhaseKind[] = leases
     ? ['churn', 'churn', 'churn']
     : random.shuffled(['churn', 'churn', 'churn', 'churn', timedKind])
@@ -185,52 +192,61 @@ function busyClients({ random, members, request }: Conditions, steps: number): F
  * One round in which the leader is cut off or delayed, while a majority elects a successor and commits a command. No
  * clock is touched, so the old leader must notice by itself that it may no longer answer reads.
  *
- *     0 ......... links may degrade ......... cut | election | proposal ......... the links heal
+ *     0 ..... start ..... links may degrade ..... cut | election | proposal ..... the links heal
  */
 function takeover({ add, wait, faults, ids, member, random, request }: Stage): void {
   const election = nominalElectionSteps
+  const others = random.shuffled(ids.filter((id) => id !== member))
   const has = (fault: EngineFault, share: number): boolean => faults.includes(fault) && random.chance(share)
   // The previous leader first needs some time to rejoin.
   const start = election / 4
   const hasEarlyCandidate = random.chance(0.5)
-  const cut = start + random.integer(0, election) + (hasEarlyCandidate ? election / 2 : 0)
-  const durationSteps = random.integer(election / 4, election)
-  const impair = (
-    end: 'from' | 'to',
-    fault: { kind: 'drop' | 'delay'; from?: number; to?: number; delaySteps?: number },
-    at: number,
-  ): void => add('leader', { kind: 'link', fault, end, durationSteps: cut - at + 2 * election }, at)
+  const cut = start + random.integer(0, election / 2) + (hasEarlyCandidate ? election : 0)
+  const impairLink = (end: 'from' | 'to', fault: LinkFault, at: number): void =>
+    add('leader', { kind: 'link', fault, end, durationSteps: cut - at + 2 * election }, at)
+  const hostFault = (fault: HostFault) =>
+    ({ kind: 'host fault', fault, durationSteps: 1.5 * election }) as const
 
-  // A follower that has lost the leader earlier is ready to campaign at the moment of the cut.
   if (hasEarlyCandidate) {
-    impair('from', { kind: 'drop', to: member }, start)
-    if (random.chance(0.7)) impair('to', { kind: 'drop', from: member }, start)
+    // A follower that lost the leader earlier is already campaigning at the cut, and a write would outdate its log. If
+    // it repeats its requests, it wins at the first moment at which the others allow it, which is a lease's worst case.
+    impairLink('from', { kind: 'drop', to: member }, start)
+    impairLink('to', { kind: 'drop', from: member }, start)
+    if (has('old messages', 1) || has('bad link', 1))
+      add(member, { ...hostFault('repetition of its last messages'), sparesLeader: true }, cut)
+  } else {
+    for (let left = random.pick([0, 1, 3]); left > 0; left--)
+      add('leader', { kind: 'propose', ...request() }, random.integer(0, cut))
   }
-  // What is in flight at the cut still arrives, and tells the leader of a time that is long past.
-  const isSplit = !has('slow links', 0.25)
-  for (const end of ['from', 'to'] as const) {
-    const delaySteps = isSplit ? random.integer(1, 1.5 * election) : random.integer(election, 2 * election)
-    if (!isSplit) impair(end, { kind: 'delay', delaySteps }, cut)
-    else if (has('slow links', end === 'to' ? 0.7 : 0.2))
-      impair(end, { kind: 'delay', delaySteps }, Math.max(start, cut - random.integer(0, election)))
-  }
-  // A restart makes the followers forget when they last heard of the leader.
-  if (has('crash', 0.4) || has('blackout', 0.4)) add('followers', crash(random, { durationSteps: 0 }), cut)
-  for (const fault of ['slow disk', 'hung disk'] as const)
-    if (has(fault, 0.2))
-      add('leader', { kind: 'host fault', fault, durationSteps: 2 * election }, random.integer(start, cut))
-  if (has('old messages', 0.4))
-    add(
-      'followers',
-      { kind: 'host fault', fault: 'replay of old messages', durationSteps: 2 * election },
-      cut,
-    )
-  for (let left = random.pick([0, 0, 0, 1, 3]); left > 0; left--)
-    add('leader', { kind: 'propose', ...request() }, random.integer(0, cut))
 
-  const order = [member, ...random.shuffled(ids.filter((id) => id !== member))]
-  const waitSteps = 3 * election
-  add(member, { kind: 'election', order, rival: undefined, isSplit, durationSteps, waitSteps }, cut)
+  // Delays slow the election down too, so they rarely go with an early candidate.
+  const isDelayed = has('slow links', hasEarlyCandidate ? 0.2 : 1)
+  const isSplit = !(isDelayed && random.chance(0.2))
+  for (const end of ['from', 'to'] as const) {
+    if (!isSplit) impairLink(end, { kind: 'delay', delaySteps: random.integer(election, 2 * election) }, cut)
+    else if (isDelayed && random.chance(end === 'to' ? 0.7 : 0.2)) {
+      // What is in flight at the cut still arrives, and tells of a time that is long past.
+      const delaySteps = random.integer(1, 1.5 * election)
+      impairLink(end, { kind: 'delay', delaySteps }, Math.max(start, cut - random.integer(0, election)))
+    }
+  }
+  for (const fault of ['slow disk', 'hung disk'] as const)
+    if (has(fault, 0.2)) add('leader', hostFault(fault), random.integer(start, cut))
+  // A restart makes a follower forget when it last heard from the leader.
+  const isRestarted = has('crash', 0.5) || has('blackout', 0.5)
+  const isReplayed = has('old messages', 0.4)
+  for (const id of others) {
+    if (isRestarted) add(id, { ...crash(random, { durationSteps: 0 }), sparesLeader: true }, cut)
+    if (isReplayed) add(id, { ...hostFault('replay of old messages'), sparesLeader: true }, cut)
+  }
+
+  const durationSteps = random.integer(election / 4, election)
+  const order = [member, ...others]
+  add(
+    member,
+    { kind: 'election', order, rival: undefined, isSplit, durationSteps, waitSteps: 3 * election },
+    cut,
+  )
   add('leader', { kind: 'propose', ...request() }, cut)
   wait(cut + durationSteps)
 }

@@ -114,20 +114,8 @@ export abstract class SimulatedCluster<H extends Host, W extends Environment<H>>
   }
 
   perform(event: InstantEvent): void {
-    const { hosts } = this.world
-    const { leader } = this
-    if (event.member === 'followers') {
-      for (const host of hosts.values()) if (host !== leader) this.#performOn(host, event)
-      return
-    }
-    const host = event.member === 'leader' ? leader : hosts.get(event.member)
-    if (host === undefined) return
-    if (event.kind === 'link' && event.end)
-      this.#performOn(host, { ...event, fault: { ...event.fault, [event.end]: host.id } })
-    else this.#performOn(host, event)
-  }
-
-  #performOn(host: H, event: InstantEvent): void {
+    const host = event.member === 'leader' ? this.leader : this.world.hosts.get(event.member)
+    if (host === undefined || (event.sparesLeader && host === this.leader)) return
     const { timeline, network } = this.world
     const { id, process } = host
     this.note({ ...event, member: id })
@@ -153,9 +141,11 @@ export abstract class SimulatedCluster<H extends Host, W extends Environment<H>>
       case 'isolate':
         timeline.after(event.durationSteps, network.isolate(id))
         break
-      case 'link':
-        timeline.after(event.durationSteps, network.inject(event.fault))
+      case 'link': {
+        const fault = event.end ? { ...event.fault, [event.end]: id } : event.fault
+        timeline.after(event.durationSteps, network.inject(fault))
         break
+      }
       default:
         this.performOwn(host, event)
     }

@@ -79,8 +79,9 @@ export type FaultAction<Own = never> =
 /** An action at step `at`. It is skipped if its member does not exist then. */
 export type FaultEvent<Own = unknown> = FaultAction<Own> & {
   readonly at: number
-  /** `followers` stands for each member but the leader. */
-  readonly member: number | 'leader' | 'followers'
+  readonly member: number | 'leader'
+  /** Whether the action is also skipped if its member leads. */
+  readonly sparesLeader?: boolean
 }
 
 /** The ways in which a minority stays broken while the quorum must make progress. */
@@ -113,7 +114,7 @@ export function formatEvent<Own>(
   noun: string,
   formatOwn: (action: Own, who: string) => string = String,
 ): string {
-  const who = typeof event.member === 'number' ? `${noun} ${event.member}` : `the ${event.member}`
+  const who = event.member === 'leader' ? 'the leader' : `${noun} ${event.member}`
   switch (event.kind) {
     case 'propose':
       return `${who} proposes ${formatRequest(event)}`

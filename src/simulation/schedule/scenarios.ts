@@ -22,7 +22,11 @@ export interface Stage<Own = never> {
   readonly other: number
   /** Either {@link member} or the leader. */
   readonly target: FaultEvent['member']
-  add(member: FaultEvent['member'], action: FaultAction<Own>, afterSteps?: number): void
+  add(
+    member: FaultEvent['member'],
+    action: FaultAction<Own> & Pick<FaultEvent, 'sparesLeader'>,
+    afterSteps?: number,
+  ): void
   /** Postpones the next scenario. */
   wait(steps: number): void
   request(): ClientRequest

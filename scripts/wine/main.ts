@@ -58,8 +58,12 @@ function install(): void {
 
 function createWindows(): void {
   fs.mkdirSync(prefix)
+  // The server of Wine 8.0 reads an object that it has just freed when it completes an asynchronous call. That is
+  // harmless while glibc keeps the object in its cache. When many processes exit at once, the cache overflows, the
+  // server crashes, and every process hangs.
+  const serverEnv = { ...env, GLIBC_TUNABLES: 'glibc.malloc.tcache_count=65535' }
   // The server outlives this call, so it must not inherit a pipe.
-  execFileSync('wineserver', ['--persistent'], { env, stdio: 'ignore' })
+  execFileSync('wineserver', ['--persistent'], { env: serverEnv, stdio: 'ignore' })
   execFileSync('wine', ['winecfg', '-v', 'win10'], { env, stdio: 'ignore' })
   fs.symlinkSync(drive, join(prefix, 'dosdevices/d:'))
   // It would show /proc and /dev to the tests.

@@ -12,7 +12,7 @@ import {
 import { checkCodec } from '../../storage/log/index.ts'
 import type { PaxosStorage } from '../../storage/paxos/index.ts'
 import type { RaftStorage } from '../../storage/raft/index.ts'
-import { type PaxosClaim, type RaftClaim } from '../hosts/claims.ts'
+import type { PaxosClaim, RaftClaim } from '../hosts/claims.ts'
 import { withReplacedGlobals } from '../hosts/process-globals.ts'
 import { formatStep } from '../hosts/timeline.ts'
 import { type EngineFault, faultScenarios } from '../schedule/scenarios.ts'

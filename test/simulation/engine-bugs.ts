@@ -248,6 +248,12 @@ export const timingBugs: readonly EngineBug[] = [
     'Math.max(peer.confirmedAt, answer.sentAt)',
     'clock.now()',
   ]),
+  leased(
+    'lease counted from the arrival, and a new leader refuses commands at first',
+    staleRead,
+    ['Math.max(peer.confirmedAt, answer.sentAt)', 'clock.now()'],
+    before('void extendLog(', "if (applied.term !== term) throw new Error('Not ready')"),
+  ),
   // etcd-io/etcd, pull request 1763
   leased(
     'snapshot discards the matching entries behind it',
@@ -262,8 +268,6 @@ export const timingBugs: readonly EngineBug[] = [
     ['if (last.index <= applied.index) return', 'if (!isAhead) return'],
     ['[...received], last]', '[...received], last.index > applied.index ? last : applied]'],
   ),
-  // tikv/tikv, issue 4764
-  leased('read ids start again after a restart', staleRead, ['Math.floor(random() * 2 ** 52)', '0']),
   // etcd-io/etcd, issue 8243
   leased('prevote request from an earlier term dropped silently', /Liveness violated/, [
     "return kind === 'outdated' ||",

@@ -557,6 +557,7 @@ test.for<[string, Partial<Options>, RegExp]>([
   ],
   ['a read that is no function', withNode({ read: [] }), /Invalid node.read: expected a function/],
   ['a read without a result', withNode({ read: () => undefined }), /answered a read with undefined/],
+  ['a RangeError in read', withNode({ read: () => new Array(-1) }), /Uncaught exception.*RangeError/],
   ['constant refusals', withNode({ propose: fail }), /It refused its last proposal: boom/],
   ['a start that waits', { start: () => new Promise(() => undefined) }, /waiting for `start`/],
   ['a command that is applied twice', withApplied((list) => list.flatMap((one) => [one, one])), /\d twice/],

@@ -157,7 +157,7 @@ class EngineCluster extends SimulatedCluster<EngineHost, EngineWorld> {
   async leaveBehind(random: SeededRandom): Promise<void> {
     const { hosts, network, faults } = this.world
     const lagging = random.pick([...hosts.values()])
-    const canReceive = random.chance(0.5)
+    const canReceive = faults.includes('bad link') && random.chance(0.5)
     const has = (fault: EngineFault): boolean => canReceive && faults.includes(fault) && random.chance(0.5)
     if (canReceive) network.inject({ kind: 'drop', from: lagging.id })
     else network.isolate(lagging.id)

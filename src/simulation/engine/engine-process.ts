@@ -612,7 +612,7 @@ function countClaim(report: EngineCounts, claim: Claim): void {
 
 /** Such an error is never a refusal, or a reaction to a failed write. */
 function isMistake(error: unknown): boolean {
-  return error instanceof TypeError || error instanceof ReferenceError
+  return [TypeError, ReferenceError, RangeError, SyntaxError].some((type) => error instanceof type)
 }
 
 function isStoreError(error: unknown): boolean {

@@ -52,7 +52,7 @@ const clockFaults: readonly EngineFault[] = ['clock', 'pause', 'churn']
 const clientLoads = [
   { name: 'steady', readShare: 0.03 },
   { name: 'busy', readShare: 0.1 },
-  { name: 'idle', readShare: 0.01 },
+  { name: 'idle', readShare: 0.02 },
 ] as const
 
 /** What stays the same throughout a run. */
@@ -75,7 +75,6 @@ export function generateEngineSchedule(seed: number, options: ScheduleOptions): 
   const inTurn = <T>(items: readonly T[]): T => items[seed % items.length] as T
   const members = nodes ?? inTurn([3, 5, 3, 4, 5])
   const { name: load, readShare } = inTurn(clientLoads)
-  const timedKind = inTurn<PhaseKind>(['takeovers', 'mix'])
 
   let number = 0
   const conditions: Conditions = {
@@ -95,14 +94,13 @@ export function generateEngineSchedule(seed: number, options: ScheduleOptions): 
 
   // A lease stays broken for an unknown time after a clock fault, so the phases that test it come first.
   const soundKinds = leases ? random.shuffled<PhaseKind>(['takeovers', 'takeovers', 'takeovers', 'mix']) : []
-  const otherKinds: readonly PhaseKind[] = leases
-    ? ['churn', 'churn', 'churn']
-    : random.shuffled(['churn', 'churn', 'churn', 'churn', timedKind])
-  const phases = [...soundKinds, ...otherKinds].map((kind, phase): PhaseKind => {
-    if (kind === 'churn' && faults.includes('churn')) return kind
-    const isTakeover = kind === 'takeovers' || (kind === 'churn' && phase % 2 === 1)
-    return isTakeover && members > 2 && faults.includes('partition') ? 'takeovers' : 'mix'
-  })
+  const otherKinds = random.shuffled<PhaseKind>(
+    leases ? ['churn', 'churn', 'mix'] : ['churn', 'churn', 'churn', inTurn(['takeovers', 'churn']), 'mix'],
+  )
+  const canTakeOver = members > 2 && faults.includes('partition')
+  const phases = [...soundKinds, ...otherKinds].map((kind) =>
+    (kind === 'churn' && !faults.includes('churn')) || (kind === 'takeovers' && !canTakeOver) ? 'mix' : kind,
+  )
   const soundFaults = faults.filter((fault) => !clockFaults.includes(fault))
   const events = phases.flatMap((kind, phase) => {
     if (phase > 0 && faults.length === 0) return []
@@ -142,7 +140,10 @@ function generatePhase(
   allowed: readonly EngineFault[],
 ): FaultEvent[] {
   const { random, load, faultShare } = conditions
-  const faults = allowed.filter((fault) => fault !== 'churn' && random.chance(faultShare))
+  // A takeover draws its own subset in each round.
+  const faults = allowed.filter(
+    (fault) => fault !== 'churn' && (kind === 'takeovers' || random.chance(faultShare)),
+  )
   const { scenarios, steps } = {
     churn: { scenarios: [faultScenarios.churn], steps: 90 },
     takeovers: { scenarios: [[1, takeover] as const], steps: 250 },
@@ -151,11 +152,11 @@ function generatePhase(
   const isKept = (event: FaultEvent): boolean => {
     // Reads depend on the state of a node, and an engine decides itself when to take a snapshot.
     if (event.kind === 'read' || event.kind === 'snapshot') return false
-    // A takeover has hardly more than the one proposal that it needs.
+    // A takeover needs its proposals to make a read stale.
     return event.kind !== 'propose' || load !== 'idle' || kind === 'takeovers' || random.chance(0.25)
   }
   return [
-    ...(faults.includes('slow links') ? unevenDelays(conditions) : []),
+    ...(faults.includes('slow links') && kind !== 'takeovers' ? unevenDelays(conditions) : []),
     ...generateEvents<never>(random, { ...conditions, faults, scenarios }, 0, steps).filter(isKept),
     ...(load === 'busy' ? busyClients(conditions, steps) : []),
   ].sort((a, b) => a.at - b.at)
@@ -192,7 +193,7 @@ function busyClients({ random, members, request }: Conditions, steps: number): F
  * One round in which the leader is cut off or delayed, while a majority elects a successor and commits a command. No
  * clock is touched, so the old leader must notice by itself that it may no longer answer reads.
  *
- *     0 ..... start ..... links may degrade ..... cut | election | proposal ..... the links heal
+ *     0 ..... start ..... links may degrade ..... cut | election | proposals ..... the links heal
  */
 function takeover({ add, wait, faults, ids, member, random, request }: Stage): void {
   const election = nominalElectionSteps
@@ -212,7 +213,7 @@ function takeover({ add, wait, faults, ids, member, random, request }: Stage): v
     // it repeats its requests, it wins at the first moment at which the others allow it, which is a lease's worst case.
     impairLink('from', { kind: 'drop', to: member }, start)
     impairLink('to', { kind: 'drop', from: member }, start)
-    if (has('old messages', 1) || has('bad link', 1))
+    if (faults.includes('old messages'))
       add(member, { ...hostFault('repetition of its last messages'), sparesLeader: true }, cut)
   } else {
     for (let left = random.pick([0, 1, 3]); left > 0; left--)
@@ -220,7 +221,7 @@ function takeover({ add, wait, faults, ids, member, random, request }: Stage): v
   }
 
   // Delays slow the election down too, so they rarely go with an early candidate.
-  const isDelayed = has('slow links', hasEarlyCandidate ? 0.2 : 1)
+  const isDelayed = has('slow links', hasEarlyCandidate ? 0.1 : 0.6)
   const isSplit = !(isDelayed && random.chance(0.2))
   for (const end of ['from', 'to'] as const) {
     if (!isSplit) impairLink(end, { kind: 'delay', delaySteps: random.integer(election, 2 * election) }, cut)
@@ -231,10 +232,10 @@ function takeover({ add, wait, faults, ids, member, random, request }: Stage): v
     }
   }
   for (const fault of ['slow disk', 'hung disk'] as const)
-    if (has(fault, 0.2)) add('leader', hostFault(fault), random.integer(start, cut))
+    if (has(fault, 0.1)) add('leader', hostFault(fault), random.integer(start, cut))
   // A restart makes a follower forget when it last heard from the leader.
-  const isRestarted = has('crash', 0.5) || has('blackout', 0.5)
-  const isReplayed = has('old messages', 0.4)
+  const isRestarted = has('crash', 0.4)
+  const isReplayed = has('old messages', 0.2)
   for (const id of others) {
     if (isRestarted) add(id, { ...crash(random, { durationSteps: 0 }), sparesLeader: true }, cut)
     if (isReplayed) add(id, { ...hostFault('replay of old messages'), sparesLeader: true }, cut)
@@ -247,7 +248,9 @@ function takeover({ add, wait, faults, ids, member, random, request }: Stage): v
     { kind: 'election', order, rival: undefined, isSplit, durationSteps, waitSteps: 3 * election },
     cut,
   )
-  add('leader', { kind: 'propose', ...request() }, cut)
+  // A new leader may refuse commands at first, for example until the old lease has expired.
+  for (let at = 0; at < durationSteps; at += election / 8)
+    add('leader', { kind: 'propose', ...request() }, cut + at)
   wait(cut + durationSteps)
 }
 

@@ -59,7 +59,8 @@ export interface EngineOptions<Storage, Message, Claim> extends SeedOptions<Engi
   /**
    * Set this if the engine answers reads under a lease, which assumes that all clocks run at the same rate. Each run
    * then begins with phases in which they do, and in which leaders are cut off or delayed while they still get reads.
-   * The faults `clock`, `pause` and `churn` follow only after the last read. Default: false.
+   * The faults `clock`, `pause` and `churn` follow only after the last read. Replacing a leader takes three
+   * nodes and the fault `partition`. Default: false.
    */
   readonly leases?: boolean | undefined
   /** Rules not to check, to see what lies behind a known bug. That bug may break other rules too. Default: none. */

@@ -140,7 +140,11 @@ async function perform(store: SnapshotStore, directory: Path, call: Call): Promi
   if (call.kind === 'retain') {
     const removed = await store.retain(call.count)
     // `retain` keeps extra snapshots if it cannot read one. The oracle accepts this error only after a fault.
-    if (directory.entries().filter(({ name }) => parseSnapshotId(name)).length > call.count)
+    const names = directory.entries().map(({ name }) => name)
+    // On Windows, the directory of a snapshot that was removed under a reader stays until the next removal.
+    if (
+      names.filter((name) => parseSnapshotId(name) && !names.includes(`${name}.removing`)).length > call.count
+    )
       throw new Error('More snapshots remain than were requested')
     return removed
   }

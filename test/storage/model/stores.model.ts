@@ -58,6 +58,10 @@ test.each(
     {
       name: 'snapshot store',
       subject: snapshotSubject,
+      examples: [
+        // On Windows, `retain` has nothing to remove, but the directory of a snapshot that was being read remains.
+        [2025911272, [1148220603, 780922740, 959999819, 1737640413, 1073387087]],
+      ] satisfies [number, number[]][],
       rare: ['overlappingCalls', 'fullDiskRejections', 'detectedCorruptions'],
     },
     {

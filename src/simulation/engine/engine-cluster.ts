@@ -158,14 +158,13 @@ class EngineCluster extends SimulatedCluster<EngineHost, EngineWorld> {
     const { hosts, network, faults } = this.world
     const lagging = random.pick([...hosts.values()])
     const canReceive = faults.includes('bad link') && random.chance(0.5)
-    const has = (fault: EngineFault): boolean => canReceive && faults.includes(fault) && random.chance(0.5)
     if (canReceive) network.inject({ kind: 'drop', from: lagging.id })
     else network.isolate(lagging.id)
-    if (has('slow disk')) lagging.inject('slow disk', forever)
+    if (canReceive && faults.includes('slow disk') && random.chance(0.5)) lagging.inject('slow disk', forever)
     const others = [...hosts.values()].filter((host) => host !== lagging)
     await this.commit('a healthy quorum', others, missedCommands)
     this.heal()
-    if (has('crash')) lagging.crash({ isPowerLost: false, durationSteps: 0 })
+    if (canReceive && faults.includes('crash')) lagging.crash({ isPowerLost: false, durationSteps: 0 })
   }
 
   /** Ends all faults, and waits until every node has applied a new command. */

@@ -71,7 +71,7 @@ interface Conditions {
 export function generateEngineSchedule(seed: number, options: ScheduleOptions): EngineSchedule {
   const { nodes, faults, leases, crashSites } = options
   const random = new SeededRandom(seed, 'engine')
-  // The lengths of these lists are coprime, so consecutive seeds go through all combinations of their items.
+  // The lists that are taken in turn have coprime lengths, so consecutive seeds go through all combinations.
   const inTurn = <T>(items: readonly T[]): T => items[seed % items.length] as T
   const members = nodes ?? inTurn([3, 5, 3, 4, 5])
   const { name: load, readShare } = inTurn(clientLoads)

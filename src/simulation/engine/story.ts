@@ -168,11 +168,14 @@ function commitThread(events: Events, command: string): Thread {
 /** The acknowledgement or the earlier read that a read has missed, and whom the node consulted before it answered. */
 function readThread(events: Events, read: NodeEvent, missing: string): Thread {
   const during = events.slice(read.at).filter(({ id }) => id === read.id)
+  const inputs = withoutRepeats(all(during, 'receive'))
   return [
     all(events, 'acknowledge', 'answer').find(({ command }) => command === missing),
     read,
     all(during, 'send')[0],
-    ...withoutRepeats(all(during, 'receive')).slice(-5),
+    // Replayed messages can follow the decisive one within its step.
+    ...inputs.slice(0, 4),
+    ...inputs.slice(-5),
   ]
 }
 

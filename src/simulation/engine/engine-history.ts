@@ -45,6 +45,8 @@ export class EngineHistory {
   readonly #timeline: Timeline
   readonly #ignored: readonly Rule[]
   readonly #proposed = new Set<string>()
+  /** The commands of {@link seen}. */
+  readonly #seenCommands = new Set<string>()
   /** The node that first applied each of {@link applied}. */
   readonly #witnesses = new Map<string, number>()
 
@@ -103,14 +105,14 @@ export class EngineHistory {
   recordAcknowledgement(id: number, command: string): void {
     const acknowledgement = this.record(id, { kind: 'acknowledge', command })
     this.acknowledged.push(acknowledgement)
-    if (!this.#isSeen(command)) this.seen.push(acknowledgement)
+    if (!this.#seenCommands.has(command)) this.#see(acknowledgement)
   }
 
   /** `commands` must have passed {@link recordApplied}, so a read that contains the last of them contains all. */
   recordAnswer(id: number, commands: readonly string[]): void {
     const command = commands.at(-1)
-    if (command !== undefined && !this.#isSeen(command))
-      this.seen.push(this.record(id, { kind: 'answer', command }))
+    if (command !== undefined && !this.#seenCommands.has(command))
+      this.#see(this.record(id, { kind: 'answer', command }))
   }
 
   isApplied(command: string): boolean {
@@ -194,7 +196,8 @@ export class EngineHistory {
     )
   }
 
-  #isSeen(command: string): boolean {
-    return this.seen.findLast((event) => event.command === command) !== undefined
+  #see(event: EventOf<'acknowledge' | 'answer'>): void {
+    this.seen.push(event)
+    this.#seenCommands.add(event.command)
   }
 }

@@ -9,14 +9,14 @@ import {
   patienceSteps,
   SimulatedCluster,
 } from '../hosts/simulated-cluster.ts'
-import { stepMs, Timeline } from '../hosts/timeline.ts'
+import { stepMs, stepsPerTick, Timeline } from '../hosts/timeline.ts'
 import { MemoryNetwork } from '../network/index.ts'
 import type { FaultEvent } from '../schedule/fault-schedule.ts'
 import type { EngineFault } from '../schedule/scenarios.ts'
 import type { ScheduleViolation } from '../schedule/seeds.ts'
 import { type EngineCounts, emptyEngineCounts } from './engine.ts'
 import { EngineHistory } from './engine-history.ts'
-import { type Engine, EngineHost, type EngineWorld } from './engine-process.ts'
+import { type Engine, EngineHost, type EngineWorld, maxTimeoutTicks } from './engine-process.ts'
 import { type EngineSchedule, nominalElectionSteps, phaseSteps, stretch } from './engine-schedule.ts'
 import type { NodeEvent } from './node-events.ts'
 import { SafetyMonitor } from './safety-monitor.ts'
@@ -39,8 +39,7 @@ const missedCommands = 50
 const retrySteps = 10
 /** A story marks each message that these deliver. */
 const replayFaults = ['replay of old messages', 'repetition of its last messages']
-/** Twice the longest election timeout that is supported. */
-const maxElectionSteps = 800
+const maxElectionSteps = maxTimeoutTicks * stepsPerTick
 
 const noLeaderAdvice =
   'Check that `status` reports `isLeader`, that `receive` and `send` are connected, and that the engine runs on ' +

@@ -83,7 +83,7 @@ export const crashSites: CrashSites = {
 }
 
 /** Twice the longest election timeout that is supported. */
-const maxTimeoutTicks = 200
+export const maxTimeoutTicks = 200
 /** The chance of a read in one step, on a leader that lacks a command which a client has seen. */
 const staleLeaderReadShare = 0.2
 const maxReplayedMessages = 10

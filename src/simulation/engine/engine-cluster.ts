@@ -88,6 +88,9 @@ export async function runEngine(
         await cluster.commit('a healthy quorum', cluster.breakMinority())
       await cluster.converge()
     }
+    // These two would mask each other, so they come one after the other.
+    for (const hindrance of ['crash', 'slow disk'] as const)
+      if (canLose('bad link') && faults.includes(hindrance)) await cluster.loseAnswers(random, hindrance)
     // Commands that were acknowledged during the last phase need a later one to show that they survived.
     await cluster.converge()
     if (report.claims === 0) history.fail(noClaimAdvice)
@@ -148,22 +151,30 @@ class EngineCluster extends SimulatedCluster<EngineHost, EngineWorld> {
     return steps
   }
 
-  /**
-   * Makes a node need a snapshot, which it then receives amid the next faults. If only its answers are lost, it seems
-   * further behind than it is. The snapshot then meets a log that reaches beyond it, and that a slow disk or a restart
-   * keeps the node from having applied.
-   */
+  /** Makes a node need a snapshot, which it then receives amid the next faults. */
   async leaveBehind(random: SeededRandom): Promise<void> {
-    const { hosts, network, faults } = this.world
-    const lagging = random.pick([...hosts.values()])
-    const canReceive = faults.includes('bad link') && random.chance(0.5)
-    if (canReceive) network.inject({ kind: 'drop', from: lagging.id })
-    else network.isolate(lagging.id)
-    if (canReceive && faults.includes('slow disk') && random.chance(0.5)) lagging.inject('slow disk', forever)
-    const others = [...hosts.values()].filter((host) => host !== lagging)
+    const lagging = random.pick([...this.world.hosts.values()])
+    this.world.network.isolate(lagging.id)
+    await this.#commitWithout(lagging)
+  }
+
+  /**
+   * Drops the answers of a follower, so that it seems further behind than it is, and gets a snapshot that its log reaches
+   * beyond. A correct follower ignores that snapshot if it has applied those entries, which `hindrance` prevents.
+   */
+  async loseAnswers(random: SeededRandom, hindrance: 'crash' | 'slow disk'): Promise<void> {
+    const follower = random.pick([...this.world.hosts.values()].filter((host) => host !== this.leader))
+    this.world.network.inject({ kind: 'drop', from: follower.id })
+    if (hindrance === 'slow disk') follower.inject(hindrance, forever)
+    await this.#commitWithout(follower)
+    if (hindrance === 'crash') follower.crash({ isPowerLost: false, durationSteps: 0 })
+    await this.converge()
+  }
+
+  async #commitWithout(absent: EngineHost): Promise<void> {
+    const others = [...this.world.hosts.values()].filter((host) => host !== absent)
     await this.commit('a healthy quorum', others, missedCommands)
     this.heal()
-    if (canReceive && faults.includes('crash')) lagging.crash({ isPowerLost: false, durationSteps: 0 })
   }
 
   /** Ends all faults, and waits until every node has applied a new command. */

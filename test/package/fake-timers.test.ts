@@ -87,7 +87,7 @@ describe.each(['a real disk', 'a simulated disk', 'LMDB'])('under fake timers, o
 
   test('a key-value store flushes, and restores its snapshot', async () => {
     const store = storesOn(medium, await importUnderFakeTimers()).openState()
-    // The limit that docs/log.md states: lmdb-js starts a transaction from the global `setImmediate`.
+    // The limit that docs/appendix/limits.md states: lmdb-js starts a transaction from the global `setImmediate`.
     if (medium === 'LMDB') vi.spyOn(globalThis, 'setImmediate').mockImplementation(realSetImmediate)
     const key = Buffer.from('key')
     await store.start()

@@ -21,7 +21,7 @@ test.each(Object.entries(subjects))('no flipped bit rolls back %s', (_, subject)
 })
 
 const entry = (text: string) => Buffer.alloc(1500, text)
-/** The last commit replaces only the last entry. An earlier replaced entry can come back, as docs/log.md says. */
+/** The last commit replaces only the last entry. An earlier replaced entry can come back, as docs/lmdb.md says. */
 const longCommits: LogOp[][] = [
   [{ kind: 'append', entries: [...'abcdef'].map(entry) }],
   [{ kind: 'replaceSuffix', from: 5, entries: [entry('g')] }],

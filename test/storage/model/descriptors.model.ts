@@ -8,7 +8,7 @@ import { type LogOp, openLog } from '../../../src/api/holdfast.ts'
 import { modelDisk } from '../../support/model-disk.ts'
 import { assertReaching, propertyParameters } from '../../support/property-parameters.ts'
 
-/** What docs/log.md says. */
+/** What docs/appendix/limits.md says. */
 const descriptors = { atRest: 3, busy: 10, toProceed: 2 }
 
 const step = fc.record({

@@ -77,8 +77,8 @@ interface JournalOptions {
 }
 
 /**
- * I/O that must complete before the records that follow it are written. It is repeated if it finds no descriptor for
- * a file.
+ * I/O that must complete before the records that follow it are written, such as writing the file of a large
+ * metadata value. If it fails for lack of a file descriptor, it is run again.
  */
 interface Prerequisite {
   /** The disk space that it needs. */
@@ -138,7 +138,10 @@ export class Journal {
   #summaryBytes: number
   /** The largest commit that has started a segment since the journal was opened. */
   #largestCommitBytes = 0
-  /** The last commit that has needed a new segment. It is probably of the size that fills most of the space. */
+  /**
+   * The size of the last commit that did not fit into its segment. Large commits are the likeliest not to
+   * fit, so this estimates the size of the commits that take most of the space.
+   */
   #rotatingCommitBytes = 0
   /** Reused for the next image, because allocating megabytes triggers garbage collection pauses. */
   #spareBuffer: Buffer | undefined
@@ -147,7 +150,7 @@ export class Journal {
   #inFlight: CommitGroup | undefined
   #lastWriteMs = Number.POSITIVE_INFINITY
   #isScheduled = false
-  /** Whether the write in flight has no I/O in progress for that reason. */
+  /** Whether the write in flight is waiting for a file descriptor, and so has no I/O in progress. */
   #isWaitingForDescriptors = false
   #linksCheckedAtMs = Number.NEGATIVE_INFINITY
   #hasCloseMarker: boolean
@@ -272,7 +275,8 @@ export class Journal {
   reserveSpace(request: SpaceRequest): void {
     const { bytes, priority, reserveBytes = 0, durability = 'blocking', startsSegment = false } = request
     checkCommitSize(this.#options.log, bytes, reserveBytes)
-    // Its flush would have to, but could no longer reject this commit.
+    // The flush of a blocking commit has to complete the pending allocations anyway. Do that now, while a
+    // failure can still reject this commit.
     if (durability === 'blocking') this.allocatePendingSync()
     const { reserve } = this.#allocator
     if (!reserve.admits(priority) || reserve.fileBytes < reserveBytes)
@@ -299,9 +303,13 @@ export class Journal {
   }
 
   /**
-   * Completes the background allocations. Call it before a blocking one, which could take their space. Their
-   * commits are already visible and cannot be rejected, so a failure poisons the journal. Without a descriptor,
-   * however, the allocations just remain pending.
+   * Takes over the allocations that a background flush has begun or will begin, and blocks until they are
+   * complete. Call it before any blocking allocation, which could otherwise take their disk space.
+   *
+   * The commits that need these files are already visible and cannot be rejected, so a failure poisons the
+   * journal. The exception is a lack of file descriptors, after which the allocations remain pending.
+   *
+   * @see `docs/design.md`, "How does a blocking write take over a background allocation?"
    */
   allocatePendingSync(): void {
     try {
@@ -337,7 +345,10 @@ export class Journal {
     return offset
   }
 
-  /** Makes all records durable. It cannot wait for a write in flight, so it writes those same bytes again. */
+  /**
+   * Makes all records durable. Blocking code cannot wait for a background write that is in flight, so it
+   * writes the bytes of that write again.
+   */
   flushSync(): void {
     if (this.#failure !== undefined) throw this.#failure.cause
     try {
@@ -516,7 +527,9 @@ export class Journal {
     const fileBytes = allocator.plannedBytes(request.preferredBytes)
     const isReady = this.#tail.file !== undefined && allocator.isReady(fileBytes)
     if (durability === 'background' && isReady) return allocator.take(request)
-    // A failure in the background cannot fall back to the reserve, so a vote needs more evidence than statfs.
+    // If an allocation fails in the background, it is too late to use a reserve file instead. So a vote
+    // leaves its allocation to the background only if one has recently succeeded. statfs alone would miss a
+    // quota.
     const isSafe = request.priority !== 'essential' || allocator.isLikelyAvailable(fileBytes)
     if (durability === 'background' && isSafe && this.canAllocateLater(fileBytes))
       return { file: undefined, fileBytes }
@@ -531,13 +544,15 @@ export class Journal {
 
   #rotate(bytes: number, priority: WritePriority, durability: Durability): void {
     hitLikeSystemCall(this.#options.failpoints, this.#options.sites.nextSegment)
-    // Without a reserve file, recovery learns the reserve's size from the tail's header.
+    // This rotation may take the last reserve file. Recovery then learns the size of the reserve files from
+    // the header of the tail, so that header must be durable first.
     if (this.#allocator.reserve.isAlmostEmpty && this.#tail.durableEnd === 0) {
       this.failpoints.assertCanBlock()
       this.allocatePendingSync()
       this.flushSync()
     }
-    // A summary can take many milliseconds to encode, which each commit that a full disk rejects would pay.
+    // If the disk is probably still full, find out before encoding the summary. That can take many
+    // milliseconds, which every rejected commit would waste.
     if (priority === 'normal' && this.#allocator.hasFailedToAllocate) {
       this.allocatePendingSync()
       this.#allocator.prepareSync()
@@ -610,8 +625,8 @@ export class Journal {
   }
 
   /**
-   * Repeats `allocate` until it finds descriptors, because its commits are visible and cannot be rejected. The wait
-   * ends with the journal, like that for a slow disk.
+   * Repeats `allocate` until it finds free file descriptors. The commits that need the file are already
+   * visible, and cannot be rejected. As with a slow disk, they wait until the journal is closed or poisoned.
    */
   async #whenDescriptorsAllow(allocate: () => Promise<void>): Promise<void> {
     for (let isFirst = true; this.#isWritable; isFirst = false) {
@@ -628,7 +643,10 @@ export class Journal {
     }
   }
 
-  /** Each stays in the list until it is complete, so that {@link allocatePendingSync} can take it over. */
+  /**
+   * Each prerequisite stays in the list until it is complete, so that {@link allocatePendingSync} can take it
+   * over.
+   */
   async #runPrerequisites(): Promise<void> {
     for (const prerequisite of [...this.#prerequisites]) {
       if (this.#prerequisites[0] !== prerequisite || !this.#isWritable) return

@@ -262,7 +262,10 @@ export class SegmentAllocator {
     if (!this.#isClosed) this.#options.report(operation, error)
   }
 
-  /** Keeps an obsolete segment if it has the right size for a later file, but is not needed yet. */
+  /**
+   * Keeps an obsolete segment as a spare, if it has the size of the coming segments and the next file is
+   * already provided for. Returns whether the segment was kept.
+   */
   #keepAsSpare(sequence: number): boolean {
     if (!this.canAffordSpares(this.#spares.length + 1)) return false
     const { directory, fileBytes } = this.#options
@@ -279,7 +282,9 @@ export class SegmentAllocator {
     if (!this.tryTo('clean_up', () => this.#recycleOrDelete(sequence))) this.#undisposed.push(sequence)
   }
 
-  /** Returns false if the reserve needs the segment but it is still pinned. */
+  /**
+   * Returns false if the reserve needs the segment, but a write of the previous owner still has it locked.
+   */
   #recycleOrDelete(sequence: number): boolean {
     hitLikeSystemCall(this.#options.failpoints, this.#options.removeSite)
     const { directory, fileBytes } = this.#options
@@ -287,14 +292,16 @@ export class SegmentAllocator {
     const stats = path.stat()
     if (stats === undefined) return true
     const isForReserve = this.reserve.needs(stats.size)
-    // Recycling a file with a second hard link would overwrite the other copy. A former reserve file is
-    // the exception, because a full disk depends on it.
+    // Recycling a file that has a second hard link would overwrite the copy behind that link. A former
+    // reserve file is recycled anyway, because votes on a full disk depend on getting it back.
     const mayOverwrite = stats.links === 1 || (isForReserve && stats.size === this.reserve.fileBytes)
-    // An interrupted adoption may have shrunk the file without making its new size durable.
+    // The reserve shrinks a segment before it adopts it. If that was interrupted, the smaller size may not be
+    // durable, so the file must not become the next segment.
     const mayBeShrunk =
       stats.size <= this.reserve.fileBytes && (this.#hasShrunk || sequence < this.#options.sequence)
     const isForNext = !mayBeShrunk && stats.size === fileBytes() && this.#nextBytes() === 0
-    // A segment from before this open may have been copied. Only the reserve is worth writing it again.
+    // A segment from before this open may be a sparse or reflink copy, which does not own its disk blocks.
+    // Claiming them means writing the file again, which is worth it only for the reserve.
     const hasBlocks = (): boolean =>
       sequence > this.#options.sequence ||
       (isForReserve ? claimBlocks(path, 0, this.reserve.fileBytes) : path.ownsBlocks())
@@ -314,7 +321,10 @@ export class SegmentAllocator {
     return true
   }
 
-  /** Evidence that `statfs` may not show. */
+  /**
+   * Whether an allocation has failed or the reserve is incomplete. Unlike `statfs`, this also reveals a
+   * quota.
+   */
   get #isShortOfSpace(): boolean {
     return this.#lastAllocation === 'failed' || !this.reserve.admits('normal')
   }

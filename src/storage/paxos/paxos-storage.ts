@@ -79,9 +79,8 @@ export const paxosMetaKeys = {
  *
  * Writes marked as deferred are visible immediately and durable after the next commit or flush. A failed
  * write changes nothing, unless its error is marked `inDoubt`. Methods may throw:
- * - `InvalidArgumentError` if a write violates Paxos, unless `strict` is false: it lowers the promise, decided index or compacted index,
- *   accepts in another round than the promised one, decides what was not accepted, replaces what is decided, or
- *   gives up entries that are neither decided nor covered by a snapshot.
+ * - `InvalidArgumentError` if a write would break an invariant of Paxos, for example by lowering the promise or by
+ *   replacing a decided entry. `docs/paxos.md` lists the invariants. They are not checked if `strict` is false.
  * - `ClosedError` after `close()`.
  * - `WriteFailedError` if a disk write fails.
  * - `ReadFailedError` if a disk read fails.

@@ -43,7 +43,10 @@ export class CommitWriter {
     return fitsReserve(content, meta, journal.reserveBytes)
   }
 
-  /** Call it first in each commit. Nothing has changed if it throws, although an injected error may poison. */
+  /**
+   * Call it first in each commit. If it throws, nothing has been written, but an injected error may have
+   * poisoned the journal.
+   */
   begin(operation: string, durability: Durability): void {
     if (durability === 'blocking') this.#deps.journal.failpoints.assertCanBlock()
     this.hitAndPoisonIfInDoubt('log.commit.before', operation)
@@ -68,8 +71,10 @@ export class CommitWriter {
   #storeValue(key: string, value: Uint8Array, durability: Durability): MetaValue {
     if (value.length <= maxInlineBytes) return new Uint8Array(value)
     const { values, content, journal } = this.#deps
-    // A purge rewrites Raft's table of terms, which can be large. So that it works on a full disk, a value
-    // that does not grow may be stored inline. In the background, a full disk would be noticed too late.
+    // A purge rewrites Raft's table of terms, which can be large, and a purge must work on a full disk. So a
+    // value that is no larger than its predecessor may be stored in the commit itself, which needs no new
+    // file. A background write would notice a full disk too late to choose, so it stores such a value in the
+    // commit whenever that fits.
     const previous = content.meta.get(key)
     const mayBeInline = value.length <= valueBytes(previous)
     const isBackground = durability === 'background' && journal.canAllocateLater(value.length)

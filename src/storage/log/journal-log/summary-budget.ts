@@ -1,8 +1,12 @@
 /**
  * Keeps the segment summary small enough for the journal's reserve files, so that votes still succeed on a
- * full disk. A commit that adds entries or large metadata may grow the summary to half the size of a
- * reserve file. One that replaces entries may grow it to five eighths, and one that adds only small keys to
- * three quarters.
+ * full disk. A reserve file is divided into eighths, and a more important commit may grow the summary further:
+ *
+ *     | entries and large values | replacements | small keys | deferred changes | the commit |
+ *     0                         4/8            5/8          6/8                7/8           1
+ *
+ * The first three marks limit the summary. Their inverses, 2, 8/5 and 4/3, turn the size of a summary into the
+ * size of the file that it needs. `docs/design.md` explains why one limit would not be enough.
  */
 import type { WritePriority } from '../../journal/index.ts'
 import { isFile, type MetaValue } from './change.ts'

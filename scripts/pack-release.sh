@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Packs the three packages, and checks that they work once installed.
+# Packs the three packages and the documentation, and checks that the packages work once installed.
 #
 #     scripts/pack-release.sh TAG DIRECTORY
 set -euo pipefail
@@ -16,10 +16,13 @@ done
 
 npm run --silent build
 npm pack --silent --workspaces --include-workspace-root --pack-destination "$directory"
-(cd "$directory" && sha256sum holdfast-*.tgz >SHA256SUMS)
-
 project=$(mktemp -d)
 trap 'rm -rf "$project"' EXIT
+site=holdfast-docs-$version
+npm run --silent docs -- --out "$project/$site" --logLevel Warn
+tar -czf "$directory/$site.tar.gz" -C "$project" "$site"
+(cd "$directory" && sha256sum holdfast-* >SHA256SUMS)
+
 cd "$project"
 echo '{ "private": true }' >package.json
 npm install --silent --ignore-scripts --no-audit --no-fund "$directory"/holdfast-*.tgz

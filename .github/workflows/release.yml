@@ -50,6 +50,8 @@ jobs:
           path: release
       - run: >-
           gh release create "$GITHUB_REF_NAME" release/* --repo "$GITHUB_REPOSITORY" --verify-tag
-          --notes 'Download the tarballs that you need, and pass them to "npm install". CHANGELOG.md lists the changes.'
+          --notes 'Download the tarballs that you need, and pass them to "npm install".
+          holdfast-docs has the guides and the API reference: unpack it, and open index.html.
+          CHANGELOG.md lists the changes.'
         env:
           GH_TOKEN: ${{ github.token }}

@@ -166,3 +166,13 @@ test.each(packages)('all links work inside the tarball of %s', (name) => {
   expect(links.length).toBeGreaterThan(0)
   expect(broken).toEqual([])
 })
+
+test('the documentation site has the reference, the guides and their pictures', () => {
+  const site = `holdfast-docs-${version}`
+  execFileSync('tar', ['-xzf', `${site}.tar.gz`], { cwd: project })
+  const page = (name: string): string => readFileSync(join(project, site, name), 'utf8')
+  expect(page('index.html')).toContain('href="documents/docs_README.html"')
+  expect(page('classes/holdfast_raft.RaftStorage.html')).toContain('saveSync')
+  expect(page('documents/docs_log.html')).toContain('src="../media/indexes.svg"')
+  expect(page('media/indexes.svg')).toBe(read('docs/pictures/indexes.svg'))
+})

@@ -2,6 +2,7 @@ import { resolve } from 'node:path'
 import { defineConfig } from 'vitest/config'
 import { plantedBugs as clusterBugs } from './cluster/test/model/planted-bugs.ts'
 import { plantedBugs } from './test/storage/model/planted-bugs.ts'
+import { LongestFirst } from './test/support/longest-first.ts'
 import { plantBug } from './test/support/model-bugs.ts'
 import { skipReporter } from './test/support/skip-reporter.ts'
 
@@ -36,6 +37,7 @@ export default defineConfig({
   test: {
     // Most tests wait for I/O. By default, two cores would run only one file at a time.
     maxWorkers: 3,
+    sequence: { sequencer: LongestFirst },
     // Loading and compiling the sources again for each file would double the CPU time.
     isolate: false,
     setupFiles: ['test/support/restore-globals.ts'],

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest'
 import { simulateEngine } from '../../src/simulation/index.ts'
 import { propertyParameters } from '../support/property-parameters.ts'
-import { blatantBugs, subtleBugs, timingBugs } from './engine-bugs.ts'
+import { blatantBugs, editEngine, subtleBugs, timingBugs } from './engine-bugs.ts'
 import { leaseRaft } from './lease-raft.ts'
 import { smallPaxos } from './small-paxos.ts'
 import { smallRaft } from './small-raft.ts'
@@ -72,6 +72,19 @@ test('several of a hundred seeds find a reused read context', async () => {
       finds++
     })
   expect(finds).toBe(3)
+})
+
+test('the delays grow with the election timeout', async () => {
+  const engine = editEngine(
+    'Raft with leases',
+    ['electionMs = 600', 'electionMs = 4000'],
+    ['leaseMs = 550', 'leaseMs = 1000'],
+    // Only an answer that takes three seconds shows this bug.
+    ['Math.max(peer.confirmedAt, answer.sentAt)', 'clock.now()'],
+  )
+  await expect(
+    simulateEngine({ ...engine, seed: first, seeds: 50, shrink: false, faults: ['partition', 'slow links'] }),
+  ).rejects.toThrow('Linearizable Reads violated')
 })
 
 test('the correct Raft engine passes', async () => {

@@ -204,19 +204,6 @@ test.for(timingBugs.filter(({ name }) => name.includes('arrival')))('finds $name
   await expect(bug.simulate({ seed: 1, shrink: false })).rejects.toThrow(bug.violation)
 })
 
-test('the delays grow with the election timeout', async () => {
-  const engine = editEngine(
-    'Raft with leases',
-    ['electionMs = 600', 'electionMs = 4000'],
-    ['leaseMs = 550', 'leaseMs = 1000'],
-    // Only an answer that takes three seconds shows this bug.
-    ['Math.max(peer.confirmedAt, answer.sentAt)', 'clock.now()'],
-  )
-  await expect(
-    simulateEngine({ ...engine, seed: 1, shrink: false, faults: ['partition', 'slow links'] }),
-  ).rejects.toThrow('Linearizable Reads violated')
-})
-
 test('a pass reports the seeds that repeat it', async () => {
   const report = await run({ seed: undefined, seeds: 2 })
   expect(report.seeds).toBe(2)

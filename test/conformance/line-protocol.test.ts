@@ -85,8 +85,8 @@ npx holdfast-conformance --command ./adapter
 
 The \`kvstore\` package tests any key-value store. Give yours the methods of \`kvstore.Store\`, as the adapter for
 bbolt (\`scripts/third-party/go/bbolt/main.go\`) does, and call \`kvstore.Serve("my store", open)\`. Like the
-function above, \`open\` takes the directory and the segment size. It returns your type, not an interface, so that
-its optional methods are found.
+function above, \`open\` takes the directory and the segment size. Declare \`open\` to return your own type and not an
+interface, because \`Serve\` looks at that type to see which optional methods your store has.
 
 For other interfaces, use the \`protocol\` package, as the adapters for
 etcd (\`scripts/third-party/go/etcd-wal/main.go\`) and

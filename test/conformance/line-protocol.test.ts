@@ -90,7 +90,7 @@ interface, because \`Serve\` looks at that type to see which optional methods yo
 
 For other interfaces, use the \`protocol\` package, as the adapters for
 etcd (\`scripts/third-party/go/etcd-wal/main.go\`) and
-tidwall/wal (\`scripts/third-party/go/tidwall-wal/main.go\`) do. Without it, call \`runtime.LockOSThread()\`,
+tidwall/wal (\`scripts/third-party/go/tidwall-wal/main.go\`) do. If you do not use that package, call \`runtime.LockOSThread()\`,
 because faults are aimed by counting the system calls of a thread.
 
 ## Templates

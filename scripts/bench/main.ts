@@ -10,8 +10,9 @@ const parts: Record<string, Part> = {
   logs: (root, print, setup) =>
     benchLogs(root, print, { storeNames, workloadNames, turnSeconds: Number(options.turn), setup }),
   groups: (root, print) => benchGroups(root, print, storeNames, Number(options.saves)),
-  removals: benchRemovals,
+  // Both run in this process. The memory that the removals leave behind would hide the growth of the footprint.
   footprint: benchFootprint,
+  removals: benchRemovals,
 }
 
 const { values: options } = parseArgs({

@@ -29,7 +29,10 @@ const weightPerLog = 16 * 1024
 const baseShareWeight = 8 * 1024
 /** Smaller shares are saved up, because opening a log and copying its path would cost more than the deletions. */
 const minShareWeight = 128 * 1024
-/** The limit of a step. The list of the pages that it frees fits in one page, so it needs no adjacent ones. */
+/**
+ * The most that one step deletes. LMDB stores the list of freed pages as one value, and this limit keeps that
+ * list within one page. A longer list would need adjacent free pages.
+ */
 const stepWeight = 1024 * 1024
 
 /** The space for a step, which may use the reserve, because it frees more than it takes. */

@@ -166,11 +166,17 @@ export class LmdbEnvironment {
   readonly #guard: WriteGuard
   readonly #claimed = new Set<string>()
   readonly #staged = new Set<StagedChanges>()
-  /** The file space that is allocated for them. No other transaction precedes theirs, so none can take it. */
+  /**
+   * The file space that is allocated for the staged writes. Their transaction is the next one, so no other
+   * transaction can take this space.
+   */
   #stagedBytes = 0
-  /** The room that this group last found in the file. If it is wrong, a full disk fails the group in doubt. */
+  /**
+   * The free room in the file, as last measured for the staged writes. If the figure is too high, a full disk
+   * fails those writes in doubt.
+   */
   #roomBytes = 0
-  /** The writes of the current transaction, for one that cannot estimate its space in advance. */
+  /** Counts the writes of the current transaction, in case it could not estimate its space in advance. */
   #written = new WriteTally()
   /** ID of this owner's last commit, used to detect other writers. */
   #lastTransactionId: number
@@ -650,7 +656,10 @@ export class LmdbEnvironment {
     }
   }
 
-  /** A damaged ID in a meta page looks like a commit that never finished, unless the lock file proves that it did. */
+  /**
+   * Notes the last transaction in the lock file. Without that proof, a damaged ID in a meta page would look
+   * like a commit that never finished.
+   */
   #recordCommit(): void {
     this.#lastTransactionId = this.#root.env.info().lastTxnId
     bestEffort(

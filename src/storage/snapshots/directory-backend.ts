@@ -103,8 +103,9 @@ export class DirectoryBackend {
       await flushDirectory(directory)
       await finishRemoval(directory, name)
     }
-    // On Windows, a reader keeps its snapshot's directory from being deleted. The flushes above have covered these
-    // earlier removals. Their failures have been reported, and must not fail this one.
+    // On Windows, the directory of a snapshot cannot be deleted while it is being read, so earlier removals
+    // may have left directories behind. The flushes above have made those removals durable too. Their
+    // failures have already been reported, and must not fail this call.
     await Promise.allSettled(leftovers.map(async (name) => await finishRemoval(directory, name)))
   }
 

@@ -58,7 +58,8 @@ export function checkMeta(meta: SnapshotMeta): void {
       `Invalid snapshot metadata ${formatValue(value)}: expected { index, term, membership? }`,
     )
   }
-  // The store computes these itself. Without the others, one of them is probably a misplaced option.
+  // The store computes these fields itself. All of them together mean that the caller has passed a
+  // `SnapshotInfo`, whereas only some of them are probably misplaced options.
   const isInfo = computedFields.every((name) => name in value)
   checkOptions(meta, isInfo ? [...metaFields, ...computedFields] : metaFields)
   checkIndex('index', meta.index)

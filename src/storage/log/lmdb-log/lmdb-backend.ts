@@ -437,7 +437,8 @@ export class LmdbBackend implements LogBackend {
       throw toReadError(this.name, error)
     }
     for (const name of writes.meta.keys()) freeListBytes += bytesToFree(this.#meta.get(name)?.bytes ?? 0)
-    // The list of the pages that a transaction frees is one value. A short one fits in one page.
+    // LMDB stores the list of the pages that a transaction frees as one value. Only a short list fits in one
+    // page.
     return {
       bytes: batch.bytesToAdd(writes) + freeListBytes,
       contiguousBytes: freeListBytes > 4096 ? freeListBytes : 0,

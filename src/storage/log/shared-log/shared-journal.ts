@@ -82,7 +82,10 @@ interface Recovered extends SharedWriterDeps {
 export class SharedJournal {
   /** The absolute path. It is also the journal's name in errors and metrics. */
   readonly directory: string
-  /** The torn write that recovery discarded when the journal was opened, if any. It may have been that of any log. */
+  /**
+   * The torn write that recovery discarded when the journal was opened, if any. It may belong to any of the
+   * logs.
+   */
   readonly discardedTail: DiscardedTail | undefined
   readonly #recovered: Recovered
   readonly #options: SharedJournalOptions

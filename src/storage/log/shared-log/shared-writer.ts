@@ -157,8 +157,9 @@ export class SharedWriter {
         return
       } catch (error) {
         if (!isDiskFull(error)) throw error
-        // Trims free their space only once they are durable, whichever log has made them. This log is in the
-        // middle of a call, and stages its own if that fails.
+        // A trim frees its space only once it is durable, so stage the deferred trims of the other logs. This
+        // log is in the middle of a call. If the call fails, the log stages its own deferred trims and
+        // retries.
         this.forgetDeferred(log)
         this.stageDeferred()
         const hasStaged =

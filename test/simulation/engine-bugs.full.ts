@@ -1,6 +1,6 @@
 /** Checks that `simulateEngine` finds planted bugs with its default options, and accepts the correct engines. */
 import { expect, test } from 'vitest'
-import { simulateEngine } from '../../src/simulation/index.ts'
+import { type SimulationError, simulateEngine } from '../../src/simulation/index.ts'
 import { propertyParameters } from '../support/property-parameters.ts'
 import { blatantBugs, editEngine, subtleBugs, timingBugs } from './engine-bugs.ts'
 import { leaseRaft } from './lease-raft.ts'
@@ -48,11 +48,17 @@ test.for([...subtleBugs, ...timingBugs])(
     // A bug may break several rules, and the seed decides which one first.
     const failures: string[] = []
     let story = ''
-    for (let seed = first; seed < first + 200 && !violation.test(failures.join()); seed++)
-      await simulate({ seed, seeds: 1, shrink: false }).catch(({ message }) => {
-        failures.push(message.split('\n')[0])
-        story = message
-      })
+    // The rarest bug needs about 60 seeds, so ten times as many do not miss it by chance.
+    const end = first + 600
+    for (let seed = first; seed < end && !violation.test(failures.join()); )
+      seed = await simulate({ seed, seeds: end - seed, shrink: false }).then(
+        () => end,
+        (error: SimulationError) => {
+          failures.push(...error.message.split('\n', 1))
+          story = error.message
+          return error.seed + 1
+        },
+      )
     expect(failures.join('\n')).toMatch(violation)
     // The writes are missing if watching them has changed the run.
     expect(story).toMatch(/node \d writes/)

@@ -3,14 +3,13 @@ import { expect, test } from 'vitest'
 import { runEngine } from '../../src/simulation/engine/engine-cluster.ts'
 import { crashSites, type Engine } from '../../src/simulation/engine/engine-process.ts'
 import { generateEngineSchedule } from '../../src/simulation/engine/engine-schedule.ts'
+import { engineFaults as faults } from '../../src/simulation/engine/simulate-engine.ts'
 import { withReplacedGlobals } from '../../src/simulation/hosts/process-globals.ts'
-import { type EngineFault, faultScenarios } from '../../src/simulation/schedule/scenarios.ts'
 import { propertyParameters } from '../support/property-parameters.ts'
 import { leaseRaft } from './lease-raft.ts'
 
 const { seed: first, numRuns } = propertyParameters(12)
 const seeds = Array.from({ length: numRuns }, (_, at) => (first >>> 0) + at)
-const faults = Object.keys(faultScenarios) as EngineFault[]
 const engine = { ...leaseRaft(), protocol: 'raft', codecs: {}, ignore: [] } as Engine
 
 test.for(seeds)('an engine with snapshots takes the same course when it is watched (seed %i)', (seed) =>

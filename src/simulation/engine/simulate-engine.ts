@@ -33,7 +33,7 @@ import { type EngineSchedule, generateEngineSchedule } from './engine-schedule.t
 import { formatNodeEvent, type NodeEvent, sendOf } from './node-events.ts'
 import { tellStory } from './story.ts'
 
-const engineFaults = Object.keys(faultScenarios) as readonly EngineFault[]
+export const engineFaults: readonly EngineFault[] = Object.keys(faultScenarios) as EngineFault[]
 
 /** The options of {@link simulateEngine} that both protocols have. */
 export interface EngineOptions<Storage, Message, Claim> extends SeedOptions<EngineFault> {

@@ -48,12 +48,15 @@ export class Scheduler implements Clock {
     this.#nowMs = endMs
   }
 
-  /** Runs a blocking call. Asynchronous calls advance meanwhile, as they do on a thread pool. */
+  /**
+   * Runs a blocking call. Asynchronous calls advance meanwhile, as they do on a thread pool. A blocking call cannot
+   * hang, so that fault has no effect. A read then never changes the rest of a seeded run.
+   */
   runSync<T>(steps: Steps<T>): T {
     for (;;) {
       const { done, value } = steps.next()
       if (done) return value
-      if (this.#delayTicks > 0) this.#advanceTasks()
+      if (value !== 'hang' && this.#delayTicks > 0) this.#advanceTasks()
     }
   }
 

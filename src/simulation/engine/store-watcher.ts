@@ -50,11 +50,10 @@ export class StoreWatcher {
 }
 
 /**
- * Reads the snapshots and the durable entries from a copy of the disk. A call to the node's own disk would let its
- * background writes proceed, and so change the run. The other entries are still in memory.
+ * Reads the durable entries from a copy of the disk. A call to the node's own disk would let its background writes
+ * proceed, and so change the run. The other entries are still in memory.
  */
-function capture(open: StoredState, durable: DurableStore): StoreImage {
-  const state = open.withSnapshots(durable.state.snapshots)
+function capture(state: StoredState, durable: DurableStore): StoreImage {
   const { term, vote, round, snapshotIndex } = state
   const { firstIndex, durableIndex, nextIndex } = state.log
   const entries = new Array<StoredEntry | undefined>(nextIndex)

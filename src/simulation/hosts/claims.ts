@@ -76,7 +76,6 @@ export interface StoredEntry {
 /** What a node would recover from its store, in the terms that both protocols share. */
 export interface StoredState {
   readonly log: LogStore
-  readonly snapshots: SnapshotStore
   /** The current term, or the promised ballot. */
   readonly term: Term
   readonly vote?: ServerId | undefined
@@ -92,8 +91,6 @@ export interface StoredState {
   /** @param open The sender's open store, which also has the writes that are not durable. */
   findOffense(claim: Claim, open?: StoredState): string | undefined
   describe(): string
-  /** Returns the same state, but with its snapshot files listed from `snapshots`. */
-  withSnapshots(snapshots: SnapshotStore): StoredState
 }
 
 /** A claim that a power failure would make false. */
@@ -234,32 +231,26 @@ export function stateOf(storage: RaftStorage<unknown> | PaxosStorage<unknown>): 
 
 class StoredRaft implements StoredState {
   readonly log: LogStore
-  readonly snapshots: SnapshotStore
   readonly term: number
   readonly vote: ServerId | undefined
   readonly #storage: RaftStorage<unknown>
 
-  constructor(storage: RaftStorage<unknown>, snapshots = storage.snapshots) {
+  constructor(storage: RaftStorage<unknown>) {
     const { currentTerm = 0, votedFor } = storage.hardState ?? {}
     this.log = storage.logStore
-    this.snapshots = snapshots
     this.term = currentTerm
     this.vote = votedFor
     this.#storage = storage
   }
 
-  withSnapshots(snapshots: SnapshotStore): StoredState {
-    return new StoredRaft(this.#storage, snapshots)
-  }
-
   get snapshotIndex(): number {
-    return this.snapshots.usable()[0]?.index ?? 0
+    return this.#storage.snapshots.usable()[0]?.index ?? 0
   }
 
   get rank(): [Term, number] {
-    const { log } = this.#storage
+    const { log, snapshots } = this.#storage
     const isPending = (snapshot: LogId): boolean => ['beyond', 'conflict'].includes(log.match(snapshot).kind)
-    const { term, index } = this.snapshots.usable().find(isPending) ?? log.lastLogId
+    const { term, index } = snapshots.usable().find(isPending) ?? log.lastLogId
     return [term, index]
   }
 
@@ -290,8 +281,8 @@ class StoredRaft implements StoredState {
   }
 
   describe(): string {
-    const { log } = this.#storage
-    const [newest] = this.snapshots.usable()
+    const { log, snapshots } = this.#storage
+    const [newest] = snapshots.usable()
     return [
       `term ${this.term}`,
       this.vote === undefined ? 'no vote' : `a vote for ${this.vote}`,
@@ -302,7 +293,7 @@ class StoredRaft implements StoredState {
 
   /** A usable snapshot counts even if the log does not reach it, because recovery completes its installation. */
   #holds(position: number | LogId): boolean {
-    const { log } = this.#storage
+    const { log, snapshots } = this.#storage
     const index = typeof position === 'number' ? position : position.index
     const isInLog =
       typeof position === 'number'
@@ -311,25 +302,21 @@ class StoredRaft implements StoredState {
     const covers = (snapshot: LogId): boolean =>
       snapshot.index > index ||
       (snapshot.index === index && (typeof position === 'number' || position.term === snapshot.term))
-    return isInLog || this.snapshots.usable().some(covers)
+    return isInLog || snapshots.usable().some(covers)
   }
 }
 
 class StoredPaxos implements StoredState {
   readonly log: LogStore
-  readonly snapshots: SnapshotStore
   readonly term: Ballot
   readonly #storage: PaxosStorage<unknown>
+  readonly #snapshots: SnapshotStore
 
   constructor(storage: PaxosStorage<unknown>, snapshots: SnapshotStore) {
     this.log = storage.logStore
     this.term = storage.getPromise() ?? zeroBallot
     this.#storage = storage
-    this.snapshots = snapshots
-  }
-
-  withSnapshots(snapshots: SnapshotStore): StoredState {
-    return new StoredPaxos(this.#storage, snapshots)
+    this.#snapshots = snapshots
   }
 
   get round(): Ballot {
@@ -399,7 +386,7 @@ class StoredPaxos implements StoredState {
 
   get snapshotIndex(): number {
     const isInLog = this.log.getMeta(paxosMetaKeys.snapshot) !== undefined
-    return Math.max(isInLog ? this.#storage.getCompactedIdx() : 0, this.snapshots.list()[0]?.index ?? 0)
+    return Math.max(isInLog ? this.#storage.getCompactedIdx() : 0, this.#snapshots.list()[0]?.index ?? 0)
   }
 }
 

@@ -96,6 +96,17 @@ test('asynchronous calls are reordered, and a hung one waits for resume()', asyn
   await Promise.all(writes)
 })
 
+test('a blocking read does not let asynchronous calls proceed, even if it is told to hang', async () => {
+  const { disk, file } = setUp({ delayTicks: 1 })
+  const before = sectors(disk)
+  const write = file.write([Buffer.from('x')], 0)
+  disk.onCall = ({ syscall }) => (syscall === 'read' ? { kind: 'hang' } : undefined)
+  for (let reads = 0; reads < 100; reads++) file.readSync(Buffer.alloc(1), 0)
+  expect(sectors(disk)).toBe(before)
+  await write
+  expect(sectors(disk)).not.toBe(before)
+})
+
 test.each([null, { seed: 0.5 }, { capacityBytes: -1 }, { delayTicks: '1' }, { sed: 1 }])(
   'rejects the options %j',
   (options) => {

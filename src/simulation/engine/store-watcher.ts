@@ -33,7 +33,7 @@ export class StoreWatcher {
     if (seen?.writes === writes && seen.flushes === flushes) return undefined
     const { open } = this.#node
     if (open === undefined) return undefined
-    const image = capture(open, durable)
+    const image = capture(open)
     this.#seen = { durable, writes, flushes, image }
     if (seen === undefined) {
       this.#pending = []
@@ -49,16 +49,11 @@ export class StoreWatcher {
   }
 }
 
-/**
- * Reads the durable entries from a copy of the disk. A call to the node's own disk would let its background writes
- * proceed, and so change the run. The other entries are still in memory.
- */
-function capture(state: StoredState, durable: DurableStore): StoreImage {
+function capture(state: StoredState): StoreImage {
   const { term, vote, round, snapshotIndex } = state
-  const { firstIndex, durableIndex, nextIndex } = state.log
+  const { firstIndex, nextIndex } = state.log
   const entries = new Array<StoredEntry | undefined>(nextIndex)
-  for (let index = firstIndex; index < nextIndex; index++)
-    entries[index] = (index < durableIndex ? durable.state : state).entry(index)
+  for (let index = firstIndex; index < nextIndex; index++) entries[index] = state.entry(index)
   return { term, vote, round, firstIndex, snapshotIndex, entries, summary: state.describe() }
 }
 

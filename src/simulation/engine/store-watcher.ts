@@ -33,7 +33,7 @@ export class StoreWatcher {
     if (seen?.writes === writes && seen.flushes === flushes) return undefined
     const { open } = this.#node
     if (open === undefined) return undefined
-    const image = capture(open)
+    const image = capture(open, durable)
     this.#seen = { durable, writes, flushes, image }
     if (seen === undefined) {
       this.#pending = []
@@ -49,11 +49,16 @@ export class StoreWatcher {
   }
 }
 
-function capture(state: StoredState): StoreImage {
+/**
+ * Reads the durable entries from a copy of the disk. A read from an idle journal would restart its idle timer, and so
+ * change the run. A journal that has other entries is not idle.
+ */
+function capture(state: StoredState, durable: DurableStore): StoreImage {
   const { term, vote, round, snapshotIndex } = state
-  const { firstIndex, nextIndex } = state.log
+  const { firstIndex, durableIndex, nextIndex } = state.log
   const entries = new Array<StoredEntry | undefined>(nextIndex)
-  for (let index = firstIndex; index < nextIndex; index++) entries[index] = state.entry(index)
+  for (let index = firstIndex; index < nextIndex; index++)
+    entries[index] = (index < durableIndex ? durable.state : state).entry(index)
   return { term, vote, round, firstIndex, snapshotIndex, entries, summary: state.describe() }
 }
 

@@ -50,7 +50,7 @@ export class Scheduler implements Clock {
 
   /**
    * Runs a blocking call. Asynchronous calls advance meanwhile, as they do on a thread pool. A blocking call cannot
-   * hang, so that fault has no effect. A read then never changes the rest of a seeded run.
+   * hang, so that fault has no effect.
    */
   runSync<T>(steps: Steps<T>): T {
     for (;;) {

@@ -276,6 +276,32 @@ test('one node may hide the text of its entries', async () => {
   await simulateEngine({ ...engine, ...quick })
 })
 
+test.for([
+  ['Raft', smallRaft],
+  ['Paxos', smallPaxos],
+] as const)(
+  'a %s node that lags may leave a deferred write to the close of its store',
+  async ([, create]) => {
+    const engine = create() as Options
+    let closes = 0
+    await run({
+      ...engine,
+      faults: ['restart'],
+      async start(context) {
+        const node = await engine.start(context)
+        async function close(): Promise<void> {
+          await node.close?.()
+          await sleep(1000)
+          context.storage.logStore.defer([{ kind: 'setMeta', key: 'note', value: Buffer.from('closing') }])
+          closes += 1
+        }
+        return { ...node, close }
+      },
+    })
+    expect(closes).toBeGreaterThan(0)
+  },
+)
+
 test('a handled disk error does not excuse a later crash', async () => {
   const engine = editEngine('Raft', [
     '=== false) return',

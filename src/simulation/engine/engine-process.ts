@@ -17,6 +17,7 @@ import {
   messageOf,
   type Protocol,
   reasonOf,
+  SnapshotError,
 } from '../../base/index.ts'
 import { checkBallot, PaxosStorage } from '../../storage/paxos/index.ts'
 import { RaftStorage } from '../../storage/raft/index.ts'
@@ -368,8 +369,13 @@ export class EngineProcess implements HostProcess {
   }
 
   #beforeWrite(): void {
-    this.#checkWrite()
-    this.#host.world.history.recordWrites()
+    try {
+      this.#checkWrite()
+      this.#host.world.history.recordWrites()
+    } catch (error) {
+      // A store closes its snapshots before its log, which then commits the deferred writes.
+      if (!(error instanceof SnapshotError && error.kind === 'closed')) throw error
+    }
     this.#host.writes += 1
     this.#hasUncheckedWrite = true
     this.#urgentTicks = 0

@@ -227,6 +227,10 @@ export class Journal {
     this.#durableEnd.advance(sequence, end)
     this.#idleTimer.schedule()
     this.#cleanUp()
+    if (this.#failure === undefined) return
+    // An open that fails leaves the caller nothing to close.
+    this.abort()
+    throw this.#failure.cause
   }
 
   /** The failure that poisoned the journal, if any. */

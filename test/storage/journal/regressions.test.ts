@@ -1,5 +1,6 @@
 import { Registry } from 'prom-client'
 import { expect, test, vi } from 'vitest'
+import { FailpointRegistry } from '../../../failpoints/index.ts'
 import { CorruptionError, type LogOp, openLog, WriteFailedError } from '../../../src/api/holdfast.ts'
 import { SimulatedDisk } from '../../../src/base/disk/index.ts'
 import { Path } from '../../../src/base/files/index.ts'
@@ -44,6 +45,25 @@ test('commit() does not acknowledge data whose writeback error went to a concurr
     expect(() => log.writeSync([append('b')]), `seed ${seed}`).toThrow(WriteFailedError)
     await expect(written).rejects.toThrow(WriteFailedError)
   }
+})
+
+test('an open that is poisoned while it removes an obsolete segment releases the lock', async () => {
+  const fileSystem = new SimulatedDisk()
+  const failpoints = new FailpointRegistry()
+  const openWithFailpoints = () => openLog('/log', { ...options, fileSystem, failpoints })
+  const log = openWithFailpoints()
+  for (const text of ['a', 'b', 'c']) log.writeSync([append(text.repeat(3000))])
+  failpoints.arm('log.segment.remove', () => ({ value: 'EIO' }))
+  log.writeSync([{ kind: 'trim', upTo: 2 }])
+  log.close()
+  failpoints.arm('log.segment.remove', () => {
+    throw new Error('not an I/O error')
+  })
+  expect(openWithFailpoints).toThrow('not an I/O error')
+  await fileSystem.idle()
+  expect(fileSystem.openFiles).toBe(0)
+  using reopened = open(fileSystem)
+  expect([reopened.firstIndex, reopened.nextIndex]).toEqual([2, 3])
 })
 
 test('a poisoned log can be reopened at once if its last write only waits for a descriptor', async () => {

@@ -46,11 +46,7 @@ async function startHolder(directory: string, lines: number, ...flags: string[])
   const holder = spawn(process.execPath, [child, directory, ...flags], {
     stdio: ['pipe', 'pipe', 'inherit'],
   })
-  onTestFinished(() => {
-    holder.kill('SIGKILL')
-    // Closing stdin also stops the grandchild.
-    holder.stdin.destroy()
-  })
+  onTestFinished(() => void holder.kill('SIGKILL'))
   const output: string[] = []
   for await (const line of createInterface({ input: holder.stdout })) {
     output.push(line)
@@ -188,9 +184,10 @@ test('acquire() takes over from a killed owner whose child is still running', as
   const holder = await startHolder(directory, 2, '--with-child')
   const output = holder.output.find((line) => line.startsWith('child ')) ?? ''
   const grandchild = Number(output.slice('child '.length))
+  onTestFinished(() => void process.kill(grandchild, 'SIGKILL'))
   await kill(holder)
-  expect(process.kill(grandchild, 0)).toBe(true)
   expect(acquireError(directory)).toBeUndefined()
+  expect(process.kill(grandchild, 0)).toBe(true)
 })
 
 test.each(['', '{', '12', 'null'])('acquire() reports no owner if the lock file contains %j', (text) => {

@@ -18,7 +18,10 @@ const chunkBytes = 64 * 1024
 export function flushFilesSync(directory: Path, isOwn: (name: string) => boolean): void {
   ifAccessible(() => {
     for (const { name, kind } of directory.entries())
-      if (kind === 'file' && isOwn(name)) ifAccessible(() => flushFileSync(directory.join(name)))
+      ifAccessible(() => {
+        // `isOwn` may examine the file, and a refusal must not skip the other files.
+        if (kind === 'file' && isOwn(name)) flushFileSync(directory.join(name))
+      })
     flushDirectorySync(directory)
   })
 }

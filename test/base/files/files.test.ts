@@ -1,6 +1,7 @@
 import { chmodSync, existsSync, mkdirSync, readFileSync, statSync, symlinkSync, writeFileSync } from 'node:fs'
 import { dirname, join, relative } from 'node:path'
 import { beforeEach, expect, test } from 'vitest'
+import { SimulatedDisk } from '../../../src/base/disk/index.ts'
 import * as files from '../../../src/base/files/index.ts'
 import { InvalidArgumentError } from '../../../src/base/index.ts'
 import { needs } from '../../support/needs.ts'
@@ -218,4 +219,16 @@ test('file operations do not leak descriptors', () => {
   publishFile(join(directory, 'new'), join(directory, 'a', 'file'))
   errorOf(() => flushDirectorySync(join(directory, 'a', 'file')))
   expect(openFiles().length).toBe(before)
+})
+
+test('flushFilesSync() goes on after a file that Windows is deleting', () => {
+  const disk = new SimulatedDisk({ rules: 'windows' })
+  const root = new files.Path('/', disk)
+  const pinned = root.join('a').open('create')
+  root.join('b').open('create').closeSync()
+  root.join('a').unlink()
+  disk.onCall = ({ syscall, path }) => void (syscall === 'fsync' && calls.push(path))
+  files.flushFilesSync(root, (name) => root.join(name).exists())
+  pinned.closeSync()
+  expect(calls).toEqual([root.join('b').absolute, root.absolute])
 })

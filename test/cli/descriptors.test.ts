@@ -1,10 +1,18 @@
 import { spawnSync } from 'node:child_process'
 import { readdirSync } from 'node:fs'
 import { expect, test } from 'vitest'
-import { type LogStore, openLog, openLogView, ReadFailedError } from '../../src/api/holdfast.ts'
+import {
+  type LogStore,
+  openLog,
+  openLogView,
+  openSharedLog,
+  ReadFailedError,
+  SharedJournal,
+} from '../../src/api/holdfast.ts'
 import { SimulatedDisk } from '../../src/base/disk/index.ts'
 import { decorate, type FileSystem, Path } from '../../src/base/files/index.ts'
 import { verifyStores } from '../../src/cli/check-stores.ts'
+import { openSharedJournalView } from '../../src/storage/log/index.ts'
 import { needs } from '../support/needs.ts'
 import { temporaryDirectory } from '../support/temporary-directory.ts'
 import { main } from './command.ts'
@@ -15,6 +23,14 @@ function createLog(directory: string, entries: number, fileSystem?: FileSystem):
   for (let index = 0; index < entries; index++)
     log.writeSync([{ kind: 'append', entries: [Buffer.alloc(9000, index)] }])
   return log
+}
+
+/** Creates a shared journal in `/node`, and closes it after `use`. Its log has ten entries, one per segment. */
+function withSharedLog<T>(fileSystem: FileSystem, use: (log: LogStore) => T): T {
+  using journal = SharedJournal.open('/node', { create: true, segmentBytes: 16_384, fileSystem })
+  using log = openSharedLog(journal, 'log', { create: true })
+  for (let index = 0; index < 10; index++) log.writeSync([{ kind: 'append', entries: [Buffer.alloc(9000)] }])
+  return use(log)
 }
 
 test('inspect, verify and dump work on a log with more segments than descriptors', () => {
@@ -41,6 +57,48 @@ test('a view does not mistake a trimmed segment that it could not pin for corrup
   expect(view.get(0)).toHaveLength(9000)
   expect(() => view.get(7)).toThrow(ReadFailedError)
 })
+
+test('on Windows, a view that could not pin a trimmed segment reports its loss while another view pins it', () => {
+  const disk = new SimulatedDisk({ rules: 'windows' })
+  using log = createLog('/node', 10, disk)
+  using pinning = openLogView('/node', { fileSystem: disk })
+  using view = openLogView('/node', { fileSystem: decorate(disk, { spareDescriptorsSync: () => 0 }) })
+  log.writeSync([{ kind: 'trim', upTo: 10 }])
+  log.close()
+  expect(pinning.get(7)).toHaveLength(9000)
+  expect(() => view.get(7)).toThrow(/was removed while it was in use/)
+})
+
+test('on Windows, verify passes on a shared journal while another view pins its trimmed segments', async () => {
+  const disk = new SimulatedDisk({ rules: 'windows' })
+  const pinning = withSharedLog(disk, (log) => {
+    const view = openSharedJournalView(new Path('/node', disk))
+    log.writeSync([{ kind: 'trim', upTo: 9 }])
+    return view
+  })
+  expect(() => disk.statSync('/node/segment-0000000003')).toThrow('EPERM')
+  for (const spare of [0, 1000]) {
+    const root = new Path('/node', decorate(disk, { spareDescriptorsSync: () => spare }))
+    expect(await verifyStores(root)).toMatchObject([{ items: 1, errors: [] }])
+  }
+  pinning.close()
+})
+
+test.each(['log', 'shared journal'])(
+  'verify does not take a forbidden segment of a %s for a lost one',
+  async (kind) => {
+    const fileSystem = new SimulatedDisk({ rules: 'windows' })
+    if (kind === 'log') createLog('/node', 10, fileSystem).close()
+    else withSharedLog(fileSystem, () => undefined)
+    fileSystem.onCall = ({ path }) =>
+      path.endsWith('segment-0000000003') ? { kind: 'error', code: 'EPERM' } : undefined
+    const root = new Path('/node', fileSystem)
+    const openView = () =>
+      kind === 'log' ? openLogView('/node', { fileSystem }) : openSharedJournalView(root)
+    expect(openView).toThrow('EPERM')
+    await expect(verifyStores(root)).rejects.toThrow('EPERM')
+  },
+)
 
 test('a view keeps a large metadata value that it could not pin', () => {
   const disk = new SimulatedDisk()

@@ -37,6 +37,12 @@ export const plantedBugs: ModelBugs = {
     "tryLockIfSupported(file, 'shared') !== false &&",
     '',
   ],
+  'a view opens a file that Windows is deleting': [
+    busy,
+    'src/storage/journal/consistent-view.ts',
+    "'ENOENT', 'EPERM'",
+    "'ENOENT'",
+  ],
   'logs paired with the first state': [
     busy,
     'src/cli/stores/nodes.ts',

@@ -262,6 +262,12 @@ test('verify passes on busy nodes', async () => {
       [0, [[{ engine: 'raft', machine: 'keyValue' }, []]], false],
       // Finds 'pinned segments recycled'.
       [0, [[{ engine: 'raft', machine: 'none' }, ['append', 'apply']]], false],
+      // Finds 'a view opens a file that Windows is deleting'.
+      [
+        1311483407,
+        [[{ engine: 'raft', machine: 'keyValue' }, ['snapshot', 'largeValue', 'append', 'snapshot']]],
+        false,
+      ],
     ]),
   )
 })

@@ -53,7 +53,9 @@ function openUnpinned(path: Path): OpenFile {
   try {
     return openPinned(path)
   } catch (error) {
-    throw hasCode(error, 'ENOENT') ? new PinLostError(path) : error
+    // The file was accessible when the view opened.
+    const isRemoved = hasCode(error, 'ENOENT') || (hasCode(error, 'EPERM') && path.isDeleted())
+    throw isRemoved ? new PinLostError(path) : error
   }
 }
 

@@ -1,6 +1,6 @@
 /** Read-only, point-in-time access to a shared journal, for tools. It never blocks the owner. */
 import type { Path, PinnedFiles } from '../../../base/files/index.ts'
-import { CorruptionError, LogNotFoundError } from '../../../base/index.ts'
+import { CorruptionError, hasCode, LogNotFoundError } from '../../../base/index.ts'
 import {
   assertJournalExists,
   findJournal,
@@ -35,11 +35,28 @@ export function openSharedJournalView(directory: Path): SharedJournalView {
   // Since the tail was read, the owner may have replaced a value, or rewritten an entry and freed its segment. But then
   // the next attempts do not miss the same value, or the same entry in the same segment. A real loss repeats exactly.
   const retryUnlessConfirmed = (losses: string): void => {
-    counts.set(losses, (counts.get(losses) ?? 0) + 1)
-    if (counts.get(losses) !== repeatsToConfirm)
-      throw new CorruptionError({ log: directory.absolute }, losses)
+    const repeats = (counts.get(losses) ?? 0) + 1
+    counts.set(losses, repeats)
+    if (repeats < repeatsToConfirm) throw new CorruptionError({ log: directory.absolute }, losses)
   }
   return readConsistentView(directory, (pins) => pinJournal(pins, retryUnlessConfirmed))
+}
+
+/**
+ * Pins those of the segments that still exist. Windows refuses a freed segment with `EPERM` while another view pins
+ * it, so such a `refusal` matters only if an entry is found nowhere else.
+ */
+function pinSegments(pins: PinnedFiles, sequences: Iterable<number>): { older: number[]; refusal: unknown } {
+  const older: number[] = []
+  let refusal: unknown
+  for (const sequence of sequences)
+    try {
+      if (pins.pin(segmentName(sequence))) older.push(sequence)
+    } catch (error) {
+      if (!hasCode(error, 'EPERM')) throw error
+      refusal = error
+    }
+  return { older, refusal }
 }
 
 function pinJournal(pins: PinnedFiles, onLoss: (description: string) => void): SharedJournalView {
@@ -47,7 +64,7 @@ function pinJournal(pins: PinnedFiles, onLoss: (description: string) => void): S
   const identity = { log: directory.absolute, kind: 'shared journal' } as const
   assertJournalExists(directory, identity)
   const found = findJournal(directory, identity)
-  const older = [...found.segmentSummary.sealed.keys()].filter((sequence) => pins.pin(segmentName(sequence)))
+  const { older, refusal } = pinSegments(pins, found.segmentSummary.sealed.keys())
   const reader = new SegmentReader(directory, found.journalId)
   const content = new SharedContent(found, {
     name: identity.log,
@@ -60,6 +77,8 @@ function pinJournal(pins: PinnedFiles, onLoss: (description: string) => void): S
   const loss = locateEntries(content, { ...found, older }, reader)
   if (loss !== undefined) losses.push(`${loss.error.message}, in or after segment ${loss.firstSuspect}`)
   if (losses.length > 0) onLoss(losses.join())
+  // The entries may be intact in a file that this process is not allowed to read.
+  if (loss !== undefined && refusal !== undefined) throw refusal
   const sizes = sizesOf(found, [...content.segments.sealed.keys()])
   return {
     logNames: [...content.logs.keys()].sort(),

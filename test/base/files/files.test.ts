@@ -230,5 +230,5 @@ test('flushFilesSync() goes on after a file that Windows is deleting', () => {
   disk.onCall = ({ syscall, path }) => void (syscall === 'fsync' && calls.push(path))
   files.flushFilesSync(root, (name) => root.join(name).exists())
   pinned.closeSync()
-  expect(calls).toEqual([root.join('b').absolute, root.absolute])
+  expect(calls).toEqual(['/b', '/'])
 })

@@ -50,12 +50,22 @@ interface SnapshotPayload {
   readonly image: Uint8Array
 }
 
+/** A view that is kept from one observation to the next, to verify snapshot isolation. */
+interface KeptView {
+  readonly view: StateView
+  readonly contents: string
+  /** When the view was opened, by `performance.now()`. */
+  readonly openedAt: number
+}
+
+/** A view expires after 10 s, and on a busy machine that much time can pass between two observations. */
+const maxViewAgeMs = 9000
+
 class StateMachineDriver implements StoreDriver<MachineCall> {
   readonly #create: CreateStateMachine
   readonly #machine: KeyValueStore
   #snapshot: SnapshotPayload | undefined
-  /** The view opened by the last observation and its contents then, kept to verify snapshot isolation. */
-  #lastView: { readonly view: StateView; readonly contents: string } | undefined
+  #lastView: KeptView | undefined
 
   constructor(create: CreateStateMachine, machine: KeyValueStore) {
     this.#create = create
@@ -94,12 +104,12 @@ class StateMachineDriver implements StoreDriver<MachineCall> {
 
   observe(): ObservedState {
     const observed = observeModelView(readModelView(this.#machine))
-    const before = this.#lastView
-    const isSame = before === undefined || serializeView(before.view) === before.contents
+    const isModified = this.#lastView !== undefined && hasChanged(this.#lastView)
     this.#release()
+    const openedAt = performance.now()
     const view = this.#machine.view()
-    this.#lastView = { view, contents: serializeView(view) }
-    return isSame ? observed : { ...observed, 'the previous read view': 'modified' }
+    this.#lastView = { view, contents: serializeView(view), openedAt }
+    return isModified ? { ...observed, 'the previous read view': 'modified' } : observed
   }
 
   durable(): number {
@@ -230,6 +240,11 @@ async function sampleStates(machine: KeyValueStore, committing: Promise<unknown>
   }
   await committing
   return states
+}
+
+function hasChanged({ view, contents, openedAt }: KeptView): boolean {
+  const mayHaveExpired = performance.now() - openedAt > maxViewAgeMs
+  return !mayHaveExpired && serializeView(view) !== contents
 }
 
 function serializeView(view: StateView): string {

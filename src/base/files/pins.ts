@@ -53,7 +53,7 @@ function openUnpinned(path: Path): OpenFile {
   try {
     return openPinned(path)
   } catch (error) {
-    // The file was accessible when the view opened.
+    // On Windows, `EPERM` means either a file that is being deleted or a lack of permission.
     const isRemoved = hasCode(error, 'ENOENT') || (hasCode(error, 'EPERM') && path.isDeleted())
     throw isRemoved ? new PinLostError(path) : error
   }

@@ -100,6 +100,14 @@ test.each(['log', 'shared journal'])(
   },
 )
 
+test('a view without spare descriptors does not take a forbidden segment for a trimmed one', () => {
+  const disk = new SimulatedDisk({ rules: 'windows' })
+  createLog('/node', 10, disk).close()
+  using view = openLogView('/node', { fileSystem: decorate(disk, { spareDescriptorsSync: () => 0 }) })
+  disk.onCall = ({ syscall }) => (syscall === 'open' ? { kind: 'error', code: 'EPERM' } : undefined)
+  expect(() => view.get(7)).toThrow('EPERM')
+})
+
 test('a view keeps a large metadata value that it could not pin', () => {
   const disk = new SimulatedDisk()
   using log = createLog('/node', 1, disk)

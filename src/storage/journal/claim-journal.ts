@@ -39,7 +39,10 @@ interface ClaimOptions {
   readonly create: boolean
   readonly allowUnlocked?: boolean | undefined
   readonly segmentBytes: number | undefined
-  /** Returns one size for both the segments and the reserve files of a new journal. Default: they differ. */
+  /**
+   * Returns one size for both the segments and the reserve files of a new journal. If omitted, the two are
+   * sized separately.
+   */
   readonly uniformBytes?: () => number
   /** Returns the body of the segment summary for an empty store. */
   readonly segmentSummary: () => Uint8Array
@@ -112,9 +115,10 @@ export function assertJournalExists(
 }
 
 /**
- * Finds an owner whose lock file was deleted or replaced. It locks each segment before it unlocks the previous
- * one, so a search in the same order cannot miss it.
- * @throws {LogLockedError} If there is one.
+ * Checks the locks on the segments, to detect a running owner whose lock file was deleted or replaced. An
+ * owner locks each segment before it unlocks the previous one, so checking the segments in ascending order
+ * cannot miss that owner.
+ * @throws {LogLockedError} If a segment is locked by a writer.
  */
 function assertNoWriter(directory: Path): void {
   for (let checked = 0; ; ) {

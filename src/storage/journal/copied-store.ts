@@ -17,15 +17,19 @@ export function flushStore(lock: OwnerLock): void {
 }
 
 /**
- * Gives real blocks to the files that will be overwritten, in the order of their importance on a full disk.
- * The torn records in the next segment's file must have been erased.
+ * Allocates disk blocks for the files that the journal will overwrite, because a sparse or reflink copy does
+ * not own its blocks. The disk may fill up meanwhile, so the most important files come first: the tail, then
+ * the reserve, then the unused segments.
+ *
+ * Call it only after the torn records in the next segment's file have been erased.
  */
 export function claimPreallocatedFiles(directory: Path, found: FoundJournal): void {
   const { sequence: tail, end, reserveBytes = 0 } = found
   const tailPath = directory.join(segmentName(tail))
   // Without the space, the store must still open. Writes to the tail may then fail.
   claimBlocks(tailPath, end)
-  // A missing file rejects a commit cleanly, whereas a failed write to one without blocks poisons the journal.
+  // Delete a reserve file that cannot get its blocks. A missing file only causes a commit to be rejected,
+  // whereas a failed write to a file without blocks would poison the journal.
   for (const number of parseNumberedNames('reserve', directory.names())) {
     const path = directory.join(numberedName('reserve', number))
     if (!claimBlocks(path)) path.unlink()
@@ -39,7 +43,8 @@ export function claimPreallocatedFiles(directory: Path, found: FoundJournal): vo
     path.unlink()
     flushDirectorySync(directory)
   }
-  // A depleted reserve depends on getting the tail back.
+  // If too few reserve files are left, votes depend on the tail being recycled into the reserve later. The
+  // start of the tail will then be overwritten too, so it also needs its blocks.
   if (parseNumberedNames('reserve', directory.names()).length < filesForVotes)
     claimBlocks(tailPath, 0, Math.min(end, reserveBytes))
 }

@@ -17,7 +17,10 @@ export class IdleTimer {
     this.#onCheck = onCheck
   }
 
-  /** Whether a whole interval has passed. The first check after a commit ends the one in which it was made. */
+  /**
+   * Whether a whole interval has passed without a commit. This takes two checks, because the first check only
+   * ends the interval in which the last commit was made.
+   */
   get isIdle(): boolean {
     return this.#checks > 1
   }

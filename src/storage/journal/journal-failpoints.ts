@@ -22,7 +22,8 @@ export class JournalFailpoints {
   }
 
   /**
-   * Call it before a commit that ends in a blocking flush, where the same error would poison the journal.
+   * Checks that no failpoint is set to pause a blocking flush, which cannot be paused. Call it before staging
+   * the commit, because the same error would poison the journal if it were thrown during the flush.
    * @throws {FailpointUsageError} If a failpoint could pause that flush.
    */
   assertCanBlock(): void {

@@ -6,10 +6,13 @@
  * - Each segment starts with a summary of the older ones, so recovery replays only the last.
  * - A segment is deleted or recycled only after the commit that made it obsolete is durable.
  * - After a failed flush, nothing more is written or acknowledged.
- * - A lack of file descriptors rejects a commit, or delays one that is already visible until the journal closes.
+ * - If no file descriptor is available, a new commit that needs one is rejected. A commit that is already
+ *   visible waits for a descriptor instead, at most until the journal is closed.
  *
- * Assumes that a completed `O_DSYNC` write is durable, and that a torn write changes no byte outside its
- * range, and none that already has the value being written.
+ * The journal makes these assumptions about the disk:
+ * - A completed `O_DSYNC` write is durable.
+ * - A torn write changes no byte outside its range.
+ * - A torn write does not damage a byte that already has the value being written.
  */
 import assert from 'node:assert/strict'
 import { scheduler } from 'node:timers/promises'
@@ -291,8 +294,9 @@ export class Journal {
   }
 
   /**
-   * Returns whether the next flush will probably find the space and the descriptors for another file of `bytes`. If
-   * it finds no descriptors after all, it waits for them.
+   * Returns whether the allocation of another file of `bytes` can be left to the next flush, because there is
+   * ample disk space and file descriptors are available now. If the descriptors are gone by then, the flush
+   * waits for them.
    */
   canAllocateLater(bytes: number): boolean {
     let promised = bytes

@@ -169,7 +169,10 @@ export class SegmentAllocator {
     return this.#nextBytes() === bytes || this.#lastAllocation === 'succeeded'
   }
 
-  /** Returns a size of at least `minBytes` for a new segment, preferring that of a file that is under way. */
+  /**
+   * Returns a size of at least `minBytes` for a new segment. If the next file already exists or is being
+   * filled, and is large enough, its size is chosen so that the file can be used.
+   */
   plannedBytes(minBytes: number): number {
     const bytes = this.#nextBytes() || (this.#filling?.bytes ?? 0)
     return bytes >= minBytes ? bytes : Math.max(minBytes, this.#options.fileBytes())
@@ -180,7 +183,10 @@ export class SegmentAllocator {
     return this.#next?.bytes === bytes && this.#next.isNameDurable
   }
 
-  /** Allocates the file of segment `sequence` off the event loop, unless it is taken meanwhile. */
+  /**
+   * Allocates the file of segment `sequence` off the event loop. Returns early if a blocking write opens that
+   * segment in the meantime, or if the allocator is closed.
+   */
   async makeReady(sequence: number, bytes: number): Promise<void> {
     this.#awaitedSequence = sequence
     while (sequence === this.#nextSequence && !this.#isClosed && !this.isReady(bytes)) {
@@ -241,7 +247,8 @@ export class SegmentAllocator {
     // The next open deletes a file that remains, or reports that it cannot.
     const { path, done } = this.#filling ?? {}
     const remove = (): void => bestEffort(() => path?.unlink())
-    // Windows could keep the name of the open file, but refuse to read it. That would fail a copy of the directory.
+    // On Windows, wait until the file has been filled and closed. A file that is deleted while open can stay
+    // listed but unreadable, which would make a copy of the directory fail.
     if (process.platform === 'win32') void done?.then(remove)
     else remove()
   }
@@ -257,7 +264,7 @@ export class SegmentAllocator {
     }
   }
 
-  /** After the close, the application may have deleted the directory. */
+  /** Ignores errors after {@link close}, because the application may have deleted the directory by then. */
   #report(operation: BackgroundOperation, error: unknown): void {
     if (!this.#isClosed) this.#options.report(operation, error)
   }

@@ -115,10 +115,10 @@ export function allocateFileSync(target: Path, bytes: number, prefix?: Uint8Arra
 /**
  * Creates a zero-filled file of length `bytes`, and flushes it.
  *
- * Commits share the thread pool and the disk with it. So it makes one call at a time, and flushes in steps, which
- * is all that a commit can queue behind.
+ * This work competes with commits for the thread pool and the disk. It therefore makes one system call at a
+ * time, and writes and flushes the file in steps, so that a commit queues behind at most one step.
  *
- * @param isAwaited Whether commits are waiting for this file. It then skips those flushes.
+ * @param isAwaited Returns whether commits are waiting for this file. If so, only the last step is flushed.
  * @param commitBytes The expected size of the commits that run meanwhile.
  */
 export async function fillFile(
@@ -128,8 +128,9 @@ export async function fillFile(
   commitBytes = 0,
 ): Promise<void> {
   assertSpace(path.parent, bytes)
-  // A step takes two ticks of a busy event loop, and a commit one. Smaller steps would fall behind the commits,
-  // and the one that needs this file would wait for the rest.
+  // On a busy event loop, a step takes two ticks (a write and a flush), while a commit takes one. So a step
+  // must cover at least two commits. Otherwise the tail would fill up faster than this file, and the commit
+  // that needs this file would have to wait for it.
   const stepBytes = roundUpToPage(Math.max(minFillStepBytes, bytes / fillSteps, 2 * commitBytes))
   const file = path.open('create-new')
   try {

@@ -1,11 +1,17 @@
-/** Reads ranges of segments. Opening a file and allocating a buffer would cost more than the read, so it keeps both. */
+/**
+ * Reads byte ranges of segments. Files stay open and one buffer is reused, because opening a file and
+ * allocating a buffer would cost more than the read itself.
+ */
 import { bestEffort, type Clock, type OpenFile, type Path, readFullySync } from '../../base/files/index.ts'
 import { type SegmentBytes, wrapSegment } from './record.ts'
 import { segmentName, segmentSeed } from './segment-header.ts'
 
 /** The limit for all journals together. */
 const maxOpenFiles = 128
-/** So small that a process which needs these descriptors would run out of them anyway. */
+/**
+ * The share of the process's spare file descriptors that the cache may use. It is so small that a process
+ * which needs these descriptors would run out of them anyway.
+ */
 const maxShareOfDescriptors = 1 / 256
 /** A larger read gets a buffer of its own. */
 const maxBufferBytes = 128 * 1024
@@ -23,7 +29,10 @@ interface FileCache {
   readonly files: Set<CachedFile>
 }
 
-/** Keyed by the clock, which all wrappers of a file system share. Simulated disks must not affect each other. */
+/**
+ * One cache per file system, so that simulated disks do not affect each other. The key is the file system's
+ * clock, because all wrappers of a file system share that object.
+ */
 const caches = new WeakMap<Clock, FileCache>()
 
 export class SegmentReader {

@@ -41,8 +41,11 @@ export function defaultSegmentBytes(directory: Path, sequence: number, usedBytes
 }
 
 /**
- * Returns a size that holds several commits of `commitBytes`, as far as the disk has room to spare. A commit never
- * spans segments, so one that is larger than the prepared file has to wait for another one to be filled.
+ * Returns a segment size that holds several commits of `commitBytes`, limited by the free disk space. Returns
+ * 0 if the commits are small enough for the default size.
+ *
+ * A commit never spans segments. If it is larger than the preallocated next file, it has to wait while a
+ * larger file is filled with zeros.
  */
 export function segmentBytesForCommits(directory: Path, commitBytes: number): number {
   const bytes = Math.min(8 * commitBytes, maxFileBytesForCommits)

@@ -8,9 +8,11 @@ export interface StoreOptions extends FileSystemOptions {
   /** Whether to create the store if it is missing. Set it only on a node's first start. Default: false. */
   readonly create?: boolean | undefined
   /**
-   * Size of new segment files in bytes: a multiple of 8, from 4,096 to 1 GiB. By default, sizes double from
-   * 64 KiB to 4 MiB. That limit is lower on a disk below 64 MiB, and higher in a store above 4 GiB. After a
-   * commit of 1 MiB or more, it is up to 32 MiB.
+   * Size of new segment files in bytes: a multiple of 8, from 4,096 to 1 GiB.
+   *
+   * By default, the first segment has 64 KiB, and each later one is twice as large, up to a maximum of 4 MiB.
+   * The maximum is lower on a disk smaller than 64 MiB, and higher once the store exceeds 4 GiB. Commits of
+   * 1 MiB or more can raise the segment size to as much as 32 MiB.
    */
   readonly segmentBytes?: number | undefined
   /**

@@ -7,8 +7,9 @@
  *                   first            end         staleEnd
  *         trimmed     |     live      |   stale     |
  *
- * Each later transaction deletes a share of the garbage. It may be that of any log, because the one that has made it
- * may be quiet or closed. The share is twice what the transaction adds, so garbage disappears faster than it can arise.
+ * Each later transaction deletes a share of the garbage. The share may come from any log, because the log
+ * that produced the garbage may be idle or closed. It is twice as large as what the transaction adds, so
+ * garbage is deleted faster than it can accumulate.
  *
  * A collection is planned on the committed state, and is written before anything else in its transaction. What it
  * deletes is therefore garbage according to the durable bounds, whatever the transaction goes on to do.
@@ -184,7 +185,8 @@ export class Collector {
     // The pages of an outdated tree may belong to other logs by now, so they must not be freed again.
     const bounds = readBounds(database, log, record?.commitSequence)
     const isRemoved = record?.kind === 'removed log'
-    // A removed log keeps its bounds to the end, for that check.
+    // A removed log keeps its bounds record until its database is dropped, because `readBounds` above needs
+    // that record to detect an outdated tree.
     const ranges: LmdbKeyRange[] = isRemoved
       ? [{ from: metaKeyRange.from, to: entryKeyRange.to }]
       : [keysOfEntries(0, bounds.first), keysOfEntries(bounds.end, bounds.staleEnd)]

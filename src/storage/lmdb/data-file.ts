@@ -189,7 +189,11 @@ export function countFreePages(path: Path, enough: number): FreePages {
   return counts
 }
 
-/** A list is its number of items, and then the items: 0 for nothing, a page, or minus a count and its first page. */
+/**
+ * Counts the pages in one value of the free list. The value is an array of 64-bit integers, which starts with
+ * the number of items. An item is 0 for an unused slot, or a page number. A negative item `-n` stands for `n`
+ * adjacent pages, and is followed by the number of the first.
+ */
 function countListedPages(list: Buffer): number {
   const end = list.length < 8 ? 0 : Math.min(list.length - 7, 8 * (readU64(list, 0) + 1))
   let pages = 0

@@ -81,8 +81,9 @@ export interface LmdbEnvironmentOptions {
    */
   readonly allowUnlocked?: boolean | undefined
   /**
-   * The receiver of the failures of `open`, `openDatabase`, `transact` and the work in the background, and of the
-   * removals of logs. Each log has its own. Default: none.
+   * The observer of the environment itself. It is notified of failures in `open`, `openDatabase`, `transact`
+   * and background work, and of the removal of a log. Each log takes its own `observer` option. Default:
+   * none.
    */
   readonly observer?: StoreObserver | undefined
 }
@@ -530,7 +531,8 @@ export class LmdbEnvironment {
       if (this.#hasReaders) throw new NoSpaceError(needed)
       const step =
         this.collector.hasWork && this.#hasRoom(stepEstimate) ? this.collector.planStep() : undefined
-      // Without a step, an empty transaction can still make the pages reusable that the last one has freed.
+      // Even if no garbage can be deleted, committing an empty transaction may help: it makes the pages that
+      // the last transaction freed reusable.
       if (step === undefined && (hasWaited || !this.#preallocator.hasRecentlyFreedPages()))
         throw new NoSpaceError(needed)
       hasWaited = step === undefined
@@ -548,8 +550,9 @@ export class LmdbEnvironment {
   }
 
   /**
-   * Returns the garbage to delete in a transaction that needs `bytes` for itself. On a full disk there is none, so
-   * that it cannot take the space of a vote. {@link #makeRoom} deletes it then.
+   * Plans the garbage collection to include in a transaction that needs `bytes` for its own writes. Returns
+   * `undefined` if none is due, or if the disk is full, where the deletions could take the space that a vote
+   * needs. On a full disk, {@link #makeRoom} deletes the garbage in separate transactions instead.
    */
   #planShare(bytes: number): Collection | undefined {
     if (!this.collector.startTransaction() || !this.#preallocator.allocate(bytes)) return undefined
@@ -804,7 +807,7 @@ export class LmdbEnvironment {
       this.#fileToFlush?.closeSync()
     } finally {
       this.#lock.release()
-      // Until then, Windows refuses to delete the files.
+      // `closed` waits until LMDB has closed the files, because Windows refuses to delete them before that.
       this.#resolveClosed(rootClosed)
     }
   }

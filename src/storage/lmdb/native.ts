@@ -83,10 +83,12 @@ const explicitBatching = { eventTurnBatching: false, batchStartThreshold: 2 ** 3
 /** lmdb-js checks its cached free list in every commit, in quadratic time. Its default allows for seconds. */
 const maxCachedFreeRanges = 2000
 /**
- * How much of the free list lmdb-js searches for adjacent pages, before it extends the file instead. A long search
- * also takes quadratic time, and is repeated in every commit. Logs block the event loop, and their values need no
- * adjacent pages, so they get a short one. The large values of a key-value store would then make its file grow without
- * limit. It commits on a thread of its own, and gets the default.
+ * How much of the free list lmdb-js searches for adjacent pages, before it extends the file instead. A long
+ * search takes quadratic time, and is repeated in every commit.
+ *
+ * - `small` is for logs. Their commits block the event loop, and their values need no adjacent pages.
+ * - `large`, the default of lmdb-js, is for a key-value store. With a short search, its large values would
+ *   make the file grow without limit. It commits on a separate thread, so it can afford the time.
  */
 const maxLoadedFreeRanges = { small: 1000, large: 50_000 } as const
 /** Initial map size. lmdb-js enlarges the map automatically. */

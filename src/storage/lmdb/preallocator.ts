@@ -28,9 +28,15 @@ import type { NativeRoot } from './native.ts'
  */
 export type Priority = 'normal' | 'metadata' | 'firstVote' | 'essential' | 'collection'
 
-/** The room that a transaction must leave. The last of it is for the free list and for reopening. */
+/**
+ * The room in KiB that a transaction of each priority must leave free. Even `collection` leaves some, for
+ * LMDB's free list and for reopening the environment.
+ */
 const reserveKib = { normal: 1024, metadata: 768, firstVote: 512, essential: 256, collection: 64 } as const
-/** What the first two also leave for each database. A first vote may split a page, and add a parent. */
+/**
+ * The additional room that `normal` and `metadata` transactions must leave for each database, because a log's
+ * first vote may split a page and add a parent page.
+ */
 const reserveBytesPerDatabase = 2 * 4096
 /** The part of the reserve that must be at the end of the file, for a free list that needs adjacent pages. */
 const reserveBytesAtEnd = 256 * 1024

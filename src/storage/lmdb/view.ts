@@ -75,7 +75,7 @@ export class LmdbView {
     this.#root = openCopy(directory, copyDirectory)
     this.#copyDirectory = copyDirectory
     try {
-      // Then not even a kill leaves the copy behind.
+      // Delete the copy while it is open, so that it is not left behind even if the process is killed.
       if (canDeleteOpenCopy) removeCopy(copyDirectory)
       this.catalog = new Catalog(directory, this.#root, lock, 'logs')
     } catch (error) {
@@ -96,8 +96,9 @@ export class LmdbView {
   }
 
   /**
-   * Reads what removed logs have left. No log leads there, but the owner's collector does.
-   * @throws {CorruptionError} If it is damaged.
+   * Verifies the databases of removed logs that have not been emptied yet. They cannot be opened as logs, but
+   * the owner's garbage collector still reads them.
+   * @throws {CorruptionError} If one of them is damaged.
    */
   checkRemovedLogs(): void {
     for (const name of this.catalog.names(({ kind }) => kind === 'removed log')) {
@@ -160,8 +161,12 @@ function openCopy(directory: string, copyDirectory: string): NativeRoot {
 }
 
 /**
- * Returns false if pages may have been reused during the copy. LMDB reuses a page two commits after freeing
- * it, but an owner that sees the pin suspends reuse from its next transaction on.
+ * Copies the data file. Returns false if the copy may be inconsistent, because the owner may have reused
+ * pages in the meantime.
+ *
+ * LMDB reuses a page two commits after freeing it, so the copy is safe if at most one commit happened. It is
+ * also safe if the owner honored the pin, which is a shared lock on the data file: an owner that sees this
+ * lock suspends page reuse from its next transaction on.
  */
 function copyDataFile(from: string, to: string): boolean {
   const source = new DirectReads().of(new Path(from))

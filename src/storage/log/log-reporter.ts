@@ -181,7 +181,10 @@ export class LogReporter {
     })
   }
 
-  /** Describes a failed flush that a refused call noticed before the call that waits for the flush. */
+  /**
+   * Builds the error for the failed flush that poisoned the log. It is needed when another call is refused
+   * with `PoisonedError` before the call that waits for the flush has reported the failure.
+   */
   #causeOf({ cause }: PoisonedError, { operation }: StartedWrite): WriteFailedError {
     const reason = classifyWriteFailure(cause)?.reason ?? reasonOf(cause)
     return new WriteFailedError({ log: this.#log, operation, reason, inDoubt: true, cause })

@@ -128,9 +128,12 @@ export interface LogStore {
   stage(ops: readonly LogOp[]): void
 
   /**
-   * Makes `ops` visible now, and adds them to the next commit or flush. Atomic; the bytes are copied.
-   * Metadata that would need new disk space, such as a value above 4 KiB or, in LMDB, any that grows, is written at
-   * once instead, so that a full disk rejects this call and not a later vote.
+   * Makes `ops` visible now, and adds them to the next commit or flush. They are applied atomically, and
+   * their bytes are copied.
+   *
+   * If the metadata in `ops` would need new disk space, `ops` are written at once instead, so that a full
+   * disk rejects this call and not a later vote. Examples are a value above 4 KiB and, in LMDB, a value that
+   * grows.
    */
   defer(ops: readonly DeferrableOp[]): void
 

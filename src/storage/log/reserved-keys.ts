@@ -11,7 +11,10 @@ export type ReservedKey = `${typeof reservedPrefix}${string}`
 /** Holds the protocol of the storage that has written the log, in UTF-8. A plain log has none. */
 export const kindKey: ReservedKey = 'holdfast.kind'
 
-/** Marks an operation as Holdfast's own. A property survives a wrapper of the log that copies the operation. */
+/**
+ * Marks an operation as Holdfast's own. The mark is a property of the operation, so that it survives if a
+ * wrapper around the log copies the operation.
+ */
 const permit = Symbol.for('holdfast.reserved-write')
 
 /** Returns the operation that sets a reserved key, or deletes it if `value` is `undefined`. */

@@ -8,8 +8,8 @@
  * 4. A decided entry is never replaced.
  * 5. A decided stop sign stays the end of the log, unless the same write promises a round of a later configuration.
  * 6. The compacted index never decreases. It passes the decided index only together with a snapshot.
- * 7. Only decided or compacted entries are trimmed. Their snapshot is not cleared, and not replaced by one whose
- *    index in the same write shows that it is older.
+ * 7. Only decided or compacted entries are trimmed. The snapshot that covers them is never cleared, and is
+ *    not replaced by an older one. A snapshot's age is known only if the same write sets the compacted index.
  */
 import { InvalidArgumentError } from '../../base/index.ts'
 import { type Ballot, compareBallots, formatBallot } from './ballot.ts'

@@ -46,7 +46,10 @@ export function isDeferred(op: PaxosOp<unknown, unknown>): boolean {
   return deferredKinds.includes(op?.kind)
 }
 
-/** A snapshot that the engine stores elsewhere shows as a write that both decides and compacts. */
+/**
+ * Returns whether `ops` may install a snapshot. An engine that stores its snapshots elsewhere does not use
+ * `setSnapshot`, so a write that sets both the compacted index and the decided index counts too.
+ */
 export function mayInstallSnapshot(ops: readonly PaxosOp<unknown, unknown>[]): boolean {
   const has = (kind: PaxosOpKind): boolean => ops.some((op) => op.kind === kind)
   return has('setSnapshot') || (has('setCompactedIdx') && has('setDecidedIdx'))

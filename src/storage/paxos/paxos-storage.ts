@@ -247,8 +247,9 @@ export class PaxosStorage<T, S = unknown> {
   /**
    * Returns the entries from index `from` to the end of the log.
    *
-   * @throws {CompactedError} If some of them are trimmed, or only a snapshot has them. An engine would send the
-   *   others under the wrong indexes. If `strict` is false, they are returned instead.
+   * @throws {CompactedError} If some of these entries are trimmed, or exist only in a snapshot. Returning the
+   *   remaining entries would make an engine send them under the wrong indexes. If `strict` is false, the
+   *   remaining entries are returned anyway.
    */
   getSuffix(from: number): T[] {
     this.#engineLog.assertReadable(from)
@@ -332,9 +333,11 @@ export class PaxosStorage<T, S = unknown> {
 
   /**
    * Runs `work` and makes its writes durable with one flush (group commit). Each write is visible
-   * immediately. Hold the engine's outgoing messages until the promise resolves. It also waits for the writes
-   * of earlier batches, which `work` may have read. A snapshot is durable by then too. Deciding entries, or
-   * trimming decided ones, causes no flush by itself.
+   * immediately. Hold the engine's outgoing messages until the promise resolves.
+   *
+   * The promise also waits for the writes of earlier batches, because `work` may have read them, and for a
+   * snapshot stored with `setSnapshot`, although that write is otherwise deferred. A batch that only decides
+   * entries, or trims decided ones, needs no flush of its own.
    *
    * @param work Synchronous callback in which the engine handles messages and proposals.
    * @returns The result of `work`, once the writes are durable.

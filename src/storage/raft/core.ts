@@ -120,7 +120,8 @@ export class RaftCore<T> {
       changed = change(before)
       ops = this.#translate(before, changed, arena)
       if (changed.state.boundary !== before.boundary) {
-        // Of a discarded log, only the committed entries are certain to agree with the snapshot.
+        // If the snapshot replaces the whole log, only the committed entries of the old log are certain to
+        // agree with the snapshot. Only those may still be reported as durable.
         const kept = changed.discardsLog ? committedIndex(before) : changed.state.boundary.index
         this.#durableBelowBoundary = this.#durableThrough(kept)
       }

@@ -164,9 +164,11 @@ export class RaftStorage<T = Uint8Array> {
   }
 
   /**
-   * Index and term of an entry up to which the log survives a power failure: the last one, once all saves have
-   * resolved. A node may acknowledge it, or count itself toward its quorum. While a save is in flight, it can lie
-   * below the purge boundary.
+   * Index and term of an entry up to which the log is durable, and so survives a power failure. A node may
+   * acknowledge this entry, or count itself toward the quorum for it.
+   *
+   * Once all saves have resolved, this is the last entry of the log. While a save is in flight, it can be an
+   * earlier entry, even one below the purge boundary.
    */
   get durable(): LogId {
     return this.#core.durable
@@ -177,7 +179,7 @@ export class RaftStorage<T = Uint8Array> {
     return this.logStore.name
   }
 
-  /** Underlying log store. Do not modify its entries or its `raft.*` metadata directly. */
+  /** Underlying log store. Do not modify its entries or its `holdfast.raft.*` metadata directly. */
   get logStore(): LogStore {
     return this.#core.log
   }

@@ -80,7 +80,10 @@ export function beginRemoval(directory: Path, id: string): string {
   return id + removedSuffix
 }
 
-/** Readers pin the data with a shared lock. Without locks, there may be one. */
+/**
+ * Returns whether the snapshot may have a reader, which holds a shared lock on the data file. If locks are
+ * not supported, assumes that there is one.
+ */
 function isBeingRead(snapshot: Path): boolean {
   const data = snapshot.join(dataName)
   return data.exists() && data.withFile('write', (file) => tryLockIfSupported(file, 'exclusive') !== true)
@@ -103,9 +106,12 @@ export function finishRemoval(directory: Path, name: string): Promise<void> {
 }
 
 /**
- * Deletes the snapshot files in `path`, then the directory itself unless it contains unrelated files. That
- * happens, or fails, before the call returns, except that Windows can keep the name of a deleted file until the
- * file is closed. The promise resolves after another attempt for that case, and never rejects.
+ * Deletes the snapshot files in `path`, then the directory itself unless it contains unrelated files. The
+ * deletion is synchronous, and throws if it fails.
+ *
+ * On Windows, a deleted file can keep its name until it is closed, so the directory may not be empty yet. If
+ * the directory remains, its removal is attempted again once the files are closed. The returned promise
+ * resolves after that attempt, and never rejects.
  *
  * @param closed Settles once the caller has closed its own descriptors of the files.
  */

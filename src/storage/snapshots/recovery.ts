@@ -17,8 +17,9 @@ export interface LogTermView {
 }
 
 /**
- * Describes the current state of a log whose entries have no terms, such as a Paxos log. A position counts the
- * entries before it. Only `decidedIndex` proves that entries are final, and trimmed entries were decided too.
+ * Describes the current state of a log whose entries have no terms, such as a Paxos log. In such a log, a
+ * position is a count of entries: index 5 covers entries 0 to 4. An entry counts as committed if it is below
+ * `decidedIndex`, or if it was trimmed, because only decided entries are trimmed.
  */
 export function describeTermlessLog(
   {
@@ -49,8 +50,10 @@ export type RecoveryLog = { readonly view: LogTermView } & (
     }
   | {
       /**
-       * An engine that keeps a state of its own beside the machine's, as a *control record* in the log's metadata and in
-       * each snapshot. It records an installation before it restores the machine, so it has none to complete.
+       * An engine that has state of its own in addition to the state machine's, such as client sessions. It
+       * stores that state as a *control record*, in the log's metadata and in each snapshot. Such an engine
+       * records a snapshot installation before it restores the state machine, so recovery never has to
+       * complete an interrupted installation.
        */
       readonly kind: 'engine'
       /** The position of the control record in the log's metadata, if there is one. */
@@ -61,11 +64,15 @@ export type RecoveryLog = { readonly view: LogTermView } & (
 export interface RecoverySnapshots {
   /** The snapshots that are not known to be corrupt, newest first. */
   readonly candidates: readonly SnapshotInfo[]
-  /** The others. They cover nothing, and only explain a gap. */
+  /** The snapshots that cannot be used. They only serve to explain a gap in the error. */
   readonly unusable?: readonly UnusableSnapshot[]
 }
 
-/** A plan holds only if its `snapshot` is intact. `needsInstall` means that the log must move to that snapshot. */
+/**
+ * How a node starts. A plan is valid only if its `snapshot` is intact, which the caller must verify.
+ * `needsInstall` means that the snapshot must first be installed in the log, which moves the purge boundary
+ * to it.
+ */
 export type RecoveryPlan =
   /** Replace the state with `snapshot`. */
   | { readonly kind: 'restore'; readonly snapshot: SnapshotInfo; readonly needsInstall: boolean }
@@ -127,7 +134,10 @@ export function planRecovery(
   throw new ReplicaMismatchError('gap', view.name, index + 1, detail, cause && { cause })
 }
 
-/** Returns whether an engine's control state at `state` follows from the log and the control record at `record`. */
+/**
+ * Returns whether an engine can rebuild its own state at position `state`, by replaying the log on top of the
+ * control record at position `record`.
+ */
 export function canReplay({ purgeBoundary }: LogTermView, record: LogId | undefined, state: LogId): boolean {
   return record !== undefined && purgeBoundary.index <= record.index && record.index <= state.index
 }

@@ -31,8 +31,8 @@ export interface CorruptLog {
 /**
  * Opens a view of every whole, intact commit, including those after corrupt ones. Changes nothing.
  *
- * An intact segment summary stands for all commits before it, so it also vouches for the intact records of
- * one that was damaged later.
+ * An intact segment summary records the effect of all commits before it. If one of those commits was damaged
+ * afterward, the entries in its intact records are therefore still readable.
  * @throws {CorruptionError} If the journal cannot be identified.
  */
 export function openCorruptLog(directory: Path): CorruptLog {

@@ -111,7 +111,7 @@ interface SparseIndexEntry {
   readonly offset: number
 }
 
-/** Less than a full record, so that each of those is sampled. */
+/** The sampling interval. It is below the 16 KiB of a full record, so that every full record is sampled. */
 const intervalBytes = 12 * 1024
 
 /** Maps entry indexes to record offsets in one range. To save memory, it samples one record per 12 KiB. */

@@ -42,9 +42,15 @@ interface Position {
 interface ReadCursor {
   readonly position: Position
   index: number
-  /** A copy of the entry, and in a sequential read of the rest of its record. The caller gets views of it. */
+  /**
+   * A copy of the entry. In a sequential read, it also includes the later entries of the same record. The
+   * caller receives views of this copy.
+   */
   readonly copy: DataView
-  /** The length of `copy`, which is detached if the caller transfers a lone entry. */
+  /**
+   * The length of `copy`. It is stored separately because `copy` becomes detached if it holds a single entry
+   * and the caller transfers that entry, for example to a worker.
+   */
   readonly copyBytes: number
   /** The offset of the next entry's length prefix in `copy`. */
   next: number
@@ -106,7 +112,8 @@ export class EntryReader {
   #searchNearCursor(range: Readonly<EntryRange>, index: number): Position | undefined {
     const cursor = this.#cursor
     if (cursor === undefined || cursor.position.region.range !== range) return undefined
-    // A read with `maxBytes` starts with the entry that did not fit into the previous one. Fetch a large one once.
+    // A read that stops at `maxBytes` has already fetched the entry that did not fit, and the next read
+    // starts with that same entry. If the entry is large, reuse its region instead of fetching it again.
     const isNear =
       index === cursor.index + 1 || (index === cursor.index && cursor.next > maxEntryBytesPerRecord)
     return isNear ? search(cursor.position.region, cursor.position.recordOffset, index) : undefined
@@ -136,7 +143,8 @@ export class EntryReader {
     for (const header of recordHeadersIn(segment, startOffset, endOffset)) {
       const part = partAt(segment, header.offset, header.bodyBytes)
       if (part === undefined || part.count === 0) continue
-      // An index that follows from the previous record needs no checksum to confirm it.
+      // `part.from` is not verified yet. Trust it if it continues the previous record, and otherwise verify
+      // the checksum of the body.
       if (part.from !== next && readRecordBody(segment, header) === undefined) continue
       sparseIndex.add(part.from, header.offset)
       next = part.from + part.count

@@ -33,9 +33,10 @@ export interface LogViewOptions extends FileSystemOptions {
  * Opens a point-in-time view of the log in `directory`. It needs only read access and never blocks the owner.
  * Writes throw `WriteFailedError` with reason `read_only`.
  *
- * Close the view promptly: it keeps the space of trimmed segments in use. It holds one descriptor per segment,
- * up to half of the spare ones. If the owner removes a segment beyond that, reading it throws
- * `ReadFailedError`: open a new view.
+ * Close the view promptly, because the disk space of trimmed segments is not freed while it has them open.
+ * The view holds one file descriptor per segment, but uses at most half of the process's spare descriptors.
+ * Any further segments are not held open. If the owner removes one of those, reading it throws
+ * `ReadFailedError`, and you must open a new view.
  * @throws {LogNotFoundError} If the directory has no log.
  * @throws {CorruptionError} If the last segment is corrupt, or a file is missing.
  * @throws {FormatVersionError} If the log has another format version.
@@ -58,7 +59,8 @@ function pinLog(pins: PinnedFiles, log: string): ContentBackend {
     sequence === tail ? segment : reader.read(sequence, from, to)
   const content = recoverLogContent(log, readSegment, found)
   const needed = [...content.entries.sequences].filter((sequence) => sequence !== tail)
-  // Pins are limited. Any commit can replace a value file, whereas a purge starts with the oldest segments.
+  // Pin the value files before the segments, because the number of pins is limited. Any commit can replace a
+  // value file, whereas a purge starts with the oldest segments.
   const values = pinValues(pins, log, [...content.meta.values()].filter(isFile), (error) => {
     throw error
   })
@@ -89,7 +91,8 @@ export function pinValues(
   for (const value of files) {
     const file = valueFileName(value.number)
     if (!pins.pin(file)) onMissing(new CorruptionError({ log, file }, `${file} is missing`))
-    // A value without a pin is read now: it would be gone after every pass over a long log, however often retried.
+    // If no pin was left for the file, read the value into memory now. Otherwise the owner could replace it
+    // during a pass over a long log, and do so again during every retry.
     else if (!pins.isPinned(file)) values.load(value)
   }
   return values

@@ -175,8 +175,9 @@ export class LmdbBackend implements LogBackend {
     if (metaDigest === this.#bounds.integrity.metaDigest) return
     if (this.auditKeys().length === 0)
       throw new CorruptionError({ log: this.name }, 'a metadata key is missing or outdated')
-    // A damaged value explains the difference, but may also hide an outdated one: an outdated page has the chunks of
-    // earlier values too. So the entries stay readable, and only the tools may read the other metadata.
+    // The audit has found damage, which explains the digest mismatch. But another value may be outdated as
+    // well, because an outdated page also holds chunks of earlier values. So the owner may still read
+    // entries, but no metadata. Only a read-only view, as the tools use, may read the intact metadata.
     this.#isMetaSuspect = this.#deps.environment instanceof LmdbEnvironment
   }
 
@@ -268,7 +269,7 @@ export class LmdbBackend implements LogBackend {
     const batch = this.#staged?.batch
     const kept = this.#indexesOnDisk(from, Math.min(to, this.#keptEnd), limit)
     const staged = [...(batch?.entries.keys() ?? [])].filter((index) => from <= index && index < to)
-    // A healthy log has nothing there, which the audit checks.
+    // A healthy log has no entries at or above `staleEnd` on disk. Include any, so that the audit finds them.
     const beyond = this.#indexesOnDisk(Math.max(from, this.#bounds.staleEnd), to, limit)
     return [...kept, ...staged, ...beyond].slice(0, limit)
   }
@@ -321,7 +322,10 @@ export class LmdbBackend implements LogBackend {
     return { log: this.name, operation: 'remove', sites: this.#sites }
   }
 
-  /** Only what a full disk cannot reject may be deferred, because the next vote has to carry it. */
+  /**
+   * Deferred changes become part of the next commit, which may be a vote on a full disk. So they must be few
+   * and small, and must have the priority `essential`, which a full disk does not reject.
+   */
   canDefer(meta: LogWrites['meta']): boolean {
     let bytes = 0
     for (const [name, value] of meta) bytes += Math.max(value?.length ?? 0, this.#bytesOf(name) ?? 0)
@@ -406,7 +410,10 @@ export class LmdbBackend implements LogBackend {
     return this.#staged?.batch.keptEnd ?? this.#bounds.end
   }
 
-  /** Returns the stale keys from `keptEnd` on that the log grows over. They would show through a hole. */
+  /**
+   * Returns the keys of truncated entries, from `keptEnd` on, that are still stored and lie within the new
+   * bounds. They must be deleted, or they would reappear wherever the log has a hole.
+   */
   #staleWithin({ first, end }: LogBounds, keptEnd: number): Uint8Array[] {
     return this.#keysOnDisk(Math.max(first, keptEnd), Math.min(end, this.#bounds.staleEnd), noLimit)
   }

@@ -86,7 +86,8 @@ export function openLmdbLogIn(
   try {
     return openIn(environment, name, { ...options, name: log }, () => undefined, performance.now())
   } catch (error) {
-    // The volume is mounted, and has no such log. So no store is out of service, and none could be reopened.
+    // The environment is available and merely has no log of this name. Report an ordinary failure instead of
+    // a failed open, because no store is out of service or waiting to be reopened.
     if (error instanceof LogNotFoundError)
       throw reportFailure(options.observer, { log, store: 'log', operation: 'open', error })
     const readFreeBytes = freeBytesReader(environment.directory)

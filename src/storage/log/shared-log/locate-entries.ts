@@ -62,7 +62,9 @@ export function locateEntries(
 
   const suspects = listed.filter(({ sequence, isDamaged }) => isDamaged || !present.has(sequence))
   const isFileMissing = !suspects.some(({ isDamaged }) => isDamaged)
-  // Lost entries may be in any of them. The disk may recover, or an operator may bring a file back.
+  // If entries are lost, keep every damaged or missing segment, because any of them may hold those entries.
+  // The disk may recover, or an operator may restore a file. The extra count in `liveRecords` keeps the
+  // segment from being freed.
   for (const segment of suspects) {
     segment.isDamaged = error !== undefined
     if (segment.isDamaged) segment.liveRecords += 1
@@ -95,7 +97,10 @@ function scan(content: SharedContent, segment: Segment, stored: SegmentBytes, en
   return intactBytes === end
 }
 
-/** Sorts records that are in the order of the journal by index. A copy has the same live entries as its original. */
+/**
+ * Sorts `records` by index, and keeps only the newest copy of each. They must be passed in journal order. A
+ * copy has the same live entries as its original, so records with the same `from` are duplicates.
+ */
 function newestCopies(records: EntryRecord[]): EntryRecord[] {
   return records.sort((a, b) => a.from - b.from).filter(({ from }, at) => records[at + 1]?.from !== from)
 }

@@ -44,8 +44,9 @@ export class LogState {
   readonly name: string
   readonly #meta = new LogMeta()
   /**
-   * The lowest index that each commit changes, until it is durable. A commit is left out if a later one changes a lower
-   * index, so the first is the lowest of all.
+   * For each commit that is not durable yet, the lowest index that it changes, oldest first. A commit is
+   * dropped from the list when a later one changes the same or a lower index. The list is therefore
+   * ascending, and its first element is the minimum.
    */
   readonly #pending: { readonly from: number }[] = []
   #ranges: Range[] = []

@@ -42,7 +42,10 @@ const maxStepBytes = 256 * 1024
 const operation = 'rewrite'
 
 const isSparse = ({ liveBytes, fileBytes }: Segment): boolean => maxSpaceFactor * liveBytes <= fileBytes
-/** A copy has no dead bytes, so a disk that stays full cannot cause the same entries to be copied again and again. */
+/**
+ * Whether at least an eighth of the segment is dead, so that rewriting it frees space. Fresh copies have no
+ * dead bytes, so a disk that stays full cannot cause the same entries to be copied again and again.
+ */
 const hasRoomToGain = ({ deadBytes, fileBytes }: Segment): boolean => 8 * deadBytes >= fileBytes
 
 export class Rewriter {
@@ -79,12 +82,14 @@ export class Rewriter {
   }
 
   /**
-   * Takes a step towards room for a commit that has found the disk full. Returns false if there is none to take.
+   * Performs one rewrite step, or seals the tail, to free space for a commit that has found the disk full.
+   * Returns false if no progress is possible.
    * @param lastSequence The tail when the commit first failed. Later segments hold only copies.
    */
   makeRoom(lastSequence: number): boolean {
     const { journal, content, records } = this.#deps
-    // A trim may have removed the one large entry of a record.
+    // Measure the partly trimmed records first. Their estimated size can be far too high, for example if a
+    // trim has removed the only large entry of a record.
     for (const record of content.segments.estimated)
       if (!record.segment.isDamaged) this.#attempt(() => this.#readPart(record))
     const victims = this.#victims(lastSequence, (segment) => isSparse(segment) || hasRoomToGain(segment))
@@ -130,7 +135,10 @@ export class Rewriter {
       .sort((a, b) => a.liveBytes - b.liveBytes)
   }
 
-  /** Copies a part of the first victim. Returns whether it has, or has at least ruled out a victim. */
+  /**
+   * Copies some live records of the first victim (a segment chosen for rewriting) to the tail. Returns
+   * whether there was progress: either records were copied, or a victim turned out to be damaged.
+   */
   #step(victims: readonly Segment[], durability: Durability): boolean {
     const { name, records, failpoints } = this.#deps
     const [victim] = victims
@@ -151,8 +159,11 @@ export class Rewriter {
   }
 
   /**
-   * Copies whole segments in one commit, into a reserve file. Returns false unless they are large enough to replace that
-   * file. One segment suffices, unless the reserve has grown since it was written.
+   * On a full disk, copies the live entries of whole segments into a reserve file, in one commit.
+   *
+   * The freed segments must be large enough in total to replace that reserve file. One segment suffices,
+   * unless the reserve files have been enlarged since it was written. Returns false, and copies nothing, if
+   * the victims are too small or their live entries do not fit into a reserve file.
    */
   #rewriteIntoReserve(victims: readonly Segment[]): boolean {
     const { journal, records, writer } = this.#deps

@@ -9,7 +9,7 @@ export interface Segment {
   liveRecords: number
   /** The sum of the `liveBytes` of its records. */
   liveBytes: number
-  /** The size of the entries that it holds in vain. */
+  /** The space taken by entries that are no longer live here: trimmed, truncated or copied elsewhere. */
   deadBytes: number
   /** Whether a record in it could not be read. It is then not rewritten. */
   isDamaged: boolean
@@ -25,8 +25,9 @@ export interface EntryRecord {
   /** The size of the whole record. */
   bytes: number
   /**
-   * The size of a copy. After a partial trim, this is an estimate that takes all entries to be of one size. It
-   * only chooses what to rewrite, whereas a segment is freed by the count of its records.
+   * The size that the record would have if it were rewritten with only its live entries. After a partial
+   * trim, this is an estimate that assumes entries of equal size. An error in it cannot lose data: it only
+   * guides rewriting, and a segment is freed only when its `liveRecords` reaches 0.
    */
   liveBytes: number
 }

@@ -39,9 +39,11 @@ import { SharedWriter, type SharedWriterDeps } from './shared-writer.ts'
 /** Options of {@link SharedJournal.open}. Its `failpoints` and `observer` are the defaults for its logs. */
 export interface SharedJournalOptions extends StoredLogOptions, StoreOptions {
   /**
-   * The size of the segment files of a new journal in bytes: a multiple of 8, from 16 KiB to 1 GiB. The journal keeps
-   * its size from then on, except that it grows to between 4 and 7 KiB for each log. Default: 4 MiB, or less on a disk
-   * below 64 MiB.
+   * The size of the segment files in bytes: a multiple of 8, from 16 KiB to 1 GiB. Default: 4 MiB, or less on
+   * a disk smaller than 64 MiB.
+   *
+   * The option applies only when the journal is created. Afterward, segments grow if they become too small
+   * for the state of all logs, to between 4 and 7 KiB times the number of logs.
    */
   readonly segmentBytes?: number | undefined
   /**
@@ -180,7 +182,8 @@ export class SharedJournal {
       this.#openLogs.set(name, opened)
       return opened
     } catch (error) {
-      // The volume is mounted, and has no such log. So no store is out of service, and none could be reopened.
+      // The journal is available and merely has no log of this name. Report an ordinary failure instead of a
+      // failed open, because no store is out of service or waiting to be reopened.
       if (error instanceof LogNotFoundError)
         throw reportFailure(observer, { ...context, operation: 'open', error })
       throw reportOpenFailure(observer, { ...context, readFreeBytes: this.#readFreeBytes }, error)
@@ -239,7 +242,7 @@ export class SharedJournal {
     this.#isClosed = true
     this.#shared.stop()
     journal.failpoints.releaseHolds()
-    // Then the first log's flush serves all.
+    // Stage the deferred operations of all logs first, so that closing the first log flushes them all.
     if (mode === 'close' && journal.failure === undefined) this.#shared.stageDeferred()
     const errors: unknown[] = []
     for (const log of this.#openLogs.values())

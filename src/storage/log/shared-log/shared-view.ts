@@ -32,8 +32,9 @@ export interface SharedJournalView {
  */
 export function openSharedJournalView(directory: Path): SharedJournalView {
   const counts = new Map<string, number>()
-  // Since the tail was read, the owner may have replaced a value, or rewritten an entry and freed its segment. But then
-  // the next attempts do not miss the same value, or the same entry in the same segment. A real loss repeats exactly.
+  // A loss may be only a race with the owner, which may have replaced a value since the tail was read, or
+  // rewritten an entry and freed its segment. So retry until the same loss has been seen several times. A
+  // real loss repeats exactly, whereas a race does not affect the same value or location again.
   const retryUnlessConfirmed = (losses: string): void => {
     const repeats = (counts.get(losses) ?? 0) + 1
     counts.set(losses, repeats)
@@ -43,8 +44,10 @@ export function openSharedJournalView(directory: Path): SharedJournalView {
 }
 
 /**
- * Pins those of the segments that still exist. Windows refuses a freed segment with `EPERM` while another view pins
- * it, so such a `refusal` matters only if an entry is found nowhere else.
+ * Pins the segments in `sequences` that still exist, and returns their numbers as `older`.
+ *
+ * On Windows, opening a deleted segment fails with `EPERM` while another view still pins it. That error is
+ * returned as `refusal` instead of being thrown, because it matters only if an entry is found nowhere else.
  */
 function pinSegments(pins: PinnedFiles, sequences: Iterable<number>): { older: number[]; refusal: unknown } {
   const older: number[] = []

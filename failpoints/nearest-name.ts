@@ -19,8 +19,10 @@ export function nearestName(name: string, names: Iterable<string>): string | und
 }
 
 /**
- * Returns the one of `sites` that `name` appears to misspell: the whole names, or their first two words, are
- * at most one edit apart. One word is not enough, because an engine has its own sites under `raft.` or `log.`.
+ * Returns the site in `sites` of which `name` appears to be a misspelling, if any. Two names resemble each
+ * other if they are at most one edit apart, ignoring case and separators, either in full or in their first
+ * two words. A matching first word is not enough, because an engine may have its own sites under `raft.` or
+ * `log.`.
  */
 export function resembledSite(name: string, sites: readonly string[]): string | undefined {
   const similar = sites.filter(

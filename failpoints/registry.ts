@@ -45,9 +45,9 @@ export interface FailpointDeclaration {
 const declared = new Map<string, FailpointDeclaration>(builtInSites.map((site) => [site.name, site]))
 
 /**
- * Makes every registry of this thread treat `sites` like the built-in ones: it lists them, refuses a misspelling of
- * their names, and refuses to hold one that is synchronous. Call it when your module loads, because settings that a
- * registry has already read are not checked again.
+ * Makes every registry of this thread treat `sites` like the built-in sites: the registry lists them, rejects
+ * misspellings of their names, and rejects `pause` and `delay` at those that are synchronous. Call this
+ * function when your module loads, because settings that a registry has already read are not checked again.
  *
  * @throws {FailpointUsageError} If a name is malformed, or is or misspells a built-in one. No site is declared then.
  */
@@ -236,8 +236,8 @@ export class FailpointRegistry {
   }
 
   /**
-   * Like {@link hit}, for a site in asynchronous code. It returns a promise only if `pause` or `delay` fires,
-   * so a caller that checks before it awaits pays no tick otherwise.
+   * Like {@link hit}, for a site in asynchronous code. It returns a promise only if `pause` or `delay` fires.
+   * Await the result only if it is a promise, to avoid an extra microtask on every other hit.
    *
    * @param releaseSignal Abort it when the operation's owner closes. That releases the operation, and later
    *   hits with this signal are not held.

@@ -252,12 +252,15 @@ export function backgroundReporter(
 ): BackgroundReporter {
   return (operation, cause) => {
     const error = toRecoverableError({ log, operation }, cause)
-    // Leave the stack first, because an observer may call the store, which is in the middle of a step.
+    // Report in a microtask, because the observer may call the store, which is in the middle of an operation.
     void Promise.resolve().then(() => reportFailure(observer, { log, store, operation, error }))
   }
 }
 
-/** Using a closed store is no failure of that store. A stopped component of an engine may be the result of one. */
+/**
+ * Returns whether `error` comes from using a closed store, which is not reported as a failure. A
+ * `ClosedError` from a component of an engine is reported, because a failure may have stopped the component.
+ */
 function isStoreClosed(error: unknown): boolean {
   return error instanceof ClosedError && error.kind === 'store'
 }

@@ -90,8 +90,9 @@ export function hitLikeSystemCall(failpoints: FailpointRegistry | undefined, sit
 }
 
 /**
- * Like {@link hitLikeSystemCall}, at a site that can hold the operation until `closing` aborts. Returns a promise only
- * if it does. Check before awaiting, so that a disarmed site costs no tick.
+ * Like {@link hitLikeSystemCall}, for a site at which `pause` or `delay` can hold the operation. Aborting
+ * `closing` releases it. Returns a promise only if the operation is held, so check the result before awaiting
+ * it: a disarmed site then costs no microtask.
  */
 export function holdAtSite(
   failpoints: FailpointRegistry | undefined,

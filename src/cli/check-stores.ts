@@ -82,7 +82,8 @@ export function describeCachedReads(
   directories: readonly Path[],
   subject: string,
 ): string[] {
-  // An LMDB view makes its own direct copy, so the lock file stands in for the data file. The result does not matter.
+  // An LMDB view copies its data file without going through `direct`. Read the lock file instead, only so
+  // that `direct` finds out whether this directory supports direct I/O.
   for (const directory of directories) bestEffort(() => readLockFile(directory))
   return direct.isComplete
     ? []

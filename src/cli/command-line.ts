@@ -14,9 +14,10 @@ export interface ToolCommand {
   /** The description of each option, by its syntax, such as `--timeout <seconds>`. */
   readonly options?: Readonly<Record<string, string>> | undefined
   /**
-   * Returns the exit code. If it throws, the error is printed, and the code is 1 for corrupt or inconsistent data, 2 for
-   * a `CliUsageError`, and 3 for an `InconclusiveError` or a failed system call. An error that is none of these, nor one
-   * of Holdfast's, is reported as a bug.
+   * Runs the command and returns its exit code. If it throws, the error is printed and determines the code: 1
+   * for corrupt or inconsistent data, 2 for a usage error such as `CliUsageError`, and 3 for an
+   * `InconclusiveError`, a failed system call or any other Holdfast error. All other errors are reported as
+   * bugs, with code 70.
    *
    * @param flags The options that were given, by their names in camel case. Each is a string, or `true` for a switch.
    */

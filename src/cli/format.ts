@@ -20,7 +20,10 @@ type Decoded = { readonly data?: Json; readonly decodeError?: string }
 /** The objects that are formatted in a way of their own. Tracked by identity, because user data can have any shape. */
 const textForms = new WeakMap<object, (separator: string) => string>()
 
-/** Larger bytes get no aid, with which their line could exceed the longest possible string. */
+/**
+ * A larger payload is shown without `text` or `data`, which could make its line exceed the maximum length of
+ * a string.
+ */
 const maxReadableBytes = 16 * 1024 * 1024
 const previewBytes = 32
 

@@ -45,8 +45,9 @@ export interface MetricsOptions {
 /** The observer that updates the metrics. */
 export interface MetricsObserver extends StoreObserver<Opened<string, unknown>, Completed<string>> {
   /**
-   * Drops the series of a store that the application has closed and deleted, and so clears its alerts. Holdfast
-   * cannot tell that from a lost volume by itself. With `perLog: false`, the counts of its failures stay in the totals.
+   * Drops the series of a store that the application has closed and deleted, which clears its alerts. This
+   * call is needed because Holdfast cannot distinguish a deleted store from a lost volume. With
+   * `perLog: false`, the store's failures remain counted in the totals.
    *
    * @param store The store's `name` option, or else its directory. A directory also stands for all stores in it that
    *   have no name.

@@ -24,7 +24,10 @@ export type EngineMetric<Stats, Operation> = {
     }
   | {
       readonly type: 'counter'
-      /** Returns a count that the component keeps from each open on. The metric continues across a reopen. */
+      /**
+       * Returns the count since the component was last opened. The metric adds the counts from earlier opens,
+       * so it does not reset when the component is reopened.
+       */
       read(stats: Stats): MetricValue
     }
   | {
@@ -52,7 +55,10 @@ export interface EngineComponent<Stats = unknown, Operation extends Completed<st
   hasFailed(stats: Stats): boolean
   /** Returns the statistics to export from a failure until the component reopens. Default: none. */
   afterFailure?(last: Stats): Stats
-  /** The rare operations whose success clears their earlier failures. A frequent one would hide them from a scrape. */
+  /**
+   * The operations whose success clears their `last_failure_age_seconds` series. List only rare operations: a
+   * frequent one would clear a failure before any scrape saw it.
+   */
   readonly clearedBySuccess?: readonly string[]
   readonly metrics: readonly EngineMetric<Stats, Operation>[]
 }

@@ -75,7 +75,10 @@ export class LogCounters {
   }
   /** The trackers of the stores and of the engine's components, by the `store` of their events. */
   readonly trackers: Map<string, StoreTracker<unknown>> = new Map(Object.entries(this.stores))
-  /** What the engine's counters have counted, by metric and label value, apart from the components that are open. */
+  /**
+   * The totals of the engine's counters, by metric name and label value. They exclude the counts that open
+   * components keep themselves, which are added at each scrape.
+   */
   readonly engineCounts: Map<string, Map<string, number>> = new Map()
   /** Failure counters keyed by operation and reason. */
   readonly failures: Map<string, FailureCounter> = new Map()
@@ -87,7 +90,10 @@ export class LogCounters {
   /** The longest recent commit, including failed commits. */
   readonly #longestCommit = new RecentMaximum()
   readonly #components: ReadonlyMap<string, EngineComponent>
-  /** The stores that have failed since their log was opened, by name. A log leaves its reader when it closes. */
+  /**
+   * The stores that have failed since their log was opened, by name. The value is the function from the
+   * store's close event that reads the free space, or `undefined` until there is one.
+   */
   readonly #freeBytesReaders = new Map<string, CloseEvent['readFreeBytes']>()
   #closedAtMs = performance.now()
 

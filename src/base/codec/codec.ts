@@ -65,7 +65,8 @@ export function createTransientCborCodec<T>(): Codec<T> {
     name: 'cbor',
     encode: (value) => {
       const bytes = encoder.encode(toEncodable(value))
-      // A getter or an iterator can show the encoder another value. Committing that would stop every member.
+      // Validate the output too, because a getter or an iterator can return one value to `toEncodable` and
+      // another to the encoder. A committed entry that cannot be decoded would stop every member.
       assertValidCbor(bytes)
       return bytes
     },

@@ -54,10 +54,16 @@ interface DiskNode {
   readonly inode: Inode
   readonly durable: State
   readonly pending: Changes
-  /** Durable changes that follow a pending one. They are not in `durable`, because they may overwrite it. */
+  /**
+   * Changes that became durable while an earlier change is still pending. They are kept out of `durable`,
+   * because the pending change, if it survives, must be applied first so that they can overwrite it.
+   */
   readonly overtaking: Changes
   readonly visible: State
-  /** The entries of reachable directories that may refer to it after a crash. 0 if it is unreachable. */
+  /**
+   * The number of entries in reachable directories that may refer to this node after a crash. 0 if the node
+   * is unreachable.
+   */
   readonly references: number
   /** The disk's change count after its last explicit resize. */
   readonly resizedCount: number
@@ -197,8 +203,9 @@ export class DiskState {
   }
 
   /**
-   * Adds the new name and removes the old one. Neither change is durable yet. They are atomic, except
-   * that a file that moves between directories can keep both names until the old directory is flushed, as on btrfs.
+   * Adds the new name and removes the old one. Neither change is durable yet. Normally a power failure keeps
+   * both changes or neither. The exception is a file that moves between directories: as on btrfs, it can end
+   * up with both names until the old directory is flushed.
    * @param replacement The inode that takes the old name, as with `RENAME_EXCHANGE`. Default: none.
    */
   rename(from: Link, to: Link, text: string, replacement?: Inode): DiskState {
@@ -254,8 +261,9 @@ export class DiskState {
   }
 
   /**
-   * Records a failed flush. Covered data never becomes durable, and sizes wait for the next flush. Names
-   * count as written, because a file system that cannot write them stops all writes.
+   * Records a failed flush of the changes that `covers` selects. Their data is never made durable by a later
+   * flush, whereas size changes stay pending until the next one. Directory entries are treated as durable,
+   * because a file system that cannot write them stops all writes.
    */
   failFlush(covers: (change: DiskChange) => boolean): DiskState {
     return this.#update(covers, undefined, (change) => ({
@@ -378,7 +386,10 @@ export class DiskState {
     }
   }
 
-  /** Applies those of `changes` that are durable or survive to the durable state. The node no longer lists them. */
+  /**
+   * Applies to the node's durable state each of `changes` that is durable or is listed in `survivors`. The
+   * caller must already have removed `changes` from the node's `pending` and `overtaking`.
+   */
   #persist(inode: Inode, changes: readonly DiskChange[], survivors: Survivors): void {
     const node = this.#get(inode)
     const released: (Inode | undefined)[] = []

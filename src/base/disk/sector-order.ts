@@ -38,8 +38,9 @@ export function completeSectors(changes: readonly DiskChange[], survivors: Map<n
 }
 
 /**
- * A sector that is written after a truncation has discarded it holds none of its old bytes, even if the new
- * size is lost. Returns the `changes` of one file with durable writes that zero such sectors.
+ * Returns the `changes` of one file, with extra durable writes that zero each sector that a truncation
+ * discarded and a surviving write then partly rewrote. Such a sector holds none of its old bytes, even if the
+ * truncation's new size is lost.
  */
 export function zeroDiscardedSectors(changes: readonly DiskChange[], survivors: Survivors): DiskChange[] {
   const rewritten = new Set<number>()
@@ -47,7 +48,7 @@ export function zeroDiscardedSectors(changes: readonly DiskChange[], survivors: 
   for (const change of changes.toReversed()) {
     reversed.push(change)
     const sectors = sectorsOf(change)
-    // A write replaces the sectors between these two entirely.
+    // Only the first and last sectors of a write can keep old bytes. It overwrites the others entirely.
     for (const at of sectors.length > 0 ? [0, sectors.length - 1] : [])
       if (survivesAt(change, at, survivors)) rewritten.add((sectors[at] as number) * sectorBytes)
     if (change.kind !== 'size' || !change.isExplicit) continue

@@ -1,7 +1,8 @@
 /**
- * Restores what copying a store takes away. `cp` and `rsync` flush nothing, may turn preallocated zeros into
- * holes, and on XFS share the blocks with the original, which then needs space for overwrites too.
- * None of this work changes a byte, so a crash during it is harmless.
+ * Restores the durability and the preallocated space of a store that has been copied. `cp` and `rsync` flush
+ * nothing, and may turn preallocated zeros into holes. On XFS, a copy may also share its blocks with the
+ * original, so that even an overwrite needs free space. These functions do not change the content of any
+ * file, so a crash while they run is harmless.
  */
 import { hasCode } from '../index.ts'
 import { flushDirectorySync, flushFileSync } from './flush.ts'
@@ -57,7 +58,7 @@ export function claimBlocks(path: Path, from = 0, to: number = Number.POSITIVE_I
   }
 }
 
-/** Whoever needs an inaccessible file reports it. */
+/** Ignores a missing or inaccessible file. The code that later needs the file reports the error. */
 function ifAccessible(flush: () => void): void {
   try {
     flush()

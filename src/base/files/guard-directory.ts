@@ -2,8 +2,9 @@ import { decorate } from './file-system.ts'
 import { Path } from './path.ts'
 
 /**
- * Returns the existing `directory` on a file system that refuses every change by name once another directory
- * has taken its place. Otherwise a previous owner could overwrite or delete the files of the next one.
+ * Returns the existing `directory` on a wrapper of its file system. Once the directory has been removed or
+ * replaced, the wrapper refuses every path-based change, such as a rename, an unlink or an open for writing.
+ * Otherwise a previous owner could overwrite or delete the files of the next one.
  *
  * A refused call fails with `ENOENT`. Reads and open files are not affected, so commits pay nothing.
  */

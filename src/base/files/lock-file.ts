@@ -2,8 +2,9 @@
  * The content of `holdfast.lock`. Each of its two sectors holds one line of JSON, and a line with its CRC-32.
  *
  * The first sector is written only by blocking calls, under the lock. The second holds the {@link Progress},
- * which is written asynchronously. Closing cannot wait for that write, so it may arrive under a later owner.
- * It is harmless then: it counts only for the store that it names, and only where it is ahead of the first.
+ * which is written asynchronously. Closing the store cannot wait for that write, so it may complete after
+ * another owner has taken the lock. Such a late write is harmless: a reader uses the second sector only if it
+ * names the same store as the first, and only for values that are ahead of those in the first.
  */
 import { crc32 } from 'node:zlib'
 import { hasCode, type LockOwner } from '../index.ts'
@@ -35,7 +36,10 @@ export interface LockContent {
   readonly owner?: LockOwner | undefined
   /** Incremented whenever the owner may overwrite a pinned file, so that readers can detect it. */
   readonly ignoredPins?: number | undefined
-  /** When an owner that had made every file durable last wrote this record, in Unix milliseconds. */
+  /**
+   * The time at which this record was last written, in Unix milliseconds. An owner updates it only after it
+   * has made every file of the store durable.
+   */
   readonly flushedAtMs?: number | undefined
   /** Set once the store was given up. Whatever remains of its files must be deleted before a new one is created. */
   readonly isDiscarded?: true | undefined

@@ -40,7 +40,8 @@ export class OwnerLock {
     this.#path = path
     this.#file = file
     this.#content = content
-    // If this file has changed since the time that it records, it is a copy, perhaps from another clock.
+    // The lock file's ctime normally matches the `flushedAtMs` recorded in it. If not, the file may be a
+    // copy, perhaps from a host with another clock, so no file is assumed to be durable.
     const { flushedAtMs = 0 } = content
     const { changedAtMs = Number.POSITIVE_INFINITY } = file.statSync()
     this.#durableBeforeMs =
@@ -91,8 +92,9 @@ export class OwnerLock {
   }
 
   /**
-   * Makes the directory durable, with the files that `isOwn` selects, because it may be a fresh copy. A flush
-   * takes a millisecond even if the file is clean, so this skips those unchanged since the previous owner.
+   * Flushes the directory and the files that `isOwn` selects, because the store may have just been copied. A
+   * flush takes a millisecond even if the file is clean, so files that have not changed since the previous
+   * owner made them durable are skipped.
    */
   flushFiles(isOwn: (name: string) => boolean): void {
     const directory = this.#path.parent
@@ -113,7 +115,8 @@ export class OwnerLock {
   /** Durably records the store's id. */
   recordStoreId(store: string): void {
     this.#update({ store })
-    // Without this sector, it is `recordDurableEnd` that fails.
+    // An error can be ignored here. If the sector is still unallocated and cannot be written later,
+    // `recordDurableEnd` fails then.
     bestEffort(() => clearProgress(this.#file))
     this.#file.flushSync()
   }

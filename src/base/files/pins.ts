@@ -65,8 +65,9 @@ const descriptorsToLeave = 64
 /**
  * Keeps selected files of a directory readable by name, even after their owner deletes them.
  *
- * It takes at most half of the spare descriptors, so pin first what the owner will delete first. The other
- * files are pinned only while they are open, and opening one throws {@link PinLostError} if it is gone.
+ * Pins use at most half of the process's spare file descriptors, so call `pin` first for the files that the
+ * owner will delete first. A file beyond that limit is pinned only while it is open, and opening it throws
+ * {@link PinLostError} if the owner has deleted it.
  */
 export class PinnedFiles {
   /** The directory, on a file system that redirects to the pinned files. */

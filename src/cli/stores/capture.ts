@@ -1,9 +1,11 @@
 /**
  * Opens mutually consistent, pinned views of all stores in a directory, without stopping their owner.
  *
- * Each log is opened twice: before and after the state machines and snapshots. These only advance, so they
- * are not behind the start of the first view, and not beyond the end of the second. The second view is used. If the
- * node has meanwhile purged past them, or its engine has come to need a later state, it cannot be compared with them.
+ * A log that has a state machine or snapshots is opened twice: once before those are opened, and once after.
+ * Their positions only advance, so they are neither behind the start of the first view nor beyond the end of
+ * the second. The capture contains the second view. It cannot be compared with the state machine and
+ * snapshots if, between the two views, the node purged the log past them or its engine came to require a
+ * later state. `isRacing` marks that case.
  */
 
 import { dirname } from 'node:path'
@@ -30,8 +32,9 @@ const maxAttempts = 100
 const attemptsToConfirm = 3
 
 /**
- * Calls `use` with a capture of `root`, and closes the stores when it settles. If a purge overtakes it in a
- * log with too many segments to pin, `use` is called again with a capture of the shorter log.
+ * Calls `use` with a capture of `root`, and closes the stores when it settles. A log may have too many
+ * segments to pin them all. If the owner purges an unpinned segment before it is read, `use` is called again
+ * with a new capture.
  */
 export async function withCapture<T>(
   root: Path,

@@ -96,7 +96,8 @@ function storesIn(
   extension: ToolExtension | undefined,
 ): StoreLocation[] {
   const at = { directory, relativePath }
-  // Where a store is expected, files that say nothing are damaged. Anywhere else, they belong to another program.
+  // In a directory where a store is expected, files that cannot be identified are treated as a damaged store.
+  // Anywhere else, they are assumed to belong to another program.
   const isExpected =
     names.includes(lockFileName) || relativePath === '.' || basename(relativePath) === 'state'
   if (parseNumberedNames('segment', names).length > 0) {

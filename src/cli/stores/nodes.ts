@@ -61,7 +61,8 @@ function assertLayout({ directory, relativePath, role }: StoreLocation, all: rea
   const parent = dirname(relativePath)
   const logs = all.filter((other) => other.role === 'log').map((log) => log.relativePath)
   const owners = logs.filter((path) => path === parent).length
-  // No log at all is not a matter of layout: the log is lost, and the rest can still be checked.
+  // If there is no log at all, the log has been lost. That is not a layout error, and the remaining stores
+  // can still be checked.
   const isLogLost = !logs.some((path) => parent === '.' || `${path}${sep}`.startsWith(`${parent}${sep}`))
   if (basename(relativePath) === role && (owners === 1 || isLogLost)) return
   const problem = owners > 1 ? `could belong to any of ${owners} logs` : 'is not part of a node'

@@ -136,7 +136,10 @@ class EngineCluster extends SimulatedCluster<EngineHost, EngineWorld> {
     await this.injectFaults(events, Math.max(0, ...ends) + retrySteps)
   }
 
-  /** Returns the number of steps in which the engine replaces a leader that is cut off. Only it knows its timeouts. */
+  /**
+   * Measures how many steps the engine takes to replace a leader that is cut off. The simulation cannot
+   * calculate this, because it does not know the engine's timeouts.
+   */
   async #timeElection(): Promise<number> {
     const { hosts, timeline } = this.world
     await this.converge()
@@ -159,8 +162,9 @@ class EngineCluster extends SimulatedCluster<EngineHost, EngineWorld> {
   }
 
   /**
-   * Drops the answers of a follower, so that it seems further behind than it is, and gets a snapshot that its log reaches
-   * beyond. A correct follower ignores that snapshot if it has applied those entries, which `hindrance` prevents.
+   * Drops a follower's replies, so that the leader believes it to be further behind than it is, and sends it
+   * a snapshot that is older than the end of its log. A correct follower simply ignores a snapshot of entries
+   * that it has already applied, so `hindrance` keeps it from having applied them.
    */
   async loseAnswers(random: SeededRandom, hindrance: 'crash' | 'slow disk'): Promise<void> {
     const follower = random.pick([...this.world.hosts.values()].filter((host) => host !== this.leader))

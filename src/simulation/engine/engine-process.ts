@@ -142,7 +142,10 @@ export class EngineHost extends Host<EngineWorld, EngineProcess> {
 export class EngineProcess implements HostProcess {
   status: EngineStatus | undefined
   storage: Storage | undefined
-  /** The step of the last disk error, which excuses an exit until the node has resumed writing. */
+  /**
+   * The step of the last disk error. Until the node has resumed writing, an exit is attributed to that error
+   * and is not reported as a violation.
+   */
   diskErrorStep: number | undefined
   readonly #host: EngineHost
   readonly #transport: Transport
@@ -216,7 +219,7 @@ export class EngineProcess implements HostProcess {
     const host = this.#host
     if (host.has('pause')) return
     for (const peer of host.world.hosts.values()) {
-      // It may have been under way for long, so no partition stops it.
+      // A replayed message stands for one that has long been in flight, so it bypasses any partition.
       const old = host.pickOldMessage(peer.id, peer.status?.isLeader ? 1 : 0.25)
       if (old && peer.process && !peer.has('pause')) peer.process.#receive(old)
     }
@@ -288,8 +291,10 @@ export class EngineProcess implements HostProcess {
   }
 
   /**
-   * A read can be stale only on a node that lacks a command which a client has seen. A leader does so just briefly, when
-   * it is new or deposed, so that moment is not left to chance. A read on a node that is ahead shows the clients more.
+   * Decides whether to start a read in this step. A read can be stale only on a node that has not applied a
+   * command that a client has already seen. A leader is in that state only briefly, when it is new or
+   * deposed, so it always gets a read at that moment. Other reads are random. They include reads on a node
+   * that is ahead, which increase what the clients have seen.
    */
   #isReadDue(): boolean {
     const { random, world } = this.#host
@@ -336,13 +341,21 @@ export class EngineProcess implements HostProcess {
     world.history.recordAnswer(id, result)
   }
 
-  /** What confirmed one read must not confirm the next. A random replay rarely hits the read of a deposed leader. */
+  /**
+   * Delivers again the messages that arrived during the last answered read, to check that the engine does not
+   * accept them as confirmation of its leadership for a new read. A random replay would rarely coincide with
+   * a read on a deposed leader.
+   */
   #replayConfirmations(): void {
     if (!this.#host.world.faults.includes('old messages') || this.#host.has('pause')) return
     for (const { at } of this.#confirmations.splice(0)) this.#receive(Buffer.from(`${at}`))
   }
 
-  /** Proceeds in portions and between writes, because an engine may act on a timeout only later. */
+  /**
+   * Runs the clock ahead toward an election timeout, by at most 20 ticks per call and only while no write is
+   * pending. An engine may react to a timeout asynchronously, so one large jump could start several
+   * elections.
+   */
   #runToTimeout(): void {
     if (this.#urgentTicks === 0 || this.#host.open?.log.hasPendingWrites) return
     for (let tick = 0; tick < 20 && this.#urgentTicks > 0; tick++) {
@@ -383,7 +396,10 @@ export class EngineProcess implements HostProcess {
     if (isLater && !this.storage?.logStore.hasPendingWrites) this.diskErrorStep = undefined
   }
 
-  /** Called before the next write at the latest, because a crash can separate any two, even in one batch. */
+  /**
+   * Checks the state that the last write left. This must happen before the next write, because a crash can
+   * fall between any two writes, even within one batch.
+   */
   #checkWrite(): void {
     if (!this.#hasUncheckedWrite || !this.#isAlive) return
     this.#hasUncheckedWrite = false
@@ -616,7 +632,10 @@ function countClaim(report: EngineCounts, claim: Claim): void {
   if (claim.snapshot !== undefined) report.snapshotClaims += 1
 }
 
-/** Such an error is never a refusal, or a reaction to a failed write. */
+/**
+ * Returns whether `error` indicates a bug in the engine. Such an error never counts as the refusal of a
+ * request, or as a legitimate reaction to a failed write.
+ */
 function isMistake(error: unknown): boolean {
   return [TypeError, ReferenceError, RangeError, SyntaxError].some((type) => error instanceof type)
 }

@@ -1,9 +1,10 @@
 /**
  * Turns a seed into the schedule of one run of a user's engine.
  *
- * Runs that all mix every fault with a steady load find the same bugs again and again, because one condition masks
- * another: a write cures what an idle cluster gets wrong, and a crash ends what a delay has begun. Each seed therefore
- * has its own load, delays and share of the faults (swarm testing, Groce et al. 2012).
+ * If every run combined all faults with a steady load, the runs would keep finding the same bugs, because one
+ * condition masks another. For example, a write can repair a mistake that shows only in an idle cluster, and
+ * a crash can cut short the effects of a delay. Each seed therefore has its own load, delays and share of the
+ * faults (swarm testing, Groce et al. 2012).
  */
 import { SeededRandom } from '../../../failpoints/index.ts'
 import { nameCommand } from '../hosts/claims.ts'
@@ -43,7 +44,10 @@ export interface ScheduleOptions {
 
 export const phaseSteps = 1000
 
-/** The time that an election is taken to last in a phase of takeovers. The phase is then stretched to the real time. */
+/**
+ * The duration of an election that a phase of takeovers assumes when it is generated. Before the phase runs,
+ * {@link stretch} scales its events to the measured duration of the engine's elections.
+ */
 export const nominalElectionSteps = 40
 
 /** The faults that break every bound on clock drift, and so every lease. */
@@ -209,8 +213,9 @@ function takeover({ add, wait, faults, ids, member, random, request }: Stage): v
     ({ kind: 'host fault', fault, durationSteps: 1.5 * election }) as const
 
   if (hasEarlyCandidate) {
-    // A follower that lost the leader earlier is already campaigning at the cut, and a write would outdate its log. If
-    // it repeats its requests, it wins at the first moment at which the others allow it, which is a lease's worst case.
+    // Disconnect one follower from the leader early, so that it is already campaigning at the cut. Nothing is
+    // proposed meanwhile, because a write would make its log outdated. If it repeats its vote requests, it
+    // wins as soon as the others are willing to vote, which is the worst case for a lease.
     impairLink('from', { kind: 'drop', to: member }, start)
     impairLink('to', { kind: 'drop', from: member }, start)
     if (faults.includes('old messages'))
@@ -226,7 +231,7 @@ function takeover({ add, wait, faults, ids, member, random, request }: Stage): v
   for (const end of ['from', 'to'] as const) {
     if (!isSplit) impairLink(end, { kind: 'delay', delaySteps: random.integer(election, 2 * election) }, cut)
     else if (isDelayed && random.chance(end === 'to' ? 0.7 : 0.2)) {
-      // What is in flight at the cut still arrives, and tells of a time that is long past.
+      // Messages in flight at the cut still arrive, by which time their information is stale.
       const delaySteps = random.integer(1, 1.5 * election)
       impairLink(end, { kind: 'delay', delaySteps }, Math.max(start, cut - random.integer(0, election)))
     }

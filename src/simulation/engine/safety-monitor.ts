@@ -43,7 +43,10 @@ export class SafetyMonitor {
   readonly #acknowledged = new Map<number, Position>()
   readonly #commits: Position[] = []
   #highestRound: Term | undefined
-  /** Whether a leader starts from the best log of a majority. A Paxos that merges logs by entry does not. */
+  /**
+   * Whether the engine is known to start each leader from the most up-to-date log of a majority, as Raft
+   * does. This does not hold for a variant of Paxos that merges the logs entry by entry.
+   */
   #areLogsRanked = false
 
   constructor(nodes: ReadonlyMap<number, StoredNode>, history: EngineHistory) {
@@ -78,7 +81,11 @@ export class SafetyMonitor {
     }
   }
 
-  /** Only the leader of a later term can release a node from an acknowledgement, and nobody from a commit. */
+  /**
+   * Checks that a write has not removed an entry that must be kept. A node may remove an entry that it has
+   * acknowledged only if a later term can have had a leader. If it lacks the last committed entry, the other
+   * nodes must still keep that entry safe.
+   */
   checkWrite({ id, open }: StoredNode): void {
     const [claimed, committed] = [this.#acknowledged.get(id), this.#commits.at(-1)]
     if (open && claimed && !holds(open, claimed)) {
@@ -135,7 +142,7 @@ export class SafetyMonitor {
       }
   }
 
-  /** The lowest round needs no promises, because nothing can have been accepted before it. */
+  /** The first round that any node accepts needs no promises, because nothing was accepted before it. */
   #checkRound({ id }: StoredNode, round: Term): void {
     if (compareTerms(round, this.#highestRound ?? 0) <= 0) return
     const voters = this.#states('durable').filter(([, { term }]) => compareTerms(term, round) >= 0)
@@ -148,7 +155,10 @@ export class SafetyMonitor {
     this.#highestRound = round
   }
 
-  /** An index alone would be satisfied by conflicting entries. The leader's log tells which ones it stands for. */
+  /**
+   * Checks that the acknowledged entries on the node's disk match the leader's log. Checking the index alone
+   * is not enough, because a log with conflicting entries can reach the same index.
+   */
   #checkAcknowledgement(
     { id, durable: { state }, open }: StoredNode,
     to: number,
@@ -175,7 +185,10 @@ export class SafetyMonitor {
     }
   }
 
-  /** A majority is not enough: see figure 8 in Ongaro and Ousterhout 2014. */
+  /**
+   * Checks that a majority holds the committed entry, and that no node without it could win an election. The
+   * first condition does not imply the second: see figure 8 in Ongaro and Ousterhout 2014.
+   */
   #checkCommitted(subject: Subject, action: string, committed: Position, states: States): void {
     const holders = states.filter(([, state]) => holds(state, committed))
     const blame = (rule: 'Commit Quorum' | 'Leader Completeness', problem: string, rival?: number): void => {

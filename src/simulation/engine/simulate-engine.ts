@@ -57,10 +57,11 @@ export interface EngineOptions<Storage, Message, Claim> extends SeedOptions<Engi
   /** Number of nodes, at least 2. Default: from 3 to 5, depending on the seed. */
   readonly nodes?: number | undefined
   /**
-   * Set this if the engine answers reads under a lease, which assumes that all clocks run at the same rate. Each run
-   * then begins with phases in which they do, and in which leaders are cut off or delayed while they still get reads.
-   * The faults `clock`, `pause` and `churn` follow only after the last read. Replacing a leader takes three
-   * nodes and the fault `partition`. Default: false.
+   * Set this if the engine answers reads under a lease, which assumes that all clocks run at the same rate.
+   * Each run then begins with phases that respect this assumption, and in which leaders are cut off or
+   * delayed while they still receive reads. The faults `clock`, `pause` and `churn` break the assumption, so
+   * they are injected only after the last read. Leaders are replaced in this way only if there are at least
+   * three nodes and the fault `partition` is enabled. Default: false.
    */
   readonly leases?: boolean | undefined
   /** Rules not to check, to see what lies behind a known bug. That bug may break other rules too. Default: none. */

@@ -50,8 +50,9 @@ export class StoreWatcher {
 }
 
 /**
- * Reads the durable entries from a copy of the disk. A read from an idle journal would restart its idle timer, and so
- * change the run. A journal that has other entries is not idle.
+ * Captures an image of the store. Durable entries are read from a copy of the disk, because a read from an
+ * idle journal would restart its idle timer and so change the run. The remaining entries can be read from the
+ * open store, because a journal with entries that are not yet durable is not idle.
  */
 function capture(state: StoredState, durable: DurableStore): StoreImage {
   const { term, vote, round, snapshotIndex } = state

@@ -153,7 +153,8 @@ function commitThread(events: Events, command: string): Thread {
   )
   const covering = answers.filter(({ sent }) => reach(sent) >= index)
   const isInReign = ({ at }: NodeEvent): boolean => at > (win?.at ?? 0)
-  // From the least to the most likely to have counted. In the reign, the first answer that reaches the index does.
+  // The answers are ordered from least to most likely to have counted toward the commit, because the last one
+  // from each peer is shown. Most likely is the first answer since the election that reaches the index.
   const candidates = [...answers.filter(isInReign), ...covering, ...covering.filter(isInReign).reverse()]
   return [
     all(earlier, 'propose').find((event) => event.command === command),

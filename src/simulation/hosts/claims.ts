@@ -1,8 +1,9 @@
 /**
  * Checks what a message claims about its sender against the disk that the worst power failure would leave.
  *
- * A crash exposes an early reply only if it falls between the reply and the flush, and if the peers then rely on
- * what was lost. This check needs neither, so it fails at the first such reply.
+ * An injected crash exposes a reply that was sent before its flush only if the crash falls between the two,
+ * and the peers then rely on the lost data. This check needs neither condition, so it fails at the first such
+ * reply.
  */
 import { AssertionError } from 'node:assert'
 import { join } from 'node:path'
@@ -52,7 +53,10 @@ export interface RaftClaim {
 export interface PaxosClaim {
   /** The ballot that the sender has promised. */
   readonly promise?: Ballot | undefined
-  /** The round in which the sender has accepted its log. With a `promise`, it must not hide a later round. */
+  /**
+   * The round in which the sender has accepted its log. If the claim also has a `promise`, the sender must
+   * not have accepted a later round that is below the promised ballot.
+   */
   readonly acceptedRound?: Ballot | undefined
   /** The length of the log accepted in `acceptedRound`, including compacted entries and a stop sign. */
   readonly entries?: number | undefined
@@ -426,7 +430,10 @@ export function commandsIn(data: Uint8Array | string): string[] {
   )
 }
 
-/** An entry that shows no command may hide any. */
+/**
+ * Compares two entries by term and commands. An entry in which no command was found matches any commands,
+ * because the engine's encoding may hide them.
+ */
 export function isSameEntry(a: StoredEntry | undefined, b: StoredEntry | undefined): boolean {
   if (a === undefined || b === undefined) return a === b
   if (a.term !== b.term) return false

@@ -189,7 +189,8 @@ function slowLinks({ add, member, random }: Stage): void {
  */
 function churn({ add, wait, faults, ids, member, other, random, request }: Stage): void {
   const durationSteps = random.integer(1, random.pick([2, 6, 10, 16]))
-  // The schedule stands still during the election, so a fault at step 0 hits that, and a later one the new leader.
+  // The schedule does not advance during the election. A fault at step 0 therefore affects the election, and
+  // a later fault affects the new leader.
   const moment = (): number => random.pick([0, 1, random.integer(1, durationSteps)])
   const has = (fault: EngineFault, share: number) => faults.includes(fault) && random.chance(share)
   for (const kind of ['duplicate', 'delay', 'drop'] as const) {

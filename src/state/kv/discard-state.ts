@@ -58,7 +58,10 @@ export function completeDiscard(options: DiscardOptions): boolean {
   })
 }
 
-/** A log on a wrong volume opens like a corrupt state, and its files have the same names. */
+/**
+ * Refuses to delete a log. If the wrong volume is mounted, the state directory may hold one. Its files have
+ * the same names as those of a state, and opening it fails as if the state were corrupt.
+ */
 function assertNoLog({ name, directory }: DiscardOptions): void {
   if (identifyJournal(directory)?.kind !== 'log') return
   throw new IdentityMismatchError(

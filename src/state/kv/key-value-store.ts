@@ -176,8 +176,8 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
   }
 
   /**
-   * Ends all watches, views and snapshots, then flushes and closes the store. Idempotent. A failed flush is
-   * not reported, so call {@link flush} first unless a consensus log holds the commands.
+   * Ends all watches, views and snapshots, then flushes and closes the store. Idempotent. The promise does
+   * not reject if the flush fails, so call {@link flush} first unless a consensus log holds the commands.
    */
   close(): Promise<void> {
     this.#closing ??= this.#close()
@@ -415,8 +415,9 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
   }
 
   /**
-   * One batch can expire every key, and no other may follow to collect them. Each replica collects on its own
-   * timer, which is safe because no result depends on whether an expired row is still stored.
+   * Schedules background collection of expired rows. Collecting only during batches is not enough, because
+   * one batch can expire every key and be the last. Each replica collects on its own timer, which is safe
+   * because no result depends on whether an expired row is still stored.
    */
   #scheduleCollection(delayMs: number): void {
     if (this.state !== 'running' || this.#settings.collectPerApply === 0) return

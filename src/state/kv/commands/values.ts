@@ -89,8 +89,9 @@ export interface StoredCounts {
   /** Total size of keys and values. */
   readonly bytes: number
   /**
-   * Sum of a hash of each row's revision and expiry time, modulo 2^32. It exposes an outdated version of a row,
-   * whose own checksum is valid. A state that is verified as a whole when it is loaded has none.
+   * Sum of a hash of each row's revision and expiry time, modulo 2^32. It detects a row that has reverted to
+   * an earlier version, which the row's own checksum cannot do. Absent for a state that is verified as a
+   * whole when it is loaded.
    */
   readonly versionSum?: number | undefined
 }

@@ -38,7 +38,10 @@ import { LayeredState } from './layered-state.ts'
 const flushThreshold = { rows: 1000, bytes: 4 * 1024 * 1024, ageMs: 1000 } as const
 /** Backpressure limit: writes wait for a flush once the buffer reaches this multiple of the threshold. */
 const backpressureFactor = 4
-/** As many as the buffer usually holds, so that a refill has a constant cost per entry. At most 1 MiB of keys. */
+/**
+ * The capacity of each expiry window. A refill scans the whole change buffer, so the window holds as many
+ * entries as the buffer usually does, for a constant cost per entry. That is at most 1 MiB of keys.
+ */
 const windowEntries = flushThreshold.rows
 
 /** The work that outlasts `abort()`, by directory: a flush in flight, and closing the files. Recovery waits for it. */

@@ -85,8 +85,9 @@ export function readCurrent(name: string, directory: string): number | undefined
 }
 
 /**
- * Returns whether `directory` says that it holds a state, in an intact CURRENT file or in the lock file of a generation.
- * The names alone do not, because LevelDB has a file called CURRENT too, and a log may have any name.
+ * Returns whether `directory` holds an LMDB state, as shown by an intact CURRENT file or by the lock file of
+ * a generation. File names alone are not proof, because LevelDB also has a file called CURRENT, and the
+ * directory of a log may be named like a generation.
  */
 export function holdsLmdbState(directory: Path): boolean {
   return directory.entries().some(({ name, kind }) => {

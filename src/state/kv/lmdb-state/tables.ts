@@ -83,7 +83,8 @@ export class LmdbTables {
         yield row
       }
       const { counts } = this.applied()
-      // An unreadable row has been reported, and would spoil every total but this one.
+      // If a row was unreadable, compare only the number of rows. That row has already been reported, and
+      // would make every other total differ.
       const mismatch = totals.keys === rows ? totals.findMismatch(counts) : undefined
       if (rows !== counts.keys) yield this.#corrupt(`the state has ${rows} rows, expected ${counts.keys}`)
       else if (mismatch !== undefined) yield this.#corrupt(mismatch)

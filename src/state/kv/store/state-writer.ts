@@ -103,7 +103,10 @@ export class StateWriter {
     reportFailure(observer, { log: this.#backend.name, store: 'state', operation, error })
   }
 
-  /** Whether the store is unusable. After a background failure, it is so before any call has failed. */
+  /**
+   * Whether the store is unusable. A background write that fails in doubt makes this true before any call has
+   * failed.
+   */
   get hasFailed(): boolean {
     return this.#isInDoubt || this.#lifecycle.state === 'failed'
   }

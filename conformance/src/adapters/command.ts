@@ -29,8 +29,9 @@ type Reply = Readonly<Record<string, unknown>>
 const handshakeSeconds = 10
 
 /**
- * A pipe takes a long request in pieces, and strace prints all the remaining bytes at every attempt. Writing
- * pieces that fit keeps the trace linear in the size of a value.
+ * The size of the chunks in which a request is written. A pipe accepts only part of a long write, and strace
+ * prints all the remaining bytes at every retry, so a single large write would make the trace quadratic in
+ * the size of a value.
  */
 const maxWriteBytes = 65_536
 

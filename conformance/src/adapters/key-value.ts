@@ -47,7 +47,10 @@ type Call =
   | { readonly kind: 'delete'; readonly key: string }
   | { readonly kind: 'get'; readonly key: string }
 
-/** They differ only in a number, so that the files of a store with one file for each key have one role. */
+/**
+ * The keys differ only in a number. If a store keeps one file per key, all of those files then have the same
+ * role (see `trace/file-roles.ts`).
+ */
 const keys = ['k1', 'k2', 'k3', 'k4', 'k5'] as const
 
 function nextValues(draw: Draw, count: number, valueAt: (at: number) => string): Values {

@@ -12,7 +12,10 @@ import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { ProcessFamily } from './process-family.ts'
 
-/** A directory that is lent to the run. It was empty, or did not exist. */
+/**
+ * A directory of the user's, such as one named by `--data`, that the run fills and must restore afterwards.
+ * Before the run, the directory was empty or did not exist.
+ */
 export interface Loan {
   readonly path: string
   /** The outermost directory that had to be created, if any. */

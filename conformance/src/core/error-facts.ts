@@ -1,4 +1,7 @@
-/** What the crash tests know about an error that they raised themselves. It travels beside the error's text. */
+/**
+ * The classification of an error that the crash tests raised themselves. Events carry errors only as text, so
+ * these facts are passed along with the text.
+ */
 export interface ErrorFacts {
   /** A call, a command or a process did not finish in time. */
   readonly isHang?: boolean | undefined

@@ -130,7 +130,10 @@ export class Oracle {
   #hasLostPower = false
   /** The durable index that the store last reported. */
   #durable: number | undefined
-  /** Copies share this array for as long as their events are a prefix of it. */
+  /**
+   * The recorded events, of which the first `eventCount` belong to this oracle. `copy()` shares the array,
+   * and `record` clones it if another oracle has appended to it in the meantime.
+   */
   #events: Event[] = []
   eventCount = 0
   /** The model state that the store is currently in. */
@@ -229,7 +232,8 @@ export class Oracle {
     const before = this.copy()
     const usual = [...this.#recoverable, ...(this.#inFlight?.outcomes() ?? [])]
     const fits = (state: unknown): boolean => this.#fits(state, event.observed)
-    // The combinations of writes in doubt are many, so list them only if nothing else explains the observation.
+    // The writes in doubt have many possible combinations of outcomes. Enumerate them only if none of the
+    // usual candidates matches the observation.
     const isUsual = !this.#hasDoubt() || usual.some(({ state }) => fits(state))
     const others = isUsual ? [] : this.#statesInDoubt(this.#hasLostPower, fits)
     this.#matchObservation([...usual, ...others.map((state) => ({ state, at: -1 }))], event)
@@ -243,7 +247,11 @@ export class Oracle {
     this.#recoverable = [{ state: this.state, at: -1 }]
   }
 
-  /** Lists the states that the writes in doubt may leave. Only a power failure can undo a recovery. */
+  /**
+   * Lists the states that the writes in doubt may leave on disk (see `failed-writes.ts`). A write that the
+   * last restart recovered without syncing it is in doubt only if `isPowerFailure` is set, because the page
+   * cache survives any other crash.
+   */
   #statesInDoubt(isPowerFailure: boolean, isWanted?: (state: unknown) => boolean): unknown[] {
     if (!this.#hasDoubt()) return []
     const calls = [...this.#sinceFailure]

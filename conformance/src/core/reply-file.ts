@@ -1,6 +1,7 @@
 /**
- * A file in place of the pipe on which a program replies. A signal cuts a long write to a pipe short, and
- * unbuffered Python then drops the rest. A store with mapped files gets a signal at every write.
+ * A regular file that replaces the pipe to which a line protocol program writes its replies. A store with
+ * memory-mapped files receives SIGSTOP at every write (see `trace/mapped-files.ts`). A signal can cut a long
+ * write to a pipe short, and Python with unbuffered output then drops the rest of the reply.
  */
 import fs from 'node:fs'
 import { tmpdir } from 'node:os'

@@ -43,10 +43,13 @@ export function choicesForAction(kind: Action['kind']): StepChoices {
   return [0, names.slice(0, names.indexOf(kind)).reduce((sum, name) => sum + actionWeights[name], 0)]
 }
 
-/** A first choice that no fault has. */
+/** The first choice of a step normally selects a fault. This reserved value marks a bulk step instead. */
 const bulkChoice = 36 ** 3 - 1
 
-/** Returns the choices of a call that follows from `seed` and its position, so that thousands fit in a token. */
+/**
+ * Returns the choices of a bulk step, whose call is derived from `seed` and the step's position. Thousands of
+ * steps can therefore have identical choices, which a replay token stores once with a repeat count.
+ */
 export const choicesForBulkCall = (seed: number): StepChoices => [bulkChoice, seed]
 
 /** Returns the action for the zero-based step `at`, given the model state. `undefined` ends the history. */
@@ -105,7 +108,10 @@ class HangError extends Error {
   readonly code = errorCodes.hang
 }
 
-/** Passes hits to `intercept`. Arming would miss a store's own sites, which are unknown until they are hit. */
+/**
+ * Passes failpoint hits to `intercept`. Arming each failpoint by name would miss those that a store defines
+ * itself, because their names are unknown until they are hit.
+ */
 class InterceptingRegistry extends FailpointRegistry {
   readonly #intercept: FailpointRegistry['hit']
 

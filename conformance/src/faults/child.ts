@@ -104,7 +104,10 @@ function onEvent(event: Event): void {
   )
 }
 
-/** A write beyond the limit also raises SIGXFSZ, which a full disk does not. Exit hooks take it for fatal. */
+/**
+ * Sets the store's file size limit (`RLIMIT_FSIZE`) to simulate a full disk. Unlike a full disk, the limit
+ * also raises SIGXFSZ. Exit hooks treat that signal as fatal, so it is hidden from the store's listeners.
+ */
 function limitFileSize(bytes: number | 'unlimited'): void {
   if (bytes !== 'unlimited') hideSignal('SIGXFSZ')
   for (const command of runningCommands.keys())

@@ -13,7 +13,10 @@ import { type Sample, seedFor, shuffle, type Variant } from './crash-states.ts'
 type Point = CrashPoint<unknown>
 
 interface ChoiceOptions<P> {
-  /** The number of states to check. If there are more, up to two thirds of this is added. */
+  /**
+   * The number of states to check. If more states exist, the choice may exceed the budget by about two
+   * thirds, so that power failures are still tested when kills alone have used it up.
+   */
   readonly budget: number
   /** Returns the same text for two samples exactly if they have the same files and acknowledgements. */
   readonly identify: (sample: Sample<P>) => string
@@ -31,7 +34,10 @@ interface Choice<P> {
 const identifiedPerChecked = 10
 /** Even a small budget can afford to identify this many states. */
 const minIdentified = 1000
-/** A point with more unsynced changes follows so many others that their single losses fit no budget. */
+/**
+ * The most states to list per crash point in which exactly one unsynced change is lost. If a point has more
+ * unsynced changes, they are sampled at even intervals, because no budget could cover them all.
+ */
 const maxLossesPerPoint = 100
 
 export function chooseCrashes<P extends Point>(points: readonly P[], options: ChoiceOptions<P>): Choice<P> {
@@ -125,7 +131,8 @@ function* listSingleLosses<P extends Point>(
       losses.push({ point, index, change })
     }
   }
-  // A loss does most harm at its last point, where the most changes that depend on it have persisted.
+  // Prefer the last crash point at which a change is still unsynced. Losing the change there does the most
+  // harm, because the greatest number of later changes that depend on it survive.
   const isLast = ({ point, change }: (typeof losses)[number]) =>
     lastPoints.get(change.number)?.point === point
   const ordered = shuffle(losses, draw).sort((a, b) => Number(isLast(b)) - Number(isLast(a)))

@@ -14,8 +14,10 @@ export interface RecorderChoice extends Pick<Target, 'fallsBackToStrace'> {
 }
 
 /**
- * Prefers the `node` recorder, which is faster and aims exactly. A short history shows whether it sees all that
- * the store does. Without strace, it also serves a store whose other code leaves the files alone.
+ * Prefers the `node` recorder, which is faster and can inject an error into one exact call. A short trial
+ * history shows whether that recorder sees everything that the store does. If it does not, strace is chosen.
+ * If strace is unavailable, the `node` recorder is still usable as long as the code that it cannot see, such
+ * as a native addon, leaves the store's files alone.
  *
  * @param target Its `recorder`, if any, is the user's choice.
  */

@@ -1,4 +1,7 @@
-/** A control is a failing history without its faults. If it fails alike, no fault is to blame. */
+/**
+ * A control is a rerun of a failing history with its faults removed. If the control fails in the same way,
+ * the faults did not cause the failure.
+ */
 import type { StepChoices } from '../core/draw.ts'
 import type { Event, Violation } from '../core/oracle.ts'
 import { choicesForAction } from '../core/run.ts'
@@ -37,8 +40,9 @@ export async function findFailingControl(target: Target, trial: Trial): Promise<
 }
 
 /**
- * Returns a failure of `history` without its faults, if its outcome varies. A bug that depends on chance, such as
- * the seed of a hash table, can strike in any replay, so no replay can show what else is to blame.
+ * Replays `history` several times without its faults, and returns a failing trial if the outcomes differ. A
+ * nondeterministic bug, such as one that depends on the seed of a hash table, can occur in any replay, so
+ * replays cannot show whether a fault caused the failure.
  */
 async function findErraticFailure(target: Target, history: readonly Event[]): Promise<Trial | undefined> {
   const first = await replay(target, withReopens(history))
@@ -70,5 +74,8 @@ function* listControls(events: readonly Event[]): Generator<Control> {
   if (completed.length < steady.length) yield withReopens(completed)
 }
 
-/** Keeps the wrong key or entry, so that a bug without a fault hides no loss of other data. */
+/**
+ * Includes the key or entry that is wrong. Otherwise, a control that loses one key without any fault would be
+ * taken to explain the loss of a different key after a fault.
+ */
 const describeMismatch = (violation: Violation): string => `${describeSymptom(violation)} ${violation.item}`

@@ -64,7 +64,10 @@ class FailingState {
     return this.pending.filter(({ number }) => this.survivors.get(number) !== 'whole')
   }
 
-  /** Restores `changes` if the store fails with them too, in a way that `accepts`. */
+  /**
+   * Tries the crash state in which `changes` survive too. Switches to that state if the store still fails on
+   * it, and `accepts` returns true for the new violation.
+   */
   async restore(
     changes: readonly DiskChange[],
     model: FileSystemModel = this.model,
@@ -78,7 +81,11 @@ class FailingState {
     else await this.#switchIfFailing(kept, model, accepts)
   }
 
-  /** ext4 may allow the first loss only together with all later changes. Switches to that state if it fails alike. */
+  /**
+   * ext4 persists some changes in order, so it may be unable to lose the first lost change without losing
+   * later ones too. Tries the state that keeps only the earlier changes, and switches to it if the store
+   * fails with the same symptom.
+   */
   async loseLaterChanges(): Promise<void> {
     const [first] = this.lost
     if (first === undefined) return
@@ -126,7 +133,7 @@ export async function diagnose(crash: Crash, survivors: Survivors): Promise<Verd
   )
   for (const group of Array.from(groups.values(), (changes) => new Set(changes)).reverse())
     if (state.lost.some((change) => !group.has(change))) await state.restore([...group])
-  // Fewer losses may be allowed where more were not.
+  // Try ext4 again, because it may allow the state now that fewer changes are lost.
   await state.restore([], 'ext4')
   if (state.model === 'posix') await state.loseLaterChanges()
   const diagnosis = {
@@ -205,7 +212,7 @@ async function findCause(
   }
   if (await isCausedByClose(state))
     return { cause: `close leaves the ${change} unsynced`, bug: 'unsynced at close', explainedBy }
-  // So does a call that never syncs the file.
+  // A call that never syncs this file would also explain the violation, so list that bug in `explainedBy`.
   const places = placesOf(point, phase, mark?.path)
   for (const place of places)
     explainedBy.unshift(`unsynced ${point.roles.ofChange(first)} ${place}`, `unsynced ${change} ${place}`)
@@ -216,7 +223,11 @@ async function findCause(
   return { cause, bug, explainedBy, isUnsynced: isAcknowledged }
 }
 
-/** Checks whether the losses are harmless until a close, like those of an index that recovery rebuilds. */
+/**
+ * Checks whether losing these changes is harmless before the store is closed, but causes the violation
+ * afterwards. An example is an unsynced index that the store rebuilds after a crash, but trusts after a clean
+ * shutdown.
+ */
 async function isCausedByClose({ crash, lost, survivors, verdict }: FailingState): Promise<boolean> {
   const numbers = new Set(lost.map(({ number }) => number))
   const failsAt = async (point: Crash['point']): Promise<boolean> => {
@@ -231,7 +242,10 @@ async function isCausedByClose({ crash, lost, survivors, verdict }: FailingState
   return false
 }
 
-/** Identifies a bug that needs no lost write. Many bugs have the same symptom, so it looks for their start. */
+/**
+ * Diagnoses a violation that occurs even if no write is lost. Many such bugs have the same symptom, so they
+ * are told apart by their trigger: the change or acknowledgement after which kills begin to fail.
+ */
 async function blameKill(crash: Crash, violation: Violation): Promise<Diagnosis> {
   const [symptom, name] = [describeSymptom(violation), identifySymptom(violation)]
   const { phase, stop } = crash.point
@@ -244,7 +258,8 @@ async function blameKill(crash: Crash, violation: Violation): Promise<Diagnosis>
   const place = start.isAcknowledgement ? `in ${start.phase}` : placeOf(start.phase)
   const bug = isError(violation) ? identifyError(violation, trigger) : `${name} ${trigger} ${place}`
   const cause = `${symptom} after a ${start.stop} that follows ${trigger} during ${start.phase}`
-  // Without data, a shared ID hides no loss.
+  // If the store has acknowledged no data yet, use the general ID. Several bugs may then share that ID, but
+  // tolerating it cannot hide a loss of data.
   return crash.hasData ? { cause, bug } : { cause, bug: general, explainedBy: [bug] }
 }
 
@@ -255,8 +270,10 @@ function identifyError(violation: Violation, trigger: string): string {
 }
 
 /**
- * Searches back, in growing and then shrinking strides, for a failing kill that follows a passing one. Returns
- * `undefined` if the failure takes further calls to show.
+ * Searches backwards from `point` for a crash point at which the store fails after a kill, although it
+ * survives a kill at the point before. The search takes exponentially growing strides, and then bisects.
+ * Returns `undefined` if the store can be opened and read after a kill at `point`, which means that the
+ * failure appears only in later calls.
  */
 async function findFirstFailingKill({ point, survivesKill }: Crash): Promise<Crash['point'] | undefined> {
   let [passing, failing] = [-1, point.siblings.indexOf(point)]
@@ -279,9 +296,13 @@ export const isOpening = (phase: string): boolean => /^(creation|reopen|recovery
 export const placeOf = (phase: string): string => (isOpening(phase) ? 'in open' : 'in a call')
 
 /**
- * Names the code that must sync the file at `path`, or its name, most specific first. If some kind of call nearly
- * always changes it, each kind may sync it in its own way, and tolerating a lazy `delete` must not hide a lazy
- * `set`. Otherwise it is chance which call does, as in a rotation.
+ * Names the code that is responsible for syncing the file at `path`, or its directory entry if `isName` is
+ * set. The names become part of finding IDs, and the most specific one comes first.
+ *
+ * If some kind of call nearly always changes the file, the first name includes the method, as in `in delete`.
+ * Each method may sync the file in its own way, so tolerating a `delete` that does not sync must not hide a
+ * `set` that does not. A file that changes only occasionally, as in a rotation, gets just `in a call`,
+ * because the method that happens to change it is a matter of chance.
  */
 export function placesOf(
   { siblings, roles }: Crash['point'],
@@ -303,7 +324,10 @@ export function placesOf(
   return isRoutine ? [`in ${phase}`, placeOf(phase)] : [placeOf(phase)]
 }
 
-/** Attributes a violation to the half of a write that a short write left, as a power failure can. */
+/**
+ * Attributes a violation to the partial data that a short write left. A power failure can tear a write in the
+ * same way, so the bug is identified as an interrupted write and not as a mishandled I/O error.
+ */
 export const blameTear = (violation: Violation, { file, phase }: IoError): Diagnosis => ({
   cause: `${describeEffect(violation)} after an interrupted write to ${file} during ${phase}`,
   bug: `interrupted write to ${file} ${placeOf(phase)}`,

@@ -56,7 +56,9 @@ export function listInjections(baseline: Recording): Injection[] {
   /** The highest offset that each step has written so far, and the number of bytes. */
   const [ends, bytes] = [new Map<number, number>(), new Map<number, number>()]
   return syscalls.flatMap((call, at) => {
-    // A buffer that overflows is written by other code than its final flush, and leaves half a record.
+    // A write is a spill if the same step writes again at once from the same site, as when a buffer
+    // overflows. A spill counts as a site of its own, because it runs different code than the final flush,
+    // and leaves a partial record in the file.
     const next = syscalls[at + 1]
     const isSpill = call.written !== undefined && next?.site === call.site && next.at === call.at
     // Under strace, a limit on the size of files cuts only the first write that crosses it.
@@ -75,7 +77,10 @@ export function listInjections(baseline: Recording): Injection[] {
 
 export const scopeOf = ({ index = 0 }: Attempt): Scope => scopes[index] ?? 'all'
 
-/** Whether the history goes on well beyond the fault, which also reaches a call that comes late. */
+/**
+ * Whether the history continues well beyond the step at which the fault is aimed. The fault can then still
+ * hit a system call that occurs later than it did in the baseline, the run without a fault.
+ */
 const runsOn = ({ point, seed }: Attempt): boolean => seed % 4 === 0 && !isMappedSync(point)
 
 export const lastStepOf = (attempt: Attempt): number =>
@@ -91,7 +96,8 @@ export function tamperingFor(attempt: Attempt): Tampering {
   const scope = scopeOf(attempt)
   const paths = scope === 'path' ? [call.path] : [...baseline.paths]
   const { ordinal } = call.positions[scope]
-  // Only the end of an incomplete trace can be checked, and later writes might mask an ignored error.
+  // A trace that is filtered by path, or lacks writes through a mapping, can be checked only at its end.
+  // Crash right after the step with the fault, because later writes might mask an ignored error.
   const stopsEarly = (scope !== 'all' || baseline.recorder.replayer.mappedPath) && !runsOn(attempt)
   return {
     strace: (root) => [
@@ -113,12 +119,19 @@ export function tamperingFor(attempt: Attempt): Tampering {
   }
 }
 
-/** strace cannot both stop at a call and fail it, so only the baseline shows what such a sync covers. */
+/**
+ * Checks whether the call is a sync that covers writes through a memory mapping. Seeing those writes requires
+ * stopping the store at each call, and strace cannot both stop at a call and fail it. So only the baseline,
+ * the run without a fault, shows which writes the sync covers.
+ */
 const isMappedSync = ({ call, baseline }: Injection): boolean =>
   baseline.recorder.replayer.mappedPath !== undefined &&
   (call.fail?.().pending() ?? []).some(({ hasFailed, text }) => hasFailed && text.startsWith('mmap '))
 
-/** Only the end of an incomplete trace is checked, by when an overlapping call may have masked an error. */
+/**
+ * Checks whether the same step repeats this system call on the same file later. A filtered or otherwise
+ * incomplete trace is checked only at its end, and by then the later call may have masked an ignored error.
+ */
 const isRepeatedInStep = ({ call, baseline }: Injection): boolean =>
   call !==
   baseline.syscalls.findLast(

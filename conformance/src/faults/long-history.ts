@@ -23,8 +23,9 @@ const compactionBytes = 2 ** 20
 const compactionChances = 16
 
 /**
- * Ends the history of a store that writes much more than it is given, such as a B-tree. A step counts as one
- * chance to compact at most, because it may just have preallocated a large file.
+ * Checks whether the store has written enough to have had `compactionChances` chances to compact, one for
+ * each `compactionBytes`. This ends the history early for a store with high write amplification, such as a
+ * B-tree. One step counts as at most one chance, because it may only have preallocated a large file.
  */
 function isLongEnough(syscalls: readonly StoreSyscall[]): boolean {
   const lastChance = { at: -1, bytesSince: 0 }

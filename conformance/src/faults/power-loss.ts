@@ -36,8 +36,9 @@ import { suggestVolatileFiles } from './volatile-files.ts'
 
 const work = { histories: 6, statesPerHistory: 100, restartsPerHistory: 6, statesPerRestart: 5 }
 /**
- * The long history gets this share of a history's work, at the sites that no short one has reached. Its other
- * states take long to check and show little, so it gets only a few of them.
+ * The work spent on the long history, as fractions of the work for an ordinary history. Most of it goes to
+ * the sites that no short history has reached. Crash states elsewhere are slow to check and rarely show
+ * anything new, so only a few of them are sampled.
  */
 const longHistory = { shareAtNewSites: 0.4, shareElsewhere: 0.04 }
 
@@ -92,7 +93,11 @@ export async function checkCrash(
   )
 }
 
-/** Returns the verdict on a scenario's first crash, if the second only reveals what its recovery did wrong. */
+/**
+ * For a scenario that restarts from an earlier crash, checks whether the violation in `second` was caused by
+ * a faulty recovery from that first crash. Returns the verdict on the first crash if so, and otherwise
+ * `undefined`.
+ */
 async function blameFirstCrash(scenario: Scenario, second: Verdict): Promise<Verdict | undefined> {
   const { target, origin, oracle } = scenario
   if (!origin || !second.violation || !second.events) return undefined
@@ -105,7 +110,8 @@ async function blameFirstCrash(scenario: Scenario, second: Verdict): Promise<Ver
     const first = await checkCrash(target, origin, undefined, calls)
     if (!isAlike(first.violation, second.violation)) continue
     if (first.needsLoss) return first
-    // A kill is needed only if the same calls pass after one between two calls.
+    // Blame the first kill only if the same calls pass when the store is instead killed while it is idle, at
+    // the preceding acknowledgement.
     const control = idle && (await checkRecovery(target, idle.disk, oracleAfter(idle, idle.stop), calls))
     if (control && !control.violation) return first
   }

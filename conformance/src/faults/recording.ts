@@ -82,7 +82,10 @@ export interface StoreSyscall {
   readonly site: string
   /** Its position among the calls of this name on this path, by all threads. */
   readonly nth: number
-  /** Whether it may be how a store that opens finds out which files it has. */
+  /**
+   * Whether the store may be using this call to discover its files while it opens. Such a call is a directory
+   * listing, or a query by name such as `stat`.
+   */
   readonly isProbe: boolean
   /** How the `node` recorder selects it. */
   readonly address: CallAddress | undefined
@@ -125,12 +128,19 @@ export async function newScenario(target: Target, steps: readonly StepChoices[])
   }
 }
 
-/** On Windows no store can, so the tests assume that NTFS makes every change to a directory durable by itself. */
+/**
+ * Whether a store can sync a directory. On Windows it cannot, so the tests there assume that NTFS makes every
+ * change to a directory durable by itself.
+ */
 export const canSyncDirectories: boolean = process.platform !== 'win32'
 
 const maxAttempts = 3
 const stepsPerPause = 100
-/** Enough for the child to report an acknowledgement, and small enough for every sync of a long history. */
+/**
+ * How long strace delays each sync. If a store does not wait for its sync, this gives the child time to
+ * report the premature acknowledgement first. The delay is short enough to apply to every sync of a long
+ * history.
+ */
 const syncDelayMs = 2
 /** The URLs of the adapters whose store has mapped a file for writing. */
 const mappingAdapters = new Set<string>()
@@ -280,8 +290,10 @@ export class Recording {
   }
 
   /**
-   * A faulted history ends in a crash, but the process is too costly to kill. So the store is closed after all,
-   * and the calls of that close serve only to check the model against the real files.
+   * Runs the history under the `node` recorder. A history with a fault should end in a crash, but killing and
+   * replacing the process each time would be too slow. Instead, the modelled disk is saved in `#endDisk` when
+   * the history ends, and the store is closed normally. The calls of that close are replayed only so that the
+   * model can be compared with the real files.
    */
   async #runInNode(root: string): Promise<void> {
     const isFaulted = this.#tampering?.request !== undefined
@@ -300,8 +312,9 @@ export class Recording {
   }
 
   /**
-   * A run may have missed its fault because of what an earlier fault has left in the process. And a history that
-   * has failed may have left the answer to a pause unread.
+   * Whether the child process can return to the pool. It cannot if the run missed its fault, because the
+   * cause may be state that an earlier fault left in the process. Nor can it after a history with pauses (see
+   * `stepsPerPause`): if that history failed, the answer to a pause may still be unread on standard input.
    */
   get #mayReuseProcess(): boolean {
     return this.#tampering?.request ? this.faults.length > 0 : !this.#tampering?.isLongEnough
@@ -345,7 +358,9 @@ export class Recording {
       order.addMessage(message, () => this.#onMessage(message))
       this.#answerPause(process, message)
       if (message.kind !== 'finished') continue
-      // Nothing would continue a watched process while it is idle, and strace counts from a process's start.
+      // Only a process without a watcher or tampering is reused. Nothing would send SIGCONT to a watched
+      // process while it is idle, and the ordinals by which strace selects a call count from the start of the
+      // process.
       if (faults === undefined) return this.#watcher || this.#tampering ? process.kill() : process.release()
       process.kill()
     }
@@ -448,7 +463,8 @@ export class Recording {
       written: effect === 'write' && Number(result) > 1 ? { from: to - Number(result), to } : undefined,
     }
     const isReading = isQuery || effect === 'read' || (effect === 'open' && /O_RDONLY/.test(`${args}`))
-    // Failing a call that finds nothing would hide a store that takes every error for "nothing there".
+    // Inject no error into a read or query that finds nothing. A store that wrongly treats every error as
+    // "nothing there" would get the right answer at such a call, and so would pass.
     const isEmpty = result.startsWith('-1 ENOENT') || (result === '0' && /read|getdents/.test(name))
     const isSpared = isReading && (isEmpty || this.#adapter.ignoresReadErrors)
     if (!this.#isClosing && !isSpared) this.syscalls.push(syscall)

@@ -51,8 +51,9 @@ import { childProcessSkipReason } from './storage-process.ts'
 import { isAlike } from './symptoms.ts'
 
 /**
- * The least number of faults at an effort of 1, which also hits every site. Opening a store has most of the
- * sites but puts the least data at stake, so it must not use up the budget of the calls.
+ * The minimum number of faults to inject at an effort of 1. At that effort, every site is also tried, even if
+ * that takes more faults. Opening a store has a separate budget, because it accounts for most of the sites
+ * but puts the least data at risk, and would otherwise use up the budget for the store's calls.
  */
 const budgets = { calls: 60, open: 15, longHistory: 0 }
 const attemptsPerSite = 5
@@ -132,9 +133,11 @@ function showsFailedWrite({ disk }: StorePoint): boolean {
 }
 
 /**
- * Repeats a crash in the run without the I/O error: after the same step, and just before the call that failed,
- * since a store may stop there. It also crashes right after a short write, before the store can react. If
- * one of these has the same symptom, the crash is to blame, and its verdict is returned.
+ * Checks whether a violation really needs the I/O error, by repeating the crash in the baseline, the run
+ * without the error. The crash is tried after the same step, and just before the call that failed, since a
+ * store may stop there. If the store reported a short write, a crash is also tried in the faulted run right
+ * after that write, before the store can react. If one of these crashes has the same symptom, the crash is to
+ * blame, and its verdict is returned.
  */
 async function recheckWithoutError(
   verdict: Verdict,
@@ -230,7 +233,11 @@ async function* recordBaselines(target: Target, effort: number, seeds: Source): 
   }
 }
 
-/** Runs with a fault cannot lose mapped writes, so the run without one has to show that they are synced. */
+/**
+ * Checks the run without a fault. If the store maps a file, also checks a power failure that loses all
+ * unsynced changes. Runs with a fault do not record writes through a mapping, so only this run can show that
+ * the store syncs them.
+ */
 async function checkBaseline(baseline: Recording): Promise<Trial> {
   const trial = await diagnoseRecording(baseline)
   if (trial.violation !== undefined || baseline.recorder.replayer.mappedPath === undefined) return trial
@@ -305,7 +312,9 @@ async function* injectAtSites(
   effort: number,
   draw: Source,
 ): AsyncGenerator<Trial> {
-  // A site runs on at every fourth hit. So it does after a miss, unless that would mask a failed sync.
+  // A seed that is a multiple of 4 makes the history continue well beyond the fault (see `runsOn` in
+  // `injection.ts`). A site gets such a seed for every fourth hit. Once an attempt has missed, it always gets
+  // one, unless its call is a sync, whose failure the later steps could mask.
   const seedOf = ({ hits, misses: [miss] }: Site): number =>
     4 * draw(2 ** 14) + (miss && !miss.point.call.fail ? 0 : hits + 1)
   let due = Math.ceil(budget * effort)

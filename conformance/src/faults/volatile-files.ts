@@ -11,9 +11,10 @@ import type { Recording } from './recording.ts'
 import { runInChild } from './storage-process.ts'
 
 /**
- * Returns advice to declare such files, if there are any. A file that is never synced may as well be one whose
- * sync is missing. So it is named only if the store recovers everything without it, after each call of
- * `recording` and after the long history, by when a checkpoint has removed any other copy of its data.
+ * Returns advice to list such files in `volatileFiles`, if there are any. A file that is never synced could
+ * also be a needed file whose sync is missing. So a file is suggested only if the store recovers all of its
+ * data without it, both after each call of `recording` and after the long history. By the end of the long
+ * history, a checkpoint has removed any other copy of the file's data.
  */
 export async function suggestVolatileFiles(recording: Recording): Promise<string | undefined> {
   const { target } = recording.scenario

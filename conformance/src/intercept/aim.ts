@@ -12,8 +12,9 @@ export interface AimedFault {
 }
 
 /**
- * Temporary names differ between runs, but not the order in which they appear. So a path that the earlier run
- * did not have stands for the first of its paths that this run has not used yet:
+ * Matches the paths of this run with those of the earlier run. Temporary names differ between runs, but they
+ * appear in the same order. So a path that did not occur in the earlier run is matched with the first path of
+ * that run that has no match yet:
  *
  *     earlier run    store   store/k1.83fa   store/k1   store/k2.07c1
  *     this run       store   store/k1.d94e   store/k1   store/k2.5b20

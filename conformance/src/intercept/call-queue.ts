@@ -7,7 +7,10 @@ import { setImmediate, setTimeout } from 'node:timers/promises'
 /** A function of `node:fs`. It yields wherever its asynchronous form would let other code run. */
 export type Operation<T> = Generator<'call' | 'sync', T, void>
 
-/** A sync is slow, so that other calls and acknowledgements overtake it unless the store waits for it. */
+/**
+ * The number of event loop turns that each kind of call waits. A sync is deliberately slow, so that other
+ * calls and acknowledgements overtake it unless the store waits for it.
+ */
 const turns = { call: 1, sync: 20 }
 /** The first syncs also outlast a short timer. Delaying them all would slow a long history down. */
 const delayedSyncs = { count: 100, delayMs: 2 }

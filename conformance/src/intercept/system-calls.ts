@@ -120,7 +120,10 @@ export class SystemCalls {
     return this.#perform(call, () => real.writeSync(descriptor, data, 0, length, position), String)
   }
 
-  /** It covers only the writes that finished before it was called, because the pool may start it at once. */
+  /**
+   * Reports the start of the sync at once, and its result later. The sync therefore covers only the writes
+   * that finished before it was called, because a real thread pool might start it immediately.
+   */
   *sync(name: 'fsync' | 'fdatasync', descriptor: number): Operation<void> {
     const call = { ...this.#beginOn(name, descriptor), thread: ++this.#threads }
     this.#end(call, undefined)

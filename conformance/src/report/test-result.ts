@@ -42,8 +42,9 @@ export interface Finding extends Pick<Trial, 'trace' | 'timeline'> {
   }
   readonly occurrences: number
   /**
-   * From 0 to 15, where higher is worse. Each of these outweighs the later ones: the store had acknowledged data,
-   * ext4 allows the failure, it needs no I/O error or corruption, and no error is reported.
+   * From 0 to 15, where higher is worse. It is the sum of 8 if the store had acknowledged data, 4 if ext4
+   * allows the failure, 2 if the failure needs no I/O error or corruption, and 1 if the store reports no
+   * error.
    */
   readonly severity: number
   /** The file system models that allow it. */

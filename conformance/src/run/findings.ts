@@ -15,7 +15,10 @@ export interface Failure {
 export const causeOf = ({ cause, violation }: Trial): string | undefined =>
   violation && (cause ?? describeSymptom(violation))
 
-/** A harmless bug gets its own ID, so that tolerating it cannot hide one that loses data in the same way. */
+/**
+ * A bug that occurs before the store has acknowledged any data gets a separate ID. Tolerating it then cannot
+ * hide a bug that fails in the same way but loses data.
+ */
 const atCreation = (bug: string): string => `${bug} at creation`
 
 export function bugOf(trial: Trial): string | undefined {
@@ -64,7 +67,10 @@ function combine(added: Failure, earlier: Failure | undefined): Failure {
   }
 }
 
-/** Groups failures by bug. Folds each into the one that explains it, unless that would hide its gravity. */
+/**
+ * Groups failures by bug. A failure that is a consequence of another bug (see `explanationsOf`) is merged
+ * into that bug's group, unless that bug is less severe and would hide how serious the failure is.
+ */
 export function mergeFailures(failures: ReadonlyMap<string, Failure>): Map<string, Failure> {
   const trials = Array.from(failures.values(), ({ trial }) => trial)
   // Whether an error is reported depends on the state, not on the bug.

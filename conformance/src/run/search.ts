@@ -45,7 +45,8 @@ export async function searchForViolations(
       yield* mode.trials(target, options.seed + round, options.effort)
   }
   const confirmed = new Set<string>()
-  // Once a bug has needed its fault, its further occurrences need no controls.
+  // A control reruns the history without its faults (see `faults/controls.ts`). Once the controls have shown
+  // that a bug needs its fault, they are skipped for further occurrences of that bug.
   async function blame(trial: Trial): Promise<Trial> {
     const key = `${bugOf(trial)} ${severityOf(trial)}`
     if (trial.violation === undefined || confirmed.has(key)) return trial
@@ -73,7 +74,10 @@ export async function searchForViolations(
   return { ...search, incomplete: missing && `the test covered no ${missing}. ${remedy}` }
 }
 
-/** A pattern applies to each trial, so that it never mutes another with the same ID. */
+/**
+ * Sets `knownAs` if the violation matches a pattern among the known findings. Each trial is matched
+ * separately, so that a pattern never mutes a trial that merely has the same finding ID as a matching one.
+ */
 export const matchKnown = (trial: Trial, known: KnownFindings): Trial => ({
   ...trial,
   knownAs: trial.violation && findKnownPattern(known, trial.violation.text, causeOf(trial) as string),

@@ -106,7 +106,12 @@ export class FileRoles {
       : this.#temporaryName(path)
   }
 
-  /** A template gives names of one length. One of them may look like a word by chance, but hardly all. */
+  /**
+   * Finds the random names among the files that were created exclusively and still exist. A template such as
+   * that of `mkstemp` yields names of equal length, so the names are grouped by directory and length. A group
+   * is random if its names differ in more than their numbers, and at least one of them looks random. The
+   * others may look like ordinary words by chance.
+   */
   #findRandomNames(): Set<string> {
     const lasting = [...this.#fates].filter(([, { isExclusive, isGone }]) => isExclusive && !isGone)
     const series = groupBy(

@@ -19,7 +19,10 @@ import type { Layout } from './layout.ts'
 import { isWritableMapping, syscallEffects } from './syscall-replayer.ts'
 import { CallReader, parseDescriptorPath, parseTracedNumber, type TracedCall } from './traced-call.ts'
 
-/** A pending signal would interrupt the other changes (open, fallocate and copies) at every attempt. */
+/**
+ * The kinds of system call at which the store is stopped. The other calls that change files (open, fallocate
+ * and copies) are left out, because the pending SIGSTOP would interrupt them on every retry.
+ */
 const stoppedEffects = ['sync', 'write', 'resize', 'rename', 'link', 'remove']
 const stoppedCalls = [
   'mmap',

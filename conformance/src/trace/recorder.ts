@@ -18,7 +18,11 @@ export interface TimelineMark {
 
 /** A point at which the store can crash. `T` describes the writes that it has acknowledged by then. */
 export interface CrashPoint<T> {
-  /** Shared by points that the same code probably produced. Read it only after the recording has ended. */
+  /**
+   * Approximates the place in the store's code that produced this point, from the phase, the system call, the
+   * role of its file and the unsynced changes. Read it only after the recording has ended, because the role
+   * of a file depends on later calls.
+   */
   readonly site: string
   readonly phase: string
   readonly isAcknowledgement: boolean
@@ -26,13 +30,18 @@ export interface CrashPoint<T> {
   readonly promises: T
   readonly roles: FileRoles
   /**
-   * What reports call a stop here that loses no change. Only a power failure may be able to cause it if the store
-   * maps files, whose snapshots race with its threads, or reads the boot ID (see `LMDB_RESTORE`).
+   * The word that reports use for a crash at this point that loses no change. It is normally `kill`. It is
+   * `crash` if a real kill might not reproduce the failure, although a power failure could. That applies if
+   * the store maps files, because the snapshots of those files race with its threads, or if it reads the
+   * kernel's boot ID (see `LMDB_RESTORE`).
    */
   readonly stop: 'kill' | 'crash'
   /** All points of its recording, in order. */
   readonly siblings: readonly CrashPoint<T>[]
-  /** The last points before and in each close of the store that has begun by then. */
+  /**
+   * One item for each close of the store that has begun by this point. `before` is the last crash point
+   * before the close, and `after` is the last one during it, or `before` again if there is none.
+   */
   readonly closes: readonly { readonly before: CrashPoint<T>; after: CrashPoint<T> }[]
   marks(): TimelineMark[]
 }

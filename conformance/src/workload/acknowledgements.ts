@@ -66,8 +66,9 @@ export function judgeAcknowledgements(prints: readonly Print[], lastStep: number
 }
 
 /**
- * Leaves out what was printed before the first change, and joins what was printed after the last. In between,
- * lines without a change between them are timely: the program may be holding its data back, not its output.
+ * Groups the output into bursts. Output before the first change to the data is dropped, and all output after
+ * the last change forms one burst. Every print in between is a burst of its own, even if no change separates
+ * it from the previous one: the program may be buffering its data and not its output.
  */
 function groupBursts(prints: readonly Print[], lastStep: number): Burst[] {
   const bursts: Burst[] = []

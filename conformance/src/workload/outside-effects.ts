@@ -81,7 +81,10 @@ export class OutsideEffects {
     return changes.map(({ path }) => path)
   }
 
-  /** Lists the names that the command has lastingly created or removed. */
+  /**
+   * Lists the markers: outside paths that the command created or changed and that still exist, and those that
+   * existed before and that it removed. A checker could learn from their presence how far the workload got.
+   */
   listMarkers(volatileFiles: readonly string[]): string[] {
     const removed = new Set(Array.from(this.#removed, resolveParent))
     return this.#listChanges()
@@ -120,7 +123,11 @@ export class OutsideEffects {
     this.#add(path, false)
   }
 
-  /** A name does not match a directory that existed before, or else `tmp` would exempt all of /tmp. */
+  /**
+   * Checks whether `volatileFiles` covers `path`. A plain name matches the file itself, or a parent directory
+   * that the command created. It does not match a parent that already existed, or else `tmp` would exempt all
+   * of /tmp.
+   */
   #isVolatile(path: string, volatileFiles: readonly string[]): boolean {
     const directories = [...this.#createdDirectories].filter((directory) => isWithin(path, directory))
     const names = [path, ...directories].map((item) => basename(item))

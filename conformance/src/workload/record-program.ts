@@ -23,7 +23,10 @@ export interface RecordedProgram {
   readonly isIsolated: boolean
   /** Whether a failure of the checker has proved to depend on other checkers that ran beside it. */
   hasInterference(): boolean
-  /** Runs the checker. Returns how it failed, as a phrase that completes "the checker ...", if it did. */
+  /**
+   * Runs the checker. Returns its failure, whose `text` completes "the checker ...", or `undefined` if it
+   * passed.
+   */
   check(disk: DiskState, printed: Buffer): Promise<ShellFailure | undefined>
   /** Saves all that the checker needs in the empty directory `root`. */
   keep(disk: DiskState, printed: Buffer, root: string): void

@@ -180,7 +180,10 @@ async function prepareCopy(copy: Path, origin: BackupOrigin, options: SurvivorOp
   return warnings
 }
 
-/** Returns whether there were any. Throws the error of one that has entries which the log lacks. */
+/**
+ * Removes the damaged snapshots, and returns whether there were any. If a damaged snapshot may cover entries
+ * that the log lacks, throws its error instead, because removing it would lose data.
+ */
 async function removeDamagedSnapshots({ replicaLog: log, snapshots }: Store): Promise<boolean> {
   const damaged: { readonly id: string; readonly error: unknown }[] = [...snapshots.unusable()]
   for (const { id } of snapshots.list()) {

@@ -32,7 +32,10 @@ export interface ProtocolStore {
    * `firstEntry`. May be repeated after a crash.
    */
   beginRestored(firstEntry: Uint8Array): void
-  /** Returns what a peer needs, apart from this member's snapshot at `index`, in order to {@link install} it. */
+  /**
+   * Returns the protocol data that must accompany this member's snapshot at `index`. The peer that receives
+   * the snapshot passes this data to {@link install} as `origin`.
+   */
   originOf(index: number): Uint8Array
   /**
    * Makes the log start after a peer's snapshot, which must be stored and not precede the log. Keeps the vote, and
@@ -72,7 +75,10 @@ export interface Driver {
   startAlone(): void
   /** Handles a message from an admitted peer. Kinds that mean nothing to the protocol are ignored. */
   receive(from: number, message: ReceivedMessage): void
-  /** Wraps the transfer of a snapshot, in order to install it. `data` is from the sender's driver. */
+  /**
+   * Wraps an incoming snapshot transfer, so that the driver installs the snapshot once it is complete. `data`
+   * is what the sender's driver attached to the snapshot.
+   */
   receiveSnapshot(from: number, incoming: IncomingSnapshot & LogId, data: Uint8Array): IncomingSnapshot
   /** Reports that the transport has lost its link to a peer. */
   disconnected(id: number): void

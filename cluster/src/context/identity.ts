@@ -31,7 +31,10 @@ export type Retirement =
   | { readonly kind: 'stale'; readonly witness: number; readonly evidence: string }
   | { readonly kind: 'diverged'; readonly index: number }
 
-/** A run of a peer whose evidence against this store has suspended the member. */
+/**
+ * Records that a peer reported this store as stale, which has suspended the member. It identifies the peer's
+ * store and run, so that the suspension can end if that peer returns on a different volume.
+ */
 export interface Suspension extends Pick<PeerRecord, 'storageId' | 'starts' | 'runId'> {
   readonly id: number
   readonly evidence: string
@@ -124,8 +127,9 @@ export function readIdentity(log: LogStore): MemberIdentity | undefined {
 }
 
 /**
- * The identity is durable when the call returns. It comes with the kind of the store, because a member that waits for
- * its first snapshot has not written to its engine's storage yet.
+ * Writes the identity, which is durable when the call returns. The same commit records the kind of the store
+ * (Raft or Paxos), because a member that is waiting for its first snapshot has not yet written anything
+ * through its engine's storage.
  */
 export function writeIdentity(log: LogStore, identity: MemberIdentity): void {
   log.writeSync([recordKind(identity.protocol), writeReserved(identityKey, identityCodec.encode(identity))])
@@ -150,8 +154,8 @@ export function withoutMarks({ retirement, suspensions, ...identity }: MemberIde
 export type BackupOrigin = Pick<MemberIdentity, 'protocol' | 'clock' | 'cluster' | 'id'>
 
 /**
- * Durably makes a store found a new cluster when a member next opens it. The store has received a backup, or is a
- * copy of a member's.
+ * Durably marks a store as restored, so that the next member to open it founds a new cluster. The store
+ * either holds the snapshot from a backup, or is a copy of a stopped member's store.
  */
 export async function markRestored(store: ProtocolStore, origin: BackupOrigin): Promise<void> {
   await store.adoptSnapshot()

@@ -18,7 +18,10 @@ export interface LeaderView {
   readonly role: Role
 }
 
-/** What a member needs in order to exchange reports with its peers. A member that is being repaired has no more. */
+/**
+ * The part of the context that a member needs in order to exchange reports with its peers. During a repair
+ * there is no driver or replica, so only this part exists.
+ */
 export interface PeerContext extends MemberLimits {
   readonly id: number
   /** The address that this member advertises, and its `members` option. */

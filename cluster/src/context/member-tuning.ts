@@ -9,7 +9,10 @@ import type { MemberEvent } from './events.ts'
 /** Interval of ticks, and of the leader's heartbeats. */
 export const tickMs = 100
 const minElectionTimeoutMs = 3 * tickMs
-/** A term of Paxos has two decimal digits for the leader's position among the voters. */
+/**
+ * Under Paxos, the ballot is encoded as a term whose last two decimal digits are the leader's position among
+ * the voters (see `DecidedLog.term`). This limits the number of members.
+ */
 const maxPaxosMembers = 99
 
 export type Clock = NonNullable<ReplicaTuning['clock']>

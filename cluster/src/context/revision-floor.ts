@@ -1,7 +1,8 @@
 /**
- * The revision at which a restored cluster starts. Revisions are fencing tokens, so it must exceed those that the
- * old cluster issued after the backup, and those of any cluster that was restored before. Neither is known, so the
- * floor grows with the wall clock, faster than a cluster can count.
+ * Computes the lowest revision at which a restored cluster may start. Revisions are fencing tokens, so the
+ * new ones must exceed all that the old cluster issued after the backup, and all that an earlier restored
+ * cluster issued. Neither number is known, so the floor is derived from the wall clock. It grows by one
+ * million per second, which is faster than a cluster can issue revisions.
  */
 import { InvalidArgumentError } from 'holdfast'
 

@@ -233,14 +233,17 @@ class EtcdRaft implements ConsensusEngine {
   readonly #id: number
   readonly #recent: RecentEntries
   /**
-   * The data that was proposed or received since the last Ready, which lists the entries that the library has
-   * accepted. A handle is a position in this list.
+   * The data of the entries proposed or received since the last Ready. The library refers to an entry's data
+   * by a handle, which is a position in this list. The next Ready lists the entries that it has accepted.
    */
   readonly #offered: Uint8Array[] = [noData]
   /** The term and the last index as of the last Ready. Every message that was sent or acknowledged is within them. */
   #term: number
   #lastIndex: number
-  /** An index that the log reaches, whichever of the appends since the last Ready have truncated it. */
+  /**
+   * A lower bound on the last index of the library's log. Append messages received since the last Ready may
+   * have truncated the log, and whether they did is unknown until the next Ready.
+   */
   #certainIndex: number
   /** The context of the last heartbeat that asked to confirm a read. */
   #lastHeartbeat = { term: 0, context: 0 }
@@ -362,7 +365,9 @@ class EtcdRaft implements ConsensusEngine {
     const { type, term, logTerm, index, commit, isRejected, context } = message
     if (type === raftMessageTypes.snapshot || snapshot !== undefined)
       return type === raftMessageTypes.snapshot && index === snapshot?.index && logTerm === snapshot.term
-    // A leader counts only entries that this member has acknowledged. An outdated one is told the new term.
+    // The commit index in a heartbeat covers only entries that this member has acknowledged, so it must be
+    // within the log. A heartbeat from an older term is always passed on, so that its sender learns the new
+    // term.
     if (type === raftMessageTypes.heartbeat) return term < this.#term || commit <= this.#certainIndex
     if (type === raftMessageTypes.appendResponse) return isRejected || index <= this.#lastIndex
     if (type === raftMessageTypes.heartbeatResponse)
@@ -437,7 +442,8 @@ class EtcdRaft implements ConsensusEngine {
     try {
       outline.entries = this.#recent.read(index + 1, index + 1 + count)
     } catch (error) {
-      // A snapshot that is not saved yet has replaced the log if the store does not reach that far.
+      // The entries were purged, or the store does not reach them because the library has replaced its log
+      // with a snapshot that is not saved yet.
       if (error instanceof CompactedError || error instanceof UnavailableError) return false
       throw error
     }

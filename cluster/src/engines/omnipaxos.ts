@@ -1,8 +1,9 @@
 /**
  * OmniPaxos, compiled to WebAssembly from `cluster/engines/omnipaxos`.
  *
- * The bytes of entries stay here. A message consists of a u32 length, the engine's own encoding of that length, and
- * then the entries that it lists.
+ * The bytes of entries stay in JavaScript, and the engine refers to them by handles. A message has three
+ * parts: a u32 with the length of the second part, the engine's own encoding of the message, and the bytes of
+ * the entries that this encoding lists.
  */
 import assert from 'node:assert/strict'
 import { readU32, writeU32 } from 'holdfast/internal'

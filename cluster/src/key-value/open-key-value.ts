@@ -118,9 +118,10 @@ export interface KeyValue extends AsyncDisposable {
   /** Reads one page of entries in byte order. */
   scan(options?: KeyValueScanOptions): Promise<KeyValuePage>
   /**
-   * Yields a linearizable `reset` with the contents under `prefix`, and then each change as this member
-   * applies it. Further resets replace changes that were missed. It waits while there is no quorum, and while
-   * the member reopens or repairs its store. It ends on {@link close}.
+   * Watches the keys under `prefix`. The first event is a `reset` with their current contents, read
+   * linearizably. Each change then follows as this member applies it. If changes were missed, another `reset`
+   * is yielded in their place. The watch waits while there is no quorum, and while the member reopens or
+   * repairs its store. It ends on {@link close}.
    *
    * @throws {ClosedError} If the member stops for another reason.
    * @throws {MemberFailedError} If the member's state has diverged.
@@ -159,7 +160,10 @@ export async function openKeyValue(options: KeyValueOptions): Promise<KeyValue> 
 
 const watchRetryMs = 100
 
-/** The member reopens or repairs its store after the last three. If it cannot, the next call says so. */
+/**
+ * The errors after which a watch retries. After `MemberFailedError`, `CorruptionError` or `PoisonedError`,
+ * the member reopens or repairs its store. If it cannot, the retry fails with an error that ends the watch.
+ */
 const transientErrors = [NoQuorumError, OverloadedError, MemberFailedError, CorruptionError, PoisonedError]
 
 const limits = {
@@ -262,7 +266,8 @@ class ReplicatedKeyValue implements KeyValue {
   async #propose(command: Command, { idempotencyKey, signal }: ProposeOptions): Promise<ApplyResult> {
     checkLimits(command)
     const result = await this.member.propose(command, { idempotencyKey, signal })
-    // Throw, because callers do not check the result of a put, and would take a refused swap for a conflict.
+    // Throw instead of returning this code. Callers rarely check the result of a put, and would mistake a
+    // compare-and-swap that exceeded the quota for one whose comparison failed.
     if (result.code === 'QUOTA_EXCEEDED') throw new QuotaExceededError()
     return result
   }

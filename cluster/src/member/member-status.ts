@@ -24,13 +24,16 @@ export interface MemberStatus {
   readonly id: number
   readonly protocol: Protocol
   /**
-   * `ready` means that the member is a voter, is not stalled, and lags by at most two election timeouts. It
-   * must also have a two-way link to the leader, or lead a quorum that is not stalled.
-   * `no-leader` means that no leader is reachable, or
-   * that the member has not joined a cluster yet. `failed` means that a read or write has failed, and that
-   * the member will reopen its store, or else that its state has diverged, which needs an operator.
-   * `repairing` means that it is replacing damaged data with a peer's snapshot.
-   * A member is `stopped` once it rejects calls because it is closing.
+   * - `ready`: the member is a voter, is not stalled, and lags by at most two election timeouts. It also has
+   *   a two-way link to the leader, or leads a quorum that is not stalled.
+   * - `catching-up`: the member reaches a leader or is the leader, but another condition of `ready` is not
+   *   met.
+   * - `no-leader`: no leader is reachable, or the member has not joined a cluster yet.
+   * - `failed`: a read or write has failed, and the member will reopen its store. A member whose state has
+   *   diverged is also `failed`, but stays so until an operator intervenes.
+   * - `repairing`: the member is replacing damaged data with a peer's snapshot.
+   * - `removed`: the member has stopped because it was removed from the cluster.
+   * - `stopped`: the member is closing or has closed, and rejects calls.
    */
   readonly state: 'catching-up' | 'ready' | 'no-leader' | 'failed' | 'repairing' | 'removed' | 'stopped'
   /** The cause, if the member is `failed` or `repairing`, or `stopped` by a failure that needs an operator. */

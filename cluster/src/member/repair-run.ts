@@ -85,7 +85,8 @@ export class RepairRun implements TransportReceiver {
     const { id, identity, store, transport, runtime, membership, address, configuredMembers, damage } = deps
     this.damage = damage
     this.minIndex = damagedIndex ?? store.replicaLog.purgeBoundary.index
-    // If both the log and the state are corrupt, the next run finds the second.
+    // Suspect the machine's state only if no damaged entry explains the corruption. If both the log and the
+    // state are corrupt, this run repairs the log, and the next run finds the damage in the state.
     this.#isStateSuspect = damage instanceof CorruptionError && damagedIndex === undefined
     this.#deps = deps
     this.#context = {

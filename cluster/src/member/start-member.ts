@@ -31,13 +31,15 @@ type RunSettings<C, R> = MemberSettings<C, R> & MemberDeps & RunRequest & { read
 /** Starts a member without a timer, so that a simulation can supply the ticks. */
 export function startMember<C, R>(settings: MemberSettings<C, R>): Promise<Supervisor<C, R>> {
   const { id, members, transport, runtime, observer, onEvent, onFailed } = settings
-  // No peer can tell a sole founder that it has lost its volume, so it would start its cluster over.
+  // Never create a store for a sole founder. If it had lost its volume, it might have no peer to tell it so,
+  // and would found its cluster a second time.
   const mayCreate = settings.create !== undefined && !isSoleFounder(members, id)
   let previous: RunningMember<C, R> | undefined
   const open = async (request: RunRequest): Promise<RunningMember<C, R> | RepairRun> => {
     const store = settings.openStore(mayCreate && !request.isReopening)
     try {
-      // A machine that has applied entries must be restored from a snapshot. Its store was purged by then.
+      // If an earlier run applied entries, the machine can be reset only by restoring a snapshot. The log of
+      // such a member has already been purged, so a log that was never purged cannot be the same store.
       if (previous && previous.status.applied > 0 && store.replicaLog.purgeBoundary.index === 0)
         throw new StaleStoreError(id, 'it lacks the entries that this process has applied')
       const run = await startRunOrRepair({ ...settings, ...request, store })

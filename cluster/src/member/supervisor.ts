@@ -261,7 +261,10 @@ export class Supervisor<C, R> {
   }
 }
 
-/** The lock and the port are free between two runs, so a tool or a connection may briefly hold them. */
+/**
+ * Returns `error` if it means that the store is locked or the port cannot be bound. Both are released between
+ * two runs, so a tool or another connection may hold them briefly, and a later attempt can succeed.
+ */
 function findConflict(error: unknown): Error | undefined {
   if (error instanceof LogLockedError) return error
   if (!(error instanceof InvalidArgumentError)) return undefined

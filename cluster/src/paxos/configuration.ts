@@ -108,8 +108,9 @@ export class Configuration {
   }
 
   /**
-   * The engine answers a prepare or a promise with everything that its sender lacks. So a peer that is far
-   * behind gets neither a promise, without which it cannot be elected, nor the entries.
+   * Decides whether the engine may handle a peer's prepare or promise. The engine would answer with all the
+   * entries that the peer lacks, in one message. A peer that is too far behind is therefore refused and told
+   * to copy the log. It receives neither the entries nor this member's promise in an election.
    */
   #admit(peer: number, decidedIndex: number): boolean {
     const isAdmitted = this.#deps.log.isWithinReach(decidedIndex, this.#deps.maxSyncBytes)

@@ -220,7 +220,7 @@ export class DecidedLog {
   }
 }
 
-/** The engine takes a ballot without a member for none. */
+/** Returns the lowest ballot of a configuration. Its `pid` is 0, which the engine treats as no ballot. */
 function firstBallot(configId: number): Ballot {
   return { ...zeroBallot, configId }
 }

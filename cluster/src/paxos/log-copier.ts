@@ -82,7 +82,11 @@ export class LogCopier {
     if (piece.from === this.#deps.log.decidedIndex) this.#piece = { piece, sourceIndex: source.decidedIndex }
   }
 
-  /** Asks again soon, because the source may trim past its new snapshot, and every other would write one too. */
+  /**
+   * Handles a source's reply that it is still preparing a snapshot, by repeating the request on the next
+   * tick. If this member waited longer, the source might trim its log past the new snapshot. If the request
+   * timed out and went to other sources, each of them would prepare a snapshot too.
+   */
   receiveWait(from: number): void {
     if (this.#request?.source !== from) return
     this.#request.isAnswered = true
@@ -158,8 +162,10 @@ export class LogCopier {
   }
 
   /**
-   * A piece takes a round trip, so over a long distance small ones may not keep up with the writes. If the link
-   * is narrow instead, larger ones would only hold up the other messages.
+   * Adapts the size of the pieces to the link. Each piece takes a round trip, so on a link with high latency,
+   * small pieces may not keep up with new writes. The size therefore doubles while the lag shrinks too
+   * slowly. On a link with low bandwidth, larger pieces would only delay other messages, so the size is
+   * halved when a piece takes an election timeout or longer.
    */
   #resizePieces(copied: number, lag: number): void {
     const { ticks, electionTicks } = this.#context
@@ -171,7 +177,10 @@ export class LogCopier {
     else if (!isGaining) this.#pieceBytes = Math.min(2 * this.#pieceBytes, maxMessageBytes)
   }
 
-  /** Adapts the patience to the link, because repeated requests would further slow down a slow one. */
+  /**
+   * Ends the current request, and lowers the request timeout toward twice the time that it took. The timeout
+   * follows the speed of the link, because needless retries would slow down a slow link even further.
+   */
   #endRequest(): void {
     const { ticks, electionTicks } = this.#context
     if (this.#request === undefined) return
@@ -207,8 +216,9 @@ export class LogCopier {
 
   #sendSnapshot(peer: number): void {
     const { catchUp } = this.#deps
-    // Any snapshot of this cluster will do, because the peer learns of later changes from the entries that follow
-    // it. It could not follow the configuration id across a restore, which skips some.
+    // The snapshot need not have the current membership, because the peer learns of later changes from the
+    // entries that follow it. It must not predate this cluster's founding, however: a restore from backup
+    // skips configuration ids, and the peer could not follow that jump by copying entries.
     if (catchUp.answer(peer, 'snapshot', this.#context.identity.current.bootstrapMembership?.index ?? 0))
       return
     if (catchUp.isPreparingSnapshot && !this.#context.isStalled) this.#send(peer, { kind: 'wait' })

@@ -1,10 +1,14 @@
 /**
- * Lengthens the heartbeat rounds while elections fail or repeat. OmniPaxos ignores late heartbeat replies, so
- * members whose round trip is close to a round would otherwise never keep a leader. It outlives the engine,
- * because such a member also has to copy the log often.
+ * Lengthens the heartbeat rounds while elections fail or repeat, by withholding ticks from the engine.
+ * OmniPaxos ignores late heartbeat replies, so members whose round-trip time is close to the length of a
+ * round would otherwise never keep a leader. The backoff is kept across engine restarts, because a member on
+ * such a slow link often has to stop its engine to copy the log.
  */
 
-/** The round grows by its initial length for every this many election timeouts of trouble. */
+/**
+ * The round grows by its initial length for each `backoffTimeouts` election timeouts of trouble. Trouble is
+ * time during which the member reaches a quorum but has no leader, plus a penalty for each new term.
+ */
 const backoffTimeouts = 2
 const maxBackoffs = 5
 /** The ticks of trouble that one quiet tick makes up for. */

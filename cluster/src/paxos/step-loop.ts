@@ -89,7 +89,10 @@ export class StepLoop implements Driver {
     return { isWriting: this.#flush !== undefined, completedWrites: this.#flushes, isApplying }
   }
 
-  /** A candidate synchronizes the peers that it has admitted only once it is elected. */
+  /**
+   * Holds back purges while no leader is known. If this member wins the election, it must send each peer that
+   * it has admitted the entries after that peer's decided index.
+   */
   get releasedIndex(): number {
     if (this.#configuration === undefined || this.#elected !== undefined) return Number.POSITIVE_INFINITY
     return this.#configuration.admittedIndex
@@ -203,8 +206,9 @@ export class StepLoop implements Driver {
     for (const { kind, body } of inbox) if (kind === 'proposal') this.#forwarding.receive(body)
     this.#forwarding.submit()
     this.#passStopSign()
-    // An on-disk machine that survives a power failure restores the decided index, but not the promise that
-    // must accompany it (rule 2 of `DecidedLog`). So apply nothing ahead of a new promise.
+    // Apply nothing until a new promise is durable. Otherwise, after a power failure, recovery could raise
+    // the decided index to the position of an on-disk machine, although the promise that must accompany that
+    // index was lost (rule 2 of `DecidedLog`).
     if (log.term === this.#durable.term) this.#context.replica.committed(log.decidedIndex)
   }
 
@@ -232,8 +236,8 @@ export class StepLoop implements Driver {
     if (!hasCaughtUp || !canVote() || isOutdated()) return
     copier.stop()
     this.#configuration = this.#startEngine()
-    // This member cannot follow a ballot below its promise. By the time that its engine noticed, it could be
-    // too far behind again.
+    // Campaign at once if the current leader's ballot is below this member's promise, because this member
+    // cannot follow that leader. If it waited for its engine to notice, it could fall too far behind again.
     this.#mustCampaign ||= (this.#announcedLeader?.term ?? Number.POSITIVE_INFINITY) < log.term
   }
 
@@ -350,8 +354,9 @@ export class StepLoop implements Driver {
   }
 
   /**
-   * If a session expired during a slow flush, resynchronizing would need another flush, and no election would
-   * ever end. Repeating an earlier packet is safe, because it reveals nothing about the writes in progress.
+   * Repeats the last status packet to each peer while a slow flush holds up the next step. If a session
+   * expired during the flush, resynchronizing would need another slow flush, and no election would ever
+   * finish. Repeating an earlier packet is safe, because it reveals nothing about the writes in progress.
    */
   #keepSessionsAlive(): void {
     const maxTicks = maxKeepaliveTimeouts * this.#context.electionTicks
@@ -359,7 +364,11 @@ export class StepLoop implements Driver {
     for (const [to, chunks] of this.#keepalives) this.#deps.peers.multicast([to], 'engine', chunks)
   }
 
-  /** Promoting a voter changes nothing, but it takes a stop sign. If that fails, a later tick retries it. */
+  /**
+   * Starts a new configuration before the engine's 32-bit indexes overflow. The leader proposes to promote
+   * itself, which leaves the voters unchanged but is appended as a stop sign. If the proposal fails, a later
+   * tick retries it.
+   */
   async #renewIfDue(): Promise<void> {
     const { id, view, membership, replica } = this.#context
     const entries = this.#durable.decidedIndex - this.#deps.log.startIndex

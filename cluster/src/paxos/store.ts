@@ -31,7 +31,8 @@ export class PaxosStore implements MemberStore {
       this.abort()
       throw error
     }
-    // A member may trim on its own, because it keeps every peer that is behind its log away from the engine.
+    // Each member may trim its log independently. A peer that needs trimmed entries is refused before its
+    // messages reach the engine (see `Configuration`), and catches up from a snapshot instead.
     const purge = ({ index }: LogId): void => this.#log.trim(index)
     this.replicaLog = Object.assign(paxosLog(this.storage), { purge })
   }

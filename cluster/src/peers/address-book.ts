@@ -1,10 +1,11 @@
 /**
  * Decides at which address the transport dials each peer.
  *
- * An address is only a hint, and the identity check is the proof. Hints come from the membership, the
- * `members` option, the greetings of peers that dial this member, and the reports of admitted peers. A proven
- * address stays in use while it works. Otherwise each hint gets its turn, so a process that merely claims an
- * id can neither displace the real member nor keep it out.
+ * Candidate addresses (hints) come from the membership, the `members` option, the greetings of peers that
+ * dial this member, and the reports of admitted peers. An address is proven once the process there passes the
+ * identity check, and it then stays in use for as long as it works. While a peer has no proven address, its
+ * hints are dialed in rotation, each for a limited time (a turn). A process that merely claims an id can
+ * therefore neither displace the real member nor keep it out.
  */
 
 import type { PeerAddress } from 'holdfast/simulation'
@@ -19,9 +20,12 @@ const minTurnTicks = 20
 interface Route {
   /** The address that is being dialed. */
   address: string
-  /** The address in the membership, or `undefined` for a guest. */
+  /** The address in the membership, or `undefined` for a guest, which is a peer that is not listed there. */
   listed: string | undefined
-  /** Addresses that were learned in this run, and whether each has used its right to jump the queue. */
+  /**
+   * The addresses learned in this run. The value is true if a greeting has already announced the address in
+   * the current outage, in which case further greetings do not get it dialed out of turn.
+   */
   readonly hints: Map<string, boolean>
   /** Whether the process at `address` has passed the identity check, and still reports. */
   isProven: boolean
@@ -76,7 +80,8 @@ export class AddressBook {
     const route = this.#routes.get(id) ?? this.#add(id, address)
     route.heardAt = this.#context.ticks
     if (route.hints.get(address) || (route.isProven && route.address === address)) return
-    // Once per outage, because a process that keeps dialing would otherwise cut every other turn short.
+    // A greeting gets its address dialed out of turn only once per outage. Otherwise a process that keeps
+    // dialing this member would cut short the turn of every other address.
     addHint(route, address, true)
     if (route.isProven) return
     this.#beginTurn(route, address)
@@ -123,8 +128,9 @@ export class AddressBook {
   }
 
   /**
-   * Includes a sole founder after its removal, for as long as the `members` option names it. If it starts
-   * again on an empty or early store, only a peer that dials it keeps it from founding a second cluster.
+   * Returns the addresses of the other members. A sole founder is included even after its removal, for as
+   * long as the `members` option names it. If that founder restarts on an empty store or an early copy of its
+   * store, only a connection from a peer keeps it from founding a second cluster.
    */
   #listedPeers(): Map<number, string> {
     const { id, membership, configuredMembers } = this.#context

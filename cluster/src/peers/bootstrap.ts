@@ -87,8 +87,10 @@ export class Bootstrap {
   }
 
   /**
-   * Without a cluster id, this member can check a witness only by its address: a cluster is a stranger unless
-   * one of its members answers where `members` says. A sole founder lists nobody, so it must believe anyone.
+   * Handles a peer's claim that this member's id was removed, or belongs to another store. Without a cluster
+   * id, this member can judge the peer only by address: it counts the claim only if a member of the peer's
+   * cluster has answered at an address in the `members` option. A sole founder lists no other member, so it
+   * counts the claim of any peer.
    */
   #checkOwnId(from: number, { standing, record }: PeerReport, clusterId: string): string | undefined {
     const { identity, membership } = this.#context

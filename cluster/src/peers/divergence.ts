@@ -43,7 +43,11 @@ export class DivergenceDetector {
       this.#context.emit({ kind: 'state-disputed', ...difference })
   }
 
-  /** Looks back to the last index with a majority, and returns the newest difference after it. */
+  /**
+   * Compares the samples from newest to oldest, until it finds one on which a majority of the voters agrees.
+   * Returns the newest difference from a voter that it found before then. If the majority's checksum differs
+   * from this member's, retires the store and throws.
+   */
   #compare(): Difference | undefined {
     const { id, membership, replica } = this.#context
     const voters = votersOf(membership)
@@ -69,7 +73,8 @@ export class DivergenceDetector {
     try {
       return identity.retire({ kind: 'diverged', index })
     } catch {
-      // The log reports its own failure. Passing it on would reopen the store, and overwrite the state in memory.
+      // The mark could not be written, which the log reports itself. Rethrowing that error would make the
+      // supervisor reopen the store, and so overwrite the diverged state in memory.
       return new StateDivergedError(id, index)
     }
   }

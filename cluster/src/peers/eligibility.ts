@@ -98,7 +98,8 @@ export class Eligibility {
 
   #updateSuspension(from: number, report: PeerReport, evidence: string | undefined): void {
     const known = this.#suspensions.find(({ id }) => id === from)
-    // The same volume cannot withdraw its evidence, but may have lost it in a crash.
+    // Change an existing suspension only if the witness now runs on a different volume. If the same volume no
+    // longer reports the evidence, it may merely have lost its record in a crash.
     if (known ? findFork(report, known) === undefined : evidence === undefined) return
     const {
       storageId,

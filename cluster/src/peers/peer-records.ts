@@ -9,7 +9,10 @@ import type { MemberRun, PeerRecord, PeerReport } from '../context/peer-report.t
 const codec = createCborCodec<Map<number, PeerRecord>>()
 const saveIntervalTicks = 100
 
-/** Describes any evidence that `run` is not the `earlier` run, or a later one on the same volume. */
+/**
+ * Checks that `run` is either the `earlier` run or a later run on the same volume. Returns a description of
+ * the evidence if it is neither, and otherwise `undefined`.
+ */
 export function findFork(
   run: MemberRun,
   earlier: Pick<PeerRecord, 'storageId' | 'starts' | 'runId'>,

@@ -3,7 +3,7 @@
  *
  * While the disk is fast, small writes are synchronous, because a round trip to another thread takes longer
  * than the write itself. After a slow write, writes are asynchronous until one is fast again, so that a slow
- * disk does not block the event loop. So is a write that a failpoint may hold.
+ * disk does not block the event loop. A write that a failpoint may pause or delay is also asynchronous.
  */
 import type { FailpointRegistry } from 'holdfast/failpoints'
 import { journalLogSites } from 'holdfast/internal'
@@ -127,8 +127,9 @@ export class LogWriter {
    * Returns the changes to write, or `undefined` if at most the commit index changed. Raft recovers the
    * commit index after a crash, so it can wait for the next write instead of costing a flush.
    *
-   * It must not wait longer. A member that stores a second membership change must know, even after a crash, that
-   * the first is committed. Otherwise it could campaign among voters that share no quorum with the current ones.
+   * The next write must include the commit index, however. A member that stores a second membership change
+   * must know, even after a crash, that the first one is committed. Otherwise it could campaign with an
+   * outdated set of voters, whose quorums need not overlap with those of the current set.
    */
   #changesToWrite({ hardState, snapshot, entries }: Changes): Changes | undefined {
     const stored = this.#options.storage.hardState

@@ -17,7 +17,10 @@ import type { MemberParts } from '../replication/driver-setup.ts'
 import { Forwarding } from '../replication/forwarding.ts'
 import type { LogWriter } from './log-writer.ts'
 
-/** The leader bounds the bytes in flight, but every heartbeat queues another response behind a hung write. */
+/**
+ * Limit on queued saves, at which incoming engine messages are dropped. The leader bounds the bytes in
+ * flight, but while a write hangs, every heartbeat would still queue another response behind it.
+ */
 const maxPendingSaves = 4096
 
 export interface ReadyLoopDeps extends MemberParts {

@@ -1,6 +1,7 @@
 /**
- * Samples the machine's checksum at indexes that all replicas choose alike, although their batches differ:
- * the first entry of each second of replicated time, and the last entry before a pause.
+ * Samples the state machine's checksum, so that replicas can compare their states. Batch boundaries differ
+ * between replicas, so samples are taken at indexes that every replica can choose independently: the first
+ * entry of each second of replicated time, and the last entry before the replica becomes idle.
  */
 import { createHash } from 'node:crypto'
 import { reportFailure } from 'holdfast'
@@ -57,8 +58,9 @@ export class Checksums {
   }
 
   /**
-   * Samples the state, which must be at `position` and not change meanwhile. A fault of the machine's code only
-   * costs the sample, because it would otherwise stop every member at the same entry.
+   * Samples the state, which must be at `position` and must not change during the call. If the machine's
+   * `checksum` throws, the error is reported and the sample is skipped, because a bug there would otherwise
+   * stop every member at the same entry. Only a storage failure or corruption is rethrown.
    */
   async sample(position: Position): Promise<void> {
     const { machine, runtime, observer, name } = this.#settings

@@ -5,8 +5,9 @@
 import { markAsUntransferable } from 'node:worker_threads'
 
 /**
- * Allocating a buffer costs more than decoding a small command, so those share slabs. Node's own pool would not
- * do, because it also holds entries. A slab is small, since one retained command keeps all of it in memory.
+ * Small commands are copied into shared slabs, because allocating a buffer costs more than decoding a small
+ * command. Node's buffer pool is unsuitable, because its slabs also hold log entries. Slabs are kept small,
+ * because a single command that the machine retains keeps its whole slab in memory.
  */
 const slabBytes = 4096
 const maxSharedBytes = 512

@@ -62,8 +62,9 @@ export class Compactor {
     const { log, name, machine } = settings
     this.#settings = settings
     this.#deps = deps
-    // All replicas see the same log, so equal intervals would make them pause together. The multiples of the
-    // golden ratio are evenly spread for any run of ids.
+    // All replicas see the same log, so with equal intervals they would all pause to compact at the same
+    // time. Derive the interval from the id instead. The fractional parts of multiples of the golden ratio
+    // are evenly spread for any range of consecutive ids.
     this.#intervalShare = 1 - maxStagger * ((settings.id * 0.618) % 1)
     this.#snapshotBytes = this.newestSnapshot()?.bytes ?? 0
     const controlRecord = machine.disk && log.metadata.getMeta(controlRecordKey)
@@ -325,7 +326,8 @@ export class Compactor {
     const { snapshots, log } = this.#settings
     const intact = this.#intactSnapshots()
     const { coveredIndex } = this
-    // Judge by age, because a snapshot may be missing from `intact` only through a transient read error.
+    // Decide by age and not by absence from `intact`, because a transient read error can keep a good snapshot
+    // out of that list.
     const isObsolete = (id: string): boolean => {
       const index = parseSnapshotId(id)?.index ?? 0
       // Keep newer snapshots, because they were just received and may be about to be installed.

@@ -73,7 +73,10 @@ export class Leadership {
     this.#inFlight.delete(flightKey(id))
   }
 
-  /** A committed command that cannot be decoded would stop every member, at every start. */
+  /**
+   * Checks that a peer's commands can be decoded before they are appended. Once committed, an undecodable
+   * command would stop every member, and would do so again after each restart.
+   */
   #checkCommands({ member, proposals }: Envelope): void {
     const { codec, name } = this.#settings
     try {

@@ -7,7 +7,8 @@ import { findFatalCause, isRecoverable, MachineSnapshotError, toMachineFailure }
 /** Returns the output of `applyBatch`, or throws `TypeError` unless it holds `count` finished results. */
 export function checkBatchResults(results: readonly unknown[], count: number): readonly unknown[] {
   if (results?.length !== count) throw new TypeError(`applyBatch must return an array of ${count} results`)
-  // Only the proposer would await a promise, so its work would overlap later batches or run on one member.
+  // Reject promises, because only the proposing member would await them. The work behind a promise could then
+  // overlap later batches, or run on that member only.
   if (results.some(isThenable))
     throw new TypeError('applyBatch must await each result, but it returned an array with a promise')
   return results

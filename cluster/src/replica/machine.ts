@@ -31,8 +31,8 @@ export interface SimpleMachine<C, R> extends MachineTraits<C> {
 export type Machine<C, R> = StateMachine<C, R> | SimpleMachine<C, R>
 
 /**
- * Returns `position` with a version that `machine` implements. They differ only in a new cluster, where the
- * version in force is 1 until the first proposal raises it to `minVersion`.
+ * Returns `position` with its version raised to the machine's `minVersion`, if it is lower. This happens only
+ * in a new cluster, where the version in force is 1 until the first proposal raises it to `minVersion`.
  */
 export function withMinVersion(position: Position, { minVersion = 1 }: MachineTraits<unknown>): Position {
   return position.version < minVersion ? { ...position, version: minVersion } : position

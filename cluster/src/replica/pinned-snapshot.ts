@@ -1,6 +1,8 @@
 /**
- * A snapshot that is sent directly from a machine's repeatable image, and so is never written. One pass
- * over the image finds its size and SHA-256. A transfer can then be verified and resumed like that of a file.
+ * A snapshot that is streamed to peers directly from the state machine, without being written to the snapshot
+ * store. It needs a repeatable image: a result of the machine's `snapshot` that yields the same bytes on
+ * every read. A first pass over the image computes its size and SHA-256, so that a transfer can be verified
+ * and resumed like that of a stored snapshot.
  */
 import { createHash } from 'node:crypto'
 import { SnapshotError } from 'holdfast'
@@ -13,14 +15,16 @@ import { type OutgoingSnapshot, offerSnapshot } from './snapshot-transfer.ts'
 
 const maxChunkBytes = 1024 * 1024
 /**
- * An image is offered for this time, or for as long as that many passes over it would take. Otherwise a peer whose
- * transfers keep failing would keep the machine from reclaiming space, and so fill the sender's disk.
+ * New transfers may start for `minOfferMs`, or for `offeredPasses` times the duration of the first pass over
+ * the image if that is longer. Without this limit, a peer whose transfers keep failing would keep the image
+ * pinned, so that the machine could not reclaim space and the sender's disk would fill up.
  */
 const minOfferMs = 60_000
 const offeredPasses = 10
 /**
- * While an image is pinned, every write of the machine may need new space. So it waits only briefly for a transfer
- * to start or resume, and longer only for a peer that holds up one in progress.
+ * While an image is pinned, every write of the machine may need new disk space. An image is therefore
+ * released after `maxIdleMs` if no transfer starts or resumes. If a transfer is in progress but the peer has
+ * stopped reading, the longer `maxStalledMs` applies.
  */
 const maxIdleMs = 3000
 const maxStalledMs = 30_000

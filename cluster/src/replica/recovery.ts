@@ -66,7 +66,8 @@ export async function recoverMachine(settings: ReplicaSettings, owner: MachineOw
       stored,
     )
     if (plan.kind === 'restore') {
-      // The log cannot continue this state, and the disk may have no room for it beside the new one.
+      // The log no longer has the entries that follow the machine's state, so that state is useless. Discard
+      // it first, because the disk may have no room for both it and the restored state.
       if (disk?.discard && stored && stored.index > 0 && stored.index < log.purgeBoundary.index) {
         opened = undefined
         await disk.close()
@@ -93,8 +94,8 @@ export async function recoverMachine(settings: ReplicaSettings, owner: MachineOw
 }
 
 /**
- * Deletes the log's control record, so that recovery starts from that of a snapshot. That is
- * durable after the next flush.
+ * Deletes the log's control record, so that recovery starts from the control record of a snapshot. The
+ * deletion is durable after the next flush.
  */
 export function discardControlRecord(log: ReplicaLog): void {
   log.metadata.defer([writeReserved(controlRecordKey, undefined)])

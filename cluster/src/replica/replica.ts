@@ -315,8 +315,10 @@ export class Replica<C, R> {
   }
 
   /**
-   * Makes the applied state available to {@link sendSnapshot}. A repeatable image of an on-disk machine is verified
-   * and pinned until it has been unread for 30 seconds. Any other is written. Fails like {@link takeSnapshot}.
+   * Makes the applied state available to {@link sendSnapshot}. If an on-disk machine returns a repeatable
+   * image, the image is read once to verify it, and is then held open for transfers instead of being written.
+   * It is released after 3 seconds without a transfer, or if a transfer stalls for 30 seconds. Any other
+   * image is written to the snapshot store. Fails like {@link takeSnapshot}.
    */
   async prepareSnapshot(): Promise<void> {
     this.#assertOpen()
@@ -335,8 +337,9 @@ export class Replica<C, R> {
   }
 
   /**
-   * Returns the newest snapshot for transfer to a peer, or `undefined` if {@link prepareSnapshot} is needed
-   * first: none is intact, reaches the start of the log, and reaches `minIndex`.
+   * Returns the newest snapshot for transfer to a peer. The snapshot must be intact, and must reach both the
+   * start of the log and `minIndex`. If there is no such snapshot, returns `undefined`, and the caller must
+   * call {@link prepareSnapshot} first.
    *
    * @param minIndex Default: the index of the current membership, which a Raft follower needs.
    */

@@ -31,7 +31,10 @@ export interface SessionTable {
   evictedThrough: number
 }
 
-/** An `expired` entry is never applied again, but the table cannot tell whether it was applied before. */
+/**
+ * Whether an entry has been applied before. `expired` means that the table cannot tell, because the record of
+ * that entry may have been evicted. An expired entry is skipped, like a duplicate.
+ */
 export type EntryStatus = 'new' | 'duplicate' | 'expired'
 
 export function classifyEntry(table: SessionTable, id: EnvelopeId): EntryStatus {

@@ -51,9 +51,10 @@ export class CatchUp {
   }
 
   /**
-   * Lowers a purge index to keep the entries that followers need, up to the retention limit. A follower
-   * counts if it is reachable or is catching up from a snapshot, because loading one can block its event loop
-   * for longer than the failure detector waits.
+   * Lowers a purge index to keep the entries that followers need, up to the retention limit. Entries are kept
+   * for each follower that is reachable, and also for one that is catching up from a snapshot. The latter may
+   * appear unreachable, because loading a snapshot can block its event loop for longer than the failure
+   * detector's timeout.
    */
   limitPurge(index: number, logBytes: number): number {
     const { driver, store, maxRetainedLogBytes } = this.#context

@@ -99,7 +99,8 @@ export class Reconfiguration {
   ): Promise<void> {
     const context = this.#context
     const hasAnswered = this.#deps.peers.probe()
-    // Do not count a member that has yet to move: if its new address is wrong, the others must fix it.
+    // For an address update, count the member toward the quorum only if it has already been found at the new
+    // address. That address may be wrong, and the other voters must then be able to correct it alone.
     const isMoving =
       change.kind === 'update' && this.#deps.peers.addresses.moved.get(change.id) !== change.address
     const unproven = isMoving && !hasSoleVoter(next) ? change.id : undefined

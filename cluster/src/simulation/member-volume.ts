@@ -6,7 +6,10 @@ import type { SimulatedDisk } from 'holdfast/disk'
 import { findJournal, Path, readFileSync, type SeededRandom } from 'holdfast/internal'
 import { storeDirectory, type Volume } from 'holdfast/internal/simulation'
 
-/** A flipped bit, and the bytes that end with it, by which to tell whether it has been overwritten. */
+/**
+ * A flipped bit. `context` holds the bytes up to and including the flipped one, and is compared with the file
+ * later to tell whether the damage has been overwritten.
+ */
 interface Flip {
   readonly path: string
   readonly offset: number
@@ -75,8 +78,9 @@ export class MemberVolume implements Volume {
   }
 
   /**
-   * Undoes the corruption if it is in the log's last write. Until a later write proves that one durable, recovery
-   * must take it for torn. That is a limit of every log, and not a bug to find.
+   * Undoes the corruption if it affects the log's last write. Until a later write proves that the last one
+   * was durable, recovery cannot tell corruption there from a torn write, and discards it. Every log has this
+   * limitation, so the simulation must not report it as a bug.
    */
   spareLastWrite(): void {
     if (this.#flips.length === 0) return

@@ -212,7 +212,10 @@ export class Operator {
     await this.#endSwap()
   }
 
-  /** Mounts a volume that has seen runs of the other members which they know nothing of. */
+  /**
+   * Runs a recovery drill on copies of all volumes, and then temporarily mounts one member's copy in the real
+   * cluster. That copy has records of runs of the other members that happened only in the drill.
+   */
   async #mountDrillVolume({ id, durationSteps }: Action<'drill volume'>): Promise<void> {
     const { hosts } = this.#world
     const victim = hosts.get(id)

@@ -53,8 +53,8 @@ export interface TcpTransportOptions {
 /** A transport over TCP, with optional mutual TLS. */
 export interface TcpTransport extends MemberTransport {
   /**
-   * Replaces the credentials. An established connection stays open, unless no authority in the new `ca` has signed
-   * the certificate with which its peer opened it.
+   * Replaces the credentials. An established connection stays open if the certificate that its peer presented
+   * is signed by an authority in the new `ca`. All other connections are closed.
    *
    * @throws {InvalidArgumentError} If the credentials are malformed, the certificate is expired, not valid yet, not
    *   signed by an authority in `ca`, or meant for another host or use, or the transport has no TLS. Nothing is changed.
@@ -75,7 +75,10 @@ class SocketTransport implements TcpTransport {
   readonly #processId = randomUUID()
   readonly #peers = new Map<number, Peer>()
   readonly #warnings = new Warnings()
-  /** Anyone who reaches the port can use these up. */
+  /**
+   * A separate rate limit for warnings about unauthenticated connections. Anyone who can reach the port can
+   * exhaust it, which must not suppress the warnings about members.
+   */
   readonly #strangerWarnings = new Warnings()
   #addresses: ReadonlyMap<number, PeerAddress> = new Map()
   /** Set from {@link start} until {@link close}. */
@@ -266,7 +269,8 @@ class SocketTransport implements TcpTransport {
     const address = checkGreeting(hello, socket, this.#self)
     const listener = this.#listener
     if (listener === undefined) throw new Error('the member is shutting down')
-    // Even a peer that meant another member tells where it is. Members that have traded addresses need that.
+    // Report the peer's address even if it meant to dial another member. Otherwise two members that have
+    // swapped addresses might never find each other.
     this.#receiver.greeted(hello.from, address)
     checkRecipient(hello, this.#self)
     const peer = this.#peers.get(hello.from)

@@ -237,7 +237,7 @@ export class FailpointRegistry {
 
   /**
    * Like {@link hit}, for a site in asynchronous code. It returns a promise only if `pause` or `delay` fires.
-   * Await the result only if it is a promise, to avoid an extra microtask on every other hit.
+   * Await the result only if it is a promise, to avoid an extra microtask when neither fires.
    *
    * @param releaseSignal Abort it when the operation's owner closes. That releases the operation, and later
    *   hits with this signal are not held.

@@ -56,7 +56,7 @@ jobs:
         with:
           go-version-file: cluster/engines/etcd-raft/go.mod
           cache-dependency-path: "**/go.sum"
-      - run: npm ci && npm start
+      - run: npm ci && npm start -- --all-combinations
       # Without its engine, a protocol's tests would be skipped.
       - run: npx tsx cluster/scripts/build-engines.ts --require
       - run: npm test

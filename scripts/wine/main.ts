@@ -129,7 +129,7 @@ try {
   addMissingFunctions()
   const seed = process.env['HOLDFAST_SEED']
   const results = [
-    npm('start', '--', ...(seed ? ['--seed', seed] : [])),
+    npm('start', '--', '--all-combinations', ...(seed ? ['--seed', seed] : [])),
     npm('test', '--', ...process.argv.slice(2)),
   ]
   const report = process.env['HOLDFAST_TEST_REPORT']

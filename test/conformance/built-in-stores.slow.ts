@@ -7,12 +7,24 @@ import { runWithEdits } from '../support/mutation.ts'
 import { canMount } from '../support/tmpfs.ts'
 import { crashTest, projectPath } from './command.ts'
 
-const stores = ['log', 'shared-log', 'file-state-machine', 'lmdb-log', 'lmdb-state-machine']
+const stores = ['log', 'shared-log', 'lmdb-log', 'file-state-machine', 'lmdb-state-machine']
 
 const storesThatPass = (results: readonly TestResult[], mode: string): string[] =>
   results
     .filter(({ id, outcome }) => id.startsWith(`${mode} `) && outcome === 'passed')
     .map(({ storage }) => storage)
+
+const layers = ['log', 'paxos on log', 'raft on log', ...stores.slice(1)]
+const onEachBackend = (storage: string) => ['log', 'paxos', 'raft'].map((kind) => `${kind} on ${storage}`)
+const combinations = [...layers.slice(0, 3), ...stores.slice(1, 3).flatMap(onEachBackend), ...stores.slice(3)]
+
+test.for([
+  ['each layer once', [], layers],
+  ['every combination if it is asked to', ['--all-combinations'], combinations],
+] as const)('tests %s, and prints a row for each', ([, flags, expected]) => {
+  const { output } = crashTest(['--fault=in-process', ...flags])
+  expect(output.match(/^[a-z].*?(?= +passed \()/gm), output).toEqual(expected)
+})
 
 test('cuts the power and fails the I/O of every backend, and says that this is a sample', () => {
   const { status, output, results } = crashTest(['--kind=log', '--kind=state-machine', '--skip=in-process'])
@@ -23,16 +35,15 @@ test('cuts the power and fails the I/O of every backend, and says that this is a
 
 test('records the journal without strace, and says why LMDB is skipped', () => {
   const { status, output, results } = crashTest(
-    ['--kind=paxos', '--kind=state-machine', '--skip=in-process'],
+    ['--kind=paxos', '--kind=state-machine', '--skip=in-process', '--all-combinations'],
     {
       PATH: '/nowhere',
     },
   )
   expect(status, output).toBe(0)
   for (const mode of ['power-loss', 'io-errors'])
-    expect(storesThatPass(results, mode)).toEqual(stores.slice(0, 3))
-  // The table has too many stores for one line, so LMDB's two are in different parts of it.
-  expect(output.match(/^power-loss .* skipped$/gm)).toHaveLength(2)
+    expect(storesThatPass(results, mode)).toEqual(stores.filter((name) => !name.startsWith('lmdb')))
+  expect(output.match(/^lmdb-\S+ +skipped +skipped +skipped +passed/gm)).toHaveLength(2)
   expect(output).toMatch(
     /^skipped +power-loss, io-errors \(lmdb-log, lmdb-state-machine\): .* strace is not installed$/m,
   )
@@ -50,7 +61,7 @@ test.runIf(canMount())('cuts the power under the journal without /proc (needs pe
     encoding: 'utf8',
   })
   expect(status, stdout + stderr).toBe(0)
-  expect(stdout).toMatch(/^power-loss .* passed \(\d+\) +skipped$/m)
+  expect(stdout).toMatch(/^Store +simulated-disk +power-loss .*\n.*\nlog +passed \(\d+\) +passed \(\d+\)/m)
 })
 
 test('replays a finding on the store that had it', async () => {

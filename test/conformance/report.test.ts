@@ -83,9 +83,10 @@ test('prints one table of stores and fault modes, then the notes and the verdict
     { ...passed, id: 'io-errors raft', kind: 'raft', outcome: 'incomplete', reason: 'no strace', counts: {} },
   )
   expect(formatText(report)).toBe(`\
-Fault mode  Checked       log on mine     raft on mine
-power-loss  crash states  passed (44)     passed (44)
-io-errors   faults        passed (1,200)  INCOMPLETE
+Store         power-loss      io-errors
+              (crash states)  (faults)
+log on mine   passed (44)     passed (1,200)
+raft on mine  passed (44)     INCOMPLETE
 
 warning     power-loss (log on mine, raft on mine): a gap
 INCOMPLETE  io-errors (raft on mine): no strace
@@ -96,12 +97,12 @@ INCOMPLETE: 0 findings. Tests: 1 incomplete, 3 passed. Seed 1.`)
 
 test('lists the worst finding first, and before the table', () => {
   const report = reportOf({ ...powerLoss, outcome: 'failed', findings: [minor] }, failed)
-  expect(formatText(report).match(/^(mine:|finding|Fault mode|FAILED:).*/gm)).toEqual([
+  expect(formatText(report).match(/^(mine:|finding|Store|FAILED:).*/gm)).toEqual([
     'mine: acknowledged data was lost (io-errors log)',
     'mine: the store does not open (power-loss log)',
     'finding 1a2b3c4d  append leaves its write unsynced [posix, ext4]',
     'finding 00000000  no directory sync [posix only]',
-    expect.stringMatching(/^Fault mode/),
+    expect.stringMatching(/^Store/),
     'FAILED: 2 findings. Tests: 2 failed. Seed 1.',
   ])
   expect(

@@ -138,16 +138,16 @@ ${timeline === undefined ? '' : drawTimeline(timeline)}
 </section>`
 }
 
-function formatTable({ stores, rows }: Table): string {
-  const heading = ['Fault mode', 'Checked', ...stores].map((text) => `<th>${escapeMarkup(text)}</th>`)
-  const lines = rows.map(({ mode, measure, cells }) => {
+function formatTable({ columns, rows }: Table): string {
+  const heading = columns.map(({ mode, measure }) => `<th>${mode}<br><small>${measure}</small></th>`)
+  const lines = rows.map(({ store, cells }) => {
     const outcomes = cells.map((cell) =>
       cell === undefined ? '<td></td>' : `<td>${formatOutcome(cell.outcome)} ${cell.work}</td>`,
     )
-    return `<tr><td>${mode}</td><td>${measure}</td>${outcomes.join('')}</tr>`
+    return `<tr><td>${escapeMarkup(store)}</td>${outcomes.join('')}</tr>`
   })
   return `<div class="scroll"><table>
-<tr>${heading.join('')}</tr>
+<tr><th>Store</th>${heading.join('')}</tr>
 ${lines.join('\n')}
 </table></div>`
 }

@@ -67,12 +67,11 @@ interface Cell {
 }
 
 export interface Table {
-  /** The name of each store, with its kind if the name does not identify it. */
-  readonly stores: readonly string[]
+  /** Each fault mode, and what its cells count. */
+  readonly columns: readonly { readonly mode: string; readonly measure: string }[]
   readonly rows: readonly {
-    readonly mode: string
-    /** What the cells count. */
-    readonly measure: string
+    /** The name of the store, with its kind if the name does not identify it. */
+    readonly store: string
     readonly cells: readonly (Cell | undefined)[]
   }[]
 }
@@ -84,22 +83,24 @@ const nameStore = ({ storage, kind }: TestResult, results: readonly TestResult[]
     ? `${kind} on ${storage}`
     : storage
 
-/** Arranges the results in one row per fault mode and one column per store and kind. */
+/** Arranges the results in one row per store and kind, and one column per fault mode. */
 export function toTable(results: readonly TestResult[]): Table {
-  const storeOf = (result: TestResult): string => nameStore(result, results)
-  const stores = [...new Set(results.map(storeOf))]
-  const rows = [...new Set(results.map(modeOf))].map((mode) => {
-    const row = results.filter((result) => modeOf(result) === mode)
-    const measure = measures.find((name) => row.some(({ counts }) => name in counts)) ?? ''
-    const cells = stores.map((store) => {
-      const result = row.find((member) => storeOf(member) === store)
-      if (result === undefined) return undefined
-      const work = result.counts[measure]?.toLocaleString('en')
-      return { outcome: result.outcome, work: work ? `(${work})` : '' }
-    })
-    return { mode, measure, cells }
-  })
-  return { stores, rows }
+  const columns = Array.from(groupBy(results, modeOf), ([mode, tests]) => ({
+    mode,
+    measure: measures.find((name) => tests.some(({ counts }) => name in counts)) ?? '',
+  }))
+  const rows = Array.from(
+    groupBy(results, (result) => nameStore(result, results)),
+    ([store, tests]) => ({
+      store,
+      cells: columns.map(({ mode, measure }) => {
+        const result = tests.find((test) => modeOf(test) === mode)
+        const work = result?.counts[measure]?.toLocaleString('en')
+        return result && { outcome: result.outcome, work: work ? `(${work})` : '' }
+      }),
+    }),
+  )
+  return { columns, rows }
 }
 
 interface Note {
@@ -109,7 +110,7 @@ interface Note {
 
 /** Names some tests of a run, such as `power-loss, io-errors (log, raft on lmdb-log)`. */
 function nameTests(tests: readonly TestResult[], results: readonly TestResult[]): string {
-  const hasSeveralStores = toTable(results).stores.length > 1
+  const hasSeveralStores = toTable(results).rows.length > 1
   const modes = Array.from(groupBy(tests, modeOf), ([mode, members]) => ({
     mode,
     stores: hasSeveralStores ? ` (${members.map((test) => nameStore(test, results)).join(', ')})` : '',

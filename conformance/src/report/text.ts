@@ -24,7 +24,7 @@ export function formatText(report: RunReport): string {
   return [
     ...details,
     index.join('\n'),
-    ...splitTable(toTable(report.results)).map(formatTable),
+    formatTable(toTable(report.results)),
     notes.join('\n'),
     formatVerdict(report),
   ]
@@ -32,26 +32,14 @@ export function formatText(report: RunReport): string {
     .join('\n\n')
 }
 
-/** More columns would not fit into a terminal. */
-const storesPerTable = 4
-
-const splitTable = ({ stores, rows }: Table): Table[] =>
-  Array.from({ length: Math.ceil(stores.length / storesPerTable) }, (_, part) => {
-    const range = [part * storesPerTable, (part + 1) * storesPerTable]
-    return {
-      stores: stores.slice(...range),
-      rows: rows.map((row) => ({ ...row, cells: row.cells.slice(...range) })),
-    }
-  })
-
-function formatTable({ stores, rows }: Table): string {
-  const heading = ['Fault mode', 'Checked', ...stores]
-  const lines = rows.map(({ mode, measure, cells }) => [
-    mode,
-    measure,
+function formatTable({ columns, rows }: Table): string {
+  const heading = ['Store', ...columns.map(({ mode }) => mode)]
+  const units = ['', ...columns.map(({ measure }) => measure && `(${measure})`)]
+  const lines = rows.map(({ store, cells }) => [
+    store,
     ...cells.map((cell) => (cell === undefined ? '' : `${labels[cell.outcome]} ${cell.work}`.trimEnd())),
   ])
-  const all = [heading, ...lines]
+  const all = [heading, units, ...lines].filter((line) => line.some(Boolean))
   const widths = heading.map((_, at) => Math.max(...all.map((line) => line[at]?.length ?? 0)))
   const pad = (line: readonly string[]) => line.map((text, at) => text.padEnd(widths[at] ?? 0)).join('  ')
   return all.map((line) => pad(line).trimEnd()).join('\n')

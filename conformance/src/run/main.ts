@@ -18,7 +18,7 @@ import {
   writers,
 } from '../report/index.ts'
 import { straceProblem } from '../trace/strace.ts'
-import { builtInAdapterUrls } from './built-in-stores.ts'
+import { builtInAdapterUrls, repeatsLayers } from './built-in-stores.ts'
 import { checkAdapter, noFaultsMode } from './check-adapter.ts'
 import { type KnownFindings, readKnownFindings } from './known-findings.ts'
 import { CommandLineError, help, type Options, parseOptions, toModuleUrl } from './options.ts'
@@ -125,7 +125,9 @@ async function listJobs(options: Options): Promise<{ jobs: Job[]; baselines: Job
     return { jobs: [{ ...target, mode, obstacle, needsStrace: obstacle !== undefined }], baselines: [] }
   }
   const all = await loadTargets(await resolveAdapterUrls(options), { fileSystem, recorder: options.recorder })
-  const targets = all.filter(({ kind }) => options.kind?.includes(kind) ?? true)
+  const targets = all
+    .filter(({ kind }) => options.kind?.includes(kind) ?? true)
+    .filter((target) => !isBuiltIn || options['all-combinations'] || !repeatsLayers(target))
   if (targets.length === 0)
     throw new CommandLineError(`The store supports none of the requested kinds: ${options.kind}`)
   // A token may name any mode.

@@ -22,6 +22,7 @@ default export is defineAdapter({ ... }). Without it, Holdfast's own stores are 
   --fault MODE        run only this fault mode (repeatable): power-loss, io-errors, corruption or in-process
   --skip MODE         leave out this fault mode (repeatable)
   --kind KIND         test only this storage kind (repeatable)
+  --all-combinations  without a store: also test Raft and Paxos storage on the shared journal and on LMDB
   --filesystem MODEL  what a power failure can leave: posix (default) or ext4
   --recorder NAME     what records the store's calls: node or strace (default: node, if it sees them all)
   --effort N          multiply the amount of work, such as 0.2 or 10 (default: 1; 0.05 for Holdfast's stores)
@@ -63,6 +64,8 @@ export function parseOptions(args: readonly string[]) {
   const isBuiltIn = stores.length === 0
   if (isBuiltIn && values.replay !== undefined)
     throw new CommandLineError('--replay requires a store. Copy the complete command from the report')
+  if (!isBuiltIn && values['all-combinations'])
+    throw new CommandLineError("--all-combinations applies only to Holdfast's own stores. Leave it out")
   const isProgram = values.workload !== undefined
   if (isProgram && values.check === undefined) throw new CommandLineError('--workload requires --check')
   for (const name of isProgram ? ['fault', 'skip', 'kind', 'recorder'] : programOptions)
@@ -93,6 +96,7 @@ function parse(args: readonly string[]) {
         fault: texts,
         skip: texts,
         kind: texts,
+        'all-combinations': flag,
         filesystem: text,
         recorder: text,
         effort: text,

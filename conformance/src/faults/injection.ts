@@ -28,7 +28,7 @@ const stepsAfterFault = 4
 
 /** One pool thread makes Node's asynchronous calls countable, because strace counts per thread. */
 const oneThread = ['-E', 'UV_THREADPOOL_SIZE=1']
-export const noFault: Tampering = { strace: () => oneThread }
+export const noFault: Tampering = { strace: () => oneThread, queries: queryCalls }
 
 const errors: Readonly<Record<string, Fault>> = {
   sync: 'EIO',
@@ -108,6 +108,7 @@ export function tamperingFor(attempt: Attempt): Tampering {
         path,
       ]),
     ],
+    queries: queryCalls.filter((name) => name === call.name),
     baseline,
     request: {
       hasExternalFaults: true,

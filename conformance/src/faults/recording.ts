@@ -104,6 +104,8 @@ export interface StoreSyscall {
 export interface Tampering {
   /** Returns extra arguments for strace. */
   strace?(root: string): readonly string[]
+  /** Those of the `queryCalls` that strace must show. Each costs time, and a runtime makes thousands as it starts. */
+  readonly queries?: readonly string[]
   readonly request?: Partial<RunRequest>
   /** The run of the same history without the fault. */
   readonly baseline?: Recording
@@ -178,6 +180,8 @@ export class Recording {
   readonly #ordinals = new Map<string, number>()
   readonly #previousChanges = new Map<string, string>()
   #at: number
+  /** Until the store begins to open, its process only loads code. */
+  #hasBegun = false
   #isClosing = false
   #wasRefusedRing = false
   /** The disk at which the history of a faulted run ended, if its process has lived on. */
@@ -342,7 +346,7 @@ export class Recording {
     const delays = !this.#tampering || this.#tampering.delaysSyncs ? delaySyncs(syncDelayMs) : []
     const pauses = this.#watcher ? stopForSnapshots : delays
     const extra = [...refuseRings, ...pauses, ...(this.#tampering?.strace?.(root) ?? [])]
-    const calls = this.#tampering ? [...fileCalls, ...queryCalls] : fileCalls
+    const calls = [...fileCalls, ...(this.#tampering?.queries ?? [])]
     // Node's stdio pipes are sockets, which strace cannot open by path, so go through `cat`.
     const wrapper = straceCommand(calls, '|exec cat >&4', extra)
     const process = StorageProcess.acquire(this.scenario.target, { wrapper })
@@ -380,6 +384,7 @@ export class Recording {
   }
 
   #onMessage(message: ChildMessage): void {
+    this.#hasBegun ||= message.kind === 'opening'
     if (this.faults.length > 0 && ['threw', 'ended', 'opened'].includes(message.kind))
       this.hasIgnoredFault ??= message.kind !== 'threw'
     if (message.kind === 'closing') this.#startClosing()
@@ -411,7 +416,7 @@ export class Recording {
       return
     }
     const pointsBefore = this.recorder.points.length
-    const path = this.recorder.apply(call)
+    const path = this.#hasBegun ? this.recorder.apply(call) : undefined
     if (result === undefined) return
     this.hasPathlessSync ||= ['sync', 'syncfs', 'msync'].includes(name)
     if (path !== undefined) this.#onStoreSyscall(call, path, result, pointsBefore)

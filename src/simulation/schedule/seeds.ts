@@ -16,7 +16,10 @@ export interface SeedOptions<Fault> {
   readonly seeds?: number | undefined
   /** Seed of the first run, a non-negative integer. Later runs use consecutive seeds. Default: random. */
   readonly seed?: number | undefined
-  /** Whether to minimize the faults behind a failure, which repeats the run many times. Default: true. */
+  /**
+   * Whether to minimize the faults behind a failure. That repeats the run up to 100 times, and reports its progress
+   * on standard error. Default: true.
+   */
   readonly shrink?: boolean | undefined
 }
 
@@ -66,16 +69,27 @@ export function addReport<K extends string>(total: Record<K, number>, report: Re
 }
 
 const maxShrinkRuns = 100
+const progressIntervalMs = 15_000
+
+const printProgress = (line: string): void => void process.stderr.write(`simulation: ${line}\n`)
 
 /**
  * Returns the violation of the shortest failing schedule that it finds. It removes progressively smaller chunks
- * of events, keeping each removal after which the run still fails (delta debugging, Zeller 1999).
+ * of events, keeping each removal after which the run still fails (delta debugging, Zeller 1999). That can take
+ * minutes, so it reports its progress on standard error.
  */
 export async function minimize<Schedule extends FaultSchedule, Violation extends ScheduleViolation>(
   schedule: Schedule,
   original: Violation,
   run: (schedule: Schedule) => Promise<{ readonly violation: Violation | undefined }>,
 ): Promise<Violation> {
+  // Show the violation first, because a test runner's timeout may end the test before it can throw.
+  printProgress(`seed ${schedule.seed} failed: ${original.message.split('\n')[0]}`)
+  printProgress(
+    `shrinking the failure takes up to ${maxShrinkRuns} more runs. To skip that, pass \`shrink: false\``,
+  )
+  const startedAt = performance.now()
+  let printedAt = startedAt
   let [events, smallest, runs] = [schedule.events, original, 0]
   for (let size = events.length; size > 0; size >>= 1) {
     // Start at the end, where the events follow the violation.
@@ -83,6 +97,12 @@ export async function minimize<Schedule extends FaultSchedule, Violation extends
       const fewer = events.filter((_, position) => position < end - size || position >= end)
       const { violation } = await run({ ...schedule, events: fewer })
       if (violation && violation.rule === original.rule) [events, smallest] = [fewer, violation]
+      if (performance.now() - printedAt < progressIntervalMs) continue
+      printedAt = performance.now()
+      const seconds = Math.round((printedAt - startedAt) / 1000)
+      printProgress(
+        `[${seconds} s] ${runs} of up to ${maxShrinkRuns} runs done, ${events.length} of ${schedule.events.length} events left`,
+      )
     }
   }
   return smallest

@@ -1,4 +1,4 @@
-/** Runs the tests of `npm test` on random seeds: `npm run test:random -- [COUNT] [FILE...]`. */
+/** Runs the tests of `npm test`, or the given files of any tier, on random seeds: `npm run test:random -- [COUNT] [FILE...]`. */
 import { spawnSync } from 'node:child_process'
 import { randomInt } from 'node:crypto'
 
@@ -10,7 +10,7 @@ if (!/^[1-9]\d*$/.test(count)) {
 
 // Not through npx, which on Windows only a shell can start.
 const vitest = 'node_modules/vitest/vitest.mjs'
-const args = ['run', '--project', 'quick', ...files]
+const args = ['run', ...(files.length > 0 ? files : ['--project', 'quick'])]
 const effort = process.env['HOLDFAST_EFFORT'] || 1
 const replay = (seed: number) =>
   `HOLDFAST_SEED=${seed} HOLDFAST_EFFORT=${effort} npx vitest ${args.join(' ')}`

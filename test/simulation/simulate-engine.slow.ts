@@ -1,33 +1,16 @@
-/** Checks the reports and the advice of `simulateEngine`, and the environment in which it runs a node. */
+/** Checks the rules, the faults and the advice of `simulateEngine`. `simulate-engine.test.ts` has the short runs. */
+import assert from 'node:assert/strict'
 import { randomInt } from 'node:crypto'
-import { setImmediate as nextTurn, scheduler, setTimeout as sleep } from 'node:timers/promises'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, test } from 'vitest'
-import { InvalidArgumentError } from '../../src/api/holdfast.ts'
-import { type RaftEngineOptions, SimulationError, simulateEngine } from '../../src/simulation/index.ts'
-import { blatantBugs, editEngine, timingBugs } from './engine-bugs.ts'
+import { simulateEngine } from '../../src/simulation/index.ts'
+import { editEngine, timingBugs } from './engine-bugs.ts'
 import { leaseRaft } from './lease-raft.ts'
+import { correct, inNode, type Options, quick, run } from './short-run.ts'
 import { smallPaxos } from './small-paxos.ts'
 import { type RaftMessage, smallRaft } from './small-raft.ts'
 
-type Options = RaftEngineOptions<RaftMessage, Uint8Array>
-
-const correct = smallRaft()
-const quick = { seed: 1, seeds: 1, nodes: 3, faults: [], shrink: false }
-const run = (options: Partial<Options>) => simulateEngine({ ...correct, ...quick, ...options })
-
-/** Runs `work` in the first start of node 1. */
-function inNode(work: (context: Parameters<Options['start']>[0]) => unknown) {
-  return run({
-    start(context) {
-      if (context.id === 1) void work(context)
-      return correct.start(context)
-    },
-  })
-}
-
-test('correct engines pass, even at the same time, and the globals are restored', async () => {
-  const globals = () => [setTimeout, setImmediate, Date, Date.now, Math.random, process.emit, performance.now]
-  const before = globals()
+test('correct engines pass through every kind of fault, even at the same time', async () => {
   const options = { seed: 3, seeds: 1 }
   const reports = await Promise.all([
     simulateEngine({ ...correct, ...options }),
@@ -35,28 +18,6 @@ test('correct engines pass, even at the same time, and the globals are restored'
   ])
   for (const { snapshotClaims: _, crashesInWrites: __, ...counts } of reports)
     expect(Object.entries(counts).filter(([, count]) => count === 0)).toEqual([])
-  expect(globals().filter((value, at) => value !== before[at])).toEqual([])
-})
-
-test.for(blatantBugs)('finds $name', async ({ simulate, violation }) => {
-  await expect(simulate({ seed: 1, seeds: 1, shrink: false })).rejects.toThrow(violation)
-})
-
-test('a failure shows the rule, the message, the claim, the disk, its story and the seed', async () => {
-  const error = await blatantBugs[0]?.simulate({ seed: 5 }).catch((caught) => caught)
-  expect(error).toBeInstanceOf(SimulationError)
-  expect(error.seed).toBe(5)
-  expect(error.message).toMatchInlineSnapshot(`
-    "Simulation failed with seed 5: Durability violated: node 2 granted its vote in term 1 before that vote was durable
-      Message: to node 1: { kind: 'vote', term: 1 }
-      Claim:   { term: 1, vote: 1 }
-      On disk: term 1, no vote, no entries, no snapshot
-    What led to it, by step:
-        35  node 2 receives from node 1: { kind: 'request vote', term: 1, last: { index: 0, term: 0 } }
-        35  node 2 writes term 1 with no vote [durable at step 35]
-        35  node 2 sends to node 1: { kind: 'vote', term: 1 }
-    To reproduce, pass \`seed: 5\`"
-  `)
 })
 
 test('a vote that is stored under the wrong term is not blamed on a late flush', async () => {
@@ -432,68 +393,6 @@ test('a node that ignores a failed write for good is told what to do', async () 
   )
 })
 
-test('each node has simulated timers and clocks, while other code keeps the real ones', async () => {
-  const seen: unknown[] = []
-  const outside = sleep(1).then(() => new Date().constructor === Date && new Date().getFullYear())
-  const year = new Date().getFullYear()
-  await inNode(async () => {
-    const starts = [Date.now(), performance.now(), process.hrtime.bigint(), process.hrtime()] as const
-    const aborted = sleep(900, 'late', { signal: AbortSignal.timeout(100) }).catch(({ name }) => name)
-    let beats = 0
-    const interval = setInterval(() => ++beats === 3 && clearInterval(interval), 50).unref()
-    clearTimeout(setTimeout(() => beats++, 10))
-    clearTimeout(Number(setTimeout(() => beats++, 10)))
-    await sleep(500)
-    await scheduler.wait(500)
-    seen.push([
-      Date.parse(new Date().toISOString()) - starts[0],
-      performance.now() - starts[1],
-      process.hrtime.bigint() - starts[2],
-      process.hrtime(starts[3]),
-      await aborted,
-      beats,
-      Math.random(),
-    ])
-  })
-  expect(seen[0]).toEqual([1000, 1000, 1_000_000_000n, [1, 0], 'AbortError', 3, expect.any(Number)])
-  expect(seen[1]).toEqual(seen[0])
-  expect(await outside).toBe(year)
-})
-
-test('a loop of immediates ends with its node', async () => {
-  let turns = 0
-  await inNode(async () => {
-    for (; ; turns++) await nextTurn()
-  })
-  const atEnd = turns
-  for (let turn = 0; turn < 3; turn++) await nextTurn()
-  expect([atEnd > 0, turns]).toEqual([true, atEnd])
-})
-
-const fail = (): never => {
-  throw new Error('boom')
-}
-
-test.for(
-  Object.entries({
-    'a timer': () => setTimeout(fail, 100),
-    'an immediate': () => setImmediate(fail),
-    'the next tick': () => process.nextTick(fail),
-    'a microtask': () => queueMicrotask(fail),
-    'a promise': () => sleep(100).then(fail),
-  }),
-)('an error in %s ends only the simulated process', async ([, work]) => {
-  const error = await inNode(work).catch((caught) => caught)
-  expect(error.message).toMatch(/node 1 on a healthy disk: Error: boom/)
-  expect(error.cause.message).toBe('boom')
-})
-
-test('process.exit ends only the simulated process', async () => {
-  await expect(inNode(() => setTimeout(() => process.exit(3), 100))).rejects.toThrow(
-    'process.exit(3) was called',
-  )
-})
-
 test('a reply reaches the handler of its request at most once, or `receive` if there is none', async () => {
   const [ping, pong] = [-1, -2]
   const replies: { request: number; reply: RaftMessage }[] = []
@@ -571,7 +470,11 @@ test.for<[string, Partial<Options>, RegExp]>([
   ['a read that is no function', withNode({ read: [] }), /Invalid node.read: expected a function/],
   ['a read without a result', withNode({ read: () => undefined }), /answered a read with undefined/],
   ['a RangeError in read', withNode({ read: () => new Array(-1) }), /Uncaught exception.*RangeError/],
-  ['constant refusals', withNode({ propose: fail }), /It refused its last proposal: boom/],
+  [
+    'constant refusals',
+    withNode({ propose: () => assert.fail('boom') }),
+    /It refused its last proposal: boom/,
+  ],
   ['a start that waits', { start: () => new Promise(() => undefined) }, /waiting for `start`/],
   ['a command that is applied twice', withApplied((list) => list.flatMap((one) => [one, one])), /\d twice/],
   ['a state that shrinks', withApplied((list) => list.slice(0, list.length % 5)), /went back from \d to/],
@@ -598,20 +501,4 @@ test.for<[string, Partial<Options>, RegExp]>([
   ],
 ])('explains %s', async ([, options, advice]) => {
   await expect(run(options)).rejects.toThrow(advice)
-})
-
-test.for([
-  { start: undefined },
-  { claims: 1 },
-  { nodes: 1 },
-  { leases: 500 },
-  { ignore: 'Durability' },
-  { ignore: ['Liveness'] },
-  { seeds: 0 },
-  { faults: ['membership'] },
-  { protocol: 'zab' },
-  { codec: {} },
-  { entryCodec: undefined, members: 3 },
-])('refuses the options %j', async (options) => {
-  await expect(run(options as Partial<Options>)).rejects.toThrow(InvalidArgumentError)
 })

@@ -2,7 +2,7 @@ import { BaseSequencer, type TestSpecification } from 'vitest/node'
 
 /** The files that take several times as long as any other in their tier. */
 const longest = [
-  'test/simulation/simulate-engine.test.ts',
+  'test/simulation/simulate-engine.slow.ts',
   'test/storage/large/large.slow.ts',
   'cluster/test/simulation/random-faults.slow.ts',
 ]

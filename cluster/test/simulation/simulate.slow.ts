@@ -4,46 +4,12 @@ import { promisify } from 'node:util'
 import { gunzip, gzip } from 'node:zlib'
 import { type Command, FileStateMachine } from 'holdfast/kv'
 import type { StateMachine } from 'holdfast/state-machine'
-import { expect, test } from 'vitest'
+import { expect } from 'vitest'
 import { type SimulateOptions, simulate } from '../../src/index.ts'
-import type { SimpleMachine } from '../../src/replica/index.ts'
 import { engineTest, forEachProtocol } from '../engines/engine-test.ts'
-
-interface Words extends SimpleMachine<string, unknown> {
-  words: Set<string>
-}
-
-type Changes = Partial<Words> & ThisType<Words>
-
-function createWords(changes: Changes = {}): Words {
-  return {
-    words: new Set(),
-    apply(word) {
-      this.words.add(word)
-    },
-    save() {
-      return [Buffer.from(JSON.stringify([...this.words]))]
-    },
-    async load(data) {
-      this.words = new Set((await json(data)) as string[])
-    },
-    ...changes,
-  }
-}
-
-const commands = (random: () => number): string => `€€€${Math.floor(random() * 1000)}`
-const observe = ({ words }: { words: Set<string> }): unknown => words
-const quick = { commands, seed: 1, seeds: 20, members: 1, faults: [], shrink: false }
-
-function run(changes: Changes, options: Partial<SimulateOptions<string, Words>> = {}) {
-  return simulate({ ...quick, machine: () => createWords(changes), observe, ...options })
-}
+import { type Changes, commands, createWords, quick, run, type Words } from './words.ts'
 
 const bugs: Record<string, readonly [Changes, RegExp, Partial<SimulateOptions<string, Words>>?]> = {
-  'a random result': [
-    { apply: () => Math.random() },
-    /another result.*\n {2}result: expected [\d.]+, got [\d.]+/,
-  ],
   'a result from Date.now()': [{ apply: () => Math.floor(Date.now() / 1e9) }, /another result/],
   'a result from new Date()': [{ apply: () => new Date().getFullYear() }, /another result/],
   'a result from Date()': [{ apply: () => Date().split(' ')[3] }, /another result/],
@@ -151,13 +117,6 @@ engineTest('minimizes the trace, and reproduces it from the seed', async () => {
   expect(await fail()).toBe(message)
 })
 
-engineTest('accepts errors as results, and restores the global clock', async () => {
-  const real = Date
-  const report = await run({ apply: () => new Error('sold out') }, { seeds: 1, members: 2 })
-  expect(report.commands).toBeGreaterThan(0)
-  expect(Date).toBe(real)
-})
-
 engineTest('accepts a machine that no longer implements version 1', async () => {
   const withoutOldRules: Changes = {
     version: 2,
@@ -202,17 +161,4 @@ forEachProtocol((protocol, test) => {
     })
     expect(report.crashesInWrites).toBeGreaterThan(0)
   })
-})
-
-test.each([
-  { machine: {} },
-  { protocol: 'zab' },
-  { members: 0 },
-  { seeds: 1.5 },
-  { seed: -1 },
-  { faults: ['flood'] },
-  { runs: 1 },
-])('rejects the option %j', async (options) => {
-  const expected = { name: 'InvalidArgumentError', argument: Object.keys(options)[0] }
-  await expect(run({}, options as object)).rejects.toMatchObject(expected)
 })

@@ -1,7 +1,7 @@
 /** Holdfast resizes and copies a file that LMDB owns, and must not depend on what it expects LMDB to do. */
 import { readFileSync, statSync, truncateSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { expect, test, vi } from 'vitest'
+import { expect, test } from 'vitest'
 import { CorruptionError, type LogOp, openLog } from '../../../src/api/holdfast.ts'
 import { FileStateMachine } from '../../../src/api/kv.ts'
 import { LmdbEnvironment, openLmdbLog, openLmdbLogIn, removeLmdbLog } from '../../../src/api/lmdb.ts'
@@ -134,14 +134,4 @@ test('verify accepts a log that is removed while it opens the other stores', asy
   const checks = verifyStores(new Path(root))
   removeLmdbLog(environment, 'retired')
   expect((await checks).map(({ log, errors }) => [log, errors])).toContainEqual(['retired', []])
-})
-
-test('verify copies the file once, for more logs than an owner can have open', async () => {
-  using environment = LmdbEnvironment.open(fastDirectory(), create)
-  for (let group = 0; group < 1100; group++) openLmdbLogIn(environment, `${group}`, create).close()
-  using open = vi.spyOn(LmdbView, 'open')
-  using close = vi.spyOn(LmdbView.prototype, 'close')
-  const checks = await verifyStores(new Path(environment.directory))
-  expect(checks.filter(({ errors }) => errors.length === 0)).toHaveLength(1100)
-  expect([open.mock.calls.length, close.mock.calls.length]).toEqual([1, 1])
 })

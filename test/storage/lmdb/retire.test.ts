@@ -133,13 +133,3 @@ describe('removeLmdbLog()', () => {
     expect(errorOf(write)).toMatchObject({ code: 'HOLDFAST_CLOSED' })
   })
 })
-
-test('only open logs count against the limit', () => {
-  using environment = LmdbEnvironment.open(fastDirectory(), create)
-  const open = (name: string) => openLmdbLogIn(environment, name, create)
-  const logs = Array.from({ length: 1024 }, (_, group) => open(`${group}`))
-  expect(errorOf(() => open('more'))).toMatchObject({ code: 'HOLDFAST_INVALID_ARGUMENT' })
-  logs[0]?.close()
-  open('more').writeSync(content)
-  expect(listLmdbLogs(environment)).toHaveLength(1025)
-})

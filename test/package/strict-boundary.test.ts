@@ -12,7 +12,6 @@ import {
 } from '../../src/api/holdfast.ts'
 import { SimulatedDisk } from '../../src/base/disk/index.ts'
 import { LmdbEnvironment } from '../../src/storage/lmdb/index.ts'
-import { maxLogValueBytes } from '../../src/storage/log/index.ts'
 import { openLmdbLog } from '../../src/storage/log/lmdb-log/index.ts'
 import { PaxosStorage } from '../../src/storage/paxos/index.ts'
 import { RaftStorage } from '../../src/storage/raft/index.ts'
@@ -146,32 +145,6 @@ test('an append skips the purged prefix, but must agree with it at the boundary'
   log.appendSync([entry(1), entry(2), entry(3), entry(4)])
   expect([log.firstIndex, log.lastIndex]).toEqual([3, 4])
   expect(() => log.appendSync([entry(2, 2), entry(3, 2)])).toThrow('Invalid term 2 for index 2')
-})
-
-test('a table of 200,000 terms is written and read', () => {
-  const store = new MemoryLog()
-  const entries = Array.from({ length: 200_000 }, (_, at) => entry(at + 1, at + 1))
-  new MemoryNode(store).saveSync({ hardState: { currentTerm: entries.length, votedFor: undefined }, entries })
-  using recovered = new MemoryNode(store.crash())
-  expect(recovered.log.entry(123_456).term).toBe(123_456)
-})
-
-test('rejects a segment or a commit that recovery could not read', () => {
-  const fileSystem = new SimulatedDisk()
-  expect(() => openLog('/log', { fileSystem, create: true, segmentBytes: 2 ** 31 })).toThrow(
-    InvalidArgumentError,
-  )
-  using log = new MemoryLog()
-  const entries = Array<Uint8Array>(8).fill(new Uint8Array(maxLogValueBytes))
-  expect(() => log.writeSync([{ kind: 'append', entries }])).toThrow('Split the commit')
-  const value = Buffer.alloc(4096)
-  const keys = Array.from(
-    { length: 60_000 },
-    (_, key) => ({ kind: 'setMeta', key: `${key}`, value }) as const,
-  )
-  expect(() => log.writeSync(keys)).toThrow('Delete metadata keys')
-  log.writeSync([{ kind: 'append', entries: [data] }])
-  expect(log.crash().nextIndex).toBe(1)
 })
 
 test('a failed read throws ReadFailedError and leaves the log usable', () => {

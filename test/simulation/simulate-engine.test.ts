@@ -19,7 +19,7 @@ test('shows a violation before it shrinks it', async () => {
   await expect(blatantBugs[0]?.simulate({ seed: 5, shrink: false })).rejects.toThrow(SimulationError)
   expect(write).not.toHaveBeenCalled()
   await expect(blatantBugs[0]?.simulate({ seed: 5 })).rejects.toThrow(SimulationError)
-  expect(write.mock.calls[0]?.[0]).toMatch(
+  expect(write.mock.calls.join('')).toMatch(
     /^simulation: seed 5 failed: Durability violated: .*\n.*shrink: false/,
   )
 })

@@ -1,5 +1,6 @@
-/** Checks that the model tests find each planted bug with exactly the settings of `npm test`. */
+/** Checks that the model tests find each planted bug with their default seed and effort. */
 import { execFile } from 'node:child_process'
+import { existsSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import type { ModelBugs } from './model-bugs.ts'
 
@@ -7,7 +8,15 @@ const inherited = Object.entries(process.env).filter(([name]) => !name.startsWit
 
 function runTests(filters: readonly string[], bug?: string): Promise<string> {
   const env = { ...Object.fromEntries(inherited), HOLDFAST_BUG: bug, NO_COLOR: '1' }
-  const args = ['node_modules/vitest/vitest.mjs', 'run', '--project', 'quick', ...filters]
+  const args = [
+    'node_modules/vitest/vitest.mjs',
+    'run',
+    '--project',
+    'quick',
+    '--project',
+    'slow',
+    ...filters,
+  ]
   return new Promise((resolve) =>
     execFile(process.execPath, args, { env }, (_, stdout, stderr) => resolve(stdout + stderr)),
   )
@@ -19,8 +28,9 @@ export function testModelBugs(folder: string, plantedBugs: ModelBugs): void {
     expect(await runTests([folder])).toMatch(/Test Files +\d+ passed \(/)
   })
 
-  test.for(Object.entries(plantedBugs))('npm test finds: %s', async ([bug, [[file, name]]], { annotate }) => {
-    const path = `${folder}/${file}.model.ts`
+  test.for(Object.entries(plantedBugs))('a model finds: %s', async ([bug, [[file, name]]], { annotate }) => {
+    const quickPath = `${folder}/${file}.model.ts`
+    const path = existsSync(quickPath) ? quickPath : `${folder}/${file}.model.slow.ts`
     const output = await runTests([path, '-t', name], bug)
     // Any other failure, such as a bug that no longer applies, does not count.
     const failure = /Property failed after \d+ tests/

@@ -1,6 +1,6 @@
 /**
  * Bugs that the models of replicas, tools and backups must find unaided. Plant one with `HOLDFAST_BUG='name' npx vitest
- * run --project quick cluster/test/model`.
+ * run cluster/test/model/NAME.model`.
  */
 import type { ModelBugs } from '../../../test/support/model-bugs.ts'
 

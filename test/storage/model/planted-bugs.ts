@@ -1,6 +1,6 @@
 /**
  * Bugs that the generated tests must find unaided. Plant one with `HOLDFAST_BUG='name' npx vitest run
- * --project quick test/storage/model`.
+ * test/storage/model/NAME.model`.
  */
 import type { ModelBugs } from '../../support/model-bugs.ts'
 

@@ -74,6 +74,11 @@ export const paxosMetaKeys = {
   snapshotCodec: 'holdfast.paxos.snapshot_codec',
 } as const
 
+/** What a write has thrown, which may be any value. */
+interface Failure {
+  readonly error: unknown
+}
+
 /**
  * The persistent state of an OmniPaxos node: entries of type `T`, a snapshot of type `S`, and ballots.
  *
@@ -95,15 +100,17 @@ export class PaxosStorage<T, S = unknown> {
   readonly #isStrict: boolean
   #snapshots: SnapshotStore | undefined
   /** The running `batch()` callback, with the error of its first failed write. */
-  #batch: { hasWritten?: true; failure?: { readonly error: unknown } } | undefined
+  #batch: { hasWritten?: true; failure?: Failure } | undefined
+  /** The failure of a batch that has not rejected yet, so that its caller may not know. */
+  #undeliveredFailure: Failure | undefined
   /** Whether a snapshot may still be deferred. An engine acknowledges it like entries. */
   #hasDeferredSnapshot = false
 
   /**
    * Takes ownership of `log`: `close()` closes it.
    *
-   * @throws {InvalidArgumentError} If `log` contains data written by another engine or codec, or an
-   *   option is unknown or invalid.
+   * @throws {IdentityMismatchError} If `log` belongs to a Raft node, or is a plain log with entries.
+   * @throws {InvalidArgumentError} If `log` contains data of another codec, or an option is unknown or invalid.
    */
   constructor(log: LogStore, options: PaxosStorageOptions<T, S> = {}) {
     checkStoreOptions(options, ['entryCodec', 'snapshotCodec', 'strict', 'failpoints', 'observer'])
@@ -339,6 +346,9 @@ export class PaxosStorage<T, S = unknown> {
    * snapshot stored with `setSnapshot`, although that write is otherwise deferred. A batch that only decides
    * entries, or trims decided ones, needs no flush of its own.
    *
+   * Once a write of the batch has failed, its later writes throw the same error, because an entry would take the
+   * index of a rejected one. Until the promise has rejected, so does every other write except a promise.
+   *
    * @param work Synchronous callback in which the engine handles messages and proposals.
    * @returns The result of `work`, once the writes are durable.
    * @throws The error of the first failed write, or else the error thrown by `work`. The writes before it
@@ -360,7 +370,12 @@ export class PaxosStorage<T, S = unknown> {
       )
     } finally {
       this.#batch = outer
-      await this.#finishBatch(batch.failure)
+      try {
+        await this.#finishBatch(batch.failure)
+      } finally {
+        if (outer === undefined && batch.failure === this.#undeliveredFailure)
+          this.#undeliveredFailure = undefined
+      }
     }
   }
 
@@ -394,7 +409,7 @@ export class PaxosStorage<T, S = unknown> {
   }
 
   /** Throws the error of a failed write in place of any error from the engine, because it is the cause. */
-  async #finishBatch(failure: { readonly error: unknown } | undefined): Promise<void> {
+  async #finishBatch(failure: Failure | undefined): Promise<void> {
     try {
       const label = { operation: 'batch', parts: [] }
       if (this.#hasDeferredSnapshot) this.#log.stage([], label)
@@ -408,6 +423,13 @@ export class PaxosStorage<T, S = unknown> {
 
   #write(operation: string, ops: readonly PaxosOp<T, S>[]): void {
     const batch = this.#batch
+    // A promise is the only write that does not depend on the earlier ones.
+    const failure =
+      batch?.failure ?? (ops.every((op) => op?.kind === 'setPromise') ? undefined : this.#undeliveredFailure)
+    if (failure !== undefined) {
+      if (batch !== undefined) batch.failure = failure
+      throw failure.error
+    }
     const durability = ops.every(isDeferred) ? 'deferred' : batch === undefined ? 'blocking' : 'background'
     try {
       const logOps = this.#prepare(operation, ops)
@@ -422,7 +444,10 @@ export class PaxosStorage<T, S = unknown> {
       if (batch?.hasWritten && error instanceof WriteFailedError && !error.inDoubt)
         error.message += '. The earlier writes of this batch are kept'
       // The engine may swallow the error, or wrap it in one of its own.
-      if (batch !== undefined) batch.failure ??= { error }
+      if (batch !== undefined) {
+        batch.failure = { error }
+        this.#undeliveredFailure ??= batch.failure
+      }
       throw error
     }
   }

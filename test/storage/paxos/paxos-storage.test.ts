@@ -7,10 +7,11 @@ import {
   PaxosStorage,
   zeroBallot,
 } from '../../../src/api/paxos.ts'
-import { CompactedError, InvalidArgumentError } from '../../../src/base/index.ts'
+import { CompactedError, InvalidArgumentError, WriteFailedError } from '../../../src/base/index.ts'
 import { type LogStore, MemoryLog, openLog } from '../../../src/storage/log/index.ts'
 import { openLmdbLog } from '../../../src/storage/log/lmdb-log/index.ts'
 import { fastDirectory } from '../../support/temporary-directory.ts'
+import { errorOf } from '../../support/thrown-by.ts'
 import { MemoryNode } from '../raft/fixtures.ts'
 
 const round = (n: number): Ballot => ({ configId: 1, n, priority: 0, pid: 1 })
@@ -316,4 +317,44 @@ test('a batch that ends in a deferred write still makes its other writes durable
   })
   const recovered = new PaxosStorage<string>(log.crash())
   expect([recovered.getPromise(), recovered.getSuffix(5)]).toEqual([round(3), ['f']])
+})
+
+describe('after a full disk has rejected an entry in a batch', () => {
+  const large = 'x'.repeat(2 ** 22)
+  function fullStorage() {
+    const log = new MemoryLog()
+    const storage = storageWith(log)
+    log.disk.capacityBytes = log.disk.usedBytes
+    return { storage, recover: () => new PaxosStorage<string>(log.crash()) }
+  }
+
+  test('its later writes throw the same error, even in a nested batch', async () => {
+    const { storage, recover } = fullStorage()
+    const errors: unknown[] = []
+    const batch = storage.batch(() => {
+      storage.appendEntry('f')
+      errors.push(errorOf(() => storage.appendEntry(large)))
+      storage.batch(() => errors.push(errorOf(() => storage.appendEntry('h')))).catch(() => undefined)
+      errors.push(errorOf(() => storage.setDecidedIdx(6)))
+      errors.push(errorOf(() => storage.setPromise(round(3))))
+    })
+    await expect(batch).rejects.toMatchObject({ reason: 'no_space', inDoubt: false })
+    expect([...new Set(errors)]).toEqual([await batch.catch((error) => error)])
+    expect(recover().getSuffix(4)).toEqual(['e', 'f'])
+  })
+
+  test('only a promise is accepted until the batch has rejected', async () => {
+    const { storage, recover } = fullStorage()
+    const batches = [
+      storage.batch(() => storage.appendEntry(large)),
+      storage.batch(() => storage.appendEntry('g')),
+      storage.batch(() => storage.setPromise(round(3))),
+    ]
+    expect(() => storage.setAcceptedRound(round(3))).toThrow(WriteFailedError)
+    const outcomes = await Promise.allSettled(batches)
+    expect(outcomes.map(({ status }) => status)).toEqual(['rejected', 'rejected', 'fulfilled'])
+    await storage.batch(() => storage.appendEntry('f'))
+    const recovered = recover()
+    expect([recovered.getSuffix(4), recovered.getPromise()]).toEqual([['e', 'f'], round(3)])
+  })
 })

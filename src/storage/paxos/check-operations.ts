@@ -14,7 +14,7 @@
 import { InvalidArgumentError } from '../../base/index.ts'
 import { type Ballot, compareBallots, formatBallot } from './ballot.ts'
 import type { PaxosOp } from './operations.ts'
-import { encodeStopSign } from './stop-sign.ts'
+import { decodeStopSign, encodeStopSign } from './stop-sign.ts'
 
 type Ops = readonly PaxosOp<unknown, unknown>[]
 
@@ -103,12 +103,16 @@ function checkDecidedStopsign(stored: StoredPaxos, ops: Ops, nextIndex: number):
   if (decided === undefined) return
   const after = stopsignAfter(stored, ops)
   if (nextIndex === stored.nextIndex && after !== undefined && Buffer.compare(after, decided) === 0) return
-  const [before, promise] = [stored.promise(), ops.findLast((op) => op.kind === 'setPromise')?.ballot]
-  if (before !== undefined && promise !== undefined && promise.configId > before.configId) return
+  const promise = ops.findLast((op) => op.kind === 'setPromise')?.ballot
+  const nextConfigId = decodeStopSign(decided)?.nextConfig.configurationId ?? Number.POSITIVE_INFINITY
+  const promisedConfigId = stored.promise()?.configId ?? Number.POSITIVE_INFINITY
+  // The stored promise may already belong to the next configuration, because its leader prepares before it sends entries.
+  if (promise !== undefined && (promise.configId > promisedConfigId || promise.configId >= nextConfigId))
+    return
   throw new InvalidArgumentError(
     'ops',
     `Cannot change the end of log "${stored.log}": its stop sign at index ${stored.nextIndex} is decided. ` +
-      'Continue with a new store for the next configuration',
+      `Continue with a new store, or promise a ballot of configuration ${nextConfigId} in the same writeAtomically() call`,
   )
 }
 

@@ -72,7 +72,10 @@ export interface MachineDisk {
   open(owner: MachineOwner): Awaitable<StoredPosition>
   /** Makes every applied batch durable. The replica may then purge the log entries of those batches. */
   flush(): Awaitable<void>
-  /** Releases the machine's files. Called once for each `open` that succeeded. */
+  /**
+   * Releases the machine's files, even if it throws. Called once for each `open` that succeeded. It throws if it
+   * cannot make the applied batches durable. An engine can ignore that error, because its log still has them.
+   */
   close(): Awaitable<void>
   /**
    * Deletes the state, however corrupt, so that the next {@link open} finds an empty one. It must be atomic and

@@ -1,9 +1,9 @@
 /** Reconciles the machine, the control state and the log after a restart or a snapshot install. */
 import assert from 'node:assert/strict'
-import { CorruptionError, ReplicaMismatchError } from 'holdfast'
+import { CorruptionError, findStorageFailure, HoldfastError, ReplicaMismatchError } from 'holdfast'
 import { canReplay, checkIndex, planVerifiedRecovery, writeReserved } from 'holdfast/internal'
 import type { LogTermView, SnapshotInfo, SnapshotStore } from 'holdfast/raft'
-import type { MachineOwner, Position, StoredPosition } from 'holdfast/state-machine'
+import type { MachineDisk, MachineOwner, Position, StoredPosition } from 'holdfast/state-machine'
 import {
   type ControlRecord,
   type ControlSettings,
@@ -70,7 +70,7 @@ export async function recoverMachine(settings: ReplicaSettings, owner: MachineOw
       // it first, because the disk may have no room for both it and the restored state.
       if (disk?.discard && stored && stored.index > 0 && stored.index < log.purgeBoundary.index) {
         opened = undefined
-        await disk.close()
+        await closeMachine(disk)
         await disk.discard()
         await disk.open(owner)
         opened = disk
@@ -90,6 +90,15 @@ export async function recoverMachine(settings: ReplicaSettings, owner: MachineOw
   } catch (error) {
     await Promise.allSettled([opened?.close()])
     throw error
+  }
+}
+
+/** Ignores a storage error in the close, because the log has every command that the machine has not made durable. */
+export async function closeMachine(disk: MachineDisk | undefined): Promise<void> {
+  try {
+    await disk?.close()
+  } catch (error) {
+    if (!(error instanceof HoldfastError) && findStorageFailure(error) === undefined) throw error
   }
 }
 

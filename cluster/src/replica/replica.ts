@@ -35,7 +35,7 @@ import {
   resolveReplicaOptions,
 } from './options.ts'
 import { lostResult, Proposals } from './proposals.ts'
-import { discardLostControlRecord, loadStoreId, recoverMachine } from './recovery.ts'
+import { closeMachine, discardLostControlRecord, loadStoreId, recoverMachine } from './recovery.ts'
 import { announcedVersion } from './sessions.ts'
 import { decodeSnapshotOffer, type OutgoingSnapshot, SnapshotReceiver } from './snapshot-transfer.ts'
 
@@ -537,7 +537,7 @@ export class Replica<C, R> {
       if (!isRecoverable(error)) throw error
     } finally {
       this.#reportClose()
-      await machine.disk?.close()
+      await closeMachine(machine.disk)
     }
   }
 

@@ -1,5 +1,5 @@
 import { buffer } from 'node:stream/consumers'
-import { FormatVersionError, MemoryLog, PurgeRefusedError } from 'holdfast'
+import { FormatVersionError, MemoryLog, PoisonedError, PurgeRefusedError } from 'holdfast'
 import { SimulatedDisk } from 'holdfast/disk'
 import { PaxosStorage } from 'holdfast/paxos'
 import { MemorySnapshotStore } from 'holdfast/raft'
@@ -271,4 +271,15 @@ test('closes the snapshot if restore throws before it reads', async () => {
   follower.storage.close()
   await follower.logDisk.idle()
   expect(follower.logDisk.openFiles).toBe(0)
+})
+
+test('a replica ignores a failed write in the close of its machine, but no other error', async () => {
+  const closeWith = async (error: Error): Promise<void> => {
+    const { replica, machine } = await populated()
+    Object.assign(machine.disk ?? {}, { close: () => Promise.reject(error) })
+    await replica.close()
+  }
+  await closeWith(Object.assign(new Error('The disk is full'), { code: 'ENOSPC' }))
+  await closeWith(new PoisonedError('state', 'close', undefined))
+  await expect(closeWith(new TypeError('A bug'))).rejects.toThrow('A bug')
 })

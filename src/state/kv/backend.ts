@@ -163,7 +163,7 @@ export interface StateBackend extends StateReader, Pick<PlanReader, 'borrowRow'>
   build(): StateBuilder | Promise<StateBuilder>
   /** Returns the total size of the backend's files, for monitoring. */
   sizeBytes(): number
-  /** Waits for pins, then unlocks the directory. Not required for durability. Idempotent. */
+  /** Flushes, waits for pins, and unlocks the directory. If the flush fails, it does the rest and throws. */
   close(): void | Promise<void>
   /** Unlocks the directory immediately without writing anything, as SIGKILL would. Idempotent. */
   abort(): void

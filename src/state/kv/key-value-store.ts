@@ -151,7 +151,11 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
     return this.#lifecycle.state
   }
 
-  /** Recovers the state from disk without starting to serve. Repeated calls return the same result. */
+  /**
+   * Recovers the state from disk without starting to serve. Repeated calls return the same result.
+   *
+   * @throws {IdentityMismatchError} If the directory holds another kind of store, or a state of the other backend.
+   */
   open(): Promise<RecoveryInfo> {
     if (this.state === 'closed') return Promise.reject(this.#lifecycle.unavailableError('open'))
     this.#opening ??= this.#open().catch((error: unknown) => {
@@ -176,11 +180,17 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
   }
 
   /**
-   * Ends all watches, views and snapshots, then flushes and closes the store. Idempotent. The promise does
-   * not reject if the flush fails, so call {@link flush} first unless a consensus log holds the commands.
+   * Ends all watches, views and snapshots, then flushes and closes the store. It closes the store even if the flush
+   * fails. Idempotent.
+   *
+   * @throws {WriteFailedError | PoisonedError} If applied batches could not be made durable, now or in the
+   *   background. A store whose {@link state} is `failed` has already thrown its error, and closes without one.
    */
   close(): Promise<void> {
-    this.#closing ??= this.#close()
+    // As in a log, a call on a store that is already closed does not repeat the error.
+    this.#closing ??= this.#close().finally(() => {
+      this.#closing = Promise.resolve()
+    })
     return this.#closing
   }
 
@@ -502,9 +512,14 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
 
   async #close(): Promise<void> {
     await this.#opening?.catch(() => undefined)
+    const hasThrown = this.state === 'failed'
     this.#markClosed()
     await this.#mutex.idle()
-    await this.#backend.close()
+    try {
+      await this.#backend.close()
+    } catch (error) {
+      if (!hasThrown) throw error
+    }
   }
 
   get #eventContext(): Omit<CloseEvent, 'hasFailed'> {

@@ -13,7 +13,6 @@ import {
   backgroundReporter,
   ClosedError,
   checkDirectory,
-  IdentityMismatchError,
   nextTurn,
   notify,
   type StoreObserver,
@@ -39,7 +38,6 @@ import type {
   StateWrites,
 } from '../backend.ts'
 import type { AppliedState, ExpiryEntry, Row, StoredCounts } from '../commands/values.ts'
-import { currentFileName } from '../lmdb-state/current-file.ts'
 import { encodeBatchRecord } from './batch-record.ts'
 import { CheckpointFiles } from './checkpoint-files.ts'
 import { FileStateBuilder } from './file-state-builder.ts'
@@ -112,11 +110,6 @@ export class FilesBackend implements StateBackend {
     const { directory } = this
     const { allowUnlocked } = this.#options
     try {
-      if (directory.join(currentFileName).exists())
-        throw new IdentityMismatchError(
-          `state machine "${log}"`,
-          `${directory.absolute} holds an LMDB state. Use that backend`,
-        )
       const isNew = listSegments(directory).length === 0
       const lock = claimJournal(directory, {
         log,
@@ -222,8 +215,8 @@ export class FilesBackend implements StateBackend {
       this.#journal.close()
     } catch (error) {
       this.#onFailure?.('state_flush', error)
-      // Unflushed batches are reapplied from the consensus log after a restart.
       this.#journal.abort()
+      throw error
     }
   }
 

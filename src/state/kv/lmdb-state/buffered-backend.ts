@@ -164,10 +164,12 @@ export class BufferedBackend implements StateBackend {
   }
 
   async close(): Promise<void> {
-    // A flush reports its own failure, and unflushed entries are replayed from the log.
-    if (this.#state !== undefined) await this.flush().catch(() => undefined)
-    this.#markClosed()
-    await this.#disk.close()
+    try {
+      if (this.#state !== undefined) await this.flush()
+    } finally {
+      this.#markClosed()
+      await this.#disk.close()
+    }
   }
 
   abort(): void {

@@ -254,7 +254,7 @@ test('rejects writes and syncs after a failed flush', async () => {
   expect(backend.durable.index).toBe(0)
   await expect(applyCommands(backend, [put('a', '2')])).rejects.toBeInstanceOf(PoisonedError)
   await expect(backend.flush()).rejects.toBeInstanceOf(PoisonedError)
-  await backend.close()
+  await expect(backend.close()).rejects.toBeInstanceOf(PoisonedError)
   await openBackend(directory)
 })
 

@@ -229,13 +229,17 @@ export class Run {
   async #reopen(): Promise<void> {
     const result = await attempt(() => this.#storage?.close())
     if (this.#hasCrashed) return await this.#crash()
-    // After a fault, closing does not guarantee that all data is durable.
-    if (!this.#isFaulted)
-      this.#emit(
-        'returned' in result
-          ? { kind: 'closed' }
-          : { kind: 'unusable', source: 'close', text: `close failed: ${result.threw}`, facts: result.facts },
-      )
+    // A fault may fail the close, but a close that succeeds must have made all data durable. An external fault is
+    // exempt, because it may have poisoned the store unnoticed.
+    if ('returned' in result) {
+      if (!this.#options.hasExternalFaults) this.#emit({ kind: 'closed' })
+    } else if (!this.#isFaulted)
+      this.#emit({
+        kind: 'unusable',
+        source: 'close',
+        text: `close failed: ${result.threw}`,
+        facts: result.facts,
+      })
     if ('threw' in result) await this.#release('simulateCrash')
     await this.#open()
   }

@@ -1,12 +1,12 @@
 /** Compares a store with its model under crashes, I/O errors, full disks and corruption. */
+import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import { test } from 'vitest'
-import { seeded, withoutFault } from '../../../conformance/src/core/draw.ts'
-import { drawScript } from '../../../conformance/src/core/run.ts'
+import { recorded, type Source, seeded } from '../../../conformance/src/core/draw.ts'
+import { choicesForAction, drawScript } from '../../../conformance/src/core/run.ts'
 import type { AnySubject } from '../../../conformance/src/core/subject.ts'
 import { runInProcess } from '../../../conformance/src/faults/in-process.ts'
 import { runOnSimulatedDisk } from '../../../conformance/src/holdfast/simulated/simulated-run.ts'
-import lmdbLog from '../../../conformance/src/holdfast/stores/lmdb-log.ts'
 import { assertReaching, propertyParameters } from '../../support/property-parameters.ts'
 
 /** Each step is drawn from its own seed and the model's state, so any subsequence is a valid history. */
@@ -43,17 +43,44 @@ export function testOnSimulatedDisk({ name, subject, histories = 10, examples, r
   })
 }
 
-export function testOnLmdb(kind: keyof typeof lmdbLog.subjects): void {
-  const subject = lmdbLog.subjects[kind] as AnySubject
-  test(`LMDB matches the ${kind} model on real files`, async () => {
-    const property = fc.asyncProperty(history, async (steps) => {
-      const sources = steps.map((step) => withoutFault(seeded(step)))
-      const { violation, trace } = await runInProcess(
-        subject,
-        drawScript(subject, (at) => sources[at]),
-      )
-      if (violation !== undefined) throw new Error([violation.text, ...trace].join('\n'))
-    })
-    await fc.assert(property, propertyParameters(10))
+/** A step with a fault at one of its first failpoint hits, or without one. See `core/run.ts`. */
+const faultyStep = fc.record({
+  fault: fc.oneof({ arbitrary: fc.constant(0), weight: 2 }, { arbitrary: fc.nat(12), weight: 1 }),
+  seed,
+})
+
+/**
+ * Runs on real files, as LMDB must, and injects faults at failpoints. The caller swallows each rejection and carries
+ * on. Each history ends with a close that meets a fault.
+ */
+export function testOnRealFiles(
+  name: string,
+  subject: AnySubject | undefined,
+  examples: [{ fault: number; seed: number }[], number][] = [],
+): void {
+  test(`the ${name} matches its model on real files`, async () => {
+    assert(subject)
+    const steps = fc.noBias(fc.array(faultyStep, { maxLength: 80, size: 'max' }))
+    const property = fc.asyncProperty(
+      steps,
+      fc.noBias(fc.integer({ min: 1, max: 9 })),
+      async (calls, lastFault) => {
+        const sources = [
+          ...calls.map(({ fault, seed }) => startingWith(fault, seeded(seed))),
+          recorded(choicesForAction('reopen').with(0, lastFault)),
+        ]
+        const { violation, trace } = await runInProcess(
+          subject,
+          drawScript(subject, (at) => sources[at]),
+        )
+        if (violation !== undefined) throw new Error([violation.text, ...trace].join('\n'))
+      },
+    )
+    await fc.assert(property, propertyParameters(10, examples))
   })
+}
+
+function startingWith(first: number, rest: Source): Source {
+  const choices = [first]
+  return (bound) => choices.pop() ?? rest(bound)
 }

@@ -1,5 +1,8 @@
+import fileStateMachine from '../../../conformance/src/holdfast/stores/file-state-machine.ts'
+import lmdbLog from '../../../conformance/src/holdfast/stores/lmdb-log.ts'
+import lmdbStateMachine from '../../../conformance/src/holdfast/stores/lmdb-state-machine.ts'
 import sharedLog from '../../../conformance/src/holdfast/stores/shared-log.ts'
-import { testOnLmdb, testOnSimulatedDisk } from './match-model.ts'
+import { testOnRealFiles, testOnSimulatedDisk } from './match-model.ts'
 import { snapshotSubject } from './snapshot-subject.ts'
 
 testOnSimulatedDisk({ name: 'shared Raft storage', subject: sharedLog.subjects.raft })
@@ -9,5 +12,9 @@ testOnSimulatedDisk({
   subject: snapshotSubject,
   rare: ['overlappingCalls', 'fullDiskRejections', 'detectedCorruptions'],
 })
-testOnLmdb('paxos')
-testOnLmdb('raft')
+testOnRealFiles('LMDB Raft storage', lmdbLog.subjects.raft)
+testOnRealFiles('LMDB state machine', lmdbStateMachine.subjects['state-machine'], [
+  // Finds 'the close of an LMDB state hides a failed flush'.
+  [[{ fault: 0, seed: 230107677 }], 2],
+])
+testOnRealFiles('file state machine', fileStateMachine.subjects['state-machine'])

@@ -31,6 +31,36 @@ const oneFaultInSnapshot = ['single-faults', 'the snapshot store survives'] as c
 
 export const plantedBugs: ModelBugs = {
   // Each of these reverts the fix of a real bug.
+  'a Paxos batch goes on after a failed system call': [
+    paxos,
+    'src/storage/paxos/paxos-storage.ts',
+    '    if (failure !== undefined) {\n      if (batch',
+    '    if (false) {\n      if (batch',
+  ],
+  'a Paxos batch goes on after a failpoint': [
+    ['stores', 'LMDB Paxos storage matches'],
+    'src/storage/paxos/paxos-storage.ts',
+    '    if (failure !== undefined) {\n      if (batch',
+    '    if (false) {\n      if (batch',
+  ],
+  'the close of a file state hides a failed flush': [
+    ['stores', 'file state machine matches'],
+    'src/state/kv/file-state/files-backend.ts',
+    'this.#journal.abort()\n      throw error',
+    'this.#journal.abort()',
+  ],
+  'the close of an LMDB state hides a failed flush': [
+    ['more-stores', 'LMDB state machine matches'],
+    'src/state/kv/lmdb-state/buffered-backend.ts',
+    '!== undefined) await this.flush()',
+    '!== undefined) await this.flush().catch(() => undefined)',
+  ],
+  'the close of a log hides a failed flush': [
+    log,
+    'src/storage/log/stored-log.ts',
+    'if (!isPoisoned) throw error',
+    '',
+  ],
   'cached hard state returned': [
     raft,
     'src/storage/raft/raft-storage.ts',

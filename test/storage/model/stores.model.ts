@@ -1,13 +1,16 @@
 import fileStateMachine from '../../../conformance/src/holdfast/stores/file-state-machine.ts'
+import lmdbLog from '../../../conformance/src/holdfast/stores/lmdb-log.ts'
 import log from '../../../conformance/src/holdfast/stores/log.ts'
 import sharedLog from '../../../conformance/src/holdfast/stores/shared-log.ts'
-import { testOnLmdb, testOnSimulatedDisk } from './match-model.ts'
+import { testOnRealFiles, testOnSimulatedDisk } from './match-model.ts'
 import { snapshotSubject } from './snapshot-subject.ts'
 
 testOnSimulatedDisk({
   name: 'log',
   subject: log.subjects.log,
   examples: [
+    // Finds 'the close of a log hides a failed flush'.
+    [1384354677, [40105751, 951475300]],
     // Finds 'values deleted before the tail is durable'.
     [2129661434, [565056079, 1643524873, 972843356, 1185719806]],
   ],
@@ -26,6 +29,8 @@ testOnSimulatedDisk({
   name: 'Paxos storage',
   subject: log.subjects.paxos,
   examples: [
+    // Finds 'a Paxos batch goes on after a failed system call'.
+    [1125264493, [574086836, 1470641567, 1781314904, 1115776769, 102805768]],
     // Finds 'decided stop sign replaced'.
     [124093404, [570526648, 691238553, 731899661, 2019184497]],
     // Finds 'older Paxos snapshot accepted'.
@@ -57,7 +62,21 @@ testOnSimulatedDisk({
 testOnSimulatedDisk({
   name: 'file state machine',
   subject: fileStateMachine.subjects['state-machine'],
+  examples: [
+    // Finds 'the close of a file state hides a failed flush'.
+    [1125264493, [1254211049, 857773139, 621275792, 304574147, 1675560750, 574086836]],
+  ],
   rare: ['overlappingCalls', 'fullDiskRejections', 'detectedCorruptions'],
 })
 
-testOnLmdb('log')
+testOnRealFiles('LMDB log', lmdbLog.subjects.log)
+testOnRealFiles('LMDB Paxos storage', lmdbLog.subjects.paxos, [
+  // Finds 'a Paxos batch goes on after a failpoint'.
+  [
+    [
+      { fault: 0, seed: 724816989 },
+      { fault: 1, seed: 876009929 },
+    ],
+    1,
+  ],
+])

@@ -182,9 +182,12 @@ class SimulatedRun {
     this.#pending.add(settled)
   }
 
+  /** A close that succeeds promises durability, even after errors. Only a poisoned store is exempt. */
   async #reopen(): Promise<void> {
+    const isUsable = !this.#isFaulted || (await this.#observe(this.#store)) !== undefined
     const result = await this.#attempt(() => this.#store?.close())
-    if (!this.#isFaulted) this.#record('returned' in result ? { kind: 'closed' } : this.#unusable('close'))
+    if ('returned' in result && isUsable) this.#record({ kind: 'closed' })
+    else if (!this.#isFaulted) this.#record(this.#unusable('close'))
     await Promise.all(this.#pending)
     // A poisoned store keeps its lock until its last write completes.
     if (this.#isFaulted) await this.#disk.idle()

@@ -267,10 +267,15 @@ function createDriver(storage: Paxos): StoreDriver<Call> {
       if (!('ops' in call)) return write(call)
       if (call.kind === 'writeAtomically')
         return lend(call.ops.map(withBytes), (ops) => storage.writeAtomically(ops))
-      let isComplete = false
+      let isComplete = true
       const durable = storage.batch(() => {
-        call.ops.forEach(write)
-        isComplete = true
+        for (const op of call.ops)
+          try {
+            write(op)
+          } catch {
+            // An engine may log the error, and handle its next message.
+            isComplete = false
+          }
       })
       // An engine sees a rejected write at once, so it never continues as if the whole batch were pending.
       return isComplete ? new PendingResult(durable) : durable.catch(throwInDoubt)

@@ -1,7 +1,7 @@
 /** The pluggable serialization interface and its built-in implementations. */
 import { isUint8Array } from 'node:util/types'
-// Avoid the main entry point of cbor-x, because it loads a native module.
-import { Decoder, Encoder } from 'cbor-x/encode'
+// This build has state of its own. The usual entry points share their size limits and extensions with the application.
+import { Decoder, Encoder } from 'cbor-x/index-no-eval'
 import { toEncodable } from './cbor-encodable.ts'
 import { findCborError, type TextItem } from './cbor-well-formed.ts'
 
@@ -47,8 +47,8 @@ export function createTransientCborCodec<T>(): Codec<T> {
   const encoder = new Encoder({ useRecords: false })
   const decoder = new Decoder({ useRecords: false })
 
-  // cbor-x strips a leading U+FEFF from some strings, depending on their length and on whether its native
-  // module is loaded. Give each affected string a second one to strip.
+  // cbor-x strips a leading U+FEFF from some strings, depending on their length. Give each affected string a
+  // second one to strip.
   function protectBoms(bytes: Uint8Array, texts: readonly TextItem[]): Uint8Array {
     const chunks: Uint8Array[] = []
     let copied = 0

@@ -170,18 +170,23 @@ export async function planVerifiedRecovery(
   }
 }
 
+/** The files cannot tell this cause from the loss of acknowledged entries, so recovery refuses both. */
+const appliedTooEarly =
+  'A crash leaves this if the engine applied entries before its own log had made them durable. In that case, keep the log, ' +
+  'discard the state, and from now on apply nothing beyond `storage.durable`, or `logStore.durableIndex` in Paxos'
+
 function assertWithinLog(log: LogTermView, { index, term }: LogId): void {
   const { name, lastIndex } = log
   if (index > lastIndex) {
     const detail =
-      `the state machine has applied index ${index}, but the log ends at ${lastIndex}. The log has lost committed entries ` +
-      'or belongs to another node. Restore the correct log, or rebuild this node'
+      `the state machine has applied index ${index}, but the log ends at ${lastIndex}. ${appliedTooEarly}. ` +
+      'Otherwise, the log has lost committed entries or belongs to another node. Restore the correct log, or rebuild this node'
     throw new ReplicaMismatchError('ahead', name, index, detail)
   }
   const logTerm = log.term(index)
   if (logTerm === term) return
   const detail =
-    `at index ${index} the state machine has term ${term}, but the log has term ${logTerm}. Their histories differ. ` +
-    'Rebuild the one that does not belong to this node'
+    `at index ${index} the state machine has term ${term}, but the log has term ${logTerm}. ${appliedTooEarly}. ` +
+    'Otherwise, their histories differ. Rebuild the one that does not belong to this node'
   throw new ReplicaMismatchError('term', name, index, detail)
 }

@@ -1,6 +1,13 @@
 /** Failpoint actions and their implementation. */
 
-import { asyncCallbackError, cannotHoldError, FailpointError } from './errors.ts'
+import { isErrnoName } from './errno.ts'
+import {
+  asyncCallbackError,
+  cannotHoldError,
+  FailpointError,
+  type FailpointUsageError,
+  misplacedErrnoError,
+} from './errors.ts'
 import { blockThread, writeLineToStderr } from './stderr.ts'
 
 /** The result of a `return` or `return(value)` action. Each site documents its effect in `onReturn`. */
@@ -11,7 +18,8 @@ export interface FailpointReturn {
 
 /**
  * A synchronous custom action, called with the site name on every hit. To inject a fault, throw, or return
- * exactly `{ value }` with a string or `undefined`. A promise is a usage error, and other results are ignored.
+ * exactly `{ value }` with a string or `undefined`. A promise is a usage error, and so is a system error in
+ * another form, such as `'EIO'` or `{ code: 'EIO' }`. Other results are ignored.
  */
 // biome-ignore lint/suspicious/noConfusingVoidType: a callback may be a function without a return statement.
 export type FailpointCallback = (site: string) => FailpointReturn | undefined | void
@@ -70,17 +78,19 @@ export function perform(action: FailpointAction, site: string): FailpointReturn 
 
 function runCallback(callback: FailpointCallback, site: string): FailpointReturn | undefined {
   const result: unknown = callback(site)
-  if (typeof result !== 'object' || result === null) return undefined
-  if ('then' in result && typeof result.then === 'function') {
-    const error = asyncCallbackError(site)
-    // Throwing is not enough, because some sites are in cleanup code that ignores errors.
-    writeLineToStderr(`failpoints: ${error.message}`)
-    throw error
-  }
+  const object: object = Object(result)
+  if ('then' in object && typeof object.then === 'function') refuseAtHit(asyncCallbackError(site))
+  if (isErrnoName('code' in object ? object.code : result)) refuseAtHit(misplacedErrnoError(site))
   // An arrow function may return an unrelated object that has a `value`, such as an iterator result.
-  if (!('value' in result) || Object.keys(result).join() !== 'value') return undefined
-  const { value } = result
+  if (!('value' in object) || Object.keys(object).join() !== 'value') return undefined
+  const { value } = object
   return value === undefined || typeof value === 'string' ? { value } : undefined
+}
+
+/** Throwing is not enough, because some sites are in cleanup code that ignores errors. */
+export function refuseAtHit(error: FailpointUsageError): never {
+  writeLineToStderr(`failpoints: ${error.message}`)
+  throw error
 }
 
 /** Kills the process without running exit handlers or flushing user-space buffers. */

@@ -22,6 +22,7 @@ export interface BuiltInSite {
   /** The effects as a sentence. */
   readonly onReturn: string
   readonly canHold: boolean
+  readonly injectsErrno: true
   /** The effect of `return` and `return(ENOSPC)`. */
   readonly effect: FailpointEffect
   /** The effect of `return(EIO)`. */
@@ -195,7 +196,15 @@ export function site(
   { effectOfEio = effect, canHold = false }: Partial<Pick<BuiltInSite, 'effectOfEio' | 'canHold'>> = {},
 ): BuiltInSite {
   const onEio = effectOfEio === effect ? '' : ` With EIO: ${describe(effectOfEio)}`
-  return { name, description, onReturn: describe(effect) + onEio, canHold, effect, effectOfEio }
+  return {
+    name,
+    description,
+    onReturn: describe(effect) + onEio,
+    canHold,
+    injectsErrno: true,
+    effect,
+    effectOfEio,
+  }
 }
 
 function describe({ error, inDoubt, store, change }: FailpointEffect): string {

@@ -14,6 +14,7 @@ export class FailpointUsageError extends Error {
    * - `FAILPOINT_UNKNOWN_SITE`: the name is a misspelling of a built-in site.
    * - `FAILPOINT_CANNOT_HOLD`: the site is in synchronous code, or a blocking call reached it.
    * - `FAILPOINT_ASYNC_CALLBACK`: a callback is `async`, or returned a promise.
+   * - `FAILPOINT_INVALID_RETURN`: a system error is misspelled, or a callback returned it without `{ value }`.
    * - `FAILPOINT_SERVER`: the options of the server are invalid.
    */
   readonly code:
@@ -21,6 +22,7 @@ export class FailpointUsageError extends Error {
     | 'FAILPOINT_UNKNOWN_SITE'
     | 'FAILPOINT_CANNOT_HOLD'
     | 'FAILPOINT_ASYNC_CALLBACK'
+    | 'FAILPOINT_INVALID_RETURN'
     | 'FAILPOINT_SERVER'
 
   constructor(code: FailpointUsageError['code'], message: string) {
@@ -64,6 +66,21 @@ export function asyncCallbackError(site: string): FailpointUsageError {
     'FAILPOINT_ASYNC_CALLBACK',
     `The callback of failpoint "${site}" returns a promise: expected { value } or nothing. ` +
       'Make it synchronous, or hold the operation with pause and whenHeld()',
+  )
+}
+
+export function misplacedErrnoError(site: string): FailpointUsageError {
+  return new FailpointUsageError(
+    'FAILPOINT_INVALID_RETURN',
+    `The callback of failpoint "${site}" returns a system error in a form that injects nothing: expected { value }, as in { value: 'EIO' }`,
+  )
+}
+
+export function notAnErrnoError(site: string, value: string): FailpointUsageError {
+  return new FailpointUsageError(
+    'FAILPOINT_INVALID_RETURN',
+    `Failpoint "${site}" cannot inject return(${value}): expected no value, or the name of a system error. ` +
+      'Write it in capitals and without quotes, as in return(EIO) or return(ENOSPC)',
   )
 }
 

@@ -12,6 +12,7 @@ export {
   raftOperations,
   site as describeSite,
 } from './built-in-sites.ts'
+export { errnoValues, isErrnoName } from './errno.ts'
 export { cannotHoldError, FailpointError, FailpointUsageError } from './errors.ts'
 export { createRandom, SeededRandom } from './random.ts'
 export {

@@ -12,10 +12,18 @@ import {
   type FailpointReturn,
   isHold,
   perform,
+  refuseAtHit,
 } from './actions.ts'
 import { builtInSites } from './built-in-sites.ts'
 import { FailpointChain, type FailpointTerm } from './chain.ts'
-import { asyncCallbackError, cannotHoldError, unknownSiteError } from './errors.ts'
+import { isErrnoName } from './errno.ts'
+import {
+  asyncCallbackError,
+  cannotHoldError,
+  FailpointUsageError,
+  notAnErrnoError,
+  unknownSiteError,
+} from './errors.ts'
 import {
   checkSiteSyntax,
   type FailpointSetting,
@@ -40,6 +48,8 @@ export interface FailpointDeclaration {
   readonly onReturn: string
   /** Whether the site is hit with `hitAsync`, and so can be armed with `pause` and `delay`. */
   readonly canHold: boolean
+  /** Whether the value of `return` must name a system error, such as `EIO`. Default: any value is accepted. */
+  readonly injectsErrno?: boolean | undefined
 }
 
 const declared = new Map<string, FailpointDeclaration>(builtInSites.map((site) => [site.name, site]))
@@ -174,6 +184,7 @@ export class FailpointRegistry {
    * @param actions A chain such as `2*off->crash`, or a callback.
    * @throws {FailpointUsageError} If `actions` is malformed, or is an `async` function.
    * @throws {FailpointUsageError} If `actions` has `pause` or `delay`, and the site is synchronous.
+   * @throws {FailpointUsageError} If the site is built in, and the value of a `return` names no system error.
    */
   arm(site: string, actions: string | FailpointCallback): ArmedFailpoint {
     this.readEnvironment()
@@ -228,11 +239,11 @@ export class FailpointRegistry {
    * @returns The result of a `return` action or a callback, and otherwise `undefined`.
    * @throws {FailpointError} If a `throw` action fires.
    * @throws {FailpointUsageError} If a `pause` action fires. A `delay` blocks the thread, like `sleep`.
-   * @throws {FailpointUsageError} If a callback returns a promise.
+   * @throws {FailpointUsageError} If a callback returns an invalid result, such as a promise.
    */
   hit(site: string): FailpointReturn | undefined {
     const action = this.#select(site)
-    return action && perform(action, site)
+    return action && performChecked(action, site)
   }
 
   /**
@@ -245,7 +256,7 @@ export class FailpointRegistry {
    */
   hitAsync(site: string, releaseSignal?: AbortSignal): FailpointReturn | undefined | Promise<undefined> {
     const action = this.#select(site)
-    if (action === undefined || !isHold(action)) return action && perform(action, site)
+    if (action === undefined || !isHold(action)) return action && performChecked(action, site)
     if (releaseSignal?.aborted) return undefined
     return this.#stateOf(site).holds.add(
       action.kind === 'delay' ? action.durationMs : undefined,
@@ -294,9 +305,9 @@ export class FailpointRegistry {
   readEnvironment(): void {
     const environment = this.#environment
     if (environment === undefined) return
-    const settings = parseValidSettings(environment.FAILPOINTS ?? '')
+    const settings = parseVariable('FAILPOINTS', () => parseValidSettings(environment.FAILPOINTS ?? ''))
     const seed = environment.FAILPOINTS_SEED ?? ''
-    if (seed !== '') this.#seed ??= parseSeed(seed)
+    if (seed !== '') this.#seed ??= parseVariable('FAILPOINTS_SEED', () => parseSeed(seed))
     this.#environment = undefined
     for (const { site, terms } of settings) {
       const { text } = this.#armTerms(site, terms)
@@ -319,7 +330,7 @@ export class FailpointRegistry {
   }
 
   #armTerms(site: string, terms: readonly ParsedTerm[]): Arming {
-    checkHolds(site, terms)
+    checkActions(site, terms)
     return this.#arm(site, formatActions(terms), terms)
   }
 
@@ -370,7 +381,7 @@ function parseValidSettings(text: string): readonly FailpointSetting[] {
   const settings = parseSettings(text)
   for (const { site, terms } of settings) {
     checkSite(site)
-    checkHolds(site, terms)
+    checkActions(site, terms)
   }
   return settings
 }
@@ -383,7 +394,30 @@ function checkSite(site: string): void {
   if (builtIn !== undefined) throw unknownSiteError(site, builtIn)
 }
 
-function checkHolds(site: string, terms: readonly ParsedTerm[]): void {
-  const isSynchronous = declared.get(site)?.canHold === false
-  if (isSynchronous && terms.some(({ action }) => isHold(action))) throw cannotHoldError(site, 'site')
+function checkActions(site: string, terms: readonly ParsedTerm[]): void {
+  for (const { action } of terms) {
+    if (isHold(action) && declared.get(site)?.canHold === false) throw cannotHoldError(site, 'site')
+    if (action.kind === 'return' && isMistyped(site, action.value)) throw notAnErrnoError(site, action.value)
+  }
+}
+
+/** The value that a callback returns cannot be checked any earlier. */
+function performChecked(action: FailpointAction, site: string): FailpointReturn | undefined {
+  const result = perform(action, site)
+  if (isMistyped(site, result?.value)) refuseAtHit(notAnErrnoError(site, result.value))
+  return result
+}
+
+/** Such a value would inject a harmless rejection, instead of the error that the test means. */
+const isMistyped = (site: string, value: string | undefined): value is string =>
+  value !== undefined && declared.get(site)?.injectsErrno === true && !isErrnoName(value)
+
+/** Names the variable in an error, which reaches the user from whichever call first uses the registry. */
+function parseVariable<T>(name: keyof FailpointEnvironment, parse: () => T): T {
+  try {
+    return parse()
+  } catch (error) {
+    if (!(error instanceof FailpointUsageError)) throw error
+    throw new FailpointUsageError(error.code, `In the environment variable ${name}: ${error.message}`)
+  }
 }

@@ -1,9 +1,6 @@
 /** Identifies the errors of system calls, in each form in which Node.js and the native modules deliver them. */
-import { constants } from 'node:os'
 import { isNativeError } from 'node:util/types'
-
-/** The C library of Windows has no `EDQUOT`, but a test may inject it. It gets Windows's own code for an exceeded quota. */
-export const errnoValues: typeof constants.errno = Object.assign({ EDQUOT: 1295 }, constants.errno)
+import { errnoValues } from '../../failpoints/index.ts'
 
 const errnos: ReadonlyMap<unknown, number> = new Map(Object.entries(errnoValues))
 

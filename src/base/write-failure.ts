@@ -5,7 +5,12 @@
  */
 
 import { isNativeError } from 'node:util/types'
-import { FailpointError, type FailpointRegistry, type FailpointReturn } from '../../failpoints/index.ts'
+import {
+  errnoValues,
+  FailpointError,
+  type FailpointRegistry,
+  type FailpointReturn,
+} from '../../failpoints/index.ts'
 import {
   CorruptionError,
   type FailureReason,
@@ -14,7 +19,7 @@ import {
   ReadFailedError,
   WriteFailedError,
 } from './errors.ts'
-import { errnoOf, errnoValues, hasCode } from './system-errors.ts'
+import { errnoOf, hasCode } from './system-errors.ts'
 
 interface WriteFailure {
   readonly reason: FailureReason
@@ -112,9 +117,7 @@ export function classifyWriteFailure(error: unknown): WriteFailure | undefined {
   if (error instanceof FailpointError) return { reason: 'injected', inDoubt: false }
   if (error instanceof DiskChangedError) return { reason: 'io', inDoubt: true }
   const code = errnoOf(error)
-  if (error instanceof InjectedFailure) {
-    return (code === undefined ? undefined : failures.get(code)) ?? { reason: 'injected', inDoubt: false }
-  }
+  if (error instanceof InjectedFailure && code === undefined) return { reason: 'injected', inDoubt: false }
   return code === undefined ? undefined : (failures.get(code) ?? { reason: 'other', inDoubt: true })
 }
 

@@ -49,6 +49,17 @@ test('throws on first use if the seed is malformed', () => {
   expect(() => registry.sites()).toThrow('a seed must be an integer from 0 to 4294967295, not "12x"')
 })
 
+test.each([
+  ['FAILPOINTS', 'a=crsh'],
+  ['FAILPOINTS', 'log.comit.before=crash'],
+  ['FAILPOINTS', 'log.commit.before=pause'],
+  ['FAILPOINTS', 'log.commit.before=return("EIO")'],
+  ['FAILPOINTS_SEED', 'x'],
+])('the error for %s=%s names the variable', (name, value) => {
+  const registry = new FailpointRegistry({ environment: { [name]: value } })
+  expect(() => registry.hit('a')).toThrow(`In the environment variable ${name}: `)
+})
+
 test('uses FAILPOINTS_SEED unless the seed option is set', () => {
   const environment = { FAILPOINTS_SEED: '42' }
   expect(new FailpointRegistry({ environment }).seed).toBe(42)

@@ -245,7 +245,7 @@ describe('a callback', () => {
     expect(registry.hit('a')).toBeUndefined()
   })
 
-  test.each([1, false, 'EIO', null, {}, new Set(), { value: 1 }, ['EIO'].values().next()])(
+  test.each([1, false, 'text', null, {}, new Set(), { value: 1 }, ['EIO'].values().next()])(
     'injects nothing by returning %j',
     (result) => {
       const registry = createRegistry()
@@ -253,6 +253,17 @@ describe('a callback', () => {
       expect([registry.hit('a'), registry.hitAsync('a')]).toStrictEqual([undefined, undefined])
     },
   )
+
+  test.each([
+    'EIO',
+    { code: 'EIO' },
+    { kind: 'error', code: 'EIO' },
+    Object.assign(new Error(), { code: 'EIO' }),
+  ])('is refused if it returns the system error %j without { value }', (result) => {
+    const registry = createRegistry()
+    registry.arm('a', () => result as never)
+    expect(errorOf(() => registry.hit('a'))).toHaveProperty('code', 'FAILPOINT_INVALID_RETURN')
+  })
 
   test('is refused by arm() if it is async', () => {
     const registry = createRegistry()
@@ -383,3 +394,19 @@ test.each([0, 1, 2])('%i*off->return fires after that many hits', (skipped) => {
   registry.arm('app.site', `${skipped}*off->return`)
   expect([0, 1, 2].findIndex(() => registry.hit('app.site') !== undefined)).toBe(skipped)
 })
+
+test.each(['"EIO"', "'EIO'", 'eio', ' EIO', '5', '', 'toString'])(
+  'only a site of your own accepts return(%s), which names no system error',
+  (value) => {
+    const [registry, site] = [createRegistry(), 'log.commit.before']
+    const refusal = { code: 'FAILPOINT_INVALID_RETURN', message: expect.stringContaining('return(EIO)') }
+    expect(errorOf(() => registry.arm(site, `1*off->return(${value})`))).toMatchObject(refusal)
+    expect(errorOf(() => registry.configure(`a=off;${site}=return(${value})`))).toMatchObject(refusal)
+    expect(registry.armedCount).toBe(0)
+    registry.arm(site, () => ({ value }))
+    expect(errorOf(() => registry.hit(site))).toMatchObject(refusal)
+    expect(errorOf(() => registry.hitAsync(site))).toMatchObject(refusal)
+    registry.arm('a', `return(${value})`)
+    expect(registry.hit('a')).toStrictEqual({ value })
+  },
+)

@@ -19,6 +19,7 @@ import { SharedBlocks } from './shared-blocks.ts'
 import {
   type DiskCall,
   type DiskFault,
+  isDiskFault,
   isReadOnly,
   type Kernel,
   SimulatedFile,
@@ -55,7 +56,10 @@ export interface SimulatedDiskOptions {
  * @see Rebello et al. 2020, Can Applications Recover from fsync Failures?
  */
 export class SimulatedDisk implements FileSystem {
-  /** Called before each system call. It may return a fault to inject, and may call {@link crash}. */
+  /**
+   * Called before each system call. It returns a fault to inject or `undefined`, and may call {@link crash}. After
+   * any other result, every call on this disk throws `InvalidArgumentError`.
+   */
   onCall: ((call: DiskCall) => DiskFault | undefined) | undefined
   /** Growing a file beyond this total fails with `ENOSPC`. So can an overwrite after {@link shareBlocks}. */
   capacityBytes: number
@@ -70,6 +74,8 @@ export class SimulatedDisk implements FileSystem {
   readonly #pendingDeletions = new Map<Inode, Link>()
   /** The result of `#linkedInodes` for one state. Walking the tree would dominate the cost of `stat`. */
   #linked: { readonly state: DiskState; readonly inodes: readonly Inode[] } | undefined
+  /** Set once `onCall` has returned an invalid fault. It is thrown again, because a store may swallow it. */
+  #misuse: InvalidArgumentError | undefined
 
   /** @throws {InvalidArgumentError} If an option is unknown or out of range. */
   constructor(options: SimulatedDiskOptions = {}) {
@@ -103,8 +109,7 @@ export class SimulatedDisk implements FileSystem {
       flushes: 0,
       scheduler: new Scheduler(random, delayTicks),
       random,
-      faultFor: (call) =>
-        this.onCall?.(sep === '/' ? call : { ...call, path: `/${splitPath(call.path).join('/')}` }),
+      faultFor: (call) => this.#faultFor(call),
       freeBytes: () => this.#freeBytes(),
       stat: (inode) => this.#stat(inode),
       onClose: (inode) => this.#finishDeletion(inode),
@@ -280,12 +285,25 @@ export class SimulatedDisk implements FileSystem {
   }
 
   #fork(state: DiskState, seed = this.#kernel.random(2 ** 32)): SimulatedDisk {
+    if (this.#misuse) throw this.#misuse
     const disk = new SimulatedDisk({ seed, delayTicks: this.#delayTicks, rules: this.#rules })
     disk.capacityBytes = this.capacityBytes
     disk.renameNeedsSpace = this.renameNeedsSpace
     disk.#kernel.state = state
     disk.#kernel.sharedBlocks = this.#kernel.sharedBlocks.clone()
     return disk
+  }
+
+  #faultFor(call: DiskCall): DiskFault | undefined {
+    if (this.#misuse) throw this.#misuse
+    const fault = this.onCall?.(sep === '/' ? call : { ...call, path: `/${splitPath(call.path).join('/')}` })
+    if (fault === undefined || isDiskFault(fault)) return fault
+    this.#misuse = new InvalidArgumentError(
+      'onCall',
+      `Invalid result ${formatValue(fault)} of onCall: expected undefined, { kind: 'short' }, { kind: 'hang' }, ` +
+        "or { kind: 'error', code } with a code such as 'EIO'. The function must be synchronous",
+    )
+    throw this.#misuse
   }
 
   #begin(syscall: DiskCall['syscall'], path: string): void {

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { isErrnoName } from '../../../failpoints/index.ts'
 import type { FileStats, LockMode, OpenFile, OpenMode } from '../files/index.ts'
 import type { Content } from './content.ts'
 import type { DiskChange, Inode } from './disk-change.ts'
@@ -36,6 +37,12 @@ export type DiskFault =
   | { readonly kind: 'short' }
   /** Suspends the call until `resume()`. Affects only asynchronous calls. */
   | { readonly kind: 'hang' }
+
+export function isDiskFault(value: unknown): value is DiskFault {
+  const { kind, code, ...unknown }: { kind?: unknown; code?: unknown } = Object(value)
+  if (Object.keys(unknown).length > 0) return false
+  return kind === 'error' ? isErrnoName(code) : (kind === 'short' || kind === 'hang') && code === undefined
+}
 
 /** The state that a disk shares with its open files. */
 export interface Kernel {

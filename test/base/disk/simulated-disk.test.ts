@@ -162,3 +162,24 @@ test('a relative path starts at the root of the disk, whatever the working direc
   openLog('log', { fileSystem: disk, create: true }).close()
   expect(new Path('/', disk).names().sort()).toEqual(['log', 'renamed'])
 })
+
+test.for<unknown>([
+  'EIO',
+  5,
+  { code: 'EIO' },
+  { kind: 'error' },
+  { kind: 'error', code: 'eio' },
+  { kind: 'EIO' },
+  { kind: 'short', code: 'ENOSPC' },
+  { kind: 'short', bytes: 3 },
+  Object.assign(new Error('EIO'), { code: 'EIO' }),
+  Promise.resolve({ kind: 'error', code: 'EIO' }),
+])('refuses %o as a fault, and again after a store has swallowed the error', async (fault) => {
+  const disk = new SimulatedDisk()
+  const file = disk.openSync('/f', 'create')
+  disk.onCall = () => fault as never
+  await expect(file.flush()).rejects.toMatchObject({ name: 'InvalidArgumentError', argument: 'onCall' })
+  disk.onCall = undefined
+  for (const call of [() => disk.statSync('/f'), () => disk.crash(), () => disk.kill()])
+    expect(call).toThrow(InvalidArgumentError)
+})

@@ -9,9 +9,10 @@ const keys = ['a', 'b']
 const steps = fc.array(
   fc.oneof(
     fc.record({
-      kind: fc.constantFrom('put', 'failed put'),
+      kind: fc.constantFrom('put', 'failed put', 'interrupted put'),
       key: fc.constantFrom(...keys),
-      value: fc.string(),
+      // A value must span several sectors of 512 bytes, or a power failure can hardly tear it.
+      value: fc.string({ maxLength: 2000, size: 'max' }),
     }),
     fc.record({ kind: fc.constant('power failure') }),
   ),
@@ -33,6 +34,14 @@ await fc.assert(
       } else if (step.kind === 'failed put') {
         failpoints.arm('store.before_rename', '1*throw')
         await assert.rejects(store.put(step.key, step.value), FailpointError)
+      } else if (step.kind === 'interrupted put') {
+        // The power fails before one of the system calls. The key may then have its old value or its new one.
+        const crashes: SimulatedDisk[] = []
+        disk.onCall = () => void crashes.push(disk.crash())
+        await store.put(step.key, step.value)
+        disk = crashes[seed % crashes.length] ?? assert.fail('The put made no system call')
+        store = new FileStore(disk, '/')
+        if ((await store.get(step.key)) === step.value) model.set(step.key, step.value)
       } else {
         disk = disk.crash()
         store = new FileStore(disk, '/')

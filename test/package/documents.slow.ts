@@ -12,7 +12,10 @@ import {
   root,
   run,
   snippets,
+  toJavaScript,
 } from '../support/document-examples.ts'
+import { runWithEdits, type SourceEdit } from '../support/mutation.ts'
+import { testSeed } from '../support/property-parameters.ts'
 
 /** Extracts the `npx holdfast` commands from shell blocks. */
 function commands(name: string): string[] {
@@ -106,6 +109,24 @@ test('the command in docs/failpoints.md kills a program at its seventh commit', 
   )
   const { stdout } = spawnSync('sh', ['-c', command], { cwd: project, encoding: 'utf8' })
   expect(stdout).toBe('1\n2\n3\n4\n5\n6\n')
+})
+
+describe.each(['README.md', 'docs/testing.md'])('the crash property in %s', (page) => {
+  test.for<[string, SourceEdit]>([
+    [
+      'a torn write, so it finds a log without checksums',
+      ['src/storage/journal/record.ts', 'return checksumOf(segment, body, bodyEnd) ===', 'return -1 !=='],
+    ],
+    [
+      'a new segment, so it finds a log that forgets the earlier ones',
+      ['src/storage/log/journal-log/open-log.ts', '() => content.encodeSummary()', '() => emptyLogSummary'],
+    ],
+  ])('reaches %s', async ([, bug]) => {
+    const script = join(newProject(), 'property.mjs')
+    const code = snippets(page).find((snippet) => snippet.includes('fast-check')) ?? ''
+    writeFileSync(script, toJavaScript(code.replace('numRuns:', `seed: ${testSeed}, endOnFailure: true, $&`)))
+    expect(await runWithEdits(script, [], [bug])).toContain('Property failed')
+  })
 })
 
 describe('the README', () => {

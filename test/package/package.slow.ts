@@ -118,7 +118,7 @@ test('the crash-test tutorial fails, passes after its fix, and finds the bugs of
     return spawnSync(installed('.bin/tsx'), ['main.ts'], { cwd: directory, encoding: 'utf8' })
   }
   const original = readFileSync(join(directory, 'store.ts'), 'utf8')
-  expect(runWith(original).stderr).toMatch(/Counterexample: .*"put".*"power failure"/)
+  expect(runWith(original).stderr).toMatch(/Counterexample: .*"put".*"(power failure|interrupted put)"/)
 
   const tutorial = readFileSync(join(directory, 'README.md'), 'utf8')
   const [, context = '', added = ''] = /^```diff\n (.*\n)\+(.*\n)```$/m.exec(tutorial) ?? []

@@ -1,6 +1,11 @@
 /** Exit codes of the `holdfast` command. */
 import { FailpointUsageError } from '../../failpoints/index.ts'
-import { HoldfastError, InvalidArgumentError, LogNotFoundError } from '../base/index.ts'
+import {
+  HoldfastError,
+  IdentityMismatchError,
+  InvalidArgumentError,
+  LogNotFoundError,
+} from '../base/index.ts'
 import { CliUsageError, InconclusiveError } from './errors.ts'
 import { isIntegrityError } from './stores/store.ts'
 
@@ -23,9 +28,13 @@ export type ExitCode = (typeof exitCodes)[keyof typeof exitCodes]
 
 /** Returns the exit code for a command that threw `error`. */
 export function exitCodeForError(error: unknown): ExitCode {
-  const isUsageError = [CliUsageError, FailpointUsageError, InvalidArgumentError, LogNotFoundError].some(
-    (kind) => error instanceof kind,
-  )
+  const isUsageError = [
+    CliUsageError,
+    FailpointUsageError,
+    IdentityMismatchError,
+    InvalidArgumentError,
+    LogNotFoundError,
+  ].some((kind) => error instanceof kind)
   if (isUsageError) return exitCodes.usage
   if (isIntegrityError(error)) return exitCodes.checkFailed
   if (error instanceof HoldfastError || error instanceof InconclusiveError) return exitCodes.inconclusive

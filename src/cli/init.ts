@@ -3,8 +3,7 @@
  * missing volume causes an error instead of an empty store.
  */
 import { statfsSync } from 'node:fs'
-import { Path } from '../base/files/index.ts'
-import { LogNotFoundError } from '../base/index.ts'
+import { findStoreKinds, Path } from '../base/files/index.ts'
 import { openLog, SharedJournal } from '../storage/log/index.ts'
 import { CliUsageError } from './errors.ts'
 import { type ExitCode, exitCodes } from './exit-codes.ts'
@@ -32,7 +31,7 @@ export async function init(
   directory: string,
   { shared = false }: { readonly shared?: boolean } = {},
 ): Promise<ExitCode> {
-  if (exists(() => openLog(directory)) || exists(() => SharedJournal.open(directory)))
+  if (findStoreKinds(new Path(directory)).length > 0)
     throw new CliUsageError(`${directory} already contains a store: nothing was changed`)
   const store = shared
     ? SharedJournal.open(directory, { create: true })
@@ -49,15 +48,4 @@ function findFileSystemWarning(directory: string): string | undefined {
   const { freeBytes } = new Path(directory).space()
   if (warning !== undefined || freeBytes >= minFreeBytes) return warning
   return `has only ${freeBytes} bytes free, so new entries will soon be rejected. Free some space`
-}
-
-/** Returns whether `open` finds a store. Throws if one exists but is corrupt or locked. */
-function exists(open: () => { close(): void }): boolean {
-  try {
-    open().close()
-    return true
-  } catch (error) {
-    if (error instanceof LogNotFoundError) return false
-    throw error
-  }
 }

@@ -1,7 +1,12 @@
 /** Checks `assertDurable` against real stores, with changes on each side of their flush. */
 import { AssertionError } from 'node:assert'
 import { describe, expect, test } from 'vitest'
-import { createCborCodec, InvalidArgumentError, LogNotFoundError } from '../../src/api/holdfast.ts'
+import {
+  createCborCodec,
+  IdentityMismatchError,
+  InvalidArgumentError,
+  LogNotFoundError,
+} from '../../src/api/holdfast.ts'
 import { SimulatedDisk } from '../../src/base/disk/index.ts'
 import { assertDurable, type PaxosClaim, type RaftClaim } from '../../src/simulation/index.ts'
 import { PaxosStorage } from '../../src/storage/paxos/index.ts'
@@ -135,11 +140,14 @@ describe('Paxos', () => {
     [{ vote: 1 }, 'claim.term'],
     [{ term: 1, index: 1 }, 'Unknown field "index"'],
     [{ term: 1, entries: { index: 1 } }, 'claim.entries.term'],
-    [{ term: 1 }, /Raft/],
   ] as const)('refuses the claim %j', ([claim, problem]) => {
     const check = open().claiming(claim as PaxosClaim)
     expect(check).toThrow(InvalidArgumentError)
     expect(check).toThrow(problem)
+  })
+
+  test('refuses a claim of Raft', () => {
+    expect(open().claiming({ term: 1 } as never)).toThrow(IdentityMismatchError)
   })
 })
 

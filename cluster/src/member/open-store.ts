@@ -1,6 +1,6 @@
 /** Opens a member's store for its protocol. */
 
-import { IdentityMismatchError, InvalidArgumentError, LogNotFoundError, type Protocol } from 'holdfast'
+import { LogNotFoundError, type Protocol } from 'holdfast'
 import type { StoreSettings } from '../context/driver.ts'
 import { PaxosStore } from '../paxos/store.ts'
 import { RaftStore } from '../raft/store.ts'
@@ -12,7 +12,7 @@ const createAdvice =
 
 /**
  * @throws {LogNotFoundError} If `directory` has no store, and none may be created.
- * @throws {IdentityMismatchError} If the other protocol has written the store.
+ * @throws {IdentityMismatchError} If the directory holds another kind of store, or one of the other protocol.
  * @throws {InvalidArgumentError} If the directory holds an unfinished restore.
  */
 export function openStore(protocol: Protocol, directory: string, settings: StoreSettings): MemberStore {
@@ -21,13 +21,6 @@ export function openStore(protocol: Protocol, directory: string, settings: Store
     const options = { ...settings, allowMissingSegments: true }
     return protocol === 'raft' ? new RaftStore(directory, options) : new PaxosStore(directory, options)
   } catch (error) {
-    if (error instanceof InvalidArgumentError && error.argument === 'log') {
-      const other = protocol === 'raft' ? 'paxos' : 'raft'
-      throw new IdentityMismatchError(
-        directory,
-        `it belongs to a ${other} member, expected a ${protocol} member. Check the directory and protocol options`,
-      )
-    }
     if (!(error instanceof LogNotFoundError)) throw error
     // The store's message recommends `create: true`, which is not a valid option for a member.
     throw new LogNotFoundError(settings.name, error.message.replace('`create: true`', createAdvice))

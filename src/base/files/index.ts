@@ -26,3 +26,4 @@ export { openPinned, PinLostError, PinnedFiles, tryLockIfSupported } from './pin
 export { maxAddressSpace } from './process-limits.ts'
 export * from './read-write.ts'
 export { removeFile, removeTree, unlinkFile } from './remove-file.ts'
+export * from './store-kind.ts'

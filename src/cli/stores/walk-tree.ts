@@ -1,8 +1,13 @@
 /** Lists the directories that may hold stores, at any depth and through symbolic links. */
 import { join } from 'node:path'
-import { type DirectoryEntry, lockFileName, type Path } from '../../base/files/index.ts'
+import {
+  type DirectoryEntry,
+  generationPattern,
+  holdsLmdbState,
+  lockFileName,
+  type Path,
+} from '../../base/files/index.ts'
 import { hasCode } from '../../base/index.ts'
-import { holdsLmdbState } from '../../state/kv/index.ts'
 import { isTemporaryName } from '../../storage/journal/index.ts'
 import { parseSnapshotId, stripStateSuffix } from '../../storage/snapshots/index.ts'
 
@@ -40,7 +45,7 @@ export function walkTree(root: Path): Listing[] {
     visited.add(id)
     const isLmdbState = holdsLmdbState(directory)
     const isOwn = (entry: DirectoryEntry) =>
-      isStoreEntry(entry) || (isLmdbState && /^gen-\d{8}$/.test(entry.name))
+      isStoreEntry(entry) || (isLmdbState && generationPattern.test(entry.name))
     const names = entries.filter(isOwn).map(({ name }) => name)
     listings.push({ directory, relativePath, names, isLmdbState })
     for (const entry of entries) {

@@ -111,7 +111,8 @@ export interface Breach {
  *
  * @param directory The directory that was passed to `RaftStorage.open` or `PaxosStorage.open`.
  * @throws {AssertionError} If the claim would not hold. The message shows the durable state.
- * @throws {InvalidArgumentError} If the claim is malformed, or does not match the store's protocol.
+ * @throws {InvalidArgumentError} If the claim is malformed.
+ * @throws {IdentityMismatchError} If the store is of another kind or protocol than the claim.
  * @throws {LogNotFoundError} If `directory` has no store.
  */
 export function assertDurable(disk: SimulatedDisk, directory: string, claim: RaftClaim | PaxosClaim): void {

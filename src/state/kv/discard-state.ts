@@ -6,14 +6,16 @@
  */
 
 import {
+  assertStoreKind,
   flushDirectorySync,
   makeDirectoryDurable,
   OwnerLock,
   type Path,
   readLockFile,
+  stateKinds,
 } from '../../base/files/index.ts'
-import { IdentityMismatchError, withOpenErrors } from '../../base/index.ts'
-import { identifyJournal, isTemporaryName } from '../../storage/journal/index.ts'
+import { withOpenErrors } from '../../base/index.ts'
+import { isTemporaryName } from '../../storage/journal/index.ts'
 import { removeAllGenerations } from './lmdb-state/current-file.ts'
 
 interface DiscardOptions {
@@ -29,16 +31,13 @@ const fileStatePattern = /^(segment|reserve|checkpoint)-\d{10}$/
  * Discards the state atomically and durably.
  *
  * @throws {LogLockedError} If the state is open.
- * @throws {IdentityMismatchError} If the directory holds a log. Nothing is deleted.
+ * @throws {IdentityMismatchError} If the directory holds another kind of store. Nothing is deleted.
  * @throws {WriteFailedError} If a write fails. The next open finds either the whole state or none.
  */
 export function discardState(options: DiscardOptions): void {
   withOpenErrors(options.name, () => {
     makeDirectoryDurable(options.directory)
-    withLock(options, (lock) => {
-      assertNoLog(options)
-      deleteFiles(options.directory, lock)
-    })
+    withLock(options, (lock) => deleteFiles(options.directory, lock))
   })
 }
 
@@ -58,18 +57,6 @@ export function completeDiscard(options: DiscardOptions): boolean {
   })
 }
 
-/**
- * Refuses to delete a log. If the wrong volume is mounted, the state directory may hold one. Its files have
- * the same names as those of a state, and opening it fails as if the state were corrupt.
- */
-function assertNoLog({ name, directory }: DiscardOptions): void {
-  if (identifyJournal(directory)?.kind !== 'log') return
-  throw new IdentityMismatchError(
-    `state machine "${name}"`,
-    `${directory.absolute} holds a log. Use this node's own state directory`,
-  )
-}
-
 function deleteFiles(directory: Path, lock: OwnerLock): void {
   // A mark that is visible may not be durable, so it is always written again. The lock file may be new.
   lock.recordDiscarded(true)
@@ -80,9 +67,13 @@ function deleteFiles(directory: Path, lock: OwnerLock): void {
   flushDirectorySync(directory)
 }
 
+/** If the wrong volume is mounted, the directory may hold a log, whose files have the same names as those of a state. */
 function withLock({ directory, allowUnlocked }: DiscardOptions, work: (lock: OwnerLock) => void): void {
+  assertStoreKind(directory, ...stateKinds)
   const lock = OwnerLock.acquire(directory, { allowUnlocked })
   try {
+    // Another store may have been created before the lock was taken.
+    assertStoreKind(directory, ...stateKinds)
     work(lock)
   } finally {
     lock.release()

@@ -5,6 +5,7 @@
 
 import { randomBytes } from 'node:crypto'
 import {
+  assertStoreKind,
   bestEffort,
   flushDirectorySync,
   hasStoreId,
@@ -18,7 +19,6 @@ import { flushStore } from './copied-store.ts'
 import { encodeSegmentSummary, listSegments } from './find-journal.ts'
 import { recordBytes, recordHeaderBytes, wrapSegment, writeRecordHeader } from './record.ts'
 import { defaultReserveBytes, Reserve } from './reserve.ts'
-import { identifyJournal } from './salvage.ts'
 import { allocateFileSync, isTemporaryName } from './segment-file.ts'
 import {
   encodeSegmentHeader,
@@ -54,12 +54,13 @@ interface ClaimOptions {
  * releases the returned lock. See {@link OwnerLock.acquire} for locking errors.
  *
  * @throws {LogNotFoundError} If there is no journal and `create` is false.
+ * @throws {IdentityMismatchError} If the directory holds another kind of store.
  * @throws {CorruptionError} If a journal was created here but all its segments are missing.
  */
 export function claimJournal(directory: Path, options: ClaimOptions): OwnerLock {
   const { create, allowUnlocked } = options
+  assertJournalExists(directory, options, create)
   if (create) makeDirectoryDurable(directory)
-  else assertJournalExists(directory, options)
   const lock = OwnerLock.acquire(directory, { allowUnlocked })
   try {
     assertNoWriter(directory)
@@ -69,9 +70,10 @@ export function claimJournal(directory: Path, options: ClaimOptions): OwnerLock 
         (error) => directory.join(name).isDeleted() || options.report('clean_up', error),
       )
     flushStore(lock)
-    if (create) {
+    if (create && listSegments(directory).length === 0) {
+      // Another store may have been created before the lock was taken.
       assertJournalExists(directory, options, create)
-      if (listSegments(directory).length === 0) createFirstSegment(directory, options)
+      createFirstSegment(directory, options)
     }
     return lock
   } catch (error) {
@@ -84,7 +86,8 @@ export function claimJournal(directory: Path, options: ClaimOptions): OwnerLock 
  * Checks that `directory` holds a journal of the given kind.
  *
  * @param allowMissing Also accept a directory that has never held a store.
- * @throws {LogNotFoundError} If there is no journal, or the directory holds another kind of store.
+ * @throws {LogNotFoundError} If there is no journal.
+ * @throws {IdentityMismatchError} If the directory holds another kind of store.
  * @throws {CorruptionError} If a journal was created here but all its segments are missing.
  */
 export function assertJournalExists(
@@ -92,26 +95,18 @@ export function assertJournalExists(
   { log, kind }: Pick<ClaimOptions, 'log' | 'kind'>,
   allowMissing = false,
 ): void {
-  if (listSegments(directory).length > 0) {
-    const found = identifyJournal(directory)?.kind ?? kind
-    if (found === kind) return
-    throw new LogNotFoundError(
-      log,
-      `No ${kind} found in ${directory}: the directory holds a ${found}. Check the path`,
-    )
-  }
-  const isLmdb = directory.join('data.mdb').exists()
-  if (!isLmdb && hasStoreId(directory)) {
+  assertStoreKind(directory, kind)
+  if (listSegments(directory).length > 0) return
+  if (hasStoreId(directory))
     throw new CorruptionError(
       { log },
       `a store was created in ${directory}, but all of its segments are missing`,
     )
-  }
-  if (allowMissing && !isLmdb) return
-  const advice = isLmdb
-    ? 'the directory holds an LMDB file. Open it with `openLmdbLog` from `holdfast/lmdb`'
-    : 'check that the volume is mounted. On the first start, create the store with `holdfast init` or `create: true`'
-  throw new LogNotFoundError(log, `No log found in ${directory}: ${advice}`)
+  if (allowMissing) return
+  throw new LogNotFoundError(
+    log,
+    `No log found in ${directory}: check that the volume is mounted. On the first start, create the store with \`holdfast init\` or \`create: true\``,
+  )
 }
 
 /**

@@ -13,15 +13,20 @@
  */
 
 import { crc32 } from 'node:zlib'
-import { numberedName } from '../../base/files/index.ts'
+import {
+  hasSegmentHeader,
+  journalKinds,
+  numberedName,
+  segmentHeaderBytes,
+  segmentMagic,
+} from '../../base/files/index.ts'
 import { CorruptionError, FormatVersionError } from '../../base/index.ts'
 
-export const segmentHeaderBytes = 64
+export { segmentHeaderBytes }
+
 export const journalIdBytes = 16
-const magic = Buffer.from('HOLDFAST')
 const version = 4
 
-const journalKinds = ['log', 'state machine', 'shared journal'] as const
 export type JournalKind = (typeof journalKinds)[number]
 
 export interface SegmentHeader {
@@ -62,7 +67,7 @@ export function encodeSegmentHeader(
   { kind, journalId, sequence, fileBytes, reserveBytes = 0 }: SegmentHeader,
 ): void {
   bytes.fill(0, 0, segmentHeaderBytes)
-  magic.copy(bytes)
+  segmentMagic.copy(bytes)
   bytes.writeUInt32LE(version, 8)
   bytes.writeUInt32LE(journalKinds.indexOf(kind), 12)
   journalId.copy(bytes, 16)
@@ -77,9 +82,7 @@ export function encodeSegmentHeader(
  * @throws {FormatVersionError} If the segment has another format version.
  */
 export function decodeSegmentHeader(log: string, bytes: Buffer): SegmentHeader | undefined {
-  if (bytes.length < segmentHeaderBytes || crc32(bytes.subarray(0, 60)) !== bytes.readUInt32LE(60))
-    return undefined
-  if (magic.compare(bytes, 0, magic.length) !== 0) return undefined
+  if (!hasSegmentHeader(bytes)) return undefined
   const found = bytes.readUInt32LE(8)
   if (found !== version) throw new FormatVersionError(log, found, version, 'a segment')
   const kindNumber = bytes.readUInt32LE(12)

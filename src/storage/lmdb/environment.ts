@@ -11,6 +11,7 @@ import { resolve } from 'node:path'
 import { setImmediate } from 'node:timers/promises'
 import type { FailpointRegistry } from '../../../failpoints/index.ts'
 import {
+  assertStoreKind,
   bestEffort,
   freeBytesReader,
   isDsyncDurable,
@@ -20,6 +21,7 @@ import {
   readLockFile,
   thisProcess,
   tryLockIfSupported,
+  wrongKindError,
 } from '../../base/files/index.ts'
 import {
   type BackgroundReporter,
@@ -32,7 +34,6 @@ import {
   classifyWriteFailure,
   DiskChangedError,
   hitLikeSystemCall,
-  IdentityMismatchError,
   InvalidArgumentError,
   LogLockedError,
   notify,
@@ -206,7 +207,7 @@ export class LmdbEnvironment {
    * @throws {LogLockedError} If the environment already has an owner.
    * @throws {LogNotFoundError} If it does not exist and `create` is false, or another program created it.
    * @throws {InvalidArgumentError} If `directory` is a file.
-   * @throws {IdentityMismatchError} If it belongs to a key-value store.
+   * @throws {IdentityMismatchError} If the directory holds another kind of store.
    * @throws {CorruptionError} If the data file is missing, truncated or overwritten.
    * @throws {FormatVersionError} If another version wrote the data file.
    * @throws {WriteFailedError} If the directory is not writable.
@@ -243,9 +244,12 @@ export class LmdbEnvironment {
   static #open(path: string, options: LmdbEnvironmentOptions, owner: EnvironmentOwner): LmdbEnvironment {
     const { create = false, allowUnlocked = false, observer } = options
     return withOpenErrors(path, () => {
+      assertStoreKind(new Path(path), storeIdOf(owner.kind))
       prepareDirectory(path, create)
       const lock = OwnerLock.acquire(new Path(path), { allowUnlocked })
       try {
+        // Another store may have been created before the lock was taken.
+        if (lock.store !== storeIdOf(owner.kind)) assertStoreKind(new Path(path), storeIdOf(owner.kind))
         prepareDataFile(path, create, lock)
         return new LmdbEnvironment(path, owner, lock, observer)
       } catch (error) {
@@ -275,11 +279,7 @@ export class LmdbEnvironment {
       this.#fileToFlush = isDsyncDurable ? undefined : new Path(this.#dataFile).open('write')
       this.catalog = new Catalog(directory, this.#root, readLockFile(new Path(directory)), kind)
       const found = this.catalog.environmentKind
-      if (found !== kind)
-        throw new IdentityMismatchError(
-          `the LMDB environment in ${directory}`,
-          `its kind is "${found}", expected "${kind}". Check the path`,
-        )
+      if (found !== kind) throw wrongKindError(new Path(directory), [storeIdOf(found)])
       this.collector = new Collector(directory, this.catalog, (name) => this.#borrow(name))
       this.#preallocator.databaseCount = this.catalog.count()
       // The last commit may exist only in the page cache, or a failed commit may be on disk but invisible. In

@@ -15,7 +15,6 @@ export {
 } from './environment.ts'
 export { toCorruptionError } from './lmdb-errors.ts'
 export * from './log-records.ts'
-export { storeIdOf } from './marker.ts'
 export {
   bytesPerRange,
   bytesToFree,

@@ -15,7 +15,7 @@ import {
   writeU32,
   writeU64,
 } from '../../base/codec/index.ts'
-import type { LockContent } from '../../base/files/index.ts'
+import type { LockContent, StoreKind } from '../../base/files/index.ts'
 import { CorruptionError, FormatVersionError, LogNotFoundError } from '../../base/index.ts'
 import { LmdbDatabase } from './database.ts'
 import type { NativeRoot } from './native.ts'
@@ -34,7 +34,7 @@ export interface Marker {
 }
 
 /** Returns the store ID in the lock file, which tells the kind of an environment even if its data file is lost. */
-export function storeIdOf(kind: EnvironmentKind): string {
+export function storeIdOf(kind: EnvironmentKind): StoreKind {
   return `LMDB ${kind}`
 }
 

@@ -11,7 +11,6 @@ import {
   makeDirectoryDurable,
   type OwnerLock,
   Path,
-  parseNumberedNames,
   publishFile,
 } from '../../base/files/index.ts'
 import { CorruptionError, LogNotFoundError } from '../../base/index.ts'
@@ -63,17 +62,11 @@ export function prepareDataFile(directory: string, create: boolean, lock: OwnerL
  *
  * @throws {CorruptionError} If the file is missing, but a dangling link, `lock.mdb` or the store
  *   marker in the lock file shows that it once existed.
- * @throws {LogNotFoundError} If the directory contains a file-based store.
  */
 export function hasDataFile(directory: string): boolean {
   if (new Path(dataFilePath(directory)).exists()) return true
   if (!statSync(directory, { throwIfNoEntry: false })?.isDirectory()) return false
   const names = readdirSync(directory)
-  if (parseNumberedNames('segment', names).length > 0)
-    throw new LogNotFoundError(
-      directory,
-      `${directory} contains a file-based log, not an LMDB data file. Open it with \`openLog\``,
-    )
   const leftover = names.find((name) => name === 'data.mdb' || name === 'lock.mdb')
   if (leftover === undefined && !hasStoreId(new Path(directory))) return false
   const detail = `the data file is missing, but ${leftover ?? 'the store marker'} exists (check that the volume is mounted)`

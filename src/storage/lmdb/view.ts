@@ -12,8 +12,10 @@ import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
 import {
+  assertStoreKind,
   DirectReads,
   findOwner,
+  lmdbKinds,
   Path,
   readFullySync,
   readLockFile,
@@ -56,6 +58,7 @@ export class LmdbView {
    * Copies the data file in `directory` and opens the copy.
    *
    * @throws {LogNotFoundError} If the directory has no Holdfast data file.
+   * @throws {IdentityMismatchError} If it holds another kind of store.
    * @throws {LogLockedError} If the owner's writes invalidated every copy attempt.
    * @throws {CorruptionError} If the data file is truncated or overwritten.
    * @throws {FormatVersionError} If another version wrote the data file.
@@ -67,6 +70,7 @@ export class LmdbView {
   }
 
   private constructor(directory: string) {
+    assertStoreKind(new Path(directory), ...lmdbKinds)
     if (!hasDataFile(directory))
       throw new LogNotFoundError(directory, `No log found in ${directory}. Check the path`)
     this.directory = directory

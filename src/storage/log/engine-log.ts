@@ -8,8 +8,8 @@ import {
   CorruptionError,
   checkObject,
   hitNeverInDoubt,
+  IdentityMismatchError,
   InjectedFailure,
-  InvalidArgumentError,
   messageOf,
   reportFailure,
   resolveFailpoints,
@@ -41,14 +41,15 @@ export class EngineLog {
   /** The kind that the first write must record. Opening writes nothing, so that it also works on a view. */
   #unrecordedKind: Protocol | undefined
 
-  /** @throws {InvalidArgumentError} If `log` is another kind of store. */
+  /** @throws {IdentityMismatchError} If `log` is another kind of store. */
   constructor(log: LogStore, { kind, failpoints, observer, sites }: EngineLogOptions) {
     checkObject('log', log, 'a log store, such as the result of `openLog`')
     this.log = log
     this.#failpoints = resolveFailpoints(failpoints)
     this.#observer = observer ?? silentObserver
     this.#sites = sites
-    this.#unrecordedKind = isUnclaimed(log, kind) ? kind : undefined
+    assertEngineKind(log, kind)
+    this.#unrecordedKind = readKind(log) === undefined ? kind : undefined
   }
 
   /**
@@ -127,19 +128,15 @@ export class EngineLog {
   }
 }
 
-/**
- * Returns whether `log` has yet to record its kind.
- * @throws {InvalidArgumentError} If it has recorded another, or has entries without one.
- */
-function isUnclaimed(log: LogStore, kind: Protocol): boolean {
+/** @throws {IdentityMismatchError} If `log` has recorded another kind, or has entries without one. */
+export function assertEngineKind(log: LogStore, kind: Protocol): void {
   const recorded = readKind(log)
-  if (recorded === kind) return false
-  if (recorded === undefined && log.nextIndex === 0) return true
+  if (recorded === kind || (recorded === undefined && log.nextIndex === 0)) return
   const found =
     recorded === undefined ? 'it is a plain log that is in use' : `it belongs to a ${titleOf(recorded)} node`
-  throw new InvalidArgumentError(
-    'log',
-    `Cannot use log "${log.name}" for ${titleOf(kind)}: ${found}. Use a separate log for each engine`,
+  throw new IdentityMismatchError(
+    `log "${log.name}" for ${titleOf(kind)}`,
+    `${found}. Check the path and the protocol, and use a separate log for each engine`,
   )
 }
 

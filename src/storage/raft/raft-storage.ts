@@ -21,7 +21,7 @@ import {
   type StoreObserver,
 } from '../../base/index.ts'
 import type { StoreOptions } from '../journal/index.ts'
-import { checkCodec, type LogStore, openLog, openLogOptionNames } from '../log/index.ts'
+import { assertEngineKind, checkCodec, type LogStore, openLog, openLogOptionNames } from '../log/index.ts'
 import {
   checkMeta,
   planVerifiedRecovery,
@@ -110,7 +110,7 @@ export class RaftStorage<T = Uint8Array> {
    * Takes ownership of an open log store and snapshot store, such as a `MemoryLog` and a
    * `MemorySnapshotStore`. `close()` closes both.
    *
-   * @throws {InvalidArgumentError} If the log store contains data written by another engine.
+   * @throws {IdentityMismatchError} If the log belongs to a Paxos node, or is a plain log with entries.
    * @throws {CorruptionError} If its first index disagrees with the stored purge boundary.
    */
   constructor(deps: RaftStorageDeps, options: RaftLogOptions<T> = {}) {
@@ -144,6 +144,8 @@ export class RaftStorage<T = Uint8Array> {
     const log = openLog(directory, logOptions)
     const shared = { name: log.name, failpoints, observer, fileSystem }
     try {
+      // Refuse another kind of log before the directory of the snapshots is created.
+      assertEngineKind(log, 'raft')
       return new RaftStorage(
         { log, snapshots: SnapshotStore.open(join(directory, 'snapshots'), shared) },
         { codec, failpoints, observer },

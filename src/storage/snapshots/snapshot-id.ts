@@ -7,9 +7,9 @@
  * entries, because terms never decrease.
  */
 import { randomBytes } from 'node:crypto'
+import { snapshotIdPattern } from '../../base/files/index.ts'
 
 const digits = 16
-const pattern = /^(\d{16})-(\d{16})-(\d{16})-[0-9a-f]{8}$/
 
 interface SnapshotIdFields {
   readonly index: number
@@ -26,7 +26,7 @@ export function createSnapshotId({ index, term, timestamp }: SnapshotIdFields): 
 
 /** Returns `undefined` if `name` is not a valid snapshot ID. */
 export function parseSnapshotId(name: string): SnapshotIdFields | undefined {
-  const found = pattern.exec(name)
+  const found = snapshotIdPattern.exec(name)
   if (found === null) return undefined
   const [index = 0, term = 0, timestamp = 0] = found.slice(1).map(Number)
   const isValid = [index, term, timestamp].every(Number.isSafeInteger)

@@ -74,7 +74,7 @@ describe.each(backends)('$name', (adapter) => {
     await machine.close()
     await expect(adapter.create(directory).disk.open({ storeId: 'two' })).rejects.toThrow(/another node/)
     const other = adapter === fileAdapter ? lmdbAdapter : fileAdapter
-    await expect(other.create(directory).disk.open({ storeId: 'one' })).rejects.toThrow(/Use that backend/)
+    await expect(other.create(directory).disk.open({ storeId: 'one' })).rejects.toThrow(IdentityMismatchError)
     await using reopened = adapter.create(directory)
     await reopened.disk.open({ storeId: 'one' })
   })

@@ -26,7 +26,6 @@ import {
   PoisonedError,
   WriteFailedError,
 } from '../../../src/base/index.ts'
-import { FileStateMachine } from '../../../src/state/kv/index.ts'
 import { listSegments, segmentName } from '../../../src/storage/journal/index.ts'
 import { type LogStore, openLog, openLogView } from '../../../src/storage/log/index.ts'
 import { needs } from '../../support/needs.ts'
@@ -94,18 +93,6 @@ describe('creation', () => {
     writeFileSync(join(directory, 'holdfast.lock'), '')
     expect(() => open(directory)).toThrow(LogNotFoundError)
     expect(open(directory, true).nextIndex).toBe(0)
-  })
-
-  test('reports which other kind of store occupies the directory', async () => {
-    const directory = temporaryDirectory()
-    writeFileSync(join(directory, 'data.mdb'), '')
-    expect(() => open(directory, true)).toThrow(/holdfast\/lmdb/)
-    const state = temporaryDirectory()
-    const machine = new FileStateMachine(state, { create: true })
-    await machine.open()
-    await machine.close()
-    for (const create of [true, false])
-      expect(() => open(state, create)).toThrow(/No log found in .*: the directory holds a state machine/)
   })
 })
 

@@ -1,6 +1,6 @@
 /** Tests an open log against API misuse, reentrant calls and external changes to its directory. */
 
-import { readdirSync, renameSync, rmSync, symlinkSync } from 'node:fs'
+import { renameSync, rmSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { FailpointRegistry } from '../../../failpoints/index.ts'
@@ -11,7 +11,6 @@ import {
   LogNotFoundError,
   type LogStore,
   MemoryLog,
-  openLog,
   PoisonedError,
   WriteFailedError,
 } from '../../../src/api/holdfast.ts'
@@ -277,17 +276,6 @@ describe('external changes to the directory', () => {
     scenarios[scenario]?.(directory)
     for (const create of [true, false])
       expect(() => openLmdbLog(directory, { create })).toThrow(/check that the volume is mounted/)
-  })
-
-  test('rejects a directory with a file-based log without modifying it', () => {
-    const directory = temporaryDirectory()
-    openLog(directory, { create: true }).close()
-    const before = readdirSync(directory)
-    for (const create of [true, false])
-      expect(() => openLmdbLog(directory, { create })).toThrow(
-        /contains a file-based log.*Open it with `openLog`/,
-      )
-    expect(readdirSync(directory)).toEqual(before)
   })
 
   test('leaves no lock file in an unrelated directory when `create` is not set', () => {

@@ -112,10 +112,10 @@ test('a shared journal is never created implicitly, has one owner, and is not a 
   const fileSystem = disk
   expect(open).toThrow(LogLockedError)
   journal.close()
-  expect(() => openLog('/j', { fileSystem, ...create })).toThrow('the directory holds a shared journal')
+  expect(() => openLog('/j', { fileSystem, ...create })).toThrow('another kind of store: a shared journal')
   expect(() => SharedJournal.open('/log', { fileSystem })).toThrow(LogNotFoundError)
   openLog('/log', { fileSystem, ...create }).close()
-  expect(() => SharedJournal.open('/log', { fileSystem, ...create })).toThrow('the directory holds a log')
+  expect(() => SharedJournal.open('/log', { fileSystem, ...create })).toThrow('another kind of store: a log')
 })
 
 test('the writes of a turn share one flush, which none of them waits for on the event loop', async () => {

@@ -77,7 +77,7 @@ describe('RaftStorage.open()', () => {
     const log = openLog(directory, { create: true })
     log.writeSync([{ kind: 'append', entries: [new Uint8Array(3)] }])
     log.close()
-    expect(() => RaftStorage.open(directory)).toThrow(InvalidArgumentError)
+    expect(() => RaftStorage.open(directory)).toThrow('it is a plain log')
     openLog(directory).close()
   })
 

@@ -1,28 +1,23 @@
-/**
- * The generation directories, and the CURRENT file, which names the active one. Its single line holds the name
- * (`gen-00000007`), a space, and the CRC-32 of the name in hexadecimal.
- */
+/** The generation directories, and the CURRENT file, which names the active one. */
 
 import { readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { crc32 } from '../../../base/codec/index.ts'
 import {
+  currentFileName,
   flushDirectorySync,
   flushFileSync,
+  formatCurrent,
+  generationPattern,
   lockFileName,
   Path,
-  readFileSync as readFilePart,
-  readLockFile,
+  parseCurrent,
   removeTree,
 } from '../../../base/files/index.ts'
 import { CorruptionError } from '../../../base/index.ts'
-import { storeIdOf } from '../../../storage/lmdb/index.ts'
 
-export const currentFileName = 'CURRENT'
 const newFileName = 'CURRENT.new'
 /** Exists while the first generation is created, to distinguish that from a lost CURRENT file. */
 export const creatingFileName = 'creating'
-const generationPattern = /^gen-(\d{8})$/
 const environmentNames = ['data.mdb', 'lock.mdb', 'holdfast.staging', lockFileName]
 
 export function generationName(number: number): string {
@@ -76,7 +71,7 @@ export function readCurrent(name: string, directory: string): number | undefined
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined
     throw error
   }
-  const number = parseLine(text)
+  const number = parseCurrent(text)
   if (number !== undefined) return number
   throw new CorruptionError(
     { log: name, actualBytes: text.length },
@@ -84,24 +79,10 @@ export function readCurrent(name: string, directory: string): number | undefined
   )
 }
 
-/**
- * Returns whether `directory` holds an LMDB state, as shown by an intact CURRENT file or by the lock file of
- * a generation. File names alone are not proof, because LevelDB also has a file called CURRENT, and the
- * directory of a log may be named like a generation.
- */
-export function holdsLmdbState(directory: Path): boolean {
-  return directory.entries().some(({ name, kind }) => {
-    const path = directory.join(name)
-    if (generationPattern.test(name)) return readLockFile(path).store === storeIdOf('state machine')
-    if (name !== currentFileName || kind !== 'file') return false
-    return parseLine(String(readFilePart(path, 0, formatLine(0).length))) !== undefined
-  })
-}
-
 /** Writes CURRENT.new. The file and the generation's directory entry are both durable on return. */
 export function prepareCurrent(directory: string, number: number): void {
   const path = join(directory, newFileName)
-  writeFileSync(path, formatLine(number))
+  writeFileSync(path, formatCurrent(generationName(number)))
   flushFileSync(new Path(path))
   flushDirectorySync(new Path(directory))
 }
@@ -117,14 +98,4 @@ export function syncCurrent(directory: string): void {
 
 export function discardPreparedCurrent(directory: string): void {
   rmSync(join(directory, newFileName), { force: true })
-}
-
-function parseLine(text: string): number | undefined {
-  const [, digits] = generationPattern.exec(text.slice(0, 12)) ?? []
-  return digits !== undefined && text === formatLine(Number(digits)) ? Number(digits) : undefined
-}
-
-function formatLine(number: number): string {
-  const name = generationName(number)
-  return `${name} ${crc32(Buffer.from(name), 0).toString(16).padStart(8, '0')}\n`
 }

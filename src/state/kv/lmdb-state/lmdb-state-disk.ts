@@ -5,6 +5,8 @@
  */
 
 import {
+  assertStoreKind,
+  currentFileName,
   flushDirectorySync,
   flushFilesSync,
   makeDirectoryDurable,
@@ -15,16 +17,13 @@ import {
   CorruptionError,
   checkDirectory,
   hitLikeSystemCall,
-  IdentityMismatchError,
   LogNotFoundError,
   withOpenErrors,
 } from '../../../base/index.ts'
-import { listSegments } from '../../../storage/journal/index.ts'
 import type { BackendRecovery, FlushBatch, PinnedState, RecoverOptions, StateDisk } from '../backend.ts'
 import type { AppliedState, ExpiryEntry, Row, StoredCounts } from '../commands/values.ts'
 import {
   creatingFileName,
-  currentFileName,
   discardPreparedCurrent,
   generationName,
   isRemovedGeneration,
@@ -67,15 +66,13 @@ export class LmdbStateDisk implements StateDisk {
   recover({ create, storeId, closing }: RecoverOptions): BackendRecovery {
     this.#closing = closing
     return withOpenErrors(this.name, () => {
-      if (listSegments(this.directory).length > 0)
-        throw new IdentityMismatchError(
-          `state machine "${this.name}"`,
-          `${this.directory.absolute} holds a file state. Use that backend`,
-        )
+      assertStoreKind(this.directory, 'LMDB generations')
       if (!create) this.#assertExists()
       makeDirectoryDurable(this.directory)
       this.#lock = OwnerLock.acquire(this.directory, this.#context)
       try {
+        // Another store may have been created before the lock was taken.
+        assertStoreKind(this.directory, 'LMDB generations')
         // The previous owner may have crashed between renaming CURRENT and flushing the directory. Make the
         // rename durable before removing the generation that it replaced. In a copy, CURRENT may be unflushed too.
         flushFilesSync(this.directory, (name) => name === currentFileName)

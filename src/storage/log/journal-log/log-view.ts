@@ -38,6 +38,7 @@ export interface LogViewOptions extends FileSystemOptions {
  * Any further segments are not held open. If the owner removes one of those, reading it throws
  * `ReadFailedError`, and you must open a new view.
  * @throws {LogNotFoundError} If the directory has no log.
+ * @throws {IdentityMismatchError} If the directory holds another kind of store.
  * @throws {CorruptionError} If the last segment is corrupt, or a file is missing.
  * @throws {FormatVersionError} If the log has another format version.
  */

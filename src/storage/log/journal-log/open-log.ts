@@ -49,6 +49,7 @@ export const openLogOptionNames: readonly (keyof OpenLogOptions)[] = [
  * every acknowledged commit, and all of its content is durable.
  *
  * @throws {LogNotFoundError} If there is no log and `create` is not set. Check that the volume is mounted.
+ * @throws {IdentityMismatchError} If the directory holds another kind of store.
  * @throws {LogLockedError} If the log is already open, in this process or another.
  * @throws {CorruptionError} If a file is corrupt, truncated, missing or from another log. Rebuild the node.
  * @throws {FormatVersionError} If the log has another format version.

@@ -101,6 +101,7 @@ export class SharedJournal {
    * commit, and all of its content is durable. This reads all segments, so it takes time in proportion to their size.
    *
    * @throws {LogNotFoundError} If there is no shared journal and `create` is not set. Check that the volume is mounted.
+   * @throws {IdentityMismatchError} If the directory holds another kind of store.
    * @throws {LogLockedError} If the journal is already open, in this process or another.
    * @throws {CorruptionError} If the last segment is corrupt, or an earlier one is missing. Rebuild the node.
    * @throws {FormatVersionError} If the journal has another format version.

@@ -1,0 +1,96 @@
+/** Every opener refuses every other kind of store with the same error, and changes nothing. */
+import { readdirSync, readFileSync, rmSync, statSync } from 'node:fs'
+import { join } from 'node:path'
+import { describe, expect, test } from 'vitest'
+import { IdentityMismatchError, openLog, openLogView, SharedJournal } from '../../src/api/holdfast.ts'
+import { FileStateMachine, type KeyValueStore, LmdbStateMachine } from '../../src/api/kv.ts'
+import { LmdbEnvironment, openLmdbLog } from '../../src/api/lmdb.ts'
+import { PaxosStorage } from '../../src/api/paxos.ts'
+import { RaftStorage, SnapshotStore } from '../../src/api/raft.ts'
+import { init } from '../../src/cli/init.ts'
+import { fastDirectory } from '../support/temporary-directory.ts'
+
+type Open = (directory: string, options: { readonly create: boolean }) => unknown
+
+async function openState(store: KeyValueStore): Promise<void> {
+  await store.start()
+  await store.close()
+}
+
+async function openSnapshots(directory: string): Promise<void> {
+  using store = SnapshotStore.open(directory)
+  await store.create({ index: 1, term: 1 }).end('state').finish()
+}
+
+/** The calls that open each kind of store. Each also closes it, and the first one creates it. */
+const openers: Record<string, readonly [Open, ...Open[]]> = {
+  'a log': [
+    (...args) => openLog(...args).close(),
+    (...args) => RaftStorage.open(...args).close(),
+    (...args) => PaxosStorage.open(...args).close(),
+    (directory) => openLogView(directory).close(),
+  ],
+  'a shared journal': [(...args) => SharedJournal.open(...args).close()],
+  'an LMDB environment': [
+    (...args) => openLmdbLog(...args).close(),
+    (...args) => LmdbEnvironment.open(...args).close(),
+  ],
+  'a key-value store on files': [(...args) => openState(new FileStateMachine(...args))],
+  'a key-value store on LMDB': [(...args) => openState(new LmdbStateMachine(...args))],
+  snapshots: [openSnapshots],
+}
+
+function readTree(directory: string): unknown {
+  return readdirSync(directory, { recursive: true, encoding: 'utf8' }).map((name) => {
+    const path = join(directory, name)
+    return [name, statSync(path).isFile() && readFileSync(path, 'base64')]
+  })
+}
+
+describe.each(Object.entries(openers))('a directory with %s', (kind, [openOwn]) => {
+  test.for(['with', 'without'])('is refused by all others, %s its lock file', async (lock) => {
+    const directory = fastDirectory()
+    await openOwn(directory, { create: true })
+    if (lock === 'without') rmSync(join(directory, 'holdfast.lock'), { force: true })
+    const before = readTree(directory)
+
+    const others = Object.entries(openers).flatMap(([other, opens]) => (other === kind ? [] : opens))
+    if (!kind.startsWith('a key-value store'))
+      others.push((path) => new FileStateMachine(path).disk.discard?.())
+    for (const open of others)
+      for (const create of [false, true]) {
+        const opening = (async () => open(directory, { create }))()
+        await expect(opening, `${open}`).rejects.toThrow(IdentityMismatchError)
+        await expect(opening).rejects.toThrow(`it holds another kind of store: ${kind}`)
+      }
+    for (const shared of [false, true])
+      await expect(init(directory, { shared })).rejects.toThrow('already contains a store')
+
+    expect(readTree(directory)).toEqual(before)
+    await openOwn(directory, { create: false })
+  })
+})
+
+test('no log moves in where a state was discarded, because the next state would delete its files', async () => {
+  const directory = fastDirectory()
+  await new FileStateMachine(directory).disk.discard?.()
+  expect(() => openLog(directory, { create: true })).toThrow(IdentityMismatchError)
+  await openState(new LmdbStateMachine(directory))
+})
+
+test('Raft and Paxos storage refuse each other, and a plain log', () => {
+  const [raft, paxos, plain] = [fastDirectory(), fastDirectory(), fastDirectory()]
+  {
+    using raftStorage = RaftStorage.open(raft, { create: true })
+    using paxosStorage = PaxosStorage.open(paxos, { create: true })
+    using log = openLog(plain, { create: true })
+    raftStorage.saveSync({ hardState: { currentTerm: 1, votedFor: 1 } })
+    paxosStorage.appendEntry('a')
+    log.writeSync([{ kind: 'append', entries: [Buffer.from('a')] }])
+  }
+  for (const directory of [paxos, plain])
+    expect(() => RaftStorage.open(directory)).toThrow(IdentityMismatchError)
+  for (const directory of [raft, plain])
+    expect(() => PaxosStorage.open(directory)).toThrow(IdentityMismatchError)
+  expect(readdirSync(plain)).not.toContain('snapshots')
+})

@@ -7,6 +7,7 @@
  * 3. The decided index never decreases, and never exceeds the accepted index, which counts a stop sign.
  * 4. A decided entry is never replaced.
  * 5. A decided stop sign stays the end of the log, unless the same write promises a round of a later configuration.
+ *    While it stays, no round of such a configuration is accepted.
  * 6. The compacted index never decreases. It passes the decided index only together with a snapshot.
  * 7. Only decided or compacted entries are trimmed. The snapshot that covers them is never cleared, and is
  *    not replaced by an older one. A snapshot's age is known only if the same write sets the compacted index.
@@ -27,6 +28,7 @@ export interface StoredPaxos {
   readonly compactedIdx: number
   readonly decidedIdx: number
   promise(): Ballot | undefined
+  acceptedRound(): Ballot | undefined
   encodedStopsign(): Uint8Array | undefined
   hasSnapshot(): boolean
 }
@@ -101,18 +103,23 @@ function checkKeepsPromise(stored: StoredPaxos, action: string, ballot: Ballot):
 function checkDecidedStopsign(stored: StoredPaxos, ops: Ops, nextIndex: number): void {
   const decided = stored.decidedIdx > stored.nextIndex ? stored.encodedStopsign() : undefined
   if (decided === undefined) return
+  // The stored promise cannot tell which configuration has ended, because the next leader may have raised it already.
+  const endedConfigId =
+    stored.acceptedRound()?.configId ?? (decodeStopSign(decided)?.nextConfig.configurationId ?? 0) - 1
+  const isLater = (ballot: Ballot | undefined): boolean =>
+    ballot !== undefined && ballot.configId > endedConfigId
   const after = stopsignAfter(stored, ops)
-  if (nextIndex === stored.nextIndex && after !== undefined && Buffer.compare(after, decided) === 0) return
-  const promise = ops.findLast((op) => op.kind === 'setPromise')?.ballot
-  const nextConfigId = decodeStopSign(decided)?.nextConfig.configurationId ?? Number.POSITIVE_INFINITY
-  const promisedConfigId = stored.promise()?.configId ?? Number.POSITIVE_INFINITY
-  // The stored promise may already belong to the next configuration, because its leader prepares before it sends entries.
-  if (promise !== undefined && (promise.configId > promisedConfigId || promise.configId >= nextConfigId))
-    return
+  const keepsEnd =
+    nextIndex === stored.nextIndex && after !== undefined && Buffer.compare(after, decided) === 0
+  const isValid = keepsEnd
+    ? !isLater(ops.findLast((op) => op.kind === 'setAcceptedRound')?.ballot)
+    : isLater(ops.findLast((op) => op.kind === 'setPromise')?.ballot)
+  if (isValid) return
   throw new InvalidArgumentError(
     'ops',
-    `Cannot change the end of log "${stored.log}": its stop sign at index ${stored.nextIndex} is decided. ` +
-      `Continue with a new store, or promise a ballot of configuration ${nextConfigId} in the same writeAtomically() call`,
+    `Cannot ${keepsEnd ? 'accept a round of a later configuration in' : 'change the end of'} log "${stored.log}": ` +
+      `its stop sign at index ${stored.nextIndex} is decided. Continue with a new store, or replace the stop sign in a ` +
+      `writeAtomically() call that also promises a ballot with a configId above ${endedConfigId}`,
   )
 }
 

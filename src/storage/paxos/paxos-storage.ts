@@ -472,6 +472,7 @@ export class PaxosStorage<T, S = unknown> {
       compactedIdx: this.#log.compactedIndex,
       decidedIdx: log.readMeta(paxosMetaKeys.decidedIdx, decodeIndex) ?? 0,
       promise: () => log.readMeta(paxosMetaKeys.promise, decodeBallot),
+      acceptedRound: () => log.readMeta(paxosMetaKeys.acceptedRound, decodeBallot),
       encodedStopsign: () => this.#log.getMeta(paxosMetaKeys.stopsign),
       hasSnapshot: () => this.#log.getMeta(paxosMetaKeys.snapshot) !== undefined,
     }

@@ -96,10 +96,13 @@ function startEngine(storage: PaxosStorage<string, string>): void {
   expect(entries).toHaveLength(storage.getLogLen())
   const accepted = floor + entries.length + (storage.getStopsign() === undefined ? 0 : 1)
   expect(storage.getDecidedIdx()).toBeLessThanOrEqual(accepted)
-  // Become leader in a new round and decide an entry. A decided stop sign names the configuration of that round.
+  // Become leader in a new round and decide an entry. After a decided stop sign, that is in a later configuration.
   const next =
     storage.getDecidedIdx() > floor + entries.length ? storage.getStopsign()?.nextConfig : undefined
-  const configId = Math.max(promise?.configId ?? 1, next?.configurationId ?? 1)
+  const configId = Math.max(
+    promise?.configId ?? 1,
+    next ? (round ? round.configId + 1 : next.configurationId) : 1,
+  )
   const ballot = { configId, n: (promise?.n ?? 0) + 1, priority: 0, pid: 2 }
   storage.setPromise(ballot)
   if (next !== undefined) {

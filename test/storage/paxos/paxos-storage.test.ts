@@ -119,6 +119,25 @@ test.each<[string, before: Op[], refused: Op[], RegExp]>([
   ],
   ['a snapshot past a decided stop sign', decideStopsign, snapshotAt(6), /stop sign at index 5/],
   [
+    'erasing a decided stop sign that names its own configuration as the next',
+    [
+      { kind: 'setStopsign', stopsign: { nextConfig: { configurationId: 1, nodes: [1] } } },
+      { kind: 'setDecidedIdx', index: 6 },
+    ],
+    [
+      { kind: 'setPromise', ballot: round(3) },
+      { kind: 'setStopsign', stopsign: undefined },
+      { kind: 'appendEntry', entry: 'f' },
+    ],
+    /stop sign at index 5/,
+  ],
+  [
+    'accepting a round of the next configuration without replacing the decided stop sign',
+    [...decideStopsign, { kind: 'setPromise', ballot: { ...round(1), configId: 2 } }],
+    [{ kind: 'setAcceptedRound', ballot: { ...round(1), configId: 2 } }],
+    /replace the stop sign .* configId above 1/,
+  ],
+  [
     'replacing a decided stop sign',
     decideStopsign,
     [{ kind: 'setStopsign', stopsign: { ...stopsign, metadata: Uint8Array.of(1) } }],

@@ -110,7 +110,7 @@ export function planRecovery(
   if (state !== undefined && state.index >= boundary) {
     const source = usable.find(({ index, term }) => index === state.index && term === state.term)
     if (source && !view.contains(source)) return { kind: 'resume', snapshot: source, needsInstall: true }
-    assertWithinLog(view, state)
+    assertWithinLog(view, state, boundary === 0 || usable.length > 0)
     if (log.kind === 'storage' || canReplay(view, log.controlRecord, state))
       return { kind: 'resume', needsInstall: false }
     const snapshot = usable.find((record) => canReplay(view, record, state))
@@ -170,13 +170,16 @@ export async function planVerifiedRecovery(
   }
 }
 
-/** The files cannot tell this cause from the loss of acknowledged entries, so recovery refuses both. */
-const appliedTooEarly =
-  'A crash leaves this if the engine applied entries before its own log had made them durable. In that case, keep the log, ' +
-  'discard the state, and from now on apply nothing beyond `storage.durable`, or `logStore.durableIndex` in Paxos'
-
-function assertWithinLog(log: LogTermView, { index, term }: LogId): void {
+/** @param canRebuild Whether the log and the snapshots can replace the state. Otherwise the state is the only copy. */
+function assertWithinLog(log: LogTermView, { index, term }: LogId, canRebuild: boolean): void {
   const { name, lastIndex } = log
+  // The files cannot tell this cause from the loss of acknowledged entries, so recovery refuses both.
+  const appliedTooEarly =
+    'A crash leaves this if the engine applied entries before its own log had made them durable. In that case, ' +
+    (canRebuild
+      ? 'keep the log and the snapshots, and start with an empty state. '
+      : 'rebuild this node, because no snapshot covers its purged entries. ') +
+    'From then on, apply nothing beyond `storage.durable`, or `logStore.durableIndex` in Paxos'
   if (index > lastIndex) {
     const detail =
       `the state machine has applied index ${index}, but the log ends at ${lastIndex}. ${appliedTooEarly}. ` +

@@ -54,7 +54,9 @@ describe.each(Object.entries(openers))('a directory with %s', (kind, [openOwn]) 
     if (lock === 'without') rmSync(join(directory, 'holdfast.lock'), { force: true })
     const before = readTree(directory)
 
-    const others = Object.entries(openers).flatMap(([other, opens]) => (other === kind ? [] : opens))
+    const others = Object.entries(openers).flatMap(([other, opens]) =>
+      [kind, 'snapshots'].includes(other) ? [] : opens,
+    )
     if (!kind.startsWith('a key-value store'))
       others.push((path) => new FileStateMachine(path).disk.discard?.())
     for (const open of others)
@@ -69,6 +71,14 @@ describe.each(Object.entries(openers))('a directory with %s', (kind, [openOwn]) 
     expect(readTree(directory)).toEqual(before)
     await openOwn(directory, { create: false })
   })
+})
+
+test('a store that is created in an empty directory of snapshots locks nobody out', async () => {
+  const directory = fastDirectory()
+  SnapshotStore.open(directory).close()
+  openLog(directory, { create: true }).close()
+  await openSnapshots(directory)
+  openLog(directory).close()
 })
 
 test('no log moves in where a state was discarded, because the next state would delete its files', async () => {

@@ -17,6 +17,7 @@ const storeKinds = {
   'LMDB logs': 'an LMDB environment, which openLmdbLog or LmdbEnvironment.open opens',
   'LMDB state machine': 'one generation of a key-value store, whose parent directory LmdbStateMachine opens',
   'LMDB generations': 'a key-value store on LMDB, which LmdbStateMachine opens',
+  // Snapshots take no lock and touch no other file, so their own opener accepts any directory.
   snapshots: 'snapshots, which SnapshotStore.open opens',
 } as const
 

@@ -1,7 +1,6 @@
 /** File system operations on a snapshot store's directory. */
 
 import {
-  assertStoreKind,
   type FileStats,
   flushDirectory,
   flushDirectorySync,
@@ -44,7 +43,6 @@ export class DirectoryBackend {
 
   /** Creates the directory if needed, and cleans up writes and removals interrupted by a crash. */
   prepare(): this {
-    assertStoreKind(this.#directory, 'snapshots')
     makeDirectoryDurable(this.#directory)
     const directory = guardDirectory(this.#directory)
     this.#directory = directory

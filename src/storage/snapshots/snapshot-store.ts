@@ -132,7 +132,6 @@ export class SnapshotStore {
    * crash. Unrelated files are left untouched. Every snapshot listed afterward is durable.
    *
    * @throws {WriteFailedError} If the directory cannot be created, flushed or cleaned up.
-   * @throws {IdentityMismatchError} If it holds another kind of store.
    * @throws {FeatureDisabledError} If its file system cannot flush a directory.
    * @throws {InvalidArgumentError} If `directory` is a file, or an option is invalid or unknown.
    */

@@ -1,12 +1,13 @@
 /** Failpoint actions and their implementation. */
 
+import { isNativeError } from 'node:util/types'
 import { isErrnoName } from './errno.ts'
 import {
   asyncCallbackError,
   cannotHoldError,
   FailpointError,
   type FailpointUsageError,
-  misplacedErrnoError,
+  mistypedResultError,
 } from './errors.ts'
 import { blockThread, writeLineToStderr } from './stderr.ts'
 
@@ -18,8 +19,8 @@ export interface FailpointReturn {
 
 /**
  * A synchronous custom action, called with the site name on every hit. To inject a fault, throw, or return
- * exactly `{ value }` with a string or `undefined`. A promise is a usage error, and so is a system error in
- * another form, such as `'EIO'` or `{ code: 'EIO' }`. Other results are ignored.
+ * exactly `{ value }` with a string or `undefined`. It is a usage error to return a promise, any other
+ * `{ value }`, an `Error`, or a system error such as `'EIO'` or `{ code: 'EIO' }`. Other results are ignored.
  */
 // biome-ignore lint/suspicious/noConfusingVoidType: a callback may be a function without a return statement.
 export type FailpointCallback = (site: string) => FailpointReturn | undefined | void
@@ -80,11 +81,13 @@ function runCallback(callback: FailpointCallback, site: string): FailpointReturn
   const result: unknown = callback(site)
   const object: object = Object(result)
   if ('then' in object && typeof object.then === 'function') refuseAtHit(asyncCallbackError(site))
-  if (isErrnoName('code' in object ? object.code : result)) refuseAtHit(misplacedErrnoError(site))
   // An arrow function may return an unrelated object that has a `value`, such as an iterator result.
-  if (!('value' in object) || Object.keys(object).join() !== 'value') return undefined
-  const { value } = object
-  return value === undefined || typeof value === 'string' ? { value } : undefined
+  const hasOnlyValue = 'value' in object && Object.keys(object).join() === 'value'
+  if (hasOnlyValue && (object.value === undefined || typeof object.value === 'string'))
+    return { value: object.value }
+  const isMeantAsFault =
+    hasOnlyValue || isNativeError(result) || isErrnoName('code' in object ? object.code : result)
+  return isMeantAsFault ? refuseAtHit(mistypedResultError(site)) : undefined
 }
 
 /** Throwing is not enough, because some sites are in cleanup code that ignores errors. */

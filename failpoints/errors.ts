@@ -14,7 +14,7 @@ export class FailpointUsageError extends Error {
    * - `FAILPOINT_UNKNOWN_SITE`: the name is a misspelling of a built-in site.
    * - `FAILPOINT_CANNOT_HOLD`: the site is in synchronous code, or a blocking call reached it.
    * - `FAILPOINT_ASYNC_CALLBACK`: a callback is `async`, or returned a promise.
-   * - `FAILPOINT_INVALID_RETURN`: a system error is misspelled, or a callback returned it without `{ value }`.
+   * - `FAILPOINT_INVALID_RETURN`: a system error is misspelled, or a callback returned a fault in the wrong form.
    * - `FAILPOINT_SERVER`: the options of the server are invalid.
    */
   readonly code:
@@ -69,10 +69,10 @@ export function asyncCallbackError(site: string): FailpointUsageError {
   )
 }
 
-export function misplacedErrnoError(site: string): FailpointUsageError {
+export function mistypedResultError(site: string): FailpointUsageError {
   return new FailpointUsageError(
     'FAILPOINT_INVALID_RETURN',
-    `The callback of failpoint "${site}" returns a system error in a form that injects nothing: expected { value }, as in { value: 'EIO' }`,
+    `The callback of failpoint "${site}" returns a fault in a form that injects nothing. Throw it, or return a string as in { value: 'EIO' }`,
   )
 }
 

@@ -245,7 +245,7 @@ describe('a callback', () => {
     expect(registry.hit('a')).toBeUndefined()
   })
 
-  test.each([1, false, 'text', null, {}, new Set(), { value: 1 }, ['EIO'].values().next()])(
+  test.each([1, false, 'text', null, {}, new Set(), ['EIO'].values().next()])(
     'injects nothing by returning %j',
     (result) => {
       const registry = createRegistry()
@@ -254,16 +254,14 @@ describe('a callback', () => {
     },
   )
 
-  test.each([
-    'EIO',
-    { code: 'EIO' },
-    { kind: 'error', code: 'EIO' },
-    Object.assign(new Error(), { code: 'EIO' }),
-  ])('is refused if it returns the system error %j without { value }', (result) => {
-    const registry = createRegistry()
-    registry.arm('a', () => result as never)
-    expect(errorOf(() => registry.hit('a'))).toHaveProperty('code', 'FAILPOINT_INVALID_RETURN')
-  })
+  test.each(['EIO', { code: 'EIO' }, { kind: 'error', code: 'EIO' }, new Error(), { value: 5 }])(
+    'is refused if it returns the mistyped fault %j',
+    (result) => {
+      const registry = createRegistry()
+      registry.arm('a', () => result as never)
+      expect(errorOf(() => registry.hit('a'))).toHaveProperty('code', 'FAILPOINT_INVALID_RETURN')
+    },
+  )
 
   test('is refused by arm() if it is async', () => {
     const registry = createRegistry()

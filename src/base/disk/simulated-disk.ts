@@ -1,4 +1,5 @@
 import { resolve, sep } from 'node:path'
+import { inspect } from 'node:util'
 import { createRandom } from '../../../failpoints/index.ts'
 import type {
   Clock,
@@ -296,12 +297,16 @@ export class SimulatedDisk implements FileSystem {
 
   #faultFor(call: DiskCall): DiskFault | undefined {
     if (this.#misuse) throw this.#misuse
-    const fault = this.onCall?.(sep === '/' ? call : { ...call, path: `/${splitPath(call.path).join('/')}` })
-    if (fault === undefined || isDiskFault(fault)) return fault
+    const { onCall } = this
+    if (onCall === undefined) return undefined
+    const posixCall = sep === '/' ? call : { ...call, path: `/${splitPath(call.path).join('/')}` }
+    const isFunction = typeof onCall === 'function'
+    const fault = isFunction ? onCall.call(this, posixCall) : onCall
+    if (isFunction && (fault === undefined || isDiskFault(fault))) return fault
     this.#misuse = new InvalidArgumentError(
       'onCall',
-      `Invalid result ${formatValue(fault)} of onCall: expected undefined, { kind: 'short' }, { kind: 'hang' }, ` +
-        "or { kind: 'error', code } with a code such as 'EIO'. The function must be synchronous",
+      `Invalid onCall: got ${inspect(fault, { depth: 0 })}, expected a synchronous function that returns undefined, ` +
+        "{ kind: 'short' }, { kind: 'hang' }, or { kind: 'error', code } with a code such as 'EIO'",
     )
     throw this.#misuse
   }

@@ -183,3 +183,10 @@ test.for<unknown>([
   for (const call of [() => disk.statSync('/f'), () => disk.crash(), () => disk.kill()])
     expect(call).toThrow(InvalidArgumentError)
 })
+
+test('refuses a fault in place of the function, and shows it', () => {
+  const disk = Object.assign(new SimulatedDisk(), { onCall: { kind: 'error', code: 'EIO' } })
+  expect(() => disk.statSync('/')).toThrow(
+    "got { kind: 'error', code: 'EIO' }, expected a synchronous function",
+  )
+})

@@ -73,8 +73,8 @@ export interface MachineDisk {
   /** Makes every applied batch durable. The replica may then purge the log entries of those batches. */
   flush(): Awaitable<void>
   /**
-   * Releases the machine's files, even if it throws. Called once for each `open` that succeeded. It throws if it
-   * cannot make the applied batches durable. An engine can ignore that error, because its log still has them.
+   * Releases the machine's files, even if it throws. Called once for each `open` that succeeded. It may throw if
+   * it fails to make the applied batches durable. An engine can ignore that error, because its log still has them.
    */
   close(): Awaitable<void>
   /**

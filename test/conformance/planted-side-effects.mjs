@@ -5,6 +5,7 @@
 import { execFileSync } from 'node:child_process'
 import { once } from 'node:events'
 import fs from 'node:fs'
+import { relative } from 'node:path'
 import { setImmediate } from 'node:timers/promises'
 import { Worker } from 'node:worker_threads'
 import { defineAdapter } from '../../conformance/dist/index.js'
@@ -12,6 +13,8 @@ import { defineAdapter } from '../../conformance/dist/index.js'
 const has = (feature) => new URL(import.meta.url).searchParams.getAll('with').includes(feature)
 
 if (has('addon')) await import('lmdb')
+// From here, the relative path of a store does not begin by climbing to the root.
+if (has('relative-path')) process.chdir('/dev')
 
 /** Like the hook of the package when-exit, it lets the signal end the process. */
 function addExitHook() {
@@ -65,7 +68,10 @@ export default defineAdapter({
   name: 'files',
   kind: 'key-value',
   maxValueBytes: 200_000,
-  open: (directory) => directory,
+  open(directory) {
+    if (has('relative-path')) fs.mkdirSync(relative('.', `${directory}/sub.d`), { recursive: true })
+    return directory
+  },
   async set(directory, { key, value }) {
     if (has('exit-hook') && process.listenerCount('SIGXFSZ') < 2) addExitHook()
     await write(`${directory}/${key}.new`, value)

@@ -24,6 +24,11 @@ test.each([
   expect(output).toContain(`recorder    power-loss: ${recorder}\n`)
 })
 
+test('strace follows a store whose first call has a relative path', () => {
+  const { status, output } = powerLoss(files('relative-path'), ['--recorder=strace'])
+  expect(status, output).toBe(0)
+})
+
 test('an option overrides the choice, also in the replay command', () => {
   const lazy = new URL('planted-journal.mjs?bug=lazy-set', import.meta.url).href
   const [inNode, underStrace] = ['node', 'strace'].map((name) => powerLoss(lazy, [`--recorder=${name}`]))

@@ -241,6 +241,7 @@ export class Recording {
         root: isInNode ? recordedRoot : root,
         disk,
         volatileFiles: adapter.volatileFiles ?? [],
+        workingDirectory: process.cwd(),
         syncsNames: !canSyncDirectories,
       },
       promises,

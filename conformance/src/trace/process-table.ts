@@ -44,11 +44,12 @@ export class ProcessTable<File> {
   /** The descriptors of threads whose creation is not in the trace. */
   readonly #firstFiles = new Map<string, File>()
   /** The working directory of threads that have not shown theirs. */
-  #latestDirectory = '/'
+  #latestDirectory: string
   readonly #umask: number
 
-  /** @param umask The mask of the first process. */
-  constructor(umask = 0o022) {
+  /** The arguments are the mask and the working directory of the first process. */
+  constructor(umask = 0o022, directory = '/') {
+    this.#latestDirectory = directory
     this.#umask = umask
   }
 

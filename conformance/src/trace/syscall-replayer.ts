@@ -66,6 +66,8 @@ export interface SyscallReplayerOptions {
   readonly permissions?: PermissionHistory
   /** The file mode creation mask of the first process. */
   readonly umask?: number
+  /** The working directory of the first process, until a call shows it. */
+  readonly workingDirectory?: string
   /** The files at the end of the trace, which show the order of concurrent appends. */
   readonly finalDisk?: DiskState
   /** Whether a change to a directory is durable when its call returns. Default: `false`. */
@@ -177,7 +179,7 @@ export class SyscallReplayer {
     this.#syncsNames = options.syncsNames ?? false
     this.#permissions = options.permissions
     this.#finalDisk = options.finalDisk
-    this.#processes = new ProcessTable(options.umask)
+    this.#processes = new ProcessTable(options.umask, options.workingDirectory)
   }
 
   /** The disk state as the process sees it. */

@@ -84,7 +84,7 @@ export async function minimize<Schedule extends FaultSchedule, Violation extends
   run: (schedule: Schedule) => Promise<{ readonly violation: Violation | undefined }>,
 ): Promise<Violation> {
   // Show the violation first, because a test runner's timeout may end the test before it can throw.
-  printProgress(`seed ${schedule.seed} failed: ${original.message.split('\n')[0]}`)
+  printProgress(`seed ${schedule.seed} failed: ${original.message.split(/\n|\. /)[0]}`)
   printProgress(
     `shrinking the failure takes up to ${maxShrinkRuns} more runs. To skip that, pass \`shrink: false\``,
   )

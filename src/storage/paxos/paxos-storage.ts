@@ -347,7 +347,7 @@ export class PaxosStorage<T, S = unknown> {
    * entries, or trims decided ones, needs no flush of its own.
    *
    * Once a write of the batch has failed, its later writes throw the same error, because an entry would take the
-   * index of a rejected one. Until the promise has rejected, so does every other write except a promise.
+   * index of a rejected one. Until the batch has rejected, so do all other writes except `setPromise`.
    *
    * @param work Synchronous callback in which the engine handles messages and proposals.
    * @returns The result of `work`, once the writes are durable.

@@ -12,7 +12,7 @@ testOnSimulatedDisk({
     // Finds 'the close of a log hides a failed flush'.
     [1384354677, [40105751, 951475300]],
     // Finds 'values deleted before the tail is durable'.
-    [2129661434, [565056079, 1643524873, 972843356, 1185719806]],
+    [43304607, [709599689, 1117174303, 78535672, 902364210, 1963952352]],
   ],
 })
 

@@ -18,7 +18,7 @@ forEachProtocol((protocol, test) => {
     node.powerOff()
     const error = await caught(node.start({ protocol: otherProtocol }))
     expect(error).toBeInstanceOf(IdentityMismatchError)
-    for (const name of ['raft', 'paxos']) expect(String(error)).toContain(`${name} member`)
+    expect(String(error)).toMatch(new RegExp(`for ${otherProtocol}: it belongs to a ${protocol} node`, 'i'))
     await node.start()
     expect(await cluster.write(1)).toBe(2)
   })

@@ -220,7 +220,7 @@ forEachProtocol((protocol, test) => {
     await expect(start(1, { cluster: 'other' })).rejects.toThrow(IdentityMismatchError)
     const error = await caught(start(1, { protocol: protocol === 'raft' ? 'paxos' : 'raft' }))
     expect(error).toBeInstanceOf(IdentityMismatchError)
-    expect(String(error)).toContain(`a ${protocol} member`)
+    expect(String(error)).toMatch(new RegExp(`belongs to a ${protocol} node`, 'i'))
     expect(await (await start(1)).propose(put)).toBe(2)
   })
 

@@ -11,8 +11,10 @@ const steps = fc.array(
     fc.record({
       kind: fc.constantFrom('put', 'failed put', 'interrupted put'),
       key: fc.constantFrom(...keys),
-      // A value must span several sectors of 512 bytes, or a power failure can hardly tear it.
-      value: fc.string({ maxLength: 2000, size: 'max' }),
+      letter: fc.constantFrom('x', 'y', 'z'),
+      // A value must span several sectors of 512 bytes, or a power failure can hardly tear it. A length shrinks
+      // much faster than a long random string would.
+      length: fc.nat(2000),
     }),
     fc.record({ kind: fc.constant('power failure') }),
   ),
@@ -28,20 +30,21 @@ await fc.assert(
     for (const step of history) {
       // A read or write may transfer fewer bytes than requested.
       disk.onCall = () => ({ kind: 'short' })
+      const value = 'length' in step ? step.letter.repeat(step.length) : ''
       if (step.kind === 'put') {
-        await store.put(step.key, step.value)
-        model.set(step.key, step.value)
+        await store.put(step.key, value)
+        model.set(step.key, value)
       } else if (step.kind === 'failed put') {
         failpoints.arm('store.before_rename', '1*throw')
-        await assert.rejects(store.put(step.key, step.value), FailpointError)
+        await assert.rejects(store.put(step.key, value), FailpointError)
       } else if (step.kind === 'interrupted put') {
         // The power fails before one of the system calls. The key may then have its old value or its new one.
         const crashes: SimulatedDisk[] = []
         disk.onCall = () => void crashes.push(disk.crash())
-        await store.put(step.key, step.value)
+        await store.put(step.key, value)
         disk = crashes[seed % crashes.length] ?? assert.fail('The put made no system call')
         store = new FileStore(disk, '/')
-        if ((await store.get(step.key)) === step.value) model.set(step.key, step.value)
+        if ((await store.get(step.key)) === value) model.set(step.key, value)
       } else {
         disk = disk.crash()
         store = new FileStore(disk, '/')

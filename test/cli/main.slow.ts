@@ -69,5 +69,8 @@ test('a command that needs lmdb exits with 3 if the native module fails to load'
 
 test('an invalid FAILPOINTS is a usage error', async () => {
   const result = await run(['init', 'a'], { cwd: temporaryDirectory(), env: { FAILPOINTS: 'x==' } })
-  expect(result).toMatchObject({ code: 2, stderr: expect.stringMatching(/^holdfast: Invalid failpoint/) })
+  expect(result).toMatchObject({
+    code: 2,
+    stderr: expect.stringMatching(/^holdfast: .* FAILPOINTS: Invalid/),
+  })
 })

@@ -76,7 +76,7 @@ test.for(runnable)('runs example %s %i', ([name, , code], { skip }) => {
     expect(code, 'an example needs its output or an assertion').toMatch(/\bassert[.(]/)
   skip(lacksEngine(code), 'requires Go or Rust')
   const { status, stdout, stderr } = run(code, newProject())
-  expect({ status, stdout, stderr: stderr.replace(/^simulation: .*\n/gm, '') }).toEqual({
+  expect({ status, stdout, stderr }).toEqual({
     status: 0,
     stdout: expected ?? '',
     stderr: '',

@@ -72,7 +72,9 @@ export function userProject(): string {
   return directory
 }
 
+/** Leaves the progress of a simulation out of standard error. */
 export function run(code: string, directory: string) {
   writeFileSync(join(directory, 'snippet.mjs'), toJavaScript(code))
-  return spawnSync(process.execPath, ['snippet.mjs'], { cwd: directory, encoding: 'utf8' })
+  const result = spawnSync(process.execPath, ['snippet.mjs'], { cwd: directory, encoding: 'utf8' })
+  return { ...result, stderr: result.stderr.replace(/^simulation: .*\n/gm, '') }
 }

@@ -19,11 +19,12 @@
  *     u64  sequence number
  */
 
+import { randomBytes } from 'node:crypto'
 import { decodeFrame, encodeFrame, readU64, writeU64 } from '../../base/codec/index.ts'
 import type { LockContent } from '../../base/files/index.ts'
 import { CorruptionError } from '../../base/index.ts'
 import { LmdbDatabase } from './database.ts'
-import { type EnvironmentKind, readMarker, writeMarker } from './marker.ts'
+import { type EnvironmentKind, environmentIdBytes, readMarker, writeMarker } from './marker.ts'
 import { catalogName, type NativeRoot, openNamed } from './native.ts'
 
 /** A removed log no longer exists, but its database stays until the collector has emptied it. */
@@ -39,6 +40,7 @@ export interface CatalogRecord {
 /** The catalog of an environment. Change it only inside a transaction. */
 export class Catalog {
   readonly environmentKind: EnvironmentKind
+  readonly environmentId: string
   readonly #root: NativeRoot
   /** Missing until the first transaction. */
   #database: LmdbDatabase | undefined
@@ -52,6 +54,7 @@ export class Catalog {
   constructor(directory: string, root: NativeRoot, lock: LockContent, kindIfNew: EnvironmentKind) {
     const marker = readMarker(directory, root, lock)
     this.environmentKind = marker?.kind ?? kindIfNew
+    this.environmentId = marker?.id ?? randomBytes(environmentIdBytes).toString('hex')
     this.#root = root
     this.#database = this.#open(false)
     const found = this.get(catalogName)?.commitSequence
@@ -72,7 +75,7 @@ export class Catalog {
     const commitSequence = this.nextCommitSequence()
     this.#database ??= this.#open(true)
     this.set(catalogName, { kind: 'catalog', hasGarbage: false, commitSequence })
-    writeMarker(this.#root, { kind: this.environmentKind, commitSequence })
+    writeMarker(this.#root, { kind: this.environmentKind, id: this.environmentId, commitSequence })
   }
 
   set(name: string, { kind, hasGarbage, commitSequence }: CatalogRecord): void {

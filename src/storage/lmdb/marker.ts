@@ -4,6 +4,7 @@
  *     u32  format version
  *     u64  the sequence number of the last transaction
  *     u8   kind of environment: an index into `environmentKinds`
+ *     16   the random ID of the environment. If these bytes are absent, the ID is all zeros
  */
 
 import {
@@ -23,6 +24,8 @@ import type { NativeRoot } from './native.ts'
 /** The leading NUL avoids collisions with the other root keys, which are database names. */
 const markerKey = Buffer.from('\0holdfast')
 const environmentVersion = 3
+const idOffset = 13
+export const environmentIdBytes = 16
 
 /** An environment holds either logs and the application's databases, or one generation of a key-value store. */
 const environmentKinds = ['logs', 'state machine'] as const
@@ -30,6 +33,8 @@ export type EnvironmentKind = (typeof environmentKinds)[number]
 
 export interface Marker {
   readonly kind: EnvironmentKind
+  /** In hexadecimal. */
+  readonly id: string
   readonly commitSequence: number
 }
 
@@ -38,11 +43,12 @@ export function storeIdOf(kind: EnvironmentKind): StoreKind {
   return `LMDB ${kind}`
 }
 
-export function writeMarker(root: NativeRoot, { kind, commitSequence }: Marker): void {
-  const payload = new Uint8Array(13)
+export function writeMarker(root: NativeRoot, { kind, id, commitSequence }: Marker): void {
+  const payload = Buffer.alloc(idOffset + environmentIdBytes)
   writeU32(payload, 0, environmentVersion)
   writeU64(payload, 4, commitSequence)
   payload[12] = environmentKinds.indexOf(kind)
+  payload.write(id, idOffset, 'hex')
   root.putSync(markerKey, encodeFrame(markerKey, payload))
 }
 
@@ -80,5 +86,8 @@ export function readMarker(directory: string, root: NativeRoot, lock: LockConten
     throw new FormatVersionError(directory, version, environmentVersion, 'the data file')
   const kind = environmentKinds[payload[12] ?? -1]
   if (kind === undefined) throw new CorruptionError({ log: directory }, "the environment's marker is invalid")
-  return { kind, commitSequence: readU64(payload, 4) }
+  const id = Buffer.from(payload.subarray(idOffset))
+    .toString('hex')
+    .padEnd(2 * environmentIdBytes, '0')
+  return { kind, id, commitSequence: readU64(payload, 4) }
 }

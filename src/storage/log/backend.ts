@@ -43,6 +43,8 @@ export type BackendStats = Pick<
 export interface LogBackend {
   /** The log's name, for errors. */
   readonly name: string
+  /** See `LogStore.id`. */
+  readonly id: string
   readonly isPoisoned: boolean
   /** The lowest index that a crash could remove or change, or `Infinity` if all commits are durable. */
   readonly undurableFrom: number

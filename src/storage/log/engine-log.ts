@@ -21,8 +21,9 @@ import { readKind, recordKind } from './reserved-keys.ts'
 
 interface EngineLogOptions {
   readonly kind: Protocol
+  /** Default: those of the log. */
   readonly failpoints: FailpointRegistry | undefined
-  /** The observer for failures in this wrapper. The log reports its own failures to its own observer. */
+  /** The observer for failures in this wrapper. Default: that of the log, which reports its own failures. */
   readonly observer: StoreObserver | undefined
   readonly sites: EngineSites
 }
@@ -45,8 +46,8 @@ export class EngineLog {
   constructor(log: LogStore, { kind, failpoints, observer, sites }: EngineLogOptions) {
     checkObject('log', log, 'a log store, such as the result of `openLog`')
     this.log = log
-    this.#failpoints = resolveFailpoints(failpoints)
-    this.#observer = observer ?? silentObserver
+    this.#failpoints = resolveFailpoints(failpoints ?? log.failpoints)
+    this.#observer = observer ?? log.observer ?? silentObserver
     this.#sites = sites
     assertEngineKind(log, kind)
     this.#unrecordedKind = readKind(log) === undefined ? kind : undefined

@@ -6,7 +6,8 @@
  * Indexes are non-negative safe integers, and trimming never renumbers them. Ranges are half-open.
  */
 
-import type { DiscardedTail, LogStats } from '../../base/index.ts'
+import type { FailpointRegistry } from '../../../failpoints/index.ts'
+import type { DiscardedTail, LogStats, StoreObserver } from '../../base/index.ts'
 
 export type { LogStats } from '../../base/index.ts'
 
@@ -90,6 +91,23 @@ export type AuditFinding =
 export interface LogStore {
   /** The log's name in errors and metrics. */
   readonly name: string
+  /**
+   * Identifies the log from its creation on: up to 64 letters, digits and hyphens. It survives a move or a copy of
+   * the files. A log that is removed and created again under the same name has another ID.
+   *
+   * Snapshots record the ID of their log. Pass it to a state machine too, as `disk.open({ storeId: log.id })`.
+   */
+  readonly id: string
+  /**
+   * The default for the storage and the snapshots that are built on this log.
+   * @internal
+   */
+  readonly observer?: StoreObserver | undefined
+  /**
+   * Inherited like {@link observer}.
+   * @internal
+   */
+  readonly failpoints?: FailpointRegistry | undefined
   /** The lowest index that may be read; `nextIndex` when the log holds no entries. */
   readonly firstIndex: number
   /** The index that the next append writes. */

@@ -52,6 +52,7 @@ const flushLabel: WriteLabel = { operation: 'flush', parts: [] }
 /** The implementation of {@link LogStore} that all backends share. */
 export class StoredLog implements LogStore {
   readonly #backend: LogBackend
+  readonly #observer: StoreObserver | undefined
   readonly #failpoints: FailpointRegistry | undefined
   readonly #reporter: LogReporter
   readonly #readFreeBytes: CloseEvent['readFreeBytes']
@@ -80,6 +81,7 @@ export class StoredLog implements LogStore {
     this.#backend = backend
     this.#readFreeBytes = readFreeBytes
     this.#guard = new WriteGuard({ location: `on log "${backend.name}"`, activity: 'writes' })
+    this.#observer = options.observer
     this.#failpoints = options.failpoints
     this.#reporter = new LogReporter(backend.name, options.observer ?? silentObserver)
     try {
@@ -100,6 +102,20 @@ export class StoredLog implements LogStore {
 
   get name(): string {
     return this.#backend.name
+  }
+
+  get id(): string {
+    return this.#backend.id
+  }
+
+  /** @internal */
+  get observer(): StoreObserver | undefined {
+    return this.#observer
+  }
+
+  /** @internal */
+  get failpoints(): FailpointRegistry | undefined {
+    return this.#failpoints
   }
 
   get discardedTail(): DiscardedTail | undefined {

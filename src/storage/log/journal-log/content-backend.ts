@@ -20,6 +20,7 @@ export interface ReadableContent {
 
 export interface ContentBackendDeps {
   readonly name: string
+  readonly id: string
   readonly directory: Path
   readonly content: ReadableContent
   readonly values: ValueFiles
@@ -31,11 +32,13 @@ export interface ContentBackendDeps {
 
 export class ContentBackend implements LogBackend {
   readonly name: string
+  readonly id: string
   readonly #deps: ContentBackendDeps
   protected isEnded = false
 
   constructor(deps: ContentBackendDeps) {
     this.name = deps.name
+    this.id = deps.id
     this.#deps = deps
   }
 

@@ -4,6 +4,7 @@ import type { Path } from '../../../base/files/index.ts'
 import { CorruptionError } from '../../../base/index.ts'
 import {
   type Commit,
+  identifyJournal,
   type JournalRecord,
   type SealedSegment,
   SegmentReader,
@@ -41,9 +42,10 @@ export function openCorruptLog(directory: Path): CorruptLog {
   const total = (field: keyof SealedSegment): number =>
     [...segments.values()].reduce((sum, segment) => sum + segment[field], 0)
   const sizes = () => ({ fileBytes: total('fileBytes'), usedBytes: total('end') })
+  const id = identifyJournal(directory)?.journalId.toString('hex') ?? ''
   const values = new ValueFiles(directory, log)
   return {
-    view: new StoredLog(new ContentBackend({ name: log, directory, content, values, sizes, release })),
+    view: new StoredLog(new ContentBackend({ name: log, id, directory, content, values, sizes, release })),
     lostCommits,
   }
 }

@@ -70,6 +70,7 @@ function pinLog(pins: PinnedFiles, log: string): ContentBackend {
   const sizes = sizesOf(found, needed)
   return new ContentBackend({
     name: log,
+    id: journalId.toString('hex'),
     directory,
     content,
     values,

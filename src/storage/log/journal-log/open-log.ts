@@ -126,7 +126,17 @@ function recover(directory: Path, options: BackendOptions): JournalBackend {
       throw error
     }
     const { discardedTail } = found
-    return new JournalBackend({ name, directory: path, journal, content, values, failpoints, discardedTail })
+    const id = found.journalId.toString('hex')
+    return new JournalBackend({
+      name,
+      id,
+      directory: path,
+      journal,
+      content,
+      values,
+      failpoints,
+      discardedTail,
+    })
   } catch (error) {
     lock.release()
     throw error

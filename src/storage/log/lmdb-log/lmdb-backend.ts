@@ -198,6 +198,10 @@ export class LmdbBackend implements LogBackend {
     return new Batch(this.#bounds, this.#bounds.integrity.salt)
   }
 
+  get id(): string {
+    return `${this.#deps.environment.catalog.environmentId}-${this.#bounds.integrity.salt}`
+  }
+
   get isPoisoned(): boolean {
     return this.#deps.environment.isPoisoned
   }

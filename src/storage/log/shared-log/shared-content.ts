@@ -36,6 +36,12 @@ export function encodeSummary(nextId: number, logs: Iterable<LogState>): Buffer 
   return Buffer.concat(chunks)
 }
 
+/**
+ * What a journal knows of a public log ID. It has not given out a `future` ID yet, and will never give out a
+ * `foreign` one.
+ */
+export type IdStatus = 'live' | 'removed' | 'future' | 'foreign'
+
 interface SharedContentDeps {
   /** The journal's name in errors. */
   readonly name: string
@@ -46,6 +52,7 @@ interface SharedContentDeps {
 
 export class SharedContent {
   readonly segments: Segments
+  readonly #idPrefix: string
   readonly #deps: SharedContentDeps
   readonly #byName = new Map<string, LogState>()
   readonly #byId = new Map<number, LogState>()
@@ -60,8 +67,9 @@ export class SharedContent {
    * Replays the tail on top of its summary. No entry can be read until `locateEntries` has run.
    * @throws {FormatVersionError} If another version wrote the summary.
    */
-  constructor({ sequence, segment, segmentSummary }: FoundJournal, deps: SharedContentDeps) {
+  constructor({ journalId, sequence, segment, segmentSummary }: FoundJournal, deps: SharedContentDeps) {
     this.#deps = deps
+    this.#idPrefix = `${journalId.toString('hex')}-`
     this.segments = new Segments(createSegment(sequence, segment.bytes.length), deps.free)
     const { buffer, byteOffset, length } = segmentSummary.body
     const summary = Buffer.from(buffer, byteOffset, length)
@@ -108,6 +116,19 @@ export class SharedContent {
 
   logWithId(id: number): LogState | undefined {
     return this.#byId.get(id)
+  }
+
+  /** Returns `LogStore.id`, which also differs between journals. */
+  publicIdOf({ id }: LogState): string {
+    return this.#idPrefix + id
+  }
+
+  statusOf(publicId: string): IdStatus {
+    const digits = publicId.slice(this.#idPrefix.length)
+    if (!publicId.startsWith(this.#idPrefix) || !/^(0|[1-9]\d*)$/.test(digits)) return 'foreign'
+    const id = Number(digits)
+    if (id >= this.#nextId) return 'future'
+    return this.#byId.has(id) ? 'live' : 'removed'
   }
 
   /** Returns the name of `log` in errors and metrics. */

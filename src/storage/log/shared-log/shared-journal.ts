@@ -163,6 +163,7 @@ export class SharedJournal {
       if (log.undurableFrom < Number.POSITIVE_INFINITY) shared.flushSync(writer, 'open')
       const backend = new SharedBackend({
         name: context.log,
+        id: content.publicIdOf(log),
         content: content.readable(log),
         directory,
         values,

@@ -91,6 +91,7 @@ function pinJournal(pins: PinnedFiles, onLoss: (description: string) => void): S
       const { discardedTail } = found
       const deps = {
         name,
+        id: content.publicIdOf(log),
         directory,
         values,
         discardedTail,

@@ -241,7 +241,7 @@ export class PurgeRefusedError extends HoldfastError {
  * - `ahead`: the state machine has applied entries beyond the end of the log.
  * - `gap`: entries between the applied index and the start of the log are missing.
  * - `term`: the two disagree on the term of an entry.
- * - `cluster`: the log belongs to another cluster.
+ * - `cluster`: the log belongs to another cluster, or the state or a snapshot belongs to another log.
  */
 export type ReplicaMismatch = 'ahead' | 'gap' | 'term' | 'cluster'
 

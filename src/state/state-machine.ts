@@ -49,7 +49,7 @@ export type StoredPosition = Pick<Position, 'index' | 'term' | 'time'>
 
 /** What a replica passes to {@link MachineDisk.open}. */
 export interface MachineOwner {
-  /** Identifies the node's log. A machine can record it to reject another node's log. */
+  /** Identifies the node's log: pass its `id`. A machine can record it to reject any other log. */
   readonly storeId: string
   /**
    * Reports corruption that the machine found outside the replica's calls, for example in a read. It has the

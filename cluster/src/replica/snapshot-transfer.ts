@@ -39,6 +39,7 @@ export function offerSnapshot(info: SnapshotInfo, open: () => AsyncIterable<Uint
 export function decodeSnapshotOffer(offer: Uint8Array, name: string): SnapshotInfo {
   const idEnd = 1 + (offer[0] ?? 0)
   return decodeSnapshotMetadata(name, Buffer.from(offer.subarray(1, idEnd)).toString(), offer.subarray(idEnd))
+    .info
 }
 
 /** Writes a chunk, and waits for it only if the writer's buffer is full. */

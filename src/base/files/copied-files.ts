@@ -5,6 +5,7 @@
  * file, so a crash while they run is harmless.
  */
 import { hasCode } from '../index.ts'
+import type { FileSystem } from './file-system.ts'
 import { flushDirectorySync, flushFileSync } from './flush.ts'
 import type { Path } from './path.ts'
 import { readFullySync, writeFullySync } from './read-write.ts'
@@ -27,13 +28,33 @@ export function flushFilesSync(directory: Path, isOwn: (name: string) => boolean
   })
 }
 
-/** Makes the names of `directory` and its parents durable, up to the mount point. */
-export function flushParentsSync(directory: Path): void {
-  const device = directory.stat()?.device
+const durablePathsByFileSystem = new WeakMap<FileSystem, Set<string>>()
+
+/**
+ * Returns the absolute paths of the directories whose names are known to be durable, along with those of all their
+ * parents. The stores inside such a directory then need not flush the same parents again. Only the owner of a
+ * directory may add it, and must delete it from the set when it releases its lock.
+ */
+export function durablePaths(fileSystem: FileSystem): Set<string> {
+  const paths = durablePathsByFileSystem.get(fileSystem) ?? new Set()
+  durablePathsByFileSystem.set(fileSystem, paths)
+  return paths
+}
+
+/** Returns the parents whose flush makes the whole path of `directory` durable, up to the mount point. */
+export function parentsToFlush(directory: Path): Path[] {
+  const [device, durable] = [directory.stat()?.device, durablePaths(directory.fileSystem)]
+  const parents: Path[] = []
   for (let path = directory; path.parent.absolute !== path.absolute; path = path.parent) {
-    if (path.parent.stat()?.device !== device) return
-    ifAccessible(() => flushDirectorySync(path.parent))
+    if (durable.has(path.absolute) || path.parent.stat()?.device !== device) break
+    parents.push(path.parent)
   }
+  return parents
+}
+
+/** Makes the names of `directory` and its parents durable. */
+export function flushParentsSync(directory: Path): void {
+  for (const parent of parentsToFlush(directory)) ifAccessible(() => flushDirectorySync(parent))
 }
 
 /**
@@ -58,11 +79,15 @@ export function claimBlocks(path: Path, from = 0, to: number = Number.POSITIVE_I
   }
 }
 
-/** Ignores a missing or inaccessible file. The code that later needs the file reports the error. */
+/** Returns whether a file is missing or inaccessible. Its flush is skipped, and the code that needs it reports that. */
+export function isInaccessible(error: unknown): boolean {
+  return hasCode(error, 'EACCES', 'EPERM', 'ENOENT')
+}
+
 function ifAccessible(flush: () => void): void {
   try {
     flush()
   } catch (error) {
-    if (!hasCode(error, 'EACCES', 'EPERM', 'ENOENT')) throw error
+    if (!isInaccessible(error)) throw error
   }
 }

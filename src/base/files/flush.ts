@@ -40,6 +40,15 @@ function explainRefusal(directory: Path, cause: unknown): unknown {
 const fileMode: OpenMode = process.platform === 'win32' ? 'write' : 'read'
 
 /** Makes the file's content and size durable, including writes through other descriptors. */
+export async function flushFile(path: Path): Promise<void> {
+  const file = path.open(fileMode)
+  try {
+    await file.flush()
+  } finally {
+    file.closeSync()
+  }
+}
+
 export function flushFileSync(path: Path): void {
   path.withFile(fileMode, (file) => file.flushSync())
 }

@@ -3,10 +3,17 @@
  *
  * System errors pass through unchanged, because only the caller knows which store they concern.
  */
-export { claimBlocks, flushFilesSync, flushParentsSync } from './copied-files.ts'
+export {
+  claimBlocks,
+  durablePaths,
+  flushFilesSync,
+  flushParentsSync,
+  isInaccessible,
+  parentsToFlush,
+} from './copied-files.ts'
 export { DirectReads } from './direct-reads.ts'
 export * from './file-system.ts'
-export { flushDirectory, flushDirectorySync, flushFileSync, publishFile } from './flush.ts'
+export { flushDirectory, flushDirectorySync, flushFile, flushFileSync, publishFile } from './flush.ts'
 export { assertSpace, freeBytesReader, knownFreeBytes } from './free-space.ts'
 export { GrowingFile } from './growing-file.ts'
 export { guardDirectory } from './guard-directory.ts'

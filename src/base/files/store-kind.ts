@@ -3,7 +3,7 @@
  * signature of each kind is defined here, below the stores.
  */
 import { crc32 } from 'node:zlib'
-import { IdentityMismatchError } from '../index.ts'
+import { hasCode, IdentityMismatchError } from '../index.ts'
 import { readLockFile } from './lock-file.ts'
 import { numberedName, parseNumberedNames } from './numbered-name.ts'
 import type { Path } from './path.ts'
@@ -115,7 +115,13 @@ export function holdsLmdbState(directory: Path): boolean {
     const path = directory.join(name)
     if (generationPattern.test(name)) return readLockFile(path).store === 'LMDB state machine'
     if (name !== currentFileName || kind !== 'file') return false
-    return parseCurrent(String(readFileSync(path, 0, formatCurrent('gen-00000000').length))) !== undefined
+    try {
+      return parseCurrent(String(readFileSync(path, 0, formatCurrent('gen-00000000').length))) !== undefined
+    } catch (error) {
+      // A tool can meet a state while its owner deletes it.
+      if (hasCode(error, 'ENOENT')) return false
+      throw error
+    }
   })
 }
 

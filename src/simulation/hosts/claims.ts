@@ -10,9 +10,11 @@ import { join } from 'node:path'
 import { inspect, isDeepStrictEqual } from 'node:util'
 import { bytesCodec } from '../../base/codec/index.ts'
 import { SimulatedDisk } from '../../base/disk/index.ts'
+import { findStoreKinds, Path } from '../../base/files/index.ts'
 import {
   ClosedError,
   CorruptionError,
+  checkDirectory,
   checkFields,
   checkIndex,
   checkObject,
@@ -21,7 +23,13 @@ import {
   PoisonedError,
   type Protocol,
 } from '../../base/index.ts'
-import { type LogStore, openLogView, readCodecName } from '../../storage/log/index.ts'
+import {
+  groupsDirectoryName,
+  type LogStore,
+  openLogView,
+  openSharedJournalView,
+  readCodecName,
+} from '../../storage/log/index.ts'
 import {
   type Ballot,
   checkBallot,
@@ -109,7 +117,8 @@ export interface Breach {
  * Asserts that `claim` would hold if `disk` lost power now, and with it every unflushed change. Call it
  * wherever your test harness sends a message. It does not affect the disk or the open store.
  *
- * @param directory The directory that was passed to `RaftStorage.open` or `PaxosStorage.open`.
+ * @param directory The directory that was passed to `RaftStorage.open` or `PaxosStorage.open`. For a group in a
+ *   shared journal, pass the name of its log, which is `DIRECTORY#name`.
  * @throws {AssertionError} If the claim would not hold. The message shows the durable state.
  * @throws {InvalidArgumentError} If the claim is malformed.
  * @throws {IdentityMismatchError} If the store is of another kind or protocol than the claim.
@@ -117,6 +126,7 @@ export interface Breach {
  */
 export function assertDurable(disk: SimulatedDisk, directory: string, claim: RaftClaim | PaxosClaim): void {
   if (!(disk instanceof SimulatedDisk)) throw invalidArgument('disk', 'a SimulatedDisk', disk)
+  checkDirectory(directory)
   checkObject('claim', claim, 'a claim such as { term, vote } or { promise }')
   const isPaxos = !('term' in claim) && ['promise', 'acceptedRound', 'snapshot'].some((name) => name in claim)
   const protocol = isPaxos ? 'paxos' : 'raft'
@@ -208,8 +218,8 @@ export class DurableStore {
   /** Nothing has to be closed, because the view is on a disk of its own. */
   #read(): StoredState {
     const fileSystem = this.disk.crash({ unsynced: 'lost' })
-    const log = openLogView(this.#directory, { fileSystem })
-    const snapshots = SnapshotStore.view(join(this.#directory, 'snapshots'), { fileSystem })
+    const { log, home } = openView(this.#directory, fileSystem)
+    const snapshots = SnapshotStore.view(join(home, 'snapshots'), { fileSystem })
     // The checks decode no data, so they only have to present the name of the store's codec.
     const codec = (key: string) => ({ ...bytesCodec, name: readCodecName(log, key) })
     if (this.#protocol === 'raft')
@@ -220,6 +230,17 @@ export class DurableStore {
     }
     return new StoredPaxos(new PaxosStorage(log, codecs), snapshots)
   }
+}
+
+/** Opens a log, given as a directory or as `DIRECTORY#name`. `home` is the directory of its node or group. */
+function openView(location: string, fileSystem: SimulatedDisk): { log: LogStore; home: string } {
+  // A directory can have a `#` in its name, but a log cannot.
+  const [, directory = location, name] = /^(.*)#([^#]+)$/s.exec(location) ?? []
+  const journal = new Path(directory, fileSystem)
+  if (name === undefined || !findStoreKinds(journal).includes('shared journal'))
+    return { log: openLogView(location, { fileSystem }), home: location }
+  const log = openSharedJournalView(journal).openLog(name)
+  return { log, home: join(directory, groupsDirectoryName, log.id) }
 }
 
 /** Returns the state of an open store, which a crash would leave if every write so far survived. */

@@ -60,7 +60,8 @@ interface ClaimOptions {
 export function claimJournal(directory: Path, options: ClaimOptions): OwnerLock {
   const { create, allowUnlocked } = options
   assertJournalExists(directory, options, create)
-  if (create) makeDirectoryDurable(directory)
+  // For a directory that exists, `flushStore` flushes the parents.
+  if (create && directory.stat()?.kind !== 'directory') makeDirectoryDurable(directory)
   const lock = OwnerLock.acquire(directory, { allowUnlocked })
   try {
     assertNoWriter(directory)

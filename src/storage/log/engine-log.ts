@@ -3,6 +3,7 @@
  * each call, reports writes that fail before they reach the log, and converts decode errors to `CorruptionError`.
  */
 import type { FailpointRegistry } from '../../../failpoints/index.ts'
+import type { Path } from '../../base/files/index.ts'
 import type { Durability, EngineSites, Protocol } from '../../base/index.ts'
 import {
   CorruptionError,
@@ -10,8 +11,10 @@ import {
   hitNeverInDoubt,
   IdentityMismatchError,
   InjectedFailure,
+  InvalidArgumentError,
   messageOf,
   reportFailure,
+  reportOpenFailure,
   resolveFailpoints,
   type StoreObserver,
   silentObserver,
@@ -129,8 +132,31 @@ export class EngineLog {
   }
 }
 
+/** Builds the storage for a log that has just been opened for it. If that fails, nothing is left open. */
+export function buildOnLog<Storage>(log: LogStore, kind: Protocol, build: () => Storage): Storage {
+  try {
+    // Refuse another kind of log before the directory of the snapshots is touched.
+    assertEngineKind(log, kind)
+    return build()
+  } catch (error) {
+    // Report before closing, so that the observer knows that the log closes after a failure.
+    reportOpenFailure(log.observer, { log: log.name, store: 'log' }, error)
+    log.abort()
+    throw error
+  }
+}
+
+/** @param home The directory of the node or group, unless the application has assembled the storage itself. */
+export function stateDirectoryIn(home: Path | undefined, { name }: LogStore): string {
+  if (home !== undefined) return home.join('state').absolute
+  throw new InvalidArgumentError(
+    'log',
+    `The storage of log "${name}" has no directory, because it was not created by open() or openShared(). Choose a directory for its state yourself`,
+  )
+}
+
 /** @throws {IdentityMismatchError} If `log` has recorded another kind, or has entries without one. */
-export function assertEngineKind(log: LogStore, kind: Protocol): void {
+function assertEngineKind(log: LogStore, kind: Protocol): void {
   const recorded = readKind(log)
   if (recorded === kind || (recorded === undefined && log.nextIndex === 0)) return
   const found =

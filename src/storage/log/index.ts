@@ -1,5 +1,5 @@
 export { maxLogValueBytes } from './check-arguments.ts'
-export { assertEngineKind, EngineLog } from './engine-log.ts'
+export { buildOnLog, EngineLog, stateDirectoryIn } from './engine-log.ts'
 export { openCorruptLog } from './journal-log/corrupt-log.ts'
 export { LostEntriesError } from './journal-log/entry-index.ts'
 export { type LogView, type LogViewOptions, openLogView } from './journal-log/log-view.ts'
@@ -22,14 +22,21 @@ export type {
 } from './log-store.ts'
 export { MemoryLog, type MemoryLogOptions } from './memory-log.ts'
 export { kindKey, recordKind, reservedPrefix, writeReserved } from './reserved-keys.ts'
+export { groupsDirectoryName, outdatedJournalError } from './shared-log/group-directories.ts'
 export {
   listSharedLogs,
+  openGroupLog,
   openSharedLog,
   removeSharedLog,
   SharedJournal,
   type SharedJournalOptions,
   type SharedLogOptions,
+  sharedLogOptionNames,
 } from './shared-log/shared-journal.ts'
-export { openSharedJournalView, type SharedJournalView } from './shared-log/shared-view.ts'
+export {
+  isSharedLogRemoved,
+  openSharedJournalView,
+  type SharedJournalView,
+} from './shared-log/shared-view.ts'
 export { checkCodec, readCodecName, StoredCodec } from './stored-codec.ts'
 export type { StoredLog, StoredLogOptions } from './stored-log.ts'

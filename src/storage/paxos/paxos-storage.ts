@@ -4,13 +4,13 @@
  *
  * @see OmniPaxos, `omnipaxos/src/storage/mod.rs`, trait `Storage`
  */
-import { join } from 'node:path'
 import {
   type FailpointRegistry,
   paxosAtomicWriteName,
   paxosOperationNames,
 } from '../../../failpoints/index.ts'
 import { type Codec, createTransientCborCodec, readU64, writeU64 } from '../../base/codec/index.ts'
+import { Path } from '../../base/files/index.ts'
 import type { StoreObserver } from '../../base/index.ts'
 import {
   CompactedError,
@@ -18,22 +18,28 @@ import {
   checkDirectory,
   checkFields,
   checkIndex,
+  checkObject,
   checkStoreOptions,
   formatValue,
   InvalidArgumentError,
   isThenable,
   paxosEngineSites,
-  reportOpenFailure,
   WriteFailedError,
 } from '../../base/index.ts'
 import type { StoreOptions } from '../journal/index.ts'
 import type { LabeledLog, LogOp, LogStore } from '../log/index.ts'
 import {
+  buildOnLog,
   checkCodec,
   EngineLog,
+  openGroupLog,
   openLog,
   openLogOptionNames,
+  type SharedJournal,
+  type SharedLogOptions,
   StoredCodec,
+  sharedLogOptionNames,
+  stateDirectoryIn,
   writeReserved,
 } from '../log/index.ts'
 import { describeTermlessLog, SnapshotStore } from '../snapshots/index.ts'
@@ -53,8 +59,9 @@ export interface PaxosStorageOptions<T, S> {
    * it is told, and `getSuffix` skips trimmed entries, as in tsoracle-paxos-toolkit. Default: true.
    */
   readonly strict?: boolean | undefined
+  /** The registry for fault injection. Default: that of the log. */
   readonly failpoints?: FailpointRegistry | undefined
-  /** Observer for writes that fail before reaching the log store, which reports all other writes itself. */
+  /** The receiver of the events that the log does not report itself. Default: the observer of the log. */
   readonly observer?: StoreObserver | undefined
 }
 
@@ -73,6 +80,8 @@ export const paxosMetaKeys = {
   entryCodec: 'holdfast.paxos.entry_codec',
   snapshotCodec: 'holdfast.paxos.snapshot_codec',
 } as const
+
+const settingNames = ['entryCodec', 'snapshotCodec', 'strict']
 
 /** What a write has thrown, which may be any value. */
 interface Failure {
@@ -98,7 +107,8 @@ export class PaxosStorage<T, S = unknown> {
   readonly #entryCodec: StoredCodec<T>
   readonly #snapshotCodec: StoredCodec<S>
   readonly #isStrict: boolean
-  #snapshots: SnapshotStore | undefined
+  readonly #snapshots: SnapshotStore | undefined
+  #home: Path | undefined
   /** The running `batch()` callback, with the error of its first failed write. */
   #batch: { hasWritten?: true; failure?: Failure } | undefined
   /** The failure of a batch that has not rejected yet, so that its caller may not know. */
@@ -107,17 +117,23 @@ export class PaxosStorage<T, S = unknown> {
   #hasDeferredSnapshot = false
 
   /**
-   * Takes ownership of `log`: `close()` closes it.
+   * Takes ownership of `log`, and of `options.snapshots` if the state machine has snapshot files. `close()` closes
+   * both. The storage and the snapshots use the log's name, observer and failpoints, unless they are given others.
    *
+   * @throws {ReplicaMismatchError} If the snapshots belong to another log. Both stores stay open and unchanged.
    * @throws {IdentityMismatchError} If `log` belongs to a Raft node, or is a plain log with entries.
    * @throws {InvalidArgumentError} If `log` contains data of another codec, or an option is unknown or invalid.
    */
-  constructor(log: LogStore, options: PaxosStorageOptions<T, S> = {}) {
-    checkStoreOptions(options, ['entryCodec', 'snapshotCodec', 'strict', 'failpoints', 'observer'])
+  constructor(
+    log: LogStore,
+    options: PaxosStorageOptions<T, S> & { readonly snapshots?: SnapshotStore | undefined } = {},
+  ) {
+    checkStoreOptions(options, [...settingNames, 'snapshots', 'failpoints', 'observer'])
     const {
       entryCodec = createTransientCborCodec<T>(),
       snapshotCodec = createTransientCborCodec<S>(),
       strict = true,
+      snapshots,
       failpoints,
       observer,
     } = options
@@ -127,6 +143,23 @@ export class PaxosStorage<T, S = unknown> {
     this.#entryCodec = new StoredCodec(log, paxosMetaKeys.entryCodec, 'entryCodec', entryCodec)
     this.#snapshotCodec = new StoredCodec(log, paxosMetaKeys.snapshotCodec, 'snapshotCodec', snapshotCodec)
     this.#isStrict = strict
+    this.#snapshots = snapshots
+    if (snapshots === undefined) return
+    checkObject('snapshots', snapshots, 'a `SnapshotStore`')
+    snapshots.attachLog(
+      {
+        id: log.id,
+        name: log.name,
+        observer: observer ?? log.observer,
+        failpoints: failpoints ?? log.failpoints,
+      },
+      {
+        isCompatible: (snapshot) => describeTermlessLog(log, this.getDecidedIdx()).contains(snapshot),
+        needsSnapshot: () => log.firstIndex > 0,
+        purgedIndex: () => log.firstIndex,
+        flush: () => log.flush(),
+      },
+    )
   }
 
   /**
@@ -140,47 +173,71 @@ export class PaxosStorage<T, S = unknown> {
     options: OpenPaxosStorageOptions<T, S> = {},
   ): PaxosStorage<T, S> {
     checkDirectory(directory)
-    checkStoreOptions(options, [...openLogOptionNames, 'entryCodec', 'snapshotCodec', 'strict'])
-    const { entryCodec, snapshotCodec, strict = true, ...logOptions } = options
-    checkBoolean('strict', strict)
-    if (entryCodec !== undefined) checkCodec('entryCodec', entryCodec)
-    if (snapshotCodec !== undefined) checkCodec('snapshotCodec', snapshotCodec)
-    const { failpoints, observer, fileSystem } = options
+    checkStoreOptions(options, [...openLogOptionNames, ...settingNames])
+    const { entryCodec, snapshotCodec, strict, ...logOptions } = options
+    const settings = checkSettings({ entryCodec, snapshotCodec, strict })
     const log = openLog(directory, logOptions)
-    const { name } = log
-    try {
-      const storage = new PaxosStorage(log, { entryCodec, snapshotCodec, strict, failpoints, observer })
-      storage.#snapshots = SnapshotStore.open(join(directory, 'snapshots'), {
-        name,
-        failpoints,
-        observer,
-        fileSystem,
+    return PaxosStorage.#build(log, new Path(directory, options.fileSystem), 'node', settings)
+  }
+
+  /**
+   * Opens the group `name` in a shared journal: its log, and its snapshots in a directory that belongs to that log.
+   * Creating a group blocks for one flush, and opening it again needs none. Closing the journal closes the storage
+   * too. `removeSharedLog` removes the group with all its files.
+   *
+   * @param name 1 to 200 letters, digits or any of `_ . : / -`.
+   * @throws Any error from `openSharedLog`, the constructor or `SnapshotStore.open`. Nothing is left open.
+   */
+  static openShared<T, S = unknown>(
+    journal: SharedJournal,
+    name: string,
+    options: PaxosStorageOptions<T, S> & SharedLogOptions = {},
+  ): PaxosStorage<T, S> {
+    checkStoreOptions(options, [...sharedLogOptionNames, ...settingNames])
+    const { entryCodec, snapshotCodec, strict, ...logOptions } = options
+    const settings = checkSettings({ entryCodec, snapshotCodec, strict })
+    let storage: PaxosStorage<T, S> | undefined
+    const { log, home } = openGroupLog(journal, name, logOptions, () => storage?.snapshots.close())
+    storage = PaxosStorage.#build(log, home, 'group', settings)
+    return storage
+  }
+
+  static #build<T, S>(
+    log: LogStore,
+    home: Path,
+    owner: 'node' | 'group',
+    settings: PaxosStorageOptions<T, S>,
+  ): PaxosStorage<T, S> {
+    return buildOnLog(log, 'paxos', () => {
+      const storage = new PaxosStorage(log, {
+        ...settings,
+        snapshots: SnapshotStore.openIn(home, owner, log.name),
       })
-      storage.#snapshots.attachLog({
-        isCompatible: (snapshot) => describeTermlessLog(log, storage.getDecidedIdx()).contains(snapshot),
-        needsSnapshot: () => log.firstIndex > 0,
-        purgedIndex: () => log.firstIndex,
-        flush: () => log.flush(),
-      })
+      storage.#home = home
       return storage
-    } catch (error) {
-      // Report before closing, so that the observer knows that the log closes after a failure.
-      reportOpenFailure(observer, { log: name, store: 'log' }, error)
-      log.abort()
-      throw error
-    }
+    })
+  }
+
+  /**
+   * The absolute directory for a state machine on disk, where the `holdfast` command looks for it. The state machine
+   * must create it, with its parents. In a shared journal, it is deleted when the group is removed.
+   *
+   * @throws {InvalidArgumentError} If this storage was not created by {@link open} or {@link openShared}.
+   */
+  get stateDirectory(): string {
+    return stateDirectoryIn(this.#home, this.logStore)
   }
 
   /**
    * The state machine's snapshot files. Unrelated to {@link setSnapshot}.
    *
-   * @throws {InvalidArgumentError} If this storage was not created by {@link open}.
+   * @throws {InvalidArgumentError} If the constructor was called without `snapshots`.
    */
   get snapshots(): SnapshotStore {
     if (this.#snapshots !== undefined) return this.#snapshots
     throw new InvalidArgumentError(
       'log',
-      `Log "${this.#log.name}" has no snapshot store. Use PaxosStorage.open(), or open a SnapshotStore`,
+      `Log "${this.#log.name}" has no snapshot store. Use PaxosStorage.open(), or pass the option \`snapshots\` to the constructor`,
     )
   }
 
@@ -556,6 +613,15 @@ export class PaxosStorage<T, S = unknown> {
     this.#engineLog.assertReadable()
     return this.#engineLog.readMeta(key, decode)
   }
+}
+
+/** Checks the settings before a log is opened, so that an invalid call creates nothing. */
+function checkSettings<T, S>(settings: PaxosStorageOptions<T, S>): PaxosStorageOptions<T, S> {
+  const { entryCodec, snapshotCodec, strict = true } = settings
+  checkBoolean('strict', strict)
+  if (entryCodec !== undefined) checkCodec('entryCodec', entryCodec)
+  if (snapshotCodec !== undefined) checkCodec('snapshotCodec', snapshotCodec)
+  return settings
 }
 
 function encodeIndex(index: number): Uint8Array {

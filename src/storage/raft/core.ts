@@ -42,8 +42,9 @@ export interface RaftLogOptions<T> {
    * stores a `Uint8Array` unchanged.
    */
   readonly codec?: Codec<T> | undefined
+  /** The registry for fault injection. Default: that of the log. */
   readonly failpoints?: FailpointRegistry | undefined
-  /** Observer for writes that fail before reaching the log store, which reports all other writes itself. */
+  /** The receiver of the events that the log does not report itself. Default: the observer of the log. */
   readonly observer?: StoreObserver | undefined
 }
 

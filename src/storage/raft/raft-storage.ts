@@ -1,9 +1,10 @@
 /**
  * The persistent state of one Raft node. One directory holds the log and hard state, and its `snapshots`
- * subdirectory holds the snapshots. The log's lock protects both.
+ * subdirectory holds the snapshots. The log's lock protects both. A group in a shared journal has a
+ * directory only for its snapshots and its state.
  */
 
-import { join } from 'node:path'
+import { Path } from '../../base/files/index.ts'
 import {
   CorruptionError,
   checkDirectory,
@@ -14,6 +15,7 @@ import {
   type DiscardedTail,
   formatValue,
   type LogId,
+  ReadFailedError,
   ReplicaMismatchError,
   reportFailure,
   reportOpenFailure,
@@ -21,7 +23,18 @@ import {
   type StoreObserver,
 } from '../../base/index.ts'
 import type { StoreOptions } from '../journal/index.ts'
-import { assertEngineKind, checkCodec, type LogStore, openLog, openLogOptionNames } from '../log/index.ts'
+import {
+  buildOnLog,
+  checkCodec,
+  type LogStore,
+  openGroupLog,
+  openLog,
+  openLogOptionNames,
+  type SharedJournal,
+  type SharedLogOptions,
+  sharedLogOptionNames,
+  stateDirectoryIn,
+} from '../log/index.ts'
 import {
   checkMeta,
   planVerifiedRecovery,
@@ -98,35 +111,43 @@ export interface RaftSave<T> {
   readonly entries?: readonly RaftEntry<T>[] | undefined
 }
 
-/** The log, hard state and snapshots of one Raft node, in one locked directory. */
+/** The log, hard state and snapshots of one Raft node, or of one group on a node with many. */
 export class RaftStorage<T = Uint8Array> {
   readonly log: RaftLog<T>
   readonly snapshots: SnapshotStore
   readonly #observer: StoreObserver | undefined
   readonly #core: RaftCore<T>
+  #home: Path | undefined
   #stateMachine: DurableState | undefined
 
   /**
    * Takes ownership of an open log store and snapshot store, such as a `MemoryLog` and a
-   * `MemorySnapshotStore`. `close()` closes both.
+   * `MemorySnapshotStore`. `close()` closes both. The storage and the snapshots use the log's name, observer and
+   * failpoints, unless they are given others.
    *
+   * @throws {ReplicaMismatchError} If the snapshots belong to another log. Both stores stay open and unchanged.
    * @throws {IdentityMismatchError} If the log belongs to a Paxos node, or is a plain log with entries.
    * @throws {CorruptionError} If its first index disagrees with the stored purge boundary.
    */
   constructor(deps: RaftStorageDeps, options: RaftLogOptions<T> = {}) {
     checkObject('deps', deps, '{ log, snapshots } (use `RaftStorage.open` to open a directory)')
     checkObject('deps.snapshots', deps.snapshots, 'a `SnapshotStore`')
-    this.#observer = options.observer
     this.#core = new RaftCore(deps.log, options, (state) => this.#coveredIndex(state))
     this.log = new RaftLog(this.#core)
     this.snapshots = deps.snapshots
-    this.snapshots.attachLog({
-      isCompatible: (snapshot) => classifySnapshot(this.#core.state, snapshot) !== 'incompatible',
-      needsSnapshot: () =>
-        this.#core.state.boundary.index > (this.#stateMachine?.durableApplied().index ?? 0),
-      purgedIndex: () => this.#core.state.boundary.index,
-      flush: () => this.logStore.flush(),
-    })
+    const { id, name } = deps.log
+    const { observer = deps.log.observer, failpoints = deps.log.failpoints } = options
+    this.#observer = observer
+    this.snapshots.attachLog(
+      { id, name, observer, failpoints },
+      {
+        isCompatible: (snapshot) => classifySnapshot(this.#core.state, snapshot) !== 'incompatible',
+        needsSnapshot: () =>
+          this.#core.state.boundary.index > (this.#stateMachine?.durableApplied().index ?? 0),
+        purgedIndex: () => this.#core.state.boundary.index,
+        flush: () => this.logStore.flush(),
+      },
+    )
   }
 
   /**
@@ -139,23 +160,57 @@ export class RaftStorage<T = Uint8Array> {
     checkStoreOptions(options, [...openLogOptionNames, 'codec'])
     const { codec, ...logOptions } = options
     if (codec !== undefined) checkCodec('codec', codec)
-    const { failpoints, observer, fileSystem } = options
     // Open the log first, because its lock also protects the snapshots.
     const log = openLog(directory, logOptions)
-    const shared = { name: log.name, failpoints, observer, fileSystem }
-    try {
-      // Refuse another kind of log before the directory of the snapshots is created.
-      assertEngineKind(log, 'raft')
-      return new RaftStorage(
-        { log, snapshots: SnapshotStore.open(join(directory, 'snapshots'), shared) },
-        { codec, failpoints, observer },
+    return RaftStorage.#build(log, new Path(directory, options.fileSystem), 'node', codec)
+  }
+
+  /**
+   * Opens the group `name` in a shared journal: its log, and its snapshots in a directory that belongs to that log.
+   * Creating a group blocks for one flush, and opening it again needs none. Closing the journal closes the storage
+   * too. `removeSharedLog` removes the group with all its files.
+   *
+   * @param name 1 to 200 letters, digits or any of `_ . : / -`.
+   * @throws Any error from `openSharedLog`, the constructor or `SnapshotStore.open`. Nothing is left open.
+   */
+  static openShared<T = Uint8Array>(
+    journal: SharedJournal,
+    name: string,
+    options: RaftLogOptions<T> & SharedLogOptions = {},
+  ): RaftStorage<T> {
+    checkStoreOptions(options, [...sharedLogOptionNames, 'codec'])
+    const { codec, ...logOptions } = options
+    if (codec !== undefined) checkCodec('codec', codec)
+    let storage: RaftStorage<T> | undefined
+    const { log, home } = openGroupLog(journal, name, logOptions, () => storage?.snapshots.close())
+    storage = RaftStorage.#build(log, home, 'group', codec)
+    return storage
+  }
+
+  static #build<T>(
+    log: LogStore,
+    home: Path,
+    owner: 'node' | 'group',
+    codec: RaftLogOptions<T>['codec'],
+  ): RaftStorage<T> {
+    return buildOnLog(log, 'raft', () => {
+      const storage = new RaftStorage(
+        { log, snapshots: SnapshotStore.openIn(home, owner, log.name) },
+        { codec },
       )
-    } catch (error) {
-      // Report before closing, so that the observer knows that the log closes after a failure.
-      reportOpenFailure(observer, { log: log.name, store: 'log' }, error)
-      log.abort()
-      throw error
-    }
+      storage.#home = home
+      return storage
+    })
+  }
+
+  /**
+   * The absolute directory for a state machine on disk, where the `holdfast` command looks for it. The state machine
+   * must create it, with its parents. In a shared journal, it is deleted when the group is removed.
+   *
+   * @throws {InvalidArgumentError} If this storage was not created by {@link open} or {@link openShared}.
+   */
+  get stateDirectory(): string {
+    return stateDirectoryIn(this.#home, this.logStore)
   }
 
   /** A copy of the saved term, vote and commit index, or `undefined` if none was ever saved. */
@@ -236,6 +291,9 @@ export class RaftStorage<T = Uint8Array> {
       // The node cannot start, although its log has opened.
       if (error instanceof CorruptionError || error instanceof ReplicaMismatchError)
         reportOpenFailure(this.#observer, { log: this.name, store: 'log' }, error)
+      // This call can be repeated, so the store is not out of service.
+      else if (error instanceof ReadFailedError)
+        reportFailure(this.#observer, { log: this.name, store: 'snapshots', operation: 'open', error })
       throw error
     }
   }
@@ -341,9 +399,10 @@ export class RaftStorage<T = Uint8Array> {
     // Ignore snapshots that are not installed yet, because they may still conflict with the log.
     // `usable()` would judge them by the stored state, but this write may also save a snapshot's term.
     const newest = this.snapshots
-      .list()
+      .listWithoutFlush()
       .filter(({ id }) => !this.snapshots.isKnownCorrupt(id))
       .find((snapshot) => classifySnapshot(state, snapshot) === 'matching')
+    if (newest !== undefined) this.snapshots.flushSync(newest.id)
     return Math.max(newest?.index ?? 0, this.#stateMachine?.durableApplied().index ?? 0)
   }
 }

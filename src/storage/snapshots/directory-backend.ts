@@ -4,8 +4,6 @@ import {
   type FileStats,
   flushDirectory,
   flushDirectorySync,
-  flushFilesSync,
-  flushParentsSync,
   guardDirectory,
   makeDirectoryDurable,
   type OpenFile,
@@ -25,39 +23,63 @@ import {
   stagingSuffix,
   stripStateSuffix,
 } from './directory-names.ts'
-import { isAbsent, isDataLoss, snapshotNotFound, unusableSnapshotError } from './snapshot-errors.ts'
+import { LazyFlush } from './lazy-flush.ts'
+import type { SnapshotContext } from './snapshot-context.ts'
+import {
+  foreignSnapshotError,
+  isAbsent,
+  isDataLoss,
+  snapshotNotFound,
+  unusableSnapshotError,
+} from './snapshot-errors.ts'
 import { parseSnapshotId } from './snapshot-id.ts'
 import type { SnapshotInfo, StagedSnapshotInfo } from './snapshot-info.ts'
-import { decodeSnapshotMetadata, maxSnapshotMetadataBytes } from './snapshot-metadata.ts'
+import {
+  decodeSnapshotMetadata,
+  maxSnapshotMetadataBytes,
+  type SnapshotMetadata,
+} from './snapshot-metadata.ts'
 import { StagedDirectory } from './staged-directory.ts'
 
-export class DirectoryBackend {
-  #directory: Path
-  /** Store name used in errors. */
-  readonly #name: string
+/**
+ * - `create`: creates a missing directory at once.
+ * - `create later`: leaves that to the first snapshot.
+ * - `view`: changes and flushes nothing.
+ */
+export type OpenMode = 'create' | 'create later' | 'view'
 
-  constructor(directory: Path, name: string) {
+export class DirectoryBackend {
+  /** Absent in a view, and if the open has created the directory. */
+  readonly lazyFlush: LazyFlush | undefined
+  #directory: Path
+  readonly #context: SnapshotContext
+  #isMissing = false
+
+  /** Cleans up the writes and removals that a crash has interrupted. If there are none, it flushes nothing. */
+  constructor(directory: Path, context: SnapshotContext, mode: OpenMode) {
     this.#directory = directory
-    this.#name = name
+    this.#context = context
+    if (mode === 'view') return
+    this.#isMissing = directory.stat()?.kind !== 'directory'
+    if (this.#isMissing && mode === 'create') {
+      this.#create()
+      return
+    }
+    if (!this.#isMissing) {
+      this.#directory = guardDirectory(directory)
+      cleanUp(this.#directory)
+    }
+    this.lazyFlush = new LazyFlush(directory, context, this.ids())
   }
 
-  /** Creates the directory if needed, and cleans up writes and removals interrupted by a crash. */
-  prepare(): this {
+  get directory(): Path {
+    return this.#directory
+  }
+
+  #create(): void {
     makeDirectoryDurable(this.#directory)
-    const directory = guardDirectory(this.#directory)
-    this.#directory = directory
-    // Flush first, because a rename made just before a crash may not be durable. It must be durable before a
-    // published snapshot is listed or a removed snapshot's files are deleted.
-    flushDirectorySync(directory)
-    for (const name of listSnapshotDirectories(directory))
-      if (name.endsWith(stagingSuffix)) void discard(directory.join(name))
-    for (const name of listRemovals(directory)) void finishRemoval(directory, name)
-    // The store may be a copy that was never flushed.
-    const ids = this.ids()
-    for (const id of ids)
-      flushFilesSync(directory.join(id), (name) => name === dataName || name === metadataName)
-    if (ids.length > 0) flushParentsSync(directory)
-    return this
+    this.#directory = guardDirectory(this.#directory)
+    this.#isMissing = false
   }
 
   ids(): string[] {
@@ -72,20 +94,32 @@ export class DirectoryBackend {
     return timestamps.reduce((left, right) => Math.max(left, right), 0)
   }
 
+  /**
+   * Every use of a snapshot starts here, so that of another log is never read, relied on or removed.
+   * @throws {ReplicaMismatchError} If the snapshot belongs to another log than the attached one.
+   */
   inspect(id: string, operation: string): SnapshotInfo {
+    const { info, logId } = this.readMetadata(id, operation)
+    const { name, logId: expected } = this.#context
+    if (logId === undefined || expected === undefined || logId === expected) return info
+    throw foreignSnapshotError({ name, id: expected }, `the snapshot ${this.#directory.join(id)}`, logId)
+  }
+
+  readMetadata(id: string, operation: string): SnapshotMetadata {
     const path = this.#resolve(id, operation)
     try {
-      const info = decodeSnapshotMetadata(this.#name, id, readMetadata(path, id))
-      checkDataSize(path, info)
-      return info
+      const metadata = decodeSnapshotMetadata(this.#context.name, id, readMetadataFile(path, id))
+      checkDataSize(path, metadata.info)
+      return metadata
     } catch (error) {
       // Another process removed it during the call.
       if (this.#wasRemoved(id, error)) throw snapshotNotFound(id, operation)
-      throw toReadError(this.#name, error)
+      throw toReadError(this.#context.name, error)
     }
   }
 
   stage(metadata: StagedSnapshotInfo): StagedDirectory {
+    if (this.#isMissing) this.#create()
     return new StagedDirectory(this.#directory, metadata)
   }
 
@@ -117,7 +151,7 @@ export class DirectoryBackend {
       if (this.#wasRemoved(id, error)) throw snapshotNotFound(id, 'open')
       throw isDataLoss(error)
         ? unusableSnapshotError(id, 'corrupt', 'its data cannot be read', error)
-        : toReadError(this.#name, error)
+        : toReadError(this.#context.name, error)
     }
   }
 
@@ -130,7 +164,7 @@ export class DirectoryBackend {
     try {
       return listSnapshotDirectories(this.#directory)
     } catch (error) {
-      throw toReadError(this.#name, error)
+      throw toReadError(this.#context.name, error)
     }
   }
 
@@ -138,6 +172,15 @@ export class DirectoryBackend {
     if (this.ids().includes(id)) return this.#directory.join(id)
     throw snapshotNotFound(id, operation)
   }
+}
+
+function cleanUp(directory: Path): void {
+  const staged = listSnapshotDirectories(directory).filter((name) => name.endsWith(stagingSuffix))
+  const removals = listRemovals(directory)
+  // A rename made just before a crash may not be durable. It must be, before a removed snapshot's files are deleted.
+  if (removals.length > 0) flushDirectorySync(directory)
+  for (const name of staged) void discard(directory.join(name))
+  for (const name of removals) void finishRemoval(directory, name)
 }
 
 function checkDataSize(path: Path, { id, bytes }: SnapshotInfo): void {
@@ -148,7 +191,7 @@ function checkDataSize(path: Path, { id, bytes }: SnapshotInfo): void {
     throw unusableSnapshotError(id, 'corrupt', `its data file has ${size} bytes, expected ${bytes}`)
 }
 
-function readMetadata(path: Path, id: string): Uint8Array {
+function readMetadataFile(path: Path, id: string): Uint8Array {
   const { size } = statRegularFile(path, id, metadataName)
   if (size > maxSnapshotMetadataBytes)
     throw unusableSnapshotError(

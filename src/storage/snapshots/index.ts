@@ -8,6 +8,7 @@ export {
   planVerifiedRecovery,
   type RecoveryLog,
 } from './recovery.ts'
+export { foreignSnapshotError } from './snapshot-errors.ts'
 export { createSnapshotId, parseSnapshotId } from './snapshot-id.ts'
 export {
   checkMeta,

@@ -155,7 +155,8 @@ export async function planVerifiedRecovery(
   options?: ReadSnapshotOptions,
 ): Promise<{ readonly plan: RecoveryPlan; readonly unusable: readonly UnusableSnapshot[] }> {
   const unusable = [...store.unusable()]
-  let candidates = store.list()
+  // Verification makes the one snapshot durable that the plan relies on.
+  let candidates = store.listWithoutFlush()
   for (;;) {
     const plan = planRecovery(log, { candidates, unusable }, state)
     const { snapshot } = plan

@@ -1,4 +1,4 @@
-/** The name, failpoints and observer shared by a snapshot store and its streams. */
+/** What a snapshot store shares with its streams: its name, failpoints and observer, and the ID of its log. */
 import { FailpointError, type FailpointRegistry } from '../../../failpoints/index.ts'
 import {
   hitNeverInDoubt,
@@ -7,21 +7,49 @@ import {
   notify,
   ReadFailedError,
   reportFailure,
+  resolveFailpoints,
   type StoreObserver,
+  silentObserver,
   toRecoverableError,
 } from '../../base/index.ts'
 import { isUnusableSnapshotError, unusableSnapshotError } from './snapshot-errors.ts'
 
-export class SnapshotContext {
-  /** Store name used in errors and events. */
-  readonly name: string
-  readonly #failpoints: FailpointRegistry | undefined
-  readonly #observer: StoreObserver
+/** What a store takes from its options, or else from its log. */
+export interface Instruments {
+  readonly name?: string | undefined
+  readonly failpoints?: FailpointRegistry | undefined
+  readonly observer?: StoreObserver | undefined
+}
 
-  constructor(name: string, failpoints: FailpointRegistry | undefined, observer: StoreObserver) {
-    this.name = name
-    this.#failpoints = failpoints
-    this.#observer = observer
+export class SnapshotContext {
+  readonly #own: Instruments
+  readonly #defaultName: string
+  #log: (Instruments & { readonly id: string }) | undefined
+  #failpoints: FailpointRegistry
+
+  constructor({ name, failpoints, observer }: Instruments, defaultName: string) {
+    this.#own = { name, failpoints, observer }
+    this.#defaultName = defaultName
+    this.#failpoints = resolveFailpoints(failpoints)
+  }
+
+  /** Store name used in errors and events. */
+  get name(): string {
+    return this.#own.name ?? this.#log?.name ?? this.#defaultName
+  }
+
+  /** The ID of the attached log, if any. */
+  get logId(): string | undefined {
+    return this.#log?.id
+  }
+
+  get #observer(): StoreObserver {
+    return this.#own.observer ?? this.#log?.observer ?? silentObserver
+  }
+
+  attachLog(log: Instruments & { readonly id: string }): void {
+    this.#log = log
+    this.#failpoints = resolveFailpoints(this.#own.failpoints ?? log.failpoints)
   }
 
   /** @throws {WriteFailedError} If the failpoint triggers. */
@@ -38,7 +66,7 @@ export class SnapshotContext {
   hitReadFailpoint(site: string, id: string): void {
     let cause: unknown
     try {
-      const injected = this.#failpoints?.hit(site)
+      const injected = this.#failpoints.hit(site)
       if (injected === undefined) return
       cause = new InjectedFailure(site, injected)
     } catch (error) {

@@ -1,6 +1,6 @@
 /** Creates and classifies snapshot errors. */
 
-import { FormatVersionError, hasCode, SnapshotError } from '../../base/index.ts'
+import { FormatVersionError, hasCode, ReplicaMismatchError, SnapshotError } from '../../base/index.ts'
 import type { UnusableSnapshot } from './snapshot-info.ts'
 
 /** Creates the error for a snapshot that exists but is corrupt or incomplete. */
@@ -12,6 +12,21 @@ export function unusableSnapshotError(
 ): SnapshotError {
   const message = `Cannot use snapshot ${id}: ${detail}. Use an older snapshot or fetch one from a peer, then remove this one`
   return new SnapshotError({ snapshot: id, kind }, message, cause === undefined ? undefined : { cause })
+}
+
+/**
+ * Creates the error for snapshots that belong to the log `ownerId`, but were found with another.
+ * @param subject Names the snapshot or its store.
+ */
+export function foreignSnapshotError(
+  log: { readonly name: string; readonly id: string },
+  subject: string,
+  ownerId: string,
+): ReplicaMismatchError {
+  const detail =
+    `${subject} belongs to the log with ID ${ownerId}, but this log has ID ${log.id}. Check both paths. ` +
+    'If that other log was removed, delete its snapshots, or give this log another directory'
+  return new ReplicaMismatchError('cluster', log.name, undefined, detail)
 }
 
 export function snapshotNotFound(id: string, operation: string): SnapshotError {

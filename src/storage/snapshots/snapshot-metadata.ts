@@ -1,6 +1,7 @@
 /**
- * Encoding of the metadata file: a checksummed frame containing a version, fixed-size fields, the membership
- * and the control record. The checksum covers the snapshot ID, so another snapshot's file is rejected.
+ * Encoding of the metadata file: a checksummed frame containing a version, fixed-size fields, the membership,
+ * the control record and the ID of the log. The checksum covers the snapshot ID, so another snapshot's file is
+ * rejected.
  */
 import { strict as assert } from 'node:assert'
 import {
@@ -17,8 +18,12 @@ import { unusableSnapshotError } from './snapshot-errors.ts'
 import { parseSnapshotId } from './snapshot-id.ts'
 import { maxControlBytes, maxMembershipBytes, type SnapshotInfo } from './snapshot-info.ts'
 
-/** Payload format version. The enclosing frame is versioned separately. */
-const metadataVersion = 2
+/**
+ * Payload format versions. The enclosing frame is versioned separately. Version 3 appends the ID of the log and its
+ * length in one byte. A snapshot has no log if it is being sent to a peer, or if its store had none.
+ */
+const versions = { withoutLog: 2, withLog: 3 } as const
+export const maxLogIdBytes = 64
 const offsets = {
   index: 1,
   term: 9,
@@ -32,12 +37,19 @@ const offsets = {
 
 /** Maximum size of a valid metadata file. Larger files are rejected without being read. */
 export const maxSnapshotMetadataBytes: number =
-  frameOverheadBytes + offsets.membership + maxMembershipBytes + maxControlBytes
+  frameOverheadBytes + offsets.membership + maxMembershipBytes + maxControlBytes + maxLogIdBytes + 1
 
-export function encodeSnapshotMetadata(info: SnapshotInfo): Uint8Array {
+export interface SnapshotMetadata {
+  readonly info: SnapshotInfo
+  /** The ID of the log for which the snapshot was written, if any. */
+  readonly logId: string | undefined
+}
+
+export function encodeSnapshotMetadata(info: SnapshotInfo, logId?: string): Uint8Array {
   const { membership = new Uint8Array(), control = new Uint8Array() } = info
-  const payload = new Uint8Array(offsets.membership + membership.length + control.length)
-  payload[0] = metadataVersion
+  const trailer = logId === undefined ? [] : [...Buffer.from(logId), Buffer.byteLength(logId)]
+  const payload = new Uint8Array(offsets.membership + membership.length + control.length + trailer.length)
+  payload[0] = logId === undefined ? versions.withoutLog : versions.withLog
   writeU64(payload, offsets.index, info.index)
   writeU64(payload, offsets.term, info.term)
   writeU64(payload, offsets.bytes, info.bytes)
@@ -47,6 +59,7 @@ export function encodeSnapshotMetadata(info: SnapshotInfo): Uint8Array {
   payload.set(membership, offsets.membership)
   writeU64(payload, offsets.controlBytes, control.length)
   payload.set(control, offsets.membership + membership.length)
+  payload.set(trailer, payload.length - trailer.length)
   return encodeFrame(frameKey(info.id), payload)
 }
 
@@ -57,15 +70,19 @@ export function encodeSnapshotMetadata(info: SnapshotInfo): Uint8Array {
  * @throws {SnapshotError} If the metadata is corrupt or belongs to another snapshot.
  * @throws {FormatVersionError} If it was written by a newer version of Holdfast.
  */
-export function decodeSnapshotMetadata(name: string, id: string, frame: Uint8Array): SnapshotInfo {
+export function decodeSnapshotMetadata(name: string, id: string, frame: Uint8Array): SnapshotMetadata {
   const { payload, error } = decodeFrame(frameKey(id), frame)
   if (error?.kind === 'version') throw unsupportedFormat(name, id, error.found, frameVersion)
   if (error !== undefined) throw corrupt(id, `has ${formatFrameError(error)}`)
   const version = payload[0] ?? 0
-  if (version > 0 && version !== metadataVersion) throw unsupportedFormat(name, id, version, metadataVersion)
-  if (version === 0 || payload.length < offsets.membership)
+  const hasLog = version === versions.withLog
+  if (version > 0 && version !== versions.withoutLog && !hasLog)
+    throw unsupportedFormat(name, id, version, versions.withLog)
+  const end = hasLog ? payload.length - 1 - (payload.at(-1) ?? 0) : payload.length
+  if (version === 0 || end < offsets.membership)
     throw corrupt(id, `has an invalid payload (version ${version}, ${payload.length} bytes)`)
-  return decodePayload(id, payload)
+  const logId = hasLog ? Buffer.from(payload.subarray(end, -1)).toString() : undefined
+  return { info: decodePayload(id, payload.subarray(0, end)), logId }
 }
 
 function decodePayload(id: string, payload: Uint8Array): SnapshotInfo {

@@ -15,6 +15,8 @@ interface SnapshotReaderDeps {
   readonly context: SnapshotContext
   readonly info: SnapshotInfo
   readonly data: OpenFile
+  /** Makes the snapshot durable, because whoever reads it may come to rely on it. */
+  readonly flush: () => Promise<void> | undefined
   /** Signal that destroys the stream with an `AbortError`. */
   readonly signal: AbortSignal | undefined
   /** Called with the result of verification. */
@@ -58,6 +60,7 @@ async function* readVerified(
   const { context, info, data, onVerified } = deps
   let nextChunk: Promise<Uint8Array> | undefined
   try {
+    await deps.flush()
     const hash = createHash('sha256')
     for (let position = 0, isAtEnd = false; !isAtEnd; ) {
       context.hitReadFailpoint('snapshot.read', info.id)

@@ -12,20 +12,19 @@ import { SimulatedDisk } from '../../base/disk/index.ts'
 import { type FileSystemOptions, Path } from '../../base/files/index.ts'
 import {
   checkDirectory,
-  checkFunction,
   checkIndex,
-  checkObject,
   checkOptions,
   checkStoreOptions,
   InvalidArgumentError,
   invalidArgument,
-  resolveFailpoints,
+  markReported,
+  reportOpenFailure,
   type StoreObserver,
-  silentObserver,
 } from '../../base/index.ts'
-import { DirectoryBackend } from './directory-backend.ts'
-import { SnapshotContext } from './snapshot-context.ts'
+import { DirectoryBackend, type OpenMode } from './directory-backend.ts'
+import { type Instruments, SnapshotContext } from './snapshot-context.ts'
 import {
+  foreignSnapshotError,
   isNotFound,
   isUnusableSnapshotError,
   mayBeIntact,
@@ -34,12 +33,16 @@ import {
 } from './snapshot-errors.ts'
 import { createSnapshotId, parseSnapshotId } from './snapshot-id.ts'
 import { checkMeta, type SnapshotInfo, type SnapshotMeta, type UnusableSnapshot } from './snapshot-info.ts'
+import { maxLogIdBytes } from './snapshot-metadata.ts'
 import { createReader, type SnapshotReader } from './snapshot-reader.ts'
 import { SnapshotWriter } from './snapshot-writer.ts'
 
-/** Options of {@link SnapshotStore}. */
+/**
+ * Options of {@link SnapshotStore}. Once the store is part of Raft or Paxos storage, it takes the `name`, `observer`
+ * and `failpoints` from there, unless they are given here.
+ */
 export interface SnapshotStoreOptions extends FileSystemOptions {
-  /** Name of the associated log, used in errors, events and metrics. Default: the absolute directory. */
+  /** The name in errors, events and metrics. Default: that of the log, or else the absolute directory. */
   readonly name?: string | undefined
   readonly observer?: StoreObserver | undefined
   readonly failpoints?: FailpointRegistry | undefined
@@ -81,6 +84,12 @@ export interface SnapshotLog {
   flush(): Promise<void>
 }
 
+/** Identifies the log of a store, and supplies the defaults for its options. */
+interface SnapshotOwner extends Instruments {
+  readonly id: string
+  readonly name: string
+}
+
 const optionNames = ['name', 'observer', 'failpoints', 'fileSystem']
 
 const noLog: SnapshotLog = {
@@ -95,6 +104,10 @@ const noLog: SnapshotLog = {
  * - `InvalidArgumentError` if an argument is mistyped or has an unknown field.
  * - `ReadFailedError` if a read fails for a reason other than corruption.
  * - `SnapshotError` of kind `closed` after `close()`.
+ * - `ReplicaMismatchError` if the store is part of Raft or Paxos storage, and finds a snapshot of another log.
+ *
+ * Every snapshot that the store lists or reads is durable. One that was there before the open may be an unflushed
+ * copy, so the first such call flushes it, and may throw `WriteFailedError`. If that is in doubt, reopen the store.
  */
 export class SnapshotStore {
   readonly #backend: DirectoryBackend
@@ -111,16 +124,18 @@ export class SnapshotStore {
   #isClosed = false
 
   /** Use {@link SnapshotStore.open} or {@link MemorySnapshotStore}. */
-  protected constructor(openBackend: never, options: never)
+  protected constructor(directory: never, mode: never, options: never)
   /** @internal */
-  protected constructor(openBackend: (name: string) => DirectoryBackend, options: SnapshotStoreOptions)
-  protected constructor(openBackend: (name: string) => DirectoryBackend, options: SnapshotStoreOptions) {
-    checkStoreOptions(options, optionNames)
-    const { name = 'log', observer = silentObserver } = options
-    const failpoints = resolveFailpoints(options.failpoints)
-    this.#context = new SnapshotContext(name, failpoints, observer)
+  protected constructor(directory: Path, mode: OpenMode, options: Instruments, defaultName?: string)
+  protected constructor(
+    directory: Path,
+    mode: OpenMode,
+    options: Instruments,
+    defaultName = directory.absolute,
+  ) {
+    this.#context = new SnapshotContext(options, defaultName)
     try {
-      this.#backend = openBackend(name)
+      this.#backend = new DirectoryBackend(directory, this.#context, mode)
       this.#nextTimestamp = this.#backend.lastTimestamp() + 1
     } catch (error) {
       throw this.#context.asWriteFailure('open snapshots', error)
@@ -129,15 +144,31 @@ export class SnapshotStore {
 
   /**
    * Opens the store, creating `directory` if needed, and cleans up writes and removals interrupted by a
-   * crash. Unrelated files are left untouched. Every snapshot listed afterward is durable.
+   * crash. Unrelated files are left untouched. After a clean stop, it flushes nothing.
    *
    * @throws {WriteFailedError} If the directory cannot be created, flushed or cleaned up.
    * @throws {FeatureDisabledError} If its file system cannot flush a directory.
    * @throws {InvalidArgumentError} If `directory` is a file, or an option is invalid or unknown.
    */
   static open(directory: string, options: SnapshotStoreOptions = {}): SnapshotStore {
-    checkDirectory(directory)
-    return SnapshotStore.#at(directory, options, (backend) => backend.prepare())
+    return SnapshotStore.#at(directory, 'create', options)
+  }
+
+  /**
+   * Opens the snapshots of a log that is opened together with them.
+   *
+   * A single node is made durable at once, like its log. A group is one of many, so it flushes only what it uses, and
+   * has no directory until its first snapshot.
+   *
+   * @param home The directory of the node or group.
+   * @internal
+   */
+  static openIn(home: Path, owner: 'node' | 'group', name: string): SnapshotStore {
+    const store = new SnapshotStore(home.join('snapshots'), owner === 'node' ? 'create' : 'create later', {
+      name,
+    })
+    if (owner === 'node') store.list()
+    return store
   }
 
   /**
@@ -145,31 +176,50 @@ export class SnapshotStore {
    * process owns the store. The caller must not write through the returned store.
    */
   static view(directory: string, options: SnapshotStoreOptions = {}): SnapshotStore {
-    checkDirectory(directory)
-    return SnapshotStore.#at(directory, options, (backend) => backend)
+    return SnapshotStore.#at(directory, 'view', options)
   }
 
-  static #at(
-    directory: string,
-    options: SnapshotStoreOptions,
-    prepare: (backend: DirectoryBackend) => DirectoryBackend,
-  ): SnapshotStore {
+  static #at(directory: string, mode: OpenMode, options: SnapshotStoreOptions): SnapshotStore {
+    checkDirectory(directory)
     checkStoreOptions(options, optionNames)
-    const path = new Path(directory, options.fileSystem)
-    const { name = path.absolute } = options
-    return new SnapshotStore(() => prepare(new DirectoryBackend(path, name)), { ...options, name })
+    return new SnapshotStore(new Path(directory, options.fileSystem), mode, options)
   }
 
   /**
-   * Makes {@link latestUsable} and {@link retain} consider only snapshots that are compatible with `log`. A
+   * Binds the store to a log. New snapshots record its ID, and those that record another are refused.
+   *
+   * From now on, {@link latestUsable} and {@link retain} consider only snapshots that are compatible with `log`. A
    * leader's snapshot may be published before the log can accept it, and must not displace an older snapshot
-   * until then. `RaftStorage` and `PaxosStorage` attach their logs automatically.
+   * until then.
+   *
+   * @throws {ReplicaMismatchError} If the store or one of its snapshots belongs to another log. Nothing changes.
    * @internal
    */
-  attachLog(log: SnapshotLog): void {
-    checkObject('log', log, 'a `SnapshotLog`')
-    for (const method of Object.keys(noLog)) checkFunction(`log.${method}`, Reflect.get(log, method))
+  attachLog(owner: SnapshotOwner, log: SnapshotLog): void {
+    const { id, name, observer } = owner
+    if (typeof id !== 'string' || id === '' || Buffer.byteLength(id) > maxLogIdBytes)
+      throw invalidArgument('log.id', `a string of 1 to ${maxLogIdBytes} bytes`, id)
+    try {
+      const otherId = [this.#context.logId ?? id, ...this.logIds()].find((found) => found !== id)
+      if (otherId !== undefined)
+        throw foreignSnapshotError(owner, `the snapshot store in ${this.#backend.directory}`, otherId)
+    } catch (error) {
+      // The node cannot start, although its log has opened.
+      reportOpenFailure(observer, { log: name, store: 'log' }, error)
+      if (observer !== undefined) markReported(observer, error)
+      throw error
+    }
+    this.#context.attachLog(owner)
     this.#log = log
+  }
+
+  /**
+   * Returns the distinct IDs of the logs that the snapshots have recorded.
+   * @internal
+   */
+  logIds(): string[] {
+    const found = this.#readEach((id) => this.#backend.readMetadata(id, 'list'))
+    return [...new Set(found.flatMap((metadata) => ('error' in metadata ? [] : (metadata.logId ?? []))))]
   }
 
   /**
@@ -194,8 +244,17 @@ export class SnapshotStore {
     const members = membership && { membership: new Uint8Array(membership) }
     const record = control?.length ? { control: new Uint8Array(control) } : {}
     const stage = () => this.#backend.stage({ id, index, term, createdAt, ...members, ...record })
+    const flushParents = () => this.#backend.lazyFlush?.flushParents()
     try {
-      const deps = { context: this.#context, id, operation, sha256, stage, hiddenIds: this.#hiddenIds }
+      const deps = {
+        context: this.#context,
+        id,
+        operation,
+        sha256,
+        stage,
+        flushParents,
+        hiddenIds: this.#hiddenIds,
+      }
       return this.#track(new SnapshotWriter(deps))
     } catch (error) {
       const failure = this.#context.asWriteFailure(`${operation} a snapshot`, error)
@@ -207,8 +266,29 @@ export class SnapshotStore {
   /**
    * Lists the snapshots with valid metadata and file sizes, without reading their data. The order is newest
    * first: by index, then term, then creation time.
+   *
+   * The first call blocks until the snapshots that were there before the open are durable. To start many groups,
+   * prefer {@link latestUsable}, which flushes one snapshot, off the event loop.
    */
   list(): readonly SnapshotInfo[] {
+    const snapshots = this.listWithoutFlush()
+    for (const { id } of snapshots) this.flushSync(id)
+    return snapshots
+  }
+
+  /**
+   * Makes a snapshot from {@link listWithoutFlush} durable.
+   * @internal
+   */
+  flushSync(id: string): void {
+    this.#context.checkWrite(() => this.#backend.lazyFlush?.flushSnapshotSync(id))
+  }
+
+  /**
+   * Like {@link list}, but the caller must read a snapshot or call {@link flushSync} before it relies on it.
+   * @internal
+   */
+  listWithoutFlush(): readonly SnapshotInfo[] {
     return this.#inspectAll().flatMap((found) => ('error' in found ? [] : [found]))
   }
 
@@ -246,8 +326,9 @@ export class SnapshotStore {
         if (isIntact) this.#corruptIds.delete(id)
         else this.#corruptIds.add(id)
       }
+      const flush = () => this.#backend.lazyFlush?.flushSnapshot(id)
       return this.#track(
-        createReader({ context, info, data: this.#backend.openData(id), signal, onVerified }),
+        createReader({ context, info, data: this.#backend.openData(id), flush, signal, onVerified }),
       )
     } catch (error) {
       if (isUnusableSnapshotError(error)) {
@@ -387,10 +468,14 @@ export class SnapshotStore {
   }
 
   #inspectAll(): (SnapshotInfo | UnusableSnapshot)[] {
+    return this.#readEach((id) => this.#backend.inspect(id, 'list'))
+  }
+
+  #readEach<T>(read: (id: string) => T): (T | UnusableSnapshot)[] {
     this.#assertOpen('list snapshots')
-    return this.#ids().flatMap((id): (SnapshotInfo | UnusableSnapshot)[] => {
+    return this.#ids().flatMap((id): (T | UnusableSnapshot)[] => {
       try {
-        return [this.#backend.inspect(id, 'list')]
+        return [read(id)]
       } catch (error) {
         // When opened with `view()`, the owning process may have removed the snapshot concurrently.
         if (!this.#backend.ids().includes(id)) return []
@@ -474,9 +559,9 @@ export class MemorySnapshotStore extends SnapshotStore {
     options: Omit<SnapshotStoreOptions, 'fileSystem'> = {},
     disk: SimulatedDisk = new SimulatedDisk(),
   ) {
-    super((name) => new DirectoryBackend(new Path('/snapshots', disk), name).prepare(), options)
+    checkStoreOptions(options, ['name', 'observer', 'failpoints'])
+    super(new Path('/snapshots', disk), 'create', options, 'log')
     this.#disk = disk
-    checkOptions(options, ['name', 'observer', 'failpoints'])
     this.#options = { ...options }
   }
 

@@ -19,6 +19,8 @@ interface SnapshotWriterDeps {
   readonly operation: 'create' | 'install'
   readonly sha256: string | undefined
   readonly stage: () => StagedDirectory
+  /** Makes the path of the store's directory durable. */
+  readonly flushParents: () => Promise<void> | undefined
   /** IDs that the store must hide because their publication is not known to be durable. */
   readonly hiddenIds: Set<string>
 }
@@ -171,7 +173,8 @@ export class SnapshotWriter extends Writable {
     const { context, hiddenIds, sha256 } = this.#deps
     const syncHold = this.#holdAt('snapshot.finish.before_sync')
     if (syncHold !== undefined) await syncHold
-    const info = await this.#staged.makeDurable()
+    const info = await this.#staged.makeDurable(context.logId)
+    await this.#deps.flushParents()
     if (sha256 !== undefined && info.sha256 !== sha256)
       throw unusableSnapshotError(
         this.id,

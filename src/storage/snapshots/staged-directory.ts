@@ -44,13 +44,14 @@ export class StagedDirectory {
     await written
   }
 
-  async makeDurable(): Promise<SnapshotInfo> {
+  /** @param logId The ID of the log to which the snapshot belongs, if any. */
+  async makeDurable(logId: string | undefined): Promise<SnapshotInfo> {
     await this.#data.finish()
     const info = { ...this.#metadata, bytes: this.#data.bytes, sha256: this.#hash.digest('hex') }
     await this.close()
     const file = this.#path.join(metadataName).open('create-new')
     try {
-      await writeFully(file, [encodeSnapshotMetadata(info)], 0)
+      await writeFully(file, [encodeSnapshotMetadata(info, logId)], 0)
       await file.flush()
     } finally {
       await file.close()

@@ -13,6 +13,10 @@ import type { FixtureOptions, MethodCall, OpenBackingStore, StoreApi } from './s
 const exemptMembers: readonly string[] = [
   'constructor',
   'name',
+  'id',
+  'observer',
+  'failpoints',
+  'stateDirectory',
   'log',
   'snapshots',
   'logStore',

@@ -26,6 +26,7 @@ const recycled = ['journal', 'a recycled segment'] as const
 const failures = ['failures', 'a failure is reported once'] as const
 const descriptors = ['descriptors', 'a lack of descriptors'] as const
 const shared = ['shared-journal', 'the logs of a shared journal'] as const
+const groups = ['groups', 'no group sees'] as const
 const oneFaultInLog = ['single-faults', 'the log survives'] as const
 const oneFaultInSnapshot = ['single-faults', 'the snapshot store survives'] as const
 
@@ -645,6 +646,48 @@ export const plantedBugs: ModelBugs = {
     'src/storage/log/shared-log/shared-journal.ts',
     "shared.flushSync(writer, 'open')",
     'void 0',
+  ],
+  'groups: a new group gets the ID of a removed one': [
+    groups,
+    'src/storage/log/shared-log/shared-content.ts',
+    'this.#byId.delete(log.id)',
+    'this.#byId.delete(log.id)\n    if (this.#nextId === log.id + 1) this.#nextId = log.id',
+  ],
+  'groups: the files are deleted before the log': [
+    groups,
+    'src/storage/log/shared-log/shared-journal.ts',
+    'groups.assertStateClosed(id)',
+    'groups.delete(id)',
+  ],
+  'groups: a removal leaves the files': [
+    groups,
+    'src/storage/log/shared-log/shared-journal.ts',
+    'groups.delete(id)',
+    '',
+  ],
+  'groups: an open leaves the files of a removed group': [
+    groups,
+    'src/storage/log/shared-log/group-directories.ts',
+    'for (const id of this.#removedIds) this.delete(id)',
+    '',
+  ],
+  'groups: a purge relies on an unflushed snapshot': [
+    groups,
+    'src/storage/raft/raft-storage.ts',
+    'this.snapshots.flushSync(newest.id)',
+    'void 0',
+  ],
+  'groups: a snapshot is read without a flush': [
+    groups,
+    'src/storage/snapshots/snapshot-reader.ts',
+    'await deps.flush()',
+    '',
+  ],
+  'groups: a snapshot is published in an unflushed directory': [
+    groups,
+    'src/storage/snapshots/snapshot-writer.ts',
+    'await this.#deps.flushParents()',
+    '',
   ],
   'shared journal: a removal is not flushed': [
     shared,

@@ -20,7 +20,7 @@ test.each<[string, Call]>([
   ['failpoints', open({ failpoints: 'snapshot.read=off' })],
   ['fileSystem', () => new MemorySnapshotStore(invalid({ fileSystem: new SimulatedDisk() }))],
   ['directory', () => SnapshotStore.view('')],
-  ['log.needsSnapshot', (store) => store.attachLog(invalid({ isCompatible: () => true }))],
+  ['log.id', (store) => store.attachLog(invalid({ name: 'log' }), invalid({}))],
   ['members', (store) => store.create(invalid({ ...meta, members: Uint8Array.of(1) }))],
   ['sha256', (store) => store.create(invalid({ ...meta, sha256: '0'.repeat(64) }))],
   ['control', (store) => store.create({ ...meta, control: invalid('a') })],

@@ -138,11 +138,11 @@ describe('metadata', () => {
     const { store, directory, info, older } = await twoSnapshots()
     const path = snapshotFilePath(directory, info.id, 'metadata')
     const payload = readFileSync(path).subarray(5)
-    payload[0] = 3
+    payload[0] = 4
     writeFileSync(path, encodeFrame(Buffer.from(`snapshot ${info.id}`), payload))
     const error = await verifyError(store, info.id)
     expect(error).toBeInstanceOf(FormatVersionError)
-    expect(error).toMatchObject({ log: 'orders', found: 3, supported: 2 })
+    expect(error).toMatchObject({ log: 'orders', found: 4, supported: 3 })
     expect(await store.latestUsable()).toStrictEqual({ info: older, unusable: [{ id: info.id, error }] })
   })
 

@@ -31,6 +31,7 @@ import { journalLogSites } from '../journal-log/open-log.ts'
 import { ValueFiles } from '../journal-log/value-files.ts'
 import type { LogStore } from '../log-store.ts'
 import { StoredLog, type StoredLogOptions } from '../stored-log.ts'
+import { GroupDirectories } from './group-directories.ts'
 import { locateEntries } from './locate-entries.ts'
 import { assertNotPoisoned, SharedBackend } from './shared-backend.ts'
 import { encodeSummary, SharedContent } from './shared-content.ts'
@@ -59,6 +60,8 @@ export interface SharedLogOptions extends StoredLogOptions {
   readonly create?: boolean | undefined
 }
 
+export const sharedLogOptionNames: readonly (keyof SharedLogOptions)[] = ['create', 'failpoints', 'observer']
+
 const kind = 'shared journal'
 const optionNames = [
   'create',
@@ -72,12 +75,17 @@ const optionNames = [
 
 interface Recovered extends SharedWriterDeps {
   readonly directory: Path
+  readonly groups: GroupDirectories
   readonly discardedTail: DiscardedTail | undefined
 }
 
 /**
  * A directory that holds any number of named logs in one journal, so that their writes share one flush. Use
- * {@link openSharedLog}, {@link listSharedLogs} and {@link removeSharedLog} on it.
+ * `RaftStorage.openShared`, `PaxosStorage.openShared` or {@link openSharedLog} to open one, and
+ * {@link listSharedLogs} and {@link removeSharedLog} for all three.
+ *
+ * The commits of all logs have one order, that of their calls, and a crash keeps a prefix of it. A deferred
+ * operation takes its place in that order only when its own log next writes or flushes.
  *
  * A failed flush poisons all of its logs. Close the journal and open it again.
  */
@@ -103,7 +111,8 @@ export class SharedJournal {
    * @throws {LogNotFoundError} If there is no shared journal and `create` is not set. Check that the volume is mounted.
    * @throws {IdentityMismatchError} If the directory holds another kind of store.
    * @throws {LogLockedError} If the journal is already open, in this process or another.
-   * @throws {CorruptionError} If the last segment is corrupt, or an earlier one is missing. Rebuild the node.
+   * @throws {CorruptionError} If the last segment is corrupt, an earlier one is missing, or the segments are older
+   *   than the directory of a group. Rebuild the node.
    * @throws {FormatVersionError} If the journal has another format version.
    * @throws {WriteFailedError} If the directory is not writable, or a segment cannot be read.
    * @throws {FeatureDisabledError} If the host does not support locks. See `allowUnlocked`.
@@ -145,7 +154,12 @@ export class SharedJournal {
   }
 
   /** @internal */
-  openLog(name: string, options: SharedLogOptions): LogStore {
+  directoryOf({ id }: LogStore): Path {
+    return this.#recovered.groups.pathOf(id)
+  }
+
+  /** @internal */
+  openLog(name: string, options: SharedLogOptions, onEnd?: () => void): LogStore {
     const { journal, content, values, directory } = this.#recovered
     const { create = false, observer = this.#options.observer } = options
     const failpoints = resolveFailpoints(options.failpoints ?? this.#options.failpoints)
@@ -173,7 +187,10 @@ export class SharedJournal {
         writer,
         sizes: () => journal,
         stageDeferred: () => opened.stage([]),
-        release: () => this.#openLogs.delete(name),
+        release: () => {
+          this.#openLogs.delete(name)
+          onEnd?.()
+        },
       })
       const opened: LogStore = new StoredLog(
         backend,
@@ -200,14 +217,17 @@ export class SharedJournal {
 
   /** @internal */
   removeLog(name: string, options: StoredLogOptions): void {
-    const { content } = this.#recovered
+    const { content, groups } = this.#recovered
     const { observer = this.#options.observer } = options
     const failpoints = resolveFailpoints(options.failpoints ?? this.#options.failpoints)
     const log = content.nameOf(name)
     try {
       this.#assertNotOpen(name, 'remove')
       const state = content.logs.get(name) ?? this.#notFound(name)
+      const id = content.publicIdOf(state)
+      groups.assertStateClosed(id)
       this.#shared.remove(state, this.#shared.writerFor(log, state, failpoints))
+      groups.delete(id)
     } catch (error) {
       throw reportFailure(observer, { log, store: 'log', operation: 'remove', error })
     }
@@ -237,12 +257,13 @@ export class SharedJournal {
 
   #end(mode: 'close' | 'abort'): void {
     if (this.#isClosed) return
-    const { journal } = this.#recovered
+    const { journal, groups } = this.#recovered
     const { observer } = this.#options
     const context = { log: this.directory, store: 'environment' } as const
     this.#shared.guard.assertOutside(mode)
     this.#isClosed = true
     this.#shared.stop()
+    groups.release()
     journal.failpoints.releaseHolds()
     // Stage the deferred operations of all logs first, so that closing the first log flushes them all.
     if (mode === 'close' && journal.failure === undefined) this.#shared.stageDeferred()
@@ -311,6 +332,7 @@ function recover(directory: Path, options: SharedJournalOptions): Recovered {
         'a segment is missing. To trim or remove the logs that have lost entries, open it with `allowMissingSegments`'
       throw new CorruptionError({ log: name }, detail, { cause: loss.error })
     }
+    const groups = new GroupDirectories(directory, content, report)
     const journal: Journal = new Journal(found, {
       directory: path,
       log: name,
@@ -328,13 +350,14 @@ function recover(directory: Path, options: SharedJournalOptions): Recovered {
     try {
       // This must follow the rewrite of the tail. Until then, a crash could revert to an older value file.
       values.removeOrphans(content.valueFiles)
+      groups.recover()
     } catch (error) {
       journal.abort()
       throw error
     }
     if (loss !== undefined) reportFailure(observer, { ...context, operation: 'read', error: loss.error })
     const { discardedTail } = found
-    return { name, directory: path, journal, content, values, failpoints, report, discardedTail }
+    return { name, directory: path, groups, journal, content, values, failpoints, report, discardedTail }
   } catch (error) {
     lock.release()
     throw error
@@ -357,10 +380,24 @@ export function openSharedLog(
   name: string,
   options: SharedLogOptions = {},
 ): LogStore {
-  checkStoreOptions(options, ['create', 'failpoints', 'observer'])
+  return openGroupLog(journal, name, options).log
+}
+
+/**
+ * Like {@link openSharedLog}, and also returns the directory for the log's snapshots and state.
+ * @param onEnd Called when the log is closed or aborted, also by its journal.
+ */
+export function openGroupLog(
+  journal: SharedJournal,
+  name: string,
+  options: SharedLogOptions,
+  onEnd?: () => void,
+): { readonly log: LogStore; readonly home: Path } {
+  checkStoreOptions(options, sharedLogOptionNames)
   checkJournal(journal)
   checkLogName(name)
-  return journal.openLog(name, options)
+  const log = journal.openLog(name, options, onEnd)
+  return { log, home: journal.directoryOf(log) }
 }
 
 /**
@@ -375,12 +412,16 @@ export function listSharedLogs(journal: SharedJournal): string[] {
 
 /**
  * Deletes the closed log `name` with all its entries and metadata, in one commit that is durable on return. It works on
- * a full disk. Snapshots are stored elsewhere, so delete them yourself. The metrics drop the log's series.
+ * a full disk. The metrics drop the log's series.
+ *
+ * The call then deletes the snapshots that `openShared` has stored for the log, and **everything in its
+ * `stateDirectory`**. If that fails, the observer is told, and the next open of the journal tries again. A later log
+ * of the same name never sees those files.
  *
  * **The vote is deleted too.** Remove a log only once this node has left its group for good.
  *
  * @throws {LogNotFoundError} If the log does not exist.
- * @throws {LogLockedError} If the log is open.
+ * @throws {LogLockedError} If the log is open, or the key-value store in its `stateDirectory`.
  * @throws {WriteFailedError} If the write fails. Unless it is in doubt, the log is unchanged.
  * @throws {ClosedError | PoisonedError} If the journal is closed or poisoned.
  */

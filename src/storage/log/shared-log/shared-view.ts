@@ -13,11 +13,14 @@ import { ContentBackend } from '../journal-log/content-backend.ts'
 import { type LogView, pinValues, sizesOf } from '../journal-log/log-view.ts'
 import { StoredLog } from '../stored-log.ts'
 import { locateEntries } from './locate-entries.ts'
-import { SharedContent } from './shared-content.ts'
+import { type IdStatus, SharedContent } from './shared-content.ts'
 
 export interface SharedJournalView {
   /** Sorted. */
   readonly logNames: readonly string[]
+  /** The name of each log, by its `LogStore.id`. */
+  readonly namesById: ReadonlyMap<string, string>
+  statusOf(id: string): IdStatus
   /** @throws {LogNotFoundError} If the log does not exist. */
   openLog(name: string): LogView
   /** Ends the view and its logs. Idempotent. */
@@ -41,6 +44,16 @@ export function openSharedJournalView(directory: Path): SharedJournalView {
     if (repeats < repeatsToConfirm) throw new CorruptionError({ log: directory.absolute }, losses)
   }
   return readConsistentView(directory, (pins) => pinJournal(pins, retryUnlessConfirmed))
+}
+
+/** Returns whether the owner has removed the log `id` by now. Unlike a new view, it reads only the last segment. */
+export function isSharedLogRemoved(directory: Path, id: string): boolean {
+  const name = directory.absolute
+  const found = readConsistentView(directory, () =>
+    findJournal(directory, { log: name, kind: 'shared journal' }),
+  )
+  const content = new SharedContent(found, { name, readSegment: () => found.segment, free: () => undefined })
+  return content.statusOf(id) === 'removed'
 }
 
 /**
@@ -85,6 +98,8 @@ function pinJournal(pins: PinnedFiles, onLoss: (description: string) => void): S
   const sizes = sizesOf(found, [...content.segments.sealed.keys()])
   return {
     logNames: [...content.logs.keys()].sort(),
+    namesById: new Map(Array.from(content.logs, ([name, log]) => [content.publicIdOf(log), name])),
+    statusOf: (id) => content.statusOf(id),
     openLog(logName) {
       const [name, log] = [content.nameOf(logName), content.logs.get(logName)]
       if (log === undefined) throw new LogNotFoundError(name, `No log "${logName}" found in ${directory}`)

@@ -4,14 +4,8 @@ import { type ExitCode, exitCodes } from './exit-codes.ts'
 import { noProgress, type Progress } from './progress.ts'
 import { BadSectors } from './stores/bad-sectors.ts'
 import { type Capture, withCapture } from './stores/capture.ts'
-import type { FindOptions } from './stores/find-stores.ts'
-import {
-  describeExternalState,
-  findInconsistency,
-  findNodes,
-  lacksLog,
-  needsExternalState,
-} from './stores/nodes.ts'
+import type { FindOptions, StoreLocation } from './stores/find-stores.ts'
+import { describeExternalState, findInconsistency, findNodes, needsExternalState } from './stores/nodes.ts'
 import { type IntegrityError, isIntegrityError } from './stores/store.ts'
 
 export interface StoreCheck {
@@ -31,7 +25,7 @@ export interface StoreCheck {
   missing?: 'log' | 'state' | 'extension' | undefined
 }
 
-/** A log that `log` selects is checked without its state and snapshots. */
+/** A log that `log` selects is checked with the stores in the directory of its group. A log in LMDB has none. */
 export interface VerifyOptions extends FindOptions {
   readonly progress?: Progress | undefined
   /** Accepts a purged log without the state that covers it, because the application keeps that elsewhere. */
@@ -61,12 +55,12 @@ export async function verifyStores(
           warnings: [],
         },
       ]
-    : await withCapture(badSectors.root, { log, extension }, (capture) => checkStores(capture, progress))
+    : await withCapture(badSectors.root, { log, extension }, (capture) =>
+        checkStores(capture, progress, { log, hasExternalState }),
+      )
   checks[0]?.errors.push(...badSectors.errors())
   const directories = checks.map(({ directory }) => badSectors.root.join(directory))
   checks[0]?.warnings.push(...describeCachedReads(direct, directories, root.absolute))
-  const isStateExternal = hasExternalState || log !== undefined
-  for (const check of checks) if (isStateExternal && check.missing === 'state') check.missing = undefined
   return checks
 }
 
@@ -90,8 +84,12 @@ export function describeCachedReads(
     : [`direct I/O is not available for ${subject}, so the page cache was checked instead of the device`]
 }
 
-async function checkStores({ stores, nodes }: Capture, progress: Progress): Promise<StoreCheck[]> {
-  const checks: StoreCheck[] = []
+async function checkStores(
+  { stores, layout, nodes }: Capture,
+  progress: Progress,
+  { log, hasExternalState }: VerifyOptions,
+): Promise<StoreCheck[]> {
+  const checks = new Map<StoreLocation, StoreCheck>()
   for (const { location, store } of stores) {
     progress.begin(`Verifying ${location.directory}`, store.workUnits)
     const errors = [...store.openErrors]
@@ -103,7 +101,8 @@ async function checkStores({ stores, nodes }: Capture, progress: Progress): Prom
     // Under a running owner, an incomplete record is a write in progress.
     const discardedTail =
       store.discardedTail && !findOwner(location.directory) ? store.discardedTail : undefined
-    checks.push({
+    const missing = layout.orphans.get(location)
+    checks.set(location, {
       directory: location.relativePath,
       log: location.log,
       kind: store.kind,
@@ -111,27 +110,32 @@ async function checkStores({ stores, nodes }: Capture, progress: Progress): Prom
       items,
       errors,
       discardedTail,
-      warnings: [],
-      missing: lacksLog(location, stores) ? 'log' : undefined,
+      warnings:
+        missing === 'state'
+          ? ['its storeId is not the ID of any log here, so it was not compared with one']
+          : [],
+      missing: missing === 'state' && hasExternalState ? undefined : missing,
     })
   }
+  const racing = new Set(nodes.filter(({ isRacing }) => isRacing).map(({ location }) => location))
   // Find the nodes again, now that corrupt snapshots are known: they cover nothing.
-  for (const node of findNodes(stores)) {
-    const check = checks[stores.findIndex(({ store }) => store === node.log)] as StoreCheck
+  for (const node of findNodes(stores, layout)) {
+    const check = checks.get(node.location) as StoreCheck
     const { errors = [], warnings = [] } = node.log.records?.check?.() ?? {}
     check.errors.push(...errors)
     check.warnings.push(...warnings)
     if (node.log.hasUnknownRecords) check.missing = 'extension'
-    const { isRacing } = nodes.find(({ log }) => log === node.log) ?? {}
+    const isRacing = racing.has(node.location)
     if (isRacing)
       check.warnings.push('the log was trimmed during the check, so it was not compared with its state')
     if (isRacing || check.errors.length > 0) continue
     if (needsExternalState(node)) {
-      check.missing = 'state'
+      const isStateExternal = hasExternalState || (log !== undefined && node.location.groupPath === undefined)
+      if (!isStateExternal) check.missing = 'state'
       check.warnings.push(
         `no state machine or snapshot here covers the purged entries: ${describeExternalState(node)}`,
       )
     } else check.errors.push(...[findInconsistency(node)].filter(isIntegrityError))
   }
-  return checks
+  return [...checks.values()]
 }

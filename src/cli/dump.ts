@@ -19,12 +19,13 @@ import {
   type Item,
   isIntegrityError,
   type Store,
+  tryReadAsync,
 } from './stores/store.ts'
 
 /**
  * Prints every readable item, also beyond corruption, and a line for each gap. Returns exit code 1 if there is one.
  *
- * @throws {CliUsageError} If `directory` and `options.log` do not identify exactly one store.
+ * @throws {CliUsageError} If `directory` and `options.log` do not identify one store, or the logs of one directory.
  */
 export async function dump(directory: string, options: InspectOptions & IndexRange): Promise<ExitCode> {
   const decode = await loadDecoder(options.decode)
@@ -42,46 +43,65 @@ export async function dump(directory: string, options: InspectOptions & IndexRan
   return exitCodes.checkFailed
 }
 
-/** Yields the content in order, with an error in the place of each gap. Then yields the store's other errors. */
+/**
+ * Yields the content of each selected store in order, with an error in the place of each gap, and then the store's
+ * other errors. If the logs of a directory are read together, each item has the name of its log.
+ */
 export async function* readItems(
   root: Path,
   { log, extension, from, to }: InspectOptions & IndexRange = {},
 ): AsyncGenerator<Item | IntegrityError> {
   const badSectors = new BadSectors(root)
   const views = new DirectoryViews()
-  let store: Store | undefined
   try {
     const locations = findStores(badSectors.root, views, { log, extension })
-    const location = selectStore(root, locations)
-    store = await location.open(views)
-    // An engine need not record the codec of its commands, but the key-value store has only one.
-    const decoder = hasKeyValueState(location, locations) ? decodeCommand : undefined
+    const states = new Set(
+      locations.filter(({ role }) => role === 'state').map(({ relativePath }) => relativePath),
+    )
+    const selected = selectStores(root, locations)
     const range = from === undefined && to === undefined ? undefined : { from, to }
-    for await (const item of store.items(noProgress, range))
-      yield* isIntegrityError(item) ? [item] : splitItem(item, decoder)
-    if (range === undefined) yield* store.metadata?.() ?? []
-    yield* [...store.openErrors, ...badSectors.errors()]
+    for (const location of selected) {
+      const { relativePath, groupPath, open } = location
+      // An engine need not record the codec of its commands, but the key-value store has only one.
+      const decoder = states.has(join(groupPath ?? relativePath, 'state')) ? decodeCommand : undefined
+      const isOneOfMany = log === undefined && (groupPath !== undefined || selected.length > 1)
+      // An unreadable log must not hide the ones after it.
+      const store = await (isOneOfMany ? tryReadAsync(() => open(views)) : open(views))
+      for await (const item of isIntegrityError(store) ? [store] : readStore(store, range, decoder))
+        yield isOneOfMany && !isIntegrityError(item) ? { log: location.log, ...item } : item
+    }
+    yield* badSectors.errors()
   } finally {
-    store?.close()
     views.close()
   }
 }
 
-function selectStore(directory: Path, locations: readonly StoreLocation[]): StoreLocation {
-  const topLevel = locations.filter((location) => location.relativePath === '.')
-  const [location, other] = topLevel.length > 0 ? topLevel : locations
-  if (location === undefined || other !== undefined) {
-    const names = locations.map((candidate) =>
-      candidate.log === undefined ? candidate.directory : `--log ${candidate.log}`,
-    )
-    throw new CliUsageError(`Found several stores in ${directory}. Specify one of: ${names.join(', ')}`)
+/** Closes `store` at the end. */
+async function* readStore(
+  store: Store,
+  range: IndexRange | undefined,
+  decoder: Decoder | undefined,
+): AsyncGenerator<Item | IntegrityError> {
+  try {
+    for await (const item of store.items(noProgress, range))
+      yield* isIntegrityError(item) ? [item] : splitItem(item, decoder)
+    if (range === undefined) yield* store.metadata?.() ?? []
+    yield* store.openErrors
+  } finally {
+    store.close()
   }
-  return location
 }
 
-function hasKeyValueState({ relativePath }: StoreLocation, locations: readonly StoreLocation[]): boolean {
-  return locations.some(
-    (other) => other.role === 'state' && other.relativePath === join(relativePath, 'state'),
+/** Returns one store, or the logs of one shared journal or LMDB environment. */
+function selectStores(directory: Path, locations: readonly StoreLocation[]): StoreLocation[] {
+  const topLevel = locations.filter((location) => location.relativePath === '.')
+  const selected =
+    topLevel.length > 0 ? topLevel : locations.filter(({ role, log }) => role === 'log' || log === undefined)
+  const directories = new Set(selected.map((location) => location.directory.absolute))
+  if (selected.length === 1 || (directories.size === 1 && selected.every(({ role }) => role === 'log')))
+    return selected
+  throw new CliUsageError(
+    `Found several stores in ${directory}. Specify one of: ${[...directories].join(', ')}`,
   )
 }
 

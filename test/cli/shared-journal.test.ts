@@ -38,7 +38,7 @@ test('inspect, verify and dump show each log of an open journal, and blame only 
 
   const { stdout } = await run(['inspect', directory])
   expect(stdout).toMatch(/log "plain": log, open in[\s\S]*log "raft": Raft storage/)
-  expect((await run(['dump', directory])).stderr).toContain('--log plain, --log raft')
+  expect((await run(['dump', directory])).stdout).toMatch(/plain.*first/)
   expect((await run(['dump', directory, '--log', 'plain', '--to', '2'])).stdout).toMatch(/first[\s\S]*second/)
   expect(await run(['verify', directory])).toMatchObject({ code: 0 })
 

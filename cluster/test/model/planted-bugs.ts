@@ -22,7 +22,7 @@ export const plantedBugs: ModelBugs = {
   'the name of a copied store is not flushed': [
     copied,
     'src/base/files/copied-files.ts',
-    'ifAccessible(() => flushDirectorySync(path.parent))',
+    'parents.push(path.parent)',
     '',
   ],
   'verify ignores a concurrent purge': [
@@ -46,8 +46,8 @@ export const plantedBugs: ModelBugs = {
   'logs paired with the first state': [
     busy,
     'src/cli/stores/nodes.ts',
-    '&& other.relativePath === join(location.relativePath, role)',
-    '',
+    'parts.get(location)?.state',
+    '[...parts.values()][0]?.state',
   ],
   'verify ignores the time of a state': [
     opens,

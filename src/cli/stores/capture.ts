@@ -5,21 +5,23 @@
  * Their positions only advance, so they are neither behind the start of the first view nor beyond the end of
  * the second. The capture contains the second view. It cannot be compared with the state machine and
  * snapshots if, between the two views, the node purged the log past them or its engine came to require a
- * later state. `isRacing` marks that case.
+ * later state. `isRacing` marks that case. A log that was removed between the two views is left out, with its stores.
  */
 
-import { dirname } from 'node:path'
 import { type Path, PinLostError, readLockFile } from '../../base/files/index.ts'
+import { LogNotFoundError } from '../../base/index.ts'
 import { InconclusiveError } from '../errors.ts'
 import { asUnreadable } from './bad-sectors.ts'
 import { DirectoryViews } from './directory-views.ts'
 import { type FindOptions, findSnapshotStores, findStores, type StoreLocation } from './find-stores.ts'
+import { findLayout, type Layout, type OpenStore } from './layout.ts'
 import { LogOnDisk } from './log-store.ts'
-import { findInconsistency, findNodes, isGap, type NodeStores, type OpenStore } from './nodes.ts'
+import { findInconsistency, findNodes, isGap, type NodeStores } from './nodes.ts'
 import { isIntegrityError, tryReadAsync, unreadableStore } from './store.ts'
 
 export interface Capture {
   readonly stores: readonly OpenStore[]
+  readonly layout: Layout
   /** `isRacing` means that the log has moved past its state and snapshots during the capture. */
   readonly nodes: readonly (NodeStores & { readonly isRacing: boolean })[]
 }
@@ -46,6 +48,7 @@ export async function withCapture<T>(
     const views = [new DirectoryViews(), new DirectoryViews()] as const
     try {
       const capture = await captureOnce(root, options, opened, views)
+      if (capture.stores.length === 0) continue
       if (attempt < attemptsToConfirm && hasSuspectRunningStore(capture)) continue
       return await use(capture)
     } catch (error) {
@@ -76,30 +79,48 @@ async function captureOnce(
     }
     return opened.slice(first)
   }
-  const { log, extension } = options
   const locations = findStores(root, firstViews, options)
-  if (log === undefined) firstViews.checkRemovedLogs()
+  if (options.log === undefined) firstViews.checkRemovedLogs()
   const logLocations = locations.filter(({ role }) => role === 'log')
   const before = await open(logLocations)
   const states = await open(locations.filter(({ role }) => role === 'state'))
   // Search again, because the node may have taken its first snapshot since.
-  const companions = [
-    ...(log === undefined ? await open(findSnapshotStores(root, extension)) : []),
-    ...states,
-  ]
-  // Only a log with companions needs a second view. One of many in an environment may be gone by now.
-  const owners = new Set(companions.map(({ location }) => dirname(location.relativePath)))
+  const companions = [...(await open(findSnapshotStores(root, firstViews, options))), ...states]
+  const layout = findLayout([...before, ...companions])
   const after: OpenStore[] = []
-  for (const first of before)
-    after.push(
-      ...(owners.has(first.location.relativePath) ? await open([first.location], secondViews) : [first]),
-    )
-  const stores = [...after, ...companions]
-  const nodes = findNodes(stores).map((node) => {
-    const earlier = before.find(({ location }) => location === node.location)?.store
+  const removed = new Set<OpenStore>()
+  for (const first of before) {
+    const parts = Object.values(layout.parts.get(first.location) ?? {})
+    // A group may seem to have no companions because they have just been deleted.
+    const needsSecondView = parts.length > 0 || mayHaveLostDirectory(first)
+    const [second] = needsSecondView
+      ? await open([first.location], secondViews).catch(noneIfRemoved)
+      : [first]
+    if (second !== undefined && !isAnotherLog(first, second)) after.push(second)
+    else for (const part of parts) removed.add(part)
+  }
+  const stores = [...after, ...companions.filter((part) => !removed.has(part))]
+  const earlierLogs = new Map(before.map(({ location, store }) => [location, store]))
+  const nodes = findNodes(stores, layout).map((node) => {
+    const earlier = earlierLogs.get(node.location)
     return { ...node, isRacing: earlier instanceof LogOnDisk && isOvertaken(node, earlier) }
   })
-  return { stores, nodes }
+  return { stores, layout, nodes }
+}
+
+function mayHaveLostDirectory({ location, store }: OpenStore): boolean {
+  const purgedIndex = store instanceof LogOnDisk ? store.engine.positions?.purgeBoundary.index : undefined
+  return location.groupPath !== undefined && (purgedIndex ?? 0) > 0
+}
+
+function noneIfRemoved(error: unknown): OpenStore[] {
+  if (error instanceof LogNotFoundError) return []
+  throw error
+}
+
+/** Returns whether the log was removed, and a new one has taken its name. */
+function isAnotherLog({ store: first }: OpenStore, { store: second }: OpenStore): boolean {
+  return first instanceof LogOnDisk && second instanceof LogOnDisk && first.view.id !== second.view.id
 }
 
 /** Returns whether the node has a gap that the changes since the `earlier` view of its log can explain. */

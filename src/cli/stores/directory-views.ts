@@ -21,6 +21,11 @@ export class DirectoryViews {
     return view
   }
 
+  /** Returns the view that {@link ofSharedJournal} has opened for `directory`, if any. */
+  openedJournal({ absolute }: Path): SharedJournalView | undefined {
+    return this.#journals.get(absolute)
+  }
+
   /** Throws like `LmdbView.checkRemovedLogs`. */
   checkRemovedLogs(): void {
     for (const view of this.#environments.values()) view.checkRemovedLogs()

@@ -12,12 +12,18 @@ import { CorruptionError } from '../../base/index.ts'
 import { generationName, listGenerations, readCurrent } from '../../state/kv/index.ts'
 import { identifyJournal } from '../../storage/journal/index.ts'
 import { isDataFile } from '../../storage/lmdb/index.ts'
-import type { SharedJournalView } from '../../storage/log/index.ts'
+import {
+  groupsDirectoryName,
+  isSharedLogRemoved,
+  outdatedJournalError,
+  type SharedJournalView,
+} from '../../storage/log/index.ts'
 import { findLogs } from '../../storage/log/lmdb-log/index.ts'
 import { parseSnapshotId } from '../../storage/snapshots/index.ts'
 import { CliUsageError, InconclusiveError } from '../errors.ts'
 import type { ToolExtension } from '../extension.ts'
 import type { DirectoryViews } from './directory-views.ts'
+import { findGroup, openInGroup } from './groups.ts'
 import { LogOnDisk, openFileLog, openLogInLmdb } from './log-store.ts'
 import { openSnapshots } from './snapshots-store.ts'
 import { openStateInFiles, openStateInLmdb } from './state-store.ts'
@@ -29,8 +35,10 @@ export interface StoreLocation {
   /** Relative to the searched directory, which is `.`. */
   readonly relativePath: string
   readonly role: 'log' | 'state' | 'snapshots'
-  /** The log's name in a shared journal or an LMDB environment. */
+  /** The log's name in a shared journal or an LMDB environment. A store in the directory of a group has it too. */
   readonly log?: string | undefined
+  /** For a log in a shared journal, the relative path of the directory with its snapshots and state. */
+  readonly groupPath?: string | undefined
   /** Set if the directory may hold named logs, but cannot be read. */
   readonly hidesLogs?: true
   /** @throws {CorruptionError} If nothing can be read. */
@@ -65,21 +73,61 @@ export function findStores(
     throw new InconclusiveError(
       `${root} holds an unfinished restore. If the command was interrupted, empty the directory and repeat it`,
     )
-  const locations = walkTree(root).flatMap((listing) => [
+  const locations = search(root, views, (listing) => [
     ...storesIn(listing, views, extension),
     ...snapshotsIn(listing, extension),
   ])
-  const selected = locations.filter(
-    (location) => log === undefined || location.log === log || location.hidesLogs,
-  )
+  const selected = locations.filter((location) => isSelected(location, log))
   if (selected.length > 0) return selected
   throw new CliUsageError(
     `${log === undefined ? 'No store' : `No log ${JSON.stringify(log)}`} found in ${root}: ${advice}`,
   )
 }
 
-export function findSnapshotStores(root: Path, extension: ToolExtension | undefined): StoreLocation[] {
-  return walkTree(root).flatMap((listing) => snapshotsIn(listing, extension))
+/** Repeats the search of {@link findStores} for snapshots. It leaves out the groups that are newer than `views`. */
+export function findSnapshotStores(
+  root: Path,
+  views: DirectoryViews,
+  { log, extension }: FindOptions,
+): StoreLocation[] {
+  return search(root, views, (listing) => snapshotsIn(listing, extension)).filter(
+    (location) => location.role === 'snapshots' && isSelected(location, log),
+  )
+}
+
+function isSelected(location: StoreLocation, log: string | undefined): boolean {
+  return log === undefined || location.log === log || location.hidesLogs === true
+}
+
+/** Calls `find` for each directory, except those of removed groups, which the next open of their journal deletes. */
+function search(
+  root: Path,
+  views: DirectoryViews,
+  find: (listing: Listing) => StoreLocation[],
+): StoreLocation[] {
+  return walkTree(root).flatMap((listing): StoreLocation[] => {
+    const { directory, relativePath } = listing
+    const group = findGroup(root, relativePath, views)
+    if (group === undefined) return find(listing)
+    const { journal, view, id } = group
+    // In a first search, the view is newer than the listing, so it knows every group that has a directory.
+    if (view.statusOf(id) === 'future' && basename(relativePath) === id) {
+      const open = () => Promise.reject(outdatedJournalError(journal, id))
+      return [{ directory, relativePath, role: 'log', hidesLogs: true, open }]
+    }
+    const log = view.namesById.get(id)
+    if (log === undefined) return []
+    try {
+      return find(listing).map((location) => ({
+        log,
+        ...location,
+        open: (current) => openInGroup(group, () => location.open(current)),
+      }))
+    } catch (error) {
+      if (isSharedLogRemoved(journal, id)) return []
+      throw error
+    }
+  })
 }
 
 function snapshotsIn(
@@ -152,10 +200,12 @@ function sharedLogsIn(
   }
   if (view.logNames.length === 0)
     return [{ ...at, role: 'log', open: () => emptyStore('empty shared journal') }]
-  return view.logNames.map((log) => ({
+  const logs = [...view.namesById].sort(([, a], [, b]) => (a < b ? -1 : 1))
+  return logs.map(([id, log]) => ({
     ...at,
     role: 'log',
     log,
+    groupPath: join(at.relativePath, groupsDirectoryName, id),
     open: (current) => new LogOnDisk(current.ofSharedJournal(directory).openLog(log), 'journal', extension),
   }))
 }

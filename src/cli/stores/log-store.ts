@@ -79,6 +79,7 @@ export class LogOnDisk implements Store {
       entries,
       fileBytes: sizeBytes,
       usedBytes,
+      logId: view.id,
       ...readSummary(Object.fromEntries(others.map((key) => [JSON.stringify(key), () => view.getMeta(key)]))),
     }
   }

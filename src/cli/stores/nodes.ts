@@ -1,22 +1,16 @@
 /** Finds the state machine and snapshots of each log, and checks that the node can start. */
 
-import { basename, dirname, join, sep } from 'node:path'
 import { CorruptionError, ReplicaMismatchError } from '../../base/index.ts'
 import { assertRaftStateIntact, toRecoveryLog } from '../../storage/raft/index.ts'
 import type { SnapshotInfo } from '../../storage/snapshots/index.ts'
-import { planRecovery } from '../../storage/snapshots/index.ts'
-import { CliUsageError } from '../errors.ts'
+import { foreignSnapshotError, planRecovery } from '../../storage/snapshots/index.ts'
 import type { PositionedEntry } from '../extension.ts'
 import type { LogPositions } from './engines.ts'
 import { scanEntries } from './entries.ts'
 import type { StoreLocation } from './find-stores.ts'
+import type { Layout, OpenStore } from './layout.ts'
 import { LogOnDisk } from './log-store.ts'
-import { type InspectedState, type IntegrityError, isIntegrityError, type Store, tryRead } from './store.ts'
-
-export interface OpenStore {
-  readonly location: StoreLocation
-  readonly store: Store
-}
+import { type InspectedState, type IntegrityError, isIntegrityError, tryRead } from './store.ts'
 
 export interface NodeStores {
   readonly location: StoreLocation
@@ -25,57 +19,24 @@ export interface NodeStores {
   readonly state: InspectedState | undefined
   /** The snapshots in `snapshots/`, newest first. */
   readonly snapshots: readonly SnapshotInfo[]
+  /** The ID of another log that one of the snapshots has recorded, if any. */
+  readonly foreignLogId: string | undefined
 }
 
-const layout =
-  'A node keeps its log in DIR, its snapshots in DIR/snapshots and its state machine in DIR/state'
-
-/**
- * Returns a node for each readable log.
- *
- * @throws {CliUsageError} If the stores are not in the node layout. A single store may be anywhere.
- */
-export function findNodes(stores: readonly OpenStore[]): NodeStores[] {
-  const locations = stores.map(({ location }) => location)
-  for (const location of locations) assertLayout(location, locations)
+/** Returns a node for each readable log. */
+export function findNodes(stores: readonly OpenStore[], { parts }: Layout): NodeStores[] {
   return stores.flatMap(({ location, store: log }) => {
     if (!(log instanceof LogOnDisk)) return []
-    const find = (role: StoreLocation['role']): Store | undefined =>
-      stores.find(
-        ({ location: other }) =>
-          other.role === role && other.relativePath === join(location.relativePath, role),
-      )?.store
-    const snapshots = find('snapshots')?.snapshots ?? []
+    const { snapshots = [], logIds = [] } = parts.get(location)?.snapshots?.store ?? {}
     return {
       location,
       log,
-      state: find('state')?.applied,
+      state: parts.get(location)?.state?.store.applied,
       // Paxos entries have no terms, so only the index of a snapshot relates it to the log.
       snapshots: log.engine.raft ? snapshots : snapshots.map((info) => ({ ...info, term: 0 })),
+      foreignLogId: logIds.find((id) => id !== log.view.id),
     }
   })
-}
-
-function assertLayout({ directory, relativePath, role }: StoreLocation, all: readonly StoreLocation[]): void {
-  if (role === 'log' || (relativePath === '.' && all.length === 1)) return
-  const parent = dirname(relativePath)
-  const logs = all.filter((other) => other.role === 'log').map((log) => log.relativePath)
-  const owners = logs.filter((path) => path === parent).length
-  // If there is no log at all, the log has been lost. That is not a layout error, and the remaining stores
-  // can still be checked.
-  const isLogLost = !logs.some((path) => parent === '.' || `${path}${sep}`.startsWith(`${parent}${sep}`))
-  if (basename(relativePath) === role && (owners === 1 || isLogLost)) return
-  const problem = owners > 1 ? `could belong to any of ${owners} logs` : 'is not part of a node'
-  throw new CliUsageError(
-    `The ${role === 'state' ? 'state machine' : 'snapshot store'} in ${directory} ${problem}. ${layout}, with one log per DIR. Move the store, or link it into place`,
-  )
-}
-
-/** Returns whether `location` is part of a node whose log is missing. */
-export function lacksLog({ relativePath, role }: StoreLocation, stores: readonly OpenStore[]): boolean {
-  const isOwner = ({ location }: OpenStore) =>
-    location.role === 'log' && location.relativePath === dirname(relativePath)
-  return role !== 'log' && relativePath !== '.' && !stores.some(isOwner)
 }
 
 /** Returns the error that the node would fail to start with, if any. */
@@ -83,7 +44,8 @@ export function findInconsistency(node: NodeStores): IntegrityError | undefined 
   return tryRead(() => assertRecovers(node)) ?? undefined
 }
 
-function assertRecovers({ log, state, snapshots: candidates }: NodeStores): void {
+function assertRecovers({ log, state, snapshots: candidates, foreignLogId }: NodeStores): void {
+  if (foreignLogId !== undefined) throw foreignSnapshotError(log.view, 'a snapshot', foreignLogId)
   const { raft, positions: view, hasOwnSnapshot } = log.engine
   if (view === undefined) return
   if (raft) assertRaftStateIntact(raft)
@@ -117,10 +79,12 @@ function readEntry({ view, engine }: LogOnDisk, positions: LogPositions, index: 
 
 /** @throws {ReplicaMismatchError} If the state was not created by this log's engine. */
 function assertOwnState({ view, records }: LogOnDisk, state: InspectedState | undefined): void {
-  const storeId = records?.recovery?.storeId ?? ''
-  if (state?.storeId === undefined || state.storeId === storeId) return
+  const engineId = records?.recovery?.storeId
+  const storeId = engineId ?? view.id
+  // An application may also apply its entries to a state that it has opened without any ID.
+  if (state?.storeId === undefined || state.storeId === storeId || state.storeId === (engineId ?? '')) return
   const origin = state.storeId ? `belongs to store ${state.storeId}` : 'was created without an engine'
-  const detail = `the state ${origin}, but the log has ${storeId ? `ID ${storeId}` : 'no ID'}. Use the state directory of this node`
+  const detail = `the state ${origin}, but the log has ID ${storeId}. Use the state directory of this node, and open it with that ID`
   throw new ReplicaMismatchError('cluster', view.name, undefined, detail)
 }
 

@@ -25,6 +25,7 @@ export function openSnapshots(directory: Path, extension: ToolExtension | undefi
   const store = SnapshotStore.view(directory.absolute, { fileSystem: directory.fileSystem })
   const { readers, openErrors } = pinSnapshots(store, directory)
   const list = readers.map(({ info }) => info)
+  const logIds = store.logIds()
   const corruptIds = new Set<string>()
   const [newest] = list
   const fileBytes = list.reduce((sum, { bytes }) => sum + bytes, 0)
@@ -34,6 +35,7 @@ export function openSnapshots(directory: Path, extension: ToolExtension | undefi
     get snapshots() {
       return list.filter(({ id }) => !corruptIds.has(id))
     },
+    logIds,
     workUnits: fileBytes,
     openErrors,
     summary: () => ({
@@ -41,6 +43,7 @@ export function openSnapshots(directory: Path, extension: ToolExtension | undefi
       newest: newest && tryRead(() => describePosition(newest)),
       members: newest?.membership && { index: newest.index, data: newest.membership },
       fileBytes,
+      logId: logIds.join(', ') || undefined,
     }),
     async *items(progress) {
       for (const reader of readers) {

@@ -36,6 +36,7 @@ function toStore(state: StateOnDisk, kind: string): Store {
     kind,
     unit: 'keys',
     applied: { ...applied, storeId },
+    logIds: [storeId],
     workUnits: counts.keys,
     openErrors: [],
     discardedTail: state.discardedTail,

@@ -27,6 +27,8 @@ export interface Store {
   readonly applied?: InspectedState
   /** The snapshots of a snapshot store, newest first, without those that `items` has found to be corrupt. */
   readonly snapshots?: readonly SnapshotInfo[]
+  /** The IDs of the logs that a state or the snapshots have recorded as their owner. */
+  readonly logIds?: readonly string[]
   /** Returns the fields that `inspect` prints. An unreadable value is an {@link IntegrityError}. */
   summary(): ReportFields
   /** Reads and verifies the content in order, yielding an error for each unreadable part. */

@@ -1,0 +1,75 @@
+// A node with any number of Raft groups in one shared journal. Each group runs the engine of `examples/embed`.
+import { createCborCodec, listSharedLogs, removeSharedLog, SharedJournal, type StoreObserver } from 'holdfast'
+import { RaftStorage } from 'holdfast/raft'
+import type { Message } from '../embed/engine.ts'
+import { type EntryData, startNode as startEngine } from '../embed/node.ts'
+
+interface NodeOptions {
+  readonly id: number
+  /** The members of every group. */
+  readonly ids: readonly number[]
+  /** Created by `holdfast init --shared`. */
+  readonly directory: string
+  readonly observer: StoreObserver
+  readonly send: (to: number, group: string, message: Message) => void
+  /** Called when a group stops or cannot start. To try again, close the node and start it anew. */
+  readonly onFailed: (group: string, error: Error) => void
+  readonly snapshotAfterEntries: number
+}
+
+interface Group {
+  readonly storage: RaftStorage<EntryData>
+  readonly engine: Awaited<ReturnType<typeof startEngine>>
+}
+
+/** Starts every group that the journal holds. The journal is the only record of which groups exist. */
+export async function startNode({ directory, observer, send, onFailed, ...settings }: NodeOptions) {
+  // The logs and snapshots of all groups report to the journal's observer.
+  const journal = SharedJournal.open(directory, { observer })
+  const codec = createCborCodec<EntryData>()
+  const groups = new Map<string, Group>()
+
+  async function start(name: string, create: boolean) {
+    const storage = RaftStorage.openShared(journal, name, { create, codec })
+    try {
+      const engine = await startEngine({
+        ...settings,
+        storage,
+        send: (to, message) => send(to, name, message),
+        onFailed: (error) => onFailed(name, error),
+      })
+      groups.set(name, { storage, engine })
+    } catch (error) {
+      storage.close()
+      throw error
+    }
+  }
+
+  // A group that cannot start must not keep the others from starting.
+  await Promise.all(
+    listSharedLogs(journal).map((name) => start(name, false).catch((error) => onFailed(name, error))),
+  )
+
+  return {
+    groups: groups as ReadonlyMap<string, Group>,
+    createGroup: (name: string) => start(name, true),
+    /** Deletes the log, the vote and the snapshots. A crash leaves either all of them or none. */
+    removeGroup(name: string) {
+      const group = groups.get(name)
+      groups.delete(name)
+      group?.engine.close()
+      group?.storage.close()
+      removeSharedLog(journal, name)
+    },
+    /** A message never creates a group, because this node may have removed that group, with its vote. */
+    receive: (name: string, message: Message) => groups.get(name)?.engine.receive(message),
+    tick() {
+      for (const { engine } of groups.values()) void engine.tick()
+    },
+    close() {
+      for (const { engine } of groups.values()) engine.close()
+      groups.clear()
+      journal.close()
+    },
+  }
+}

@@ -1,0 +1,78 @@
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { readdirSync, readFileSync, rmSync } from 'node:fs'
+import { join } from 'node:path'
+import { createInterface } from 'node:readline'
+import { text } from 'node:stream/consumers'
+import { beforeAll, expect, test } from 'vitest'
+import { createRandom } from '../../../failpoints/index.ts'
+import { listSharedLogs, openSharedLog, SharedJournal } from '../../../src/api/holdfast.ts'
+import { run } from '../../cli/command.ts'
+import { testSeed } from '../../support/property-parameters.ts'
+import { temporaryDirectory } from '../../support/temporary-directory.ts'
+import { execute, installExample } from './embed-example.ts'
+import type { WorkerEvent } from './multi-raft-worker.ts'
+
+beforeAll(installExample, 600_000)
+
+test('the example creates a group again under the name of a removed one', async ({ signal }) => {
+  const { stdout } = await execute(process.execPath, ['--import', 'tsx', 'examples/multi-raft/main.ts'], {
+    signal,
+  })
+  expect(stdout).toContain('after a restart, orders has 3 commands and no snapshot')
+  expect(stdout).toContain('after a restart, users has 50 commands and a snapshot')
+  expect(stdout).toMatch(/^holdfast_failed\{.*\} 0$/m)
+})
+
+async function expectVerified(directory: string): Promise<string> {
+  const { code, stdout, stderr } = await run(['verify', directory])
+  expect(code, stderr + stdout.replace(/^ok.*\n/gm, '')).toBe(0)
+  return stdout
+}
+
+/** Verifies the running node after some removals, then kills and verifies it. Returns what the worker has recorded. */
+async function runAndKill(directory: string, seed: number): Promise<WorkerEvent[]> {
+  const args = ['--import', 'tsx', 'test/package/examples/multi-raft-worker.ts', directory, '200', `${seed}`]
+  const child = spawn(process.execPath, args)
+  const ended = Promise.all([text(child.stderr), once(child, 'exit')])
+  try {
+    let removals = 10 + (seed % 20)
+    for await (const _ of createInterface({ input: child.stdout })) if (--removals === 0) break
+    await expectVerified(directory)
+  } finally {
+    child.kill('SIGKILL')
+  }
+  expect(await ended).toEqual(['', [null, 'SIGKILL']])
+  expect(await expectVerified(directory)).toContain(': snapshots: 2 snapshots')
+  const lines = readFileSync(`${directory}.events`, 'utf8').split('\n')
+  rmSync(`${directory}.events`)
+  return lines.filter((line) => line.endsWith('}')).map((line) => JSON.parse(line))
+}
+
+test(`a node with 200 groups survives kills, and passes verify (seed ${testSeed})`, async () => {
+  const directory = join(temporaryDirectory(), 'node')
+  expect(await run(['init', '--shared', directory])).toMatchObject({ code: 0 })
+  const random = createRandom(testSeed, 'kills')
+  const acknowledged = new Map<string, string[]>()
+  const [removing, removed] = [new Set<string>(), new Set<string>()]
+  for (let round = 0; round < 4; round++) {
+    const awaited = new Set([...acknowledged.keys()].filter((id) => !removing.has(id)))
+    for (const { kind, id, commands = [] } of await runAndKill(directory, Math.floor(1e9 * random()))) {
+      const known = acknowledged.get(id) ?? []
+      expect(removed.has(id), `the removed log ${id} is back`).toBe(false)
+      if (kind === 'acknowledged') acknowledged.set(id, [...known, ...commands])
+      if (kind === 'removing') removing.add(id)
+      if (kind === 'removed') removed.add(id)
+      if (kind !== 'recovered') continue
+      expect(commands.filter((command) => !command.startsWith(`${id} `))).toEqual([])
+      expect(commands.filter((command) => known.includes(command))).toEqual(known)
+      awaited.delete(id)
+    }
+    expect([...awaited], 'lost groups').toEqual([])
+  }
+
+  using journal = SharedJournal.open(directory)
+  const ids = listSharedLogs(journal).map((name) => openSharedLog(journal, name).id)
+  expect(ids.length).toBeGreaterThanOrEqual(199)
+  expect(ids).toEqual(expect.arrayContaining(readdirSync(join(directory, 'groups'))))
+})

@@ -4,7 +4,7 @@ import { randomBytes } from 'node:crypto'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { setImmediate as yieldToEventLoop } from 'node:timers/promises'
-import { bytesCodec, openSharedLog, SharedJournal } from 'holdfast'
+import { bytesCodec, SharedJournal } from 'holdfast'
 import { LmdbEnvironment, openLmdbLog, openLmdbLogIn } from 'holdfast/lmdb'
 import { PaxosStorage } from 'holdfast/paxos'
 import { type RaftEntry, RaftStorage, SnapshotStore } from 'holdfast/raft'
@@ -112,12 +112,9 @@ let steadyTurns = 0
 
 function openGroup(name: string, create: boolean) {
   if (container === undefined) return RaftStorage.open(join(directory, name), { create })
+  if (container instanceof SharedJournal) return RaftStorage.openShared(container, name, { create })
   const snapshots = SnapshotStore.open(join(directory, 'snapshots', name))
-  const log =
-    container instanceof SharedJournal
-      ? openSharedLog(container, name, { create })
-      : openLmdbLogIn(container, name, { create })
-  return new RaftStorage({ log, snapshots })
+  return new RaftStorage({ log: openLmdbLogIn(container, name, { create }), snapshots })
 }
 
 const groupCommands: Record<string, Command> = {

@@ -2,6 +2,7 @@
 // Usage: npm run bench -- --help
 import { parseArgs } from 'node:util'
 import { benchFootprint } from './footprint.ts'
+import { benchGroupLife } from './group-life.ts'
 import { benchGroups, benchLogs, groupStores, stores, workloads } from './logs.ts'
 import { benchRemovals } from './removals.ts'
 import { commonOptions, type Part, runParts, select } from './run-parts.ts'
@@ -9,9 +10,12 @@ import { commonOptions, type Part, runParts, select } from './run-parts.ts'
 const parts: Record<string, Part> = {
   logs: (root, print, setup) =>
     benchLogs(root, print, { storeNames, workloadNames, turnSeconds: Number(options.turn), setup }),
-  groups: (root, print) => benchGroups(root, print, storeNames, Number(options.saves)),
-  // Both run in this process. The memory that the removals leave behind would hide the growth of the footprint.
+  // These run in this process. The memory that the other two leave behind would hide the growth of the footprint.
   footprint: benchFootprint,
+  async groups(root, print) {
+    await benchGroups(root, print, storeNames, Number(options.saves))
+    if (storeNames.includes('shared')) await benchGroupLife(root, print)
+  },
   removals: benchRemovals,
 }
 

@@ -6,6 +6,9 @@ import { bestEffort, type Clock, type OpenFile, type Path, readFullySync } from 
 import { type SegmentBytes, wrapSegment } from './record.ts'
 import { segmentName, segmentSeed } from './segment-header.ts'
 
+/** Returns at least the byte range `[from, to)` of a segment, unless its file is truncated. May reuse its buffer. */
+export type ReadSegment = (sequence: number, from: number, to: number) => SegmentBytes
+
 /** The limit for all journals together. */
 const maxOpenFiles = 128
 /**

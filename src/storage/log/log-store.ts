@@ -210,6 +210,12 @@ export interface LogStore {
   [Symbol.dispose](): void
 }
 
+/** A read-only, point-in-time view of a log. */
+export interface LogView extends LogStore {
+  /** Returns all metadata keys, sorted. */
+  metaKeys(): string[]
+}
+
 /** Names a write in errors and metrics. */
 export interface WriteLabel {
   readonly operation: string

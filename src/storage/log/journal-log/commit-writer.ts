@@ -17,6 +17,13 @@ import { isFile, type LogChange, type MetaValue, type ValueFile, valueBytes } fr
 import { type Budgeted, fitsReserve } from './summary-budget.ts'
 import { maxInlineBytes, type ValueFiles } from './value-files.ts'
 
+export const journalLogSites = {
+  write: 'log.journal.write',
+  flush: 'log.journal.flush',
+  nextSegment: 'log.segment.next',
+  removeSegment: 'log.segment.remove',
+} as const
+
 interface CommitWriterDeps {
   /** The log's name in errors. */
   readonly name: string

@@ -6,20 +6,20 @@ import {
   type Commit,
   identifyJournal,
   type JournalRecord,
+  type ReadSegment,
   type SealedSegment,
   SegmentReader,
   salvageJournal,
   segmentCorruption,
 } from '../../journal/index.ts'
 import { afterAppend, type LogBounds, nextIndex } from '../bounds.ts'
+import type { LogView } from '../log-store.ts'
 import { StoredLog } from '../stored-log.ts'
 import { decodeChange } from './change.ts'
 import { ContentBackend } from './content-backend.ts'
 import { type EntryRange, lostSequence } from './entry-index.ts'
-import type { ReadSegment } from './entry-reader.ts'
 import { readPart } from './entry-records.ts'
 import { emptyLogSummary, encodeLogSummary, LogContent } from './log-content.ts'
-import type { LogView } from './log-view.ts'
 import { ValueFiles } from './value-files.ts'
 
 export interface CorruptLog {

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { markAsUntransferable } from 'node:worker_threads'
 import {
+  type ReadSegment,
   readRecordBody,
   readRecordHeader,
   recordBytes,
@@ -13,9 +14,6 @@ import {
 } from '../../journal/index.ts'
 import { type EntryRange, LostEntriesError, lostSequence, SparseIndex } from './entry-index.ts'
 import { lengthBytes, maxEntryBytesPerRecord, uncheckedPart } from './entry-records.ts'
-
-/** Returns at least the byte range `[from, to)` of a segment, unless its file is truncated. May reuse its buffer. */
-export type ReadSegment = (sequence: number, from: number, to: number) => SegmentBytes
 
 /** Consecutive records of one range. */
 interface Region {

@@ -3,7 +3,13 @@
  * tail segment on open, and updated by each commit.
  */
 
-import { type Commit, commitsFrom, type FoundJournal, recordBytes } from '../../journal/index.ts'
+import {
+  type Commit,
+  commitsFrom,
+  type FoundJournal,
+  type ReadSegment,
+  recordBytes,
+} from '../../journal/index.ts'
 import type { LogWrites } from '../backend.ts'
 import { afterAppend, boundsEqual, emptyBounds, type LogBounds } from '../bounds.ts'
 import {
@@ -15,7 +21,7 @@ import {
   type ValueFile,
 } from './change.ts'
 import { EntryIndex, type EntryRange } from './entry-index.ts'
-import { EntryReader, type ReadSegment } from './entry-reader.ts'
+import { EntryReader } from './entry-reader.ts'
 import { readIndex, readPart, writeIndex } from './entry-records.ts'
 import { LogMeta } from './log-meta.ts'
 import { rangeBudget } from './summary-budget.ts'

@@ -1,27 +1,20 @@
 import { type FileSystemOptions, Path, type PinnedFiles } from '../../../base/files/index.ts'
-import { CorruptionError, checkDirectory, checkStoreOptions } from '../../../base/index.ts'
+import { checkDirectory, checkStoreOptions } from '../../../base/index.ts'
 import {
   assertJournalExists,
-  type FoundJournal,
   findJournal,
+  type ReadSegment,
   readConsistentView,
   SegmentReader,
   segmentCorruption,
   segmentName,
 } from '../../journal/index.ts'
-import type { LogStore } from '../log-store.ts'
+import type { LogView } from '../log-store.ts'
 import { StoredLog } from '../stored-log.ts'
-import { isFile, type ValueFile } from './change.ts'
+import { isFile } from './change.ts'
 import { ContentBackend } from './content-backend.ts'
-import type { ReadSegment } from './entry-reader.ts'
 import { recoverLogContent } from './log-content.ts'
-import { ValueFiles, valueFileName } from './value-files.ts'
-
-/** A read-only, point-in-time view of a log. */
-export interface LogView extends LogStore {
-  /** Returns all metadata keys, sorted. */
-  metaKeys(): string[]
-}
+import { pinValues, sizesOf } from './view-files.ts'
 
 /** Options of {@link openLogView}. */
 export interface LogViewOptions extends FileSystemOptions {
@@ -81,33 +74,4 @@ function pinLog(pins: PinnedFiles, log: string): ContentBackend {
       pins.release()
     },
   })
-}
-
-export function pinValues(
-  pins: PinnedFiles,
-  log: string,
-  files: readonly ValueFile[],
-  onMissing: (error: CorruptionError) => void,
-): ValueFiles {
-  const values = new ValueFiles(pins.directory, log)
-  for (const value of files) {
-    const file = valueFileName(value.number)
-    if (!pins.pin(file)) onMissing(new CorruptionError({ log, file }, `${file} is missing`))
-    // If no pin was left for the file, read the value into memory now. Otherwise the owner could replace it
-    // during a pass over a long log, and do so again during every retry.
-    else if (!pins.isPinned(file)) values.load(value)
-  }
-  return values
-}
-
-/** Returns the size of the tail and the sealed segments `needed`. */
-export function sizesOf(
-  { segment, end, segmentSummary }: FoundJournal,
-  needed: readonly number[],
-): { readonly fileBytes: number; readonly usedBytes: number } {
-  const sealed = needed.flatMap((sequence) => segmentSummary.sealed.get(sequence) ?? [])
-  return {
-    fileBytes: sealed.reduce((sum, { fileBytes }) => sum + fileBytes, segment.bytes.length),
-    usedBytes: sealed.reduce((sum, file) => sum + file.end, end),
-  }
 }

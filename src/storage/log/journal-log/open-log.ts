@@ -18,6 +18,7 @@ import {
 } from '../../journal/index.ts'
 import type { LogStore } from '../log-store.ts'
 import { StoredLog, type StoredLogOptions } from '../stored-log.ts'
+import { journalLogSites } from './commit-writer.ts'
 import { JournalBackend } from './journal-backend.ts'
 import { emptyLogSummary, recoverLogContent } from './log-content.ts'
 import { ValueFiles } from './value-files.ts'
@@ -72,13 +73,6 @@ export function openLog(directory: string, options: OpenLogOptions = {}): LogSto
     throw reportOpenFailure(options.observer, { log: name, store: 'log', readFreeBytes }, error)
   }
 }
-
-export const journalLogSites = {
-  write: 'log.journal.write',
-  flush: 'log.journal.flush',
-  nextSegment: 'log.segment.next',
-  removeSegment: 'log.segment.remove',
-} as const
 
 type BackendOptions = OpenLogOptions & { readonly name: string }
 

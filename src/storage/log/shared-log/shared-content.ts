@@ -11,6 +11,7 @@ import { CorruptionError, FormatVersionError, partitionPoint } from '../../../ba
 import {
   commitsFrom,
   type FoundJournal,
+  type ReadSegment,
   readRecordBody,
   readRecordHeader,
   segmentCorruption,
@@ -18,7 +19,6 @@ import {
 import { emptyBounds } from '../bounds.ts'
 import { decodeChange, isFile, type LogChange, type ValueFile } from '../journal-log/change.ts'
 import type { ReadableContent } from '../journal-log/content-backend.ts'
-import type { ReadSegment } from '../journal-log/entry-reader.ts'
 import { lengthBytes, maxEntryBytesPerRecord, readPart } from '../journal-log/entry-records.ts'
 import { rangeBudget } from '../journal-log/summary-budget.ts'
 import { LogState, type Range } from './log-state.ts'

@@ -27,7 +27,7 @@ import {
   SegmentReader,
   type StoreOptions,
 } from '../../journal/index.ts'
-import { journalLogSites } from '../journal-log/open-log.ts'
+import { journalLogSites } from '../journal-log/commit-writer.ts'
 import { ValueFiles } from '../journal-log/value-files.ts'
 import type { LogStore } from '../log-store.ts'
 import { StoredLog, type StoredLogOptions } from '../stored-log.ts'

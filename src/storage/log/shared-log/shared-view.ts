@@ -10,7 +10,8 @@ import {
   segmentName,
 } from '../../journal/index.ts'
 import { ContentBackend } from '../journal-log/content-backend.ts'
-import { type LogView, pinValues, sizesOf } from '../journal-log/log-view.ts'
+import { pinValues, sizesOf } from '../journal-log/view-files.ts'
+import type { LogView } from '../log-store.ts'
 import { StoredLog } from '../stored-log.ts'
 import { locateEntries } from './locate-entries.ts'
 import { type IdStatus, SharedContent } from './shared-content.ts'

@@ -69,7 +69,7 @@ const log: Bugs = {
 /** Bugs specific to the file-based log. */
 const files: Bugs = {
   'stored indexes are truncated to 32 bits': [
-    'src/storage/log/journal-log/entry-records.ts',
+    'src/storage/log/journaled/entry-records.ts',
     'bytes.readUInt32LE(at) + bytes.readUInt32LE(at + 4) * 2 ** 32',
     'bytes.readUInt32LE(at)',
   ],

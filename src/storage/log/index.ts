@@ -1,10 +1,10 @@
 export { maxLogValueBytes } from './check-arguments.ts'
 export { buildOnLog, EngineLog, stateDirectoryIn } from './engine-log.ts'
-export { journalLogSites } from './journal-log/commit-writer.ts'
 export { openCorruptLog } from './journal-log/corrupt-log.ts'
 export { LostEntriesError } from './journal-log/entry-index.ts'
 export { type LogViewOptions, openLogView } from './journal-log/log-view.ts'
 export { type OpenLogOptions, openLog, openLogOptionNames } from './journal-log/open-log.ts'
+export { journalLogSites } from './journaled/commit-writer.ts'
 export type {
   AppendOp,
   AuditFinding,

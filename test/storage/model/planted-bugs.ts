@@ -162,13 +162,13 @@ export const plantedBugs: ModelBugs = {
   ],
   'value written on the event loop': [
     eventLoop,
-    'src/storage/log/journal-log/commit-writer.ts',
+    'src/storage/log/journaled/commit-writer.ts',
     'journal.canAllocateLater(value.length)',
     'false',
   ],
   'background value not flushed': [
     eventLoop,
-    'src/storage/log/journal-log/value-files.ts',
+    'src/storage/log/journaled/value-files.ts',
     'await file.flush()',
     '',
   ],
@@ -228,7 +228,7 @@ export const plantedBugs: ModelBugs = {
   ],
   'replacements outgrow the reserve': [
     manyRanges,
-    'src/storage/log/journal-log/summary-budget.ts',
+    'src/storage/log/journaled/summary-budget.ts',
     "priority === 'replacement'",
     'false',
   ],
@@ -430,7 +430,7 @@ export const plantedBugs: ModelBugs = {
     'while (false)',
   ],
   'short asynchronous write': [log, 'src/base/files/read-write.ts', 'rest = skip(rest, count)', 'rest = []'],
-  'value file not flushed': [log, 'src/storage/log/journal-log/value-files.ts', 'file.flushSync()', ''],
+  'value file not flushed': [log, 'src/storage/log/journaled/value-files.ts', 'file.flushSync()', ''],
   'snapshots removed before the log is flushed': [
     retention,
     'src/storage/snapshots/snapshot-store.ts',
@@ -499,13 +499,13 @@ export const plantedBugs: ModelBugs = {
   ],
   'value file name not flushed': [
     log,
-    'src/storage/log/journal-log/value-files.ts',
+    'src/storage/log/journaled/value-files.ts',
     'flushDirectorySync(this.#directory)',
     '',
   ],
   'value file deleted early': [
     log,
-    'src/storage/log/journal-log/commit-writer.ts',
+    'src/storage/log/journaled/commit-writer.ts',
     'journal.whenDurable(() => values.remove(file))',
     'values.remove(file)',
   ],

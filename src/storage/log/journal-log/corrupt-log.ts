@@ -13,14 +13,14 @@ import {
   segmentCorruption,
 } from '../../journal/index.ts'
 import { afterAppend, type LogBounds, nextIndex } from '../bounds.ts'
+import { decodeChange } from '../journaled/change.ts'
+import { ContentBackend } from '../journaled/content-backend.ts'
+import { readPart } from '../journaled/entry-records.ts'
+import { ValueFiles } from '../journaled/value-files.ts'
 import type { LogView } from '../log-store.ts'
 import { StoredLog } from '../stored-log.ts'
-import { decodeChange } from './change.ts'
-import { ContentBackend } from './content-backend.ts'
 import { type EntryRange, lostSequence } from './entry-index.ts'
-import { readPart } from './entry-records.ts'
 import { emptyLogSummary, encodeLogSummary, LogContent } from './log-content.ts'
-import { ValueFiles } from './value-files.ts'
 
 export interface CorruptLog {
   /** A view with the original bounds, as far as known. Reading a lost entry throws `CorruptionError`. */

@@ -12,8 +12,8 @@ import {
   segmentCorruption,
   uncheckedBodyBytes,
 } from '../../journal/index.ts'
+import { lengthBytes, maxEntryBytesPerRecord, uncheckedPart } from '../journaled/entry-records.ts'
 import { type EntryRange, LostEntriesError, lostSequence, SparseIndex } from './entry-index.ts'
-import { lengthBytes, maxEntryBytesPerRecord, uncheckedPart } from './entry-records.ts'
 
 /** Consecutive records of one range. */
 interface Region {

@@ -5,12 +5,12 @@ import type { FailpointRegistry } from '../../../../failpoints/index.ts'
 import { type Durability, PoisonedError } from '../../../base/index.ts'
 import { type Journal, recordBytes } from '../../journal/index.ts'
 import { type BackendStats, firstChangedIndex, type LogWrites } from '../backend.ts'
-import { encodeChange, type LogChange } from './change.ts'
-import { CommitWriter } from './commit-writer.ts'
-import { ContentBackend, type ContentBackendDeps } from './content-backend.ts'
-import { type RecordPart, splitIntoRecords, writePart } from './entry-records.ts'
+import { encodeChange, type LogChange } from '../journaled/change.ts'
+import { CommitWriter } from '../journaled/commit-writer.ts'
+import { ContentBackend, type ContentBackendDeps } from '../journaled/content-backend.ts'
+import { type RecordPart, splitIntoRecords, writePart } from '../journaled/entry-records.ts'
+import { requiredReserveBytes } from '../journaled/summary-budget.ts'
 import type { LogContent, ObsoleteFiles } from './log-content.ts'
-import { requiredReserveBytes } from './summary-budget.ts'
 
 interface JournalBackendDeps extends Omit<ContentBackendDeps, 'sizes'> {
   readonly content: LogContent

@@ -19,12 +19,12 @@ import {
   type MetaValue,
   nothingTruncated,
   type ValueFile,
-} from './change.ts'
+} from '../journaled/change.ts'
+import { readIndex, readPart, writeIndex } from '../journaled/entry-records.ts'
+import { LogMeta } from '../journaled/log-meta.ts'
+import { rangeBudget } from '../journaled/summary-budget.ts'
 import { EntryIndex, type EntryRange } from './entry-index.ts'
 import { EntryReader } from './entry-reader.ts'
-import { readIndex, readPart, writeIndex } from './entry-records.ts'
-import { LogMeta } from './log-meta.ts'
-import { rangeBudget } from './summary-budget.ts'
 
 const rangeBytes = 40
 

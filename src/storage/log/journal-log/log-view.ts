@@ -9,12 +9,12 @@ import {
   segmentCorruption,
   segmentName,
 } from '../../journal/index.ts'
+import { isFile } from '../journaled/change.ts'
+import { ContentBackend } from '../journaled/content-backend.ts'
+import { pinValues, sizesOf } from '../journaled/view-files.ts'
 import type { LogView } from '../log-store.ts'
 import { StoredLog } from '../stored-log.ts'
-import { isFile } from './change.ts'
-import { ContentBackend } from './content-backend.ts'
 import { recoverLogContent } from './log-content.ts'
-import { pinValues, sizesOf } from './view-files.ts'
 
 /** Options of {@link openLogView}. */
 export interface LogViewOptions extends FileSystemOptions {

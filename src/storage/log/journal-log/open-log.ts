@@ -16,12 +16,12 @@ import {
   Journal,
   type StoreOptions,
 } from '../../journal/index.ts'
+import { journalLogSites } from '../journaled/commit-writer.ts'
+import { ValueFiles } from '../journaled/value-files.ts'
 import type { LogStore } from '../log-store.ts'
 import { StoredLog, type StoredLogOptions } from '../stored-log.ts'
-import { journalLogSites } from './commit-writer.ts'
 import { JournalBackend } from './journal-backend.ts'
 import { emptyLogSummary, recoverLogContent } from './log-content.ts'
-import { ValueFiles } from './value-files.ts'
 
 /** Options of {@link openLog}. */
 export interface OpenLogOptions extends StoredLogOptions, StoreOptions {

@@ -8,7 +8,7 @@ import {
   type SegmentReader,
   segmentHeaderBytes,
 } from '../../journal/index.ts'
-import { readPart } from '../journal-log/entry-records.ts'
+import { readPart } from '../journaled/entry-records.ts'
 import type { Range } from './log-state.ts'
 import { labelBytes, readLabel } from './records.ts'
 import { createSegment, type EntryRecord, type Segment } from './segments.ts'

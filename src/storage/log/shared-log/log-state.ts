@@ -19,10 +19,10 @@ import {
   type MetaValue,
   nothingTruncated,
   type ValueFile,
-} from '../journal-log/change.ts'
-import { readIndex, writeIndex } from '../journal-log/entry-records.ts'
-import { LogMeta } from '../journal-log/log-meta.ts'
-import { rangeBudget } from '../journal-log/summary-budget.ts'
+} from '../journaled/change.ts'
+import { readIndex, writeIndex } from '../journaled/entry-records.ts'
+import { LogMeta } from '../journaled/log-meta.ts'
+import { rangeBudget } from '../journaled/summary-budget.ts'
 import { counterBytes, type Owner } from './records.ts'
 import type { EntryRecord, Segments } from './segments.ts'
 

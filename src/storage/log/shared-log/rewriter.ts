@@ -13,8 +13,8 @@ import {
   type WriteGuard,
 } from '../../../base/index.ts'
 import type { Journal } from '../../journal/index.ts'
-import type { CommitWriter } from '../journal-log/commit-writer.ts'
-import { type RecordPart, splitIntoRecords } from '../journal-log/entry-records.ts'
+import type { CommitWriter } from '../journaled/commit-writer.ts'
+import { type RecordPart, splitIntoRecords } from '../journaled/entry-records.ts'
 import { bytesOf, type RecordWriter, totalBytesOf } from './record-writer.ts'
 import type { EntryRecord, Segment } from './segments.ts'
 import type { SharedContent } from './shared-content.ts'

@@ -68,8 +68,10 @@ interface JournalOptions {
   readonly needed: ReadonlySet<number>
   /** Whether a needed segment may be missing. Reading it then throws `CorruptionError`. Default: false. */
   readonly allowMissingSegments?: boolean | undefined
-  /** With `as reserve`, segments have the size of the reserve files, so that each can take the place of one. */
-  readonly segmentBytes: number | 'as reserve' | undefined
+  /** A fixed size for new segments. Default: a size that grows with the store and its commits. */
+  readonly segmentBytes?: number | undefined
+  /** Whether segments have the size of the reserve files instead, so that each can take the place of one. */
+  readonly hasUniformFiles?: boolean
   /** Returns the store's summary of all earlier records, for the start of a new segment. */
   readonly segmentSummary: () => Uint8Array
   /** Called before an idle journal frees its buffers. The store must let go of the results of `read`. */
@@ -167,9 +169,7 @@ export class Journal {
    * @throws {CorruptionError} If a needed segment is missing.
    */
   constructor(found: FoundJournal, options: JournalOptions) {
-    const { directory, log, kind, lock, needed, report } = options
-    const isUniform = options.segmentBytes === 'as reserve'
-    const segmentBytes = isUniform ? undefined : options.segmentBytes
+    const { directory, log, kind, lock, needed, report, segmentBytes } = options
     const { segment: image, sequence, end, older, journalId } = found
     for (const [number, sealed] of found.segmentSummary.sealed)
       if (needed.has(number)) this.#sealed.set(number, sealed)
@@ -195,15 +195,7 @@ export class Journal {
         sequence,
         reserveBytes: found.reserveBytes ?? defaultReserveBytes(directory, segmentBytes),
         // Grow with the summary, or a large one would leave room for only one commit per segment.
-        fileBytes: () =>
-          Math.max(
-            (isUniform ? this.reserveBytes : segmentBytes) ??
-              Math.max(
-                defaultSegmentBytes(directory, this.sequence + 1, this.usedBytes),
-                segmentBytesForCommits(directory, this.#largestCommitBytes),
-              ),
-            roundUpToPage(3 * this.#summaryBytes),
-          ),
+        fileBytes: () => Math.max(this.#preferredSegmentBytes(), roundUpToPage(3 * this.#summaryBytes)),
         commitBytes: () => this.#rotatingCommitBytes,
         obsolete: older.filter((number) => !needed.has(number)),
         failpoints: options.failpoints,
@@ -505,6 +497,16 @@ export class Journal {
 
   get #isWritable(): boolean {
     return !this.#isEnded && this.#failure === undefined
+  }
+
+  #preferredSegmentBytes(): number {
+    const { directory, segmentBytes, hasUniformFiles } = this.#options
+    if (hasUniformFiles) return this.reserveBytes
+    if (segmentBytes !== undefined) return segmentBytes
+    return Math.max(
+      defaultSegmentBytes(directory, this.sequence + 1, this.usedBytes),
+      segmentBytesForCommits(directory, this.#largestCommitBytes),
+    )
   }
 
   #report(operation: BackgroundOperation, cause: unknown): void {

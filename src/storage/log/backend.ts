@@ -53,6 +53,9 @@ export interface LogBackend {
   /** Returns whether `meta` is certain to fit into a later commit, even if the disk is full by then. */
   canDefer(meta: LogWrites['meta']): boolean
 
+  /** Keeps other logs from taking the room for the deferred changes `meta`. Call it after {@link canDefer}. */
+  reserveDeferred?(meta: LogWrites['meta']): void
+
   /** Throws `ClosedError` if the backend is closed, or `PoisonedError` if it is poisoned. */
   assertUsable(operation: string): void
 

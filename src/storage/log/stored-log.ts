@@ -245,6 +245,7 @@ export class StoredLog implements LogStore {
     checkDeferrable(ops)
     const { bounds, meta, counts } = planOps(this.#visible, ops.map(copyOp))
     if (!this.#backend.canDefer(meta)) return undefined
+    this.#backend.reserveDeferred?.(meta)
     this.#visible = { bounds, meta }
     this.#deferredOps += ops.length
     if (ops.length > 0) this.#oldestDeferredAt ??= performance.now()

@@ -46,10 +46,12 @@ export class SharedBackend extends ContentBackend {
   }
 
   override canDefer(meta: LogWrites['meta']): boolean {
-    const { log, writer, shared, stageDeferred } = this.#deps
-    if (!writer.canDefer(meta)) return false
+    return this.#deps.writer.canDefer(meta)
+  }
+
+  reserveDeferred(meta: LogWrites['meta']): void {
+    const { log, shared, stageDeferred } = this.#deps
     shared.defer(log, meta, stageDeferred)
-    return true
   }
 
   override stage(writes: LogWrites, operation: string, durability: Durability): void {

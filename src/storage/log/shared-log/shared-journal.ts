@@ -340,7 +340,7 @@ function recover(directory: Path, options: SharedJournalOptions): Recovered {
       lock,
       needed: new Set(content.segments.sealed.keys()),
       allowMissingSegments: true,
-      segmentBytes: 'as reserve',
+      hasUniformFiles: true,
       segmentSummary: () => encodeSummary(content.nextId, content.logs.values()),
       failpoints,
       sites: journalLogSites,

@@ -52,6 +52,9 @@ export interface Loan {
 
 /** The deletions in one log. */
 interface Deletion extends Loan {
+  readonly name: string
+  /** Whether it leaves garbage in the log. */
+  readonly hasGarbage: boolean
   readonly weight: number
   readonly bytes: number
   write(): void
@@ -70,7 +73,7 @@ export class Collector {
   readonly #directory: string
   readonly #catalog: Catalog
   readonly #borrow: (name: string) => Loan | undefined
-  /** The logs that may have garbage, in the order in which it arose. */
+  /** The logs that may have garbage, in the order in which they will be served. */
   readonly #queue: Set<string>
   /** The weight of the next share. */
   #shareWeight = 0
@@ -148,6 +151,13 @@ export class Collector {
       combine(deletions).release()
       throw error
     }
+    // A log that trims in every commit always has new garbage, and would otherwise stay at the front forever. It stays
+    // in the queue, because this collection may not be committed.
+    for (const { name, hasGarbage } of deletions) {
+      if (hasGarbage) continue
+      this.#queue.delete(name)
+      this.#queue.add(name)
+    }
     return deletions.length > 0 ? combine(deletions) : undefined
   }
 
@@ -217,7 +227,7 @@ export class Collector {
       putBounds(database, { ...bounds, integrity: { ...bounds.integrity, commitSequence } })
       catalog.set(name, { kind: isRemoved ? 'removed log' : 'log', hasGarbage, commitSequence })
     }
-    return { ...loan, weight, bytes: bytes + bytesToFree(weight), write }
+    return { ...loan, name, hasGarbage, weight, bytes: bytes + bytesToFree(weight), write }
   }
 }
 

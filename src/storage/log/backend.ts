@@ -97,6 +97,12 @@ export interface LogBackend {
   /** Flushes like {@link flushSync}, but concurrent callers share one flush (group commit). */
   flush(operation: string): Promise<void>
 
+  /**
+   * Calls `callback` once the commits staged so far are durable, which another log's flush can cause. It runs in
+   * the middle of that flush. A later callback may replace it, if the same flush would run both.
+   */
+  whenDurable?(callback: () => void): void
+
   /** Releases a flush that a failpoint holds, and lets no later one be held. */
   releaseHolds?(): void
 

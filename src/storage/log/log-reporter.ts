@@ -89,7 +89,7 @@ export class LogReporter {
   }
 
   /** Reports the first `count` staged writes as durable. */
-  flushed(count: number = this.#stagedCount): void {
+  flushed(count: number): void {
     const remaining = this.#staged.length - (this.#stagedCount - count)
     if (remaining <= 0) return
     for (const { write, counts } of this.#staged.splice(0, remaining)) this.#written(write, counts)

@@ -65,6 +65,9 @@ export class StoredLog implements LogStore {
   #deferredOps = 0
   /** A monotonic timestamp, because the wall clock can jump. */
   #oldestDeferredAt: number | undefined
+  /** How many of the staged writes the backend has announced as durable. */
+  #durableWrites = 0
+  #isReportScheduled = false
   #isClosed = false
 
   /**
@@ -231,6 +234,8 @@ export class StoredLog implements LogStore {
     }
     if (durability !== 'deferred') {
       this.#reporter.staged(write, counts)
+      const { stagedCount } = this.#reporter
+      if (!this.#isDurable) this.#backend.whenDurable?.(() => this.#noteDurable(stagedCount))
       this.#reportIfDurable()
     } else if (counts !== undefined) this.#reporter.deferred(write, counts)
     else {
@@ -406,7 +411,19 @@ export class StoredLog implements LogStore {
   }
 
   #reportIfDurable(): void {
-    if (this.#isDurable && !this.#backend.isPoisoned) this.#reporter.flushed()
+    if (this.#backend.isPoisoned) return
+    this.#reporter.flushed(this.#isDurable ? this.#reporter.stagedCount : this.#durableWrites)
+  }
+
+  /** Reports in a microtask, because the observer may write, and the backend is in the middle of a flush. */
+  #noteDurable(writes: number): void {
+    this.#durableWrites = writes
+    if (this.#isReportScheduled) return
+    this.#isReportScheduled = true
+    void Promise.resolve().then(() => {
+      this.#isReportScheduled = false
+      this.#reportIfDurable()
+    })
   }
 
   #assertOpen(operation: string): void {

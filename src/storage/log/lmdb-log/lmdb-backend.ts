@@ -100,6 +100,7 @@ interface Staged extends StagedChanges {
   readonly batch: Batch
   /** Resolves once the current turn of the event loop has staged all of its commits. */
   turnEnded?: Promise<void>
+  onDurable?: () => void
 }
 
 export class LmdbBackend implements LogBackend {
@@ -376,6 +377,10 @@ export class LmdbBackend implements LogBackend {
     throw new WriteFailedError({ log: this.name, operation, cause, reason: 'other', inDoubt: true })
   }
 
+  whenDurable(callback: () => void): void {
+    if (this.#staged !== undefined) this.#staged.onDurable = callback
+  }
+
   auditKeys(): AuditFinding[] {
     const findings: AuditFinding[] = []
     for (const key of this.#deps.database.keys({ from: everyKey.from, to: metaKeyRange.from }, noLimit)) {
@@ -467,6 +472,7 @@ export class LmdbBackend implements LogBackend {
       committed: () => {
         hitLikeSystemCall(this.#deps.failpoints, this.#sites.after)
         this.#committed(written)
+        this.#staged?.onDurable?.()
         this.#staged = undefined
       },
     }

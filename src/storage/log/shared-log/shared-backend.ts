@@ -67,6 +67,10 @@ export class SharedBackend extends ContentBackend {
     return this.#deps.writer.flush(operation)
   }
 
+  whenDurable(callback: () => void): void {
+    this.#deps.journal.whenDurable(callback)
+  }
+
   override stats(): BackendStats {
     const { log, journal } = this.#deps
     const isWaiting = log.undurableFrom < Number.POSITIVE_INFINITY

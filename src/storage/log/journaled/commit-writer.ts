@@ -30,6 +30,8 @@ interface CommitWriterDeps {
   readonly journal: Journal
   readonly values: ValueFiles
   readonly content: Budgeted
+  /** Whether other logs share the summary. */
+  readonly isShared?: boolean
   readonly failpoints: FailpointRegistry | undefined
 }
 
@@ -77,15 +79,17 @@ export class CommitWriter {
 
   #storeValue(key: string, value: Uint8Array, durability: Durability): MetaValue {
     if (value.length <= maxInlineBytes) return new Uint8Array(value)
-    const { values, content, journal } = this.#deps
+    const { values, content, journal, isShared } = this.#deps
     // A purge rewrites Raft's table of terms, which can be large, and a purge must work on a full disk. So a
     // value that is no larger than its predecessor may be stored in the commit itself, which needs no new
     // file. A background write would notice a full disk too late to choose, so it stores such a value in the
-    // commit whenever that fits.
+    // commit whenever that fits. In a shared journal it does not, because the values of all logs would
+    // fill the summary. There, a nearly full disk takes the blocking path below.
     const previous = content.meta.get(key)
     const mayBeInline = value.length <= valueBytes(previous)
     const isBackground = durability === 'background' && journal.canAllocateLater(value.length)
-    if (isBackground && mayBeInline && fitsReserve(content, new Map([[key, value]]), journal.reserveBytes))
+    const prefersInline = isBackground && mayBeInline && !isShared
+    if (prefersInline && fitsReserve(content, new Map([[key, value]]), journal.reserveBytes))
       return new Uint8Array(value)
     if (!isBackground) journal.allocatePendingSync()
     const file = values.add(value)

@@ -1,10 +1,17 @@
 import { isFile, type LogChange, type MetaValue, type ValueFile } from './change.ts'
 import { budgetOf } from './summary-budget.ts'
+import { maxInlineBytes } from './value-files.ts'
+
+/** Returns the size of a large value that has no file, and 0 for any other. */
+export function overflowBytesOf(value: MetaValue | undefined): number {
+  return value === undefined || isFile(value) || value.length <= maxInlineBytes ? 0 : value.length
+}
 
 /** The metadata of one log, in its own journal or in a shared one. */
 export class LogMeta {
   readonly #values = new Map<string, MetaValue>()
   #budget = 0
+  #overflowBytes = 0
 
   get values(): ReadonlyMap<string, MetaValue> {
     return this.#values
@@ -13,6 +20,11 @@ export class LogMeta {
   /** An upper bound on the bytes that the metadata occupies in a segment summary. */
   get budget(): number {
     return this.#budget
+  }
+
+  /** The part of the {@link budget} that large values take because they have no file. */
+  get overflowBytes(): number {
+    return this.#overflowBytes
   }
 
   /** Returns what the {@link budget} would be after `changes`. */
@@ -28,6 +40,7 @@ export class LogMeta {
     for (const [key, value] of changes) {
       const before = this.#values.get(key)
       this.#budget += budgetOf(key, value) - budgetOf(key, before)
+      this.#overflowBytes += overflowBytesOf(value) - overflowBytesOf(before)
       if (isFile(before)) files.push(before)
       if (value === undefined) this.#values.delete(key)
       else this.#values.set(key, value)

@@ -113,6 +113,10 @@ export class LogState {
     )
   }
 
+  get overflowBytes(): number {
+    return this.#meta.overflowBytes
+  }
+
   /** Returns by how much `changes` would raise the {@link budget}. */
   budgetGrowth(changes: LogChange['meta']): number {
     return Math.max(0, this.#meta.budgetAfter(changes) - Math.max(this.#prepaidBudget, this.#meta.budget))
@@ -139,6 +143,8 @@ export class LogState {
   /** Applies the change of a commit, before its entries are added. Returns the value files that it has replaced. */
   change({ bounds, truncateFrom, meta }: LogChange, segments: Segments): ValueFile[] {
     const files = this.#meta.apply(meta)
+    // A commit includes all deferred changes.
+    this.#prepaidBudget = minMetaBudget
     // Only a truncation lets an index be written again.
     if (truncateFrom < this.#bounds.end) this.#generation += 1
     this.#bounds = bounds

@@ -58,6 +58,7 @@ export class SharedContent {
   readonly #byId = new Map<number, LogState>()
   #nextId: number
   #logsBudget = 0
+  #overflowBytes = 0
   /** The record that was read last, so that a sequential read verifies each record once. */
   #lastRead:
     | { readonly record: EntryRecord; readonly from: number; readonly entries: Uint8Array[] }
@@ -110,6 +111,11 @@ export class SharedContent {
     return 512 + this.#logsBudget + rangeBudget * this.segments.sealed.size
   }
 
+  /** The part of the {@link summaryBudget} for the large values that a full disk has left without a file. */
+  get overflowBytes(): number {
+    return this.#overflowBytes
+  }
+
   get valueFiles(): ValueFile[] {
     return [...this.#byName.values()].flatMap(({ meta }) => [...meta.values()].filter(isFile))
   }
@@ -141,6 +147,7 @@ export class SharedContent {
     this.#byId.set(log.id, log)
     this.#nextId = Math.max(this.#nextId, log.id + 1)
     this.#logsBudget += log.budget
+    this.#overflowBytes += log.overflowBytes
   }
 
   /** Returns the value files that are obsolete now, as {@link change} does. */
@@ -168,7 +175,9 @@ export class SharedContent {
   /** Keeps the sum of the budgets up to date. */
   #update<T>(log: LogState, work: () => T): T {
     this.#logsBudget -= log.budget
+    this.#overflowBytes -= log.overflowBytes
     const result = work()
+    this.#overflowBytes += log.overflowBytes
     this.#logsBudget += log.budget
     return result
   }

@@ -6,6 +6,7 @@ import { firstChangedIndex, isDiskFull, type LogWrites } from '../backend.ts'
 import { encodeChange, isFile, type LogChange, valueBytes } from '../journaled/change.ts'
 import { CommitWriter } from '../journaled/commit-writer.ts'
 import { type RecordPart, splitIntoRecords } from '../journaled/entry-records.ts'
+import { overflowBytesOf } from '../journaled/log-meta.ts'
 import { type Budgeted, rangeBudget, smallValueBytes } from '../journaled/summary-budget.ts'
 import type { ValueFiles } from '../journaled/value-files.ts'
 import { LogState } from './log-state.ts'
@@ -63,7 +64,7 @@ export class SharedWriter {
       },
       meta: log?.meta ?? new Map(),
     }
-    return new CommitWriter({ name, journal, values, failpoints, content: budget })
+    return new CommitWriter({ name, journal, values, failpoints, content: budget, isShared: true })
   }
 
   /** Stages a commit of `log`. See `LogBackend.stage`. */
@@ -116,7 +117,7 @@ export class SharedWriter {
     const encoded = Buffer.from(name)
     const [part] = splitIntoRecords([], encoded.length) as [RecordPart]
     this.#commit(call, log, () => {
-      const reserveBytes = 2 * (content.summaryBudget + log.budget)
+      const reserveBytes = this.#reserveBytesToGrow(content.summaryBudget + log.budget, 1 / 2)
       this.#reserveSpace({ bytes: bytesOf(part), priority: 'normal', reserveBytes }, call)
       content.add(log)
       this.#records.add({ kind: 'create', logId: log.id, generation: 0 }, part, encoded, true)
@@ -188,13 +189,22 @@ export class SharedWriter {
     const growth = log.budgetGrowth(meta)
     const budget = this.#deps.content.summaryBudget + growth + runs * rangeBudget
     if (growth === 0) return runs === 0 ? 0 : budget / (3 / 4)
+    if ([...meta.values()].some((value) => overflowBytesOf(value) > 0)) return budget / (5 / 8)
     // A large value that shrinks can move from its file into the summary, as Raft's table of terms does in a purge.
     const addsLargeValue = [...meta].some(([key, value]) => {
       const before = log.meta.get(key)
       const beforeBytes = valueBytes(before)
       return !isFile(value) && (value?.length ?? 0) > Math.max(smallValueBytes, beforeBytes)
     })
-    return budget / (addsLargeValue ? 1 / 2 : 5 / 8)
+    return this.#reserveBytesToGrow(budget, addsLargeValue ? 1 / 2 : 5 / 8)
+  }
+
+  /**
+   * Large values leave the summary again with their next write, so they do not count against `share`. Otherwise the
+   * first new log after a full disk would enlarge the segments for good, and let more such values in the next time.
+   */
+  #reserveBytesToGrow(budget: number, share: number): number {
+    return Math.max((budget - this.#deps.content.overflowBytes) / share, budget / (11 / 16))
   }
 
   #reserveSpace(request: SpaceRequest, { writer, operation }: Call): void {

@@ -167,16 +167,13 @@ export class Rewriter {
    */
   #rewriteIntoReserve(victims: readonly Segment[]): boolean {
     const { journal, records, writer } = this.#deps
-    const batch: Segment[] = []
-    let [fileBytes, liveBytes] = [0, 0]
-    for (const victim of victims) {
-      if (fileBytes >= journal.reserveBytes) break
-      batch.push(victim)
-      fileBytes += victim.fileBytes
-      liveBytes += victim.liveBytes
-    }
-    if (fileBytes < journal.reserveBytes || journal.summaryBytes + liveBytes > journal.reserveBytes)
-      return false
+    // A small segment at the front must not keep the others from being rewritten, nor a large one the small ones.
+    const isSmall = ({ fileBytes }: Segment): boolean => fileBytes < journal.reserveBytes
+    const batch =
+      this.#batchForReserve(victims) ??
+      this.#batchForReserve(victims.filter((victim) => !isSmall(victim))) ??
+      this.#batchForReserve(victims.filter(isSmall))
+    if (batch === undefined) return false
     this.#copy(batch, Number.POSITIVE_INFINITY, (bytes) => {
       // A tail with only votes may be a reserve file. It returns to the reserve once its successor is durable, and only
       // then is it known whether two files remain for votes.
@@ -185,6 +182,19 @@ export class Rewriter {
       records.reserveSpace({ bytes, priority: 'replacement' })
     })
     return true
+  }
+
+  /** Returns the first victims that together can replace a reserve file, if their live entries fit into one. */
+  #batchForReserve(victims: readonly Segment[]): Segment[] | undefined {
+    const { reserveBytes, summaryBytes } = this.#deps.journal
+    let [fileBytes, liveBytes] = [0, 0]
+    for (const [at, victim] of victims.entries()) {
+      fileBytes += victim.fileBytes
+      liveBytes += victim.liveBytes
+      if (summaryBytes + liveBytes > reserveBytes) break
+      if (fileBytes >= reserveBytes) return victims.slice(0, at + 1)
+    }
+    return undefined
   }
 
   /** Copies about `maxBytes` of each victim, in one commit. `reserveSpace` must make that fit into the tail. */

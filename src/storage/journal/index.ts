@@ -9,6 +9,8 @@ export { readConsistentView, repeatsToConfirm } from './consistent-view.ts'
 export { type FoundJournal, findJournal, listSegments, type SealedSegment } from './find-journal.ts'
 export { Journal, type SpaceRequest } from './journal.ts'
 export {
+  hasIntactBody,
+  type RecordHeader,
   readRecordBody,
   readRecordHeader,
   recordBytes,

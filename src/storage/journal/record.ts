@@ -103,16 +103,20 @@ export function uncheckedBodyBytes({ view, base }: SegmentBytes, offset: number)
   return at + 4 <= view.byteLength ? view.getUint32(at, true) : undefined
 }
 
-/** Returns a zero-copy view of the body, or `undefined` if it is corrupt or extends beyond `segment`. */
-export function readRecordBody(segment: SegmentBytes, header: RecordHeader): Buffer | undefined {
+/** Returns false if the body is corrupt or extends beyond `segment`. */
+export function hasIntactBody(segment: SegmentBytes, header: RecordHeader): boolean {
   const { bytes, view, base } = segment
   const at = header.offset - base
-  if (header.end - base > bytes.length) return undefined
+  if (header.end - base > bytes.length) return false
   const body = at + recordHeaderBytes
   const bodyEnd = body + header.bodyBytes
   return checksumOf(segment, body, bodyEnd) === view.getUint32(at + 4, true)
-    ? bytes.subarray(body, bodyEnd)
-    : undefined
+}
+
+/** Returns a zero-copy view of the body, if it is intact. */
+export function readRecordBody(segment: SegmentBytes, header: RecordHeader): Buffer | undefined {
+  const body = header.offset - segment.base + recordHeaderBytes
+  return hasIntactBody(segment, header) ? segment.bytes.subarray(body, body + header.bodyBytes) : undefined
 }
 
 /** Returns the first valid header at or after `offset`. */

@@ -596,14 +596,32 @@ export const plantedBugs: ModelBugs = {
   'shared journal: an unverified record is located': [
     shared,
     'src/storage/log/shared-log/locate-entries.ts',
-    'readRecordBody(stored, header)',
-    'stored.bytes.subarray(offset + 24, offset + 24 + header.bodyBytes)',
+    'if (!hasIntactBody(stored, header)) continue',
+    '',
   ],
   'shared journal: a copy has the current generation': [
     shared,
     'src/storage/log/shared-log/rewriter.ts',
-    'const { logId, generation } = original.owner',
-    'const { logId } = original.owner\n      const generation = content.logWithId(logId)?.generation ?? 0',
+    'logId: log.id, generation }',
+    'logId: log.id, generation: log.generation }',
+  ],
+  'shared journal: recovery does not sort the copies': [
+    shared,
+    'src/storage/log/shared-log/locate-entries.ts',
+    'records.keepNewestCopies()',
+    '',
+  ],
+  'shared journal: the index keeps the location of an original': [
+    shared,
+    'src/storage/log/shared-log/rewriter.ts',
+    'log.records.set(row, copy)',
+    '',
+  ],
+  'shared journal: a rewrite skips a partly trimmed record': [
+    shared,
+    'src/storage/log/shared-log/read-copies.ts',
+    'Math.max(from, range.from)',
+    'from',
   ],
   'shared journal: a copy begins with trimmed entries': [
     shared,

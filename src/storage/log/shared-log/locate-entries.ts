@@ -1,17 +1,18 @@
 /** The second half of recovery: reads all live segments, to find the entries that the state of each log lists. */
+import assert from 'node:assert/strict'
 import type { CorruptionError } from '../../../base/index.ts'
 import {
   type FoundJournal,
-  readRecordBody,
+  hasIntactBody,
   recordHeadersIn,
   type SegmentBytes,
   type SegmentReader,
   segmentHeaderBytes,
 } from '../../journal/index.ts'
-import { readPart } from '../journaled/entry-records.ts'
-import type { Range } from './log-state.ts'
-import { labelBytes, readLabel } from './records.ts'
-import { createSegment, type EntryRecord, type Segment } from './segments.ts'
+import type { LogState } from './log-state.ts'
+import { cutRecord } from './record-index.ts'
+import { peekEntries } from './records.ts'
+import { createSegment, type Segment } from './segments.ts'
 import type { SharedContent } from './shared-content.ts'
 
 /** Some entries have no intact record. */
@@ -25,7 +26,7 @@ export interface Loss {
 }
 
 /**
- * Gives each range of `content` its records, and `content.segments` the segments that must be kept.
+ * Gives each log of `content` its records, and `content.segments` the segments that must be kept.
  *
  * The summary lists the segments that were live when the tail began. Commits in the tail may have emptied some, so a
  * file that is missing or damaged does not matter by itself. It matters only if an entry is found nowhere.
@@ -49,16 +50,21 @@ export function locateEntries(
   scan(content, segments.tail, found.segment, found.end)
 
   let error: CorruptionError | undefined
-  for (const log of content.logs.values())
-    for (const range of log.ranges) {
-      range.records = newestCopies(range.records)
-      const lostIndex = findGap(range)
-      if (lostIndex !== undefined) error ??= content.lostEntryError(log, lostIndex)
-      for (const record of range.records) {
-        record.segment.deadBytes -= record.bytes
-        segments.add(record)
-      }
+  const scanned = new Map([...listed, segments.tail].map((segment) => [segment.sequence, segment]))
+  for (const log of content.logs.values()) {
+    const { records } = log
+    records.keepNewestCopies()
+    let entries = 0
+    for (let row = records.firstRow; row < records.endRow; row++) {
+      const record = records.get(row)
+      const segment = scanned.get(record.sequence) as Segment
+      segment.deadBytes -= record.bytes
+      segments.add(record, segment)
+      entries += record.to - record.from
     }
+    const isComplete = entries === log.ranges.reduce((sum, { from, to }) => sum + (to - from), 0)
+    if (!isComplete) error ??= content.lostEntryError(log, findGap(log))
+  }
 
   const suspects = listed.filter(({ sequence, isDamaged }) => isDamaged || !present.has(sequence))
   const isFileMissing = !suspects.some(({ isDamaged }) => isDamaged)
@@ -73,41 +79,36 @@ export function locateEntries(
   return error && { error, isFileMissing, firstSuspect: suspects[0]?.sequence }
 }
 
-/** Adds the records with live entries to their ranges. Returns whether all records before `end` are intact. */
+/** Adds the records with live entries to their logs. Returns whether all records before `end` are intact. */
 function scan(content: SharedContent, segment: Segment, stored: SegmentBytes, end: number): boolean {
   let intactBytes = segmentHeaderBytes
   for (const header of recordHeadersIn(stored, segmentHeaderBytes, end)) {
     const { offset } = header
-    const body = readRecordBody(stored, header)
-    if (body === undefined) continue
+    if (!hasIntactBody(stored, header)) continue
     const bytes = header.end - offset
     intactBytes += bytes
     // The first record is the segment's summary, and an empty one marks a close.
-    if (offset === segmentHeaderBytes || body.length === 0) continue
-    const part = readPart(body.subarray(labelBytes))
-    if (part.count === 0) continue
+    const written = offset === segmentHeaderBytes ? undefined : peekEntries(stored, header)
+    if (written === undefined || written.from === written.to) continue
     segment.deadBytes += bytes
-    const { logId, generation } = readLabel(body)
-    const range = content.logWithId(logId)?.rangeFrom(part.from)
-    if (range?.generation !== generation) continue
-    const [from, to] = [Math.max(part.from, range.from), Math.min(part.from + part.count, range.to)]
-    const liveBytes = Math.ceil((bytes * (to - from)) / part.count)
-    if (from < to) range.records.push({ owner: range, from, to, segment, offset, bytes, liveBytes })
+    const { logId, generation, from, to } = written
+    const log = content.logWithId(logId)
+    const range = log?.rangeFrom(from)
+    if (log === undefined || range?.generation !== generation) continue
+    const { sequence } = segment
+    const record = cutRecord({ from, to, sequence, offset, bytes, liveBytes: bytes }, range.from, range.to)
+    if (record !== undefined) log.records.push(record)
   }
   return intactBytes === end
 }
 
-/**
- * Sorts `records` by index, and keeps only the newest copy of each. They must be passed in journal order. A
- * copy has the same live entries as its original, so records with the same `from` are duplicates.
- */
-function newestCopies(records: EntryRecord[]): EntryRecord[] {
-  return records.sort((a, b) => a.from - b.from).filter(({ from }, at) => records[at + 1]?.from !== from)
-}
-
-/** Returns the first index of `range` that has no record, if any. */
-function findGap({ from, to, records }: Range): number | undefined {
-  let next = from
-  for (const record of records) if (record.from === next) next = record.to
-  return next < to ? next : undefined
+/** Returns the first index that has no record. */
+function findGap({ ranges, records }: LogState): number {
+  for (const { from, to } of ranges)
+    for (let index = from; index < to; ) {
+      const row = records.find(index)
+      if (row === undefined) return index
+      index = records.get(row).to
+    }
+  return assert.fail('the records of a log do not overlap')
 }

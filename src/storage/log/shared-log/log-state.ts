@@ -23,15 +23,15 @@ import {
 import { readIndex, writeIndex } from '../journaled/entry-records.ts'
 import { LogMeta } from '../journaled/log-meta.ts'
 import { rangeBudget } from '../journaled/summary-budget.ts'
-import { counterBytes, type Owner } from './records.ts'
-import type { EntryRecord, Segments } from './segments.ts'
+import { cutRecord, RecordIndex } from './record-index.ts'
+import { counterBytes } from './records.ts'
+import type { Segments } from './segments.ts'
 
 /** The entries `[from, to)` exist, and were written in one generation. */
-export interface Range extends Owner {
+export interface Range {
+  readonly generation: number
   from: number
   to: number
-  /** Where they are, in ascending order. A gap means that a record is lost. */
-  records: EntryRecord[]
 }
 
 const headerBytes = 2 * counterBytes + 5
@@ -42,6 +42,8 @@ const minMetaBudget = 2048
 export class LogState {
   readonly id: number
   readonly name: string
+  /** Where the entries of all ranges are. An entry without a row is lost. */
+  readonly records: RecordIndex = new RecordIndex()
   readonly #meta = new LogMeta()
   /**
    * For each commit that is not durable yet, the lowest index that it changes, oldest first. A commit is
@@ -49,7 +51,7 @@ export class LogState {
    * ascending, and its first element is the minimum.
    */
   readonly #pending: { readonly from: number }[] = []
-  #ranges: Range[] = []
+  readonly #ranges: Range[] = []
   #bounds = emptyBounds
   #generation = 0
   #prepaidBudget = minMetaBudget
@@ -66,11 +68,9 @@ export class LogState {
     log.#generation = bytes.readUIntLE(counterBytes, counterBytes)
     for (let left = bytes.readUInt32LE(2 * counterBytes); left > 0; left--, at += rangeBytes)
       log.#ranges.push({
-        logId: log.id,
         generation: bytes.readUIntLE(at, counterBytes),
         from: readIndex(bytes, at + counterBytes),
         to: readIndex(bytes, at + counterBytes + 8),
-        records: [],
       })
     const change = decodeChange(bytes.subarray(at))
     log.change(change, segments)
@@ -158,7 +158,7 @@ export class LogState {
     if (first >= to) return undefined
     const last = this.#ranges.at(-1)
     if (last?.generation === this.#generation && last.to === first) last.to = to
-    else this.#ranges.push({ logId: this.id, generation: this.#generation, from: first, to, records: [] })
+    else this.#ranges.push({ generation: this.#generation, from: first, to })
     return this.#ranges.at(-1)
   }
 
@@ -169,18 +169,30 @@ export class LogState {
 
   /** Removes the entries outside of `[from, to)`. */
   #cut(from: number, to: number, segments: Segments): void {
-    if (from <= (this.#ranges[0]?.from ?? from) && to >= (this.#ranges.at(-1)?.to ?? to)) return
-    for (const range of this.#ranges) {
-      const { records } = range
-      const cut = (record: EntryRecord | undefined) => record && segments.cut(record, from, to)
-      const belowCount = partitionPoint(records, (record) => record.to <= from)
-      records.splice(0, belowCount).forEach(cut)
-      while ((records.at(-1)?.from ?? -1) >= to || (from >= to && records.length > 0)) cut(records.pop())
-      cut(records[0])
-      cut(records.at(-1))
-      range.from = Math.max(range.from, from)
-      range.to = Math.min(range.to, to)
-    }
-    this.#ranges = this.#ranges.filter((range) => range.from < range.to)
+    const [ranges, records] = [this.#ranges, this.records]
+    if (from <= (ranges[0]?.from ?? from) && to >= (ranges.at(-1)?.to ?? to)) return
+    while (!records.isEmpty && !this.#cutRow(records.firstRow, from, to, segments)) records.removeFirst()
+    while (!records.isEmpty && !this.#cutRow(records.endRow - 1, from, to, segments)) records.removeLast()
+    while (ranges.length > 0 && !cutRange(ranges[0] as Range, from, to)) ranges.shift()
+    while (ranges.length > 0 && !cutRange(ranges.at(-1) as Range, from, to)) ranges.pop()
   }
+
+  /** Returns whether the row has any entry left. If not, the caller must remove it. */
+  #cutRow(row: number, from: number, to: number, segments: Segments): boolean {
+    const record = this.records.get(row)
+    const rest = cutRecord(record, from, to)
+    if (rest === undefined) segments.remove(record)
+    else if (rest !== record) {
+      segments.resize(record, rest.liveBytes)
+      this.records.set(row, rest)
+    }
+    return rest !== undefined
+  }
+}
+
+/** Returns whether `range` has any entry left. */
+function cutRange(range: Range, from: number, to: number): boolean {
+  range.from = Math.max(range.from, from)
+  range.to = Math.min(range.to, to)
+  return range.from < range.to
 }

@@ -6,7 +6,8 @@
  *     u48  log ID
  *     u48  generation of the entries
  */
-import type { SegmentBytes } from '../../journal/index.ts'
+import { type RecordHeader, recordHeaderBytes, type SegmentBytes } from '../../journal/index.ts'
+import { lengthBytes } from '../journaled/entry-records.ts'
 
 export const labelBytes = 16
 export const counterBytes = 6
@@ -33,6 +34,39 @@ export function writeLabel({ bytes }: SegmentBytes, at: number, { kind, logId, g
   bytes.writeUInt32LE(recordKinds.indexOf(kind), at)
   bytes.writeUIntLE(logId, at + 4, counterBytes)
   bytes.writeUIntLE(generation, at + 4 + counterBytes, counterBytes)
+}
+
+/** The entries `[from, to)` that a record was written with. */
+export interface WrittenEntries extends Owner {
+  readonly from: number
+  readonly to: number
+}
+
+/**
+ * Reads whose entries a record holds, without verifying its body or creating a buffer for it. Returns `undefined`
+ * if the body, or the part of it that has been read, is too short to tell.
+ */
+export function peekEntries(
+  { view, base }: SegmentBytes,
+  { offset, bodyBytes }: RecordHeader,
+): WrittenEntries | undefined {
+  const body = offset - base + recordHeaderBytes
+  const end = Math.min(body + bodyBytes, view.byteLength)
+  const change = body + labelBytes + lengthBytes
+  if (change > end) return undefined
+  const at = change + view.getUint32(body + labelBytes, true)
+  if (at + 12 > end) return undefined
+  const from = view.getUint32(at, true) + view.getUint32(at + 4, true) * 2 ** 32
+  return {
+    logId: readCounter(view, body + 4),
+    generation: readCounter(view, body + 4 + counterBytes),
+    from,
+    to: from + view.getUint32(at + 8, true),
+  }
+}
+
+function readCounter(view: DataView, at: number): number {
+  return view.getUint32(at, true) + view.getUint16(at + 4, true) * 2 ** 32
 }
 
 export function readLabel(body: Buffer): Label {

@@ -1,5 +1,4 @@
 /** Copies the last live entries of old segments to the tail, so that the segments can be freed. See README.md. */
-import assert from 'node:assert/strict'
 import type { FailpointRegistry } from '../../../../failpoints/index.ts'
 import {
   type BackgroundReporter,
@@ -14,9 +13,10 @@ import {
 } from '../../../base/index.ts'
 import type { Journal } from '../../journal/index.ts'
 import type { CommitWriter } from '../journaled/commit-writer.ts'
-import { type RecordPart, splitIntoRecords } from '../journaled/entry-records.ts'
+import type { LogState } from './log-state.ts'
+import { readCopies, toCopy } from './read-copies.ts'
 import { bytesOf, type RecordWriter, totalBytesOf } from './record-writer.ts'
-import type { EntryRecord, Segment } from './segments.ts'
+import type { Segment } from './segments.ts'
 import type { SharedContent } from './shared-content.ts'
 
 interface RewriterDeps {
@@ -29,11 +29,6 @@ interface RewriterDeps {
   readonly guard: WriteGuard
   readonly failpoints: FailpointRegistry | undefined
   readonly report: BackgroundReporter
-}
-
-interface Copy {
-  readonly original: EntryRecord
-  readonly part: RecordPart
 }
 
 /** How many times the size of the live entries the sealed segments may take. */
@@ -90,8 +85,8 @@ export class Rewriter {
     const { journal, content, records } = this.#deps
     // Measure the partly trimmed records first. Their estimated size can be far too high, for example if a
     // trim has removed the only large entry of a record.
-    for (const record of content.segments.estimated)
-      if (!record.segment.isDamaged) this.#attempt(() => this.#readPart(record))
+    for (const log of content.unmeasured)
+      if (this.#attempt(() => this.#measure(log))) content.unmeasured.delete(log)
     const victims = this.#victims(lastSequence, (segment) => isSparse(segment) || hasRoomToGain(segment))
     if (this.#step(victims, 'blocking')) return true
     if (journal.sequence > lastSequence || !hasRoomToGain(content.segments.tail)) return false
@@ -137,7 +132,7 @@ export class Rewriter {
 
   /**
    * Copies some live records of the first victim (a segment chosen for rewriting) to the tail. Returns
-   * whether there was progress: either records were copied, or a victim turned out to be damaged.
+   * whether there was progress: either a part of the victim is done, or a victim turned out to be damaged.
    */
   #step(victims: readonly Segment[], durability: Durability): boolean {
     const { name, records, failpoints } = this.#deps
@@ -202,49 +197,63 @@ export class Rewriter {
     const { content, records } = this.#deps
     // Try with an estimate first, or each commit that a full disk rejects would read the victims in vain.
     reserveSpace(victims.reduce((sum, { liveBytes }) => sum + Math.min(liveBytes, maxBytes), 0))
-    const copies = victims.flatMap((victim) => this.#read(victim, maxBytes))
+    const found = victims.map((victim) => ({
+      victim,
+      ...this.#read(victim, () => readCopies(this.#deps, victim, maxBytes)),
+    }))
+    const copies = found.flatMap(({ copies }) => copies)
     reserveSpace(totalBytesOf(copies.map(({ part }) => part)))
-    for (const [at, { original, part }] of copies.entries()) {
-      const { logId, generation } = original.owner
+    const { segments } = content
+    for (const [at, { log, generation, row, record, part }] of copies.entries()) {
       const offset = records.add(
-        { kind: 'copy', logId, generation },
+        { kind: 'copy', logId: log.id, generation },
         part,
         undefined,
         at === copies.length - 1,
       )
-      content.segments.move(original, offset, bytesOf(part))
+      const bytes = bytesOf(part)
+      const copy = {
+        from: record.from,
+        to: record.to,
+        sequence: segments.tail.sequence,
+        offset,
+        bytes,
+        liveBytes: bytes,
+      }
+      log.records.set(row, copy)
+      segments.add(copy)
+      segments.remove(record)
     }
+    for (const { victim, end } of found) victim.rewrittenTo = end
   }
 
-  /** Reads and verifies the last live records of `victim`, until they exceed `maxBytes`. */
-  #read(victim: Segment, maxBytes: number): Copy[] {
-    const { records } = victim
-    const isLive = ({ segment, from, to }: EntryRecord): boolean => segment === victim && from < to
-    while (!isLive(records.at(-1) as EntryRecord)) records.pop()
-    const copies: Copy[] = []
-    for (let at = records.length - 1, bytes = 0; at >= 0 && bytes < maxBytes; at--) {
-      const original = records[at] as EntryRecord
-      if (!isLive(original)) continue
-      copies.push({ original, part: this.#readPart(original) })
-      bytes += original.liveBytes
-    }
-    return copies.reverse()
-  }
-
-  /** Returns the content of a copy of `record`, and notes its size. */
-  #readPart(record: EntryRecord): RecordPart {
-    const { name, content } = this.#deps
-    try {
-      const [part, another] = splitIntoRecords(
-        [{ from: record.from, entries: content.readEntries(record) }],
-        0,
+  /** Replaces the estimated sizes of the log's partly trimmed or truncated records with the real ones. */
+  #measure(log: LogState): void {
+    const { content } = this.#deps
+    const rows = log.ranges.flatMap(({ from, to }) => [log.records.find(from), log.records.find(to - 1)])
+    for (const row of new Set(rows)) {
+      if (row === undefined) continue
+      const record = log.records.get(row)
+      const segment = content.segments.of(record)
+      if (record.liveBytes === record.bytes || segment.isDamaged) continue
+      const liveBytes = bytesOf(
+        toCopy(
+          record,
+          this.#read(segment, () => content.readEntries(log, record)),
+        ),
       )
-      assert(part !== undefined && another === undefined, 'a copy is one record, like its original')
-      content.segments.measure(record, bytesOf(part))
-      return part
+      content.segments.resize(record, liveBytes)
+      log.records.set(row, { ...record, liveBytes })
+    }
+  }
+
+  /** Runs `read`. If the segment turns out to be unreadable, it is not tried again. */
+  #read<T>(segment: Segment, read: () => T): T {
+    try {
+      return read()
     } catch (error) {
-      record.segment.isDamaged ||= !isOutOfDescriptors(error)
-      throw toReadError(name, error)
+      segment.isDamaged ||= !isOutOfDescriptors(error)
+      throw toReadError(this.#deps.name, error)
     }
   }
 

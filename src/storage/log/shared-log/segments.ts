@@ -1,11 +1,13 @@
-/** Tracks which records of each segment hold live entries. None of this is stored: every open derives it again. */
-import type { Owner } from './records.ts'
+/** Counts the live records of each segment. None of this is stored: every open derives it again. */
+import assert from 'node:assert/strict'
+import { segmentHeaderBytes } from '../../journal/index.ts'
+import type { EntryRecord } from './record-index.ts'
 
 export interface Segment {
   readonly sequence: number
   readonly fileBytes: number
-  /** Its records with entries, in order. Some may have lost all their entries since. */
-  readonly records: EntryRecord[]
+  /** The offset before which a rewrite has copied all live records that it could find. */
+  rewrittenTo: number
   liveRecords: number
   /** The sum of the `liveBytes` of its records. */
   liveBytes: number
@@ -15,30 +17,20 @@ export interface Segment {
   isDamaged: boolean
 }
 
-/** The record that holds the live entries `[from, to)` of a log. */
-export interface EntryRecord {
-  readonly owner: Owner
-  from: number
-  to: number
-  segment: Segment
-  offset: number
-  /** The size of the whole record. */
-  bytes: number
-  /**
-   * The size that the record would have if it were rewritten with only its live entries. After a partial
-   * trim, this is an estimate that assumes entries of equal size. An error in it cannot lose data: it only
-   * guides rewriting, and a segment is freed only when its `liveRecords` reaches 0.
-   */
-  liveBytes: number
-}
-
 export function createSegment(sequence: number, fileBytes: number): Segment {
-  return { sequence, fileBytes, records: [], liveRecords: 0, liveBytes: 0, deadBytes: 0, isDamaged: false }
+  return {
+    sequence,
+    fileBytes,
+    rewrittenTo: segmentHeaderBytes,
+    liveRecords: 0,
+    liveBytes: 0,
+    deadBytes: 0,
+    isDamaged: false,
+  }
 }
 
 export class Segments {
   readonly #sealed = new Map<number, Segment>()
-  readonly #estimated = new Set<EntryRecord>()
   readonly #free: (sequence: number) => void
   #tail: Segment
   #sealedBytes = 0
@@ -68,9 +60,11 @@ export class Segments {
     return this.#liveBytes
   }
 
-  /** The records whose `liveBytes` is an estimate. Only those at the ends of a range can be. */
-  get estimated(): ReadonlySet<EntryRecord> {
-    return this.#estimated
+  /** Returns the segment of a live record. */
+  of({ sequence }: EntryRecord): Segment {
+    const segment = sequence === this.#tail.sequence ? this.#tail : this.#sealed.get(sequence)
+    assert(segment !== undefined, 'the segment of a live record is kept')
+    return segment
   }
 
   addSealed(segment: Segment): void {
@@ -87,52 +81,30 @@ export class Segments {
     this.#freeIfEmpty(previous)
   }
 
-  add(record: EntryRecord): void {
-    const { segment, bytes, liveBytes } = record
-    segment.records.push(record)
+  /** @param segment Needed during recovery, before the sealed segments are known. */
+  add(record: EntryRecord, segment: Segment = this.of(record)): void {
     segment.liveRecords += 1
-    segment.liveBytes += liveBytes
-    segment.deadBytes += bytes - liveBytes
-    this.#liveBytes += liveBytes
-    if (liveBytes < bytes) this.#estimated.add(record)
+    segment.deadBytes += record.bytes
+    this.#addLiveBytes(segment, record.liveBytes)
   }
 
-  /** Keeps only those entries of `record` that lie in `[from, to)`. */
-  cut(record: EntryRecord, from: number, to: number): void {
-    const count = record.to - record.from
-    record.from = Math.max(record.from, from)
-    record.to = Math.max(record.from, Math.min(record.to, to))
-    const liveBytes = Math.ceil((record.liveBytes * (record.to - record.from)) / count)
-    this.#release(record, record.liveBytes - liveBytes)
-    if (record.from === record.to) this.#remove(record)
-    else if (record.to - record.from < count) this.#estimated.add(record)
+  /** Notes that `record` now has `liveBytes`. */
+  resize(record: EntryRecord, liveBytes: number): void {
+    this.#addLiveBytes(this.of(record), liveBytes - record.liveBytes)
   }
 
-  /** Replaces the estimate of a copy's size with the real one. */
-  measure(record: EntryRecord, liveBytes: number): void {
-    this.#estimated.delete(record)
-    this.#release(record, record.liveBytes - liveBytes)
-  }
-
-  /** Locates the entries of `record` in their copy, which is at `offset` of the tail. */
-  move(record: EntryRecord, offset: number, bytes: number): void {
-    this.#release(record, record.liveBytes)
-    this.#remove(record)
-    this.add(Object.assign(record, { segment: this.#tail, offset, bytes, liveBytes: bytes }))
-  }
-
-  #release(record: EntryRecord, bytes: number): void {
-    record.liveBytes -= bytes
-    record.segment.liveBytes -= bytes
-    record.segment.deadBytes += bytes
-    this.#liveBytes -= bytes
-  }
-
-  #remove(record: EntryRecord): void {
-    const { segment } = record
-    this.#estimated.delete(record)
+  /** Notes that `record` has lost its last entry, or has been copied. */
+  remove(record: EntryRecord): void {
+    const segment = this.of(record)
+    this.#addLiveBytes(segment, -record.liveBytes)
     segment.liveRecords -= 1
     this.#freeIfEmpty(segment)
+  }
+
+  #addLiveBytes(segment: Segment, bytes: number): void {
+    segment.liveBytes += bytes
+    segment.deadBytes -= bytes
+    this.#liveBytes += bytes
   }
 
   #freeIfEmpty(segment: Segment): void {

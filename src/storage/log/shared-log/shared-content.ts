@@ -7,13 +7,14 @@
  *          the state of each log: see `log-state.ts`
  */
 import assert from 'node:assert/strict'
-import { CorruptionError, FormatVersionError, partitionPoint } from '../../../base/index.ts'
+import { CorruptionError, FormatVersionError } from '../../../base/index.ts'
 import {
   commitsFrom,
   type FoundJournal,
   type ReadSegment,
   readRecordBody,
   readRecordHeader,
+  type SegmentBytes,
   segmentCorruption,
 } from '../../journal/index.ts'
 import { emptyBounds } from '../bounds.ts'
@@ -22,8 +23,9 @@ import type { ReadableContent } from '../journaled/content-backend.ts'
 import { lengthBytes, maxEntryBytesPerRecord, readPart } from '../journaled/entry-records.ts'
 import { rangeBudget } from '../journaled/summary-budget.ts'
 import { LogState, type Range } from './log-state.ts'
+import type { EntryRecord } from './record-index.ts'
 import { counterBytes, labelBytes, readLabel } from './records.ts'
-import { createSegment, type EntryRecord, Segments } from './segments.ts'
+import { createSegment, Segments } from './segments.ts'
 
 const version = 1
 const headerBytes = 4 + counterBytes
@@ -52,6 +54,8 @@ interface SharedContentDeps {
 
 export class SharedContent {
   readonly segments: Segments
+  /** The logs whose ranges may start or end within a record, whose `liveBytes` is then an estimate. */
+  readonly unmeasured: Set<LogState> = new Set()
   readonly #idPrefix: string
   readonly #deps: SharedContentDeps
   readonly #byName = new Map<string, LogState>()
@@ -59,10 +63,11 @@ export class SharedContent {
   #nextId: number
   #logsBudget = 0
   #overflowBytes = 0
-  /** The record that was read last, so that a sequential read verifies each record once. */
-  #lastRead:
-    | { readonly record: EntryRecord; readonly from: number; readonly entries: Uint8Array[] }
-    | undefined
+  /**
+   * The entries that were read last, so that a sequential read verifies each record once. A range has one log and
+   * one generation, so they stay valid for as long as it includes them.
+   */
+  #lastRead: { readonly range: Range; readonly from: number; readonly entries: Uint8Array[] } | undefined
 
   /**
    * Replays the tail on top of its summary. No entry can be read until `locateEntries` has run.
@@ -145,6 +150,7 @@ export class SharedContent {
   add(log: LogState): void {
     this.#byName.set(log.name, log)
     this.#byId.set(log.id, log)
+    this.unmeasured.add(log)
     this.#nextId = Math.max(this.#nextId, log.id + 1)
     this.#logsBudget += log.budget
     this.#overflowBytes += log.overflowBytes
@@ -155,12 +161,15 @@ export class SharedContent {
     const meta = new Map(Array.from(log.meta.keys(), (key) => [key, undefined]))
     const files = this.change(log, { bounds: emptyBounds, truncateFrom: 0, meta })
     this.#byName.delete(log.name)
+    this.unmeasured.delete(log)
     this.#byId.delete(log.id)
     this.#logsBudget -= log.budget
     return files
   }
 
   change(log: LogState, change: LogChange): ValueFile[] {
+    if (change.bounds.first > log.bounds.first || change.truncateFrom < log.bounds.end)
+      this.unmeasured.add(log)
     return this.#update(log, () => log.change(change, this.segments))
   }
 
@@ -200,13 +209,16 @@ export class SharedContent {
   #entry(log: LogState, index: number): Uint8Array | undefined {
     const range = log.rangeFrom(index)
     if (range === undefined || index < range.from) return undefined
-    const record = range.records[partitionPoint(range.records, ({ to }) => to <= index)]
-    if (record === undefined || index < record.from) throw this.lostEntryError(log, index)
-    let read = this.#lastRead
-    if (read?.record !== record)
-      read = { record, from: record.from, entries: this.readEntries(record, index) }
-    this.#lastRead = record.bytes <= 2 * maxEntryBytesPerRecord ? read : undefined
-    return read.entries[index - read.from]?.slice()
+    const last = this.#lastRead
+    const cached = last?.range === range && index >= last.from ? last.entries[index - last.from] : undefined
+    if (cached !== undefined) return cached.slice()
+    const row = log.records.find(index)
+    if (row === undefined) throw this.lostEntryError(log, index)
+    const record = log.records.get(row)
+    const entries = this.readEntries(log, record, { index })
+    this.#lastRead =
+      record.bytes <= 2 * maxEntryBytesPerRecord ? { range, from: record.from, entries } : undefined
+    return entries[index - record.from]?.slice()
   }
 
   lostEntryError({ name }: LogState, index: number): CorruptionError {
@@ -216,18 +228,21 @@ export class SharedContent {
 
   /**
    * Returns the live entries of `record`, in memory of their own.
-   * @param index The entry to name in an error.
+   * @param options `index` is the entry to name in an error. `stored` holds the record, if it has been read already.
    * @throws {CorruptionError} If the record is corrupt.
    */
-  readEntries(record: EntryRecord, index: number = record.from): Uint8Array[] {
-    const { segment, offset, bytes, owner } = record
-    const stored = this.#deps.readSegment(segment.sequence, offset, offset + bytes)
+  readEntries(
+    log: LogState,
+    record: EntryRecord,
+    options: { readonly index?: number; readonly stored?: SegmentBytes } = {},
+  ): Uint8Array[] {
+    const { sequence, offset, bytes } = record
+    const { index = record.from, stored = this.#deps.readSegment(sequence, offset, offset + bytes) } = options
     const header = readRecordHeader(stored, offset)
     const body = header && readRecordBody(stored, header)
     if (body === undefined) {
-      const log = this.nameOf(this.#byId.get(owner.logId)?.name ?? '')
       const problem = `is corrupt at offset ${offset}: entry ${index} cannot be read`
-      throw segmentCorruption(log, segment.sequence, problem, offset, index)
+      throw segmentCorruption(this.nameOf(log.name), sequence, problem, offset, index)
     }
     // A record is valid only at its original position, so this is the one that was located there.
     const { from, entriesAt } = readPart(body.subarray(labelBytes))

@@ -10,6 +10,7 @@ import { overflowBytesOf } from '../journaled/log-meta.ts'
 import { type Budgeted, rangeBudget, smallValueBytes } from '../journaled/summary-budget.ts'
 import type { ValueFiles } from '../journaled/value-files.ts'
 import { LogState } from './log-state.ts'
+import { cutRecord, type EntryRecord } from './record-index.ts'
 import { bytesOf, RecordWriter, totalBytesOf } from './record-writer.ts'
 import { Rewriter } from './rewriter.ts'
 import type { SharedContent } from './shared-content.ts'
@@ -222,19 +223,18 @@ export class SharedWriter {
     const range = content.addEntries(log, part.from, to)
     if (range === undefined) return
     const bytes = bytesOf(part)
-    const record = {
-      owner: range,
+    const written = {
       from: part.from,
       to,
-      segment: content.segments.tail,
+      sequence: content.segments.tail.sequence,
       offset,
       bytes,
       liveBytes: bytes,
     }
-    range.records.push(record)
-    content.segments.add(record)
     // The commit may also have trimmed some of them.
-    if (part.from < range.from) content.segments.cut(record, range.from, to)
+    const record = cutRecord(written, range.from, to) as EntryRecord
+    log.records.push(record)
+    content.segments.add(record)
   }
 
   #exclusively<T>(operation: string, work: () => T): T {

@@ -22,7 +22,7 @@ export interface StoreCheck {
   /** Properties that could not be checked. */
   readonly warnings: string[]
   /** What is needed to tell that the node can start, but is absent. The result is then inconclusive. */
-  missing?: 'log' | 'state' | 'extension' | undefined
+  missing?: 'log' | 'state' | 'owner' | 'extension' | undefined
 }
 
 /** A log that `log` selects is checked with the stores in the directory of its group. A log in LMDB has none. */

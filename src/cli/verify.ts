@@ -14,6 +14,8 @@ const corruptionAdvice = 'stop writing to this store, and rebuild the node from 
 const missingAdvice = {
   log: "the node's log is missing: check that its volume is mounted",
   state: 'restore the state or snapshot, or pass --external-state if the application manages its own state',
+  owner:
+    'no log uses this store. Move it back into place, or out of this directory if it is no longer needed',
   extension: 'the log has records that this command cannot check. Run "holdfast-cluster verify" instead',
 }
 

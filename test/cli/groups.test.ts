@@ -78,6 +78,15 @@ test('verify does not pass a group that has lost its directory, or a journal tha
   expect(await verify(a)).toBe(1)
 })
 
+test('verify does not count a store that was moved aside, and still checks the other groups', async () => {
+  const { a, b } = await twoGroups()
+  a.renameTo(new Path(`${a}.bak`, a.fileSystem))
+  b.join('state').renameTo(b.join('state.old'))
+  const checks = await verifyStores(new Path('/node', a.fileSystem))
+  const missingOf = (name: string) => checks.filter(({ log }) => log === name).map(({ missing }) => missing)
+  expect([missingOf('a'), missingOf('b')]).toEqual([['state'], [undefined, undefined, 'owner']])
+})
+
 test('verify finds the stores that an application has placed itself by their log ID', async () => {
   const fileSystem = new SimulatedDisk()
   const { journal, a } = await twoGroups(fileSystem)

@@ -1,7 +1,7 @@
 /** What ties a log to its snapshots and its state. `model/groups.model.slow.ts` covers crashes and errors. */
 import { cpSync, existsSync } from 'node:fs'
 import { dirname, join } from 'node:path'
-import { describe, expect, test } from 'vitest'
+import { describe, expect, test, vi } from 'vitest'
 import { FailpointRegistry } from '../../failpoints/index.ts'
 import {
   CorruptionError,
@@ -99,6 +99,14 @@ describe.each(Object.entries(assemblers))('%s storage', (_, assemble) => {
     const { id } = await publish(first)
     expect(() => second.list()).toThrow(ReplicaMismatchError)
     await expect(second.remove(id)).rejects.toThrow(ReplicaMismatchError)
+  })
+
+  test('reports a snapshot with damaged metadata when it starts', async () => {
+    const [disk, onFailure] = [new SimulatedDisk(), vi.fn()]
+    const storage = assemble(new MemoryLog({ observer: { onFailure } }), new MemorySnapshotStore({}, disk))
+    disk.flipBit(`/snapshots/${(await publish(storage.snapshots)).id}/metadata`, 20)
+    await (storage instanceof RaftStorage ? storage.recover() : storage.snapshots.latestUsable())
+    expect(onFailure.mock.calls).toMatchObject([[{ operation: 'read', reason: 'corrupt' }]])
   })
 
   test('inherits the name, the observer and the failpoints of its log, unless it has others', () => {
@@ -203,12 +211,14 @@ test('the failed flush of a snapshot is not retried, unless it only lacked a des
   using journal = openJournal(disk)
   const old = await addGroup(journal, 'a')
   old.close()
-  const storage = RaftStorage.openShared(journal, 'a')
+  const onClose = vi.fn()
+  const storage = RaftStorage.openShared(journal, 'a', { observer: { onClose } })
   disk.onCall = ({ syscall, path }) =>
     syscall === 'open' && path.endsWith('snapshots') ? { kind: 'error', code: 'EMFILE' } : undefined
   await expect(storage.recover()).rejects.toMatchObject({ reason: 'no_descriptors', inDoubt: false })
   disk.onCall = ({ syscall }) => (syscall === 'fsync' ? { kind: 'error', code: 'EIO' } : undefined)
   await expect(storage.recover()).rejects.toMatchObject({ reason: 'io', inDoubt: true })
+  expect(onClose.mock.calls).toMatchObject([[{ hasFailed: true }]])
   disk.onCall = undefined
   expect(() => storage.snapshots.list()).toThrow('EIO')
 })

@@ -15,14 +15,18 @@ export interface OpenStore {
   readonly store: Store
 }
 
+/**
+ * What is missing to give a verdict on a store without a log:
+ * - `log`: the log of its node.
+ * - `state`: the state of a log. This one lies beside the log's snapshots, but has not recorded its ID.
+ * - `owner`: any group that uses it. It may be a copy, or belong to a removed log.
+ */
+type Lack = 'log' | 'state' | 'owner'
+
 export interface Layout {
   /** The stores that belong to each log that has any. */
   readonly parts: ReadonlyMap<StoreLocation, { readonly state?: OpenStore; readonly snapshots?: OpenStore }>
-  /**
-   * The stores without a log, and what is missing to give a verdict. That is the `state` of a log if a state lies
-   * beside the log's snapshots, but has not recorded its ID.
-   */
-  readonly orphans: ReadonlyMap<StoreLocation, 'log' | 'state'>
+  readonly orphans: ReadonlyMap<StoreLocation, Lack>
 }
 
 /** @throws {CliUsageError} If a store cannot be part of any node. A single store may be anywhere. */
@@ -32,38 +36,45 @@ export function findLayout(stores: readonly OpenStore[]): Layout {
   const byId = indexBy(logs, ({ location, store }) =>
     location.log !== undefined && store instanceof LogOnDisk ? [store.view.id] : [],
   )
-  const parts = new Map<StoreLocation, { state?: OpenStore; snapshots?: OpenStore }>()
-  const unowned = new Map<OpenStore, readonly StoreLocation[]>()
-  for (const part of stores) {
-    const { role, relativePath } = part.location
-    if (role === 'log' || (relativePath === '.' && stores.length === 1)) continue
-    const placed = (basename(relativePath) === role && byDirectory.get(dirname(relativePath))) || []
-    const recorded = (part.store.logIds ?? []).flatMap((id) => byId.get(id) ?? [])
-    const owners = placed.length === 1 || recorded.length === 0 ? placed : recorded
-    const [owner] = owners
-    if (owner === undefined || owners.length > 1) {
-      unowned.set(part, owners)
-      continue
-    }
-    const found = parts.get(owner) ?? {}
-    const other = found[role]?.location.directory
-    if (other !== undefined) throw layoutError(part.location, `belongs to the same log as ${other}`)
-    parts.set(owner, { ...found, [role]: part })
-  }
+  const ownersByPlace = ({ location: { role, relativePath } }: OpenStore): StoreLocation[] =>
+    (basename(relativePath) === role && byDirectory.get(dirname(relativePath))) || []
+  // A store that has been renamed among the directories of the groups is not one that the application has placed.
+  const ownersById = ({ location, store }: OpenStore): StoreLocation[] =>
+    (store.logIds ?? [])
+      .flatMap((id) => byId.get(id) ?? [])
+      .filter(
+        ({ groupPath }) =>
+          groupPath === undefined || !location.relativePath.startsWith(dirname(groupPath) + sep),
+      )
 
-  const orphans = new Map<StoreLocation, 'log' | 'state'>()
+  const parts = new Map<StoreLocation, { state?: OpenStore; snapshots?: OpenStore }>()
+  const unowned = new Set(stores.filter(({ location }) => location.role !== 'log'))
+  for (const ownersOf of [ownersByPlace, ownersById])
+    for (const part of unowned) {
+      const [owner, another] = ownersOf(part)
+      if (owner === undefined || another !== undefined) continue
+      const found = parts.get(owner) ?? {}
+      if (part.location.role in found) continue
+      parts.set(owner, { ...found, [part.location.role]: part })
+      unowned.delete(part)
+    }
+
+  const orphans = new Map<StoreLocation, Lack>()
   // The remaining stores may belong to logs that cannot be read, which is reported instead.
   if (logs.some(({ location }) => location.hidesLogs)) return { parts, orphans }
   const homes = new Set(
     Array.from(parts.values(), ({ snapshots }) => snapshots && dirname(snapshots.location.relativePath)),
   )
-  for (const [{ location, store }, owners] of unowned) {
-    // Corruption may have destroyed the ID, and must be reported as corruption.
-    if (store.openErrors.length > 0) continue
-    if (owners.length > 1) throw layoutError(location, `could belong to any of ${owners.length} logs`)
-    if (!isLogLost(location, logs)) throw layoutError(location, 'is not part of a node')
+  for (const part of unowned) {
+    const { location } = part
+    if (location.relativePath === '.' && stores.length === 1) continue
+    const owners = ownersByPlace(part).length
+    if (owners > 1) throw layoutError(location, `could belong to any of ${owners} logs`)
     const isBesideSnapshots = location.role === 'state' && homes.has(dirname(location.relativePath))
-    orphans.set(location, isBesideSnapshots ? 'state' : 'log')
+    if (isLogLost(location, logs)) orphans.set(location, isBesideSnapshots ? 'state' : 'log')
+    // One stray directory must not keep hundreds of groups from being checked.
+    else if (byId.size > 0) orphans.set(location, 'owner')
+    else throw layoutError(location, 'is not part of a node')
   }
   return { parts, orphans }
 }
@@ -80,7 +91,7 @@ function layoutError({ directory, role }: StoreLocation, problem: string): CliUs
   return new CliUsageError(
     `The ${role === 'state' ? 'state machine' : 'snapshot store'} in ${directory} ${problem}. ` +
       'A node keeps its log in DIR, its snapshots in DIR/snapshots and its state machine in DIR/state. ' +
-      'Move the store, or link it into place. If it is a copy, or its log was removed, move it out of this directory',
+      'Move the store, or link it into place',
   )
 }
 

@@ -21,6 +21,7 @@ import {
   reportOpenFailure,
   SnapshotError,
   type StoreObserver,
+  WriteFailedError,
 } from '../../base/index.ts'
 import type { StoreOptions } from '../journal/index.ts'
 import {
@@ -288,8 +289,9 @@ export class RaftStorage<T = Uint8Array> {
     try {
       return await this.#recover(options)
     } catch (error) {
+      const isPoisoned = error instanceof WriteFailedError && error.inDoubt
       // The node cannot start, although its log has opened.
-      if (error instanceof CorruptionError || error instanceof ReplicaMismatchError)
+      if (error instanceof CorruptionError || error instanceof ReplicaMismatchError || isPoisoned)
         reportOpenFailure(this.#observer, { log: this.name, store: 'log' }, error)
       // This call can be repeated, so the store is not out of service.
       else if (error instanceof ReadFailedError)

@@ -154,7 +154,7 @@ export async function planVerifiedRecovery(
   state: LogId | undefined,
   options?: ReadSnapshotOptions,
 ): Promise<{ readonly plan: RecoveryPlan; readonly unusable: readonly UnusableSnapshot[] }> {
-  const unusable = [...store.unusable()]
+  const unusable = [...store.reportUnusable()]
   // Verification makes the one snapshot durable that the plan relies on.
   let candidates = store.listWithoutFlush()
   for (;;) {

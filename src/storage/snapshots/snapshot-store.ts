@@ -302,6 +302,16 @@ export class SnapshotStore {
     return this.#inspectAll().flatMap((found) => ('error' in found ? [found] : []))
   }
 
+  /**
+   * Like {@link unusable}, and reports each to the observer.
+   * @internal
+   */
+  reportUnusable(): readonly UnusableSnapshot[] {
+    const unusable = this.unusable()
+    for (const { error } of unusable) this.#context.reportFailure(error)
+    return unusable
+  }
+
   /** Returns whether a read has found snapshot `id` to be corrupt since the store was opened. */
   isKnownCorrupt(id: string): boolean {
     checkId(id)
@@ -320,7 +330,7 @@ export class SnapshotStore {
     const signal = signalOf(options)
     signal?.throwIfAborted()
     const context = this.#context
-    try {
+    return this.#notingDamage(id, () => {
       const info = this.#inspectToRead(id)
       const onVerified = (isIntact: boolean): void => {
         if (isIntact) this.#corruptIds.delete(id)
@@ -330,10 +340,16 @@ export class SnapshotStore {
       return this.#track(
         createReader({ context, info, data: this.#backend.openData(id), flush, signal, onVerified }),
       )
+    })
+  }
+
+  #notingDamage<T>(id: string, read: () => T): T {
+    try {
+      return read()
     } catch (error) {
       if (isUnusableSnapshotError(error)) {
         this.#corruptIds.add(id)
-        context.reportFailure(error)
+        this.#context.reportFailure(error)
       }
       throw error
     }
@@ -363,7 +379,7 @@ export class SnapshotStore {
     const unusable: UnusableSnapshot[] = []
     for (const id of this.#ids()) {
       try {
-        if (this.#log.isCompatible(this.#backend.inspect(id, 'open')))
+        if (this.#log.isCompatible(this.#notingDamage(id, () => this.#backend.inspect(id, 'open'))))
           return { info: await this.verify(id, { signal }), unusable }
       } catch (error) {
         if (isUnusableSnapshotError(error)) unusable.push({ id, error })

@@ -178,7 +178,7 @@ function cleanUp(directory: Path): void {
   const staged = listSnapshotDirectories(directory).filter((name) => name.endsWith(stagingSuffix))
   const removals = listRemovals(directory)
   // A rename made just before a crash may not be durable. It must be, before a removed snapshot's files are deleted.
-  if (removals.length > 0) flushDirectorySync(directory)
+  if (staged.length + removals.length > 0) flushDirectorySync(directory)
   for (const name of staged) void discard(directory.join(name))
   for (const name of removals) void finishRemoval(directory, name)
 }

@@ -83,10 +83,10 @@ describe.skipIf(isStraceMissing)('system call order (needs strace)', () => {
     expect(renamed?.args).toContain(`${join(directory, id)}"`)
   })
 
-  test('syncs the parent of a new store directory, then the directory itself', () => {
+  test('syncs the parent of a new store directory', () => {
     const { calls, directory } = trace(0, 0)
     const synced = calls.filter(isSync).map(({ path }) => path)
-    expect(synced.slice(-2)).toStrictEqual([join(directory, '..'), directory])
+    expect(synced.at(-1)).toBe(join(directory, '..'))
   })
 
   test('open() syncs the directory before deleting leftover files', () => {

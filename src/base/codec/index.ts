@@ -1,5 +1,5 @@
 /** Checksums, frames and binary encodings. */
-export { crc32 } from './checksum.ts'
+export { crc32, crc32OfRange } from './checksum.ts'
 export { bytesCodec, type Codec, createCborCodec, createTransientCborCodec } from './codec.ts'
 export {
   decodeFrame,

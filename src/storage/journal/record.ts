@@ -13,7 +13,7 @@
  * Both checksums start from the segment's seed, and the tag encodes the offset. A record is therefore valid
  * only at its original position, which rules out misdirected writes and stale records in a recycled file.
  */
-import { crc32 } from '../../base/codec/index.ts'
+import { crc32OfRange } from '../../base/codec/index.ts'
 
 export const recordHeaderBytes = 24
 const unit = 8
@@ -75,9 +75,8 @@ export function writeRecordHeader(
   return end + base
 }
 
-/** Avoids `Buffer#subarray`, which costs as much as checksumming a small record. */
 function checksumOf({ view, seed }: SegmentBytes, from: number, to: number): number {
-  return crc32(new Uint8Array(view.buffer, view.byteOffset + from, to - from), seed)
+  return crc32OfRange(view, from, to, seed)
 }
 
 /** Returns the valid record header at `offset`, if any. Does not verify the body. */

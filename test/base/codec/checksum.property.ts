@@ -2,11 +2,19 @@ import assert from 'node:assert/strict'
 import { crc32 as zlibCrc32 } from 'node:zlib'
 import fc from 'fast-check'
 import { test } from 'vitest'
-import { crc32 } from '../../../src/base/codec/checksum.ts'
+import { crc32, crc32OfRange } from '../../../src/base/codec/checksum.ts'
 import { propertyParameters } from '../../support/property-parameters.ts'
 
 const bytes = fc.oneof(fc.uint8Array({ maxLength: 40 }), fc.uint8Array({ maxLength: 300 }))
 const seed = fc.nat({ max: 2 ** 32 - 1 })
+
+test('crc32OfRange() matches crc32() for any range and seed', () => {
+  const property = fc.property(fc.uint8Array({ maxLength: 130, size: 'max' }), seed, (input, initial) => {
+    const view = new DataView(Uint8Array.of(1, 2, ...input, 3).buffer, 1)
+    assert.equal(crc32OfRange(view, 1, 1 + input.length, initial), crc32(input, initial))
+  })
+  fc.assert(property, propertyParameters(500))
+})
 
 test('crc32() matches zlib for any non-empty input and seed', () => {
   fc.assert(

@@ -171,7 +171,9 @@ export class LogState {
   #cut(from: number, to: number, segments: Segments): void {
     const [ranges, records] = [this.#ranges, this.records]
     if (from <= (ranges[0]?.from ?? from) && to >= (ranges.at(-1)?.to ?? to)) return
-    while (!records.isEmpty && !this.#cutRow(records.firstRow, from, to, segments)) records.removeFirst()
+    let row = records.firstRow
+    while (row < records.endRow && !this.#cutRow(row, from, to, segments)) row++
+    records.removeBefore(row)
     while (!records.isEmpty && !this.#cutRow(records.endRow - 1, from, to, segments)) records.removeLast()
     while (ranges.length > 0 && !cutRange(ranges[0] as Range, from, to)) ranges.shift()
     while (ranges.length > 0 && !cutRange(ranges.at(-1) as Range, from, to)) ranges.pop()

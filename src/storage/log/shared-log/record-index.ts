@@ -31,7 +31,8 @@ const blockOf = (row: number): number => Math.floor(row / rowsPerBlock)
 const offsetOf = (row: number): number => (row % rowsPerBlock) * rowBytes
 
 export class RecordIndex {
-  readonly #blocks = new Map<number, DataView>()
+  /** Starts with the block of the first row. */
+  readonly #blocks: DataView[] = []
   #firstRow = 0
   #endRow = 0
 
@@ -49,7 +50,7 @@ export class RecordIndex {
   }
 
   get(row: number): EntryRecord {
-    const block = this.#blocks.get(blockOf(row)) as DataView
+    const block = this.#block(row)
     const at = offsetOf(row)
     const from = block.getFloat64(at + fields.from, true)
     return {
@@ -63,7 +64,7 @@ export class RecordIndex {
   }
 
   set(row: number, { from, to, sequence, offset, bytes, liveBytes }: EntryRecord): void {
-    const block = this.#blocks.get(blockOf(row)) as DataView
+    const block = this.#block(row)
     const at = offsetOf(row)
     block.setFloat64(at + fields.from, from, true)
     block.setUint32(at + fields.count, to - from, true)
@@ -75,19 +76,19 @@ export class RecordIndex {
 
   push(record: EntryRecord): void {
     const row = this.#endRow++
-    if (row % rowsPerBlock === 0)
-      this.#blocks.set(blockOf(row), new DataView(new ArrayBuffer(rowsPerBlock * rowBytes)))
+    if (row % rowsPerBlock === 0) this.#blocks.push(new DataView(new ArrayBuffer(rowsPerBlock * rowBytes)))
     this.set(row, record)
   }
 
-  removeFirst(): void {
-    const row = this.#firstRow++
-    if (this.#firstRow % rowsPerBlock === 0) this.#blocks.delete(blockOf(row))
+  removeBefore(row: number): void {
+    const count = blockOf(row) - blockOf(this.#firstRow)
+    if (count > 0) this.#blocks.splice(0, count)
+    this.#firstRow = row
   }
 
   removeLast(): void {
     const row = --this.#endRow
-    if (row % rowsPerBlock === 0) this.#blocks.delete(blockOf(row))
+    if (row % rowsPerBlock === 0) this.#blocks.pop()
   }
 
   /** Returns the row of the record that holds the entry `index`, if any. */
@@ -118,11 +119,15 @@ export class RecordIndex {
       if (record.from !== previous) this.push(record)
       previous = record.from
     }
-    while (this.#firstRow < end) this.removeFirst()
+    this.removeBefore(end)
+  }
+
+  #block(row: number): DataView {
+    return this.#blocks[blockOf(row) - blockOf(this.#firstRow)] as DataView
   }
 
   #fromOf(row: number): number {
-    return (this.#blocks.get(blockOf(row)) as DataView).getFloat64(offsetOf(row) + fields.from, true)
+    return this.#block(row).getFloat64(offsetOf(row) + fields.from, true)
   }
 }
 

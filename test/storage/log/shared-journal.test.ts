@@ -140,6 +140,19 @@ test('a failed flush poisons every log, says so, and shows in a scrape', async (
   expect((await registry.metrics()).match(/^holdfast_failed\{.* 1$/gm)).toHaveLength(3)
 })
 
+test('a log reports the commits that another has flushed, also if the program never yields', async () => {
+  const onOperation = vi.fn()
+  const { journal, log } = setUp()
+  const [a, b] = [openSharedLog(journal, 'a', { create: true, observer: { onOperation } }), log('b')]
+  for (let count = 0; count < 3; count++) {
+    a.stage(append('a'))
+    expect(onOperation).toHaveBeenCalledTimes(count)
+    b.writeSync(append('b'))
+  }
+  await Promise.resolve()
+  expect(onOperation).toHaveBeenCalledTimes(3)
+})
+
 test('the metrics drop the series of a removed log', async () => {
   const registry = new Registry()
   const { journal, log } = setUp({ observer: createMetrics({ registry }) })
@@ -180,25 +193,34 @@ describe('rewriting', () => {
     expect(writtenBytes).toBeLessThan((1.5 * 500 * 2 ** 17) / 6)
   })
 
-  test('reports a segment with a corrupt record once, keeps it, and rewrites the others', async () => {
-    const onFailure = vi.fn()
-    const { disk, log, find } = setUp({ observer: { onFailure } })
-    const [busy, quiet] = [log('busy'), log('quiet')]
-    interleave(busy, quiet, 30)
-    const [path, offset] = find('quiet 7.')
-    disk.flipBit(path, offset)
-    // Until then, it has more live entries than the others, and is not the first choice.
-    for (let round = 0; round < 10; round++) {
-      await busy.write([{ kind: 'trim', upTo: busy.nextIndex }])
-      await settle(disk)
-      interleave(busy, quiet, 3)
-    }
-    expect(onFailure.mock.calls).toMatchObject([[{ operation: 'rewrite', reason: 'corrupt' }]])
-    expect(() => quiet.get(7)).toThrow(CorruptionError)
-    expect(quiet.stats().usedBytes).toBeLessThan(15 * segmentBytes)
-    disk.flipBit(path, offset)
-    expect(textAt(quiet, 7)).toBe('quiet 7.')
-  })
+  // A damaged header or label hides the record from the search for live ones.
+  test.each([
+    ['entry', 0],
+    ['label', 76],
+    ['header', 100],
+  ])(
+    'reports a segment with a corrupt %s once, keeps it, and rewrites the others',
+    async (_, bytesBefore) => {
+      const onFailure = vi.fn()
+      const { disk, log, find } = setUp({ observer: { onFailure } })
+      const [busy, quiet] = [log('busy'), log('quiet')]
+      interleave(busy, quiet, 30)
+      const [path, entryOffset] = find('quiet 7.')
+      const offset = entryOffset - bytesBefore
+      disk.flipBit(path, offset)
+      // Until then, it has more live entries than the others, and is not the first choice.
+      for (let round = 0; round < 10; round++) {
+        await busy.write([{ kind: 'trim', upTo: busy.nextIndex }])
+        await settle(disk)
+        interleave(busy, quiet, 3)
+      }
+      expect(onFailure.mock.calls).toMatchObject([[{ operation: 'rewrite', reason: 'corrupt' }]])
+      expect(() => quiet.get(7)).toThrow(CorruptionError)
+      expect(quiet.stats().usedBytes).toBeLessThan(15 * segmentBytes)
+      disk.flipBit(path, offset)
+      expect(textAt(quiet, 7)).toBe('quiet 7.')
+    },
+  )
 })
 
 describe('a corrupt record', () => {
@@ -338,6 +360,21 @@ describe('on a full disk', () => {
     disk.capacityBytes = 0
     logs[0]?.writeSync([terms(4000), { kind: 'trim', upTo: 1 }])
     expect(logs[0]?.firstIndex).toBe(1)
+  })
+
+  test('logs can replace large values, and that does not enlarge the segments afterward', async () => {
+    const { disk, log } = setUp({ segmentBytes: 2 ** 18 })
+    const logs = Array.from({ length: 20 }, (_, at) => log(`${at}`))
+    const snapshot = { kind: 'setMeta', key: 'snapshot', value: new Uint8Array(7000) } as const
+    for (const each of logs) each.writeSync([snapshot, ...append('a')])
+    await disk.idle()
+    disk.capacityBytes = 0
+    await Promise.all(logs.map((each) => each.write([snapshot, { kind: 'trim', upTo: 1 }])))
+    disk.capacityBytes = Number.POSITIVE_INFINITY
+    log('new')
+    expect(disk.statSync('/j/reserve-0000000001')?.size).toBe(2 ** 18)
+    await Promise.all(logs.map((each) => each.write([snapshot])))
+    expect(new Path('/j', disk).names().filter((name) => name.startsWith('value-'))).toHaveLength(20)
   })
 
   test('appends resume after a trim that concerns only the tail', async () => {

@@ -6,6 +6,7 @@ import { benchGroupLife } from './group-life.ts'
 import { benchGroups, benchLogs, groupStores, stores, workloads } from './logs.ts'
 import { benchRemovals } from './removals.ts'
 import { commonOptions, type Part, runParts, select } from './run-parts.ts'
+import { benchSmallCommits } from './small-commits.ts'
 
 const parts: Record<string, Part> = {
   logs: (root, print, setup) =>
@@ -14,7 +15,9 @@ const parts: Record<string, Part> = {
   footprint: benchFootprint,
   async groups(root, print) {
     await benchGroups(root, print, storeNames, Number(options.saves))
-    if (storeNames.includes('shared')) await benchGroupLife(root, print)
+    if (!storeNames.includes('shared')) return
+    benchSmallCommits(root, print)
+    await benchGroupLife(root, print)
   },
   removals: benchRemovals,
 }

@@ -46,13 +46,16 @@ const habit = (maxTurnBytes: number): fc.Arbitrary<Habit> =>
   fc
     .record({
       commitsPerTurn: fc.constantFrom(1, 1, 30),
-      entriesPerCommit: fc.constantFrom(1, 1, 10),
+      entriesPerCommit: fc.constantFrom(1, 1, 1, 10, 0),
       entryBytes: fc.constantFrom(32, 128, 3000, 65_536),
       trims: fc.constantFrom('commit', 'commit', 'round', 'round', 'never'),
       keptEntries: fc.constantFrom(0, 5, 5, 300),
       valueBytes: fc.constantFrom(10, 10, 4000, 6000, 30_000),
     })
-    .filter((drawn) => drawn.commitsPerTurn * drawn.entriesPerCommit * drawn.entryBytes <= maxTurnBytes)
+    .filter(
+      (drawn) =>
+        drawn.commitsPerTurn * Math.max(1, drawn.entriesPerCommit) * drawn.entryBytes <= maxTurnBytes,
+    )
 
 const logCounts = { journal: [2, 10], shared: [20, 200, 200, 1200], lmdb: [20, 200, 200] }
 
@@ -142,10 +145,10 @@ function fill(logs: readonly LogStore[], entries: readonly Uint8Array[]): number
 test('a shared journal on a full disk gets back most of the space of the logs that leave or trim', () => {
   const shape = fc.record({
     // From the thirtieth log on, the segments grow.
-    count: fc.constantFrom(12, 36, 48, 72),
+    count: fc.constantFrom(20, 40, 60, 80),
     entryBytes: fc.constantFrom(200, 1000),
     entriesPerCommit: fc.constantFrom(1, 3),
-    oneIn: fc.constantFrom(2, 3, 4),
+    oneIn: fc.constantFrom(2, 4, 5),
     how: fc.constantFrom('remove', 'trim'),
   })
   const property = fc.property(fc.noBias(shape), ({ count, entryBytes, entriesPerCommit, oneIn, how }) => {

@@ -3,6 +3,7 @@
 /** What some of the logs do. */
 export interface Habit {
   readonly commitsPerTurn: number
+  /** With 0, each commit replaces a small metadata value of up to `entryBytes` instead, like a vote. */
   readonly entriesPerCommit: number
   readonly entryBytes: number
   /** The log trims with each commit, at the end of each round, or never. */

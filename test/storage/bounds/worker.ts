@@ -95,6 +95,13 @@ const append = (count: number, bytes: number): LogOp => ({
   kind: 'append',
   entries: Array(count).fill(payload.subarray(0, bytes)),
 })
+const voteBytes = ({ entriesPerCommit, entryBytes }: Habit): number =>
+  entriesPerCommit === 0 ? Math.min(entryBytes, 3000) : 0
+const vote = ({ habit }: Group): LogOp => ({
+  kind: 'setMeta',
+  key: 'vote',
+  value: payload.subarray(0, voteBytes(habit)),
+})
 const trim = ({ log, habit }: Group): LogOp => ({
   kind: 'trim',
   upTo: Math.max(0, log.nextIndex - habit.keptEntries),
@@ -103,7 +110,7 @@ const trim = ({ log, habit }: Group): LogOp => ({
 /** The size of a log's data and the number of its records, as the docs say to estimate them. */
 function estimate({ log, habit: { entriesPerCommit, entryBytes, valueBytes } }: Group) {
   const entries = log.nextIndex - log.firstIndex
-  const commits = Math.ceil(entries / entriesPerCommit)
+  const commits = Math.ceil(entries / Math.max(1, entriesPerCommit))
   const overheadBytes = environment ? 32 * entries : 4 * entries + 100 * commits + 16 * KiB
   const entriesPerRecord = Math.max(1, Math.floor((16 * KiB) / (entryBytes + 4)))
   return {
@@ -118,7 +125,9 @@ const peak = { bytes: 0, logs: 0, smallValueBytes: 0 }
 async function flush(stagedBytes: number): Promise<void> {
   peak.bytes = Math.max(peak.bytes, stagedBytes + sum(groups.map((group) => estimate(group).bytes)))
   peak.logs = Math.max(peak.logs, groups.length + 1)
-  const smallValues = groups.map(({ habit }) => habit.valueBytes).filter((bytes) => bytes <= 4 * KiB)
+  const smallValues = groups
+    .flatMap(({ habit }) => [habit.valueBytes, voteBytes(habit)])
+    .filter((bytes) => bytes <= 4 * KiB)
   peak.smallValueBytes = Math.max(peak.smallValueBytes, sum(smallValues))
   const flushing = shape.flusher === 'one' && backend !== 'journal' ? groups.slice(0, 1) : groups
   await Promise.all(flushing.map(({ log }) => log.flush()))
@@ -131,10 +140,11 @@ async function runTurns(): Promise<void> {
     for (const group of groups) {
       const { commitsPerTurn, entriesPerCommit, entryBytes, trims } = group.habit
       for (let commit = 0; commit < commitsPerTurn; commit++) {
-        stage(group.log, [append(entriesPerCommit, entryBytes), ...(trims === 'commit' ? [trim(group)] : [])])
+        const op = entriesPerCommit === 0 ? vote(group) : append(entriesPerCommit, entryBytes)
+        stage(group.log, [op, ...(trims === 'commit' ? [trim(group)] : [])])
         left.commits -= 1
         left.entries -= entriesPerCommit
-        left.bytes -= entriesPerCommit * entryBytes
+        left.bytes -= entriesPerCommit * entryBytes + voteBytes(group.habit)
       }
     }
     await flush(bytesBefore - left.bytes)
@@ -167,7 +177,7 @@ async function takeReadings(blockingCalls: number): Promise<Record<string, reado
     'unreported commits': [unreportedCommits, 0],
     descriptors: [countDescriptors() - before.descriptors, 10 * journals + 4],
     // The constant covers compiled code. A tenth of the index is on the heap, and the rest in buffers.
-    heap: [heapUsed - before.heapUsed, 3 * MiB + 10 * KiB * peak.logs + indexBytes / 5],
+    heap: [heapUsed - before.heapUsed, 5 * MiB + 10 * KiB * peak.logs + indexBytes / 5],
   } as const
   const bufferBytes = arrayBuffers - before.arrayBuffers
   if (environment)

@@ -193,6 +193,28 @@ describe('rewriting', () => {
     expect(writtenBytes).toBeLessThan((1.5 * 500 * 2 ** 17) / 6)
   })
 
+  test('keeps pace with segments that votes fill, and that one entry keeps alive', () => {
+    const { log } = setUp()
+    const [voter, quiet] = [log('voter'), log('quiet')]
+    for (let round = 0; round < 40; round++) {
+      for (let count = 0; count < 40; count++)
+        voter.stage([{ kind: 'setMeta', key: 'vote', value: new Uint8Array(300) }])
+      quiet.writeSync(append('q'))
+    }
+    expect(quiet.stats().usedBytes).toBeLessThan(6 * segmentBytes)
+  })
+
+  test('in the background also frees the segments that are sealed after it has begun', async () => {
+    const { disk, log } = setUp()
+    const [busy, quiet] = [log('busy'), log('quiet')]
+    for (const count of [5, 30]) {
+      interleave(busy, quiet, count)
+      busy.writeSync([{ kind: 'trim', upTo: busy.nextIndex }])
+    }
+    await settle(disk)
+    expect(quiet.stats().usedBytes).toBeLessThan(8 * segmentBytes)
+  })
+
   // A damaged header or label hides the record from the search for live ones.
   test.each([
     ['entry', 0],

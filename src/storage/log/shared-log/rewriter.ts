@@ -47,6 +47,8 @@ export class Rewriter {
   readonly #deps: RewriterDeps
   /** What the logs have written since the last step within a commit. */
   #writtenBytes = 0
+  /** The last segment that a log's commit has found sealed. The background loop stops there, so it cannot chase its copies. */
+  #lastSequence = 0
   #isRunning = false
   #isStopped = false
 
@@ -65,6 +67,15 @@ export class Rewriter {
     return Math.min(maxStepBytes, this.#deps.journal.reserveBytes / 16)
   }
 
+  /**
+   * Call it at the end of any other commit than those of {@link keepPace}. A vote takes no step, but it fills a
+   * segment that one entry can keep alive. So the next such commit makes up for it, with enough steps to search two
+   * segments at most.
+   */
+  noteWritten(bytes: number): void {
+    this.#writtenBytes = Math.min(this.#writtenBytes + bytes, this.#deps.journal.reserveBytes / 2)
+  }
+
   /** Call it at the end of a commit that has added or removed entries, and has written `bytes`. Never throws. */
   keepPace(bytes: number, durability: Durability): void {
     this.#writtenBytes += bytes
@@ -73,6 +84,7 @@ export class Rewriter {
         this.#writtenBytes = 0
         break
       }
+    this.#lastSequence = this.#deps.journal.sequence - 1
     if (this.#isTooLarge && !this.#isRunning) void this.#shrinkInBackground()
   }
 
@@ -101,13 +113,12 @@ export class Rewriter {
   }
 
   async #shrinkInBackground(): Promise<void> {
-    const { journal, writer, guard, report } = this.#deps
-    const lastSequence = journal.sequence - 1
+    const { writer, guard, report } = this.#deps
     this.#isRunning = true
     try {
       for (await nextTurn(); !this.#isStopped; await nextTurn()) {
         guard.enter(operation)
-        const hasStepped = this.#shrink(lastSequence, 'background')
+        const hasStepped = this.#shrink(this.#lastSequence, 'background')
         guard.leave()
         if (!hasStepped) break
         await writer.flush(operation)

@@ -97,6 +97,7 @@ export class SharedWriter {
       }
       if (priority === 'normal' || content.segments.liveBytes < liveBytes)
         this.#rewriter.keepPace(bytes, durability)
+      else this.#rewriter.noteWritten(bytes)
     })
   }
 

@@ -264,8 +264,14 @@ test('verify passes on busy nodes', async () => {
       [0, [[{ engine: 'raft', machine: 'none' }, ['append', 'apply']]], false],
       // Finds 'a view opens a file that Windows is deleting'.
       [
-        1311483407,
-        [[{ engine: 'raft', machine: 'keyValue' }, ['snapshot', 'largeValue', 'append', 'snapshot']]],
+        146096843,
+        [
+          [{ engine: 'raft', machine: 'database' }, ['append', 'snapshot', 'largeValue']],
+          [
+            { engine: 'raft', machine: 'keyValue' },
+            ['snapshot', 'largeValue', 'append', 'append', 'append', 'snapshot', 'purge', 'apply', 'append'],
+          ],
+        ],
         false,
       ],
     ]),

@@ -47,7 +47,7 @@ export class Rewriter {
   readonly #deps: RewriterDeps
   /** What the logs have written since the last step within a commit. */
   #writtenBytes = 0
-  /** The last segment that a log's commit has found sealed. The background loop stops there, so it cannot chase its copies. */
+  /** The last segment that a log's commit has found sealed. The background loop must not chase its later copies. */
   #lastSequence = 0
   #isRunning = false
   #isStopped = false

@@ -47,12 +47,13 @@ await Promise.all(
   names.map(async (name) => {
     const pauseMs = random() < 0.2 ? 0 : 1000 * random()
     for (; ; await setTimeout(pauseMs)) {
-      const { id } = await commit(name)
+      const { id, commands } = await commit(name)
       if (random() > 0.04) continue
       record({ kind: 'removing', id })
       node.removeGroup(name)
       record({ kind: 'removed', id })
-      process.stdout.write('removed\n')
+      // A group with this many commands has had a snapshot.
+      if (commands.length > 5) process.stdout.write('removed\n')
       await node.createGroup(name)
     }
   }),

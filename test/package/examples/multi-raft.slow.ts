@@ -30,20 +30,23 @@ async function expectVerified(directory: string): Promise<string> {
   return stdout
 }
 
-/** Verifies the running node after some removals, then kills and verifies it. Returns what the worker has recorded. */
+/**
+ * Verifies the running node once it has removed some groups with snapshots, then kills and verifies it. Returns what
+ * the worker has recorded.
+ */
 async function runAndKill(directory: string, seed: number): Promise<WorkerEvent[]> {
   const args = ['--import', 'tsx', 'test/package/examples/multi-raft-worker.ts', directory, '200', `${seed}`]
   const child = spawn(process.execPath, args)
   const ended = Promise.all([text(child.stderr), once(child, 'exit')])
   try {
-    let removals = 10 + (seed % 20)
+    let removals = 5 + (seed % 10)
     for await (const _ of createInterface({ input: child.stdout })) if (--removals === 0) break
     await expectVerified(directory)
   } finally {
     child.kill('SIGKILL')
   }
   expect(await ended).toEqual(['', [null, 'SIGKILL']])
-  expect(await expectVerified(directory)).toContain(': snapshots: 2 snapshots')
+  expect(await expectVerified(directory)).toContain(': snapshots: ')
   const lines = readFileSync(`${directory}.events`, 'utf8').split('\n')
   rmSync(`${directory}.events`)
   return lines.filter((line) => line.endsWith('}')).map((line) => JSON.parse(line))

@@ -12,6 +12,7 @@ import { FailpointRegistry } from '../../../failpoints/index.ts'
 import {
   CorruptionError,
   type DeferrableOp,
+  type FailureEvent,
   type LogOp,
   type LogStore,
   listSharedLogs,
@@ -111,6 +112,8 @@ class Run {
   readonly #logs = new Map<string, LogStore>()
   readonly #pending: Promise<unknown>[] = []
   readonly #crashPoints: CrashPoint[] = []
+  /** The corruption that rewrites have reported, although only copies of the disk are ever damaged. */
+  readonly #falseAlarms: unknown[] = []
   #versions = new Map<string, Versions>()
   #disk: SimulatedDisk
   #journal: SharedJournal
@@ -172,6 +175,7 @@ class Run {
     this.#injectsErrors = false
     if (this.#isPoisoned()) await this.#reopen()
     this.#checkDurableIndexes()
+    assert.deepEqual(this.#falseAlarms, [])
     for (const { disk, versions } of this.#crashPoints.splice(0)) {
       const journal = this.#open(disk.crash())
       recovered(journal, versions)
@@ -185,7 +189,16 @@ class Run {
   }
 
   #open(fileSystem: SimulatedDisk, create = false): SharedJournal {
-    return SharedJournal.open(directory, { fileSystem, create, segmentBytes, failpoints: this.#failpoints })
+    const onFailure = ({ reason, error }: FailureEvent): void => {
+      if (reason === 'corrupt' && fileSystem === this.#disk) this.#falseAlarms.push(error)
+    }
+    return SharedJournal.open(directory, {
+      fileSystem,
+      create,
+      segmentBytes,
+      failpoints: this.#failpoints,
+      observer: { onFailure },
+    })
   }
 
   #onCall({ syscall }: DiskCall): DiskFault | undefined {

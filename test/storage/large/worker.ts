@@ -246,7 +246,9 @@ async function write(name: string, write: Write): Promise<void> {
     send({ kind: 'written', name, outcome: await stores.write(name, write) })
   } catch (error) {
     if (!(error instanceof HoldfastError) || error.reason === 'corrupt') throw error
-    send({ kind: 'written', name, outcome: isRejection(error) ? 'rejected' : 'failed', error: String(error) })
+    // A poisoned log may answer before the write that has poisoned it, and then only the cause says why.
+    const description = error.reason === 'poisoned' ? `${error}. Cause: ${error.cause}` : String(error)
+    send({ kind: 'written', name, outcome: isRejection(error) ? 'rejected' : 'failed', error: description })
   }
 }
 

@@ -245,7 +245,8 @@ export class SyscallReplayer {
   /** Returns the path that a call operates on, relative to the root, or `undefined` if it is outside. */
   pathOf(call: TracedCall): string | undefined {
     if (call.name === 'msync') return this.#pathOfNode(this.#mappedRanges(call)[0]?.node)
-    const path = this.#processes.pathArguments(call)[0] ?? parseDescriptorPath(call.args[0]) ?? ''
+    const descriptor = call.args[call.name === 'copy_file_range' ? 2 : 0]
+    const path = this.#processes.pathArguments(call)[0] ?? parseDescriptorPath(descriptor) ?? ''
     const inner = this.#layout.toInner(path) || undefined
     if (inner?.split('/').some((name) => this.#volatileFiles.includes(name))) return undefined
     // A trace that is filtered by path may not show the creation of the parent directory.

@@ -1,5 +1,6 @@
 /** Generates programs that use `node:fs` in all of its forms. */
 import fs from 'node:fs'
+import type { FileHandle } from 'node:fs/promises'
 import { join } from 'node:path'
 import { Readable } from 'node:stream'
 import { buffer } from 'node:stream/consumers'
@@ -31,6 +32,9 @@ const step = fc.record({
   text,
   number: fc.nat(5),
   position: fc.constantFrom(null, 0, 3, 700),
+  flush: fc.boolean(),
+  encoding: fc.constantFrom(undefined, 'utf8', 'utf-8', 'UTF8', 'latin1'),
+  isText: fc.boolean(),
   flag: fc.constantFrom(
     'w',
     'w+',
@@ -40,7 +44,9 @@ const step = fc.record({
     'r',
     'wx',
     'as',
+    'rs+',
     fs.constants.O_RDWR | fs.constants.O_CREAT,
+    fs.constants.O_RDWR | fs.constants.O_CREAT | fs.constants.O_DSYNC,
   ),
 })
 type Step = typeof step extends fc.Arbitrary<infer T> ? T : never
@@ -50,6 +56,14 @@ const read = async (form: Form, name: string, file: unknown, bytes: unknown, ...
   bytes,
 ]
 
+/** Node.js chooses its code by the type of the data and by the options, and not all of that code syncs. */
+const writeWhole = (
+  name: string,
+  target: unknown,
+  { form, text, isText, flush, encoding }: Step,
+  flag?: unknown,
+) => call(form, name, target, isText ? text : Buffer.from(text), { flush, encoding, flag })
+
 /** What a program can do with an open file. */
 const fileActions: Record<string, (step: Step, file: unknown) => Promise<unknown>> = {
   writeText: ({ form, text, position }, file) => call(form, 'write', file, text, position, 'latin1'),
@@ -58,13 +72,18 @@ const fileActions: Record<string, (step: Step, file: unknown) => Promise<unknown
     call(form, 'write', file, Buffer.from(text), 1, number, position),
   writeWithoutOffset: ({ form, text, position }, file) =>
     call(form, 'write', file, Buffer.from(text), null, null, position),
-  writeAtBigint: ({ form, text }, file) => call(form, 'write', file, text, 3n),
+  writeTextAtBigint: ({ form, text }, file) => call(form, 'write', file, text, 3n),
+  writeBytesAtBigint: ({ form, text }, file) => call(form, 'write', file, Buffer.from(text), 0, 1, 3n),
+  writevAtBigint: ({ form, text }, file) => call(form, 'writev', file, [Buffer.from(text)], 3n),
   writeWithOptions: ({ form, text, position }, file) =>
     call(form, 'write', file, Buffer.from(`_${text}`), { offset: 1, position }),
   writev: ({ form, text, position }, file) =>
     call(form, 'writev', file, [Buffer.from(text), Buffer.from('!')], position),
-  writeFile: ({ form, text }, file) => call(form, 'writeFile', file, text),
-  appendFile: ({ form, text }, file) => call(form, 'appendFile', file, Buffer.from(text)),
+  writeFile: (step, file) => writeWhole('writeFile', file, step),
+  appendFile: (step, file) => writeWhole('appendFile', file, step),
+  // These take a handle too, but no descriptor.
+  writeFileByFunction: ({ text, flush, number }, file) =>
+    fs.promises[number % 2 ? 'writeFile' : 'appendFile'](file as FileHandle, text, { flush }),
   read: ({ form, number, position }, file) =>
     read(form, 'read', file, Buffer.alloc(8), 1, number + 1, position),
   readWithOptions: ({ form, position }, file) => read(form, 'read', file, Buffer.alloc(4), { position }),
@@ -79,14 +98,18 @@ const fileActions: Record<string, (step: Step, file: unknown) => Promise<unknown
 
 /** What a program can do by path. Each runs while the latest file is still open. */
 const pathActions: Record<string, (step: Step) => Promise<unknown>> = {
-  writePath: ({ form, path, text, flag }) => call(form, 'writeFile', path, text, { flag }),
+  writePath: (step) => writeWhole('writeFile', step.path, step, step.flag),
+  writeNothing: (step) => writeWhole('writeFile', step.path, { ...step, text: '' }),
+  // The promise form splits it into several writes.
+  writeLarge: ({ form, path, flush }) => call(form, 'writeFile', path, Buffer.alloc(2 ** 19 + 1), { flush }),
   writeUrl: ({ form, path, text }) => call(form, 'writeFile', pathToFileURL(path), text, 'utf16le'),
-  writeChunks: ({ path, text }) => fs.promises.writeFile(path, Readable.from([text, Buffer.from(text)])),
-  appendPath: ({ form, path, text }) => call(form, 'appendFile', Buffer.from(path), text),
-  writeStream: ({ path, text, position }) =>
-    pipeline([text, text, text], fs.createWriteStream(path, { flags: 'w', start: position ?? undefined })),
-  async writeHandleStream({ path, text }) {
-    await pipeline([text, text], (await fs.promises.open(path, 'a')).createWriteStream())
+  writeChunks: ({ path, text, flush }) =>
+    fs.promises.writeFile(path, Readable.from([text, Buffer.from(text)]), { flush }),
+  appendPath: (step) => writeWhole('appendFile', Buffer.from(step.path), step),
+  writeStream: ({ path, text, position, flush }) =>
+    pipeline([text, text, text], fs.createWriteStream(path, { start: position ?? undefined, flush })),
+  async writeHandleStream({ path, text, flush }) {
+    await pipeline([text, text], (await fs.promises.open(path, 'a')).createWriteStream({ flush }))
   },
   async closeBehindStream({ path, text }) {
     const handle = await fs.promises.open(path, 'w')
@@ -97,7 +120,8 @@ const pathActions: Record<string, (step: Step) => Promise<unknown>> = {
   },
   async abortWrite({ path, text }) {
     const controller = new AbortController()
-    const written = fs.promises.writeFile(path, text, { signal: controller.signal })
+    // Since Node.js 26, an abort cannot stop a small write that is given as one piece.
+    const written = fs.promises.writeFile(path, [text], { signal: controller.signal })
     controller.abort()
     await written
   },
@@ -125,7 +149,7 @@ const pathActions: Record<string, (step: Step) => Promise<unknown>> = {
 
 const kinds = ['open', 'open', 'open', 'open', ...Object.keys({ ...fileActions, ...pathActions })]
 export const program = fc.array(fc.tuple(fc.constantFrom(...kinds), step), { maxLength: 40, size: 'max' })
-type Program = readonly (readonly [kind: string, step: Step])[]
+export type Program = readonly (readonly [kind: string, step: Step])[]
 
 /** Returns the result of each step. Only the codes of system errors are compared, not their messages. */
 export async function execute(steps: Program, root: string): Promise<unknown[]> {

@@ -1,21 +1,28 @@
 /** Runs generated programs with the real `node:fs` and with the recorder's, in all of their forms. */
+import { spawn } from 'node:child_process'
 import fs from 'node:fs'
 import type { FileHandle } from 'node:fs/promises'
 import { syncBuiltinESMExports } from 'node:module'
 import { join } from 'node:path'
+import type { Readable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
+import { fileURLToPath } from 'node:url'
 import fc from 'fast-check'
 import { DiskState } from 'holdfast/internal/disk'
-import { afterAll, beforeAll, expect, test } from 'vitest'
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
+import { killGroup, readLines } from '../../conformance/src/core/processes.ts'
 import type { AimedFault } from '../../conformance/src/intercept/aim.ts'
 import { interceptNodeFs, startRecording } from '../../conformance/src/intercept/node-fs.ts'
 import { recordedRoot } from '../../conformance/src/intercept/system-calls.ts'
 import { loadDisk } from '../../conformance/src/trace/disk-image.ts'
 import { Recorder } from '../../conformance/src/trace/recorder.ts'
-import type { TracedCall } from '../../conformance/src/trace/traced-call.ts'
+import { fileCalls, refuseRings, straceCommand } from '../../conformance/src/trace/strace.ts'
+import { syscallEffects } from '../../conformance/src/trace/syscall-replayer.ts'
+import { CallReader, parseDescriptorPath, type TracedCall } from '../../conformance/src/trace/traced-call.ts'
+import { needs } from '../support/needs.ts'
 import { propertyParameters } from '../support/property-parameters.ts'
 import { fastDirectory } from '../support/temporary-directory.ts'
-import { call, execute, forms, program } from './node-fs-programs.ts'
+import { call, execute, forms, type Program, program } from './node-fs-programs.ts'
 
 const originals = [fs, fs.promises].map((owner) => [owner, Object.getOwnPropertyDescriptors(owner)] as const)
 beforeAll(interceptNodeFs)
@@ -29,8 +36,9 @@ async function record<T>(body: (root: string) => Promise<T>, fault?: AimedFault)
   const recorder = new Recorder({ root: recordedRoot, disk: DiskState.empty(), volatileFiles: [] }, () => 0)
   const calls: TracedCall[] = []
   const recording = startRecording(root, fault, (call) => {
-    calls.push(call)
-    recorder.apply({ ...call, ...(call.data && { data: Buffer.from(call.data) }) })
+    const copy = { ...call, ...(call.data && { data: Buffer.from(call.data) }) }
+    calls.push(copy)
+    recorder.apply(copy)
   })
   const results = await body(root).finally(recording.stop)
   expect(recorder.findBlindSpot(loadDisk(root))).toBeUndefined()
@@ -45,6 +53,8 @@ function aimAt(
   const paths = [...new Set(calls.map((call) => `${call.address?.path}`))]
   return { fault, address: address as AimedFault['address'], paths }
 }
+
+const unsyncedWrites = (disk: DiskState) => disk.pending().filter(({ kind }) => kind === 'data').length
 
 /** Leaves out the directories of `mkdtemp`, whose names are random. */
 const listFiles = (root: string): string[] => {
@@ -67,6 +77,60 @@ test('behaves like the real functions, and its calls reproduce the files', async
   )
 })
 
+/** Starts a process under strace. Returns a function that runs a program there, and returns its calls. */
+function traceRealFunctions(): (steps: Program, root: string) => Promise<TracedCall[]> {
+  const [command = '', ...args] = straceCommand(fileCalls, '|exec cat >&4', refuseRings)
+  const worker = fileURLToPath(new URL('node-fs-worker.ts', import.meta.url))
+  const sink = fs.openSync('/dev/zero', 'w')
+  const child = spawn(command, [...args, process.execPath, '--import', 'tsx', worker], {
+    stdio: ['pipe', 'ignore', 'inherit', sink, 'pipe'],
+    detached: true,
+  })
+  fs.closeSync(sink)
+  onTestFinished(() => void killGroup(child))
+  const [lines, reader] = [readLines(child.stdio[4] as Readable), new CallReader()]
+  return async (steps, root) => {
+    child.stdin?.write(`${JSON.stringify({ steps, root })}\n`)
+    const calls: TracedCall[] = []
+    for (let line = await lines.next(); !line.done; line = await lines.next()) {
+      const call = reader.parse(line.value)
+      if (call?.result === '4' && parseDescriptorPath(call.args[0]) === '/dev/zero') return calls
+      if (call !== undefined) calls.push(call)
+    }
+    throw new Error('The traced process has exited')
+  }
+}
+
+/** Lists the syncs, and each change to the content of a file with the number of changes that it leaves unsynced. */
+function listWritesAndSyncs(calls: readonly TracedCall[], root: string): string[] {
+  const recorder = new Recorder({ root, disk: DiskState.empty(), volatileFiles: [] }, () => 0)
+  return calls.flatMap((call) => {
+    const path = recorder.apply(call)
+    const point = recorder.points.splice(0).at(-1)
+    if (call.result === undefined || path === undefined) return []
+    if (syscallEffects.get(call.name) === 'sync') return `${call.name} ${path}`
+    const mark = point?.marks().at(-1)
+    if (point === undefined || mark?.kind === 'directory') return []
+    // Several system calls can make the same change, such as `write`, `writev` and `copy_file_range`.
+    const range = /, \d+ bytes at \d+/.exec(`${point.marks().findLast(({ kind }) => kind === 'write')?.text}`)
+    return `change ${path}${range ?? ''}, ${unsyncedWrites(point.disk)} unsynced`
+  })
+}
+
+test('reports the writes and syncs that strace sees from the real functions', async () => {
+  needs('strace')
+  const trace = traceRealFunctions()
+  await fc.assert(
+    fc.asyncProperty(program, async (steps) => {
+      const realRoot = fs.realpathSync.native(fastDirectory())
+      const expected = listWritesAndSyncs(await trace(steps, realRoot), realRoot)
+      const { calls } = await record((root) => execute(steps, root))
+      expect(listWritesAndSyncs(calls, recordedRoot)).toEqual(expected)
+    }),
+    propertyParameters(100),
+  )
+})
+
 test('fails exactly the call that it aims at, and still reproduces the files', async () => {
   await fc.assert(
     fc.asyncProperty(program, fc.nat(), async (steps, choice) => {
@@ -82,8 +146,6 @@ test('fails exactly the call that it aims at, and still reproduces the files', a
     propertyParameters(50),
   )
 })
-
-const unsyncedWrites = (disk: DiskState) => disk.pending().filter(({ kind }) => kind === 'data').length
 
 test.each(forms)('records the syncs of the %s form, and no others', async (form) => {
   const write = async (root: string, flag: string, sync?: string) => {
@@ -104,6 +166,21 @@ test.each(forms)('records the syncs of the %s form, and no others', async (form)
   const counts: number[] = []
   for (const body of programs) counts.push(unsyncedWrites((await record(body)).disk))
   expect(counts).toEqual([1, 0, 0, 0, 1, 0, 0])
+})
+
+test.each<[string, (path: string) => unknown]>([
+  ['writeFileSync with UTF-8', (path) => fs.writeFileSync(path, 'x', { encoding: 'utf8', flush: true })],
+  ['appendFileSync with UTF-8', (path) => fs.appendFileSync(path, 'x', { encoding: 'utf-8', flush: true })],
+  [
+    'writeFile with a FileHandle',
+    async (path) => {
+      const file = await fs.promises.open(path, 'w')
+      await fs.promises.writeFile(file, 'x', { flush: true }).finally(() => file.close())
+    },
+  ],
+])('records no sync for %s, because Node.js ignores flush there', async (_, write) => {
+  const { disk } = await record(async (root) => await write(join(root, 'a')))
+  expect(unsyncedWrites(disk)).toBe(1)
 })
 
 test('a sync does not cover a write that was still running when it was called', async () => {

@@ -10,9 +10,11 @@ import type { TracedCall } from '../trace/traced-call.ts'
 import type { AimedFault } from './aim.ts'
 import { CallQueue, runBlocking } from './call-queue.ts'
 import {
+  blockingOperations,
   exists,
   type FileFunction,
   type FileOptions,
+  invalidType,
   operations,
   throwIfAborted,
   toBytes,
@@ -82,7 +84,7 @@ const handleMethods = {
 export function interceptNodeFs(): void {
   for (const [name, operation] of Object.entries(operations)) {
     const pathCount = twoPaths.has(name) ? 2 : 1
-    replace(fs, `${name}Sync`, pathCount, blockingForm(operation))
+    replace(fs, `${name}Sync`, pathCount, blockingForm(blockingOperations[name] ?? operation))
     replace(fs, name, pathCount, callbackForm(name, operation))
     if (name in fs.promises) replace(fs.promises, name, pathCount, promiseForm(name))
   }
@@ -110,8 +112,7 @@ function blockingForm(operation: FileFunction): Replacement {
 function callbackForm(name: string, operation: FileFunction): Replacement {
   return ({ calls, queue }, ...given) => {
     const last = given.findLastIndex((argument) => typeof argument === 'function')
-    if (last < 0 && name !== 'close')
-      throw Object.assign(new TypeError(`${name} needs a callback`), { code: 'ERR_INVALID_ARG_TYPE' })
+    if (last < 0 && name !== 'close') throw invalidType(`${name} needs a callback`)
     const callback = given[last] ?? throwIfError
     const args = withReadBuffer(name, last < 0 ? given : given.slice(0, last))
     // Leave the promise first, so that an error in the callback is an uncaught exception, as it would be.
@@ -139,6 +140,7 @@ function withReadBuffer(name: string, args: Arguments): Arguments {
 function promiseForm(name: string): Replacement {
   if (name === 'open') return openHandle
   return async (session, target, ...rest) => {
+    if (typeof target === 'number') throw invalidType(`${name} takes a FileHandle, and not a descriptor`)
     const args = withReadBuffer(name, [target.fd ?? target, ...rest])
     if (name === 'writeFile' || name === 'appendFile')
       return await writeChunks(
@@ -171,7 +173,8 @@ async function writeChunks(
   try {
     for await (const chunk of chunks)
       await queue.run(writeAll(calls, descriptor, toBytes(chunk, encoding), signal, maxChunkBytes))
-    if (flush) await queue.run(calls.sync('fsync', descriptor))
+    // Node.js ignores `flush` for a FileHandle, although its other forms honour it for a descriptor.
+    if (flush && descriptor !== file) await queue.run(calls.sync('fsync', descriptor))
   } finally {
     if (descriptor !== file) await queue.run(calls.close(descriptor))
   }

@@ -85,6 +85,12 @@ export const operations: Readonly<Record<string, FileFunction>> = {
   opendir: (calls, path, options) => calls.query('getdents64', path, () => opendirSync(path, options)),
 }
 
+/** The blocking forms that differ from their callback forms. */
+export const blockingOperations: Readonly<Record<string, FileFunction>> = {
+  writeFile: (calls, file, data, options) => writeFileBlocking(calls, file, data, toOptions(options, 'w')),
+  appendFile: (calls, file, data, options) => writeFileBlocking(calls, file, data, toOptions(options, 'a')),
+}
+
 /** The callback form, which has no error argument, calls `access`. */
 export function* exists(calls: SystemCalls, path: Path): Operation<boolean> {
   try {
@@ -111,9 +117,11 @@ export function toBytes(data: Data, encoding?: unknown): Buffer {
   if (typeof data === 'string')
     return Buffer.from(data, (encoding ?? undefined) as BufferEncoding | undefined)
   if (ArrayBuffer.isView(data)) return Buffer.from(data.buffer, data.byteOffset, data.byteLength)
-  const message = `Expected a string, Buffer, TypedArray or DataView, but received ${typeof data}`
-  throw Object.assign(new TypeError(message), { code: 'ERR_INVALID_ARG_TYPE' })
+  throw invalidType(`Expected a string, Buffer, TypedArray or DataView, but received ${typeof data}`)
 }
+
+export const invalidType = (message: string): TypeError =>
+  Object.assign(new TypeError(message), { code: 'ERR_INVALID_ARG_TYPE' })
 
 /** Only `read` accepts a bigint. The other functions take it for the file's own offset. */
 const toPosition = (position: unknown): Position =>
@@ -176,6 +184,17 @@ function writeFile(
     yield* writeAll(calls, descriptor, bytes, options.signal)
     if (options.flush) yield* calls.sync('fsync', descriptor)
   })
+}
+
+/** Node.js has a fast path for a string whose encoding is given as UTF-8, and that path ignores `flush`. */
+function writeFileBlocking(
+  calls: SystemCalls,
+  file: Path | number,
+  data: Data,
+  options: FileOptions,
+): Operation<void> {
+  const isFastPath = typeof data === 'string' && (options.encoding === 'utf8' || options.encoding === 'utf-8')
+  return writeFile(calls, file, data, { ...options, flush: options.flush && !isFastPath, signal: undefined })
 }
 
 export function* writeAll(

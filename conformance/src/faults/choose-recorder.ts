@@ -3,6 +3,7 @@ import { loadSubject } from '../core/adapter.ts'
 import { straceProblem } from '../trace/strace.ts'
 import { drawSteps } from './draw-steps.ts'
 import type { RecorderName, Target } from './fault-mode.ts'
+import type { NodeTracer } from './node-tracer.ts'
 import { newScenario, Recording } from './recording.ts'
 
 export interface RecorderChoice extends Pick<Target, 'fallsBackToStrace'> {
@@ -26,7 +27,8 @@ export async function chooseRecorder(target: Target): Promise<RecorderChoice> {
   const subject = await loadSubject(target.kind, target.adapterUrl)
   const steps = drawSteps(subject, { seed: 1, length: 10, without: ['crash', 'reopen'] })
   const probe = await Recording.attempt(await newScenario({ ...target, recorder: 'node' }, steps))
-  const { unseenActivity, blindSpot } = probe
+  const { blindSpot } = probe
+  const { unseenActivity } = probe.tracer as NodeTracer
   const reason = unseenActivity ? `the store ${unseenActivity}` : blindSpot
   const problem = target.recorder === 'node' ? 'only strace can record that' : straceProblem()
   if (reason === undefined) return { recorder: 'node', fallsBackToStrace: problem === undefined }

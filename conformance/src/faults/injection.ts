@@ -8,11 +8,13 @@ import type { Fault } from '../intercept/aim.ts'
 import { correctModel } from '../trace/disk-image.ts'
 import { copyFailedWrites } from '../trace/mapped-writes.ts'
 import { queryCalls } from '../trace/strace.ts'
-import { syscallEffects } from '../trace/syscall-replayer.ts'
-import { type Sample, shuffle } from './crash-states.ts'
+import type { CallAddress } from '../trace/traced-call.ts'
+import { decodeSamples, encodeSample, shuffle } from './crash-states.ts'
 import { isOpening, placeOf } from './diagnose.ts'
-import { type Recording, type Scope, type StoreSyscall, scopes, type Tampering } from './recording.ts'
+import type { Recording, Tampering } from './recording.ts'
 import { messageSink } from './storage-process.ts'
+import type { Effect, StoreSyscall } from './store-syscalls.ts'
+import { type Scope, type StraceOptions, scopes } from './strace-tracer.ts'
 
 export interface Injection {
   readonly site: string
@@ -21,16 +23,28 @@ export interface Injection {
   readonly baseline: Recording
 }
 
-/** One run with a fault. Its index selects one of the {@link scopes}. */
-export type Attempt = Sample<Injection>
+/** One run with a fault. */
+export interface Attempt {
+  readonly injection: Injection
+  /** Determines the crash states and the calls that follow the fault. */
+  readonly seed: number
+  readonly scope: Scope
+  /**
+   * Whether the history continues well beyond the step at which the fault is aimed. The fault can then still
+   * hit a system call that occurs later than it did in the baseline, the run without a fault.
+   */
+  readonly runsOn: boolean
+}
 
 const stepsAfterFault = 4
 
 /** One pool thread makes Node's asynchronous calls countable, because strace counts per thread. */
 const oneThread = ['-E', 'UV_THREADPOOL_SIZE=1']
-export const noFault: Tampering = { strace: () => oneThread, queries: queryCalls }
+export const noFault: { readonly strace: StraceOptions } = {
+  strace: { args: () => oneThread, queries: queryCalls },
+}
 
-const errors: Readonly<Record<string, Fault>> = {
+const errors: Readonly<Partial<Record<Effect, Fault>>> = {
   sync: 'EIO',
   read: 'EIO',
   query: 'EIO',
@@ -45,14 +59,11 @@ const errors: Readonly<Record<string, Fault>> = {
   symlink: 'ENOSPC',
 }
 
-export const effectOf = ({ name }: StoreSyscall): string =>
-  queryCalls.includes(name) ? 'query' : `${syscallEffects.get(name)}`
-
 const middleOf = ({ written }: StoreSyscall): number =>
   written ? Math.ceil((written.from + written.to) / 2) : 0
 
 export function listInjections(baseline: Recording): Injection[] {
-  const { syscalls, scenario } = baseline
+  const { syscalls, scenario, tracer } = baseline
   /** The highest offset that each step has written so far, and the number of bytes. */
   const [ends, bytes] = [new Map<number, number>(), new Map<number, number>()]
   return syscalls.flatMap((call, at) => {
@@ -63,52 +74,63 @@ export function listInjections(baseline: Recording): Injection[] {
     const isSpill = call.written !== undefined && next?.site === call.site && next.at === call.at
     // Under strace, a limit on the size of files cuts only the first write that crosses it.
     const end = ends.get(call.at) ?? 0
-    const canBeCut = call.address ? call.written : call.at >= scenario.from && middleOf(call) > end
+    const canBeCut = tracer.kind === 'node' ? call.written : call.at >= scenario.from && middleOf(call) > end
     ends.set(call.at, Math.max(end, call.written?.to ?? 0))
     // A large record may take another path through the store, with a sync of its own.
     const isLarge = call.fail !== undefined && (bytes.get(call.at) ?? 0) >= largeValueBytes / 2
     if (call.written) bytes.set(call.at, (bytes.get(call.at) ?? 0) + call.written.to - call.written.from)
     const variant = isSpill ? ',spill' : isLarge && !isOpening(call.phase) ? ',large' : ''
-    return [errors[effectOf(call)], canBeCut ? ('short write' as const) : undefined]
+    return [call.effect && errors[call.effect], canBeCut ? ('short write' as const) : undefined]
       .filter((fault) => fault !== undefined)
       .map((fault) => ({ site: `${fault} ${call.site}${variant}`, fault, call, baseline }))
   })
 }
 
-export const scopeOf = ({ index = 0 }: Attempt): Scope => scopes[index] ?? 'all'
+/** Encodes an attempt as fault parameters for a replay token. */
+export function encodeAttempt({ injection, seed, scope, runsOn }: Attempt): number[] {
+  const all = listInjections(injection.baseline)
+  const point = all.find(
+    ({ call, fault }) => call === injection.call && fault === injection.fault,
+  ) as Injection
+  return encodeSample(all, { point, seed, index: scopes.indexOf(scope) + (runsOn ? scopes.length : 0) })
+}
 
-/**
- * Whether the history continues well beyond the step at which the fault is aimed. The fault can then still
- * hit a system call that occurs later than it did in the baseline, the run without a fault.
- */
-const runsOn = ({ point, seed }: Attempt): boolean => seed % 4 === 0 && !isMappedSync(point)
+/** Returns `undefined` if `baseline` has no call at the encoded site. */
+export function decodeAttempt(baseline: Recording, faultParams: readonly number[]): Attempt | undefined {
+  const [sample] = decodeSamples(listInjections(baseline), faultParams)
+  if (sample === undefined) return undefined
+  const { point: injection, seed, index = 0 } = sample
+  return { injection, seed, scope: scopes[index % scopes.length] as Scope, runsOn: index >= scopes.length }
+}
 
-export const lastStepOf = (attempt: Attempt): number =>
-  attempt.point.call.at + stepsAfterFault + (runsOn(attempt) ? Math.max(0, attempt.point.call.at) : 0)
+export const lastStepOf = ({ injection: { call }, runsOn }: Attempt): number =>
+  call.at + stepsAfterFault + (runsOn ? Math.max(0, call.at) : 0)
 
 export function tamperingFor(attempt: Attempt): Tampering {
-  const { fault, call, baseline } = attempt.point
-  const steps = baseline.scenario.steps.slice(0, lastStepOf(attempt) - baseline.scenario.from + 1)
-  if (call.address !== undefined) {
-    const aimed = { fault, address: call.address, paths: [...baseline.addressedPaths] }
+  const { injection, scope, runsOn } = attempt
+  const { fault, call, baseline } = injection
+  const { tracer, scenario } = baseline
+  const steps = scenario.steps.slice(0, lastStepOf(attempt) - scenario.from + 1)
+  if (tracer.kind === 'node') {
+    const aimed = { fault, address: tracer.addresses.get(call) as CallAddress, paths: [...tracer.paths] }
     return { baseline, request: { hasExternalFaults: true, steps, fault: aimed } }
   }
-  const scope = scopeOf(attempt)
-  const paths = scope === 'path' ? [call.path] : [...baseline.paths]
-  const { ordinal } = call.positions[scope]
+  const paths = scope === 'path' ? [call.path] : [...tracer.paths]
+  const ordinal = tracer.positions.get(call)?.[scope].ordinal
   // A trace that is filtered by path, or lacks writes through a mapping, can be checked only at its end.
   // Crash right after the step with the fault, because later writes might mask an ignored error.
-  const stopsEarly = (scope !== 'all' || baseline.recorder.replayer.mappedPath) && !runsOn(attempt)
+  const stopsEarly = (scope !== 'all' || baseline.recorder.replayer.mappedPath) && !runsOn
   return {
-    strace: (root) => [
-      ...oneThread,
-      ...(fault === 'short write' ? [] : ['-e', `inject=${call.name}:error=${fault}:when=${ordinal}`]),
-      ...(scope === 'all' ? [] : [messageSink, ...paths.map((path) => join(root, path))]).flatMap((path) => [
-        '-P',
-        path,
-      ]),
-    ],
-    queries: queryCalls.filter((name) => name === call.name),
+    strace: {
+      args: (root) => [
+        ...oneThread,
+        ...(fault === 'short write' ? [] : ['-e', `inject=${call.name}:error=${fault}:when=${ordinal}`]),
+        ...(scope === 'all' ? [] : [messageSink, ...paths.map((path) => join(root, path))]).flatMap(
+          (path) => ['-P', path],
+        ),
+      ],
+      queries: queryCalls.filter((name) => name === call.name),
+    },
     baseline,
     request: {
       hasExternalFaults: true,
@@ -144,43 +166,52 @@ const isRepeatedInStep = ({ call, baseline }: Injection): boolean =>
  *
  * @param misses The earlier attempts at this site that hit another call, or none.
  */
-export function aim(members: readonly Injection[], misses: readonly Attempt[], seed: number): Attempt {
-  const costOf = (attempt: Attempt): number => {
-    const { point, index = 0 } = attempt
-    const { call, fault, baseline } = point
-    const scope = scopeOf(attempt)
+export function aim(
+  members: readonly Injection[],
+  misses: readonly Attempt[],
+  { seed, runsOn }: Pick<Attempt, 'seed' | 'runsOn'>,
+): Attempt {
+  const costOf = ({ injection, scope }: Omit<Attempt, 'seed' | 'runsOn'>): number => {
+    const { call, fault, baseline } = injection
+    const { tracer } = baseline
     // Only strace counts calls to select one, and it does not select a short write.
-    const isCounted = call.address === undefined && fault !== 'short write'
+    const isCounted = tracer.kind === 'strace' && fault !== 'short write'
     if (scope !== 'all' && (!isCounted || call.name === 'msync')) return Number.POSITIVE_INFINITY
-    const isShadowed = isCounted && call.positions[scope].isShadowed
+    const isShadowed = isCounted && tracer.positions.get(call)?.[scope].isShadowed
     // Runtimes read and write pipes at times that vary.
     const isNoisy = scope === 'all' && isCounted && /^(read|write)$/.test(call.name)
-    const mayBeMasked = (scope !== 'all' || isMappedSync(point)) && isRepeatedInStep(point)
+    const mayBeMasked = (scope !== 'all' || isMappedSync(injection)) && isRepeatedInStep(injection)
     const hasData =
       (baseline.recorder.points[call.pointsBefore - 1]?.promises ?? baseline.scenario).oracle.acknowledged > 0
-    const similar = misses.filter((miss) => miss.index === index)
+    const similar = misses.filter((miss) => miss.scope === scope)
     return (
       100 * Number(isShadowed) +
       20 * similar.length +
-      10 * (Number(isNoisy) + Number(!hasData) + Number(similar.some((miss) => miss.point === point))) +
-      4 * (index + Number(mayBeMasked)) +
+      10 *
+        (Number(isNoisy) + Number(!hasData) + Number(similar.some((miss) => miss.injection === injection))) +
+      4 * (scopes.indexOf(scope) + Number(mayBeMasked)) +
       // The earlier a call is, the less two runs can differ before it.
       Math.min(misses.length, 2) * Math.log2(2 + call.at - baseline.scenario.from) +
       (call.at < 3 ? 2 : Number(call.at > 20))
     )
   }
-  const attempts = shuffle(members, seeded(seed)).flatMap((point) =>
-    scopes.map((_, index) => ({ point, seed, index })),
+  const choices = shuffle(members, seeded(seed)).flatMap((injection) =>
+    scopes.map((scope) => ({ injection, scope })),
   )
-  const costs = attempts.map(costOf)
-  return attempts[costs.indexOf(Math.min(...costs))] as Attempt
+  const costs = choices.map(costOf)
+  const best = choices[costs.indexOf(Math.min(...costs))] as (typeof choices)[number]
+  return { ...best, seed, runsOn: runsOn && !isMappedSync(best.injection) }
 }
+
+/** Checks whether the trace of an attempt is filtered by path, and so lacks some of the store's syncs. */
+const hidesSyncs = ({ scope, injection: { baseline } }: Attempt): boolean =>
+  scope !== 'all' && baseline.tracer.kind === 'strace' && baseline.tracer.hasPathlessSync
 
 /** Returns the call of the baseline that a run has tested, if any. It need not be the intended one. */
 export function findTested(run: Recording, attempt: Attempt, hit: StoreSyscall): Injection | undefined {
-  const { call: aimed, fault, baseline } = attempt.point
+  const { call: aimed, fault, baseline } = attempt.injection
   // The site of an exactly aimed call can still differ, if overlapping calls have changed places.
-  if (hit.address !== undefined && hit.phase === aimed.phase) return attempt.point
+  if (run.tracer.kind === 'node' && hit.phase === aimed.phase) return attempt.injection
   const all = listInjections(baseline).filter(
     (other) => other.fault === fault && other.call.name === hit.name,
   )
@@ -189,29 +220,28 @@ export function findTested(run: Recording, attempt: Attempt, hit: StoreSyscall):
     ({ call }) =>
       call.path === hit.path && call.nth === hit.nth && placeOf(call.phase) === placeOf(hit.phase),
   )
-  const similar = [attempt.point, ...all].find(({ call }) => call.site === hit.site)
+  const similar = [attempt.injection, ...all].find(({ call }) => call.site === hit.site)
   const tested = twin?.call === aimed || twin?.call.site === hit.site ? twin : similar
-  const isComplete = scopeOf(attempt) === 'all' && !run.blindSpot
+  const isComplete = attempt.scope === 'all' && !run.blindSpot
   if (!tested || !hit.fail || !run.hasIgnoredFault || isComplete) return tested
   // An ignored failure of a sync shows only if we know what it lost, and no later step has masked that.
-  if (hit.at !== aimed.at || (runsOn(attempt) && tested.site !== attempt.point.site)) return undefined
+  if (hit.at !== aimed.at || (attempt.runsOn && tested.site !== attempt.injection.site)) return undefined
   if (isMappedSync(tested)) {
     const mayRepair = (call: StoreSyscall) =>
-      effectOf(call) === 'rename' || (call.written && call.path === hit.path)
-    const isAsInBaseline = tested === twin && twin.call.at === hit.at && !runsOn(attempt)
+      call.effect === 'rename' || (call.written && call.path === hit.path)
+    const isAsInBaseline = tested === twin && twin.call.at === hit.at && !attempt.runsOn
     return isAsInBaseline && !run.syscalls.slice(run.syscalls.indexOf(hit)).some(mayRepair) ? twin : undefined
   }
   const { syncedFiles, unsupported } = run.recorder.replayer
-  const isHidden = scopeOf(attempt) !== 'all' && baseline.hasPathlessSync
-  return syncedFiles.size > 0 && unsupported === undefined && !isHidden ? tested : undefined
+  return syncedFiles.size > 0 && unsupported === undefined && !hidesSyncs(attempt) ? tested : undefined
 }
 
 /** Returns the disk at the end of a run, with as many of its unsynced changes as the trace can vouch for. */
 export function finalDisk(run: Recording, attempt: Attempt, tested: Injection | undefined): DiskState {
-  const { disk, files, blindSpot, hasIgnoredFault } = run
-  const scope = scopeOf(attempt)
+  const { tracer, files, blindSpot, hasIgnoredFault } = run
+  const disk = (tracer.kind === 'node' ? tracer.endDisk : undefined) ?? run.recorder.replayer.disk
   if (tested?.call.fail && isMappedSync(tested) && hasIgnoredFault)
     return copyFailedWrites(tested.call.fail(), files)
-  if (scope !== 'all' && attempt.point.baseline.hasPathlessSync) return files
-  return blindSpot || scope === 'path' ? correctModel(disk, files) : disk
+  if (hidesSyncs(attempt)) return files
+  return blindSpot || attempt.scope === 'path' ? correctModel(disk, files) : disk
 }

@@ -3,7 +3,8 @@ import { seeded } from '../core/draw.ts'
 import { drawLongHistory } from './draw-steps.ts'
 import type { Target } from './fault-mode.ts'
 import { noFault } from './injection.ts'
-import { newScenario, Recording, type StoreSyscall } from './recording.ts'
+import { newScenario, Recording } from './recording.ts'
+import type { StoreSyscall } from './store-syscalls.ts'
 
 /** Only one is kept, because a recording can take hundreds of megabytes. */
 let latest: { readonly key: string; readonly recording: Promise<Recording> } | undefined
@@ -12,7 +13,7 @@ export function recordLongHistory(target: Target, seed: number): Promise<Recordi
   const key = JSON.stringify([target.kind, target.adapterUrl, target.fileSystem, target.recorder, seed])
   const record = async () => {
     const scenario = await newScenario(target, drawLongHistory(seeded(seed)))
-    return await Recording.of(scenario, { ...noFault, delaysSyncs: true, isLongEnough })
+    return await Recording.of(scenario, { strace: { ...noFault.strace, delaysSyncs: true }, isLongEnough })
   }
   if (latest?.key !== key) latest = { key, recording: record() }
   return latest.recording

@@ -265,13 +265,14 @@ export async function replayScenario(
 
 /** Checks the recorded run itself, and says what its recording may lack. */
 async function* checkRecording(recording: Recording): AsyncGenerator<Trial> {
-  const { scenario, points, unseenActivity, recorder } = recording
+  const { scenario, points, tracer, recorder } = recording
   const checked = points.at(-1)?.promises.oracle ?? scenario.oracle
   const counts = scenario.origin
     ? { 'second crashes': 1 }
     : { histories: 1, 'acknowledged writes': checked.acknowledged }
   yield { ...(await diagnoseRecording(recording)), counts }
-  if (unseenActivity !== undefined) yield { ...emptyTrial, warning: describeUnseenCode(unseenActivity) }
+  if (tracer.kind === 'node' && tracer.unseenActivity !== undefined)
+    yield { ...emptyTrial, warning: describeUnseenCode(tracer.unseenActivity) }
   const { mappedPath } = recorder.replayer
   if (mappedPath !== undefined && scenario.origin === undefined)
     yield { ...emptyTrial, warning: describeMappingLimits(recorder.roles.ofPath(mappedPath)) }

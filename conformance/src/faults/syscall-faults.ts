@@ -11,30 +11,21 @@ import { inParallel } from '../core/parallel.ts'
 import { choicesForAction } from '../core/run.ts'
 import { toSteps } from './controls.ts'
 import { CoverageSampler } from './coverage-sampler.ts'
-import {
-  decodeSamples,
-  encodeSample,
-  type Sample,
-  sampleLength,
-  seedFor,
-  shuffle,
-  type Variant,
-  variantOf,
-} from './crash-states.ts'
+import { type Sample, sampleLength, seedFor, shuffle, type Variant, variantOf } from './crash-states.ts'
 import { blameError, blameTear, type IoError, isOpening, placeOf, placesOf } from './diagnose.ts'
 import { drawSteps } from './draw-steps.ts'
 import { emptyTrial, type FaultMode, type Target, type Trial, type Verdict } from './fault-mode.ts'
 import {
   type Attempt,
   aim,
-  effectOf,
+  decodeAttempt,
+  encodeAttempt,
   finalDisk,
   findTested,
   type Injection,
   lastStepOf,
   listInjections,
   noFault,
-  scopeOf,
   tamperingFor,
 } from './injection.ts'
 import { recordLongHistory } from './long-history.ts'
@@ -46,8 +37,9 @@ import {
   replayScenario,
   sampleRestarts,
 } from './power-loss.ts'
-import { newScenario, Recording, type StorePoint, type StoreSyscall } from './recording.ts'
+import { newScenario, Recording, type StorePoint } from './recording.ts'
 import { childProcessSkipReason } from './storage-process.ts'
+import type { Effect, StoreSyscall } from './store-syscalls.ts'
 import { isAlike } from './symptoms.ts'
 
 /**
@@ -68,10 +60,10 @@ async function* checkAftermath(
   tested: Injection | undefined,
 ): AsyncGenerator<Verdict> {
   const { seed } = attempt
-  const injection = tested ?? attempt.point
+  const injection = tested ?? attempt.injection
   const { violation } = run.oracle
   const { fault, baseline, call } = injection
-  const operation = fault === 'short write' ? fault : `failed ${effectOf(hit)}`
+  const operation = fault === 'short write' ? fault : `failed ${hit.effect}`
   // strace counts anew in a restarted process, so a store that has handled the fault can meet it again.
   const errorBefore = ({ promises }: StorePoint): IoError => {
     const repeated = fault === 'short write' ? undefined : run.faults.findLast(({ at }) => at <= promises.at)
@@ -113,7 +105,7 @@ async function* checkAftermath(
       ({ isAcknowledgement, promises }) =>
         isAcknowledgement && promises.oracle.events.at(-1)?.kind !== 'part-durable',
     )
-  const earlier = scopeOf(attempt) === 'all' ? [next, run.points.findLast(showsFailedWrite)] : []
+  const earlier = attempt.scope === 'all' ? [next, run.points.findLast(showsFailedWrite)] : []
   const points = new Set([...earlier.filter((point) => point !== undefined), end])
   // Lose only the failed writes first, so that an unrelated missing sync cannot hide their effect.
   for (const point of points)
@@ -177,20 +169,18 @@ async function recheckWithoutError(
 }
 
 /** Counts a fault only for the site that it has tested, if any. A violation is reported in any case. */
-async function inject(sample: Attempt): Promise<Trial & { site?: string | undefined }> {
-  const { baseline, call, fault } = sample.point
-  const run = await Recording.of(baseline.scenario, tamperingFor(sample))
+async function inject(attempt: Attempt): Promise<Trial & { site?: string | undefined }> {
+  const { baseline } = attempt.injection
+  const run = await Recording.of(baseline.scenario, tamperingFor(attempt))
   const [hit] = run.faults
   // With overlapping calls, a size limit can tear two files, and either could be to blame.
   const tornFiles = new Set(run.faults.flatMap(({ path, written }) => (written ? [path] : [])))
-  if (hit === undefined || run.hasMisfired || tornFiles.size > 1) return emptyTrial
-  const tested = findTested(run, sample, hit)
-  const siblings = listInjections(baseline).map((other) =>
-    other.call === call && other.fault === fault ? sample.point : other,
-  )
+  const hasMisfired = run.tracer.kind === 'strace' && run.tracer.hasMisfired
+  if (hit === undefined || hasMisfired || tornFiles.size > 1) return emptyTrial
+  const tested = findTested(run, attempt, hit)
   let last: Verdict = emptyTrial
   let states = 0
-  for await (const verdict of checkAftermath(run, sample, hit, tested)) {
+  for await (const verdict of checkAftermath(run, attempt, hit, tested)) {
     states += 1
     last = verdict
     if (verdict.violation !== undefined) break
@@ -203,7 +193,7 @@ async function inject(sample: Attempt): Promise<Trial & { site?: string | undefi
   }
   return {
     ...last,
-    ...locateFault(baseline.scenario, lastStepOf(sample), encodeSample(siblings, sample)),
+    ...locateFault(baseline.scenario, lastStepOf(attempt), encodeAttempt(attempt)),
     counts: tested ? counts : {},
     site: tested?.site,
   }
@@ -268,7 +258,7 @@ function selectNewSites(long: readonly Injection[], short: readonly Injection[])
 
 /** Orders sites by the damage that a mishandled fault can do. Lower ranks come first. */
 function rank({ call, fault }: Injection): number {
-  const isData = /write|sync|read/.test(effectOf(call)) || call.isProbe
+  const isData = call.effect === 'write' || call.effect === 'sync' || call.effect === 'read' || call.isProbe
   const base = isData ? Number(fault === 'short write') : call.isPassive ? 2 : 1
   return base + (call.phase === 'creation' ? 1.5 : 0)
 }
@@ -278,7 +268,7 @@ interface Site {
   /** Its occurrences in the recordings. */
   readonly members: readonly Injection[]
   /** What its system call does, such as `write`. */
-  readonly effect: string
+  readonly effect: Effect | undefined
   /** The site with the lowest cost gets the next fault. */
   cost: number
   hits: number
@@ -291,13 +281,13 @@ function listSites(injections: readonly Injection[], draw: Source): Site[] {
     .sort((a, b) => a.length - b.length)
     .map((members) => {
       const first = members[0] as Injection
-      return { members, effect: effectOf(first.call), cost: rank(first), hits: 0, misses: [] }
+      return { members, effect: first.call.effect, cost: rank(first), hits: 0, misses: [] }
     })
 }
 
 /** Returns which of `write` and `sync` the store does at some site, although no error has hit one. */
-const findUntestedEffects = (sites: readonly Site[]): string[] =>
-  ['write', 'sync'].filter((wanted) => {
+const findUntestedEffects = (sites: readonly Site[]): Site['effect'][] =>
+  (['write', 'sync'] as const).filter((wanted) => {
     const matching = sites.filter(({ effect }) => effect === wanted)
     return matching.length > 0 && matching.every(({ hits }) => hits === 0)
   })
@@ -312,11 +302,13 @@ async function* injectAtSites(
   effort: number,
   draw: Source,
 ): AsyncGenerator<Trial> {
-  // A seed that is a multiple of 4 makes the history continue well beyond the fault (see `runsOn` in
-  // `injection.ts`). A site gets such a seed for every fourth hit. Once an attempt has missed, it always gets
-  // one, unless its call is a sync, whose failure the later steps could mask.
-  const seedOf = ({ hits, misses: [miss] }: Site): number =>
-    4 * draw(2 ** 14) + (miss && !miss.point.call.fail ? 0 : hits + 1)
+  // Every fourth hit of a site runs on. So does every attempt after a miss, unless the call is a sync, whose
+  // failure the later steps could mask.
+  const attemptAt = ({ members, hits, misses }: Site): Attempt =>
+    aim(members, misses, {
+      seed: draw(2 ** 16),
+      runsOn: hits % 4 === 3 || (misses[0] !== undefined && misses[0].injection.call.effect !== 'sync'),
+    })
   let due = Math.ceil(budget * effort)
   const isWanted = ({ hits, effect }: Site): boolean =>
     due > 0 || (hits === 0 && (effort >= 1 || findUntestedEffects(sites).includes(effect)))
@@ -325,7 +317,7 @@ async function* injectAtSites(
       .filter((site) => site.misses.length < attemptsPerSite + site.hits && isWanted(site))
       .sort((a, b) => a.cost - b.cost)
       .slice(0, due > 0 ? Math.min(sitesPerBatch, due) : effort >= 1 ? sitesPerBatch : 1)
-      .map((site) => ({ site, attempt: aim(site.members, site.misses, seedOf(site)) }))
+      .map((site) => ({ site, attempt: attemptAt(site) }))
     if (batch.length === 0) break
     const results = inParallel(batch, async (run) => ({ ...run, trial: await inject(run.attempt) }))
     for await (const { site, attempt, trial } of results) {
@@ -349,7 +341,7 @@ async function* injectAtSites(
 /** Lists the sites that every attempt has missed. That is our failure, so it does not fail the store's test. */
 function describeMisses(sites: readonly Site[]): string | undefined {
   const missed = sites.flatMap(({ hits, misses }) =>
-    hits === 0 && misses.length >= attemptsPerSite ? (misses[0]?.point ?? []) : [],
+    hits === 0 && misses.length >= attemptsPerSite ? (misses[0]?.injection ?? []) : [],
   )
   if (missed.length === 0) return undefined
   const lines = missed.map(
@@ -404,7 +396,7 @@ export const ioErrorsMode: FaultMode = {
   },
   async replay(target, steps, faultParams) {
     const baseline = await Recording.of(await replayScenario(target, steps, faultParams), noFault)
-    const [sample] = decodeSamples(listInjections(baseline), faultParams.slice(-sampleLength))
-    return sample === undefined ? await checkBaseline(baseline) : await inject(sample)
+    const attempt = decodeAttempt(baseline, faultParams.slice(-sampleLength))
+    return attempt === undefined ? await checkBaseline(baseline) : await inject(attempt)
   },
 }

@@ -44,9 +44,11 @@ const calls = {
   link: ['link', 'linkat'],
 } as const
 
-export const syscallEffects: ReadonlyMap<string, keyof typeof calls> = new Map(
+export type SyscallEffect = keyof typeof calls
+
+export const syscallEffects: ReadonlyMap<string, SyscallEffect> = new Map(
   Object.entries(calls).flatMap(([effect, names]) =>
-    names.map((name) => [name as string, effect as keyof typeof calls]),
+    names.map((name) => [name as string, effect as SyscallEffect]),
   ),
 )
 

@@ -7,6 +7,8 @@ export interface ErrorFacts {
   readonly isHang?: boolean | undefined
   /** The store's process has ended. */
   readonly hasExited?: boolean | undefined
+  /** The stack of the uncaught error that ended it. */
+  readonly stack?: string | undefined
   /** The message of an `AdapterError`. The adapter is then at fault, and not the store. */
   readonly adapterProblem?: string | undefined
 }

@@ -25,7 +25,7 @@ export function describeExit(child: ChildProcess): Promise<string> {
 
 /** Describes an exit with `status`, such as `code 1`, and adds the most telling line of `stderr`. */
 export function formatExit(status: string, stderr: string): string {
-  const headlines = stderr.match(/^(panic:|fatal error:|\w*Error\b|thread .* panicked.*\n).*/gm)
+  const headlines = stderr.match(/^(panic:|fatal error:|\[?\w*Error\b|thread .* panicked.*\n).*/gm)
   const line = (headlines ?? stderr.trim().split('\n')).at(-1)?.replace('\n', ' ').slice(0, 300)
   return `exited with ${status}${line && `: ${line}`}`
 }

@@ -12,6 +12,7 @@ import type { Event } from '../core/oracle.ts'
 import { runningCommands } from '../core/processes.ts'
 import { drawScript, Run, type RunOptions } from '../core/run.ts'
 import type { AnySubject } from '../core/subject.ts'
+import { reportUncaughtErrors } from '../core/uncaught-error.ts'
 import type { AimedFault } from '../intercept/aim.ts'
 import { startRecording } from '../intercept/node-fs.ts'
 import { watchForUnseenCode } from '../intercept/unseen-code.ts'
@@ -66,6 +67,8 @@ let unseenActivity: string | undefined
 // A store may write its PID to a lock file, and a copy of its files may be recovered while this process is
 // still running. Use a PID above the kernel's maximum so that recovery considers the lock stale.
 Object.defineProperty(process, 'pid', { value: 2 ** 22 + process.pid })
+
+reportUncaughtErrors()
 
 const [kind, adapterUrl = '', role] = process.argv.slice(2)
 const isRecorded = role !== undefined

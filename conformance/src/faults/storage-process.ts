@@ -13,6 +13,7 @@ import { loaderFlags } from '../core/loader-flags.ts'
 import { type Event, Oracle } from '../core/oracle.ts'
 import { describeExit, killGroup, readLines, waitForGroup } from '../core/processes.ts'
 import { withScratchDirectory } from '../core/scratch.ts'
+import { readUncaughtErrors, type UncaughtError, uncaughtErrorDescriptor } from '../core/uncaught-error.ts'
 import { callTimeoutSeconds, startWatchdog } from '../core/watchdog.ts'
 import { loadDisk, storeName } from '../trace/disk-image.ts'
 import type { ChildMessage, RunRequest } from './child.ts'
@@ -34,10 +35,12 @@ export interface ProcessExit {
   readonly cause: 'kill' | 'exit' | 'timeout'
   /** A phrase that completes "the process ...". */
   readonly description: string
+  /** The stack of the uncaught error that ended it, if one did. */
+  readonly stack?: string
 }
 
-export function toExitEvent({ cause, description }: ProcessExit): Event {
-  const facts = { hasExited: true, isHang: cause === 'timeout' }
+export function toExitEvent({ cause, description, stack }: ProcessExit): Event {
+  const facts = { hasExited: true, isHang: cause === 'timeout', stack }
   return { kind: 'unusable', source: 'process', text: `the process ${description}`, facts }
 }
 
@@ -68,6 +71,8 @@ export class StorageProcess {
   /** A process with no output for this long is considered hung. Calls time out first, if they can. */
   timeoutSeconds: number = 2 * callTimeoutSeconds() + 5
   #hasTimedOut = false
+  /** The latest uncaught error of the current history. */
+  #uncaughtError: UncaughtError | undefined
 
   /** Returns an idle process, or spawns one. */
   static acquire({ kind, adapterUrl }: Target, { wrapper = [], role }: ProcessOptions = {}): StorageProcess {
@@ -78,6 +83,8 @@ export class StorageProcess {
     const idle = idleProcesses.get(command.join(' '))?.pop()
     if (idle === undefined) return new StorageProcess(command, wrapper.length > 0)
     idle.#setReferenced(true)
+    // The store has survived it with a handler of its own.
+    idle.#uncaughtError = undefined
     return idle
   }
 
@@ -85,7 +92,7 @@ export class StorageProcess {
     this.#command = [command, ...args].join(' ')
     const sink = isWrapped ? openSync(messageSink, 'w') : undefined
     this.#child = spawn(command, args, {
-      stdio: ['pipe', 'ignore', 'pipe', sink ?? 'pipe', isWrapped ? 'pipe' : 'ignore'],
+      stdio: ['pipe', 'ignore', 'pipe', sink ?? 'pipe', isWrapped ? 'pipe' : 'ignore', 'pipe'],
       // Create a process group, so that one signal also kills the child's descendants. Windows has none.
       detached: process.platform !== 'win32',
       // Disable io_uring in libuv, because strace cannot see its writes. Loading extra certificates would
@@ -95,11 +102,18 @@ export class StorageProcess {
     if (sink !== undefined) closeSync(sink)
     // Ignore write errors from a dead child. `exited` reports the cause.
     this.#child.stdin?.on('error', () => undefined)
+    readUncaughtErrors(this.#child.stdio.at(uncaughtErrorDescriptor) as Readable, (error) => {
+      this.#uncaughtError = error
+    })
     this.exited = describeExit(this.#child).then(async (description) => {
       await waitForGroup(this.#child)
       if (this.#hasTimedOut)
         return { cause: 'timeout', description: `timed out after ${this.timeoutSeconds} s` }
-      return { cause: this.#child.signalCode === 'SIGKILL' ? 'kill' : 'exit', description }
+      const { signalCode, exitCode } = this.#child
+      if (signalCode !== null || this.#uncaughtError === undefined)
+        return { cause: signalCode === 'SIGKILL' ? 'kill' : 'exit', description }
+      const { headline, stack } = this.#uncaughtError
+      return { cause: 'exit', description: `exited with code ${exitCode}: ${headline}`, stack }
     })
     this.#lines = readLines(this.#child.stdio[isWrapped ? 4 : 3] as Readable)
   }

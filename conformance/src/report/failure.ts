@@ -83,6 +83,7 @@ export function formatEvidence(finding: Finding): string[] {
     ...(earlier > 0 ? [`(${earlier} earlier steps are below)`] : []),
     ...steps.slice(earlier),
     `Violation: ${abbreviate(violation.text)}`,
+    ...(violation.stack?.split('\n') ?? []).map((line) => `   ${abbreviate(line)}`),
     `Replay: ${replay}`,
     ...(directory === undefined ? [] : [`Files: ${directory}`]),
     ...(sizes === '' ? [] : [sizes]),

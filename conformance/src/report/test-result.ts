@@ -36,7 +36,7 @@ export interface Finding extends Pick<Trial, 'trace' | 'timeline'> {
   /** A hash of the storage kind and the bug, whatever the seed and the fault mode, or a known pattern. */
   readonly id: string
   readonly cause: string
-  readonly violation: Pick<NonNullable<Trial['violation']>, 'rule' | 'text'> & {
+  readonly violation: Pick<NonNullable<Trial['violation']>, 'rule' | 'text' | 'stack'> & {
     /** What failed, unless the store merely had or returned the wrong data. */
     readonly failure?: 'hang' | 'open' | 'read' | 'exit' | 'call' | 'check' | undefined
   }

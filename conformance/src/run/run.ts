@@ -121,7 +121,7 @@ export function toFindings(target: Target, trial: Trial, token: string, options:
     fileSystems: isStrictPosix ? ['posix'] : ['posix', 'ext4'],
     related: [],
     occurrences: 1,
-    violation: { rule: violation.rule, text: violation.text, failure: failureOf(violation) },
+    violation: { rule: violation.rule, text: violation.text, stack: violation.stack, failure: failureOf(violation) },
     trace,
     timeline,
     known: options.known[id],

@@ -1,7 +1,7 @@
 /** Checks adapters that Node.js cannot load by itself. */
 import { spawnSync } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
 import { expect, test } from 'vitest'
 import { temporaryDirectory } from '../support/temporary-directory.ts'
 import { projectPath } from './command.ts'
@@ -27,6 +27,8 @@ function project() {
     adapter: write('my store.tsx', `export { default } from '${store}'`),
     // No version of Node.js strips an enum by default.
     typed: write('store.ts', `enum Unused {}\nexport { default } from '${store}'`),
+    // Nor does any resolve the name of a compiled file to its source.
+    ordinary: write('adapter.ts', "export { default } from './store.js'"),
     runner: write('runner.mjs', `await import('./my loader.mjs'); await import('${main}')`),
   }
 }
@@ -49,12 +51,22 @@ test('a loader that children cannot inherit is not blamed on the store', () => {
   })
 })
 
-test('advises tsx for TypeScript that Node.js cannot load, and the advice works', () => {
-  const { typed } = project()
+test.each(['typed', 'ordinary'] as const)('advises tsx for the %s adapter, and the advice works', (name) => {
+  const typed = project()[name]
   const { status, stderr } = node(main, typed)
   expect(status).toBe(2)
   const [, advised] = /NODE_OPTIONS='(.*)'/.exec(stderr) ?? []
   const env = { ...process.env, NODE_OPTIONS: advised }
   const { stdout } = spawnSync(process.execPath, [main, typed, ...options], { env, encoding: 'utf8' })
   expect(stdout).toContain('set leaves its write to store/journal unsynced')
+})
+
+test.each([
+  ['advises tsx if a TypeScript file has the name of a missing import', 'store.js', true],
+  ['does not advise tsx for any other missing import', 'typo.js', false],
+])('%s', (_, name, isAdvised) => {
+  const adapter = join(dirname(project().typed), 'adapter.mjs')
+  writeFileSync(adapter, `export { default } from './${name}'`)
+  const { status, stderr } = node(main, adapter)
+  expect([status, stderr.includes('--import tsx')], stderr).toEqual([2, isAdvised])
 })

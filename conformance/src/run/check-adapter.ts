@@ -1,4 +1,5 @@
 /** Tells an invalid adapter from a store that is broken even without a fault. */
+import { existsSync } from 'node:fs'
 import { AdapterError } from '../adapters/index.ts'
 import { type Adapter, type Kind, loadAdapter, loadSubject } from '../core/adapter.ts'
 import type { StepChoices } from '../core/draw.ts'
@@ -8,12 +9,28 @@ import type { FaultMode, Target, Trial } from '../faults/index.ts'
 import { runInChild, StorageProcess } from '../faults/storage-process.ts'
 
 const loaderAdvice = "Compile it to JavaScript, or install tsx and set NODE_OPTIONS='--import tsx'"
+const typeScriptLimits =
+  'Node.js 22.18 and later load only some TypeScript, and no version finds store.ts for "import \'./store.js\'"'
+
+/** Checks whether the load has failed on TypeScript that a compiler accepts. */
+function needsLoader(
+  adapterUrl: string,
+  { name, code, url }: NodeJS.ErrnoException & { url?: string },
+): boolean {
+  if (/UNKNOWN_FILE_EXTENSION|UNSUPPORTED_.*TYPE/.test(`${code}`)) return true
+  if (code === 'ERR_MODULE_NOT_FOUND' && url !== undefined)
+    return existsSync(new URL(url.replace(/(\.([cm]?)js)?$/, '.$2ts')))
+  // Node.js also fails on the import of a directory, and of a type without the keyword `type`.
+  return (
+    /\.[cm]?ts$/.test(new URL(adapterUrl).pathname) &&
+    (name === 'SyntaxError' || code === 'ERR_UNSUPPORTED_DIR_IMPORT')
+  )
+}
 
 /** @throws {AdapterError} If the module does not load, or its default export is not an adapter. */
 export async function checkAdapter(adapterUrl: string): Promise<Adapter> {
   const adapter = await loadAdapter(adapterUrl).catch((error: NodeJS.ErrnoException) => {
-    const needsLoader = /UNKNOWN_FILE_EXTENSION|UNSUPPORTED_.*TYPE/.test(`${error.code}`)
-    const advice = needsLoader ? `\n${loaderAdvice}` : ''
+    const advice = needsLoader(adapterUrl, error) ? `\n${typeScriptLimits}. ${loaderAdvice}` : ''
     throw new AdapterError(`Cannot load the adapter: ${error.message}${advice}`, { cause: error })
   })
   if (!isAdapter(adapter))

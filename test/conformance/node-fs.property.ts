@@ -202,3 +202,12 @@ test.each(forms)('cuts a write of the %s form short, and then has no room for th
   })
   expect(fs.readFileSync(join(root, 'a'), 'utf8')).toBe('ab')
 })
+
+test('has no room for the rest of a short write, although another file is written first', async () => {
+  const body = (root: string) =>
+    Promise.allSettled(['a', 'b'].map((name) => call('callback', 'writeFile', join(root, name), 'abcd')))
+  const { calls } = await record(body)
+  const write = calls.find(({ name }) => name === 'write') as TracedCall
+  const { results } = await record(body, aimAt(calls, write, 'short write'))
+  expect(results).toMatchObject([{ reason: { code: 'ENOSPC' } }, { status: 'fulfilled' }])
+})

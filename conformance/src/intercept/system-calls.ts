@@ -61,8 +61,7 @@ export class SystemCalls {
     // A handle that has been closed has the descriptor -1.
     if (typeof target === 'number')
       return this.#files.has(target) && this.#files.get(target)?.handle?.fd !== -1
-    const isPath = typeof target === 'string' || target instanceof Uint8Array || target instanceof URL
-    return isPath && isWithin(this.#toRecorded(target as fs.PathLike), recordedRoot)
+    return isPath(target) && isWithin(this.#toRecorded(target), recordedRoot)
   }
 
   *open(path: fs.PathLike, flags?: fs.OpenMode, mode?: fs.Mode): Operation<number> {
@@ -115,8 +114,8 @@ export class SystemCalls {
       fault: this.#isUnwritten(descriptor, data) ? 'ENOSPC' : begun.fault,
     } as const
     const length = call.fault === 'short write' ? Math.ceil(data.length / 2) : data.length
-    this.#unwritten =
-      length < data.length ? { descriptor, bytes: Buffer.from(data.subarray(length)) } : undefined
+    if (length < data.length) this.#unwritten = { descriptor, bytes: Buffer.from(data.subarray(length)) }
+    else if (this.#unwritten?.descriptor === descriptor) this.#unwritten = undefined
     return this.#perform(call, () => real.writeSync(descriptor, data, 0, length, position), String)
   }
 
@@ -262,6 +261,15 @@ export class SystemCalls {
   }
 }
 
+export const isPath = (value: unknown): value is fs.PathLike =>
+  typeof value === 'string' || value instanceof Uint8Array || value instanceof URL
+
+/** Takes the second argument of `open`, which may also be missing or a callback. */
+export const isReadOnly = (flags: unknown): boolean =>
+  typeof flags === 'string'
+    ? !/[wa+]/.test(flags)
+    : (Number(flags) & (real.constants.O_WRONLY | real.constants.O_RDWR)) === 0
+
 export const toText = (path: fs.PathLike): string =>
   path instanceof URL ? fileURLToPath(path) : typeof path === 'string' ? path : Buffer.from(path).toString()
 
@@ -280,12 +288,10 @@ const flagLetters = { O_CREAT: /[wa]/, O_TRUNC: /w/, O_APPEND: /a/, O_EXCL: /x/,
 
 function formatFlags(flags: fs.OpenMode): string {
   const { constants } = real
-  const isReadOnly =
-    typeof flags === 'string' ? !/[wa+]/.test(flags) : (flags & (constants.O_WRONLY | constants.O_RDWR)) === 0
   const names = Object.entries(flagLetters).flatMap(([name, letters]) =>
     (typeof flags === 'string' ? letters.test(flags) : flags & Reflect.get(constants, name)) ? name : [],
   )
-  return [isReadOnly ? 'O_RDONLY' : 'O_RDWR', ...names].join('|')
+  return [isReadOnly(flags) ? 'O_RDONLY' : 'O_RDWR', ...names].join('|')
 }
 
 /** What Node.js calls a system call in its errors, where that differs. */

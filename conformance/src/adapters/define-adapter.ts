@@ -38,6 +38,7 @@ export interface BaseDefinition<H> extends Guarantees, ValueOptions {
    * that rotates files should do so every `segmentBytes`, or as close to that as it can.
    */
   open(directory: string, options: { readonly segmentBytes: number }): Awaitable<H>
+  /** Closes the store. It should stop all timers, or else each history needs a new process. */
   close?(storage: H): Awaitable<unknown>
   /**
    * Releases the store's locks without writing anything more, as SIGKILL would. If omitted, in-process

@@ -26,7 +26,10 @@ export interface Guarantees {
    * or read-only opens.
    */
   readonly ignoresReadErrors?: boolean | undefined
-  /** Names of files that need not survive a power failure, such as lock files. Default: none. */
+  /**
+   * Names of files that need not survive a power failure, such as a debug log. They are missing after every simulated
+   * crash, even a kill. Default: none.
+   */
   readonly volatileFiles?: readonly string[] | undefined
 }
 

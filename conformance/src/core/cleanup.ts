@@ -79,6 +79,9 @@ export function adoptChildren(): void {
 export const createRunDirectory = (parent: string): string =>
   fs.realpathSync.native(fs.mkdtempSync(join(parent, `holdfast-${currentRunId()}`)))
 
+/** Checks whether `path` lies in a directory that {@link createRunDirectory} has made. */
+export const isInRunDirectory = (path: string): boolean => path.includes(`holdfast-${currentRunId()}`)
+
 /** Runs `body` with the empty directory `path`, which is created if necessary. Then restores it. */
 export async function withLoan<T>(path: string, body: () => Promise<T>): Promise<T> {
   const firstCreated = fs.mkdirSync(path, { recursive: true })

@@ -56,14 +56,14 @@ async function recover(
   await withScratchDirectory(async (root) => {
     saveDisk(disk, root)
     const request = { directory: join(root, storeName), from, start, steps, readsRarely: true }
-    const hits = await process.run(request, (event, thrown) => {
+    const finished = await process.run(request, (event, thrown) => {
       const isFirst = oracle.eventCount === before.eventCount
       if (oracle.violation !== undefined || (!isFirst && !isDeepStrictEqual(recovered, start))) return
       oracle.record(event)
       error = oracle.violation && (thrown ?? error)
       if (isFirst && !oracle.isAmbiguous()) recovered = oracle.state
     })
-    if (hits !== undefined) process.release()
+    if (finished !== undefined) process.release(finished)
     else oracle.record(toExitEvent(await process.exited))
   })
   const { violation, events } = oracle

@@ -16,7 +16,9 @@ import { reportUncaughtErrors } from '../core/uncaught-error.ts'
 import type { AimedFault } from '../intercept/aim.ts'
 import { startRecording } from '../intercept/node-fs.ts'
 import { watchForUnseenCode } from '../intercept/unseen-code.ts'
+import { WrittenPaths } from '../intercept/written-paths.ts'
 import type { TracedCall } from '../trace/traced-call.ts'
+import { type Leftover, Leftovers } from './leftovers.ts'
 
 export interface RunRequest extends Omit<RunOptions, 'onEvent' | 'kill' | 'isBusy'> {
   readonly directory: string
@@ -38,12 +40,22 @@ export interface RunRequest extends Omit<RunOptions, 'onEvent' | 'kill' | 'isBus
 
 type Opened = Extract<Event, { kind: 'opened' }>
 
-/** A message to the parent. `finished` ends a run and carries the failpoint hit count of each step. */
+/** The last message of a run. */
+export interface Finished {
+  readonly kind: 'finished'
+  /** The failpoint hit count of each step. */
+  readonly hits: readonly number[]
+  readonly leftover: Leftover | undefined
+  /** The files outside the recorded directory that the `node` recorder has seen the store write. */
+  readonly outsidePaths: readonly string[]
+}
+
+/** A message to the parent. */
 export type ChildMessage =
   | Exclude<Event, Opened>
   /** `replyChannels` has the paths to which line protocol programs write their replies. */
   | (Opened & { readonly replyChannels: readonly string[] })
-  | { readonly kind: 'finished'; readonly hits: readonly number[] }
+  | Finished
   | { readonly kind: 'opening' }
   /** The history has ended, and the store is about to be closed. */
   | { readonly kind: 'closing' }
@@ -77,6 +89,8 @@ if (isRecorded)
     if (unseenActivity === undefined) send({ kind: 'unseen', activity })
     unseenActivity ??= activity
   })
+const writtenPaths = isRecorded ? new WrittenPaths() : undefined
+const leftovers = new Leftovers()
 const subject = await loadSubject(kind as Kind, adapterUrl)
 
 function send(message: ChildMessage): void {
@@ -173,6 +187,8 @@ for await (const line of lines) {
   const { directory, from = 0, killsOnCrash, crashAt, fault, stepsPerPause } = request
   let { steps } = request
   if (unseenActivity !== undefined) send({ kind: 'unseen', activity: unseenActivity })
+  leftovers.startHistory()
+  writtenPaths?.startHistory()
   const recording = isRecorded ? startRecording(dirname(directory), fault, sendCall) : undefined
   let closeTimer: NodeJS.Timeout | undefined
   const run = new Run(reportingSubject, directory, {
@@ -196,7 +212,8 @@ for await (const line of lines) {
   })
   clearTimeout(closeTimer)
   recording?.stop()
-  send({ kind: 'finished', hits })
+  const outsidePaths = writtenPaths?.listOutside(dirname(directory)) ?? []
+  send({ kind: 'finished', hits, leftover: leftovers.endHistory(), outsidePaths })
 }
 // Exit explicitly, because the store may have leaked timers or handles.
 process.exit()

@@ -50,7 +50,7 @@ export class NodeTracer {
       // A run may have missed its fault because of state that an earlier fault left in the process. If a history
       // with pauses has failed, the answer to a pause may still be unread on standard input.
       const isReusable = isFaulted ? listener.hasFault() : request.stepsPerPause === undefined
-      return isReusable ? process.release() : process.kill()
+      return isReusable ? process.release(message) : process.kill()
     }
     const exit = await process.exited
     if (this.endDisk === undefined) listener.onExit(exit)

@@ -10,11 +10,14 @@ import { type Event, Oracle } from '../core/oracle.ts'
 import { withScratchDirectory } from '../core/scratch.ts'
 import { recordedRoot } from '../intercept/system-calls.ts'
 import { loadDisk, saveDisk, storeName } from '../trace/disk-image.ts'
+import { Layout } from '../trace/layout.ts'
 import { type CrashPoint, Recorder } from '../trace/recorder.ts'
 import { bytesOfWrite, type TracedCall } from '../trace/traced-call.ts'
+import { OutsideEffects } from '../workload/outside-effects.ts'
 import type { ChildMessage, RunRequest } from './child.ts'
 import type { Sample } from './crash-states.ts'
 import type { Target } from './fault-mode.ts'
+import type { Leftover } from './leftovers.ts'
 import { NodeTracer } from './node-tracer.ts'
 import { isEvent, runInChild, toExitEvent } from './storage-process.ts'
 import { type StoreSyscall, SyscallDescriber } from './store-syscalls.ts'
@@ -96,6 +99,10 @@ export class Recording {
   blindSpot: string | undefined
   /** Whether the step that met the first fault ended as if nothing had happened. */
   hasIgnoredFault: boolean | undefined
+  /** What the store has left in its process after its close. */
+  leftover: Leftover | undefined
+  /** What the store has done outside the recorded directory. */
+  readonly outside: OutsideEffects
   readonly #adapter: Adapter
   readonly #tampering: Tampering | undefined
   readonly #describer: SyscallDescriber
@@ -165,6 +172,7 @@ export class Recording {
       origin?.point,
     )
     this.recorder.roles.baseline = tampering?.baseline?.recorder.roles
+    this.outside = new OutsideEffects(new Layout(root))
     this.#describer = new SyscallDescriber(this.recorder)
     this.tracer = new (isInNode ? NodeTracer : StraceTracer)(adapter, this.recorder, {
       onCall: (call) => this.#onCall(call),
@@ -233,6 +241,9 @@ export class Recording {
       this.recorder.startClose()
       this.recorder.phase = 'reopen'
       this.recorder.mark('call', 'close')
+    } else if (message.kind === 'finished') {
+      this.leftover = message.leftover
+      for (const path of message.outsidePaths) this.outside.addData(path)
     } else if (isEvent(message)) this.#onEvent(message)
   }
 
@@ -240,6 +251,7 @@ export class Recording {
     if (this.#stage === 'loading') return undefined
     const pointsBefore = this.recorder.points.length
     const path = this.recorder.apply(call)
+    if (path === undefined && this.tracer.kind === 'strace') this.outside.apply(call)
     if (path === undefined || call.result === undefined) return undefined
     const syscall = this.#describer.describe(call, { path, at: this.#at, pointsBefore })
     // Inject no error into a read or query that finds nothing. A store that wrongly treats every error as

@@ -16,7 +16,7 @@ import { withScratchDirectory } from '../core/scratch.ts'
 import { readUncaughtErrors, type UncaughtError, uncaughtErrorDescriptor } from '../core/uncaught-error.ts'
 import { callTimeoutSeconds, startWatchdog } from '../core/watchdog.ts'
 import { loadDisk, storeName } from '../trace/disk-image.ts'
-import type { ChildMessage, RunRequest } from './child.ts'
+import type { ChildMessage, Finished, RunRequest } from './child.ts'
 import type { Target } from './fault-mode.ts'
 
 /** The file to which a traced child writes its messages. Not /dev/null, because stores write there too. */
@@ -134,16 +134,16 @@ export class StorageProcess {
     return value
   }
 
-  /** Runs a history. Returns the failpoint hit count of each step, or `undefined` if the process exited. */
+  /** Runs a history. Returns `undefined` if the process exited. */
   async run(
     request: RunRequest,
     onEvent: (event: Event, error: ErrorSummary | undefined) => void,
-  ): Promise<readonly number[] | undefined> {
+  ): Promise<Finished | undefined> {
     this.send(request)
     let error: ErrorSummary | undefined
     for (let line = await this.readLine(); line !== undefined; line = await this.readLine()) {
       const message = JSON.parse(line) as ChildMessage
-      if (message.kind === 'finished') return message.hits
+      if (message.kind === 'finished') return message
       if (isEvent(message)) onEvent(message, error)
       error = message.kind === 'threw' ? message : undefined
     }
@@ -159,8 +159,9 @@ export class StorageProcess {
     return this.#child.exitCode === 0 ? undefined : description
   }
 
-  /** Returns the process to the pool. */
-  release(): void {
+  /** Returns the process to the pool, unless its history has left something behind. */
+  release({ leftover }: Finished): void {
+    if (leftover !== undefined) return void this.kill()
     this.#setReferenced(false)
     idleProcesses.set(this.#command, [...(idleProcesses.get(this.#command) ?? []), this])
   }
@@ -189,9 +190,9 @@ export async function runInChild(
   const process = StorageProcess.acquire(target)
   return await withScratchDirectory(async (root) => {
     const request = { directory: join(root, storeName), steps, readsRarely }
-    const hits = await process.run(request, (event) => oracle.record(event))
-    if (hits !== undefined) process.release()
+    const finished = await process.run(request, (event) => oracle.record(event))
+    if (finished !== undefined) process.release(finished)
     else oracle.record(toExitEvent(await process.exited))
-    return { oracle, hits: hits ?? [], disk: loadDisk(root, volatileFiles) }
+    return { oracle, hits: finished?.hits ?? [], disk: loadDisk(root, volatileFiles) }
   })
 }

@@ -6,7 +6,7 @@ import { MappedFileWatcher, stopForSnapshots } from '../trace/mapped-files.ts'
 import type { Recorder } from '../trace/recorder.ts'
 import { delaySyncs, fileCalls, isRefusedRing, refuseRings, straceCommand } from '../trace/strace.ts'
 import { CallReader, parseDescriptorPath, parseTracedBytes, type TracedCall } from '../trace/traced-call.ts'
-import type { ChildMessage, RunRequest } from './child.ts'
+import type { ChildMessage, Finished, RunRequest } from './child.ts'
 import type { Target } from './fault-mode.ts'
 import { ReplyOrder } from './reply-order.ts'
 import { messageSink, StorageProcess } from './storage-process.ts'
@@ -82,12 +82,13 @@ export class StraceTracer {
     const wrapper = straceCommand([...fileCalls, ...(options?.queries ?? [])], '|exec cat >&4', extra)
     const process = StorageProcess.acquire(target, { wrapper })
     process.send(request)
-    if (await this.#read(process, watcher ?? new CallReader(), isFaulted).finally(() => watcher?.close())) {
-      // Nothing would send SIGCONT to a watched process while it is idle, and the ordinals by which strace selects a
-      // call count from the start of the process.
-      if (watcher || options) process.kill()
-      else process.release()
-    }
+    const finished = await this.#read(process, watcher ?? new CallReader(), isFaulted).finally(() =>
+      watcher?.close(),
+    )
+    // Nothing would send SIGCONT to a watched process while it is idle, and the ordinals by which strace selects a
+    // call count from the start of the process.
+    if (finished && (watcher || options)) process.kill()
+    else if (finished) process.release(finished)
     this.hasMissedMapping = this.#recorder.replayer.mappedPath !== undefined && watcher === undefined
     if (this.hasMissedMapping && !isFaulted) mappingAdapters.add(target.adapterUrl)
     this.blindSpot ??= this.hasMissedMapping ? 'the store writes through mmap' : watcher?.blindSpot
@@ -101,12 +102,12 @@ export class StraceTracer {
     })
   }
 
-  /** Reads the trace of one history. Returns whether the process is still running. */
+  /** Reads the trace of one history. Returns `undefined` if the process has ended. */
   async #read(
     process: StorageProcess,
     reader: Pick<CallReader, 'parse'>,
     isFaulted: boolean,
-  ): Promise<boolean> {
+  ): Promise<Finished | undefined> {
     const [order, listener] = [this.#order, this.#listener]
     for (let line = await process.readLine(); line !== undefined; line = await process.readLine()) {
       const call = reader.parse(line)
@@ -119,7 +120,7 @@ export class StraceTracer {
       const answer = listener.answer(message)
       if (answer !== undefined) process.send(answer)
       if (message.kind !== 'finished') continue
-      if (!isFaulted) return true
+      if (!isFaulted) return message
       process.kill()
     }
     order.flush()
@@ -127,7 +128,7 @@ export class StraceTracer {
     // strace gives up if a process is killed just as it stops. The store is not to blame for that.
     if (exit.description.includes('strace: ptrace(')) this.blindSpot = `the trace ${exit.description}`
     else if (!isFaulted || exit.cause !== 'kill') listener.onExit(exit)
-    return false
+    return undefined
   }
 
   #onCall(call: TracedCall): void {

@@ -65,6 +65,11 @@ export class OutsideEffects {
     else if (effect === 'makeDirectory' || effect === 'symlink') this.#add(paths()[0], false)
   }
 
+  /** Notes a file that has received data, without the call that wrote it. */
+  addData(path: string): void {
+    this.#add(path, true)
+  }
+
   /**
    * Returns the paths whose changes could matter after a crash. Call it before the workspace is removed.
    *

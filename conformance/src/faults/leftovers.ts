@@ -1,0 +1,59 @@
+/**
+ * Keeps what a store leaves behind in one history from failing a later history in the same process. A store leaves
+ * files and timers if its adapter has no `close`, and often if its `open` or its `close` fails.
+ *
+ * Only the end of the process releases them safely. A timer would fail on a file that was closed for it, and a
+ * library may share one timer among all of its stores.
+ */
+import fs from 'node:fs'
+import type { FileHandle } from 'node:fs/promises'
+import { syncBuiltinESMExports } from 'node:module'
+import { afterEachCall } from '../intercept/after-each-call.ts'
+
+/** Why a process must not run another history. */
+export type Leftover = 'a timer' | 'many open files'
+
+/** Replacing the process for each open file would be slow. */
+const maxDescriptors = 200
+
+const countTimers = (): number => process.getActiveResourcesInfo().filter((name) => name === 'Timeout').length
+
+export class Leftovers {
+  /** Held, because recent versions of Node.js throw an uncaught error when they collect an open handle. */
+  #handles: FileHandle[] = []
+  /** Those that were started during the current history. */
+  #timers: NodeJS.Timeout[] = []
+  #earlierTimers = 0
+
+  /** Must run before a store is loaded, because the store may keep references to the functions. */
+  constructor() {
+    afterEachCall<Promise<FileHandle>>(fs.promises, 'open', (opening) =>
+      opening.then((handle) => {
+        this.#handles.push(handle)
+        return handle
+      }),
+    )
+    for (const name of ['setTimeout', 'setInterval'])
+      afterEachCall<NodeJS.Timeout>(globalThis, name, (timer) => {
+        this.#timers.push(timer)
+        return timer
+      })
+    syncBuiltinESMExports()
+  }
+
+  startHistory(): void {
+    this.#timers = []
+    this.#earlierTimers = countTimers()
+  }
+
+  endHistory(): Leftover | undefined {
+    this.#handles = this.#handles.filter(({ fd }) => fd >= 0)
+    // Node.js lists only the timers that are referenced.
+    for (const timer of this.#timers) timer.ref()
+    if (countTimers() > this.#earlierTimers) return 'a timer'
+    // A new descriptor gets the lowest number that is free.
+    const descriptor = fs.openSync(new URL(import.meta.url), 'r')
+    fs.closeSync(descriptor)
+    return descriptor > maxDescriptors ? 'many open files' : undefined
+  }
+}

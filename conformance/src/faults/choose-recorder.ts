@@ -35,7 +35,3 @@ export async function chooseRecorder(target: Target): Promise<RecorderChoice> {
   if (problem === undefined) return { recorder: 'strace', recorderReason: reason }
   return { recorder: 'node', obstacle: unseenActivity && blindSpot && `${reason}, and ${problem}` }
 }
-
-export const describeUnseenCode = (activity: string): string =>
-  `the store ${activity}, which the node recorder cannot follow. The recorded calls reproduce the final files, ` +
-  'but a sync made there counts as missing, and a change that a later call overwrites is missed. strace sees both'

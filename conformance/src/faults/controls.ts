@@ -5,9 +5,11 @@
 import type { StepChoices } from '../core/draw.ts'
 import type { Event, Violation } from '../core/oracle.ts'
 import { choicesForAction } from '../core/run.ts'
+import { toSteps } from './draw-steps.ts'
 import type { Target, Trial } from './fault-mode.ts'
 import { inProcessMode } from './in-process.ts'
-import { describeSymptom, isAlike } from './symptoms.ts'
+import { noCrash, powerLossMode } from './power-loss.ts'
+import { isAlike, isSameMismatch } from './symptoms.ts'
 
 /** Reading the store after each step of a longer history would take quadratic time. */
 const maxObservedSteps = 200
@@ -15,36 +17,37 @@ const repeats = 4
 /** Many crashes belong to one recording, which is repeated only once for all of them. */
 const erraticFailures = new WeakMap<readonly Event[], Trial | undefined>()
 
-/** Returns the steps that `events` show, with the given actions in place of each crash. */
-export const toSteps = (events: readonly Event[], ...instead: ('crash' | 'reopen')[]): StepChoices[] =>
-  events.flatMap((event) => {
-    if (event.kind === 'started' && event.action.kind !== 'crash') return [event.action.choices]
-    return event.kind === 'started' || event.kind === 'crashed' ? instead.map(choicesForAction) : []
-  })
-
-/** Returns a trial of the `in-process` mode that fails in the same way without any fault, if there is one. */
+/** Returns a trial that fails in the same way without any fault, if there is one. */
 export async function findFailingControl(target: Target, trial: Trial): Promise<Trial | undefined> {
   const violation = trial.violation as Violation
-  if (violation.isHang || trial.events === undefined) return undefined
-  if (trial.history !== undefined) {
-    if (!erraticFailures.has(trial.history))
-      erraticFailures.set(trial.history, await findErraticFailure(target, trial.history))
-    const erratic = erraticFailures.get(trial.history)
-    if (isAlike(erratic?.violation, violation)) return erratic
-  }
+  if (trial.events === undefined) return undefined
   for (const control of listControls(trial.events)) {
     const result = await replay(target, control)
-    if (result.violation && describeMismatch(result.violation) === describeMismatch(violation)) return result
+    if (isSameMismatch(result.violation, violation)) return result
   }
-  return undefined
+  if (target.recorder === undefined) return undefined
+  // A recorder slows the syncs down, so overlapping calls may reach an order there that is rare without it.
+  const recorded = await powerLossMode.replay(target, withReopens(trial.events)[0], noCrash)
+  return isSameMismatch(recorded.violation, violation) ? { ...recorded, mode: powerLossMode } : undefined
 }
 
 /**
- * Replays `history` several times without its faults, and returns a failing trial if the outcomes differ. A
- * nondeterministic bug, such as one that depends on the seed of a hash table, can occur in any replay, so
- * replays cannot show whether a fault caused the failure.
+ * Returns a trial that fails like `trial` without any fault, but only in some replays of its history. A bug that
+ * depends on chance, such as on the seed of a hash table, may be likely enough to repeat with a fault, and still miss
+ * a control.
  */
-async function findErraticFailure(target: Target, history: readonly Event[]): Promise<Trial | undefined> {
+export async function findErraticFailure(
+  target: Target,
+  { history, violation }: Trial,
+): Promise<Trial | undefined> {
+  if (history === undefined) return undefined
+  if (!erraticFailures.has(history)) erraticFailures.set(history, await compareReplays(target, history))
+  const erratic = erraticFailures.get(history)
+  return isAlike(erratic?.violation, violation as Violation) ? erratic : undefined
+}
+
+/** Returns a failing trial if the outcomes of several replays differ. */
+async function compareReplays(target: Target, history: readonly Event[]): Promise<Trial | undefined> {
   const first = await replay(target, withReopens(history))
   for (let count = 1; count < repeats; count++) {
     const next = await replay(target, withReopens(history))
@@ -73,9 +76,3 @@ function* listControls(events: readonly Event[]): Generator<Control> {
   const completed = steady.filter(({ kind }, at) => kind !== 'started' || steady[at + 1]?.kind !== 'crashed')
   if (completed.length < steady.length) yield withReopens(completed)
 }
-
-/**
- * Includes the key or entry that is wrong. Otherwise, a control that loses one key without any fault would be
- * taken to explain the loss of a different key after a fault.
- */
-const describeMismatch = (violation: Violation): string => `${describeSymptom(violation)} ${violation.item}`

@@ -66,10 +66,8 @@ function corrupt(disk: DiskState, draw: Draw): readonly [string, DiskState] {
   return [`swap ${path} and ${other.path}`, swapped.setName(other.directory, other.name, node, '')]
 }
 
-async function checkCorruption(
-  { target, subject, steps, oracle, disk }: ClosedStore,
-  source: Source,
-): Promise<Trial> {
+async function checkCorruption(closed: ClosedStore, source: Source): Promise<Trial> {
+  const { target, subject, steps, oracle, disk } = closed
   const draw = new Draw(source)
   const [text, corrupted] = corrupt(disk, draw)
   const trial = {
@@ -81,9 +79,14 @@ async function checkCorruption(
   }
   if (corrupted.hash() === disk.hash()) return { ...trial, counts: {} }
   const before = new Oracle(subject, oracle.state)
-  const { violation, trace, error } = await checkRecovery(target, corrupted, before, draw.below(1_000))
+  const callSeed = draw.below(1_000)
+  const { violation, trace, error } = await checkRecovery(target, corrupted, before, callSeed)
   const isDetected = error !== undefined && !programmingError.test(error.name) && !violation?.isHang
   if (violation === undefined || isDetected) return trial
+  const history = [...formatEvents(oracle.events), 'close']
+  const control = violation.isHang ? undefined : await checkRecovery(target, disk, before, callSeed)
+  if (control?.violation !== undefined)
+    return { ...trial, violation: control.violation, disk, trace: [...history, 'restart', ...control.trace] }
   const file = maskNumbers(/\bstore\/\S+/.exec(text)?.[0] ?? '')
   return {
     ...trial,
@@ -92,7 +95,9 @@ async function checkCorruption(
     bug: `${describeEffect(violation)} after corruption of ${file}`,
     needsIoError: true,
     cause: `${describeSymptom(violation)} after corruption of ${file} (${text.split(' ')[0]})`,
-    trace: [...formatEvents(oracle.events), 'close', text, 'restart', ...trace],
+    trace: [...history, text, 'restart', ...trace],
+    // A replay would go on to other corruptions.
+    repeat: () => checkCorruption(closed, recorded(draw.choices)),
   }
 }
 

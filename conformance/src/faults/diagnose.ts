@@ -23,11 +23,14 @@ export interface IoError {
   readonly operation: string
   readonly file: string
   readonly phase: string
-  /** The code that met it. See {@link placesOf}. */
-  readonly places: readonly string[]
+  /** Whether the step that met it ended as if nothing had happened. */
+  readonly isIgnored: boolean
 }
 
 export type CrashName = CrashPoint<unknown>['stop'] | 'power failure'
+
+/** Checks whether some kind of call nearly always changes the file with a role, or its name if `isName` is set. */
+export type RoutineFiles = (role: string, isName: boolean) => boolean
 
 export interface Crash {
   readonly point: CrashPoint<unknown>
@@ -35,6 +38,7 @@ export interface Crash {
   readonly hasData: boolean
   /** The error that preceded the crash, if any. */
   readonly error?: IoError | undefined
+  findRoutineFiles(): Promise<RoutineFiles>
   /** Checks a kill at one of the point's siblings. */
   survivesKill(at: number): Promise<boolean>
   check(disk: DiskState, crash: CrashName, point: CrashPoint<unknown>): Promise<Verdict>
@@ -188,12 +192,17 @@ async function findCause(
   const violation = verdict.violation as Violation
   const [first] = lost
   if (error !== undefined && (first === undefined || lost.some(({ hasFailed }) => hasFailed)))
-    return blameError(violation, error)
+    return blameError(violation, error, await crash.findRoutineFiles())
   if (violation.isHang) return { cause: `a hang after a crash during ${point.phase}`, bug: 'a hang' }
   if (first === undefined) return await blameKill(crash, violation)
   const change = describeChange(crash, first)
   const mark = markOf(point.marks(), first)
   const phase = mark?.phase ?? point.phase
+  const isRoutine = (await crash.findRoutineFiles())(
+    point.roles.ofPath(mark?.path ?? ''),
+    first.kind === 'name',
+  )
+  const places = placesOf(phase, isRoutine)
   const isAcknowledged = crash.hasData && acknowledgedPhase(first) !== undefined
   // A store that cannot even be killed during a change also fails when a power failure interrupts it.
   const explainedBy =
@@ -202,7 +211,7 @@ async function findCause(
       : []
   if (first.kind === 'name') {
     const cause = `no directory sync after the ${change} during ${phase}`
-    const bugs = placesOf(point, phase, mark?.path, true).map((place) => `${change} ${place}`)
+    const bugs = places.map((place) => `${change} ${place}`)
     explainedBy.unshift(...bugs)
     const { path = '.' } = [...point.disk.paths()].find(({ node }) => node === first.node) ?? {}
     // If the directory has never been synced, it is chance which of its names is missed first.
@@ -213,7 +222,6 @@ async function findCause(
   if (await isCausedByClose(state))
     return { cause: `close leaves the ${change} unsynced`, bug: 'unsynced at close', explainedBy }
   // A call that never syncs this file would also explain the violation, so list that bug in `explainedBy`.
-  const places = placesOf(point, phase, mark?.path)
   for (const place of places)
     explainedBy.unshift(`unsynced ${point.roles.ofChange(first)} ${place}`, `unsynced ${change} ${place}`)
   const cause = isAcknowledged
@@ -296,33 +304,16 @@ export const isOpening = (phase: string): boolean => /^(creation|reopen|recovery
 export const placeOf = (phase: string): string => (isOpening(phase) ? 'in open' : 'in a call')
 
 /**
- * Names the code that is responsible for syncing the file at `path`, or its directory entry if `isName` is
- * set. The names become part of finding IDs, and the most specific one comes first.
+ * Names the code that is responsible for syncing a file or its directory entry. The names become part of finding
+ * IDs, and the most specific one comes first.
  *
- * If some kind of call nearly always changes the file, the first name includes the method, as in `in delete`.
+ * For one of the {@link RoutineFiles}, the first name includes the method, as in `in delete`.
  * Each method may sync the file in its own way, so tolerating a `delete` that does not sync must not hide a
  * `set` that does not. A file that changes only occasionally, as in a rotation, gets just `in a call`,
  * because the method that happens to change it is a matter of chance.
  */
-export function placesOf(
-  { siblings, roles }: Crash['point'],
-  phase: string,
-  path = '',
-  isName = false,
-): string[] {
-  if (isOpening(phase)) return [placeOf(phase)]
-  const calls: { phase: string; isWriter: boolean }[] = []
-  for (const mark of siblings.at(-1)?.marks() ?? []) {
-    const call = calls.at(-1)
-    if (mark.kind === 'call') calls.push({ phase: mark.phase, isWriter: false })
-    else if (call?.phase === mark.phase && mark.path !== undefined && (!isName || mark.kind === 'directory'))
-      call.isWriter ||= roles.ofPath(mark.path) === roles.ofPath(path)
-  }
-  const isRoutine = [...groupBy(calls, (call) => call.phase)].some(
-    ([kind, all]) => !isOpening(kind) && all.filter(({ isWriter }) => isWriter).length > 0.8 * all.length,
-  )
-  return isRoutine ? [`in ${phase}`, placeOf(phase)] : [placeOf(phase)]
-}
+const placesOf = (phase: string, isRoutine: boolean): string[] =>
+  isRoutine && !isOpening(phase) ? [`in ${phase}`, placeOf(phase)] : [placeOf(phase)]
 
 /**
  * Attributes a violation to the partial data that a short write left. A power failure can tear a write in the
@@ -334,7 +325,15 @@ export const blameTear = (violation: Violation, { file, phase }: IoError): Diagn
 })
 
 /** Attributes a violation to the store's handling of an I/O error. */
-export function blameError(violation: Violation, { operation, file, phase, places }: IoError): Diagnosis {
+export function blameError(
+  violation: Violation,
+  { operation, file, phase, isIgnored }: IoError,
+  isRoutine: RoutineFiles,
+): Diagnosis {
+  const places =
+    isIgnored && !isOpening(phase)
+      ? placesOf(phase, isRoutine(file, false)).map((place) => `ignored ${place}`)
+      : [placeOf(phase)]
   const effect = violation.isHang ? 'a hang' : describeEffect(violation)
   return {
     cause: `${effect} after a ${operation} of ${file} during ${phase}`,

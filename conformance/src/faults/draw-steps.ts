@@ -8,6 +8,7 @@ import {
   withExtreme,
   withoutFault,
 } from '../core/draw.ts'
+import type { Event } from '../core/oracle.ts'
 import { choicesForAction, choicesForBulkCall, drawScript } from '../core/run.ts'
 import type { AnySubject } from '../core/subject.ts'
 import { largeValueBytes } from '../core/values.ts'
@@ -108,3 +109,10 @@ export function drawContinuation(
   })
   return [...calls, choicesForAction(draw(8) === 0 ? 'crash' : 'reopen')]
 }
+
+/** Returns the steps that `events` show, with the given actions in place of each crash. */
+export const toSteps = (events: readonly Event[], ...instead: ('crash' | 'reopen')[]): StepChoices[] =>
+  events.flatMap((event) => {
+    if (event.kind === 'started' && event.action.kind !== 'crash') return [event.action.choices]
+    return event.kind === 'started' || event.kind === 'crashed' ? instead.map(choicesForAction) : []
+  })

@@ -28,6 +28,8 @@ export interface Diagnosis {
   readonly bug?: string | undefined
   /** Other values of `bug`. If the test finds one of them, this violation is reported as its consequence. */
   readonly explainedBy?: readonly string[] | undefined
+  /** Whether the violation depends on chance, so that its cause is unknown. */
+  readonly isErratic?: boolean | undefined
   /** Whether a call was acknowledged before its change to a file's content was synced. */
   readonly isUnsynced?: boolean | undefined
   /** Whether the violation needs a change to be lost or torn. */
@@ -65,7 +67,12 @@ export interface Trial extends Verdict {
   /** Mode-specific parameters that identify the injected fault, for {@link FaultMode.replay}. */
   readonly faultParams: readonly number[]
   /** The mode that replays it, if that is not the mode of its test. */
-  readonly mode?: FaultMode
+  readonly mode?: FaultMode | undefined
+  /**
+   * Runs the trial again, to see whether its violation repeats. Resolves with `undefined` if that run cannot tell.
+   * Default: {@link FaultMode.replay}.
+   */
+  readonly repeat?: () => Promise<Verdict | undefined>
   /** The pattern among the known findings that matches the violation. */
   readonly knownAs?: string | undefined
   /** A gap in the coverage, or advice. It does not fail the test. */

@@ -8,11 +8,8 @@ import { type Source, type StepChoices, seeded } from '../core/draw.ts'
 import { formatEvents } from '../core/format-events.ts'
 import type { Oracle } from '../core/oracle.ts'
 import { inParallel } from '../core/parallel.ts'
-import { describeMappingLimits } from '../trace/mapped-files.ts'
 import { checkRecovery, firstStepAfter } from './check-recovery.ts'
 import { chooseCrashes, drawCrashes } from './choose-crashes.ts'
-import { describeUnseenCode } from './choose-recorder.ts'
-import { toSteps } from './controls.ts'
 import { CoverageSampler } from './coverage-sampler.ts'
 import {
   decodeSamples,
@@ -25,13 +22,15 @@ import {
   variantOf,
 } from './crash-states.ts'
 import { type Crash, type CrashName, diagnose, type IoError } from './diagnose.ts'
-import { drawHistory, drawLongHistory, drawSteps } from './draw-steps.ts'
+import { drawHistory, drawLongHistory, drawSteps, toSteps } from './draw-steps.ts'
 import { emptyTrial, type FaultMode, type Target, type Trial, type Verdict } from './fault-mode.ts'
 import { inProcessMode } from './in-process.ts'
 import { recordLongHistory } from './long-history.ts'
 import { canSyncDirectories, newScenario, Recording, type Scenario, type StorePoint } from './recording.ts'
+import { warnAbout } from './recording-warnings.ts'
+import { findRoutineFiles } from './routine-files.ts'
 import { childProcessSkipReason } from './storage-process.ts'
-import { describeSymptom, isAlike, isError } from './symptoms.ts'
+import { describeSymptom, identifySymptom, isAlike, isError } from './symptoms.ts'
 import { suggestVolatileFiles } from './volatile-files.ts'
 
 const work = { histories: 6, statesPerHistory: 100, restartsPerHistory: 6, statesPerRestart: 5 }
@@ -78,7 +77,14 @@ export async function checkCrash(
     checkRecovery(target, disk, oracleAfter(at as StorePoint, crash), calls)
   const survivesKill = (at: number) => opensAfterKill(target, point.siblings[at] as StorePoint)
   const verdict = await diagnose(
-    { point, hasData: oracle.acknowledged > 0, error, check, survivesKill },
+    {
+      point,
+      hasData: oracle.acknowledged > 0,
+      error,
+      check,
+      survivesKill,
+      findRoutineFiles: () => findRoutineFiles(target),
+    },
     survivorsOf(sample, target.fileSystem ?? 'posix'),
   )
   const { violation, disk, needsLoss, shrinkLosses } = verdict
@@ -169,21 +175,22 @@ async function runCrash(sample: Sample<StorePoint>): Promise<Trial> {
   return { ...emptyTrial, ...verdict, ...location, counts: { 'crash states': 1 } }
 }
 
+/** No site matches these parameters, so a replay only records the history. */
+export const noCrash: readonly number[] = Array(sampleLength).fill(0)
+
 /** Returns the trial for the recorded run, without a simulated crash. */
 export function recordedTrial(recording: Recording): Trial {
   const { oracle, scenario, files } = recording
   const { violation, events } = oracle
-  const bug = violation && describeSymptom(violation)
-  const cause = bug && scenario.origin && `${bug} after a ${scenario.origin.crash}`
-  // No site matches these parameters, so a replay only records the history.
-  const location = locateFault(scenario, scenario.steps.length, Array(sampleLength).fill(0))
+  const context = scenario.origin ? ` after a ${scenario.origin.crash}` : ''
+  const location = locateFault(scenario, scenario.steps.length, noCrash)
   const isBeforeData = scenario.origin !== undefined && oracle.acknowledged === 0
   return {
     ...location,
     violation,
-    cause,
+    cause: violation && scenario.origin && describeSymptom(violation) + context,
     // An error message identifies a bug, but "missing data" does not.
-    bug: violation && isError(violation) ? bug : cause,
+    bug: violation && identifySymptom(violation) + (isError(violation) ? '' : context),
     isBeforeData,
     disk: files,
     trace: formatEvents(events),
@@ -265,17 +272,13 @@ export async function replayScenario(
 
 /** Checks the recorded run itself, and says what its recording may lack. */
 async function* checkRecording(recording: Recording): AsyncGenerator<Trial> {
-  const { scenario, points, tracer, recorder } = recording
+  const { scenario, points } = recording
   const checked = points.at(-1)?.promises.oracle ?? scenario.oracle
   const counts = scenario.origin
     ? { 'second crashes': 1 }
     : { histories: 1, 'acknowledged writes': checked.acknowledged }
   yield { ...(await diagnoseRecording(recording)), counts }
-  if (tracer.kind === 'node' && tracer.unseenActivity !== undefined)
-    yield { ...emptyTrial, warning: describeUnseenCode(tracer.unseenActivity) }
-  const { mappedPath } = recorder.replayer
-  if (mappedPath !== undefined && scenario.origin === undefined)
-    yield { ...emptyTrial, warning: describeMappingLimits(recorder.roles.ofPath(mappedPath)) }
+  yield* warnAbout(recording)
 }
 
 /** Samples the crashes of one test, and remembers which kinds it has covered. */

@@ -9,11 +9,10 @@ import { groupBy } from '../core/group-by.ts'
 import { IncompleteError } from '../core/incomplete-error.ts'
 import { inParallel } from '../core/parallel.ts'
 import { choicesForAction } from '../core/run.ts'
-import { toSteps } from './controls.ts'
 import { CoverageSampler } from './coverage-sampler.ts'
 import { type Sample, sampleLength, seedFor, shuffle, type Variant, variantOf } from './crash-states.ts'
-import { blameError, blameTear, type IoError, isOpening, placeOf, placesOf } from './diagnose.ts'
-import { drawSteps } from './draw-steps.ts'
+import { blameError, blameTear, type IoError, isOpening } from './diagnose.ts'
+import { drawSteps, toSteps } from './draw-steps.ts'
 import { emptyTrial, type FaultMode, type Target, type Trial, type Verdict } from './fault-mode.ts'
 import {
   type Attempt,
@@ -38,6 +37,8 @@ import {
   sampleRestarts,
 } from './power-loss.ts'
 import { newScenario, Recording, type StorePoint } from './recording.ts'
+import { warnAbout } from './recording-warnings.ts'
+import { findRoutineFiles } from './routine-files.ts'
 import { childProcessSkipReason } from './storage-process.ts'
 import type { Effect, StoreSyscall } from './store-syscalls.ts'
 import { isAlike } from './symptoms.ts'
@@ -62,18 +63,18 @@ async function* checkAftermath(
   const { seed } = attempt
   const injection = tested ?? attempt.injection
   const { violation } = run.oracle
-  const { fault, baseline, call } = injection
+  const { fault } = injection
   const operation = fault === 'short write' ? fault : `failed ${hit.effect}`
   // strace counts anew in a restarted process, so a store that has handled the fault can meet it again.
   const errorBefore = ({ promises }: StorePoint): IoError => {
     const repeated = fault === 'short write' ? undefined : run.faults.findLast(({ at }) => at <= promises.at)
     const { path, phase } = repeated ?? hit
-    const last = baseline.points.findLast((point) => point.promises.at <= call.at)
-    const places =
-      last && run.hasIgnoredFault && !isOpening(phase)
-        ? placesOf(last, phase, call.path).map((place) => `ignored ${place}`)
-        : [placeOf(phase)]
-    return { operation, file: run.recorder.roles.ofPath(path), phase, places }
+    return {
+      operation,
+      file: run.recorder.roles.ofPath(path),
+      phase,
+      isIgnored: run.hasIgnoredFault === true,
+    }
   }
   const draw = seeded(seed)
   const check = async (point: StorePoint, variant: Variant): Promise<Verdict> => {
@@ -85,7 +86,7 @@ async function* checkAftermath(
   if (violation !== undefined) {
     const verdict = {
       ...recordedTrial(run),
-      ...blameError(violation, errorBefore(end)),
+      ...blameError(violation, errorBefore(end), await findRoutineFiles(run.scenario.target)),
       events: run.events,
       isBeforeData: run.oracle.acknowledged === 0,
       timeline: end.marks(),
@@ -168,8 +169,15 @@ async function recheckWithoutError(
   return hasRecovered ? { ...verdict, ...blameTear(verdict.violation, error) } : verdict
 }
 
+interface InjectionTrial extends Trial {
+  /** The site that the fault has tested, if any. */
+  readonly site?: string | undefined
+  /** Identifies the call that the fault has hit, if any. */
+  readonly hitCall?: string
+}
+
 /** Counts a fault only for the site that it has tested, if any. A violation is reported in any case. */
-async function inject(attempt: Attempt): Promise<Trial & { site?: string | undefined }> {
+async function inject(attempt: Attempt): Promise<InjectionTrial> {
   const { baseline } = attempt.injection
   const run = await Recording.of(baseline.scenario, tamperingFor(attempt))
   const [hit] = run.faults
@@ -191,11 +199,15 @@ async function inject(attempt: Attempt): Promise<Trial & { site?: string | undef
     'acknowledged writes': run.oracle.acknowledged,
     [`at ${hit.name}`]: 1,
   }
+  const hitCall = `${hit.site} in step ${hit.at}`
   return {
     ...last,
     ...locateFault(baseline.scenario, lastStepOf(attempt), encodeAttempt(attempt)),
     counts: tested ? counts : {},
     site: tested?.site,
+    hitCall,
+    // If strace misses the call, the rerun says nothing about the store.
+    repeat: () => inject(attempt).then((again) => (again.hitCall === hitCall ? again : undefined)),
   }
 }
 
@@ -241,6 +253,7 @@ async function checkBaseline(baseline: Recording): Promise<Trial> {
 
 /** Yields the checks of a run without a fault. Returns its injections, unless it fails even so. */
 async function* survey(baseline: Recording): AsyncGenerator<Trial, Injection[] | undefined> {
+  yield* warnAbout(baseline)
   const trial = await checkBaseline(baseline)
   if (trial.violation === undefined) return listInjections(baseline)
   yield trial

@@ -33,13 +33,17 @@ class CrashChecker {
       point,
       // What the setup wrote is at stake from the start.
       hasData: true,
+      // A program has no calls to tell apart.
+      findRoutineFiles: async () => () => false,
       check: (disk, kind) => (kind === point.stop ? this.#checkKill(point) : this.#check(point, disk, kind)),
       survivesKill: async (at) =>
         (await this.#checkKill(point.siblings[at] as Point)).violation === undefined,
     }
     const verdict = await diagnose(crash, survivorsOf(sample, this.#fileSystem))
     const faultParams = verdict.violation === undefined ? [] : encodeSample(this.#recorded.points, sample)
-    return { ...verdict, steps: [], faultParams, counts: { 'crash states': 1 } }
+    // A replay would record the program again, and no two of its recordings need be alike.
+    const repeat = () => this.#check(point, verdict.disk as DiskState, 'crash')
+    return { ...verdict, steps: [], faultParams, repeat, counts: { 'crash states': 1 } }
   }
 
   async #check(point: Point, disk: DiskState, crash: string): Promise<Verdict> {

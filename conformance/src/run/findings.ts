@@ -1,7 +1,7 @@
 /** Merges the failing trials of a test into one group for each bug, and ranks the groups. */
 import { createHash } from 'node:crypto'
 import type { Target, Trial } from '../faults/fault-mode.ts'
-import { describeSymptom, isError } from '../faults/symptoms.ts'
+import { describeSymptom, identifySymptom, isError } from '../faults/symptoms.ts'
 
 /** The trials that show one bug. */
 export interface Failure {
@@ -21,9 +21,12 @@ export const causeOf = ({ cause, violation }: Trial): string | undefined =>
  */
 const atCreation = (bug: string): string => `${bug} at creation`
 
+const plainBugOf = ({ violation, bug, cause }: Trial): string | undefined =>
+  violation && (bug ?? cause ?? identifySymptom(violation))
+
 export function bugOf(trial: Trial): string | undefined {
   if (trial.knownAs !== undefined) return trial.knownAs
-  const bug = trial.violation && (trial.bug ?? causeOf(trial))
+  const bug = plainBugOf(trial)
   return bug && trial.isBeforeData ? atCreation(bug) : bug
 }
 
@@ -32,7 +35,7 @@ export function explanationsOf(trial: Trial): readonly string[] {
   const { isBeforeData, explainedBy = [] } = trial
   if (trial.knownAs !== undefined) return []
   if (!isBeforeData) return explainedBy
-  return [trial.bug ?? (causeOf(trial) as string), ...explainedBy, ...explainedBy.map(atCreation)]
+  return [plainBugOf(trial) as string, ...explainedBy, ...explainedBy.map(atCreation)]
 }
 
 export const findingId = ({ kind }: Target, bug: string): string =>
@@ -75,10 +78,13 @@ export function mergeFailures(failures: ReadonlyMap<string, Failure>): Map<strin
   const trials = Array.from(failures.values(), ({ trial }) => trial)
   // Whether an error is reported depends on the state, not on the bug.
   const gravity = (trial: Trial): number => severityOf(trial) >> 1
+  // A failure that depends on chance has no diagnosis, so it can neither outweigh another one nor explain it.
+  const mayExplain = (other: Trial, trial: Trial): boolean =>
+    trial.isErratic || (!other.isErratic && gravity(other) >= gravity(trial))
   const findRoot = (trial: Trial): Trial => {
     const [explanation] = explanationsOf(trial)
       .filter((bug) => bug !== bugOf(trial))
-      .flatMap((bug) => trials.filter((other) => bugOf(other) === bug && gravity(other) >= gravity(trial)))
+      .flatMap((bug) => trials.filter((other) => bugOf(other) === bug && mayExplain(other, trial)))
     return explanation === undefined ? trial : findRoot(explanation)
   }
   const merged = new Map<string, Failure>()

@@ -1,4 +1,6 @@
 import { readFileSync } from 'node:fs'
+import type { Target, Trial } from '../faults/fault-mode.ts'
+import { causeOf, findingId } from './findings.ts'
 import { CommandLineError } from './options.ts'
 
 /** A note for each tolerated finding, keyed by its ID or by a regular expression between slashes. */
@@ -8,8 +10,21 @@ const toPattern = (key: string): RegExp | undefined =>
   /^\/.+\/$/.test(key) ? new RegExp(key.slice(1, -1)) : undefined
 
 /** Returns the first pattern that matches one of `texts`. */
-export const findKnownPattern = (known: KnownFindings, ...texts: string[]): string | undefined =>
+const findKnownPattern = (known: KnownFindings, ...texts: string[]): string | undefined =>
   Object.keys(known).find((key) => texts.some((text) => toPattern(key)?.test(text)))
+
+/**
+ * Sets `knownAs` if the violation matches a pattern among the known findings. Each trial is matched
+ * separately, so that a pattern never mutes a trial that merely has the same finding ID as a matching one.
+ */
+export const matchKnown = (trial: Trial, known: KnownFindings): Trial => ({
+  ...trial,
+  knownAs: trial.violation && findKnownPattern(known, trial.violation.text, causeOf(trial) as string),
+})
+
+/** Checks whether `bug` is a known pattern, or has a known ID. */
+export const isKnownBug = (known: KnownFindings, target: Target, bug: string): boolean =>
+  bug in known || findingId(target, bug) in known
 
 /** @throws If `known` does not map finding IDs and patterns to strings. */
 export function checkKnownFindings(known: KnownFindings): KnownFindings {

@@ -2,10 +2,12 @@
 
 import { IncompleteError } from '../core/incomplete-error.ts'
 import type { TestResult } from '../report/index.ts'
+import { Blame } from './blame.ts'
+import { matchKnown } from './known-findings.ts'
 import { CommandLineError } from './options.ts'
 import type { Job } from './plan.ts'
 import { type JobOptions, toFindings, toTestResult } from './run.ts'
-import { matchKnown, shrinkTrial } from './search.ts'
+import { shrinkTrial } from './search.ts'
 import { parseToken } from './token.ts'
 
 /** Timing-dependent failures may need several attempts. */
@@ -23,6 +25,7 @@ export async function replay(token: string, jobs: readonly Job[], options: JobOp
   let trial = await job.mode.replay(job, parsed.steps, parsed.faultParams)
   for (let attempts = 1; attempts < maxAttempts * options.effort && trial.violation === undefined; attempts++)
     trial = await job.mode.replay(job, parsed.steps, parsed.faultParams)
+  trial = await new Blame(job.mode, job, options.known).check(trial)
   const shrunk = await shrinkTrial(job.mode, job, matchKnown(trial, options.known), 0, options.known)
   const result = toTestResult(job, toFindings(job, shrunk, token, options))
   if (trial.violation === undefined && Object.keys(trial.counts).length === 0)

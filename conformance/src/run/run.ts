@@ -7,7 +7,7 @@ import type { Target, Trial } from '../faults/index.ts'
 import { compareFindings, type Finding, type TestResult } from '../report/index.ts'
 import { saveDisk, storeName } from '../trace/disk-image.ts'
 import { bugOf, causeOf, explanationsOf, findingId, mergeFailures, severityOf } from './findings.ts'
-import type { KnownFindings } from './known-findings.ts'
+import { isKnownBug, type KnownFindings } from './known-findings.ts'
 import { formatContainerCommand, formatReplayCommand, type StoreOptions } from './options.ts'
 import type { Job } from './plan.ts'
 import { type Search, searchForViolations, shrinkTrial } from './search.ts'
@@ -42,7 +42,7 @@ export async function runJob(job: Job, options: JobOptions): Promise<TestResult>
     const advice = job.needsStrace ? adviseStrace(job, options) : ''
     return { ...result, outcome: 'incomplete', reason: job.obstacle + advice }
   }
-  const isKnown = (bug: string): boolean => bug in options.known || findingId(job, bug) in options.known
+  const isKnown = (bug: string): boolean => isKnownBug(options.known, job, bug)
   const isNew = (trial: Trial): boolean =>
     trial.violation !== undefined && ![bugOf(trial) as string, ...explanationsOf(trial)].some(isKnown)
   const announced = new Set<string | undefined>()
@@ -121,7 +121,12 @@ export function toFindings(target: Target, trial: Trial, token: string, options:
     fileSystems: isStrictPosix ? ['posix'] : ['posix', 'ext4'],
     related: [],
     occurrences: 1,
-    violation: { rule: violation.rule, text: violation.text, stack: violation.stack, failure: failureOf(violation) },
+    violation: {
+      rule: violation.rule,
+      text: violation.text,
+      stack: violation.stack,
+      failure: failureOf(violation),
+    },
     trace,
     timeline,
     known: options.known[id],

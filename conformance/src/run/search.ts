@@ -4,10 +4,10 @@ import { setImmediate } from 'node:timers/promises'
 import { AdapterError } from '../adapters/index.ts'
 import { IncompleteError, NeedsStraceError } from '../core/incomplete-error.ts'
 import { shrinkHistory } from '../core/shrink.ts'
-import { findFailingControl } from '../faults/controls.ts'
 import type { FaultMode, Target, Trial } from '../faults/fault-mode.ts'
-import { addFailure, bugOf, causeOf, type Failure, severityOf } from './findings.ts'
-import { findKnownPattern, type KnownFindings } from './known-findings.ts'
+import { Blame } from './blame.ts'
+import { addFailure, bugOf, type Failure, severityOf } from './findings.ts'
+import { type KnownFindings, matchKnown } from './known-findings.ts'
 
 export interface Search {
   readonly counts: Record<string, number>
@@ -44,19 +44,10 @@ export async function searchForViolations(
     for (let round = 0; round < maxRounds && findMissing() && search.failures.size === 0; round++)
       yield* mode.trials(target, options.seed + round, options.effort)
   }
-  const confirmed = new Set<string>()
-  // A control reruns the history without its faults (see `faults/controls.ts`). Once the controls have shown
-  // that a bug needs its fault, they are skipped for further occurrences of that bug.
-  async function blame(trial: Trial): Promise<Trial> {
-    const key = `${bugOf(trial)} ${severityOf(trial)}`
-    if (trial.violation === undefined || confirmed.has(key)) return trial
-    const control = await findFailingControl(target, trial)
-    if (control === undefined) confirmed.add(key)
-    return { ...(control ?? trial), counts: trial.counts }
-  }
+  const blame = new Blame(mode, target, options.known)
   try {
     for await (const found of trials()) {
-      const trial = matchKnown(await blame(found), options.known)
+      const trial = matchKnown(await blame.check(found), options.known)
       addTrial(search, trial)
       options.onProgress?.(search, trial)
       if (trial.violation?.isHang) throw new IncompleteError('the test stopped because the store hung')
@@ -73,15 +64,6 @@ export async function searchForViolations(
   const remedy = search.failures.size > 0 ? 'Fix its findings first' : 'Raise --effort'
   return { ...search, incomplete: missing && `the test covered no ${missing}. ${remedy}` }
 }
-
-/**
- * Sets `knownAs` if the violation matches a pattern among the known findings. Each trial is matched
- * separately, so that a pattern never mutes a trial that merely has the same finding ID as a matching one.
- */
-export const matchKnown = (trial: Trial, known: KnownFindings): Trial => ({
-  ...trial,
-  knownAs: trial.violation && findKnownPattern(known, trial.violation.text, causeOf(trial) as string),
-})
 
 function addTrial(search: Search, trial: Trial): void {
   const { counts, warnings, failures } = search
@@ -103,7 +85,7 @@ export async function shrinkTrial(
   known: KnownFindings,
 ): Promise<Trial> {
   let shortest = failing
-  let remaining = failing.violation?.isHang ? 0 : attempts
+  let remaining = failing.violation?.isHang || failing.isErratic ? 0 : attempts
   await shrinkHistory(
     failing.steps,
     () => remaining >= 1,

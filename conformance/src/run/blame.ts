@@ -1,0 +1,71 @@
+/**
+ * Checks the diagnosis of a failing trial before it is reported. A fault is blamed only if the failure repeats with
+ * that fault, and does not occur without it.
+ */
+import { IncompleteError } from '../core/incomplete-error.ts'
+import type { Violation } from '../core/oracle.ts'
+import { findErraticFailure, findFailingControl } from '../faults/controls.ts'
+import type { FaultMode, Target, Trial } from '../faults/fault-mode.ts'
+import { describeSymptom, identifySymptom, isSameMismatch, wrongData } from '../faults/symptoms.ts'
+import { bugOf, explanationsOf, severityOf } from './findings.ts'
+import { isKnownBug, type KnownFindings, matchKnown } from './known-findings.ts'
+
+const repeats = 3
+
+export class Blame {
+  readonly #mode: FaultMode
+  readonly #target: Target
+  readonly #known: KnownFindings
+  /** The bugs that have passed the checks. Their further occurrences need none. */
+  readonly #confirmed = new Set<string>()
+
+  constructor(mode: FaultMode, target: Target, known: KnownFindings) {
+    this.#mode = mode
+    this.#target = target
+    this.#known = known
+  }
+
+  /** Returns `trial`, or the trial to report in its place. */
+  async check(trial: Trial): Promise<Trial> {
+    const key = `${bugOf(trial)} ${severityOf(trial)}`
+    // Each rerun of a hang would wait for the timeout again.
+    if (trial.violation === undefined || trial.violation.isHang || this.#confirmed.has(key)) return trial
+    // A finding that the user has listed must keep its ID, even in a run in which it does not repeat.
+    const isKnown = isKnownBug(this.#known, this.#target, bugOf(matchKnown(trial, this.#known)) as string)
+    if (!isKnown && !(await this.#repeats(trial))) return asErratic(trial)
+    const erratic = await findErraticFailure(this.#target, trial)
+    if (erratic !== undefined) return { ...asErratic(erratic), counts: trial.counts }
+    const control = await findFailingControl(this.#target, trial)
+    if (control !== undefined) return { ...(await this.check(control)), counts: trial.counts }
+    this.#confirmed.add(key)
+    return trial
+  }
+
+  async #repeats(trial: Trial): Promise<boolean> {
+    const { steps, faultParams, violation, mode = this.#mode } = trial
+    const { repeat = () => mode.replay(this.#target, steps, faultParams) } = trial
+    for (let count = 0; count < repeats; count++) {
+      const again = await repeat().catch((error) => {
+        if (!(error instanceof IncompleteError)) throw error
+      })
+      if (again && !isSameMismatch(again.violation, violation as Violation)) return false
+    }
+    return true
+  }
+}
+
+/**
+ * Keeps the evidence of a failure that depends on chance, and drops its diagnosis. It gets the ID that it would have
+ * without a fault, unless another occurrence confirms that diagnosis after all.
+ */
+function asErratic(trial: Trial): Trial {
+  const { steps, faultParams, mode, trace, timeline, disk, keep, counts } = trial
+  const violation = trial.violation as Violation
+  return {
+    ...{ violation, steps, faultParams, mode, trace, timeline, disk, keep, counts },
+    isErratic: true,
+    cause: `${describeSymptom(violation)} that depends on chance, as in a race`,
+    bug: identifySymptom(violation),
+    explainedBy: [bugOf(trial) as string, ...explanationsOf(trial), wrongData],
+  }
+}

@@ -35,10 +35,7 @@ test.each([
   for (const [at, findings] of withData.entries())
     expect(findings, runs[at]?.output).toMatchObject([{ id, cause: expect.stringMatching(cause) }])
   const { findings } = crashTest([target, `--replay=${replay.split(' ').at(-1)}`])
-  expect(findings).toMatchObject([{ cause: expect.stringMatching(cause) }])
-  // Other IDs depend on which calls write a file routinely, and a replay may be too short to show that.
-  if (!/^(no directory sync|set leaves)/.test(findings[0]?.cause ?? ''))
-    expect(findings).toMatchObject([{ id }])
+  expect(findings).toMatchObject([{ id, cause: expect.stringMatching(cause) }])
 })
 
 test('a bug that needs no crash is not blamed on a torn write that leaves the data for it', () => {
@@ -52,7 +49,40 @@ test('a bug that depends on chance is blamed on no crash', () => {
     '--fault=power-loss',
     '--effort=0.5',
   ])
-  expect(findings, output).toMatchObject([{ cause: 'missing data' }])
+  expect(findings, output).toMatchObject([
+    { cause: expect.stringMatching(/^missing data($| that depends on chance)/) },
+  ])
+})
+
+const idsOf = ({ findings }: ReturnType<typeof crashTest>): string[] => [
+  ...new Set(findings.map(({ id }) => id)),
+]
+
+test.each([
+  ['a temporary file', adapter('json.mjs?with=lazy-file')],
+  ['a journal', journal('lazy-set')],
+])('the missing sync of %s has one ID in all fault modes and on all seeds', (_, target) => {
+  const runs = seeds.map((seed) => crashTest([target, '--effort=0.1', seed]))
+  const [id] = runs.flatMap(idsOf)
+  for (const run of runs) expect(idsOf(run), run.output).toEqual([id])
+})
+
+test.each(['pauses=0.01', 'pauses=0.3', 'pauses=0.03&with=checksum'])(
+  'a race with %s is blamed on no fault in any mode',
+  (query) => {
+    const run = crashTest([
+      adapter(`json.mjs?with=no-queue&${query}`),
+      '--effort=0.1',
+      `${seeds[0]}`,
+      known('03137220'),
+    ])
+    expect(idsOf(run), run.output).toEqual(['03137220'])
+  },
+)
+
+test('a race that needs the order of the recorder is found without a fault', () => {
+  const { findings, output } = powerLoss(adapter('json.mjs?with=no-queue&with=pauses-if-recorded'), '--bail')
+  expect(findings, output).toMatchObject([{ id: '03137220' }])
 })
 
 test('the timeline shows the recovery, if the store fails only after it', () => {

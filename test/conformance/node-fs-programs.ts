@@ -101,7 +101,8 @@ const pathActions: Record<string, (step: Step) => Promise<unknown>> = {
   writePath: (step) => writeWhole('writeFile', step.path, step, step.flag),
   writeNothing: (step) => writeWhole('writeFile', step.path, { ...step, text: '' }),
   // The promise form splits it into several writes. No step reads this file, because comparing it would be slow.
-  writeLarge: ({ form, path, flush }) => call(form, 'writeFile', `${path}.large`, Buffer.alloc(2 ** 19 + 1), { flush }),
+  writeLarge: ({ form, path, flush }) =>
+    call(form, 'writeFile', `${path}.large`, Buffer.alloc(2 ** 19 + 1), { flush }),
   writeUrl: ({ form, path, text }) => call(form, 'writeFile', pathToFileURL(path), text, 'utf16le'),
   writeChunks: ({ path, text, flush }) =>
     fs.promises.writeFile(path, Readable.from([text, Buffer.from(text)]), { flush }),

@@ -16,7 +16,8 @@ permissions:
 jobs:
   test:
     runs-on: ubuntu-24.04
-    timeout-minutes: ${{ inputs.full && 90 || 45 }}
+    # On two cores, the checks take about 40 minutes, and the longest part of a full run about 95.
+    timeout-minutes: ${{ inputs.full && 240 || 120 }}
     strategy:
       fail-fast: false
       matrix:
@@ -37,7 +38,7 @@ jobs:
 
   readme:
     runs-on: ${{ matrix.host }}
-    timeout-minutes: 45
+    timeout-minutes: 90
     strategy:
       fail-fast: false
       matrix:

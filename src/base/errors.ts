@@ -356,7 +356,7 @@ export class WriteFailedError extends HoldfastError {
 }
 
 const remedies: Partial<Record<FailureReason, string>> = {
-  no_space: '. Free disk space or raise the limit, then retry',
+  no_space: '. Free disk space or inodes, or raise the limit, then retry',
   no_descriptors: '. Close other files or raise the limit on open files, then retry',
   map_full: '. Raise the address space limit, then retry',
   read_only: '. Make the directory writable, then reopen the store',
@@ -428,13 +428,18 @@ export class CorruptionError extends HoldfastError {
   readonly offset: number | undefined
   /** The description of the corruption, without the advice in `message`. */
   readonly detail: string
+  /** @internal */
+  readonly advice: string
 
-  constructor(location: CorruptionLocation, detail: string, options?: ErrorOptions) {
-    super(
-      `Log "${location.log}" is corrupt: ${detail}. Stop writing to it, and rebuild this node from its peers or a snapshot`,
-      options,
-    )
+  constructor(
+    location: CorruptionLocation,
+    detail: string,
+    options?: ErrorOptions,
+    advice = 'Stop writing to it, and rebuild this node from its peers or a snapshot',
+  ) {
+    super(`Log "${location.log}" is corrupt: ${detail}. ${advice}`, options)
     this.detail = detail
+    this.advice = advice
     this.log = location.log
     this.index = location.index
     this.expectedBytes = location.expectedBytes

@@ -9,8 +9,6 @@ import type { InspectOptions } from './inspect.ts'
 import { writeJson, writeLines } from './output.ts'
 import { withProgress } from './progress.ts'
 
-const corruptionAdvice = 'stop writing to this store, and rebuild the node from its peers or a snapshot'
-
 const missingAdvice = {
   log: "the node's log is missing: check that its volume is mounted",
   state: 'restore the state or snapshot, or pass --external-state if the application manages its own state',
@@ -49,7 +47,9 @@ function render({
       ? `${missing ? '?   ' : 'ok  '} ${name}: ${items} ${unit}, no corruption`
       : `fail ${name}: ${items} readable ${unit}; errors: ${errors.length}`,
     ...errors.map((error) => `     ${error instanceof CorruptionError ? error.detail : error.message}`),
-    ...(errors.some((error) => error instanceof CorruptionError) ? [`     advice: ${corruptionAdvice}`] : []),
+    ...new Set(
+      errors.flatMap((error) => (error instanceof CorruptionError ? `     advice: ${error.advice}` : [])),
+    ),
     ...warnings.map((warning) => `     warning: ${warning}`),
     ...(missing ? [`     inconclusive: ${missingAdvice[missing]}`] : []),
     ...(tail

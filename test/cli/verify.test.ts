@@ -1,7 +1,9 @@
-import { readFileSync, writeFileSync } from 'node:fs'
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { openLog } from '../../src/storage/log/index.ts'
+import { openLog, openSharedLog, removeSharedLog, SharedJournal } from '../../src/api/holdfast.ts'
+import { PaxosStorage } from '../../src/api/paxos.ts'
+import { RaftStorage } from '../../src/api/raft.ts'
 import { temporaryDirectory } from '../support/temporary-directory.ts'
 import { run } from './command.ts'
 
@@ -19,4 +21,45 @@ test('verify lists each corruption in a store, and gives its advice once', async
   expect(code).toBe(1)
   expect(stdout.match(/segment-\d+/g), stdout).toHaveLength(3)
   expect(stdout.match(/rebuild/g), stdout).toHaveLength(1)
+})
+
+test('the error and verify give the same advice for corrupt entries in a shared journal, and it works', async () => {
+  const directory = temporaryDirectory()
+  const [create, data] = [{ create: true }, Buffer.from('damaged')]
+  let journal = SharedJournal.open(directory, { ...create, segmentBytes: 16_384 })
+  const entries = [{ index: 1, term: 1, kind: 'command', data }] as const
+  const hardState = { currentTerm: 1, votedFor: 1, commit: 1 }
+  await RaftStorage.openShared(journal, 'raft', create).save({ hardState, entries })
+  PaxosStorage.openShared(journal, 'paxos', create).appendEntry(data)
+  openSharedLog(journal, 'removed', create).writeSync([{ kind: 'append', entries: [data] }])
+  const intact = openSharedLog(journal, 'intact', create)
+  for (let count = 0; count < 3; count++)
+    intact.writeSync([{ kind: 'append', entries: [Buffer.alloc(9000)] }])
+  journal.close()
+  for (const name of readdirSync(directory).filter((name) => name.startsWith('segment-'))) {
+    const path = join(directory, name)
+    writeFileSync(path, readFileSync(path, 'latin1').replaceAll('damaged', 'DAMAGED'), 'latin1')
+  }
+
+  const { stdout } = await run(['verify', directory])
+  const advice = Array.from(stdout.matchAll(/advice: (.*)/g), ([, text]) => text)
+  expect(advice, stdout).toEqual(Array(3).fill(expect.stringMatching(/^Repair only the logs/)))
+
+  journal = SharedJournal.open(directory)
+  const raft = RaftStorage.openShared(journal, 'raft')
+  expect(() => raft.log.entries(1, 2)).toThrow(advice[0])
+  const writer = raft.createSnapshot({ index: 1, term: 1 })
+  writer.end('state')
+  raft.log.purge(await writer.finish())
+  const paxos = PaxosStorage.openShared(journal, 'paxos')
+  expect(() => paxos.getEntries(0, 1)).toThrow(advice[0])
+  paxos.writeAtomically([
+    { kind: 'setDecidedIdx', index: 1 },
+    { kind: 'setSnapshot', snapshot: 'state' },
+    { kind: 'setCompactedIdx', index: 1 },
+    { kind: 'trim', upTo: 1 },
+  ])
+  removeSharedLog(journal, 'removed')
+  journal.close()
+  expect(await run(['verify', directory])).toMatchObject({ code: 0 })
 })

@@ -237,6 +237,7 @@ describe('rewriting', () => {
         interleave(busy, quiet, 3)
       }
       expect(onFailure.mock.calls).toMatchObject([[{ operation: 'rewrite', reason: 'corrupt' }]])
+      expect(onFailure.mock.calls[0]?.[0].error.message).toContain('Repair only the logs')
       expect(() => quiet.get(7)).toThrow(CorruptionError)
       expect(quiet.stats().usedBytes).toBeLessThan(15 * segmentBytes)
       disk.flipBit(path, offset)
@@ -307,7 +308,7 @@ describe('a corrupt record', () => {
     seal(journal)
     disk.unlinkSync(find('lost')[0])
     expect(open).toThrow(CorruptionError)
-    expect(open).toThrow('allowMissingSegments')
+    expect(open).toThrow(/allowMissingSegments.*Repair only the logs/)
     const allowed = open({ allowMissingSegments: true })
     for (const name of listSharedLogs(allowed)) removeSharedLog(allowed, name)
     allowed.close()

@@ -31,9 +31,8 @@ export class LostEntriesError extends CorruptionError {
   constructor(log: string, { from, to }: Pick<EntryRange, 'from' | 'to'>, cause?: CorruptionError) {
     const entries = to === from + 1 ? `entry ${from} is` : `entries ${from} to ${to - 1} are`
     const reason = cause === undefined || cause instanceof LostEntriesError ? '' : ` (${cause.detail})`
-    super({ log, index: from, file: cause?.file, offset: cause?.offset }, `${entries} lost${reason}`, {
-      cause,
-    })
+    const location = { log, index: from, file: cause?.file, offset: cause?.offset }
+    super(location, `${entries} lost${reason}`, { cause }, cause?.advice)
     this.from = from
     this.to = to
   }

@@ -6,8 +6,9 @@
  * can only hide a record, and a segment is freed only once the index has moved every live record out of it.
  */
 import assert from 'node:assert/strict'
-import { type Journal, recordHeadersIn, segmentCorruption, segmentHeaderBytes } from '../../journal/index.ts'
+import { type Journal, recordHeadersIn, segmentHeaderBytes, segmentName } from '../../journal/index.ts'
 import { type RecordPart, splitIntoRecords } from '../journaled/entry-records.ts'
+import { corruptEntriesError } from './corrupt-entries.ts'
 import type { LogState } from './log-state.ts'
 import type { EntryRecord } from './record-index.ts'
 import { bytesOf } from './record-writer.ts'
@@ -79,10 +80,10 @@ export function readCopies(
     at = Math.max(at, pieceEnd)
   }
   if (at < segmentEnd) return { copies, end: at }
-  throw segmentCorruption(
-    name,
-    sequence,
-    `is corrupt: ${liveRecords - copies.length} of its live records cannot be found`,
+  const file = segmentName(sequence)
+  throw corruptEntriesError(
+    { log: name, file },
+    `${file} is corrupt: ${liveRecords - copies.length} of its live records cannot be found`,
   )
 }
 

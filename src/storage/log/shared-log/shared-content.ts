@@ -7,7 +7,7 @@
  *          the state of each log: see `log-state.ts`
  */
 import assert from 'node:assert/strict'
-import { CorruptionError, FormatVersionError } from '../../../base/index.ts'
+import { type CorruptionError, FormatVersionError } from '../../../base/index.ts'
 import {
   commitsFrom,
   type FoundJournal,
@@ -15,13 +15,14 @@ import {
   readRecordBody,
   readRecordHeader,
   type SegmentBytes,
-  segmentCorruption,
+  segmentName,
 } from '../../journal/index.ts'
 import { emptyBounds } from '../bounds.ts'
 import { decodeChange, isFile, type LogChange, type ValueFile } from '../journaled/change.ts'
 import type { ReadableContent } from '../journaled/content-backend.ts'
 import { lengthBytes, maxEntryBytesPerRecord, readPart } from '../journaled/entry-records.ts'
 import { rangeBudget } from '../journaled/summary-budget.ts'
+import { corruptEntriesError } from './corrupt-entries.ts'
 import { LogState, type Range } from './log-state.ts'
 import type { EntryRecord } from './record-index.ts'
 import { counterBytes, labelBytes, readLabel } from './records.ts'
@@ -223,7 +224,7 @@ export class SharedContent {
 
   lostEntryError({ name }: LogState, index: number): CorruptionError {
     const detail = `entry ${index} is lost: the segment that held it is corrupt or missing`
-    return new CorruptionError({ log: this.nameOf(name), index }, detail)
+    return corruptEntriesError({ log: this.nameOf(name), index }, detail)
   }
 
   /**
@@ -241,8 +242,9 @@ export class SharedContent {
     const header = readRecordHeader(stored, offset)
     const body = header && readRecordBody(stored, header)
     if (body === undefined) {
-      const problem = `is corrupt at offset ${offset}: entry ${index} cannot be read`
-      throw segmentCorruption(this.nameOf(log.name), sequence, problem, offset, index)
+      const file = segmentName(sequence)
+      const detail = `${file} is corrupt at offset ${offset}: entry ${index} cannot be read`
+      throw corruptEntriesError({ log: this.nameOf(log.name), file, offset, index }, detail)
     }
     // A record is valid only at its original position, so this is the one that was located there.
     const { from, entriesAt } = readPart(body.subarray(labelBytes))

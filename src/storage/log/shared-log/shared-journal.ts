@@ -3,7 +3,6 @@ import { freeBytesReader, guardDirectory, Path, thisProcess } from '../../../bas
 import {
   backgroundReporter,
   ClosedError,
-  CorruptionError,
   checkDirectory,
   checkLogName,
   checkStoreOptions,
@@ -31,6 +30,7 @@ import { journalLogSites } from '../journaled/commit-writer.ts'
 import { ValueFiles } from '../journaled/value-files.ts'
 import type { LogStore } from '../log-store.ts'
 import { StoredLog, type StoredLogOptions } from '../stored-log.ts'
+import { corruptEntriesError } from './corrupt-entries.ts'
 import { GroupDirectories } from './group-directories.ts'
 import { locateEntries } from './locate-entries.ts'
 import { assertNotPoisoned, SharedBackend } from './shared-backend.ts'
@@ -112,7 +112,7 @@ export class SharedJournal {
    * @throws {IdentityMismatchError} If the directory holds another kind of store.
    * @throws {LogLockedError} If the journal is already open, in this process or another.
    * @throws {CorruptionError} If the last segment is corrupt, an earlier one is missing, or the segments are older
-   *   than the directory of a group. Rebuild the node.
+   *   than the directory of a group. Rebuild the node, unless `allowMissingSegments` opens the journal.
    * @throws {FormatVersionError} If the journal has another format version.
    * @throws {WriteFailedError} If the directory is not writable, or a segment cannot be read.
    * @throws {FeatureDisabledError} If the host does not support locks. See `allowUnlocked`.
@@ -328,9 +328,8 @@ function recover(directory: Path, options: SharedJournalOptions): Recovered {
     })
     const loss = locateEntries(content, found, new SegmentReader(path, found.journalId))
     if (loss?.isFileMissing && !options.allowMissingSegments) {
-      const detail =
-        'a segment is missing. To trim or remove the logs that have lost entries, open it with `allowMissingSegments`'
-      throw new CorruptionError({ log: name }, detail, { cause: loss.error })
+      const detail = 'a segment is missing, so the journal opens only with `allowMissingSegments`'
+      throw corruptEntriesError({ log: name }, detail, { cause: loss.error })
     }
     const groups = new GroupDirectories(directory, content, report)
     const journal: Journal = new Journal(found, {

@@ -6,7 +6,8 @@
 # long as its process is down. They read the rule's own last result, because the last sample of a series may be
 # that of a store which has since been forgotten.
 #
-# Alerts about the symptoms of a log are silent while that log is failing.
+# One fault of a disk or a shared journal affects many logs, so each alert about it fires once per process. The
+# recording rules keep the label `log`. Alerts about the symptoms of a log are silent while that log is failing.
 groups:
   - name: holdfast-storage
     rules:
@@ -43,21 +44,32 @@ groups:
           )
 
       - alert: HoldfastCorruption
-        expr: holdfast:corrupt
+        expr: count without (log) (group without (op, reason) (holdfast:corrupt))
         labels:
           severity: critical
         annotations:
-          summary: Data of {{ $labels.log }} on {{ $labels.instance }} is corrupt
-          description: Stored data failed an integrity check.
+          summary: Data on {{ $labels.instance }} is corrupt
+          description: >-
+            Stored data failed an integrity check. Stores affected: {{ $value }}
+            {{- with printf `holdfast:corrupt{job=%q, instance=%q}` $labels.job $labels.instance | query }},
+            including {{ . | sortByLabel "log" | first | label "log" }}
+            {{- end }}.
           runbook_url: docs/metrics.md#holdfastcorruption
 
-      - alert: HoldfastStalled
+      - record: holdfast:stalled
         expr: holdfast_longest_commit_seconds > 10 unless on (job, instance, log) holdfast:failing
+
+      - alert: HoldfastStalled
+        expr: count without (log) (holdfast:stalled)
         labels:
           severity: critical
         annotations:
-          summary: Store {{ $labels.log }} on {{ $labels.instance }} has stalled
-          description: A commit has taken over 10 seconds.
+          summary: A store on {{ $labels.instance }} has stalled
+          description: >-
+            A commit has taken over 10 seconds. Stores affected: {{ $value }}
+            {{- with printf `holdfast:stalled{job=%q, instance=%q}` $labels.job $labels.instance | query }},
+            including {{ . | sortByLabel "log" | first | label "log" }}
+            {{- end }}.
           runbook_url: docs/metrics.md#holdfaststalled
 
       # A target that never came up has no series of ours, so only the name of its job identifies it.
@@ -97,13 +109,23 @@ groups:
           description: "Available space is {{ $value | humanize1024 }}B."
           runbook_url: docs/metrics.md#holdfastspacelow
 
+      - record: holdfast:snapshots_failing
+        expr: |
+          group without (op) (
+            holdfast_last_failure_age_seconds{op=~"snapshot|install|checkpoint|replica_control_record", reason!~"invalid|corrupt"} < 86400
+          )
+
       - alert: HoldfastSnapshotsFail
-        expr: holdfast_last_failure_age_seconds{op=~"snapshot|install|checkpoint|replica_control_record", reason!~"invalid|corrupt"} < 86400
+        expr: count without (log) (holdfast:snapshots_failing)
         labels:
           severity: warning
         annotations:
-          summary: "Log {{ $labels.log }} on {{ $labels.instance }}: {{ $labels.op }} failed ({{ $labels.reason }})"
-          description: No attempt has succeeded since. The log may grow until the disk is full.
+          summary: A snapshot or checkpoint on {{ $labels.instance }} failed ({{ $labels.reason }})
+          description: >-
+            No attempt has succeeded since, so a log may grow until the disk is full. Stores affected: {{ $value }}
+            {{- with printf `holdfast:snapshots_failing{job=%q, instance=%q, reason=%q}` $labels.job $labels.instance $labels.reason | query }},
+            including {{ . | sortByLabel "log" | first | label "log" }}
+            {{- end }}.
           runbook_url: docs/metrics.md#holdfastsnapshotsfail
 
       - alert: HoldfastCommitSlow
@@ -116,6 +138,7 @@ groups:
           description: The p99 commit latency is {{ $value | humanizeDuration }}.
           runbook_url: docs/metrics.md#holdfastcommitslow
 
+      # One alert per store, because each has a quota of its own.
       - alert: HoldfastQuotaAlmostFull
         expr: holdfast_state_used_bytes / (holdfast_state_quota_bytes > 0) > 0.8
         for: 1m

@@ -299,15 +299,24 @@ tests:
       - series: 'holdfast_longest_commit_seconds{job="node", instance="a:1", log="users"}'
         values: 45x3 0x5
     promql_expr_test:
-      - expr: count by (alertname, log) (ALERTS{alertstate="firing"})
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 2m
         exp_samples:
           - labels: '{alertname="HoldfastStoreFailing"}'
             value: 1
-          - labels: '{alertname="HoldfastStalled", log="users"}'
+          - labels: '{alertname="HoldfastStalled"}'
             value: 1
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 6m
+    alert_rule_test:
+      - alertname: HoldfastStalled
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: { job: node, instance: "a:1", severity: critical }
+            exp_annotations:
+              summary: A store on a:1 has stalled
+              description: "A commit has taken over 10 seconds. Stores affected: 1, including users."
+              runbook_url: docs/metrics.md#holdfaststalled
   - name: fires when 10% of commits take one second
     interval: 1m
     input_series:

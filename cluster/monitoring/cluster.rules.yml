@@ -1,28 +1,37 @@
 # Prometheus alerts for the members of a Holdfast cluster. Load Holdfast's storage.rules.yml too: it covers their disks
-# and processes, and its alerts silence the symptoms here.
+# and processes, and its alerts silence the symptoms here. Those alerts have no label `log`, so the rules below match
+# its recording rules instead.
 groups:
   - name: holdfast-cluster
     rules:
       # The offset excludes a replica that has existed for less than the window.
-      - alert: HoldfastReplicaStalled
+      - record: holdfast:replica_stalled
         expr: |
           (
             min_over_time(holdfast_replica_lag_entries[5m]) > 0
             and changes(holdfast_replica_applied_index[5m]) == 0
             and holdfast_replica_applied_index == holdfast_replica_applied_index offset 5m
           )
-          unless on (job, instance, log) (holdfast:failing or ALERTS{alertname="HoldfastStalled"})
+          unless on (job, instance, log) (holdfast:failing or holdfast:stalled)
+
+      # One alert per process, because the replicas of a shared journal can all wait for the same resource.
+      - alert: HoldfastReplicaStalled
+        expr: count without (log) (holdfast:replica_stalled)
         labels:
           severity: critical
         annotations:
-          summary: Replica {{ $labels.log }} on {{ $labels.instance }} has stalled
-          description: No committed entry has been applied for 5 minutes.
+          summary: A replica on {{ $labels.instance }} has stalled
+          description: >-
+            No committed entry has been applied for 5 minutes. Replicas affected: {{ $value }}
+            {{- with printf `holdfast:replica_stalled{job=%q, instance=%q}` $labels.job $labels.instance | query }},
+            including {{ . | sortByLabel "log" | first | label "log" }}
+            {{- end }}.
           runbook_url: docs/alerts.md#holdfastreplicastalled
 
       - alert: HoldfastMemberUnavailable
         expr: |
           (holdfast_member_leader == 0 or holdfast_member_stalled > 0)
-          unless on (job, instance, log) (holdfast:failing or ALERTS{alertname=~"Holdfast(Replica)?Stalled"})
+          unless on (job, instance, log) (holdfast:failing or holdfast:stalled or holdfast:replica_stalled)
         for: 1m
         labels:
           severity: critical

@@ -65,6 +65,28 @@ tests:
         exp_samples:
           - labels: '{alertname="HoldfastStalled", severity="critical"}'
             value: 1
+  - name: a stalled log or replica silences its own member, but not another in the same process
+    interval: 1m
+    input_series:
+      - series: 'holdfast_longest_commit_seconds{job="node", instance="a:1", log="disk"}'
+        values: 0+60x9
+      - series: 'holdfast_member_stalled{job="node", instance="a:1", log="disk"}'
+        values: 1x9
+      - series: 'holdfast_replica_lag_entries{job="node", instance="a:1", log="machine"}'
+        values: 5x9
+      - series: 'holdfast_replica_applied_index{job="node", instance="a:1", log="machine"}'
+        values: 7x9
+      - series: 'holdfast_member_stalled{job="node", instance="a:1", log="machine"}'
+        values: 1x9
+      - series: 'holdfast_member_leader{job="node", instance="a:1", log="partitioned"}'
+        values: 0x9
+    promql_expr_test:
+      - expr: count by (alertname, log) (ALERTS{alertstate="firing"})
+        eval_time: 8m
+        exp_samples:
+          - { labels: '{alertname="HoldfastStalled"}', value: 1 }
+          - { labels: '{alertname="HoldfastReplicaStalled"}', value: 1 }
+          - { labels: '{alertname="HoldfastMemberUnavailable", log="partitioned"}', value: 1 }
   - name: fires while a leader task keeps failing
     interval: 15s
     input_series:

@@ -66,7 +66,7 @@ test('the first rows summarize health, and no summary shows an old value', () =>
       .filter(({ gridPos }) => gridPos.y === 0)
       .map(({ title }) => title)
       .sort(),
-  ).toEqual([...firstRow, 'Free space'].sort())
+  ).toEqual([...firstRow, 'Stalled stores', 'Corrupt stores', 'Free space'].sort())
   const summaries = panels.filter(({ type }) => type === 'stat').flatMap(({ targets = [] }) => targets)
   expect(summaries.filter(({ instant }) => !instant)).toEqual([])
 })

@@ -50,7 +50,12 @@ function compare(directory: string) {
   const packageJsonFullPath = join(root, directory, 'package.json')
   const manifest: Manifest = JSON.parse(readFileSync(packageJsonFullPath, 'utf8'))
   const mainEntryPointFilePath = writeEntryPoint(directory, manifest)
-  const compilerOptions = { module: 'nodenext', target: 'esnext', types: ['node'], skipLibCheck: true }
+  // No other report covers the internal entry points, so include what the cluster exports from them.
+  const paths = {
+    'holdfast/internal': [join(root, 'dist/src/api/internal.d.ts')],
+    'holdfast/internal/simulation': [join(root, 'dist/src/api/internal/simulation.d.ts')],
+  }
+  const compilerOptions = { module: 'nodenext', target: 'esnext', types: ['node'], skipLibCheck: true, paths }
   const silent = { default: { logLevel: ExtractorLogLevel.None } }
   const configObject: IConfigFile = {
     projectFolder: root,

@@ -31,8 +31,7 @@ node_modules/.bin/holdfast-cluster --version
 node_modules/.bin/holdfast init raft
 node_modules/.bin/holdfast init paxos
 node --input-type=module -e "
-  import { openKeyValue } from 'holdfast-cluster'
-  import { MemoryNetwork } from 'holdfast/simulation'
+  import { MemoryNetwork, openKeyValue } from 'holdfast-cluster'
   for (const protocol of ['raft', 'paxos']) {
     const transport = new MemoryNetwork().transport()
     const options = { protocol, transport, directory: protocol, id: 1, members: { 1: 'a:1' } }

@@ -2,8 +2,8 @@
 
 import { cpSync, existsSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
-import type { Protocol } from 'holdfast'
-import { MemoryNetwork } from 'holdfast/simulation'
+import type { Protocol } from 'holdfast/internal'
+import { MemoryNetwork } from 'holdfast/internal/simulation'
 import { expect, onTestFinished, vi } from 'vitest'
 import { Path } from '../../src/base/files/index.ts'
 import { initStore } from '../../test/support/init-store.ts'

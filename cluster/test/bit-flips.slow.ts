@@ -6,7 +6,7 @@ import { closeSync, openSync, readdirSync, readFileSync, statSync, writeSync } f
 import { join } from 'node:path'
 import { setTimeout } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
-import type { Protocol } from 'holdfast'
+import type { Protocol } from 'holdfast/internal'
 import { expect, onTestFailed, onTestFinished } from 'vitest'
 import { SeededRandom } from '../../failpoints/index.ts'
 import { freeAddress } from '../../test/support/free-ports.ts'

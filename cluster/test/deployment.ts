@@ -2,7 +2,7 @@
 
 import { copyFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { Protocol } from 'holdfast'
+import type { Protocol } from 'holdfast/internal'
 import { expect, onTestFinished, vi } from 'vitest'
 import { namedSnippet, newProject } from '../../test/support/document-examples.ts'
 import type { MemberStatus } from '../src/index.ts'

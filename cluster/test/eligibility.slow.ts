@@ -1,7 +1,7 @@
 /** What a member does when peers report that its store is stale, or that it was removed. */
 
-import type { Protocol } from 'holdfast'
 import { SimulatedDisk } from 'holdfast/disk'
+import type { Protocol } from 'holdfast/internal'
 import { expect } from 'vitest'
 import { MemberRemovedError } from '../src/index.ts'
 import { NotCommittedError } from '../src/replica/index.ts'

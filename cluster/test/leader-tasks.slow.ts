@@ -1,6 +1,6 @@
 /** Tasks of `whileLeading` that throw, or are in the middle of a step when the leader changes. */
 import { once } from 'node:events'
-import type { Protocol } from 'holdfast'
+import type { Protocol } from 'holdfast/internal'
 import { expect } from 'vitest'
 import { forEachProtocol } from './engines/engine-test.ts'
 import { caught, TestCluster } from './test-cluster.ts'

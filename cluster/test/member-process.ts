@@ -1,7 +1,7 @@
 /** Runs a member in a child process, so that tests can pause and kill it. */
 import { type ChildProcess, fork } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
-import type { Protocol } from 'holdfast'
+import type { Protocol } from 'holdfast/internal'
 
 const defaultProgram = fileURLToPath(new URL('./children/member.mjs', import.meta.url))
 

@@ -1,4 +1,4 @@
-import { MemoryNetwork } from 'holdfast/simulation'
+import { MemoryNetwork } from 'holdfast/internal/simulation'
 import { NoQuorumError, openMember } from 'holdfast-cluster'
 import { expect, onTestFinished } from 'vitest'
 import { temporaryDirectory } from '../../test/support/temporary-directory.ts'

@@ -11,13 +11,13 @@ import {
   LogLockedError,
   LogNotFoundError,
   openLog,
-  type Protocol,
 } from 'holdfast'
 import { FailpointRegistry } from 'holdfast/failpoints'
+import type { Protocol } from 'holdfast/internal'
+import { MemoryNetwork } from 'holdfast/internal/simulation'
 import { createMetrics } from 'holdfast/metrics'
 import { PaxosStorage } from 'holdfast/paxos'
 import { RaftStorage } from 'holdfast/raft'
-import { MemoryNetwork } from 'holdfast/simulation'
 import { Registry } from 'prom-client'
 import { expect, onTestFinished } from 'vitest'
 import { failuresIn, valueIn } from '../../test/metrics/scrape.ts'

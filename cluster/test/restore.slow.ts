@@ -1,6 +1,6 @@
 import { readdirSync, statSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
-import type { Protocol } from 'holdfast'
+import type { Protocol } from 'holdfast/internal'
 import { expect, onTestFinished } from 'vitest'
 import { freeAddress } from '../../test/support/free-ports.ts'
 import { initStore } from '../../test/support/init-store.ts'

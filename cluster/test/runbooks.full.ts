@@ -2,8 +2,8 @@
 
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { Protocol } from 'holdfast'
-import { MemoryNetwork } from 'holdfast/simulation'
+import type { Protocol } from 'holdfast/internal'
+import { MemoryNetwork } from 'holdfast/internal/simulation'
 import { expect, onTestFinished, vi } from 'vitest'
 import { initStore } from '../../test/support/init-store.ts'
 import { temporaryDirectory } from '../../test/support/temporary-directory.ts'

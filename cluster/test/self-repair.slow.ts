@@ -1,7 +1,7 @@
 /** Damage stays on one member, which repairs it from a peer if its vote and the end of its log are intact. */
 
-import type { Protocol } from 'holdfast'
 import type { SimulatedDisk } from 'holdfast/disk'
+import type { Protocol } from 'holdfast/internal'
 import { createMetrics } from 'holdfast/metrics'
 import { clusterComponents } from 'holdfast-cluster'
 import { Registry } from 'prom-client'

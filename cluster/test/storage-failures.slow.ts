@@ -1,6 +1,7 @@
 /** A member outlives a failed write, and ends only on a failure that needs an operator. */
 
-import { ClosedError, CorruptionError, type Protocol } from 'holdfast'
+import { ClosedError, CorruptionError } from 'holdfast'
+import type { Protocol } from 'holdfast/internal'
 import { expect } from 'vitest'
 import { Path } from '../../src/base/files/index.ts'
 import { MemberFailedError, MemberTimeoutError, StaleStoreError } from '../src/index.ts'

@@ -1,7 +1,7 @@
 /** The simulator's cluster, which follows the script of a test instead of a random schedule. */
 import assert from 'node:assert/strict'
-import type { Protocol } from 'holdfast'
-import { MemoryNetwork } from 'holdfast/simulation'
+import type { Protocol } from 'holdfast/internal'
+import { MemoryNetwork } from 'holdfast/internal/simulation'
 import type { Environment } from '../../src/simulation/hosts/host.ts'
 import { type OwnEvent, SimulatedCluster } from '../../src/simulation/hosts/simulated-cluster.ts'
 import { stepsPerTick, Timeline } from '../../src/simulation/hosts/timeline.ts'

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import type { SimulatedDisk } from 'holdfast/disk'
 import { FailpointRegistry } from 'holdfast/failpoints'
-import type { Transport } from 'holdfast/simulation'
+import type { Transport } from 'holdfast/internal/simulation'
 import { resolveProtocol } from '../../src/base/index.ts'
 import { type Environment, Host, type HostProcess } from '../../src/simulation/hosts/host.ts'
 import { forever } from '../../src/simulation/hosts/simulated-cluster.ts'

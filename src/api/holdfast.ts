@@ -34,7 +34,6 @@ export {
   type FailureReason,
   FeatureDisabledError,
   FormatVersionError,
-  findStorageFailure,
   HardStateRegressionError,
   HoldfastError,
   IdentityMismatchError,
@@ -47,7 +46,6 @@ export {
   type Opened,
   type OperationEvent,
   PoisonedError,
-  type Protocol,
   PurgeRefusedError,
   ReadFailedError,
   type Recovered,
@@ -68,10 +66,7 @@ export {
 } from '../base/index.ts'
 // The errors of higher layers come from their own files, so that a program that needs only a log loads no
 // more.
-export {
-  NotServingError,
-  QuotaExceededError,
-} from '../state/kv/errors.ts'
+export { NotServingError } from '../state/kv/errors.ts'
 export type { StoreOptions } from '../storage/journal/index.ts'
 export {
   type AppendOp,

@@ -3,8 +3,8 @@ import { createInterface } from 'node:readline'
 import { buffer } from 'node:stream/consumers'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { deserialize, serialize } from 'node:v8'
-import { openLog, type Protocol } from 'holdfast'
-import { openMember } from 'holdfast-cluster'
+import { openLog } from 'holdfast'
+import { openMember, type Protocol } from 'holdfast-cluster'
 import { quantileOf } from '../../../scripts/bench/statistics.ts'
 
 export interface Load {

@@ -6,6 +6,18 @@
  * @module holdfast-cluster
  */
 
+export type { Protocol } from 'holdfast/internal'
+// The toolkit's own simulator runs on this network, so its code is in that package.
+export {
+  type IncomingSnapshot,
+  type LinkFault,
+  MemoryNetwork,
+  type MemoryNetworkOptions,
+  type PeerAddress,
+  type Transport,
+  type TransportMember,
+  type TransportReceiver,
+} from 'holdfast/internal/simulation'
 export type {
   ClusterObserver,
   ClusterOpenEvent,
@@ -40,6 +52,7 @@ export {
   openMember,
   type PutOptions,
   QuorumLossError,
+  QuotaExceededError,
   type Role,
   type SimulatedFault,
   type SimulateOptions,

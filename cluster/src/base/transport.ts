@@ -1,4 +1,4 @@
-import type { Transport } from 'holdfast/simulation'
+import type { Transport } from 'holdfast/internal/simulation'
 
 /** What connects a member to its peers, such as `tcpTransport()` or a transport of a `MemoryNetwork`. */
 export interface MemberTransport extends Transport {

@@ -3,9 +3,10 @@
  * status, limits and shutdown. A protocol supplies a store, and a loop that drives its engine.
  */
 
-import type { LogStore, Protocol, StoreOptions } from 'holdfast'
+import type { LogStore, StoreOptions } from 'holdfast'
+import type { Protocol } from 'holdfast/internal'
+import type { IncomingSnapshot } from 'holdfast/internal/simulation'
 import type { LogId, SnapshotStore } from 'holdfast/raft'
-import type { IncomingSnapshot } from 'holdfast/simulation'
 import type { ReplicaLog } from '../replica/index.ts'
 import type { MemberTuning } from './member-tuning.ts'
 import type { ClusterMembership } from './membership.ts'

@@ -108,3 +108,16 @@ export class MemberTimeoutError extends HoldfastError {
     super(`Timed out after ${timeoutMs} ms waiting for ${waitingFor}`)
   }
 }
+
+/** A write was refused, because it would grow the store beyond its quota. No key was changed. */
+export class QuotaExceededError extends HoldfastError {
+  readonly code = 'HOLDFAST_QUOTA_EXCEEDED'
+  readonly reason = 'no_space'
+
+  constructor() {
+    super(
+      'Cannot write the key: the store would exceed its quota, which store.size() reports. Delete keys or ' +
+        'raise the quota with setQuota(). If the write had an idempotency key, retry with a new one',
+    )
+  }
+}

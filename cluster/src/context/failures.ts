@@ -2,12 +2,11 @@
 import {
   ClosedError,
   CorruptionError,
-  findStorageFailure,
   PurgeRefusedError,
   ReplicaMismatchError,
   SnapshotError,
 } from 'holdfast'
-import { causesOf } from 'holdfast/internal'
+import { causesOf, findStorageFailure } from 'holdfast/internal'
 import { MemberDamagedError, MemberFailedError, StateDivergedError } from './errors.ts'
 
 /** Returns the cause of `error` if it is data that was lost or corrupted, and that a peer may supply. */

@@ -8,9 +8,8 @@ import {
   IdentityMismatchError,
   InvalidArgumentError,
   type LogStore,
-  type Protocol,
 } from 'holdfast'
-import { recordKind, writeReserved } from 'holdfast/internal'
+import { type Protocol, recordKind, writeReserved } from 'holdfast/internal'
 import type { MachineTraits } from 'holdfast/state-machine'
 import { encodeRevisionJump, type ReplicaRuntime } from '../replica/index.ts'
 import type { ProtocolStore } from './driver.ts'

@@ -1,8 +1,8 @@
 /** The options that apply to both real and simulated members. */
 
-import { InvalidArgumentError, type Protocol } from 'holdfast'
-import { checkIndex, formatValue, invalidArgument, resolveProtocol } from 'holdfast/internal'
-import type { Transport } from 'holdfast/simulation'
+import { InvalidArgumentError } from 'holdfast'
+import { checkIndex, formatValue, invalidArgument, type Protocol, resolveProtocol } from 'holdfast/internal'
+import type { Transport } from 'holdfast/internal/simulation'
 import { type ReplicaTuning, replicaTuningNames, resolveReplicaTuning } from '../replica/index.ts'
 import type { MemberEvent } from './events.ts'
 

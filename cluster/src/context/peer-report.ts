@@ -4,7 +4,7 @@
  * It is JSON, and unknown fields are ignored, so that a later release can extend it.
  */
 
-import type { Protocol } from 'holdfast'
+import type { Protocol } from 'holdfast/internal'
 import type { StateChecksum } from '../replica/index.ts'
 import type { Clock } from './member-tuning.ts'
 

@@ -2,7 +2,7 @@
 
 import { join } from 'node:path'
 import { isUint8Array } from 'node:util/types'
-import { CorruptionError, InvalidArgumentError, PoisonedError, QuotaExceededError } from 'holdfast'
+import { CorruptionError, InvalidArgumentError, PoisonedError } from 'holdfast'
 import {
   checkDirectory,
   checkIndex,
@@ -25,7 +25,7 @@ import {
   type WatchEvent,
   type WatchOptions,
 } from 'holdfast/kv'
-import { MemberFailedError, StateDivergedError } from '../context/errors.ts'
+import { MemberFailedError, QuotaExceededError, StateDivergedError } from '../context/errors.ts'
 import type { CallOptions } from '../context/waits.ts'
 import { type Member, type MemberOptions, openMember } from '../member/open-member.ts'
 import { maxCommandBytes, NoQuorumError, OverloadedError, type ProposeOptions } from '../replica/index.ts'

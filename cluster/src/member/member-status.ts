@@ -1,6 +1,7 @@
 /** Describes a member for its application and its observer. */
 
-import type { FailureReason, Protocol } from 'holdfast'
+import type { FailureReason } from 'holdfast'
+import type { Protocol } from 'holdfast/internal'
 import type { MemberStats, MemberTransport } from '../base/index.ts'
 import type { MemberEvent } from '../context/events.ts'
 import type { MemberContext, PeerContext } from '../context/member-context.ts'

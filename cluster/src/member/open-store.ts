@@ -1,6 +1,7 @@
 /** Opens a member's store for its protocol. */
 
-import { LogNotFoundError, type Protocol } from 'holdfast'
+import { LogNotFoundError } from 'holdfast'
+import type { Protocol } from 'holdfast/internal'
 import type { StoreSettings } from '../context/driver.ts'
 import { PaxosStore } from '../paxos/store.ts'
 import { RaftStore } from '../raft/store.ts'

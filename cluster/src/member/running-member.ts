@@ -8,7 +8,7 @@
 import assert from 'node:assert/strict'
 import { ClosedError, reportFailure } from 'holdfast'
 import { notify } from 'holdfast/internal'
-import type { IncomingSnapshot, TransportReceiver } from 'holdfast/simulation'
+import type { IncomingSnapshot, TransportReceiver } from 'holdfast/internal/simulation'
 import { FieldReader, type MemberTransport } from '../base/index.ts'
 import type { Driver, ProtocolStore } from '../context/driver.ts'
 import { type MemberFailedError, MemberRemovedError } from '../context/errors.ts'

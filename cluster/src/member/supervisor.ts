@@ -15,14 +15,8 @@
  * It has no timers, so a simulation runs it deterministically.
  */
 
-import {
-  ClosedError,
-  findStorageFailure,
-  HoldfastError,
-  InvalidArgumentError,
-  LogLockedError,
-} from 'holdfast'
-import { checkFunction, messageOf, notify } from 'holdfast/internal'
+import { ClosedError, HoldfastError, InvalidArgumentError, LogLockedError } from 'holdfast'
+import { checkFunction, findStorageFailure, messageOf, notify } from 'holdfast/internal'
 import { Backoff } from '../base/index.ts'
 import {
   MemberFailedError,

@@ -5,8 +5,9 @@
  * The member that is behind asks for one piece at a time, so it sets the pace and keeps its progress, and a
  * source holds nothing for it. If the source has trimmed the entries, it sends a snapshot instead.
  */
+
+import type { IncomingSnapshot } from 'holdfast/internal/simulation'
 import type { LogId } from 'holdfast/raft'
-import type { IncomingSnapshot } from 'holdfast/simulation'
 import type { MemberContext } from '../context/member-context.ts'
 import type { MemberParts } from '../replication/driver-setup.ts'
 import { type Control, decodeControl, encodeControl, type LogPosition } from './control.ts'

@@ -11,8 +11,8 @@
  * A learner or a removed member only ever copies.
  */
 import assert from 'node:assert/strict'
+import type { IncomingSnapshot } from 'holdfast/internal/simulation'
 import type { LogId } from 'holdfast/raft'
-import type { IncomingSnapshot } from 'holdfast/simulation'
 import type { Backlog, Driver } from '../context/driver.ts'
 import type { LeaderView, MemberContext } from '../context/member-context.ts'
 import { isVoter, memberChangeCodec } from '../context/membership.ts'

@@ -8,7 +8,7 @@
  * therefore neither displace the real member nor keep it out.
  */
 
-import type { PeerAddress } from 'holdfast/simulation'
+import type { PeerAddress } from 'holdfast/internal/simulation'
 import type { PeerContext } from '../context/member-context.ts'
 
 const maxGuests = 16

@@ -5,8 +5,8 @@
  * followers write in parallel with the leader.
  */
 import assert from 'node:assert/strict'
+import type { IncomingSnapshot } from 'holdfast/internal/simulation'
 import type { LogId } from 'holdfast/raft'
-import type { IncomingSnapshot } from 'holdfast/simulation'
 import type { Backlog, Driver } from '../context/driver.ts'
 import type { MemberContext } from '../context/member-context.ts'
 import { type ClusterMembership, hasSoleVoter, isVoter } from '../context/membership.ts'

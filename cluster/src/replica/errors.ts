@@ -1,12 +1,6 @@
 /** Errors of proposals, reads and state machines. */
-import {
-  CorruptionError,
-  type FailureReason,
-  findStorageFailure,
-  HoldfastError,
-  WriteFailedError,
-} from 'holdfast'
-import { causesOf, messageOf, reasonOf } from 'holdfast/internal'
+import { CorruptionError, type FailureReason, HoldfastError, WriteFailedError } from 'holdfast'
+import { causesOf, findStorageFailure, messageOf, reasonOf } from 'holdfast/internal'
 
 /** This attempt was not committed and never will be. It is safe to retry. */
 export class NotCommittedError extends HoldfastError {

@@ -1,7 +1,13 @@
 /** Reconciles the machine, the control state and the log after a restart or a snapshot install. */
 import assert from 'node:assert/strict'
-import { CorruptionError, findStorageFailure, HoldfastError, ReplicaMismatchError } from 'holdfast'
-import { canReplay, checkIndex, planVerifiedRecovery, writeReserved } from 'holdfast/internal'
+import { CorruptionError, HoldfastError, ReplicaMismatchError } from 'holdfast'
+import {
+  canReplay,
+  checkIndex,
+  findStorageFailure,
+  planVerifiedRecovery,
+  writeReserved,
+} from 'holdfast/internal'
 import type { LogTermView, SnapshotInfo, SnapshotStore } from 'holdfast/raft'
 import type { MachineDisk, MachineOwner, Position, StoredPosition } from 'holdfast/state-machine'
 import {

@@ -11,8 +11,8 @@ import {
   UnavailableError,
 } from 'holdfast'
 import { checkIndex, checkOptions, formatValue, messageOf, notify } from 'holdfast/internal'
+import type { IncomingSnapshot } from 'holdfast/internal/simulation'
 import type { LogId, SnapshotInfo } from 'holdfast/raft'
-import type { IncomingSnapshot } from 'holdfast/simulation'
 import type { Position } from 'holdfast/state-machine'
 import { ApplyLoop, missingSnapshotError } from './apply-loop.ts'
 import type { StateChecksum } from './checksums.ts'

@@ -5,8 +5,8 @@
 
 import { SnapshotError } from 'holdfast'
 import { decodeSnapshotMetadata, encodeSnapshotMetadata } from 'holdfast/internal'
+import type { IncomingSnapshot } from 'holdfast/internal/simulation'
 import type { SnapshotInfo, SnapshotStore, SnapshotWriter } from 'holdfast/raft'
-import type { IncomingSnapshot } from 'holdfast/simulation'
 
 /** The sending side of a transfer. */
 export interface OutgoingSnapshot {

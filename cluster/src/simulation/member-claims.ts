@@ -1,6 +1,6 @@
 /** Decodes what the messages of a member's engine claim, and checks that against its disk as they are sent. */
 import assert from 'node:assert/strict'
-import type { Protocol } from 'holdfast'
+import type { Protocol } from 'holdfast/internal'
 import { DurableStore, formatBreach, stateOf, storeDirectory } from 'holdfast/internal/simulation'
 import type { Ballot } from 'holdfast/paxos'
 import type { PaxosClaim, RaftClaim } from 'holdfast/simulation'

@@ -3,9 +3,10 @@
  * process: the real member, journal and snapshot store on the host's simulated disk.
  */
 
-import { FormatVersionError, findStorageFailure, LogLockedError, LogNotFoundError } from 'holdfast'
+import { FormatVersionError, LogLockedError, LogNotFoundError } from 'holdfast'
 import type { DiskCall, DiskFault } from 'holdfast/disk'
-import { messageOf } from 'holdfast/internal'
+import { findStorageFailure, messageOf } from 'holdfast/internal'
+import type { Transport } from 'holdfast/internal/simulation'
 import {
   Host,
   type HostProcess,
@@ -14,7 +15,6 @@ import {
   storeDirectory,
   tickMs,
 } from 'holdfast/internal/simulation'
-import type { Transport } from 'holdfast/simulation'
 import {
   MemberDamagedError,
   MemberRemovedError,

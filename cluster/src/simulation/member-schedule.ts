@@ -1,4 +1,4 @@
-import type { Protocol } from 'holdfast'
+import type { Protocol } from 'holdfast/internal'
 import { SeededRandom } from 'holdfast/internal'
 import {
   type ClientRequest,

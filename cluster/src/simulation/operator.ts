@@ -1,8 +1,7 @@
 /** The operator of a simulated cluster, who changes its membership and sometimes makes mistakes. */
 
 import { InvalidArgumentError } from 'holdfast'
-import { createDisk } from 'holdfast/internal/simulation'
-import { MemoryNetwork } from 'holdfast/simulation'
+import { createDisk, MemoryNetwork } from 'holdfast/internal/simulation'
 import { MemberTimeoutError, QuorumLossError } from '../context/errors.ts'
 import type { MemberStatus } from '../member/member-status.ts'
 import { OutcomeUnknownError } from '../replica/index.ts'

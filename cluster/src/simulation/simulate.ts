@@ -1,6 +1,6 @@
 /** Tests an application's state machine in simulated clusters. See `cluster/docs/guide.md`. */
 import { randomInt } from 'node:crypto'
-import type { Protocol } from 'holdfast'
+import type { Protocol } from 'holdfast/internal'
 import {
   checkFunction,
   checkIndex,

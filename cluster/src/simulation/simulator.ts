@@ -9,10 +9,10 @@ import {
   type ClientRequest,
   forever,
   formatRequest,
+  MemoryNetwork,
   type ScheduleViolation,
   Timeline,
 } from 'holdfast/internal/simulation'
-import { MemoryNetwork } from 'holdfast/simulation'
 import { EtcdRaftFactory, loadOmniPaxos } from '../engines/index.ts'
 import { History } from './history.ts'
 import { MemberCluster } from './member-cluster.ts'

@@ -2,7 +2,7 @@
 
 import type { Socket } from 'node:net'
 import { formatValue } from 'holdfast/internal'
-import type { TransportMember } from 'holdfast/simulation'
+import type { TransportMember } from 'holdfast/internal/simulation'
 import { checkAdvertisedAddress } from './address.ts'
 import type { Hello } from './handshake.ts'
 import type { Peer } from './peer.ts'

@@ -1,7 +1,7 @@
 /** Resumable snapshot transfer. Each transfer has its own connection, so that it does not block messages. */
 import type { Socket } from 'node:net'
 import { pipeline } from 'node:stream/promises'
-import type { IncomingSnapshot } from 'holdfast/simulation'
+import type { IncomingSnapshot } from 'holdfast/internal/simulation'
 import type { Connection } from './dial.ts'
 import { keepaliveFrame, nextFrame, toFrame } from './frames.ts'
 import { readReply } from './handshake.ts'

@@ -3,7 +3,7 @@
 import { cpSync, readdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { openLog } from 'holdfast'
-import { MemoryNetwork } from 'holdfast/simulation'
+import { MemoryNetwork } from 'holdfast/internal/simulation'
 import { expect, onTestFinished, vi } from 'vitest'
 import { initStore } from '../../../test/support/init-store.ts'
 import { temporaryDirectory } from '../../../test/support/temporary-directory.ts'

@@ -1,5 +1,5 @@
 import { existsSync } from 'node:fs'
-import type { Protocol } from 'holdfast'
+import type { Protocol } from 'holdfast/internal'
 import { describe, test } from 'vitest'
 
 const hasRaft = existsSync('cluster/dist/engines/etcd-raft.wasm')

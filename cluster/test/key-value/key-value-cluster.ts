@@ -1,6 +1,6 @@
 /** Runs `openKeyValue` on real files, with an in-memory network and a fake clock. */
 import { join } from 'node:path'
-import { MemoryNetwork } from 'holdfast/simulation'
+import { MemoryNetwork } from 'holdfast/internal/simulation'
 import { onTestFinished, vi } from 'vitest'
 import { skipIdleTime } from '../../../test/state/kv/skip-idle-time.ts'
 import { initStore } from '../../../test/support/init-store.ts'

@@ -10,12 +10,12 @@ import {
   writeSync,
 } from 'node:fs'
 import { join } from 'node:path'
-import { ClosedError, InvalidArgumentError, QuotaExceededError } from 'holdfast'
+import { ClosedError, InvalidArgumentError } from 'holdfast'
 import { FailpointRegistry } from 'holdfast/failpoints'
 import type { KeyValueStore } from 'holdfast/kv'
 import { describe, expect, vi } from 'vitest'
 import { takeEvents } from '../../../test/state/kv/watch-events.ts'
-import { type KeyValue, type MemberEvent, MemberTimeoutError } from '../../src/index.ts'
+import { type KeyValue, type MemberEvent, MemberTimeoutError, QuotaExceededError } from '../../src/index.ts'
 import { forEachProtocol, engineTest as test } from '../engines/engine-test.ts'
 import { advanceWallClock, createCluster, startThree } from './key-value-cluster.ts'
 

@@ -4,7 +4,7 @@
  * operation, so that they do not depend on the consensus engine.
  */
 
-import type { Protocol } from 'holdfast'
+import type { Protocol } from 'holdfast/internal'
 import { expect } from 'vitest'
 import { type Query, soon, startPrometheus } from '../../../test/metrics/prometheus.ts'
 import { freeAddress } from '../../../test/support/free-ports.ts'

@@ -1,5 +1,6 @@
-import type { FileSystem, Protocol } from 'holdfast'
+import type { FileSystem } from 'holdfast'
 import type { SimulatedDisk } from 'holdfast/disk'
+import type { Protocol } from 'holdfast/internal'
 import { SnapshotStore } from 'holdfast/raft'
 import { DirectReads, decorate, Path } from '../../../src/base/files/index.ts'
 import { noProgress } from '../../../src/cli/progress.ts'

@@ -1,5 +1,5 @@
 /** Bugs in Holdfast's own source that the simulation must find. */
-import type { Protocol } from 'holdfast'
+import type { Protocol } from 'holdfast/internal'
 import type { SourceEdit } from '../../../test/support/mutation.ts'
 import type { SimulatedFault } from '../../src/simulation/member-scenarios.ts'
 

@@ -1,4 +1,4 @@
-import type { IncomingSnapshot } from 'holdfast/simulation'
+import type { IncomingSnapshot } from 'holdfast/internal/simulation'
 import { expect, test, vi } from 'vitest'
 import { eventually } from '../../../test/support/eventually.ts'
 import { freeAddress } from '../../../test/support/free-ports.ts'

@@ -1,6 +1,6 @@
 /** Test fixtures: TCP transports on the loopback interface that record the messages they receive. */
 
-import type { PeerAddress, Transport } from 'holdfast/simulation'
+import type { PeerAddress, Transport } from 'holdfast/internal/simulation'
 import { onTestFinished, vi } from 'vitest'
 import { eventually } from '../../../test/support/eventually.ts'
 import { type TcpTransport, type TcpTransportOptions, tcpTransport } from '../../src/tcp/index.ts'

@@ -1,5 +1,6 @@
 /**
- * The parts of the simulator from which `holdfast-cluster` builds its own. Any release may change them.
+ * The parts of the simulator from which `holdfast-cluster` builds its own, and the network that it exports. Any
+ * release may change them.
  * @module holdfast/internal/simulation
  */
 export {
@@ -24,9 +25,14 @@ export {
   Host,
   type HostProcess,
   hostFault,
+  type IncomingSnapshot,
+  type LinkFault,
   lastingFaults,
+  MemoryNetwork,
+  type MemoryNetworkOptions,
   minimize,
   type OwnEvent,
+  type PeerAddress,
   restartSteps,
   type ScheduleViolation,
   SimulatedCluster,
@@ -36,6 +42,9 @@ export {
   stepMs,
   storeDirectory,
   Timeline,
+  type Transport,
+  type TransportMember,
+  type TransportReceiver,
   tickMs,
   type Volume,
   type WeightedScenario,

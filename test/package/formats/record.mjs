@@ -12,10 +12,10 @@ import { encodePacket } from '../../../cluster/dist/src/paxos/packet.js'
 import { encodeEnvelope, stampEnvelope } from '../../../cluster/dist/src/replica/envelope.js'
 import { encodeHandshake } from '../../../cluster/dist/src/tcp/handshake.js'
 import { openLog } from '../../../dist/src/api/holdfast.js'
+import { MemoryNetwork } from '../../../dist/src/api/internal/simulation.js'
 import { LmdbEnvironment, openLmdbLogIn, removeLmdbLog } from '../../../dist/src/api/lmdb.js'
 import { PaxosStorage } from '../../../dist/src/api/paxos.js'
 import { RaftStorage } from '../../../dist/src/api/raft.js'
-import { MemoryNetwork } from '../../../dist/src/api/simulation.js'
 import { openLmdbLog } from '../../../dist/src/storage/log/lmdb-log/index.js'
 
 function recordLog(log) {

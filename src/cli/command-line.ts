@@ -98,7 +98,7 @@ export async function runCommandLine({
   })
   add({
     usage: 'dump <dir>',
-    description: 'print the contents, one item per line',
+    description: 'print the contents of one store, one item per line',
     options: { ...log, ...decode, ...json },
     run: async ([directory = ''], flags) =>
       (await import('./dump.ts')).dump(directory, { ...flags, extension }),

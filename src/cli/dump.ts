@@ -24,20 +24,23 @@ import {
 
 /**
  * Prints every readable item, also beyond corruption, and a line for each gap. Returns exit code 1 if there is one.
+ * Warns of the other data in `directory`, so that nobody takes the output for a copy of the node.
  *
  * @throws {CliUsageError} If `directory` and `options.log` do not identify one store, or the logs of one directory.
  */
 export async function dump(directory: string, options: InspectOptions & IndexRange): Promise<ExitCode> {
   const decode = await loadDecoder(options.decode)
   let hasErrors = false
+  const omissions: string[] = []
   async function* lines(): AsyncIterable<string> {
-    for await (const item of readItems(new Path(directory), options)) {
+    for await (const item of readItems(new Path(directory), options, (text) => omissions.push(text))) {
       hasErrors ||= isIntegrityError(item)
       const value = toJson(item, decode)
       yield options.json ? JSON.stringify(value) : formatInline(value, '  ')
     }
   }
   await writeLines(lines())
+  for (const omission of omissions) writeError(`warning: the output leaves out ${omission}`)
   if (!hasErrors) return exitCodes.success
   writeError('some data is unreadable; run the command "verify" for details')
   return exitCodes.checkFailed
@@ -46,10 +49,13 @@ export async function dump(directory: string, options: InspectOptions & IndexRan
 /**
  * Yields the content of each selected store in order, with an error in the place of each gap, and then the store's
  * other errors. If the logs of a directory are read together, each item has the name of its log.
+ *
+ * @param onOmission Receives a description of each kind of data that is found but not read.
  */
 export async function* readItems(
   root: Path,
   { log, extension, from, to }: InspectOptions & IndexRange = {},
+  onOmission?: (description: string) => void,
 ): AsyncGenerator<Item | IntegrityError> {
   const badSectors = new BadSectors(root)
   const views = new DirectoryViews()
@@ -59,6 +65,7 @@ export async function* readItems(
       locations.filter(({ role }) => role === 'state').map(({ relativePath }) => relativePath),
     )
     const selected = selectStores(root, locations)
+    for (const omission of describeOmissions(locations, selected, views)) onOmission?.(omission)
     const range = from === undefined && to === undefined ? undefined : { from, to }
     for (const location of selected) {
       const { relativePath, groupPath, open } = location
@@ -103,6 +110,44 @@ function selectStores(directory: Path, locations: readonly StoreLocation[]): Sto
   throw new CliUsageError(
     `Found several stores in ${directory}. Specify one of: ${[...directories].join(', ')}`,
   )
+}
+
+/** Describes the data at `locations` that a dump of `selected` lacks, and how to get it. */
+function* describeOmissions(
+  locations: readonly StoreLocation[],
+  selected: readonly StoreLocation[],
+  views: DirectoryViews,
+): Generator<string> {
+  const isSelected = new Set(selected)
+  const others = locations.filter((location) => !isSelected.has(location))
+  const directoriesOf = (stores: readonly StoreLocation[], role: StoreLocation['role']): string[] => [
+    ...new Set(stores.filter((store) => store.role === role).map(({ directory }) => directory.absolute)),
+  ]
+  const [logs, states] = [directoriesOf(others, 'log'), directoriesOf(others, 'state')]
+  // Even a selected snapshot store is only listed.
+  const snapshots = directoriesOf(locations, 'snapshots')
+  const advice = (directories: readonly string[]): string =>
+    directories.length === 1
+      ? 'Run "dump" on that directory too'
+      : 'Run "dump" on each of these directories, which "inspect" lists'
+  if (logs.length > 0) yield `the logs in ${formatList(logs)}. ${advice(logs)}`
+  if (states.length > 0) yield `the keys in ${formatList(states)}. ${advice(states)}`
+  if (snapshots.length > 0)
+    yield `the content of the snapshots in ${formatList(snapshots)}. To keep it, copy their files`
+
+  const logInLmdb = selected.find(
+    ({ role, log, groupPath }) => role === 'log' && log !== undefined && groupPath === undefined,
+  )
+  if (logInLmdb === undefined) return
+  const databases = views.ofLmdb(logInLmdb.directory).catalog.names(({ kind }) => kind === 'application')
+  if (databases.length > 0)
+    yield `the LMDB databases that are not logs: ${formatList(databases.map((name) => JSON.stringify(name)))}. Export them with your application`
+}
+
+/** A shared journal can have thousands of groups, so this names only the first few. */
+function formatList(names: readonly string[]): string {
+  const shown = names.slice(0, 3)
+  return shown.join(', ') + (names.length > shown.length ? ` and ${names.length - shown.length} more` : '')
 }
 
 /** @param decoder Decodes the commands in an entry. */

@@ -63,6 +63,20 @@ test('inspect, verify and dump go through the groups', async () => {
   ])
 })
 
+test('dump names the states and snapshots of the groups, which it leaves out', async () => {
+  const directory = temporaryDirectory()
+  const { journal, a, b } = await twoGroups(nodeFileSystem, directory)
+  using _ = journal
+  for (const name of 'cde') await fill(RaftStorage.openShared(journal, name, { create: true }), nodeFileSystem)
+  const [all, one] = await Promise.all([run(['dump', directory]), run(['dump', directory, '--log', 'b'])])
+  expect([all.code, one.code]).toEqual([0, 0])
+  for (const part of ['state', 'snapshots']) {
+    expect(all.stderr).toContain(`${a.join(part)}, ${b.join(part)}, `)
+    expect(all.stderr).toContain(`${part} and 2 more. `)
+    expect(one.stderr).toContain(` in ${b.join(part)}. `)
+  }
+})
+
 test.each(['snapshots', 'state'])('verify blames a group that has the %s of another', async (part) => {
   const { a, b } = await twoGroups()
   removeTree(a.join(part))

@@ -46,7 +46,7 @@ class DamagedSurvivorError extends HoldfastError {
   constructor(directory: Path, cause: Error) {
     super(
       `${directory} is damaged, so a new cluster would lack some of its data. "holdfast-cluster verify" shows the damage. ` +
-        'Restore another survivor or a backup instead, and read what is newer with "holdfast-cluster dump"',
+        'Restore another survivor or a backup instead, and read what is newer with "holdfast-cluster dump" in DIR and DIR/state',
       { cause },
     )
   }

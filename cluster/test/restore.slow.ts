@@ -190,6 +190,10 @@ forEachProtocol((protocol, test) => {
 
   test('keeps the writes in a snapshot that was received but not installed', async () => {
     const { victim, keys } = await killBeforeInstall(protocol)
+    // The position counts the snapshot, or an older backup would seem to be the better source.
+    const { stdout } = await run(['verify', victim.options.directory])
+    const [, index] = /position: .*(?:last entry|decided) index (\d+)/.exec(stdout) ?? []
+    expect(Number(index), stdout).toBeGreaterThan(keys.length)
     expect(await restoredKeys(victim, victim.options.directory)).toEqual(keys)
   })
 })

@@ -6,7 +6,7 @@ import { BadSectors } from './stores/bad-sectors.ts'
 import { type Capture, withCapture } from './stores/capture.ts'
 import type { FindOptions, StoreLocation } from './stores/find-stores.ts'
 import { describeExternalState, findInconsistency, findNodes, needsExternalState } from './stores/nodes.ts'
-import { type IntegrityError, isIntegrityError } from './stores/store.ts'
+import { type IntegrityError, isIntegrityError, type ReportFields } from './stores/store.ts'
 
 export interface StoreCheck {
   /** Relative to the verified directory. */
@@ -17,6 +17,8 @@ export interface StoreCheck {
   /** The number of valid entries, snapshots or keys. */
   readonly items: number
   readonly errors: IntegrityError[]
+  /** How far the data of a Raft or Paxos node, or of a backup, reaches. */
+  position?: ReportFields | undefined
   /** A torn write that the next recovery will discard. */
   readonly discardedTail?: DiscardedTail | undefined
   /** Properties that could not be checked. */
@@ -52,6 +54,7 @@ export async function verifyStores(
           unit: 'bytes',
           items: file.bytes,
           errors: [...file.errors],
+          position: file.position,
           warnings: [],
         },
       ]
@@ -121,6 +124,7 @@ async function checkStores(
   // Find the nodes again, now that corrupt snapshots are known: they cover nothing.
   for (const node of findNodes(stores, layout)) {
     const check = checks.get(node.location) as StoreCheck
+    check.position = node.log.engine.positions?.describeEnd(node.snapshots[0])
     const { errors = [], warnings = [] } = node.log.records?.check?.() ?? {}
     check.errors.push(...errors)
     check.warnings.push(...warnings)

@@ -126,6 +126,14 @@ export function formatFields(fields: Json): string[] {
   return rows.map(([name, value]) => `  ${name.padEnd(width)}  ${value}`)
 }
 
+/** Formats the position of a node or a backup, such as "position: next index 7; decided index 5". */
+export function formatPosition(position: ReportFields): string {
+  const fields = definedFields(position).map(
+    ([name, value]) => `${formatFieldName(name)} ${formatInline(toJson(value))}`,
+  )
+  return `position: ${fields.join('; ')}`
+}
+
 /** Formats a value on one line, such as "index 7, term 2, kind command". */
 export function formatInline(value: Json, separator = ', '): string {
   if (value === null) return 'none'

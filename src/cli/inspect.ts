@@ -6,6 +6,7 @@ import { loadDecoder } from './decoder.ts'
 import { type ExitCode, exitCodes } from './exit-codes.ts'
 import { formatFields, toJson } from './format.ts'
 import { writeJson, writeLines } from './output.ts'
+import { withProgress } from './progress.ts'
 import { type DirectoryViews, withDirectoryViews } from './stores/directory-views.ts'
 import { type FindOptions, findStores, type StoreLocation } from './stores/find-stores.ts'
 import { isIntegrityError, type ReportFields, tryReadAsync } from './stores/store.ts'
@@ -23,11 +24,7 @@ export interface InspectOptions extends FindOptions {
  */
 export async function inspect(directory: string, options: InspectOptions): Promise<ExitCode> {
   const decode = await loadDecoder(options.decode)
-  const reports: StoreReport[] = []
-  await withDirectoryViews(async (views) => {
-    for (const location of findStores(new Path(directory), views, options))
-      reports.push(await inspectStore(directory, location, views))
-  })
+  const reports = (await inspectFile(directory, options)) ?? (await inspectStores(directory, options))
   if (options.json) await writeJson({ directory, stores: toJson(reports, decode) })
   else
     await writeLines(
@@ -41,6 +38,28 @@ interface StoreReport extends Pick<StoreLocation, 'log'> {
   readonly kind: string
   readonly owner: LockOwner | undefined
   readonly summary: ReportFields
+  readonly isFile?: true
+}
+
+/** Returns `undefined` unless `path` is a file, such as a backup, and the extension can read files. */
+async function inspectFile(path: string, { extension }: InspectOptions): Promise<StoreReport[] | undefined> {
+  const file = new Path(path)
+  if (file.stat()?.kind !== 'file') return undefined
+  const check = await withProgress(async (progress) =>
+    extension?.verifyFile?.(file.absolute, file.fileSystem, progress),
+  )
+  if (check === undefined) return undefined
+  const summary = { corruption: check.errors[0], ...check.position, bytes: check.bytes }
+  return [{ directory: path, kind: check.kind, owner: undefined, summary, isFile: true }]
+}
+
+function inspectStores(directory: string, options: InspectOptions): Promise<StoreReport[]> {
+  return withDirectoryViews(async (views) => {
+    const reports: StoreReport[] = []
+    for (const location of findStores(new Path(directory), views, options))
+      reports.push(await inspectStore(directory, location, views))
+    return reports
+  })
 }
 
 async function inspectStore(
@@ -68,10 +87,10 @@ function isCorrupt({ summary }: StoreReport): boolean {
   return Object.values(summary).some(isIntegrityError)
 }
 
-function formatTitle({ directory, log, kind, owner }: StoreReport): string {
+function formatTitle({ directory, log, kind, owner, isFile }: StoreReport): string {
   const title = `${directory}${log === undefined ? '' : `, log ${JSON.stringify(log)}`}: ${kind}`
   // A snapshot store has no lock of its own: it belongs to the owner of the log.
-  if (kind === 'snapshots') return title
+  if (isFile || kind === 'snapshots') return title
   return owner === undefined
     ? `${title}, not open`
     : `${title}, open in ${formatLockOwner(owner).slice(0, -1)}`

@@ -4,7 +4,7 @@ import { Path } from '../base/files/index.ts'
 import { CorruptionError } from '../base/index.ts'
 import { exitCodeForChecks, type StoreCheck, verifyStores } from './check-stores.ts'
 import type { ExitCode } from './exit-codes.ts'
-import { toJson } from './format.ts'
+import { formatPosition, toJson } from './format.ts'
 import type { InspectOptions } from './inspect.ts'
 import { writeJson, writeLines } from './output.ts'
 import { withProgress } from './progress.ts'
@@ -37,6 +37,7 @@ function render({
   unit,
   items,
   errors,
+  position,
   discardedTail: tail,
   warnings,
   missing,
@@ -46,6 +47,7 @@ function render({
     errors.length === 0
       ? `${missing ? '?   ' : 'ok  '} ${name}: ${items} ${unit}, no corruption`
       : `fail ${name}: ${items} readable ${unit}; errors: ${errors.length}`,
+    ...(position ? [`     ${formatPosition(position)}`] : []),
     ...errors.map((error) => `     ${error instanceof CorruptionError ? error.detail : error.message}`),
     ...new Set(
       errors.flatMap((error) => (error instanceof CorruptionError ? `     advice: ${error.advice}` : [])),

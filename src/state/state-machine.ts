@@ -16,7 +16,8 @@ export interface Position extends LogId {
   readonly time: number
   /**
    * Number of commands applied up to and including this point. Use it as a fencing token: it is unique and
-   * increasing, whereas all commands of one log entry share an `index`. A restore from backup makes it jump.
+   * increasing, whereas all commands of one log entry share an `index`. A restore of a cluster makes it jump,
+   * and only the revisions after the jump are then unique.
    */
   readonly revision: number
   /** Machine version in force. See {@link MachineTraits.version}. */

@@ -42,7 +42,11 @@ test('dump names the stores of a node that it leaves out', async () => {
   await add(2)
   await takeSnapshot()
   await close()
-  const [state, snapshots, nested] = [join(directory, 'state'), join(directory, 'snapshots'), join(directory, 'old')]
+  const [state, snapshots, nested] = [
+    join(directory, 'state'),
+    join(directory, 'snapshots'),
+    join(directory, 'old'),
+  ]
   openLog(nested, { create: true }).close()
   const warning = 'holdfast: warning: the output leaves out the'
   const ofSnapshots = `${warning} content of the snapshots in ${snapshots}. To keep it, copy their files\n`

@@ -67,7 +67,8 @@ test('dump names the states and snapshots of the groups, which it leaves out', a
   const directory = temporaryDirectory()
   const { journal, a, b } = await twoGroups(nodeFileSystem, directory)
   using _ = journal
-  for (const name of 'cde') await fill(RaftStorage.openShared(journal, name, { create: true }), nodeFileSystem)
+  for (const name of 'cde')
+    await fill(RaftStorage.openShared(journal, name, { create: true }), nodeFileSystem)
   const [all, one] = await Promise.all([run(['dump', directory]), run(['dump', directory, '--log', 'b'])])
   expect([all.code, one.code]).toEqual([0, 0])
   for (const part of ['state', 'snapshots']) {

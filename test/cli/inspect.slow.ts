@@ -73,7 +73,9 @@ test('inspect, verify and dump recognize Paxos storage in LMDB and ignore other 
   )
   expect(inspected?.stdout).toMatch(/promise +config id 1, n 2, priority 3, pid 4\n/)
   expect(inspected?.stdout).toMatch(/decided index +1\n/)
-  expect(verified?.stdout).toBe(`ok   ${directory}, log "orders": Paxos storage: 2 entries, no corruption\n`)
+  expect(verified?.stdout).toBe(
+    `ok   ${directory}, log "orders": Paxos storage: 2 entries, no corruption\n     position: next index 2; decided index 1\n`,
+  )
   expect(dumped?.stdout).toBe('index 0  bytes 2  data "a"\nindex 1  bytes 6  data {"b":1}\n')
 })
 

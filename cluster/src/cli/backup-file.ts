@@ -8,7 +8,7 @@
  */
 import { createHash, randomBytes } from 'node:crypto'
 import { createCborCodec, FormatVersionError, HoldfastError } from 'holdfast'
-import { CliUsageError, type Progress } from 'holdfast/cli'
+import { CliUsageError, type Progress, type ReportFields } from 'holdfast/cli'
 import {
   bestEffort,
   decodeFrame,
@@ -133,5 +133,10 @@ function* readVerified(
 
 export function describeBackup({ origin, snapshot }: Backup): string {
   const time = new Date(snapshot.createdAt).toISOString()
-  return `backup of ${origin.protocol} cluster "${origin.cluster}" at index ${snapshot.index}, as of ${time}`
+  return `backup of ${origin.protocol} cluster "${origin.cluster}" as of ${time}`
+}
+
+/** Returns the fields that `verify` prints for a member, as far as a backup has them. All of its entries are committed. */
+export function positionOfBackup({ origin, snapshot: { index, term } }: Backup): ReportFields {
+  return origin.protocol === 'raft' ? { lastEntry: { index, term } } : { decidedIndex: index }
 }

@@ -7,10 +7,17 @@
 
 import { type ExitCode, exitCodes, InconclusiveError, type Progress } from 'holdfast/cli'
 import { DirectReads, Path } from 'holdfast/internal'
-import { describeCachedReads, noProgress, withProgress, writeError, writeLines } from 'holdfast/internal/cli'
+import {
+  describeCachedReads,
+  formatPosition,
+  noProgress,
+  withProgress,
+  writeError,
+  writeLines,
+} from 'holdfast/internal/cli'
 import { type SnapshotReader, SnapshotStore } from 'holdfast/raft'
 import { listMarks, type MemberIdentity } from '../index.ts'
-import { assertNewFile, type Backup, describeBackup, writeBackup } from './backup-file.ts'
+import { assertNewFile, type Backup, describeBackup, positionOfBackup, writeBackup } from './backup-file.ts'
 import { ask, parseTimeoutMs } from './members.ts'
 import { readMember } from './read-member.ts'
 
@@ -30,7 +37,10 @@ export async function backup(from: string, to: string, options: BackupOptions): 
   const written = await withProgress((progress) =>
     createBackup(new Path(from), new Path(to), options, progress),
   )
-  await writeLines([`${to} is a verified ${describeBackup(written)}.`])
+  await writeLines([
+    `${to} is a verified ${describeBackup(written)}.`,
+    formatPosition(positionOfBackup(written)),
+  ])
   for (const warning of written.warnings) writeError(`warning: ${warning}`)
   return exitCodes.success
 }

@@ -10,10 +10,10 @@ import {
   Path,
   removeTree,
 } from 'holdfast/internal'
-import { noProgress, withProgress, writeError, writeLines } from 'holdfast/internal/cli'
-import { type BackupOrigin, markRestored, openStore } from '../index.ts'
+import { formatPosition, noProgress, withProgress, writeError, writeLines } from 'holdfast/internal/cli'
+import { markRestored, openStore } from '../index.ts'
 import { SnapshotReceiver } from '../replica/index.ts'
-import { readBackup } from './backup-file.ts'
+import { positionOfBackup, readBackup } from './backup-file.ts'
 import { copySurvivor, isWithin, type Restored } from './survivor.ts'
 
 interface RestoreOptions {
@@ -35,14 +35,17 @@ export async function restore(
     )
   // A survivor's directory may hold secrets, and an existing target may be open to everyone.
   process.umask(0o077)
-  const { origin, warnings } = await withProgress((progress) =>
+  const { origin, position, warnings } = await withProgress((progress) =>
     restoreStore(new Path(from), new Path(to), { externalState, progress }),
   )
   await writeLines([
     `${to} is the store of the first member of a new ${origin.protocol} cluster.`,
+    formatPosition(position),
+    'Writes after this position are lost. Before you start the member, compare it with the position that "holdfast-cluster verify" prints for every other survivor and backup.',
     'Restore on this one host only, because each restored store starts a cluster of its own.',
     `Open it as the only founder, with a cluster name other than ${JSON.stringify(origin.cluster)}. Then add members with empty stores.`,
     'Never start a member of the old cluster again.',
+    'Have the clients take every lock anew, with new idempotency keys: only the revisions that follow the restore are unique.',
   ])
   for (const warning of warnings) writeError(`warning: ${warning}`)
   return exitCodes.success
@@ -78,7 +81,7 @@ export async function restoreStore(
     restored =
       kind === 'directory'
         ? await copySurvivor(source, staging, { hasExternalState: externalState, progress })
-        : { origin: await unpackFile(source, staging, progress), warnings: [] }
+        : await unpackFile(source, staging, progress)
   } catch (error) {
     // The command reports the first error, and no store opens beside a staging directory that remains.
     bestEffort(() => removeTree(staging))
@@ -95,7 +98,7 @@ export async function restoreStore(
   return restored
 }
 
-async function unpackFile(source: Path, directory: Path, progress: Progress): Promise<BackupOrigin> {
+async function unpackFile(source: Path, directory: Path, progress: Progress): Promise<Restored> {
   const { origin, snapshot, data } = readBackup(source, progress)
   const { fileSystem } = directory
   const store = openStore(origin.protocol, directory.absolute, {
@@ -108,7 +111,7 @@ async function unpackFile(source: Path, directory: Path, progress: Progress): Pr
     for (const chunk of data) await incoming.write(chunk)
     await incoming.finish()
     await markRestored(store, origin)
-    return origin
+    return { origin, position: positionOfBackup({ origin, snapshot }), warnings: [] }
   } finally {
     store.close()
   }

@@ -7,8 +7,9 @@
  * @see etcd's `--force-new-cluster`
  */
 
+import assert from 'node:assert/strict'
 import { HoldfastError, LogLockedError, unfinishedRestoreName } from 'holdfast'
-import { CliUsageError, InconclusiveError, type Progress } from 'holdfast/cli'
+import { CliUsageError, InconclusiveError, type Progress, type ReportFields } from 'holdfast/cli'
 import {
   flushDirectorySync,
   GrowingFile,
@@ -27,6 +28,8 @@ import { clusterExtension } from './tool-extension.ts'
 
 export interface Restored {
   readonly origin: BackupOrigin
+  /** How far the restored data reaches, in the fields that `verify` prints for the source. */
+  readonly position: ReportFields
   readonly warnings: readonly string[]
 }
 
@@ -71,7 +74,7 @@ export async function copySurvivor(source: Path, copy: Path, options: SurvivorOp
   const result = await tryReadAsync(() => prepareCopy(copy, origin, options))
   if (isIntegrityError(result)) throw new DamagedSurvivorError(source, result)
   const marks = listMarks(identity).map((mark) => `the member's store was marked as ${mark}`)
-  return { origin, warnings: [...marks, ...result] }
+  return { origin, position: result.position, warnings: [...marks, ...result.warnings] }
 }
 
 /** Holds a shared lock, which needs no write access and keeps the member from starting. */
@@ -140,8 +143,12 @@ async function copyFile(source: Path, target: Path, bytes: number, progress: Pro
   }
 }
 
-/** Marks the copy as restored, and checks that it can start. Returns warnings, and throws the damage that matters. */
-async function prepareCopy(copy: Path, origin: BackupOrigin, options: SurvivorOptions): Promise<string[]> {
+/** Marks the copy as restored, and checks that it can start. Throws the damage that matters. */
+async function prepareCopy(
+  copy: Path,
+  origin: BackupOrigin,
+  options: SurvivorOptions,
+): Promise<Omit<Restored, 'origin'>> {
   const change = async (work: (store: Store) => Promise<void>): Promise<StoreCheck[]> => {
     const store = openStore(origin.protocol, copy.absolute, {
       name: copy.absolute,
@@ -177,7 +184,9 @@ async function prepareCopy(copy: Path, origin: BackupOrigin, options: SurvivorOp
     )
   if (isDamaged)
     warnings.push('the member has damaged snapshots or entries, which the new cluster does not need')
-  return warnings
+  const position = checks.find(({ directory }) => directory === '.')?.position
+  assert(position !== undefined, 'the log of a member has a position')
+  return { position, warnings }
 }
 
 /**

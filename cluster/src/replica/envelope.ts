@@ -92,7 +92,7 @@ export function encodeEnvelope(envelope: Omit<Envelope, keyof LeaderStamp>): Uin
 
 /**
  * Encodes an entry that advances the revision to `minRevision`, and by at least 10^9. Append
- * it to a log that was restored from a backup, so that no fencing token is issued twice.
+ * it to a log that was restored from a backup, so that later commands get unique fencing tokens.
  *
  * @param minVersion The machine's `minVersion`, which takes effect if the log has no command yet.
  * @throws {InvalidArgumentError} If `minRevision` is not a non-negative safe integer.

@@ -4,6 +4,7 @@
  */
 export { describeCachedReads, type StoreCheck, verifyStores } from '../../cli/check-stores.ts'
 export { decodeCbor } from '../../cli/decoder.ts'
+export { formatPosition } from '../../cli/format.ts'
 export { writeError, writeLines } from '../../cli/output.ts'
 export { noProgress, withProgress } from '../../cli/progress.ts'
 export { BadSectors } from '../../cli/stores/bad-sectors.ts'

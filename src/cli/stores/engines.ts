@@ -22,13 +22,19 @@ import { describeTermlessLog, type LogTermView } from '../../storage/snapshots/i
 import { type Decoder, decoderFor } from '../decoder.ts'
 import { InconclusiveError } from '../errors.ts'
 import type { EngineRecords, PositionedEntry } from '../extension.ts'
-import { type Item, isIntegrityError, readMeta, tryRead } from './store.ts'
+import { type Item, isIntegrityError, type ReportFields, readMeta, readSummary, tryRead } from './store.ts'
 
 /** A log in a state machine's numbering. */
 export interface LogPositions extends LogTermView {
   /** Returns the log's own index of the entry that follows `applied`. */
   indexAfter(applied: LogId): number
   toEntry(entry: LogEntry): PositionedEntry
+  /**
+   * Returns the fields of the summary by which the nodes of a cluster are compared.
+   *
+   * @param snapshot The newest snapshot. It is ahead of the log if the node has received it but not installed it.
+   */
+  describeEnd(snapshot: LogId | undefined): ReportFields
 }
 
 export interface EngineAdapter {
@@ -103,6 +109,8 @@ function raft(view: LogView, isCorrupt: boolean, records: EngineRecords | undefi
     if (records?.decodeEntry) return records.decodeEntry(toEntry(entry).data, entry.index)
     return isBareNoop(entry.value) ? {} : { data: entryData(entry.value), decoder }
   }
+  const contains = (id: LogId): boolean =>
+    boundary.index <= id.index && id.index <= lastIndex && term(id.index) === id.term
   return {
     kind: 'Raft storage',
     isDense: true,
@@ -113,8 +121,14 @@ function raft(view: LogView, isCorrupt: boolean, records: EngineRecords | undefi
       lastIndex,
       term,
       indexAfter: ({ index }) => index + 1,
-      contains: (id) => boundary.index <= id.index && id.index <= lastIndex && term(id.index) === id.term,
+      contains,
       toEntry,
+      describeEnd: (snapshot) => ({
+        lastEntry:
+          snapshot && snapshot.index > boundary.index && !contains(snapshot)
+            ? { index: snapshot.index, term: snapshot.term }
+            : { index: lastIndex, term: term(lastIndex) },
+      }),
     },
     summary: {
       term: () => vote.currentTerm,
@@ -174,6 +188,12 @@ function paxos(view: LogView, records: EngineRecords | undefined): EngineAdapter
       ...describeTermlessLog(view, decidedIndex),
       indexAfter: ({ index }) => index,
       toEntry: ({ index, value }) => ({ index: index + 1, term: 0, data: dataOf(value) }),
+      describeEnd: (snapshot) =>
+        readSummary({
+          acceptedRound: () => storage.getAcceptedRound(),
+          nextIndex: () => Math.max(view.nextIndex, snapshot?.index ?? 0),
+          decidedIndex: () => Math.max(storage.getDecidedIdx(), snapshot?.index ?? 0),
+        }),
     },
     summary: {
       promise: () => storage.getPromise(),

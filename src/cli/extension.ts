@@ -12,7 +12,7 @@ export interface ToolExtension {
   readLog(log: LogView): EngineRecords | undefined
   /** Returns the fields that describe the position of a snapshot. Default: its index and term. */
   describeSnapshot?(snapshot: SnapshotInfo): ReportFields | undefined
-  /** Verifies a file, such as a backup, for `verify` and `inspect`. Default: the tools accept only directories. */
+  /** Verifies a file, such as a backup, for `verify` and `inspect`. Default: they accept only directories. */
   verifyFile?(path: string, fileSystem: FileSystem, progress: Progress): FileCheck
 }
 
@@ -22,7 +22,7 @@ export interface FileCheck {
   readonly kind: string
   /** The number of bytes that were read. */
   readonly bytes: number
-  /** How far the file's data reaches, in the fields that `verify` prints for a log, so that they can be compared. */
+  /** How far the file's data reaches. Use the fields of the position that `verify` prints for a log. */
   readonly position?: ReportFields | undefined
   readonly errors: readonly HoldfastError[]
 }

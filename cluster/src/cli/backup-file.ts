@@ -136,7 +136,7 @@ export function describeBackup({ origin, snapshot }: Backup): string {
   return `backup of ${origin.protocol} cluster "${origin.cluster}" as of ${time}`
 }
 
-/** Returns the fields that `verify` prints for a member, as far as a backup has them. All of its entries are committed. */
+/** Returns those fields of a member's position that a backup has. All of its entries are committed. */
 export function positionOfBackup({ origin, snapshot: { index, term } }: Backup): ReportFields {
   return origin.protocol === 'raft' ? { lastEntry: { index, term } } : { decidedIndex: index }
 }

@@ -41,7 +41,7 @@ export async function restore(
   await writeLines([
     `${to} is the store of the first member of a new ${origin.protocol} cluster.`,
     formatPosition(position),
-    'Writes after this position are lost. Before you start the member, compare it with the position that "holdfast-cluster verify" prints for every other survivor and backup.',
+    'It lacks all later writes. First make sure that no other survivor or backup is newer: "holdfast-cluster verify" prints their positions.',
     'Restore on this one host only, because each restored store starts a cluster of its own.',
     `Open it as the only founder, with a cluster name other than ${JSON.stringify(origin.cluster)}. Then add members with empty stores.`,
     'Never start a member of the old cluster again.',

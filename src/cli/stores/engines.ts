@@ -32,7 +32,7 @@ export interface LogPositions extends LogTermView {
   /**
    * Returns the fields of the summary by which the nodes of a cluster are compared.
    *
-   * @param snapshot The newest snapshot. It is ahead of the log if the node has received it but not installed it.
+   * @param snapshot The newest snapshot, which is ahead of the log until the node has installed it.
    */
   describeEnd(snapshot: LogId | undefined): ReportFields
 }

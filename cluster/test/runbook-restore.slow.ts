@@ -1,7 +1,6 @@
 /** Follows the passages of cluster/docs/runbook.md that choose the data to keep, on real files. */
 
 import { join } from 'node:path'
-import { setImmediate } from 'node:timers/promises'
 import { openLogView } from 'holdfast'
 import { type Ballot, compareBallots, zeroBallot } from 'holdfast/paxos'
 import type { LogId } from 'holdfast/raft'
@@ -80,7 +79,7 @@ async function write(kv: KeyValue, prefix: string, count: number): Promise<strin
   return keys
 }
 
-/** Cuts the leader off, and has it store commands for these keys, which no quorum will ever have. */
+/** Cuts the leader off, and has it store an entry for each key, which no quorum will ever have. */
 async function writeUndecided(
   site: ReturnType<typeof createSite>,
   leader: KeyValue,
@@ -90,16 +89,16 @@ async function writeUndecided(
   // If its connections broke instead, a Paxos leader would notice at once.
   const silence = { kind: 'delay', delaySteps: 2 ** 40 } as const
   site.network.inject({ ...silence, from: id }, { ...silence, to: id })
-  for (const key of keys) {
-    leader.put(key, 'undecided', { idempotencyKey: key }).catch(() => undefined)
-    // The commands of one turn would share an entry.
-    await setImmediate()
-    await setImmediate()
-  }
-  await vi.waitUntil(() => {
+  const countStored = (): number => {
     using log = openLogView(site.directoryOf(leader))
-    return [...log.entries(log.firstIndex)].some(({ value }) => Buffer.from(value).includes('undecided'))
-  }, timeoutMs)
+    return [...log.entries(log.firstIndex)].filter(({ value }) => Buffer.from(value).includes('undecided'))
+      .length
+  }
+  for (const [at, key] of keys.entries()) {
+    leader.put(key, 'undecided', { idempotencyKey: key }).catch(() => undefined)
+    // Concurrent commands would share an entry.
+    await vi.waitUntil(() => countStored() > at, { timeout: timeoutMs, interval: 1 })
+  }
   await leader.close()
 }
 
@@ -147,7 +146,7 @@ forEachProtocol((protocol, test) => {
       const isCutOff = fate === 'was a leader that was cut off'
       const survivor = isCutOff ? leader : third
       // Its log becomes longer than that of the backup.
-      if (isCutOff) await writeUndecided(site, leader, [...'abcdefghijklmnopqrstuvwxyz'])
+      if (isCutOff) await writeUndecided(site, leader, [...'abcdefghij'])
       else if (fate === 'was down') await third.close()
       await vi.waitUntil(
         () => !isCutOff || [second, third].some(({ member }) => member.status.role === 'leader'),

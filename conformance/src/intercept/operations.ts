@@ -102,8 +102,10 @@ export function* exists(calls: SystemCalls, path: Path): Operation<boolean> {
 }
 
 export function toOptions(options: GivenOptions, defaultFlag: string): FileOptions {
-  const given = typeof options === 'string' ? { encoding: options } : options
-  return { ...given, flag: given?.flag || defaultFlag }
+  // Node.js also reads inherited properties.
+  const { encoding, mode, flag, flush, signal } =
+    typeof options === 'string' ? { encoding: options } : Object(options)
+  return { encoding, mode, flag: flag || defaultFlag, flush, signal }
 }
 
 export function throwIfAborted(signal: AbortSignal | undefined): void {

@@ -23,7 +23,7 @@ function needsLoader(
   // Node.js also fails on the import of a directory, and of a type without the keyword `type`.
   return (
     /\.[cm]?ts$/.test(new URL(adapterUrl).pathname) &&
-    (name === 'SyntaxError' || code === 'ERR_UNSUPPORTED_DIR_IMPORT')
+    ((name === 'SyntaxError' && code === undefined) || code === 'ERR_UNSUPPORTED_DIR_IMPORT')
   )
 }
 

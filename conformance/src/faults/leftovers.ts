@@ -21,8 +21,6 @@ const countTimers = (): number => process.getActiveResourcesInfo().filter((name)
 export class Leftovers {
   /** Held, because recent versions of Node.js throw an uncaught error when they collect an open handle. */
   #handles: FileHandle[] = []
-  /** Those that were started during the current history. */
-  #timers: NodeJS.Timeout[] = []
   #earlierTimers = 0
 
   /** Must run before a store is loaded, because the store may keep references to the functions. */
@@ -33,23 +31,19 @@ export class Leftovers {
         return handle
       }),
     )
-    for (const name of ['setTimeout', 'setInterval'])
-      afterEachCall<NodeJS.Timeout>(globalThis, name, (timer) => {
-        this.#timers.push(timer)
-        return timer
-      })
+    // Node.js lists only the timers that are referenced. This process exits explicitly, so all of them can be.
+    const timer = setTimeout(() => undefined)
+    clearTimeout(timer)
+    Object.getPrototypeOf(timer).unref = timer.ref
     syncBuiltinESMExports()
   }
 
   startHistory(): void {
-    this.#timers = []
     this.#earlierTimers = countTimers()
   }
 
   endHistory(): Leftover | undefined {
     this.#handles = this.#handles.filter(({ fd }) => fd >= 0)
-    // Node.js lists only the timers that are referenced.
-    for (const timer of this.#timers) timer.ref()
     if (countTimers() > this.#earlierTimers) return 'a timer'
     // A new descriptor gets the lowest number that is free.
     const descriptor = fs.openSync(new URL(import.meta.url), 'r')

@@ -20,7 +20,9 @@ const maxStackLength = 8000
 export function reportUncaughtErrors(): void {
   process.on('uncaughtExceptionMonitor', (error: unknown) => {
     const isError = error instanceof Error || types.isNativeError(error)
-    const [headline = ''] = (isError ? `${error.name}: ${error.message}` : inspect(error)).split('\n', 1)
+    // The ID of a finding leaves out what is quoted.
+    const text = isError ? `${error.name}: ${error.message}` : inspect(error).replaceAll("'", '')
+    const [headline = ''] = text.split('\n', 1)
     const report = { headline: headline.slice(0, 300), stack: inspect(error).slice(0, maxStackLength) }
     writeSync(uncaughtErrorDescriptor, `${JSON.stringify(report)}\n`)
   })

@@ -19,7 +19,9 @@ describe('an uncaught error', () => {
       'uncaught-fsync': 'Error: EBADF: bad file descriptor, fsync',
       'uncaught-rename': 'Error: ENOENT: no such file or directory, rename',
       'unhandled-rejection': 'Error: ENOENT: no such file or directory, open',
-      'uncaught-object': "{ reason: 'no error' }",
+      'uncaught-object': '{ reason: no error }',
+      'uncaught-size': "TypeError: Cannot read properties of undefined (reading 'size')",
+      'uncaught-name': "TypeError: Cannot read properties of undefined (reading 'name')",
     }
     const ids = Object.entries(messages).map(([accident, message]) => {
       const { findings, output } = crashTest([json(`with=${accident}`), ...shortRun])
@@ -79,6 +81,18 @@ test('a race that strikes after recoveries is one finding, which blames no fault
     findings.flatMap(({ cause, related }) => [cause, ...related]),
     output,
   ).toContainEqual(expect.stringContaining('depends on chance'))
+})
+
+test('a missing sync is named, although the store skips it only by chance', () => {
+  const { findings, output } = crashTest([
+    json('with=moody-file'),
+    '--fault=power-loss',
+    '--effort=0.05',
+    seed,
+  ])
+  expect(findings, output).toContainEqual(
+    expect.objectContaining({ cause: 'set leaves its write to store/db.json.new unsynced' }),
+  )
 })
 
 describe('a correct store without close', () => {

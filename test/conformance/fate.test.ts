@@ -39,6 +39,7 @@ test.each<[string, (Survival | undefined)[], string]>([
       point,
       hasData: true,
       survivesKill: async () => true,
+      findRoutineFiles: async () => () => false,
       check: async (disk) => ({
         violation: disk.hash() === failing ? { rule: 'unusable', text: 'failed' } : undefined,
         trace: [],

@@ -80,6 +80,12 @@ test.each(['pauses=0.01', 'pauses=0.3', 'pauses=0.03&with=checksum'])(
   },
 )
 
+test('a known race does not hide an error that depends on chance', () => {
+  const store = adapter('json.mjs?with=no-queue&pauses=0.3&with=uncaught-bug&accidents=0.01')
+  const { status, output } = powerLoss(store, known('03137220'))
+  expect([status, output]).toEqual([1, expect.stringContaining('path.flush is not a function')])
+})
+
 test('a race that needs the order of the recorder is found without a fault', () => {
   const { findings, output } = powerLoss(adapter('json.mjs?with=no-queue&with=pauses-if-recorded'), '--bail')
   expect(findings, output).toMatchObject([{ id: '03137220' }])

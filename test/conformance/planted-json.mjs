@@ -6,6 +6,7 @@ import { randomUUID } from 'node:crypto'
 import fs from 'node:fs'
 import { open, readFile, rename, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
+import { setInterval } from 'node:timers'
 import { setTimeout } from 'node:timers/promises'
 import { crc32 } from 'node:zlib'
 import { defineAdapter } from '../../conformance/dist/index.js'
@@ -40,6 +41,8 @@ const accidents = {
   'uncaught-rename': (path) => fs.rename(`${path}.missing`, path, rethrow),
   'unhandled-rejection': (path) => readFile(`${path}.missing`),
   'uncaught-object': () => setImmediate(rethrow, { reason: 'no error' }),
+  'uncaught-size': (path) => setImmediate(() => path.missing.size),
+  'uncaught-name': (path) => setImmediate(() => path.missing.name),
   'uncaught-bug': (path) =>
     setImmediate(function flushLater() {
       path.flush()
@@ -49,9 +52,12 @@ const accidents = {
 async function save(store, text) {
   const { directory, path } = store
   for (const [name, accident] of Object.entries(accidents))
-    if (has(name)) await new Promise(() => void accident(path))
+    if (has(name) && Math.random() < Number(query.get('accidents') ?? 1))
+      await new Promise(() => void accident(path))
   const temporary = has('no-queue') ? `${path}.${randomUUID()}.tmp` : `${path}.new`
-  await writeFile(temporary, text, { flush: !has('lazy-file') })
+  await writeFile(temporary, text, {
+    flush: !has('lazy-file') && !(has('moody-file') && Math.random() < 0.5),
+  })
   // Stands for a busy thread pool.
   if (Math.random() < Number(query.get('pauses'))) await setTimeout(20)
   if (has('pauses-if-recorded') && /recording|faults/.test(process.argv.at(-1)) && store.saves++ % 7 === 0)

@@ -9,49 +9,44 @@ import { toSteps } from './draw-steps.ts'
 import type { Target, Trial } from './fault-mode.ts'
 import { inProcessMode } from './in-process.ts'
 import { noCrash, powerLossMode } from './power-loss.ts'
-import { isAlike, isSameMismatch } from './symptoms.ts'
+import { describeSymptom, isAlike } from './symptoms.ts'
 
 /** Reading the store after each step of a longer history would take quadratic time. */
 const maxObservedSteps = 200
 const repeats = 4
-/** Many crashes belong to one recording, which is repeated only once for all of them. */
-const erraticFailures = new WeakMap<readonly Event[], Trial | undefined>()
 
-/** Returns a trial that fails in the same way without any fault, if there is one. */
+/**
+ * Returns a trial that fails in the same way without any fault, if there is one. It has `isErratic` set if it does
+ * so only sometimes.
+ */
 export async function findFailingControl(target: Target, trial: Trial): Promise<Trial | undefined> {
+  const { events } = trial
   const violation = trial.violation as Violation
-  if (trial.events === undefined) return undefined
-  for (const control of listControls(trial.events)) {
+  if (events === undefined) return undefined
+  const isSame = (result: Trial): boolean =>
+    describeMismatch(result.violation) === describeMismatch(violation)
+  for (const control of listControls(events)) {
     const result = await replay(target, control)
-    if (isSameMismatch(result.violation, violation)) return result
+    if (isSame(result)) return result
   }
+  const erratic = await findErraticFailure(target, withReopens(events))
+  if (erratic && isAlike(erratic.violation, violation)) return { ...erratic, isErratic: true }
   if (target.recorder === undefined) return undefined
   // A recorder slows the syncs down, so overlapping calls may reach an order there that is rare without it.
-  const recorded = await powerLossMode.replay(target, withReopens(trial.events)[0], noCrash)
-  return isSameMismatch(recorded.violation, violation) ? { ...recorded, mode: powerLossMode } : undefined
+  const recorded = await powerLossMode.replay(target, withReopens(events)[0], noCrash)
+  return isSame(recorded) ? { ...recorded, mode: powerLossMode } : undefined
 }
 
 /**
- * Returns a trial that fails like `trial` without any fault, but only in some replays of its history. A bug that
- * depends on chance, such as on the seed of a hash table, may be likely enough to repeat with a fault, and still miss
- * a control.
+ * Replays a control several times, and returns a failing trial if the outcomes differ. A race can be likely enough
+ * to strike in every run with the fault, and still miss a single control.
  */
-export async function findErraticFailure(
-  target: Target,
-  { history, violation }: Trial,
-): Promise<Trial | undefined> {
-  if (history === undefined) return undefined
-  if (!erraticFailures.has(history)) erraticFailures.set(history, await compareReplays(target, history))
-  const erratic = erraticFailures.get(history)
-  return isAlike(erratic?.violation, violation as Violation) ? erratic : undefined
-}
-
-/** Returns a failing trial if the outcomes of several replays differ. */
-async function compareReplays(target: Target, history: readonly Event[]): Promise<Trial | undefined> {
-  const first = await replay(target, withReopens(history))
+async function findErraticFailure(target: Target, control: Control): Promise<Trial | undefined> {
+  const first = await replay(target, control)
   for (let count = 1; count < repeats; count++) {
-    const next = await replay(target, withReopens(history))
-    if (next.violation?.item !== first.violation?.item) return first.violation ? first : next
+    const next = await replay(target, control)
+    if (describeMismatch(next.violation) !== describeMismatch(first.violation))
+      return first.violation ? first : next
   }
   return undefined
 }
@@ -76,3 +71,10 @@ function* listControls(events: readonly Event[]): Generator<Control> {
   const completed = steady.filter(({ kind }, at) => kind !== 'started' || steady[at + 1]?.kind !== 'crashed')
   if (completed.length < steady.length) yield withReopens(completed)
 }
+
+/**
+ * Includes the key or entry that is wrong. Otherwise, a control that loses one key without any fault would be
+ * taken to explain the loss of a different key after a fault.
+ */
+const describeMismatch = (violation: Violation | undefined): string | undefined =>
+  violation && `${describeSymptom(violation)} ${violation.item}`

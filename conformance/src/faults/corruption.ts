@@ -96,8 +96,9 @@ async function checkCorruption(closed: ClosedStore, source: Source): Promise<Tri
     needsIoError: true,
     cause: `${describeSymptom(violation)} after corruption of ${file} (${text.split(' ')[0]})`,
     trace: [...history, text, 'restart', ...trace],
-    // A replay would go on to other corruptions.
-    repeat: () => checkCorruption(closed, recorded(draw.choices)),
+    recheck: () => checkRecovery(target, corrupted, before, callSeed),
+    // The control has shown that the files were intact before.
+    needsNoRerun: true,
   }
 }
 

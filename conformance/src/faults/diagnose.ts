@@ -145,6 +145,9 @@ export async function diagnose(crash: Crash, survivors: Survivors): Promise<Verd
     needsLoss: state.lost.length > 0,
     isBeforeData: !crash.hasData,
     isStrictPosix: state.model === 'posix',
+    recheck: () => checkState(crash, state.survivors),
+    // The recording shows that the store has acknowledged a call without syncing a change that matters.
+    needsNoRerun: state.lost.some((change) => acknowledgedPhase(change) !== undefined),
   }
   return { ...describeState(state), ...diagnosis, shrinkLosses: () => shrinkLosses(state) }
 }

@@ -50,8 +50,10 @@ export interface Verdict extends Diagnosis {
   readonly trace: readonly string[]
   /** What led to the violation, if that includes a fault. See `controls.ts`. */
   readonly events?: readonly Event[] | undefined
-  /** All events of the recording from which the crash was taken. */
-  readonly history?: readonly Event[] | undefined
+  /** Checks the same files again with the same calls, to see whether the violation repeats. */
+  readonly recheck?: (() => Promise<Verdict>) | undefined
+  /** Whether {@link recheck} is enough to confirm the cause, however the run before the fault may vary. */
+  readonly needsNoRerun?: boolean | undefined
   /** Returns the evidence for a state with as few lost changes as possible. It runs further checks. */
   readonly shrinkLosses?: (() => Promise<Verdict>) | undefined
   readonly timeline?: readonly TimelineMark[] | undefined
@@ -72,7 +74,7 @@ export interface Trial extends Verdict {
    * Runs the trial again, to see whether its violation repeats. Resolves with `undefined` if that run cannot tell.
    * Default: {@link FaultMode.replay}.
    */
-  readonly repeat?: () => Promise<Verdict | undefined>
+  readonly rerun?: () => Promise<Verdict | undefined>
   /** The pattern among the known findings that matches the violation. */
   readonly knownAs?: string | undefined
   /** A gap in the coverage, or advice. It does not fail the test. */

@@ -93,7 +93,6 @@ export async function checkCrash(
   return (
     (await blameFirstCrash(recording.scenario, verdict)) ?? {
       ...verdict,
-      history: recording.root.events,
       shrinkLosses: async () => await withRecovery(sample, crash, await shrinkLosses()),
     }
   )
@@ -169,10 +168,18 @@ const locateCrash = ({ scenario, points }: Recording, sample: Sample<StorePoint>
 
 async function runCrash(sample: Sample<StorePoint>): Promise<Trial> {
   const { recording } = sample.point.promises
-  const verdict = await checkCrash(recording.scenario.target, sample)
+  const { target } = recording.scenario
+  const verdict = await checkCrash(target, sample)
+  const trial = { ...emptyTrial, ...verdict, counts: { 'crash states': 1 } }
   // Locating a crash scans all points, and only a failure needs a token.
-  const location = verdict.violation && locateCrash(recording, sample)
-  return { ...emptyTrial, ...verdict, ...location, counts: { 'crash states': 1 } }
+  if (verdict.violation === undefined) return trial
+  const { steps, faultParams } = locateCrash(recording, sample)
+  const rerun = async (): Promise<Verdict | undefined> => {
+    const again = await powerLossMode.replay(target, steps, faultParams)
+    // A run that misses the crash point, as when the names of files vary, says nothing about the store.
+    return again.violation !== undefined || 'crash states' in again.counts ? again : undefined
+  }
+  return { ...trial, steps, faultParams, rerun }
 }
 
 /** No site matches these parameters, so a replay only records the history. */
@@ -195,7 +202,7 @@ export function recordedTrial(recording: Recording): Trial {
     disk: files,
     trace: formatEvents(events),
     counts: {},
-    ...(scenario.origin && { events, history: recording.root.events }),
+    ...(scenario.origin && { events }),
   }
 }
 

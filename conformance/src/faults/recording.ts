@@ -183,11 +183,6 @@ export class Recording {
     })
   }
 
-  /** The run on a new store and without a fault from which this one derives. */
-  get root(): Recording {
-    return this.scenario.origin?.point.promises.recording ?? this.#tampering?.baseline ?? this
-  }
-
   /** The crash points before the step that shows a violation, if one does. */
   get points(): StorePoint[] {
     if (this.blindSpot) return []

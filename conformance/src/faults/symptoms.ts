@@ -6,16 +6,16 @@ import { maskNumbers } from '../trace/file-roles.ts'
 export const isError = ({ rule, source, checkerStatus }: Violation): boolean =>
   checkerStatus === undefined && (rule === 'unusable' || source !== undefined)
 
-export const wrongData = 'wrong data'
-
 /** Omits the paths, numbers and data that vary. An error message is returned in quotes. */
 export function describeSymptom(violation: Violation): string {
   const { rule, text, checkerStatus } = violation
   // A checker's message usually quotes the data.
   if (checkerStatus !== undefined) return `a rejected state (${checkerStatus})`
   if (!isError(violation))
-    return { lost: 'missing data', 'wrong-result': 'a wrong result' }[rule as string] ?? wrongData
+    return { lost: 'missing data', 'wrong-result': 'a wrong result' }[rule as string] ?? 'wrong data'
   const general = text
+    // Quoted text is dropped as data, but this property is all that tells one such TypeError from another.
+    .replace(/\((reading|setting) '(\w+)'\)/, '($1 $2)')
     // A Rust panic quotes its thread before it names its place.
     .replace(/thread '[^']*' /, '')
     .replaceAll(/Error: (Before replying to \w+, )?|\S*\/holdfast-\w+\//g, (found) =>
@@ -33,13 +33,6 @@ export const identifySymptom = (violation: Violation): string =>
 
 export const isAlike = (one: Violation | undefined, other: Violation): one is Violation =>
   one !== undefined && identifySymptom(one) === identifySymptom(other)
-
-/**
- * Also compares the key or entry that is wrong. Otherwise, a run that loses one key would be taken to repeat or to
- * explain the loss of a different key.
- */
-export const isSameMismatch = (one: Violation | undefined, other: Violation): boolean =>
-  one !== undefined && describeSymptom(one) === describeSymptom(other) && one.item === other.item
 
 /**
  * Like {@link describeSymptom}, but omits the error, because one torn write can cause many different ones.

@@ -207,7 +207,7 @@ async function inject(attempt: Attempt): Promise<InjectionTrial> {
     site: tested?.site,
     hitCall,
     // If strace misses the call, the rerun says nothing about the store.
-    repeat: () => inject(attempt).then((again) => (again.hitCall === hitCall ? again : undefined)),
+    rerun: () => inject(attempt).then((again) => (again.hitCall === hitCall ? again : undefined)),
   }
 }
 

@@ -41,9 +41,9 @@ class CrashChecker {
     }
     const verdict = await diagnose(crash, survivorsOf(sample, this.#fileSystem))
     const faultParams = verdict.violation === undefined ? [] : encodeSample(this.#recorded.points, sample)
-    // A replay would record the program again, and no two of its recordings need be alike.
-    const repeat = () => this.#check(point, verdict.disk as DiskState, 'crash')
-    return { ...verdict, steps: [], faultParams, repeat, counts: { 'crash states': 1 } }
+    // A kill has a cached verdict, and no two recordings of a program need be alike.
+    const recheck = () => this.#check(point, verdict.disk as DiskState, 'crash')
+    return { ...verdict, steps: [], faultParams, recheck, needsNoRerun: true, counts: { 'crash states': 1 } }
   }
 
   async #check(point: Point, disk: DiskState, crash: string): Promise<Verdict> {

@@ -4,13 +4,15 @@
  */
 import { IncompleteError } from '../core/incomplete-error.ts'
 import type { Violation } from '../core/oracle.ts'
-import { findErraticFailure, findFailingControl } from '../faults/controls.ts'
-import type { FaultMode, Target, Trial } from '../faults/fault-mode.ts'
-import { describeSymptom, identifySymptom, isSameMismatch, wrongData } from '../faults/symptoms.ts'
+import { findFailingControl } from '../faults/controls.ts'
+import type { FaultMode, Target, Trial, Verdict } from '../faults/fault-mode.ts'
+import { describeEffect, describeSymptom, identifySymptom } from '../faults/symptoms.ts'
 import { bugOf, explanationsOf, severityOf } from './findings.ts'
 import { isKnownBug, type KnownFindings, matchKnown } from './known-findings.ts'
 
-const repeats = 3
+/** A race may strike in most runs. Rechecks are cheap, so there are enough to see it miss. */
+const rechecks = 10
+const reruns = 3
 
 export class Blame {
   readonly #mode: FaultMode
@@ -33,25 +35,36 @@ export class Blame {
     // A finding that the user has listed must keep its ID, even in a run in which it does not repeat.
     const isKnown = isKnownBug(this.#known, this.#target, bugOf(matchKnown(trial, this.#known)) as string)
     if (!isKnown && !(await this.#repeats(trial))) return asErratic(trial)
-    const erratic = await findErraticFailure(this.#target, trial)
-    if (erratic !== undefined) return { ...asErratic(erratic), counts: trial.counts }
     const control = await findFailingControl(this.#target, trial)
-    if (control !== undefined) return { ...(await this.check(control)), counts: trial.counts }
+    if (control !== undefined)
+      return { ...(control.isErratic ? asErratic(control) : await this.check(control)), counts: trial.counts }
     this.#confirmed.add(key)
     return trial
   }
 
+  /** Chance can play a part in the calls after a crash, and in the run that has produced its files. */
   async #repeats(trial: Trial): Promise<boolean> {
-    const { steps, faultParams, violation, mode = this.#mode } = trial
-    const { repeat = () => mode.replay(this.#target, steps, faultParams) } = trial
-    for (let count = 0; count < repeats; count++) {
-      const again = await repeat().catch((error) => {
-        if (!(error instanceof IncompleteError)) throw error
-      })
-      if (again && !isSameMismatch(again.violation, violation as Violation)) return false
-    }
-    return true
+    const { steps, faultParams, recheck, needsNoRerun, mode = this.#mode } = trial
+    const { rerun = () => mode.replay(this.#target, steps, faultParams) } = trial
+    if (recheck !== undefined && !(await failsEachTime(trial, recheck, rechecks))) return false
+    return needsNoRerun || (await failsEachTime(trial, rerun, reruns))
   }
+}
+
+async function failsEachTime(
+  trial: Trial,
+  run: () => Promise<Verdict | undefined>,
+  count: number,
+): Promise<boolean> {
+  // The message of an error may quote something that varies, such as the name of a file.
+  const describe = ({ violation }: Verdict) => violation && `${describeEffect(violation)} ${violation.item}`
+  for (let at = 0; at < count; at++) {
+    const again = await run().catch((error) => {
+      if (!(error instanceof IncompleteError)) throw error
+    })
+    if (again && describe(again) !== describe(trial)) return false
+  }
+  return true
 }
 
 /**
@@ -66,6 +79,6 @@ function asErratic(trial: Trial): Trial {
     isErratic: true,
     cause: `${describeSymptom(violation)} that depends on chance, as in a race`,
     bug: identifySymptom(violation),
-    explainedBy: [bugOf(trial) as string, ...explanationsOf(trial), wrongData],
+    explainedBy: [bugOf(trial) as string, ...explanationsOf(trial)],
   }
 }

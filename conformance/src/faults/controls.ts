@@ -29,8 +29,8 @@ export async function findFailingControl(target: Target, trial: Trial): Promise<
     const result = await replay(target, control)
     if (isSame(result)) return result
   }
-  const erratic = await findErraticFailure(target, withReopens(events))
-  if (erratic && isAlike(erratic.violation, violation)) return { ...erratic, isErratic: true }
+  const erratic = await findErraticFailure(target, withReopens(events), violation)
+  if (erratic !== undefined) return { ...erratic, isErratic: true }
   if (target.recorder === undefined) return undefined
   // A recorder slows the syncs down, so overlapping calls may reach an order there that is rare without it.
   const recorded = await powerLossMode.replay(target, withReopens(events)[0], noCrash)
@@ -38,17 +38,18 @@ export async function findFailingControl(target: Target, trial: Trial): Promise<
 }
 
 /**
- * Replays a control several times, and returns a failing trial if the outcomes differ. A race can be likely enough
- * to strike in every run with the fault, and still miss a single control.
+ * Replays a control several times. If the outcomes differ, returns one that is like `violation`. A race can be
+ * likely enough to strike in every run with the fault, and still miss a single control.
  */
-async function findErraticFailure(target: Target, control: Control): Promise<Trial | undefined> {
-  const first = await replay(target, control)
-  for (let count = 1; count < repeats; count++) {
-    const next = await replay(target, control)
-    if (describeMismatch(next.violation) !== describeMismatch(first.violation))
-      return first.violation ? first : next
-  }
-  return undefined
+async function findErraticFailure(
+  target: Target,
+  control: Control,
+  violation: Violation,
+): Promise<Trial | undefined> {
+  const results: Trial[] = []
+  while (results.length < repeats) results.push(await replay(target, control))
+  const outcomes = new Set(results.map((result) => describeMismatch(result.violation)))
+  return outcomes.size > 1 ? results.find((result) => isAlike(result.violation, violation)) : undefined
 }
 
 type Control = readonly [steps: readonly StepChoices[], readsRarely: boolean]

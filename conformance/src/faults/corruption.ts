@@ -66,8 +66,10 @@ function corrupt(disk: DiskState, draw: Draw): readonly [string, DiskState] {
   return [`swap ${path} and ${other.path}`, swapped.setName(other.directory, other.name, node, '')]
 }
 
-async function checkCorruption(closed: ClosedStore, source: Source): Promise<Trial> {
-  const { target, subject, steps, oracle, disk } = closed
+async function checkCorruption(
+  { target, subject, steps, oracle, disk }: ClosedStore,
+  source: Source,
+): Promise<Trial> {
   const draw = new Draw(source)
   const [text, corrupted] = corrupt(disk, draw)
   const trial = {

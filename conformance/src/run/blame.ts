@@ -34,20 +34,17 @@ export class Blame {
     if (trial.violation === undefined || trial.violation.isHang || this.#confirmed.has(key)) return trial
     // A finding that the user has listed must keep its ID, even in a run in which it does not repeat.
     const isKnown = isKnownBug(this.#known, this.#target, bugOf(matchKnown(trial, this.#known)) as string)
-    if (!isKnown && !(await this.#repeats(trial))) return asErratic(trial)
+    const { steps, faultParams, recheck, needsNoRerun, mode = this.#mode } = trial
+    const { rerun = () => mode.replay(this.#target, steps, faultParams) } = trial
+    // Chance can play a part in the calls after a crash.
+    if (!isKnown && recheck && !(await failsEachTime(trial, recheck, rechecks))) return asErratic(trial)
     const control = await findFailingControl(this.#target, trial)
     if (control !== undefined)
       return { ...(control.isErratic ? asErratic(control) : await this.check(control)), counts: trial.counts }
+    // It can also play a part in the run that has left the files. This check comes last, because it costs most.
+    if (!isKnown && !needsNoRerun && !(await failsEachTime(trial, rerun, reruns))) return asErratic(trial)
     this.#confirmed.add(key)
     return trial
-  }
-
-  /** Chance can play a part in the calls after a crash, and in the run that has produced its files. */
-  async #repeats(trial: Trial): Promise<boolean> {
-    const { steps, faultParams, recheck, needsNoRerun, mode = this.#mode } = trial
-    const { rerun = () => mode.replay(this.#target, steps, faultParams) } = trial
-    if (recheck !== undefined && !(await failsEachTime(trial, recheck, rechecks))) return false
-    return needsNoRerun || (await failsEachTime(trial, rerun, reruns))
   }
 }
 

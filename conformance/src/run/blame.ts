@@ -20,6 +20,8 @@ export class Blame {
   readonly #known: KnownFindings
   /** The bugs that have passed the checks. Their further occurrences need none. */
   readonly #confirmed = new Set<string>()
+  /** The bugs that need no fault, and depend on chance. Further checks could not change their IDs. */
+  readonly #erratic = new Set<string>()
 
   constructor(mode: FaultMode, target: Target, known: KnownFindings) {
     this.#mode = mode
@@ -32,6 +34,7 @@ export class Blame {
     const key = `${bugOf(trial)} ${severityOf(trial)}`
     // Each rerun of a hang would wait for the timeout again.
     if (trial.violation === undefined || trial.violation.isHang || this.#confirmed.has(key)) return trial
+    if (this.#erratic.has(key)) return asErratic(trial)
     // A finding that the user has listed must keep its ID, even in a run in which it does not repeat.
     const isKnown = isKnownBug(this.#known, this.#target, bugOf(matchKnown(trial, this.#known)) as string)
     const { steps, faultParams, recheck, needsNoRerun, mode = this.#mode } = trial
@@ -42,7 +45,10 @@ export class Blame {
     if (control !== undefined)
       return { ...(control.isErratic ? asErratic(control) : await this.check(control)), counts: trial.counts }
     // It can also play a part in the run that has left the files. This check comes last, because it costs most.
-    if (!isKnown && !needsNoRerun && !(await failsEachTime(trial, rerun, reruns))) return asErratic(trial)
+    if (!isKnown && !needsNoRerun && !(await failsEachTime(trial, rerun, reruns))) {
+      if (trial.cause === undefined) this.#erratic.add(key)
+      return asErratic(trial)
+    }
     this.#confirmed.add(key)
     return trial
   }

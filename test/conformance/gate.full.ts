@@ -135,10 +135,19 @@ test('a known failure to recover from a torn record does not hide an ignored sho
   )
 })
 
-test.each(seeds)('the sync of a large record gets an error of its own, with %s', (seed) => {
-  const { status, output } = crashTest([journal('large-ignores-error'), '--fault=io-errors', '--bail', seed])
-  expect(status, output).toBe(1)
-})
+// With the last seed, most syncs that follow a large record are those of small ones.
+test.each([...seeds, '--seed=771205'])(
+  'the sync of a large record gets an error of its own, with %s',
+  (seed) => {
+    const { status, output } = crashTest([
+      journal('large-ignores-error'),
+      '--fault=io-errors',
+      '--bail',
+      seed,
+    ])
+    expect(status, output).toBe(1)
+  },
+)
 
 test('a short run says so if a known bug keeps it from its large value', () => {
   const { results } = powerLoss(journal('rejects-long-keys'), known('/key is too long/'))

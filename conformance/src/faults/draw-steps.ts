@@ -8,7 +8,7 @@ import {
   withExtreme,
   withoutFault,
 } from '../core/draw.ts'
-import type { Event } from '../core/oracle.ts'
+import type { Action, Event } from '../core/oracle.ts'
 import { choicesForAction, choicesForBulkCall, drawScript } from '../core/run.ts'
 import type { AnySubject } from '../core/subject.ts'
 import { largeValueBytes } from '../core/values.ts'
@@ -32,6 +32,9 @@ interface DrawStepsOptions {
 const maxExtraSteps = 50
 const maxRedraws = 10_000
 
+export const hasLargeValue = (action: Action | undefined): boolean =>
+  JSON.stringify(action).includes(`:${largeValueBytes}"`)
+
 export function drawSteps(subject: AnySubject, options: DrawStepsOptions): StepChoices[] {
   const { seed, length, start = subject.initial, from = 0, stepsBeforeExtreme = 0 } = options
   const steps: StepChoices[] = []
@@ -52,7 +55,7 @@ export function drawSteps(subject: AnySubject, options: DrawStepsOptions): StepC
     if (options.without?.includes(action?.kind ?? '')) continue
     // The models of Holdfast's own interfaces offer no edge cases, but draw a large value by chance.
     if (wanted === 'large value' && steps.length >= stepsBeforeExtreme && redraws++ < maxRedraws) {
-      if (!JSON.stringify(action).includes(`:${largeValueBytes}"`)) continue
+      if (!hasLargeValue(action)) continue
       wanted = undefined
     }
     steps.push(action?.choices ?? [])

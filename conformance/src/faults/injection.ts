@@ -10,7 +10,8 @@ import { copyFailedWrites } from '../trace/mapped-writes.ts'
 import { queryCalls } from '../trace/strace.ts'
 import type { CallAddress } from '../trace/traced-call.ts'
 import { decodeSamples, encodeSample, shuffle } from './crash-states.ts'
-import { isOpening, placeOf } from './diagnose.ts'
+import { placeOf } from './diagnose.ts'
+import { hasLargeValue } from './draw-steps.ts'
 import type { Recording, Tampering } from './recording.ts'
 import { messageSink } from './storage-process.ts'
 import type { Effect, StoreSyscall } from './store-syscalls.ts'
@@ -63,9 +64,13 @@ const middleOf = ({ written }: StoreSyscall): number =>
   written ? Math.ceil((written.from + written.to) / 2) : 0
 
 export function listInjections(baseline: Recording): Injection[] {
-  const { syscalls, scenario, tracer } = baseline
+  const { syscalls, scenario, tracer, events } = baseline
   /** The highest offset that each step has written so far, and the number of bytes. */
   const [ends, bytes] = [new Map<number, number>(), new Map<number, number>()]
+  const largeSteps = new Set(
+    events.flatMap((event) => (event.kind === 'started' && hasLargeValue(event.action) ? event.at : [])),
+  )
+  const largeSyncs = new Set<string>()
   return syscalls.flatMap((call, at) => {
     // A write is a spill if the same step writes again at once from the same site, as when a buffer
     // overflows. A spill counts as a site of its own, because it runs different code than the final flush,
@@ -76,10 +81,13 @@ export function listInjections(baseline: Recording): Injection[] {
     const end = ends.get(call.at) ?? 0
     const canBeCut = tracer.kind === 'node' ? call.written : call.at >= scenario.from && middleOf(call) > end
     ends.set(call.at, Math.max(end, call.written?.to ?? 0))
-    // A large record may take another path through the store, with a sync of its own.
-    const isLarge = call.fail !== undefined && (bytes.get(call.at) ?? 0) >= largeValueBytes / 2
+    // A large record may take another path through the store, with a sync of its own. That is the first sync of
+    // each file after the record, because later ones belong to overlapping calls.
+    const isAfterRecord = largeSteps.has(call.at) && (bytes.get(call.at) ?? 0) >= largeValueBytes / 2
+    const isLarge = call.effect === 'sync' && isAfterRecord && !largeSyncs.has(`${call.at} ${call.path}`)
+    if (isLarge) largeSyncs.add(`${call.at} ${call.path}`)
     if (call.written) bytes.set(call.at, (bytes.get(call.at) ?? 0) + call.written.to - call.written.from)
-    const variant = isSpill ? ',spill' : isLarge && !isOpening(call.phase) ? ',large' : ''
+    const variant = isSpill ? ',spill' : isLarge ? ',large' : ''
     return [call.effect && errors[call.effect], canBeCut ? ('short write' as const) : undefined]
       .filter((fault) => fault !== undefined)
       .map((fault) => ({ site: `${fault} ${call.site}${variant}`, fault, call, baseline }))

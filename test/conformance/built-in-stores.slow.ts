@@ -31,6 +31,8 @@ test('cuts the power and fails the I/O of every backend, and says that this is a
   expect(status, output).toBe(0)
   for (const mode of ['power-loss', 'io-errors']) expect(storesThatPass(results, mode)).toEqual(stores)
   expect(output).toMatch(/this short run left out .* pass --effort 1/)
+  // A leftover timer would make `npm start` several times as slow.
+  expect(output).not.toMatch(/leaves a timer|writes outside/)
 })
 
 test('records the journal without strace, and says why LMDB is skipped', () => {

@@ -211,9 +211,10 @@ for await (const line of lines) {
     return script(state, at)
   })
   clearTimeout(closeTimer)
+  const leftover = await leftovers.endHistory()
   recording?.stop()
   const outsidePaths = writtenPaths?.listOutside(dirname(directory)) ?? []
-  send({ kind: 'finished', hits, leftover: leftovers.endHistory(), outsidePaths })
+  send({ kind: 'finished', hits, leftover, outsidePaths })
 }
 // Exit explicitly, because the store may have leaked timers or handles.
 process.exit()

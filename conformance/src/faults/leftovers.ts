@@ -15,6 +15,8 @@ export type Leftover = 'a timer' | 'many open files'
 
 /** Replacing the process for each open file would be slow. */
 const maxDescriptors = 200
+/** Waiting this long for a timer costs less than a new process. lmdb-js leaves one of 1 ms after every read. */
+const shortTimerMs = 2
 
 const countTimers = (): number => process.getActiveResourcesInfo().filter((name) => name === 'Timeout').length
 
@@ -42,9 +44,11 @@ export class Leftovers {
     this.#earlierTimers = countTimers()
   }
 
-  endHistory(): Leftover | undefined {
+  async endHistory(): Promise<Leftover | undefined> {
+    const hasTimer = (): boolean => countTimers() > this.#earlierTimers
+    if (hasTimer()) await new Promise((resume) => setTimeout(resume, shortTimerMs))
     this.#handles = this.#handles.filter(({ fd }) => fd >= 0)
-    if (countTimers() > this.#earlierTimers) return 'a timer'
+    if (hasTimer()) return 'a timer'
     // A new descriptor gets the lowest number that is free.
     const descriptor = fs.openSync(new URL(import.meta.url), 'r')
     fs.closeSync(descriptor)

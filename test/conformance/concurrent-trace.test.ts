@@ -3,6 +3,7 @@ import { Content, DiskState, rootInode } from 'holdfast/internal/disk'
 import { expect, test } from 'vitest'
 import { SyscallReplayer } from '../../conformance/src/trace/syscall-replayer.ts'
 import { CallReader } from '../../conformance/src/trace/traced-call.ts'
+import { InterruptedCalls } from '../../conformance/src/workload/interrupted-calls.ts'
 import { ForkOrder } from '../../conformance/src/workload/trace-file.ts'
 
 const escaped = (text: string): string => Buffer.from(text).toString('hex').replaceAll(/../g, '\\x$&')
@@ -75,4 +76,20 @@ test.each([
     `1 ${write('b')}) = 1`,
   ]
   expect(replay(trace)).toBe(expected)
+})
+
+test.each([
+  { result: '?', paths: ['log'] },
+  { result: '? <unavailable>', paths: ['log'] },
+  { result: '-1 (errno 18446744073709551615)', paths: ['log'] },
+  { result: '1', paths: ['log'] },
+  { result: '257', paths: ['log'] },
+  { result: '2', paths: [] },
+])('doubts $paths if a write of 2 bytes gives $result, until its thread goes on', ({ result, paths }) => {
+  const interrupted = new InterruptedCalls()
+  interrupted.apply({ thread: 1, name: 'write', args: [log, `"${escaped('ab')}"`, '2'], result }, 'log')
+  interrupted.apply({ thread: 2, name: 'exit_group', args: ['0'], result: '?' }, undefined)
+  expect(interrupted.listPaths()).toEqual(paths)
+  interrupted.apply({ thread: 1, name: 'exit_group', args: ['0'], result: '?' }, undefined)
+  expect(interrupted.listPaths()).toEqual([])
 })

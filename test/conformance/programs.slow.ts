@@ -4,6 +4,7 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSy
 import { basename, join } from 'node:path'
 import { describe, expect, test } from 'vitest'
 import { recordProgram } from '../../conformance/dist/workload/record-program.js'
+import { recordWorkload } from '../../conformance/dist/workload/record-workload.js'
 import { temporaryDirectory } from '../support/temporary-directory.ts'
 import { crashTest, isRunning, projectPath } from './command.ts'
 import { python } from './python.ts'
@@ -113,6 +114,17 @@ test('stops the daemons that each command leaves running', () => {
 test('follows a workload whose server is killed while it writes', () => {
   const server = `(trap '' TERM; while :; do echo x >> busy; sleep 0.01; done) &`
   expectRun({ workload: `${server} ${correct.workload}` }, 0, 'running, which was stopped')
+})
+
+test('follows 200 writers that are killed, some just as their write returns', async () => {
+  const workload = `sleep 600 & ${correct.workload}
+    for round in $(seq 25); do
+      writers=
+      for n in $(seq 8); do (while :; do echo x; done >> busy-$round-$n) & writers="$writers $!"; done
+      kill -KILL $writers; wait $writers || :
+    done`
+  const { output } = await recordWorkload({ ...correct, workload }, new Map())
+  expect(String(output)).toBe('1\n2\n3\n')
 })
 
 test('checks data that refers to the working directory by its absolute path', () => {

@@ -15,6 +15,7 @@ import { delaySyncs, fileCalls, isRefusedRing, refuseRings, straceCommand } from
 import { type SyscallReplayerOptions, syscallEffects } from '../trace/syscall-replayer.ts'
 import { parseDescriptorPath, parseTracedBytes, type TracedCall } from '../trace/traced-call.ts'
 import { judgeAcknowledgements, type Print } from './acknowledgements.ts'
+import { InterruptedCalls } from './interrupted-calls.ts'
 import { describeOutsideData, OutsideEffects } from './outside-effects.ts'
 import type { Program } from './program.ts'
 import { idleTracer, runShell, type ShellResult } from './shell.ts'
@@ -111,7 +112,8 @@ async function record(
   const outsideMarkers = follower.outside.listMarkers(volatileFiles)
   const outsidePaths = follower.outside.findData(listLinkTargets(afterSetup, layout), volatileFiles)
   if (outsidePaths.length > 0) throw new IncompleteError(describeOutsideData(outsidePaths, outsideMarkers))
-  const blindSpot = recorder.findBlindSpot(finalDisk, leftovers.length > 0 ? follower.interruptedPaths : [])
+  const uncertainPaths = leftovers.length > 0 ? follower.interrupted.listPaths() : []
+  const blindSpot = recorder.findBlindSpot(finalDisk, uncertainPaths)
   if (blindSpot !== undefined) throw new IncompleteError(blindSpot)
   if (atEnd.changeCount === afterSetup.changeCount)
     throw new IncompleteError('the workload changed nothing in its working directory')
@@ -194,8 +196,7 @@ class TraceFollower {
   readonly outside: OutsideEffects
   /** Taken from the trace, because reopening /dev/stdout truncates the output file. */
   readonly prints: Print[] = []
-  /** The files whose change was cut short by a kill, so that it may or may not have happened. */
-  readonly interruptedPaths: string[] = []
+  readonly interrupted = new InterruptedCalls()
   /** Whether a write to the data contained the absolute path of the workspace. */
   hasWrittenRoot = false
   readonly #root: string
@@ -223,7 +224,7 @@ class TraceFollower {
     const { name, args, result } = call
     const path = this.recorder.apply(call)
     this.outside.apply(call)
-    if (path !== undefined && result?.startsWith('?')) this.interruptedPaths.push(path)
+    this.interrupted.apply(call, path)
     if (path !== undefined && syscallEffects.get(name) === 'write')
       this.hasWrittenRoot ||= parseTracedBytes(args[1]).includes(this.#root)
     const isPolledRing = name === 'io_uring_setup' && /SETUP_SQPOLL/.test(`${args}`) && !isRefusedRing(call)

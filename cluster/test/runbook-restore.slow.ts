@@ -131,7 +131,7 @@ function choose(protocol: Protocol, survivors: readonly Source[], backup: Source
   )
   const mostDecided = highest(survivors, byDecided)
   const survivor = Number(mostDecided.decidedIndex) > Number(longest.nextIndex) ? mostDecided : longest
-  return highest([survivor, backup], byDecided)
+  return byDecided(backup, mostDecided) > 0 ? backup : survivor
 }
 
 const positionIn = (output: string): string | undefined => /position: .*\d$/m.exec(output)?.[0]

@@ -7,7 +7,7 @@
 # that of a store which has since been forgotten.
 #
 # One fault of a disk or a shared journal affects many logs, so each alert about it fires once per process. The
-# recording rules keep the label `log`. Alerts about the symptoms of a log are silent while that log is failing.
+# recording rules keep the label `log`. A log that is failing does not also count as stalled.
 groups:
   - name: holdfast-storage
     rules:

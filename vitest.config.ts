@@ -11,14 +11,16 @@ const report = process.env['HOLDFAST_TEST_REPORT']
 
 /** Defines a tier. CONTRIBUTING.md says what belongs in each. */
 function tier(name: string, suffixes: readonly string[], hangsAfterMinutes: number) {
+  // Generous, because it only detects hangs and the machine may be busy.
+  const timeoutMs = hangsAfterMinutes * 60_000 * Math.max(1, Number(process.env['HOLDFAST_EFFORT']) || 1)
   return {
     extends: true as const,
     test: {
       name,
       globalSetup: ['test/support/temporary-root.ts'],
       include: suffixes.map((suffix) => `{,cluster/}test/**/*.${suffix}.ts`),
-      // Generous, because it only detects hangs and the machine may be busy.
-      testTimeout: hangsAfterMinutes * 60_000 * Math.max(1, Number(process.env['HOLDFAST_EFFORT']) || 1),
+      testTimeout: timeoutMs,
+      hookTimeout: timeoutMs,
     },
   }
 }

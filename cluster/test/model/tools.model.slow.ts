@@ -12,6 +12,7 @@ import {
   readFileSync,
   removeTree,
 } from '../../../src/base/files/index.ts'
+import { TimeSlice } from '../../../src/base/index.ts'
 import { exitCodeForChecks, verifyStores as verifyWithoutExtension } from '../../../src/cli/check-stores.ts'
 import { readItems } from '../../../src/cli/dump.ts'
 import { exitCodes } from '../../../src/cli/exit-codes.ts'
@@ -231,7 +232,9 @@ test('verify passes exactly when the node opens, unless it finds corrupt data th
   )
 })
 
-test('verify passes on busy nodes', async () => {
+test('verify passes on busy nodes', async ({ onTestFinished }) => {
+  // Otherwise the real clock decides when the nodes' background work runs, and a history cannot be replayed.
+  onTestFinished(TimeSlice.suspend())
   const groups = fc.array(fc.tuple(nodeShape, history), { minLength: 1, maxLength: 2 })
   const property = fc.asyncProperty(seed, groups, fc.boolean(), async (seed, groups, hasVolumes) => {
     const disk = modelDisk({ seed })

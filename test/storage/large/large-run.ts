@@ -43,6 +43,8 @@ export interface LargeRunOptions {
 export const canFillDisk = canMountExt4()
 /** Generous, because it only ends the search for a state that the run never reaches. */
 const maxExtraPasses = 20
+/** Generous, because it only ends a request that hangs, as one can in a damaged LMDB file. */
+const requestTimeoutMs = 10 * 60_000
 
 class Worker {
   readonly #child: ChildProcess
@@ -64,12 +66,18 @@ class Worker {
   /** Yields the messages until the request is done, or the worker has been killed. */
   async *ask(request: Request): AsyncGenerator<Message> {
     this.#child.stdin?.write(`${JSON.stringify(request)}\n`)
-    for (let line = await this.#lines.next(); line.done !== true; line = await this.#lines.next()) {
-      const message = JSON.parse(line.value) as Message
-      if (message.kind === 'done') return
-      yield message
+    const watchdog = setTimeout(() => this.#child.kill('SIGALRM'), requestTimeoutMs)
+    try {
+      for (let line = await this.#lines.next(); line.done !== true; line = await this.#lines.next()) {
+        const message = JSON.parse(line.value) as Message
+        if (message.kind === 'done') return
+        yield message
+      }
+    } finally {
+      clearTimeout(watchdog)
     }
     const [code, signal] = await this.#closed
+    assert(signal !== 'SIGALRM', `The worker hung in "${request.kind}":\n${this.#errors}`)
     assert(
       signal === 'SIGKILL',
       `The worker ended with ${signal ?? code} in "${request.kind}":\n${this.#errors}`,

@@ -9,7 +9,8 @@ const { '1,000 logs in one LMDB environment': logs, 'a million keys on LMDB': ke
 test('the large run finds zeros that are written over committed pages', async () => {
   // The estimate is only slightly low, so one pass can miss it. The full run has as many passes as this one.
   const run = runLarge({ ...logs, passes: 2, edits: zerosOverPages, hasWrongEstimates: true })
-  await expect(run).rejects.toThrow(/SIG|corrupt|lost an ack/i)
+  // The symptom depends on which pages are hit. MDB_BAD_TXN follows an invalid page in the same transaction.
+  await expect(run).rejects.toThrow(/SIG|corrupt|MDB_BAD_TXN|worker hung|lost an ack/i)
 })
 
 test.skipIf(!canFillDisk).each(Object.entries(wastefulBugs))(

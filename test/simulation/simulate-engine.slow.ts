@@ -4,7 +4,7 @@ import { randomInt } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, test } from 'vitest'
 import { simulateEngine } from '../../src/simulation/index.ts'
-import { editEngine, timingBugs } from './engine-bugs.ts'
+import { editEngine, subtleBugs, timingBugs } from './engine-bugs.ts'
 import { leaseRaft } from './lease-raft.ts'
 import { correct, inNode, type Options, quick, run } from './short-run.ts'
 import { smallPaxos } from './small-paxos.ts'
@@ -42,6 +42,13 @@ test('a failure shows what happened to the offending entry', async () => {
   const engine = editEngine('Raft', ['await committed', 'applyThrough(index)'])
   await expect(simulateEngine({ ...engine, ...quick })).rejects.toThrow(
     /Commit Quorum violated: node \d \w+ (\S+) of term 1 at index .*is asked to propose \1.*writes index \d+ \(\1.*The stores/s,
+  )
+})
+
+test('the story of a reused index shows the failed write, even if the offender has the later entry', async () => {
+  const bug = subtleBugs.find(({ name }) => name === 'Raft: index reused after a failed write of the leader')
+  await expect(bug?.simulate({ seed: 909211609, seeds: 1, shrink: false })).rejects.toThrow(
+    /Log Matching violated: (node \d) acknowledged (\S+) .*\1 is asked to propose \2.*\1 fails to write: ENOSPC/s,
   )
 })
 

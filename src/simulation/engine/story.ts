@@ -103,18 +103,30 @@ function entryThread(events: Events, id: number, index: number): Thread {
     answer && all(own, 'receive').findLast(({ at, sent }) => at < answer.at && sent.id === answer.to),
     answer,
   ]
-  // The entry came from the leader, whose own write of it may have failed.
-  const source = writes[0] && causeOf(events, writes[0])
-  const leader = events.filter((event) => source?.kind === 'receive' && event.id === source.sent.id)
-  const proposal = all(leader, 'propose').find(({ command }) =>
-    writes[0]?.after.entries[index]?.commands.includes(command),
-  )
-  const failure = proposal && all(leader, 'disk error').find(({ at }) => at > proposal.at)
   return [
     ...writes.flatMap((write) => [causeOf(events, write), write]),
     ...[beforeLastWrite, answers.at(-1)].flatMap(withRequest),
-    ...(failure ? [proposal, failure, writesAt(leader, index).find(({ at }) => at > failure.at)] : []),
+    ...failedProposalThread(events, index),
   ]
+}
+
+/**
+ * The last proposal that a peer has stored at `index` although its proposer failed to, and what the proposer wrote
+ * there instead. The offender may have either entry.
+ */
+function failedProposalThread(events: Events, index: number): Thread {
+  const writes = writesAt(events, index)
+  for (const proposal of all(events, 'propose').reverse()) {
+    const copies = writes.filter(({ after }) => after.entries[index]?.commands.includes(proposal.command))
+    if (copies.length === 0) continue
+    const next = writes.find(({ id, at }) => id === proposal.id && at > proposal.at)
+    if (next && copies.includes(next)) continue
+    const failure = all(events.slice(proposal.at, next?.at), 'disk error').find(
+      ({ id }) => id === proposal.id,
+    )
+    if (failure) return [proposal, failure, copies[0], next]
+  }
+  return []
 }
 
 /** How the log of node `id` came by its entry at `index`, and then by the round or term that ranks it. */

@@ -13,6 +13,7 @@ import type { Readable } from 'node:stream'
 import { promisify } from 'node:util'
 import { onTestFinished } from 'vitest'
 import { Draw, seeded } from '../../../conformance/src/core/draw.ts'
+import { startWatchdog } from '../../../conformance/src/core/watchdog.ts'
 import { Path } from '../../../src/base/files/index.ts'
 import { root } from '../../support/document-examples.ts'
 import type { SourceEdit } from '../../support/mutation.ts'
@@ -44,7 +45,7 @@ export const canFillDisk = canMountExt4()
 /** Generous, because it only ends the search for a state that the run never reaches. */
 const maxExtraPasses = 20
 /** Generous, because it only ends a request that hangs, as one can in a damaged LMDB file. */
-const requestTimeoutMs = 10 * 60_000
+const requestTimeoutSeconds = 600
 
 class Worker {
   readonly #child: ChildProcess
@@ -66,7 +67,7 @@ class Worker {
   /** Yields the messages until the request is done, or the worker has been killed. */
   async *ask(request: Request): AsyncGenerator<Message> {
     this.#child.stdin?.write(`${JSON.stringify(request)}\n`)
-    const watchdog = setTimeout(() => this.#child.kill('SIGALRM'), requestTimeoutMs)
+    const stopWatchdog = startWatchdog(requestTimeoutSeconds, () => this.#child.kill('SIGALRM'))
     try {
       for (let line = await this.#lines.next(); line.done !== true; line = await this.#lines.next()) {
         const message = JSON.parse(line.value) as Message
@@ -74,7 +75,7 @@ class Worker {
         yield message
       }
     } finally {
-      clearTimeout(watchdog)
+      stopWatchdog()
     }
     const [code, signal] = await this.#closed
     assert(signal !== 'SIGALRM', `The worker hung in "${request.kind}":\n${this.#errors}`)

@@ -646,6 +646,8 @@ export class Journal {
         if (!isOutOfDescriptors(error)) throw error
         if (isFirst) this.#report('allocate', error)
       }
+      // If the journal was closed during the attempt, waiting would only delay the release of its lock.
+      if (!this.#isWritable) return
       // Unlike a timer of the file system's clock, this keeps the process alive for the callers who wait.
       this.#isWaitingForDescriptors = true
       await scheduler.wait(descriptorRetryMs)

@@ -77,6 +77,30 @@ test('a lack of descriptors rejects or delays a write, and poisons nothing', asy
   await assertReaching(property, propertyParameters(30), () => [...unreached])
 })
 
+test('a log that is closed without free descriptors keeps its lock only while its I/O lasts', async () => {
+  const history = fc.noBias(fc.array(step, { minLength: 1, maxLength: 4 }))
+  const ending = fc.constantFrom('close', 'abort')
+  const property = fc.asyncProperty(fc.nat(), history, ending, async (seed, steps, end) => {
+    const disk = modelDisk({ seed, delayTicks: seed % 3 })
+    const log = openLog('/log', { fileSystem: disk, segmentBytes: 4096, create: true })
+    const calls: Promise<void>[] = []
+    for (const [at, step] of steps.entries()) {
+      calls.push(log.write(opsOf(step, at)))
+      for (let tick = 0; tick < step.ticks; tick++) await setImmediate()
+    }
+    disk.onCall = ({ syscall }) => (syscall === 'open' ? { kind: 'error', code: 'EMFILE' } : undefined)
+    calls.push((async () => log[end]())())
+    await Promise.allSettled(calls)
+    await disk.idle()
+
+    disk.onCall = undefined
+    openLog('/log', { fileSystem: disk }).close()
+  })
+  // The close fails while a value file is being written, and that write then finds no descriptor either.
+  const largeValue: Step = { method: 'write', content: 'value', bytes: 5000, free: null, ticks: 3 }
+  await fc.assert(property, propertyParameters(30, [[1, [largeValue], 'close']]))
+})
+
 test('a burst that fills 100 segments needs no more descriptors than the docs say', async () => {
   const disk = new SimulatedDisk()
   using log = openLog('/log', { fileSystem: disk, segmentBytes: 4096, create: true })

@@ -539,6 +539,12 @@ export const plantedBugs: ModelBugs = {
     'if (!isOutOfDescriptors(error)) throw error',
     'throw error',
   ],
+  'a closed journal waits for descriptors': [
+    ['descriptors', 'a log that is closed'],
+    'src/storage/journal/journal.ts',
+    'if (!this.#isWritable) return\n      // Unlike',
+    '// Unlike',
+  ],
   'a blocking commit is visible before the pending allocations are made': [
     descriptors,
     'src/storage/journal/journal.ts',

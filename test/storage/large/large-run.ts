@@ -300,6 +300,8 @@ class LargeRun {
       if (outcomes.includes('failed')) await this.#restart()
       return outcomes
     }
+    // Entries left by the last burst would let the compactions below free space, and the disk would not stay full.
+    await write('trim')
     // The trim below frees at least this much, in addition to what the stores hold without need.
     for (const size of [1, 2, 3, 4] as const) await write('append', size, 16 * 2 ** 20)
     this.#filler = fillUp(this.#volume)

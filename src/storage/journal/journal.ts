@@ -661,7 +661,7 @@ export class Journal {
    */
   async #runPrerequisites(): Promise<void> {
     for (const prerequisite of [...this.#prerequisites]) {
-      if (this.#prerequisites[0] !== prerequisite || !this.#isWritable) return
+      if (this.#prerequisites[0] !== prerequisite || !this.#isWritable) continue
       await prerequisite.run()
       if (this.#prerequisites[0] === prerequisite) this.#prerequisites.shift()
     }

@@ -191,3 +191,20 @@ test('a shrunk segment whose size may not be durable is not recycled', () => {
   expect(disk.statSync('/log/segment-0000000004')).toMatchObject({ inode: expect.not.toBeOneOf([inode]) })
   for (const crashed of crashes) open(crashed).close()
 })
+
+test('a commit waits for its value file after a blocking write has flushed only some of the files', async () => {
+  const disk = new SimulatedDisk()
+  using log = open(disk)
+  const keys = [...'abcdefgh']
+  const writes = keys.map((key) => log.write([{ ...largeValue(1), key }]))
+  await new Promise(setImmediate) // The background flush has begun.
+  let opens = 0
+  disk.onCall = ({ syscall, path }) =>
+    syscall === 'open' && path.includes('value-') && ++opens === 3
+      ? { kind: 'error', code: 'EMFILE' }
+      : undefined
+  expect(() => log.writeSync([append('a')])).toThrow('no_descriptors')
+  await Promise.all(writes)
+  using recovered = open(disk.crash({ unsynced: 'lost' }))
+  expect(keys.map((key) => recovered.getMeta(key)?.length)).toEqual(keys.map(() => 5000))
+})

@@ -21,6 +21,7 @@ test('abort() right after write() closes each file once', async () => {
   // These reuse the freed descriptor numbers, so a double close would invalidate one of them.
   const descriptors = Array.from({ length: 8 }, () => openSync(devNull, 'r'))
   await expect(written).rejects.toThrow('closed without a flush')
+  await expect(written).rejects.toMatchObject({ name: 'WriteFailedError', inDoubt: true })
   await setImmediate()
   await setImmediate()
   for (const descriptor of descriptors) closeSync(descriptor)

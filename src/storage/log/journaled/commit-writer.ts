@@ -140,6 +140,11 @@ export class CommitWriter {
   async flush(operation: string): Promise<void> {
     try {
       await this.#deps.journal.flush()
+    } catch (cause) {
+      // The journal is poisoned, or has been aborted.
+      throw toInDoubtError({ log: this.#deps.name, operation }, cause)
+    }
+    try {
       hitLikeSystemCall(this.#deps.failpoints, 'log.commit.after')
     } catch (cause) {
       throw this.failInDoubt(cause, operation)

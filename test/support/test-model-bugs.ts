@@ -35,8 +35,8 @@ export function testModelBugs(folder: string, plantedBugs: ModelBugs): void {
     // Any other failure, such as a bug that no longer applies, does not count.
     const failure = /Property failed after \d+ tests/
     const search = `HOLDFAST_BUG='${bug}' HOLDFAST_EFFORT=200 npx vitest run ${path} -t '${name}'`
-    expect(output, `Add the counterexample of this command to the examples: ${search}`).toMatch(failure)
-    expect(output).not.toMatch(/ReferenceError|is not a function|is not defined/)
+    expect(output, `Store the history that this command finds: ${search}`).toMatch(failure)
+    expect(output).not.toMatch(/ReferenceError|is not a function|is not defined|every fault has met/)
     await annotate(`${failure.exec(output)}`)
   })
 }

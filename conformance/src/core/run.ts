@@ -35,6 +35,10 @@ const faults = ['crashes', 'fails', 'fails with EIO'] as const
 export const listFaultChoices = (hits: number): number[] =>
   Array.from({ length: hits * faults.length }, (_, at) => at + 1)
 
+/** Returns the choice that injects `fault` at a step's failpoint hit number `hit`, from 1. */
+export const choiceForFault = (hit: number, fault: (typeof faults)[number]): number =>
+  (hit - 1) * faults.length + faults.indexOf(fault) + 1
+
 const actionWeights = { call: 28, wait: 1, tick: 1, reopen: 2, crash: 2 } as const
 
 /** Returns the simplest choices that generate an action of this kind. */

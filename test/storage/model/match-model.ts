@@ -3,10 +3,16 @@ import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import { test } from 'vitest'
 import { recorded, type Source, seeded } from '../../../conformance/src/core/draw.ts'
+import type { Action } from '../../../conformance/src/core/oracle.ts'
 import { choicesForAction, drawScript } from '../../../conformance/src/core/run.ts'
 import type { AnySubject } from '../../../conformance/src/core/subject.ts'
 import { runInProcess } from '../../../conformance/src/faults/in-process.ts'
-import { runOnSimulatedDisk } from '../../../conformance/src/holdfast/simulated/simulated-run.ts'
+import {
+  replayOnSimulatedDisk,
+  runOnSimulatedDisk,
+  type SimulationResult,
+  type StoredHistory,
+} from '../../../conformance/src/holdfast/simulated/simulated-run.ts'
 import { assertReaching, propertyParameters } from '../../support/property-parameters.ts'
 
 /** Each step is drawn from its own seed and the model's state, so any subsequence is a valid history. */
@@ -18,26 +24,35 @@ interface ModelTest {
   readonly subject: AnySubject | undefined
   /** The number of generated histories. Default: 10. */
   readonly histories?: number
-  /** Shrunk histories that have found a bug: the seed of the run, and those of its steps. */
-  readonly examples?: [number, number[]][]
+  /** Shrunk histories that have found a bug, by what they show. */
+  readonly stored?: Readonly<Record<string, StoredHistory>>
   /** The counters of the coverage that may stay at 0. */
   readonly rare?: readonly string[]
 }
 
-export function testOnSimulatedDisk({ name, subject, histories = 10, examples, rare = [] }: ModelTest): void {
+export function testOnSimulatedDisk({
+  name,
+  subject,
+  histories = 10,
+  stored = {},
+  rare = [],
+}: ModelTest): void {
+  test.for(Object.entries(stored))(`the ${name} matches its model when %s`, async ([, history]) => {
+    const property = fc.asyncProperty(seed, async (runSeed) => {
+      assertNoViolation(await replayOnSimulatedDisk(subject as AnySubject, runSeed, history))
+    })
+    await fc.assert(property, propertyParameters(2))
+  })
+
   test(`the ${name} matches its model on a simulated disk`, async () => {
     const totals = new Map<string, number>()
     const property = fc.asyncProperty(seed, history, async (runSeed, steps) => {
-      const { violation, trace, coverage } = await runOnSimulatedDisk(
-        subject as AnySubject,
-        runSeed,
-        steps.map(seeded),
-      )
-      if (violation !== undefined) throw new Error([violation.text, ...trace].join('\n'))
-      for (const [counter, count] of Object.entries(coverage))
+      const result = await runOnSimulatedDisk(subject as AnySubject, runSeed, steps.map(seeded))
+      assertNoViolation(result)
+      for (const [counter, count] of Object.entries(result.coverage))
         totals.set(counter, (totals.get(counter) ?? 0) + count)
     })
-    await assertReaching(property, propertyParameters(histories, examples), () =>
+    await assertReaching(property, propertyParameters(histories), () =>
       [...totals].flatMap(([counter, count]) => (count > 0 || rare.includes(counter) ? [] : [counter])),
     )
   })
@@ -56,8 +71,17 @@ const faultyStep = fc.record({
 export function testOnRealFiles(
   name: string,
   subject: AnySubject | undefined,
-  examples: [{ fault: number; seed: number }[], number][] = [],
+  stored: Readonly<Record<string, readonly Action[]>> = {},
 ): void {
+  test.for(Object.entries(stored))(`the ${name} matches its model when %s`, async ([, actions]) => {
+    assert(subject)
+    const property = fc.asyncProperty(fc.constant(actions), async () => {
+      const result = await runInProcess(subject, (_, at) => actions[at])
+      assertNoViolation(result)
+    })
+    await fc.assert(property, { numRuns: 1 })
+  })
+
   test(`the ${name} matches its model on real files`, async () => {
     assert(subject)
     const steps = fc.noBias(fc.array(faultyStep, { maxLength: 80, size: 'max' }))
@@ -69,15 +93,16 @@ export function testOnRealFiles(
           ...calls.map(({ fault, seed }) => startingWith(fault, seeded(seed))),
           recorded(choicesForAction('reopen').with(0, lastFault)),
         ]
-        const { violation, trace } = await runInProcess(
-          subject,
-          drawScript(subject, (at) => sources[at]),
-        )
-        if (violation !== undefined) throw new Error([violation.text, ...trace].join('\n'))
+        const script = drawScript(subject, (at) => sources[at])
+        assertNoViolation(await runInProcess(subject, script))
       },
     )
-    await fc.assert(property, propertyParameters(10, examples))
+    await fc.assert(property, propertyParameters(10))
   })
+}
+
+function assertNoViolation({ violation, trace }: Pick<SimulationResult, 'violation' | 'trace'>): void {
+  if (violation !== undefined) throw new Error([violation.text, ...trace].join('\n'))
 }
 
 function startingWith(first: number, rest: Source): Source {

@@ -3,6 +3,7 @@
  * system calls, including those of recovery. Each is recovered and checked, and a history may continue on
  * one.
  */
+import assert from 'node:assert/strict'
 import { setImmediate } from 'node:timers/promises'
 import { type DiskCall, type DiskFault, SimulatedDisk } from 'holdfast/disk'
 import { FailpointRegistry } from 'holdfast/failpoints'
@@ -58,7 +59,36 @@ export function runOnSimulatedDisk(
   seed: number,
   sources: readonly Source[],
 ): Promise<SimulationResult> {
-  return new SimulatedRun(subject, seed).run(sources)
+  return new SimulatedRun(subject, seed, drawSwarm(seed)).run(sources)
+}
+
+/** One step of a history. A pattern is matched against a system call, such as `fsync /node/store/holdfast.lock`. */
+export type Step =
+  | { readonly kind: 'call'; readonly call: object }
+  | { readonly kind: 'tick' | 'wait' | 'reopen' | 'idle' }
+  | { readonly kind: 'strayFile'; readonly name: string }
+  | { readonly kind: 'capacity'; readonly bytes: number }
+  /** The history continues from the last system call that matches `before`, or else from the end of the last step. */
+  | { readonly kind: 'kill' | 'power failure'; readonly before?: RegExp }
+  /** Once all earlier faults have happened, the next system call that matches `on` gets this one. */
+  | { readonly kind: 'fault'; readonly on: RegExp; readonly fault: DiskFault }
+
+/** A history that does not depend on the generators of calls and faults. */
+export interface StoredHistory extends Partial<Pick<Swarm, 'segmentBytes' | 'delayTicks' | 'rules'>> {
+  readonly steps: readonly Step[]
+}
+
+/**
+ * Runs a stored history, and checks a power failure before every system call that changes the disk. `seed` selects
+ * only what those failures leave, and the order of concurrent calls.
+ */
+export function replayOnSimulatedDisk(
+  subject: AnySubject,
+  seed: number,
+  { steps, ...settings }: StoredHistory,
+): Promise<SimulationResult> {
+  const defaults = { segmentBytes: 4096, delayTicks: 0, rules: 'posix', isObserved: true } as const
+  return new SimulatedRun(subject, seed, { ...drawSwarm(seed), ...defaults, ...settings }).replay(steps)
 }
 
 interface CrashPoint {
@@ -67,6 +97,11 @@ interface CrashPoint {
   readonly oracle: Oracle
   readonly where: string
 }
+
+/** A step in which a crash has found its point. */
+type ResolvedStep =
+  | Exclude<Step, { kind: 'kill' | 'power failure' }>
+  | { readonly kind: 'kill' | 'power failure'; readonly point: CrashPoint }
 
 class SimulatedRun {
   readonly #subject: AnySubject
@@ -77,6 +112,9 @@ class SimulatedRun {
   readonly #pending = new Set<Promise<unknown>>()
   readonly #strayFiles = new Set<string>()
   readonly #writes: DiskCall[] = []
+  /** The faults of a stored history that are still to happen. */
+  readonly #armed: Extract<Step, { kind: 'fault' }>[] = []
+  #isReplay = false
   #random: Source
   #disk: SimulatedDisk
   #oracle: Oracle
@@ -94,9 +132,9 @@ class SimulatedRun {
   #isFaulted = false
   #lastError: (Error & { readonly reason?: string }) | undefined
 
-  constructor(subject: AnySubject, seed: number) {
+  constructor(subject: AnySubject, seed: number, swarm: Swarm) {
     this.#subject = subject
-    this.#swarm = drawSwarm(seed)
+    this.#swarm = swarm
     this.#random = seeded(~seed)
     this.#disk = new SimulatedDisk({ seed, delayTicks: this.#swarm.delayTicks, rules: this.#swarm.rules })
     this.#oracle = new Oracle(subject)
@@ -105,40 +143,79 @@ class SimulatedRun {
   async run(sources: readonly Source[]): Promise<SimulationResult> {
     const steps: StepChoices[] = []
     this.#injectsFaults = this.#random(4) === 0
+    await this.#runSteps(sources, (source, at) => {
+      const draw = new Draw(source)
+      steps.push(draw.choices)
+      return this.#drawStep(draw, at)
+    })
+    return { violation: this.#violation, steps, trace: this.#trace, coverage: this.#coverage }
+  }
+
+  async replay(steps: readonly Step[]): Promise<SimulationResult> {
+    this.#isReplay = true
+    await this.#runSteps(steps, (step) => this.#resolve(step))
+    // Otherwise a change to the store could leave the history without the fault that it was stored for.
+    if (this.#violation === undefined)
+      assert.deepEqual(this.#armed, [], 'every fault has met its system call')
+    return { violation: this.#violation, steps: [], trace: this.#trace, coverage: this.#coverage }
+  }
+
+  async #runSteps<T>(items: readonly T[], toStep: (item: T, at: number) => ResolvedStep): Promise<void> {
     await this.#open()
-    for (const source of sources) {
+    for (const [before, item] of items.entries()) {
       this.#injectsFaults = false
       this.#recent = this.#unchecked.splice(0)
       // Postpone the checks while writes are in flight, because checking would let those writes complete.
       if (this.#pending.size > 0) this.#unchecked = this.#recent.splice(0)
       await this.#checkAll(this.#recent)
       if (this.#violation !== undefined || this.#isAmbiguous) break
-      const draw = new Draw(source)
-      steps.push(draw.choices)
-      await this.#step(draw, steps.length)
+      await this.#perform(toStep(item, before + 1), before + 1)
     }
     this.#injectsFaults = false
     await this.#checkAll([...this.#unchecked, this.#crashPoint('at the end')])
     await this.#simulateCrash()
-    return { violation: this.#violation, steps, trace: this.#trace, coverage: this.#coverage }
   }
 
-  async #step(draw: Draw, at: number): Promise<void> {
+  #drawStep(draw: Draw, at: number): ResolvedStep {
     this.#random = seeded(draw.below(2 ** 16))
     this.#injectsFaults = draw.below(3) === 2
     const kind = draw.weighted(this.#swarm.weights)
-    if (kind === 'call') return await this.#call(at, draw)
-    if (kind === 'crash') return await this.#crash()
-    this.#note(kind)
-    if (kind === 'tick') await setImmediate()
-    else if (kind === 'wait') await Promise.all(this.#pending)
-    else if (kind === 'reopen') await this.#reopen()
-    else if (kind === 'idle') await this.#idleAndCorrupt()
-    else if (kind === 'strayFile') this.#addStrayFile(draw.pick(strayNames))
-    else {
-      this.#disk.capacityBytes = this.#isFull
-        ? Number.POSITIVE_INFINITY
-        : draw.pick([0, this.#disk.usedBytes + 20_000])
+    if (kind === 'strayFile') return { kind, name: draw.pick(strayNames) }
+    if (kind === 'fillOrFree') {
+      const bytes = this.#isFull ? Number.POSITIVE_INFINITY : draw.pick([0, this.#disk.usedBytes + 20_000])
+      return { kind: 'capacity', bytes }
+    }
+    if (kind === 'crash') {
+      const points = this.#crashPoints()
+      const point = points[this.#random(points.length)] as CrashPoint
+      return { kind: this.#random(2) === 0 ? 'kill' : 'power failure', point }
+    }
+    if (kind !== 'call') return { kind }
+    let call = this.#subject.next(this.#oracle.state, draw, at)
+    for (let attempts = 0; attempts < 3 && !this.#swarm.allowsCall(call.kind); attempts++)
+      call = this.#subject.next(this.#oracle.state, draw, at)
+    return { kind, call }
+  }
+
+  #resolve(step: Step): ResolvedStep {
+    if (step.kind !== 'kill' && step.kind !== 'power failure') return step as ResolvedStep
+    const point = this.#crashPoints().findLast(({ where }) => step.before?.test(where) ?? true)
+    assert(point !== undefined, `a system call of the last step matches ${step.before}`)
+    return { kind: step.kind, point }
+  }
+
+  async #perform(step: ResolvedStep, at: number): Promise<void> {
+    if (step.kind === 'call') return await this.#call(at, step.call)
+    if ('point' in step) return await this.#crash(step.kind, step.point)
+    if (step.kind === 'fault') return void this.#armed.push(step)
+    this.#note(step.kind === 'capacity' ? `the disk's capacity becomes ${step.bytes}` : step.kind)
+    if (step.kind === 'tick') await setImmediate()
+    else if (step.kind === 'wait') await Promise.all(this.#pending)
+    else if (step.kind === 'reopen') await this.#reopen()
+    else if (step.kind === 'idle') await this.#idleAndCorrupt()
+    else if (step.kind === 'strayFile') this.#addStrayFile(step.name)
+    else if (step.kind === 'capacity') {
+      this.#disk.capacityBytes = step.bytes
       this.#isFaulted = true
     }
   }
@@ -147,10 +224,7 @@ class SimulatedRun {
     return Number.isFinite(this.#disk.capacityBytes)
   }
 
-  async #call(at: number, draw: Draw): Promise<void> {
-    let call = this.#subject.next(this.#oracle.state, draw, at)
-    for (let attempts = 0; attempts < 3 && !this.#swarm.allowsCall(call.kind); attempts++)
-      call = this.#subject.next(this.#oracle.state, draw, at)
+  async #call(at: number, call: object): Promise<void> {
     this.#note(formatModelCall(call))
     if (this.#pending.size > 0) this.#coverage.overlappingCalls += 1
     const isAtomic = (this.#subject.partialStates?.(this.#oracle.state, call) ?? []).length === 0
@@ -194,11 +268,13 @@ class SimulatedRun {
     await this.#open()
   }
 
-  async #crash(): Promise<void> {
-    const points = [...this.#recent, ...this.#unchecked, this.#crashPoint('between calls')]
-    const { disk, oracle, where } = points[this.#random(points.length)] as CrashPoint
-    const isKill = this.#random(2) === 0
-    this.#note(`${isKill ? 'kill' : 'power failure'} ${where}, then restart`)
+  #crashPoints(): CrashPoint[] {
+    return [...this.#recent, ...this.#unchecked, this.#crashPoint('between calls')]
+  }
+
+  async #crash(kind: 'kill' | 'power failure', { disk, oracle, where }: CrashPoint): Promise<void> {
+    const isKill = kind === 'kill'
+    this.#note(`${kind} ${where}, then restart`)
     if (isKill) this.#coverage.kills += 1
     await this.#simulateCrash()
     this.#disk = isKill ? disk.kill() : disk.crash()
@@ -242,17 +318,21 @@ class SimulatedRun {
   #onCall(call: DiskCall): DiskFault | undefined {
     const { syscall, path } = call
     if (syscall === 'write') this.#writes.push(call)
-    if (mutatingCalls.includes(syscall) && this.#random(this.#callsPerCrashPoint) === 0) {
+    if (mutatingCalls.includes(syscall) && (this.#isReplay || this.#random(this.#callsPerCrashPoint) === 0)) {
       this.#unchecked.push(this.#crashPoint(`before ${syscall} ${path}`))
       if (this.#store === undefined) this.#coverage.crashesInRecovery += 1
     }
-    const fault = this.#injectsFaults ? drawFault(this.#swarm, call, this.#random) : undefined
+    const fault = this.#injectsFaults ? drawFault(this.#swarm, call, this.#random) : this.#takeArmed(call)
     if (fault?.kind === 'error') {
       this.#note(`  ${syscall} ${path} fails with ${fault.code}`)
       this.#coverage.ioErrors += 1
       this.#isFaulted = true
     }
     return fault
+  }
+
+  #takeArmed({ syscall, path }: DiskCall): DiskFault | undefined {
+    return this.#armed[0]?.on.test(`${syscall} ${path}`) ? this.#armed.shift()?.fault : undefined
   }
 
   #crashPoint(where: string): CrashPoint {

@@ -1,0 +1,225 @@
+/**
+ * Histories that have found a bug, real or planted. They are stored as events, because a seed means nothing once its
+ * generator changes. A value such as `v2.0:5000` is named after its step, and has 5,000 bytes.
+ */
+import type { Action } from '../../../conformance/src/core/oracle.ts'
+import { choiceForFault } from '../../../conformance/src/core/run.ts'
+import type { Step, StoredHistory } from '../../../conformance/src/holdfast/simulated/simulated-run.ts'
+
+type Histories = Readonly<Record<string, StoredHistory>>
+
+const call = (kind: string, fields: object = {}): Step => ({ kind: 'call', call: { kind, ...fields } })
+const fails = (on: RegExp, code = 'EIO'): Step => ({ kind: 'fault', on, fault: { kind: 'error', code } })
+const isShort = (on: RegExp): Step => ({ kind: 'fault', on, fault: { kind: 'short' } })
+const diskFills: Step = { kind: 'capacity', bytes: 0 }
+const tick: Step = { kind: 'tick' }
+const wait: Step = { kind: 'wait' }
+const idle: Step = { kind: 'idle' }
+const reopen: Step = { kind: 'reopen' }
+
+const writeSync = (...ops: object[]) => call('commit', { ops })
+const write = (...ops: object[]) => call('write', { ops })
+const defer = (...ops: object[]) => call('defer', { ops })
+const append = (...entries: string[]) => ({ kind: 'append', entries })
+const set = (key: string, value: string) => ({ kind: 'setMeta', key, value })
+
+export const logHistories: Histories = {
+  'the flush of a close fails': {
+    steps: [defer(set('b', 'v1.0:16')), fails(/fsync .*segment/), reopen],
+  },
+  'it is killed while it replaces a large value': {
+    steps: [
+      writeSync(set('b', 'v1.0:5000')),
+      writeSync(set('b', 'v2.0:16')),
+      { kind: 'kill', before: /fsync .*segment/ },
+    ],
+  },
+  'it reopens with a commit that only the page cache has': {
+    steps: [fails(/fsync .*segment/), writeSync(append('v2.0:16')), writeSync(set('a', 'v3.0:16'))],
+  },
+  'a deferred compaction moves its end': {
+    steps: [writeSync(append('v1.0:16')), defer({ kind: 'setCompactedIndex', index: 3 }), call('stats')],
+  },
+  'its writes are short': {
+    steps: [
+      isShort(/write .*segment/),
+      writeSync(append('v2.0:1000')),
+      isShort(/write .*segment/),
+      write(append('v4.0:1000')),
+      wait,
+    ],
+  },
+  'blocking writes fill segments and trim them': {
+    steps: [
+      writeSync(append('v1.0:5000', 'v1.1:5000', 'v1.2:16')),
+      writeSync(append('v2.0:5000'), { kind: 'trim', upTo: 3 }),
+      writeSync({ kind: 'trim', upTo: 4 }),
+    ],
+  },
+  'asynchronous writes fill segments': {
+    steps: [
+      write(append('v1.0:3000')),
+      wait,
+      idle,
+      write(append('v4.0:3000')),
+      wait,
+      write(append('v6.0:5000')),
+      wait,
+    ],
+  },
+  'a write arrives during a flush': {
+    steps: [write(append('v1.0:16')), tick, write(append('v3.0:16')), wait],
+  },
+  'one commit has several records': {
+    steps: [writeSync(append('v1.0:16', 'v1.1:20000', 'v1.2:20000', 'v1.3:16'))],
+  },
+  'entries are replaced': {
+    steps: [
+      writeSync(append('v1.0:16', 'v1.1:16')),
+      writeSync({ kind: 'replaceSuffix', from: 1, entries: [] }),
+      writeSync(append('v3.0:16')),
+      reopen,
+    ],
+  },
+  'a bit flips in its last commit': {
+    steps: [writeSync(append('v1.0:1000')), idle, writeSync(append('v3.0:1000')), idle, idle],
+  },
+  'its directory has the files of others': {
+    steps: [
+      { kind: 'strayFile', name: 'new-notes' },
+      { kind: 'strayFile', name: 'value-0000000001.bak' },
+      { kind: 'strayFile', name: 'segment-00000000009' },
+      reopen,
+    ],
+  },
+}
+
+export const sharedLogHistories: Histories = {
+  'it is poisoned while it waits for a descriptor': {
+    segmentBytes: 16_384,
+    steps: [
+      fails(/open .*value/, 'EMFILE'),
+      defer(set('b', 'v2.0:5000')),
+      tick,
+      fails(/write .*segment/),
+      writeSync(append('v5.0:16')),
+    ],
+  },
+}
+
+export const raftHistories: Histories = {
+  'an append repeats the entry of its snapshot': {
+    steps: [
+      call('save', { state: { currentTerm: 2 }, entries: [] }),
+      call('installSnapshot', { at: { index: 5, term: 2 } }),
+      call('append', { entries: [{ index: 5, term: 2, value: '' }] }),
+    ],
+  },
+}
+
+const promise = { kind: 'setPromise', ballot: { configId: 1, n: 1, priority: 0, pid: 1 } }
+const stopsign = { nextConfig: { configurationId: 2, nodes: [1, 2] } }
+const install = (index: number, snapshot: string) =>
+  call('writeAtomically', {
+    ops: [
+      { kind: 'setSnapshot', snapshot },
+      { kind: 'setCompactedIdx', index },
+      { kind: 'trim', upTo: index },
+    ],
+  })
+
+export const paxosHistories: Histories = {
+  'a full disk rejects the middle of a batch': {
+    steps: [
+      install(5, 'v1.0:16'),
+      diskFills,
+      call('batch', {
+        ops: [{ kind: 'setCompactedIdx', index: 5 }, { kind: 'setSnapshot', snapshot: 'v3.0:5000' }, promise],
+      }),
+    ],
+  },
+  'a full disk rejects the end of a batch': {
+    steps: [diskFills, call('batch', { ops: [promise, { kind: 'appendEntry', entry: 'v2.0:200000' }] })],
+  },
+  'an atomic write is invalid in two ways': {
+    steps: [
+      call('appendEntries', { entries: ['v1.0:16'] }),
+      call('writeAtomically', {
+        ops: [
+          { kind: 'appendOnPrefix', from: 3, entries: ['v2.0:16'] },
+          { kind: 'setDecidedIdx', index: 1 },
+          { kind: 'appendOnPrefix', from: 0, entries: [] },
+        ],
+      }),
+    ],
+  },
+  'entries follow a decided stop sign': {
+    steps: [
+      call('setStopsign', { stopsign }),
+      install(5, 'v2.0:16'),
+      call('writeAtomically', { ops: [{ kind: 'setDecidedIdx', index: 6 }] }),
+      call('appendEntries', { entries: ['v4.0:16'] }),
+    ],
+  },
+  'an older snapshot arrives': { steps: [install(5, 'v1.0:16'), call('setCompactedIdx', { index: 4 })] },
+  'it accepts a round below its promise': {
+    steps: [
+      call('setPromise', { ballot: { ...promise.ballot, n: 2 } }),
+      call('setAcceptedRound', { ballot: promise.ballot }),
+    ],
+  },
+}
+
+export const snapshotHistories: Histories = {
+  'retain cannot read a snapshot': {
+    steps: [
+      ...[1, 2, 3].map((index) => call('create', { index, value: `v${index}.0:16` })),
+      fails(/metadata$/),
+      call('retain', { count: 2 }),
+    ],
+  },
+  'the directory of a snapshot that was being read remains on Windows': {
+    rules: 'windows',
+    steps: [
+      call('create', { index: 1, value: 'v1.0:16' }),
+      call('create', { index: 2, value: 'v2.0:5000' }),
+      call('readWhileRemoving', { index: 1, value: 'v1.0:16' }),
+      call('create', { index: 4, value: 'v4.0:16' }),
+      call('retain', { count: 2 }),
+    ],
+  },
+}
+
+const put = {
+  entries: [{ index: 1, term: 1, command: { kind: 'put', key: 'a', value: 'v1.0:16' } }],
+  report: true,
+}
+
+export const fileStateHistories: Histories = {
+  'the flush of a close fails': { steps: [call('apply', put), fails(/fsync .*segment/), reopen] },
+}
+
+export const lmdbPaxosHistories: Readonly<Record<string, readonly Action[]>> = {
+  'a failpoint throws in the middle of a batch': [
+    { kind: 'call', call: { kind: 'appendEntries', entries: ['v1.0:5000', 'v1.1:16'] }, choices: [] },
+    {
+      kind: 'call',
+      call: {
+        kind: 'batch',
+        ops: [
+          { kind: 'appendEntries', entries: ['v2.0:5000'] },
+          { kind: 'setStopsign', stopsign },
+        ],
+      },
+      choices: [choiceForFault(1, 'crashes')],
+    },
+    { kind: 'reopen', call: undefined, choices: [choiceForFault(1, 'crashes')] },
+  ],
+}
+
+export const lmdbStateHistories: Readonly<Record<string, readonly Action[]>> = {
+  'the flush of a close fails': [
+    { kind: 'call', call: { kind: 'apply', ...put }, choices: [] },
+    { kind: 'reopen', call: undefined, choices: [choiceForFault(1, 'fails')] },
+  ],
+}

@@ -132,7 +132,8 @@ function createFirstSegment(directory: Path, options: ClaimOptions): void {
   const { kind, segmentBytes, segmentSummary } = options
   const uniformBytes = options.uniformBytes?.()
   // The reserve comes first, so that no journal ever exists without one.
-  const reserve = new Reserve(directory, uniformBytes ?? defaultReserveBytes(directory, segmentBytes))
+  const reserveBytes = uniformBytes ?? defaultReserveBytes(directory, segmentBytes)
+  const reserve = new Reserve(directory, reserveBytes, () => flushDirectorySync(directory))
   reserve.replenish()
   const fileBytes = uniformBytes ?? segmentBytes ?? defaultSegmentBytes(directory, 1)
   const identity = { journalId: randomBytes(journalIdBytes), sequence: 1 }

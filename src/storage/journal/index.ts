@@ -7,7 +7,7 @@ export { type Commit, commitsFrom, type JournalRecord } from './commits.ts'
 export { commitsSince, type JournalPosition } from './commits-since.ts'
 export { readConsistentView, repeatsToConfirm } from './consistent-view.ts'
 export { type FoundJournal, findJournal, listSegments, type SealedSegment } from './find-journal.ts'
-export { Journal, type SpaceRequest } from './journal.ts'
+export { Journal, type ReferencedFiles, type SpaceRequest } from './journal.ts'
 export {
   hasIntactBody,
   type RecordHeader,

@@ -4,6 +4,7 @@
  * Invariants:
  * - Segments are written in order, so a crash can tear only the end of the journal.
  * - Each segment starts with a summary of the older ones, so recovery replays only the last.
+ * - No record is written before the files that it refers to are durable.
  * - A segment is deleted or recycled only after the commit that made it obsolete is durable.
  * - After a failed flush, nothing more is written or acknowledged.
  * - If no file descriptor is available, a new commit that needs one is rejected. A commit that is already
@@ -76,21 +77,21 @@ interface JournalOptions {
   readonly segmentSummary: () => Uint8Array
   /** Called before an idle journal frees its buffers. The store must let go of the results of `read`. */
   readonly onIdle?: () => void
+  readonly files?: ReferencedFiles
   readonly failpoints: FailpointRegistry | undefined
   readonly sites: JournalSites
   readonly report: BackgroundReporter
 }
 
-/**
- * I/O that must complete before the records that follow it are written, such as writing the file of a large
- * metadata value. If it fails for lack of a file descriptor, it is run again.
- */
-interface Prerequisite {
-  /** The disk space that it needs. */
-  readonly bytes: number
-  run(): Promise<void>
-  /** Completes the work, whether or not {@link run} is in progress. */
-  runSync(): void
+/** The numbered files to which a store's records refer. Each has its space before a record refers to it. */
+export interface ReferencedFiles {
+  /** Returns the files that are not durable yet. */
+  undurable(): number[]
+  isDurable(number: number): boolean
+  /** Makes `numbers` durable, unless `isOwner` returns false. May be repeated if it found no file descriptor. */
+  flush(numbers: readonly number[], isOwner: () => boolean): Promise<void>
+  /** Makes all files durable, whether or not {@link flush} is in progress. */
+  flushSync(): void
 }
 
 export interface SpaceRequest {
@@ -100,7 +101,7 @@ export interface SpaceRequest {
   /** The minimum {@link Journal.reserveBytes} required after this commit. Default: 0. */
   readonly reserveBytes?: number
   /**
-   * Determines how the commit gets the new files that it needs:
+   * Determines how the commit gets a new segment:
    * - `blocking` (the default): at once, so that a failure rejects the commit and leaves the journal usable.
    * - `background`: during the next flush, off the event loop. A failure then poisons the journal, so the
    *   journal allocates at once instead unless it {@link Journal.canAllocateLater}.
@@ -150,7 +151,6 @@ export class Journal {
   #rotatingCommitBytes = 0
   /** Reused for the next image, because allocating megabytes triggers garbage collection pauses. */
   #spareBuffer: Buffer | undefined
-  readonly #prerequisites: Prerequisite[] = []
   #waiting = new CommitGroup()
   #inFlight: CommitGroup | undefined
   #lastWriteMs = Number.POSITIVE_INFINITY
@@ -274,12 +274,11 @@ export class Journal {
   reserveSpace(request: SpaceRequest): void {
     const { bytes, priority, reserveBytes = 0, durability = 'blocking', startsSegment = false } = request
     checkCommitSize(this.#options.log, bytes, reserveBytes)
-    // The flush of a blocking commit has to complete the pending allocations anyway. Do that now, while a
-    // failure can still reject this commit.
-    if (durability === 'blocking') this.allocatePendingSync()
+    // The flush of a blocking commit has to complete the pending files anyway. Do that now, while a failure
+    // can still reject this commit.
+    if (durability === 'blocking') this.prepareFlushSync()
     const { reserve } = this.#allocator
-    if (!reserve.admits(priority) || reserve.fileBytes < reserveBytes)
-      this.#growReserve(reserveBytes, durability)
+    if (!reserve.admits(priority) || reserve.fileBytes < reserveBytes) this.#growReserve(reserveBytes)
     if (startsSegment || this.#tail.fileBytes - this.#tail.end < bytes + trailerBytes)
       this.#rotate(bytes, priority, durability)
     if (this.#failure !== undefined) throw this.#failure.cause
@@ -292,33 +291,22 @@ export class Journal {
    */
   canAllocateLater(bytes: number): boolean {
     let promised = bytes
-    for (const prerequisite of this.#prerequisites) promised += prerequisite.bytes
     for (const { file, fileBytes } of this.#open) if (file === undefined) promised += fileBytes
     return this.#allocator.hasAmpleSpace(promised) && canOpenSegment(this.#options.directory)
   }
 
-  /** Makes the next flush run `prerequisite` before it writes the records added from now on. */
-  require(prerequisite: Prerequisite): void {
-    this.#prerequisites.push(prerequisite)
-  }
-
   /**
-   * Takes over the allocations that a background flush has begun or will begin, and blocks until they are
-   * complete. Call it before any blocking allocation, which could otherwise take their disk space.
+   * Takes over the files for which the records wait, and blocks until they are allocated and durable. A blocking
+   * flush then has only the records left to write.
    *
    * The commits that need these files are already visible and cannot be rejected, so a failure poisons the
-   * journal. The exception is a lack of file descriptors, after which the allocations remain pending.
+   * journal. The exception is a lack of file descriptors, after which the work remains pending.
    *
    * @see `docs/design.md`, "How does a blocking write take over a background allocation?"
    */
-  allocatePendingSync(): void {
-    try {
-      for (; this.#prerequisites.length > 0; this.#prerequisites.shift()) this.#prerequisites[0]?.runSync()
-      for (const segment of this.#open) this.#fileOf(segment)
-    } catch (cause) {
-      if (!isOutOfDescriptors(cause)) this.fail(cause)
-      throw cause
-    }
+  prepareFlushSync(): void {
+    this.#takeOver(() => this.#options.files?.flushSync())
+    this.#allocatePendingSync()
   }
 
   /**
@@ -353,8 +341,9 @@ export class Journal {
     if (this.#failure !== undefined) throw this.#failure.cause
     try {
       this.#checkLinks()
-      this.allocatePendingSync()
+      this.prepareFlushSync()
       this.failpoints.hitSync('write')
+      this.#assertDurable(this.#options.files?.undurable())
       for (const segment of this.#open) {
         const { image, durableEnd, end } = segment
         if (durableEnd < end) this.#fileOf(segment).writeSync(image.bytes, durableEnd, end)
@@ -515,20 +504,26 @@ export class Journal {
     report(operation, hasPoisoned ? toInDoubtError({ log, operation }, cause) : cause)
   }
 
-  #growReserve(minBytes: number, durability: Durability): void {
-    const { reserve } = this.#allocator
-    const bytes = reserve.bytesToEnlarge(minBytes)
-    if (durability === 'background' && this.canAllocateLater(bytes)) {
-      this.require({
-        bytes,
-        run: () => reserve.enlarge(minBytes, () => this.#isWritable),
-        runSync: () => reserve.replenish(minBytes),
-      })
-      return
+  /** Call it before any blocking allocation, which could otherwise take the disk space of these segments. */
+  #allocatePendingSync(): void {
+    for (const segment of this.#open)
+      if (segment.file === undefined) this.#takeOver(() => this.#fileOf(segment))
+  }
+
+  #takeOver(work: () => void): void {
+    try {
+      work()
+    } catch (cause) {
+      if (!isOutOfDescriptors(cause)) this.fail(cause)
+      throw cause
     }
-    this.allocatePendingSync()
+  }
+
+  /** Blocks even an asynchronous commit, because that must be rejected if the reserve cannot grow. */
+  #growReserve(minBytes: number): void {
+    this.#allocatePendingSync()
     this.#allocator.reclaim()
-    reserve.replenish(minBytes)
+    this.#allocator.reserve.replenish(minBytes)
   }
 
   /** Returns the file and size of the next segment. In the background, the next flush opens the file. */
@@ -543,7 +538,7 @@ export class Journal {
     const isSafe = request.priority !== 'essential' || allocator.isLikelyAvailable(fileBytes)
     if (durability === 'background' && isSafe && this.canAllocateLater(fileBytes))
       return { file: undefined, fileBytes }
-    this.allocatePendingSync()
+    this.#allocatePendingSync()
     return allocator.take(request)
   }
 
@@ -558,13 +553,13 @@ export class Journal {
     // the header of the tail, so that header must be durable first.
     if (this.#allocator.reserve.isAlmostEmpty && this.#tail.durableEnd === 0) {
       this.failpoints.assertCanBlock()
-      this.allocatePendingSync()
+      this.prepareFlushSync()
       this.flushSync()
     }
     // If the disk is probably still full, find out before encoding the summary. That can take many
     // milliseconds, which every rejected commit would waste.
     if (priority === 'normal' && this.#allocator.hasFailedToAllocate) {
-      this.allocatePendingSync()
+      this.#allocatePendingSync()
       this.#allocator.prepareSync()
     }
     const previous = { end: this.#tail.end, fileBytes: this.#tail.fileBytes }
@@ -603,18 +598,24 @@ export class Journal {
       const group = this.#takeWaiting()
       const ranges = this.#open.map((segment) => ({ segment, to: segment.end }))
       const last = this.#tail
+      // Files that are added from now on belong to later records.
+      const { files } = this.#options
+      const referenced = files?.undurable()
       this.#inFlight = group
       const startedAtMs = this.#clock.now()
       try {
         this.#checkLinks()
-        if (this.#prerequisites.length > 0) await this.#whenDescriptorsAllow(() => this.#runPrerequisites())
+        if (files && referenced?.length)
+          await this.#whenDescriptorsAllow(() => files.flush(referenced, () => this.#isWritable))
         const writeHold = this.#isWritable ? this.failpoints.hit('write') : undefined
         if (writeHold !== undefined) await writeHold
         for (const { segment, to } of ranges) {
           if (segment.file === undefined && this.#isWritable)
             await this.#whenDescriptorsAllow(() => this.#allocate(segment))
-          if (segment.durableEnd < to && this.#isWritable)
+          if (segment.durableEnd < to && this.#isWritable) {
+            this.#assertDurable(referenced)
             await this.#fileOf(segment).write(segment.image.bytes, segment.durableEnd, to)
+          }
           const flushHold = segment === last && this.#isWritable ? this.failpoints.hit('flush') : undefined
           if (flushHold !== undefined) await flushHold
           if (!this.#isWritable) break
@@ -635,13 +636,13 @@ export class Journal {
   }
 
   /**
-   * Repeats `allocate` until it finds free file descriptors. The commits that need the file are already
+   * Repeats `work` until it finds free file descriptors. The commits that need its files are already
    * visible, and cannot be rejected. As with a slow disk, they wait until the journal is closed or poisoned.
    */
-  async #whenDescriptorsAllow(allocate: () => Promise<void>): Promise<void> {
+  async #whenDescriptorsAllow(work: () => Promise<void>): Promise<void> {
     for (let isFirst = true; this.#isWritable; isFirst = false) {
       try {
-        return await allocate()
+        return await work()
       } catch (error) {
         if (!isOutOfDescriptors(error)) throw error
         if (isFirst) this.#report('allocate', error)
@@ -655,16 +656,9 @@ export class Journal {
     }
   }
 
-  /**
-   * Each prerequisite stays in the list until it is complete, so that {@link allocatePendingSync} can take it
-   * over.
-   */
-  async #runPrerequisites(): Promise<void> {
-    for (const prerequisite of [...this.#prerequisites]) {
-      if (this.#prerequisites[0] !== prerequisite || !this.#isWritable) continue
-      await prerequisite.run()
-      if (this.#prerequisites[0] === prerequisite) this.#prerequisites.shift()
-    }
+  #assertDurable(referenced: readonly number[] = []): void {
+    for (const number of referenced)
+      assert(this.#options.files?.isDurable(number), 'a file is durable before a record that refers to it')
   }
 
   async #allocate(segment: OpenSegment): Promise<void> {

@@ -6,16 +6,8 @@
  * for those that it rewrites. New entries are accepted only while the reserve is complete, so they can never use it up.
  */
 import assert from 'node:assert/strict'
-import {
-  bestEffort,
-  flushDirectory,
-  flushDirectorySync,
-  flushFileSync,
-  numberedName,
-  type OpenFile,
-  type Path,
-} from '../../base/files/index.ts'
-import { allocateFileSync, fillFile, roundUpToPage, temporaryPath } from './segment-file.ts'
+import { bestEffort, flushFileSync, numberedName, type OpenFile, type Path } from '../../base/files/index.ts'
+import { allocateFileSync, roundUpToPage } from './segment-file.ts'
 import { fullSegmentBytes } from './segment-size.ts'
 
 /** A write's claim on the reserve. */
@@ -36,20 +28,18 @@ export function defaultReserveBytes(directory: Path, segmentBytes: number | unde
   return Math.max(minReserveBytes, Math.min(256 * 1024, segmentBytes ?? fullSegmentBytes(directory)))
 }
 
-/** Leaves headroom, so that a growing summary does not enlarge the reserve with every commit. */
-function enlargedBytes(minBytes: number): number {
-  return roundUpToPage(1.5 * minBytes)
-}
-
 export class Reserve {
-  readonly #directory: Path
+  readonly #flushDirectorySync: () => void
   readonly #present: Path[] = []
   readonly #missing: Path[] = []
   #fileBytes: number
 
-  /** @param fileBytes The file size, in case no file is present. */
-  constructor(directory: Path, fileBytes: number) {
-    this.#directory = directory
+  /**
+   * @param fileBytes The file size, in case no file is present.
+   * @param flushDirectorySync Flushes `directory`, so that its owner learns of a failure.
+   */
+  constructor(directory: Path, fileBytes: number, flushDirectorySync: () => void) {
+    this.#flushDirectorySync = flushDirectorySync
     const sizes: number[] = []
     for (let number = 1; number <= filesToKeep.normal; number++) {
       const path = directory.join(numberedName('reserve', number))
@@ -85,12 +75,13 @@ export class Reserve {
   /** Allocates the missing files, and enlarges all of them if they are smaller than `minBytes`. */
   replenish(minBytes = 0): void {
     while (this.#missing.length > 0) this.#add((path) => allocateFileSync(path, this.#fileBytes))
-    flushDirectorySync(this.#directory)
+    this.#flushDirectorySync()
     if (minBytes <= this.#fileBytes) return
-    const fileBytes = enlargedBytes(minBytes)
+    // Leave headroom, so that a growing summary does not enlarge the reserve with every commit.
+    const fileBytes = roundUpToPage(1.5 * minBytes)
     try {
       for (const path of this.#present) allocateFileSync(path, fileBytes)
-      flushDirectorySync(this.#directory)
+      this.#flushDirectorySync()
     } catch (error) {
       // The caller gets the first error, and `moveTo` equalizes again before it uses a file.
       bestEffort(() => this.#equalize())
@@ -99,43 +90,13 @@ export class Reserve {
     this.#fileBytes = fileBytes
   }
 
-  /** Returns the disk space that {@link enlarge} needs. */
-  bytesToEnlarge(minBytes: number): number {
-    return filesToKeep.normal * enlargedBytes(minBytes)
-  }
-
-  /**
-   * Enlarges the files off the event loop. Changes nothing once `isOwner` returns false. May be repeated if it could
-   * not open a file.
-   */
-  async enlarge(minBytes: number, isOwner: () => boolean): Promise<void> {
-    const fileBytes = enlargedBytes(minBytes)
-    const isNeeded = (): boolean => isOwner() && this.#fileBytes < minBytes
-    const filled: Path[] = []
-    try {
-      while (filled.length < filesToKeep.normal && isNeeded()) {
-        const path = temporaryPath(this.#directory)
-        filled.push(path)
-        await fillFile(path, fileBytes)
-      }
-      if (isNeeded()) {
-        for (const path of this.#present) filled.pop()?.renameTo(path)
-        this.#fileBytes = fileBytes
-      }
-    } finally {
-      // The next open deletes a file that remains, or reports that it cannot.
-      for (const path of filled) bestEffort(() => path.unlink())
-    }
-    if (isOwner()) await flushDirectory(this.#directory)
-  }
-
   moveTo(target: Path): void {
     const path = this.#present.at(-1)
     assert(path !== undefined, 'the reserve has a file')
     this.#equalize()
     // Flush the file's size and name first, or a crash could leave it under an obsolete segment's name too.
     flushFileSync(path)
-    flushDirectorySync(this.#directory)
+    this.#flushDirectorySync()
     path.renameTo(target)
     this.#present.pop()
     this.#missing.push(path)

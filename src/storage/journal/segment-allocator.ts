@@ -94,7 +94,7 @@ export class SegmentAllocator {
     this.#options = options
     this.#obsolete = [...options.obsolete]
     this.#nextSequence = options.sequence + 1
-    this.reserve = new Reserve(options.directory, options.reserveBytes)
+    this.reserve = new Reserve(options.directory, options.reserveBytes, () => this.#flushDirectorySync())
   }
 
   /** Total size of the next file, the spares and the reserve. */
@@ -230,12 +230,7 @@ export class SegmentAllocator {
   takeExactly(sequence: number, bytes: number): SegmentFile {
     assert(sequence === this.#nextSequence, 'segment files are opened in order')
     if (this.#nextOrRecycledBytes() !== bytes) this.#allocateSync(bytes)
-    try {
-      if (!this.#next?.isNameDurable) flushDirectorySync(this.#options.directory)
-    } catch (error) {
-      this.#failIfFlushFailed(error)
-      throw error
-    }
+    if (!this.#next?.isNameDurable) this.#flushDirectorySync()
     const file = new SegmentFile(this.#nextPath)
     this.#next = undefined
     this.#nextSequence += 1
@@ -412,7 +407,19 @@ export class SegmentAllocator {
     return next.nameFlush
   }
 
-  /** Failing to open the directory is harmless, but a failed flush cannot be retried. */
+  #flushDirectorySync(): void {
+    try {
+      flushDirectorySync(this.#options.directory)
+    } catch (error) {
+      this.#failIfFlushFailed(error)
+      throw error
+    }
+  }
+
+  /**
+   * Failing to open the directory is harmless. But a failed flush may have held the name of any new file, and
+   * cannot be retried.
+   */
   #failIfFlushFailed(error: unknown): void {
     if ((error as NodeJS.ErrnoException).syscall !== 'open' && !this.#isClosed) this.#options.onFailure(error)
   }

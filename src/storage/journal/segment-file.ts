@@ -124,8 +124,8 @@ export function allocateFileSync(target: Path, bytes: number, prefix?: Uint8Arra
 export async function fillFile(
   path: Path,
   bytes: number,
-  isAwaited: () => boolean = () => true,
-  commitBytes = 0,
+  isAwaited: () => boolean,
+  commitBytes: number,
 ): Promise<void> {
   assertSpace(path.parent, bytes)
   // On a busy event loop, a step takes two ticks (a write and a flush), while a commit takes one. So a step

@@ -3,7 +3,7 @@
 import { setImmediate } from 'node:timers/promises'
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { bytesCodec, type LogOp, openLog } from '../../../src/api/holdfast.ts'
+import { bytesCodec, type LogOp, openLog, SharedJournal } from '../../../src/api/holdfast.ts'
 import { SimulatedDisk } from '../../../src/base/disk/index.ts'
 import { decorate, type FileSystem } from '../../../src/base/files/index.ts'
 import { PaxosStorage } from '../../../src/storage/paxos/index.ts'
@@ -14,7 +14,10 @@ import { propertyParameters } from '../../support/property-parameters.ts'
 const steps = <T>(step: fc.Arbitrary<T>) => fc.array(step, { maxLength: 40, size: 'max' })
 const segmentSize = fc.constantFrom(undefined, 4096, 65_536)
 
-/** Records each blocking flush, and each blocking write of more than a sector. */
+/**
+ * Records each blocking flush, and each blocking write of more than a sector. The exception is the write that
+ * creates a value file, which has no flush.
+ */
 function recordBlockingCalls(disk: SimulatedDisk, calls: string[]): FileSystem {
   return decorate<FileSystem>(disk, {
     openSync(path, mode) {
@@ -25,7 +28,8 @@ function recordBlockingCalls(disk: SimulatedDisk, calls: string[]): FileSystem {
           file.flushSync()
         },
         writeSync(bytes, position) {
-          if (mode === 'write-durable' || bytes.length > 512) calls.push(`write ${path}`)
+          const createsValue = mode === 'create' && path.includes('value-')
+          if (mode === 'write-durable' || (bytes.length > 512 && !createsValue)) calls.push(`write ${path}`)
           return file.writeSync(bytes, position)
         },
       })
@@ -33,7 +37,9 @@ function recordBlockingCalls(disk: SimulatedDisk, calls: string[]): FileSystem {
   })
 }
 
-test('write and defer never flush or fill a file on the event loop', async () => {
+const reserveBytesOf = (disk: SimulatedDisk) => disk.statSync('/log/reserve-0000000001')?.size
+
+test('write and defer never flush or fill a file on the event loop, except to enlarge the reserve', async () => {
   const step = fc.record({
     kind: fc.constantFrom('append', 'append', 'value', 'deferredValue', 'newKeys', 'trim'),
     bytes: fc.constantFrom(10, 3000, 5000, 40_000, 300_000),
@@ -66,8 +72,12 @@ test('write and defer never flush or fill a file on the event loop', async () =>
           })),
           trim: [{ kind: 'trim', upTo: log.nextIndex }],
         }
+        const [reserveBytes, earlier] = [reserveBytesOf(disk), blocking.length]
         if (kind === 'deferredValue') log.defer([{ kind: 'setMeta', key: 'value', value }])
         writes.push(log.write(ops[kind]))
+        // The reserve fills new files and flushes their directory, after the segments that have first claim.
+        if (reserveBytesOf(disk) !== reserveBytes)
+          for (const call of blocking.splice(earlier)) expect(call).toMatch(/log([\\/]new-[\da-f-]+)?$/)
         if (pause === 'tick') await setImmediate()
         else if (pause === 'durable') await Promise.all(writes)
       }
@@ -81,6 +91,66 @@ test('write and defer never flush or fill a file on the event loop', async () =>
       log.close()
     },
   )
+  await fc.assert(property, propertyParameters(10))
+})
+
+test('ordinary Raft and Paxos writes never flush on the event loop', async () => {
+  const step = fc.record({
+    isPaxos: fc.boolean(),
+    kind: fc.constantFrom('append', 'append', 'vote', 'compact'),
+    bytes: fc.constantFrom(10, 3000, 5000, 300_000),
+    isAwaited: fc.boolean(),
+  })
+  const property = fc.asyncProperty(fc.nat(), fc.boolean(), steps(step), async (seed, isShared, history) => {
+    const disk = modelDisk({ seed })
+    const blocking: string[] = []
+    const options = { fileSystem: recordBlockingCalls(disk, blocking), create: true }
+    using journal = isShared ? SharedJournal.open('/node', { ...options, segmentBytes: 262_144 }) : undefined
+    using raft = journal
+      ? RaftStorage.openShared(journal, 'raft', { create: true })
+      : RaftStorage.open('/raft', options)
+    using paxos = journal
+      ? PaxosStorage.openShared(journal, 'paxos', { create: true })
+      : PaxosStorage.open('/paxos', options)
+    raft.attachStateMachine({ durableApplied: () => raft.log.lastLogId })
+    blocking.length = 0
+    const writes: Promise<unknown>[] = []
+    for (const [at, { isPaxos, kind, bytes, isAwaited }] of history.entries()) {
+      const [data, term] = [Buffer.alloc(bytes), at + 1]
+      const hardState = { currentTerm: term, votedFor: 1, commit: raft.log.lastIndex }
+      const index = paxos.getCompactedIdx() + paxos.getLogLen()
+      const calls = {
+        append: [
+          () =>
+            raft.save({
+              hardState,
+              entries: [{ index: raft.log.lastIndex + 1, term, kind: 'command', data }],
+            }),
+          () => paxos.batch(() => paxos.appendEntry(data)),
+        ],
+        vote: [
+          () => raft.save({ hardState }),
+          () => paxos.batch(() => paxos.setPromise({ configId: 1, n: term, priority: 0, pid: 1 })),
+        ],
+        compact: [
+          async () => raft.log.purge(raft.log.lastLogId),
+          () =>
+            paxos.batch(() =>
+              paxos.writeAtomically([
+                { kind: 'setDecidedIdx', index },
+                { kind: 'setSnapshot', snapshot: data },
+                { kind: 'setCompactedIdx', index },
+                { kind: 'trim', upTo: index },
+              ]),
+            ),
+        ],
+      } as const
+      writes.push(calls[kind][isPaxos ? 1 : 0]())
+      if (isAwaited) await Promise.all(writes)
+    }
+    await Promise.all(writes)
+    expect(blocking).toEqual([])
+  })
   await fc.assert(property, propertyParameters(10))
 })
 

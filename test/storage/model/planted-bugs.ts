@@ -13,6 +13,8 @@ const durable = ['asynchronous-writes', 'durable entry survives'] as const
 const lmdbLog = ['lmdb-log', 'read their staged commits'] as const
 const lmdbRecords = 'src/storage/lmdb/log-records.ts'
 const lmdbCollector = 'src/storage/lmdb/collector.ts'
+const valueFiles = 'src/storage/log/journaled/value-files.ts'
+const overlaps = ['overlaps', 'a log loses nothing when a call overtakes value files'] as const
 const snapshots = ['stores', 'the snapshot store matches'] as const
 const retention = ['retention', 'removal spares'] as const
 const reads = ['journal', 'a read returns'] as const
@@ -145,8 +147,8 @@ export const plantedBugs: ModelBugs = {
   'promised space spent': [
     ['asynchronous-writes', 'overlapping writes'],
     'src/storage/journal/journal.ts',
-    'this.allocatePendingSync()\n    return allocator.take(request)',
-    'for (const segment of this.#open) this.#fileOf(segment)\n    return allocator.take(request)',
+    'this.#allocatePendingSync()\n    return allocator.take(request)',
+    'return allocator.take(request)',
   ],
   'segment filled on the event loop': [
     eventLoop,
@@ -154,24 +156,19 @@ export const plantedBugs: ModelBugs = {
     'isSafe && this.canAllocateLater(fileBytes)',
     'false',
   ],
-  'reserve enlarged on the event loop': [
+  'the reserve flushes the value files on the event loop': [
     eventLoop,
     'src/storage/journal/journal.ts',
-    'this.canAllocateLater(bytes)',
-    'false',
+    'this.#allocator.reserve.replenish(minBytes)',
+    'this.#allocator.reserve.replenish(minBytes), this.prepareFlushSync()',
   ],
-  'value written on the event loop': [
+  'value flushed on the event loop': [
     eventLoop,
     'src/storage/log/journaled/commit-writer.ts',
     'journal.canAllocateLater(value.length)',
     'false',
   ],
-  'background value not flushed': [
-    eventLoop,
-    'src/storage/log/journaled/value-files.ts',
-    'await file.flush()',
-    '',
-  ],
+  'background value not flushed': [eventLoop, valueFiles, 'await file.flush()', ''],
   'stale read cursor': [
     reads,
     'src/storage/log/journal-log/entry-reader.ts',
@@ -430,7 +427,37 @@ export const plantedBugs: ModelBugs = {
     'while (false)',
   ],
   'short asynchronous write': [log, 'src/base/files/read-write.ts', 'rest = skip(rest, count)', 'rest = []'],
-  'value file not flushed': [log, 'src/storage/log/journaled/value-files.ts', 'file.flushSync()', ''],
+  'value file not flushed': [log, valueFiles, "if (flush === 'blocking') file.flushSync()", ''],
+  'a blocking flush skips the pending value files': [
+    log,
+    valueFiles,
+    'file.flushSync()\n      })\n      undurable',
+    '})\nundurable',
+  ],
+  'a blocking flush skips the names of the pending value files': [
+    log,
+    valueFiles,
+    'flushDirectorySync(this.#directory)\n    this.#undurable.clear()',
+    'this.#undurable.clear()',
+  ],
+  'a background flush skips the names of the value files': [
+    log,
+    valueFiles,
+    'await flushDirectory(this.#directory)',
+    '',
+  ],
+  'a blocking flush trusts the first write of a value': [
+    overlaps,
+    valueFiles,
+    'writeFullySync(file, undurable.value, 0)',
+    '',
+  ],
+  'a partial takeover of the value files counts as complete': [
+    overlaps,
+    valueFiles,
+    'file.flushSync()\n      })\n      undurable.isFlushed = true',
+    'file.flushSync()\n})\nfor (const each of this.#undurable.values()) each.isFlushed = true',
+  ],
   'snapshots removed before the log is flushed': [
     retention,
     'src/storage/snapshots/snapshot-store.ts',
@@ -499,9 +526,9 @@ export const plantedBugs: ModelBugs = {
   ],
   'value file name not flushed': [
     log,
-    'src/storage/log/journaled/value-files.ts',
-    'flushDirectorySync(this.#directory)',
-    '',
+    valueFiles,
+    "if (flush === 'blocking') flushDirectorySync(this.#directory)",
+    "if (flush === 'blocking');",
   ],
   'value file deleted early': [
     log,
@@ -525,7 +552,7 @@ export const plantedBugs: ModelBugs = {
     oneFaultInLog,
     'src/storage/journal/journal.ts',
     'if (!isOutOfDescriptors(cause)) this.fail(cause)',
-    'this.#prerequisites.shift()',
+    '',
   ],
   'a pending allocation without a descriptor poisons the journal': [
     descriptors,
@@ -548,7 +575,7 @@ export const plantedBugs: ModelBugs = {
   'a blocking commit is visible before the pending allocations are made': [
     descriptors,
     'src/storage/journal/journal.ts',
-    "if (durability === 'blocking') this.allocatePendingSync()",
+    "if (durability === 'blocking') this.prepareFlushSync()",
     '',
   ],
   'a failure to record the durable end is not reported': [

@@ -34,6 +34,9 @@ export const logHistories: Histories = {
       { kind: 'kill', before: /fsync .*segment/ },
     ],
   },
+  'large values are flushed in the background, or taken over': {
+    steps: [write(set('a', 'v1.0:5000')), wait, write(set('b', 'v3.0:5000')), writeSync(append('v4.0:16'))],
+  },
   'it reopens with a commit that only the page cache has': {
     steps: [fails(/fsync .*segment/), writeSync(append('v2.0:16')), writeSync(set('a', 'v3.0:16'))],
   },
@@ -98,8 +101,8 @@ export const sharedLogHistories: Histories = {
   'it is poisoned while it waits for a descriptor': {
     segmentBytes: 16_384,
     steps: [
+      defer(set('b', 'v1.0:5000')),
       fails(/open .*value/, 'EMFILE'),
-      defer(set('b', 'v2.0:5000')),
       tick,
       fails(/write .*segment/),
       writeSync(append('v5.0:16')),

@@ -108,6 +108,7 @@ function recover(directory: Path, options: BackendOptions): JournalBackend {
       segmentBytes,
       segmentSummary: () => content.encodeSummary(),
       onIdle: () => content.resetReadCursor(),
+      files: values,
       failpoints,
       sites: journalLogSites,
       report,

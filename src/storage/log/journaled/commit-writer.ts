@@ -82,30 +82,17 @@ export class CommitWriter {
     const { values, content, journal, isShared } = this.#deps
     // A purge rewrites Raft's table of terms, which can be large, and a purge must work on a full disk. So a
     // value that is no larger than its predecessor may be stored in the commit itself, which needs no new
-    // file. A background write would notice a full disk too late to choose, so it stores such a value in the
-    // commit whenever that fits. In a shared journal it does not, because the values of all logs would
-    // fill the summary. There, a nearly full disk takes the blocking path below.
-    const previous = content.meta.get(key)
-    const mayBeInline = value.length <= valueBytes(previous)
+    // file. That also saves two flushes, so an asynchronous write prefers it whenever it fits. In a shared
+    // journal it does not, because the values of all logs would fill the summary.
+    const mayBeInline = value.length <= valueBytes(content.meta.get(key))
     const isBackground = durability === 'background' && journal.canAllocateLater(value.length)
     const prefersInline = isBackground && mayBeInline && !isShared
     if (prefersInline && fitsReserve(content, new Map([[key, value]]), journal.reserveBytes))
       return new Uint8Array(value)
-    if (!isBackground) journal.allocatePendingSync()
-    const file = values.add(value)
-    if (isBackground) {
-      journal.require({
-        bytes: file.bytes,
-        run: () => values.write(file),
-        runSync: () => values.writeSync(file),
-      })
-      return file
-    }
+    if (!isBackground) journal.prepareFlushSync()
     try {
-      values.writeSync(file)
-      return file
+      return values.add(value, isBackground ? 'background' : 'blocking')
     } catch (error) {
-      values.remove(file)
       if (classifyWriteFailure(error)?.reason !== 'no_space' || !mayBeInline) throw error
       return new Uint8Array(value)
     }
@@ -125,7 +112,7 @@ export class CommitWriter {
   flushSync(operation: string): void {
     this.#deps.journal.failpoints.assertCanBlock()
     try {
-      this.#deps.journal.allocatePendingSync()
+      this.#deps.journal.prepareFlushSync()
     } catch (cause) {
       throw this.toWriteError(cause, operation)
     }

@@ -14,21 +14,31 @@ import {
   writeFully,
   writeFullySync,
 } from '../../../base/files/index.ts'
-import { type BackgroundReporter, CorruptionError, hasCode } from '../../../base/index.ts'
+import { type BackgroundReporter, CorruptionError, hasCode, isOutOfDescriptors } from '../../../base/index.ts'
+import type { ReferencedFiles } from '../../journal/index.ts'
 import { isFile, type MetaValue, type ValueFile } from './change.ts'
 
 export const maxInlineBytes = 4096
+
+/** The file system can combine flushes that are in flight together. Each needs a file descriptor. */
+const maxConcurrentFlushes = 5
+
+interface UndurableFile {
+  readonly value: Uint8Array
+  /** Whether only its name is still to be flushed. */
+  isFlushed: boolean
+}
 
 export function valueFileName(number: number): string {
   return numberedName('value', number)
 }
 
-export class ValueFiles {
+export class ValueFiles implements ReferencedFiles {
   readonly #directory: Path
   readonly #log: string
   readonly #report: BackgroundReporter | undefined
-  /** The values whose files are not durable yet, by file number. */
-  readonly #unwritten = new Map<number, Uint8Array>()
+  /** A file stays here until it is durable, so that a blocking flush can take over at any point. */
+  readonly #undurable = new Map<number, UndurableFile>()
   /** The unverified contents of the files passed to {@link load}, by file number. */
   readonly #loaded = new Map<number, Uint8Array | undefined>()
   #last = 0
@@ -51,44 +61,87 @@ export class ValueFiles {
     }
   }
 
-  /** Copies a large value, and returns its reference. The value is readable before its file is written. */
-  add(value: Uint8Array): ValueFile {
+  /**
+   * Writes a large value to a new file, and returns its reference. That always blocks, so that a lack of space,
+   * quota or inodes shows while the commit can still be rejected. Only the flushes can be left to the background.
+   * @throws A system error. The file has then been removed.
+   */
+  add(value: Uint8Array, flush: 'blocking' | 'background'): ValueFile {
+    assertSpace(this.#directory, value.length)
     const number = ++this.#last
-    this.#unwritten.set(number, new Uint8Array(value))
+    try {
+      this.#pathOf(number).withFile('create', (file) => {
+        writeFullySync(file, value, 0)
+        if (flush === 'blocking') file.flushSync()
+      })
+      if (flush === 'blocking') flushDirectorySync(this.#directory)
+      else this.#undurable.set(number, { value: new Uint8Array(value), isFlushed: false })
+    } catch (error) {
+      this.remove({ number })
+      throw error
+    }
     return { number, bytes: value.length, checksum: crc32(value) }
   }
 
-  /** Makes an added value durable. It cannot wait for {@link write}, so it writes the same bytes again. */
-  writeSync({ number }: ValueFile): void {
-    const value = this.#unwritten.get(number)
-    if (value === undefined) return
-    assertSpace(this.#directory, value.length)
-    this.#directory.join(valueFileName(number)).withFile('create', (file) => {
-      writeFullySync(file, value, 0)
-      file.flushSync()
-    })
-    flushDirectorySync(this.#directory)
-    this.#unwritten.delete(number)
+  undurable(): number[] {
+    return [...this.#undurable.keys()]
   }
 
-  /** Makes an added value durable, off the event loop. */
-  async write({ number }: ValueFile): Promise<void> {
-    const value = this.#unwritten.get(number)
-    if (value === undefined) return
-    const file = this.#directory.join(valueFileName(number)).open('create')
+  isDurable(number: number): boolean {
+    return !this.#undurable.has(number)
+  }
+
+  /**
+   * Both flushes write the bytes again. If the kernel has failed to write them back, it has marked their pages as
+   * clean, and another descriptor may have consumed the error. A flush alone would then succeed without the data.
+   */
+  flushSync(): void {
+    if (this.#undurable.size === 0) return
+    for (const [number, undurable] of this.#undurable) {
+      if (undurable.isFlushed) continue
+      this.#pathOf(number).withFile('write', (file) => {
+        writeFullySync(file, undurable.value, 0)
+        file.flushSync()
+      })
+      undurable.isFlushed = true
+    }
+    flushDirectorySync(this.#directory)
+    this.#undurable.clear()
+  }
+
+  /** Flushes a few files at a time, and then their directory. It settles only once all of its I/O has ended. */
+  async flush(numbers: readonly number[], isOwner: () => boolean): Promise<void> {
+    const queue = [...numbers]
+    while (queue.length > 0 && isOwner()) {
+      const batch = queue.splice(-maxConcurrentFlushes)
+      const results = await Promise.allSettled(batch.map((number) => this.#flushFile(number)))
+      const errors = results.flatMap((result) => (result.status === 'rejected' ? [result.reason] : []))
+      for (const error of errors) if (!isOutOfDescriptors(error)) throw error
+      if (errors.length === batch.length) throw errors[0]
+      // The others may have taken the last descriptors, and have now returned them.
+      queue.push(...batch.filter((_, at) => results[at]?.status === 'rejected'))
+    }
+    if (!isOwner() || numbers.every((number) => this.isDurable(number))) return
+    await flushDirectory(this.#directory)
+    for (const number of numbers) this.#undurable.delete(number)
+  }
+
+  async #flushFile(number: number): Promise<void> {
+    const undurable = this.#undurable.get(number)
+    if (undurable === undefined || undurable.isFlushed) return
+    const file = this.#pathOf(number).open('write')
     try {
-      await writeFully(file, [value], 0)
+      await writeFully(file, [undurable.value], 0)
       await file.flush()
+      undurable.isFlushed = true
     } finally {
       file.closeSync()
     }
-    await flushDirectory(this.#directory)
-    this.#unwritten.delete(number)
   }
 
   remove({ number }: Pick<ValueFile, 'number'>): void {
-    this.#unwritten.delete(number)
-    const path = this.#directory.join(valueFileName(number))
+    this.#undurable.delete(number)
+    const path = this.#pathOf(number)
     // The value of a rejected commit may have no file.
     bestEffort(
       () => path.exists() && removeFile(path),
@@ -105,10 +158,15 @@ export class ValueFiles {
   read(key: string, value: MetaValue): Uint8Array {
     if (!isFile(value)) return new Uint8Array(value)
     const file = valueFileName(value.number)
-    const bytes = this.#unwritten.get(value.number) ?? this.#loaded.get(value.number) ?? this.#readFile(file)
+    const bytes =
+      this.#undurable.get(value.number)?.value ?? this.#loaded.get(value.number) ?? this.#readFile(file)
     if (bytes?.length === value.bytes && crc32(bytes) === value.checksum) return new Uint8Array(bytes)
     const problem = bytes === undefined ? 'is missing' : 'fails its checksum'
     throw new CorruptionError({ log: this.#log, file }, `${file}, with the metadata "${key}", ${problem}`)
+  }
+
+  #pathOf(number: number): Path {
+    return this.#directory.join(valueFileName(number))
   }
 
   #readFile(name: string): Buffer | undefined {

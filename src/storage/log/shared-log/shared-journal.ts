@@ -332,6 +332,7 @@ function recover(directory: Path, options: SharedJournalOptions): Recovered {
       throw corruptEntriesError({ log: name }, detail, { cause: loss.error })
     }
     const groups = new GroupDirectories(directory, content, report)
+    const values = new ValueFiles(path, name, report)
     const journal: Journal = new Journal(found, {
       directory: path,
       log: name,
@@ -341,11 +342,11 @@ function recover(directory: Path, options: SharedJournalOptions): Recovered {
       allowMissingSegments: true,
       hasUniformFiles: true,
       segmentSummary: () => encodeSummary(content.nextId, content.logs.values()),
+      files: values,
       failpoints,
       sites: journalLogSites,
       report,
     })
-    const values = new ValueFiles(path, name, report)
     try {
       // This must follow the rewrite of the tail. Until then, a crash could revert to an older value file.
       values.removeOrphans(content.valueFiles)

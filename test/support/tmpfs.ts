@@ -24,6 +24,12 @@ export function fillUp(directory: string): string {
   return path
 }
 
+/** Leaves a tmpfs without inodes, by lowering its limit to the number in use. */
+export function takeInodes(directory: string): void {
+  const { files, ffree } = statfsSync(directory)
+  execFileSync('mount', ['-o', `remount,nr_inodes=${files - ffree}`, directory])
+}
+
 /** Mounts a tmpfs on `directory` for the duration of the test, and returns `directory`. */
 export function mountTmpfs(directory: string, sizeMib: number): string {
   expect(mount(directory, sizeMib), `mount ${directory}`).toBe(true)

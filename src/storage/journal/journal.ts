@@ -530,14 +530,15 @@ export class Journal {
   #nextFile(request: SegmentRequest, durability: Durability): Pick<OpenSegment, 'file' | 'fileBytes'> {
     const allocator = this.#allocator
     const fileBytes = allocator.plannedBytes(request.preferredBytes)
-    const isReady = this.#tail.file !== undefined && allocator.isReady(fileBytes)
-    if (durability === 'background' && isReady) return allocator.take(request)
+    // Otherwise the allocator's next file belongs to an earlier segment, which is still waiting for it.
+    const isNext = this.#tail.file !== undefined
+    if (durability === 'background' && isNext && allocator.isReady(fileBytes)) return allocator.take(request)
     // If an allocation fails in the background, it is too late to use a reserve file instead. So a vote
     // leaves its allocation to the background only if one has recently succeeded. statfs alone would miss a
     // quota.
     const isSafe = request.priority !== 'essential' || allocator.isLikelyAvailable(fileBytes)
-    if (durability === 'background' && isSafe && this.canAllocateLater(fileBytes))
-      return { file: undefined, fileBytes }
+    const mayWait = durability === 'background' && isSafe && this.canAllocateLater(fileBytes)
+    if (mayWait && (!isNext || allocator.prepareExactly(fileBytes))) return { file: undefined, fileBytes }
     this.#allocatePendingSync()
     return allocator.take(request)
   }

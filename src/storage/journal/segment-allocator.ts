@@ -7,6 +7,7 @@
 import assert from 'node:assert/strict'
 import type { FailpointRegistry } from '../../../failpoints/index.ts'
 import {
+  assertSpace,
   bestEffort,
   claimBlocks,
   flushDirectory,
@@ -155,6 +156,16 @@ export class SegmentAllocator {
       if (this.#nextOrRecycledBytes() === 0)
         this.#fill(this.#options.fileBytes(), false).catch((error) => this.#report('allocate', error))
     })
+  }
+
+  /**
+   * Starts to allocate a next file of exactly `bytes`, unless it exists or another file is being filled. Returns
+   * false if the last allocation has failed, as this one does at once on a disk without inodes.
+   */
+  prepareExactly(bytes: number): boolean {
+    if (this.#filling === undefined && this.#nextOrRecycledBytes() !== bytes)
+      this.#fill(bytes, true).catch((error) => this.#report('allocate', error))
+    return !this.hasFailedToAllocate
   }
 
   /** Returns whether `bytes` can be allocated with room to spare, and the reserve is complete. */
@@ -358,32 +369,32 @@ export class SegmentAllocator {
 
   /** @param replaces Whether the file replaces an existing next file, which has the wrong size. */
   #fill(bytes: number, replaces: boolean): Promise<void> {
-    const sequence = this.#nextSequence
     const path = temporaryPath(this.#options.directory)
-    const filled = fillFile(
-      path,
-      bytes,
-      () => this.#awaitedSequence === this.#nextSequence,
-      this.#options.commitBytes(),
-    )
-      .then(() => {
-        this.#lastAllocation = 'succeeded'
-        if (this.#isClosed) return
-        if (this.#nextBytes() === 0 || (replaces && sequence === this.#nextSequence))
-          this.#install(path, bytes)
-        else path.unlink()
-      })
-      .catch((error) => {
-        this.#lastAllocation = 'failed'
-        // The caller gets the first error, and the next open deletes a file that remains.
-        bestEffort(() => path.unlink())
-        throw error
-      })
-      .finally(() => {
-        this.#filling = undefined
-      })
+    const filled = this.#fillAndInstall(path, bytes, replaces).finally(() => {
+      this.#filling = undefined
+    })
     this.#filling = { path, bytes, done: filled.catch(() => undefined) }
     return filled
+  }
+
+  async #fillAndInstall(path: Path, bytes: number, replaces: boolean): Promise<void> {
+    const sequence = this.#nextSequence
+    const isAwaited = (): boolean => this.#awaitedSequence === this.#nextSequence
+    try {
+      // Create the file before the first `await`. If that fails, as without inodes, the next commit of this turn
+      // then knows that it cannot count on a new segment.
+      assertSpace(path.parent, bytes)
+      await fillFile(path.open('create-new'), bytes, isAwaited, this.#options.commitBytes())
+      this.#lastAllocation = 'succeeded'
+      if (this.#isClosed) return
+      if (this.#nextBytes() === 0 || (replaces && sequence === this.#nextSequence)) this.#install(path, bytes)
+      else path.unlink()
+    } catch (error) {
+      this.#lastAllocation = 'failed'
+      // The caller gets the first error, and the next open deletes a file that remains.
+      bestEffort(() => path.unlink())
+      throw error
+    }
   }
 
   /** Flushes the new name in the background, so that the commit that rotates does not have to. */

@@ -113,7 +113,7 @@ export function allocateFileSync(target: Path, bytes: number, prefix?: Uint8Arra
 }
 
 /**
- * Creates a zero-filled file of length `bytes`, and flushes it.
+ * Fills a new file with `bytes` zeros, flushes it and closes it.
  *
  * This work competes with commits for the thread pool and the disk. It therefore makes one system call at a
  * time, and writes and flushes the file in steps, so that a commit queues behind at most one step.
@@ -122,17 +122,15 @@ export function allocateFileSync(target: Path, bytes: number, prefix?: Uint8Arra
  * @param commitBytes The expected size of the commits that run meanwhile.
  */
 export async function fillFile(
-  path: Path,
+  file: OpenFile,
   bytes: number,
   isAwaited: () => boolean,
   commitBytes: number,
 ): Promise<void> {
-  assertSpace(path.parent, bytes)
   // On a busy event loop, a step takes two ticks (a write and a flush), while a commit takes one. So a step
   // must cover at least two commits. Otherwise the tail would fill up faster than this file, and the commit
   // that needs this file would have to wait for it.
   const stepBytes = roundUpToPage(Math.max(minFillStepBytes, bytes / fillSteps, 2 * commitBytes))
-  const file = path.open('create-new')
   try {
     for (let from = 0; from < bytes; from += stepBytes) {
       const to = Math.min(bytes, from + stepBytes)

@@ -2,12 +2,16 @@ import { spawnSync } from 'node:child_process'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { describe, expect, onTestFinished, test } from 'vitest'
-import type { LogOp } from '../../../src/api/holdfast.ts'
+import { type LogOp, SharedJournal } from '../../../src/api/holdfast.ts'
 import { LmdbStateMachine } from '../../../src/api/kv.ts'
 import { LmdbEnvironment, openLmdbLog, openLmdbLogIn, removeLmdbLog } from '../../../src/api/lmdb.ts'
+import { PaxosStorage } from '../../../src/api/paxos.ts'
+import { RaftStorage } from '../../../src/api/raft.ts'
+import { eventually } from '../../support/eventually.ts'
+import { openFiles } from '../../support/open-files.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
 import { errorOf } from '../../support/thrown-by.ts'
-import { canMount, fillUp, mountTmpfs } from '../../support/tmpfs.ts'
+import { canMount, fillUp, mountTmpfs, takeInodes } from '../../support/tmpfs.ts'
 import { type ChildRun, runChild } from './run-child.ts'
 
 /** Returns a command prefix that limits the size of written files (RLIMIT_FSIZE). */
@@ -58,6 +62,45 @@ describe('on a full disk', () => {
     expect({ status, stderr }).toEqual({ status: 0, stderr: '' })
   })
 })
+
+test.skipIf(!canMount())(
+  'without inodes, 200 groups compact or are refused, and vote after each restart (needs permission to mount)',
+  async () => {
+    const volume = mountTmpfs(temporaryDirectory(), 64)
+    const compact = (paxos: PaxosStorage, index: number, bytes: number) =>
+      paxos.batch(() =>
+        paxos.writeAtomically([
+          { kind: 'setDecidedIdx', index },
+          { kind: 'setSnapshot', snapshot: Buffer.alloc(bytes, index) },
+          { kind: 'setCompactedIdx', index },
+          { kind: 'trim', upTo: index },
+        ]),
+      )
+    for (let round = 1; round <= 4; round++) {
+      using journal = SharedJournal.open(join(volume, 'node'), { create: true })
+      const raft = RaftStorage.openShared(journal, 'raft', { create: true })
+      const groups = Array.from({ length: 200 }, (_, at) =>
+        PaxosStorage.openShared(journal, `${at}`, { create: true }),
+      )
+      if (round > 1) takeInodes(volume)
+      // After the first round, every second snapshot grows, and so needs a new file.
+      const grows = (at: number): boolean => round > 1 && at % 2 === 1
+      const compactions = groups.map((paxos, at) => compact(paxos, round, grows(at) ? 6000 : 5000))
+      const vote = raft.save({ hardState: { currentTerm: round, votedFor: 1 } })
+      const results = await Promise.allSettled(compactions)
+      await vote
+      // A file of the previous round may have returned its inode in the meantime, so a few can grow.
+      expect(results.some(({ status }) => status === 'rejected')).toBe(round > 1)
+      for (const [at, result] of results.entries())
+        if (result.status === 'rejected') {
+          expect(result.reason).toMatchObject({ reason: 'no_space', inDoubt: false })
+          expect(grows(at)).toBe(true)
+        }
+    }
+    // The thread pool closes deleted files, and the volume cannot be unmounted until then.
+    await eventually(() => expect(openFiles().filter((path) => path.startsWith(volume))).toEqual([]))
+  },
+)
 
 describe.skipIf(!canMount())(
   'logs that share an environment on a full disk (needs permission to mount)',

@@ -169,6 +169,12 @@ export const plantedBugs: ModelBugs = {
     'false',
   ],
   'background value not flushed': [eventLoop, valueFiles, 'await file.flush()', ''],
+  'a segment is promised without its inode': [
+    ['inodes', 'without inodes'],
+    'src/storage/journal/journal.ts',
+    'allocator.prepareExactly(fileBytes)',
+    'true',
+  ],
   'stale read cursor': [
     reads,
     'src/storage/log/journal-log/entry-reader.ts',

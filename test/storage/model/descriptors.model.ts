@@ -9,7 +9,7 @@ import { modelDisk } from '../../support/model-disk.ts'
 import { assertReaching, propertyParameters } from '../../support/property-parameters.ts'
 
 /** What docs/appendix/limits.md says. */
-const descriptors = { atRest: 3, busy: 10, toProceed: 2 }
+const descriptors = { atRest: 3, busy: 10, forValues: 5, toProceed: 2 }
 
 const step = fc.record({
   method: fc.constantFrom('write', 'write', 'write', 'writeSync', 'stage', 'flushSync'),
@@ -121,4 +121,30 @@ test('a burst that fills 100 segments needs no more descriptors than the docs sa
   await disk.idle()
   expect(peak).toBeLessThanOrEqual(descriptors.busy)
   expect(disk.openFiles).toBe(descriptors.atRest)
+})
+
+test('a burst of large values needs no more descriptors than the docs say, and two are enough', async () => {
+  for (const free of [Number.POSITIVE_INFINITY, descriptors.toProceed]) {
+    const disk = new SimulatedDisk()
+    using log = openLog('/log', { fileSystem: disk, segmentBytes: 65_536, create: true })
+    await disk.idle()
+    const value = Buffer.alloc(5000)
+    const writes = Array.from({ length: 20 }, (_, at) =>
+      log.write([
+        { kind: 'append', entries: [value] },
+        { kind: 'setMeta', key: `${at}`, value },
+      ]),
+    )
+    const limit = disk.openFiles + free
+    let peak = 0
+    disk.onCall = ({ syscall }) => {
+      if (syscall !== 'open') return undefined
+      peak = Math.max(peak, disk.openFiles + 1)
+      return disk.openFiles >= limit ? { kind: 'error', code: 'EMFILE' } : undefined
+    }
+    await Promise.all(writes)
+    expect(peak).toBeLessThanOrEqual(descriptors.busy + descriptors.forValues)
+    using recovered = openLog('/log', { fileSystem: disk.crash({ unsynced: 'lost' }) })
+    for (const at of writes.keys()) expect(recovered.getMeta(`${at}`)).toHaveLength(value.length)
+  }
 })

@@ -3,6 +3,7 @@
 import { parseArgs } from 'node:util'
 import { benchFootprint } from './footprint.ts'
 import { benchGroupLife } from './group-life.ts'
+import { benchLargeValues } from './large-values.ts'
 import { benchGroups, benchLogs, groupStores, stores, workloads } from './logs.ts'
 import { benchRemovals } from './removals.ts'
 import { commonOptions, type Part, runParts, select } from './run-parts.ts'
@@ -20,6 +21,7 @@ const parts: Record<string, Part> = {
     await benchGroupLife(root, print)
   },
   removals: benchRemovals,
+  values: benchLargeValues,
 }
 
 const { values: options } = parseArgs({

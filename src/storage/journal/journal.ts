@@ -153,8 +153,11 @@ export class Journal {
   #spareBuffer: Buffer | undefined
   #waiting = new CommitGroup()
   #inFlight: CommitGroup | undefined
+  /** The segment that the thread pool is writing to. Its file and its image must outlive that write. */
+  #writing: OpenSegment | undefined
   #lastWriteMs = Number.POSITIVE_INFINITY
   #isScheduled = false
+  #nextCleanUp: Promise<void> | undefined
   /** Whether the write in flight is waiting for a file descriptor, and so has no I/O in progress. */
   #isWaitingForDescriptors = false
   #linksCheckedAtMs = Number.NEGATIVE_INFINITY
@@ -615,7 +618,9 @@ export class Journal {
             await this.#whenDescriptorsAllow(() => this.#allocate(segment))
           if (segment.durableEnd < to && this.#isWritable) {
             this.#assertDurable(referenced)
+            this.#writing = segment
             await this.#fileOf(segment).write(segment.image.bytes, segment.durableEnd, to)
+            this.#writing = undefined
           }
           const flushHold = segment === last && this.#isWritable ? this.failpoints.hit('flush') : undefined
           if (flushHold !== undefined) await flushHold
@@ -699,19 +704,35 @@ export class Journal {
     this.#cleanUp()
   }
 
-  /** Seals finished segments and disposes of obsolete ones, but never while a write is in flight. */
+  /** Seals finished segments and disposes of obsolete ones. */
   #cleanUp(): void {
-    if (this.#inFlight !== undefined || !this.#isWritable) return
-    this.#sealFinished()
+    if (!this.#isWritable) return
+    // Dispose of as many segments as were filled, to keep pace with a program that never yields. Beyond that,
+    // dispose of one per tick, so that a large purge does not block the event loop.
+    const maxDisposals = Math.max(1, this.#sealFinished())
     const maxSpares = this.#idleTimer.isLongIdle ? 0 : Math.max(minSpareLimit, this.#sealed.size)
-    // One deletion per tick, so that a large purge does not block the event loop.
-    if (this.#allocator.collect(maxSpares)) void nextTurn().then(() => this.#cleanUp())
+    if (this.#allocator.collect(maxSpares, maxDisposals)) this.#cleanUpLater()
     else this.#allocator.prepare()
     if (this.#allocator.hasSpares) this.#idleTimer.schedule()
   }
 
-  #sealFinished(): void {
-    while ((this.#open[1]?.durableEnd ?? 0) > 0) this.#seal(this.#open.shift() as OpenSegment)
+  #cleanUpLater(): void {
+    this.#nextCleanUp ??= nextTurn().then(() => {
+      this.#nextCleanUp = undefined
+      this.#cleanUp()
+    })
+  }
+
+  /** Seals the segments that have a durable successor, unless one is still being written. Returns their number. */
+  #sealFinished(): number {
+    let count = 0
+    for (let at = 0; (this.#open[at + 1]?.durableEnd ?? 0) > 0; )
+      if (this.#open[at] === this.#writing) at += 1
+      else {
+        this.#seal(this.#open.splice(at, 1)[0] as OpenSegment)
+        count += 1
+      }
+    return count
   }
 
   /** Hands an obsolete segment to the allocator, or leaves that to {@link #seal} if its file is still open. */

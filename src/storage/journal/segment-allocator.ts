@@ -61,8 +61,6 @@ interface SpareSegment {
 interface NextFile {
   readonly bytes: number
   isNameDurable: boolean
-  /** The background flush of the name, if one was started. */
-  nameFlush?: Promise<void> | undefined
 }
 
 /** With free space for this many segments, deletion can be left to the thread pool. */
@@ -85,6 +83,8 @@ export class SegmentAllocator {
   #awaitedSequence = 0
   #next: NextFile | undefined
   #filling: { readonly path: Path; readonly bytes: number; readonly done: Promise<void> } | undefined
+  /** The background flush of the directory. There is at most one, because each keeps a descriptor until a later tick. */
+  #nameFlush: Promise<void> | undefined
   /** The outcome of the last allocation, which reveals limits that `statfs` does not show. */
   #lastAllocation: 'none' | 'succeeded' | 'failed' = 'none'
   /** Whether a segment has been shrunk for the reserve. */
@@ -117,12 +117,13 @@ export class SegmentAllocator {
     this.#obsolete.push(sequence)
   }
 
-  /** Keeps obsolete segments as spares, and disposes of at most one. Returns whether any are left. */
-  collect(maxSpares: number): boolean {
-    for (let sequence = this.#obsolete.pop(); sequence !== undefined; sequence = this.#obsolete.pop()) {
+  /** Keeps obsolete segments as spares, and disposes of at most `maxDisposals`. Returns whether any are left. */
+  collect(maxSpares: number, maxDisposals: number): boolean {
+    for (let disposals = 0; disposals < maxDisposals && this.#obsolete.length > 0; ) {
+      const sequence = this.#obsolete.pop() as number
       if (this.#spares.length < maxSpares && this.#keepAsSpare(sequence)) continue
       this.#dispose(sequence)
-      break
+      disposals += 1
     }
     return this.#obsolete.length > 0
   }
@@ -401,21 +402,24 @@ export class SegmentAllocator {
   #install(path: Path, bytes: number): void {
     path.renameTo(this.#nextPath)
     this.#next = { bytes, isNameDurable: false }
-    this.#flushName(this.#next).catch((error) => this.#report('allocate', error))
+    if (this.#nameFlush === undefined)
+      this.#flushName(this.#next).catch((error) => this.#report('allocate', error))
   }
 
+  /** If a flush is already in flight, this only waits for it. That flush may have begun too early for `next`. */
   #flushName(next: NextFile): Promise<void> {
-    next.nameFlush ??= flushDirectory(this.#options.directory).then(
+    this.#nameFlush ??= flushDirectory(this.#options.directory).then(
       () => {
+        this.#nameFlush = undefined
         next.isNameDurable = true
       },
       (error) => {
-        next.nameFlush = undefined
+        this.#nameFlush = undefined
         this.#failIfFlushFailed(error)
         throw error
       },
     )
-    return next.nameFlush
+    return this.#nameFlush
   }
 
   #flushDirectorySync(): void {

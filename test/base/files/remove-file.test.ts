@@ -1,6 +1,7 @@
 import { existsSync, linkSync, mkdirSync, readdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
+import { SimulatedDisk } from '../../../src/base/disk/index.ts'
 import { type OpenFile, openPinned, Path, removeFile, unlinkFile } from '../../../src/base/files/index.ts'
 import { needs } from '../../support/needs.ts'
 import { openFiles } from '../../support/open-files.ts'
@@ -61,4 +62,17 @@ test('unlinkFile() truncates a large file in steps, unless it is pinned or has a
   const unread = remove((path) => new Path(path).open('read'))
   await expect.poll(unread).toBeLessThan(bytes / 2)
   expect([read(), linked()]).toEqual([bytes, bytes])
+})
+
+test('removeFile() keeps only one large file until the event loop turns', async () => {
+  needs('POSIX rules for deleting and renaming open files')
+  const disk = new SimulatedDisk()
+  for (let count = 0; count < 5; count++) {
+    const path = new Path(`/${count}`, disk)
+    path.withFile('create', (file) => file.truncateSync(20 * 1024 * 1024))
+    removeFile(path)
+  }
+  expect(disk.openFiles).toBe(1)
+  await disk.idle()
+  expect([disk.openFiles, disk.usedBytes]).toEqual([0, 0])
 })

@@ -4,7 +4,7 @@
  * | Page | Bound | Reading, or test |
  * | --- | --- | --- |
  * | `log.md` | Segments grow to 4 MiB, or further for large commits | segment size |
- * | `log.md` | A busy journal needs up to 10 descriptors | descriptors |
+ * | `log.md` | A busy journal needs up to 10 descriptors, also if it never yields | descriptors |
  * | `log.md` | An asynchronous write leaves the event loop running | blocking calls |
  * | `log.md` | A trim makes room on a full disk, and 256 KiB can be replaced | `model/journal.model.ts` |
  * | `log.md` | The durable end is noted after 500 ms | `journal/durable-end.test.ts` |
@@ -67,6 +67,7 @@ const shapeFor = (backend: Shape['backend']): fc.Arbitrary<Shape> =>
       most: habit(2 ** 23 / logs),
       few: habit(2 ** 23 / Math.ceil(logs / 20)),
       flusher: fc.constantFrom('each', 'one'),
+      calls: fc.constantFrom('asynchronous', 'asynchronous', 'blocking', 'overtaking'),
       joining: fc.constantFrom(0, Math.ceil(logs / 10)),
       leaving: fc.constantFrom(0, Math.ceil(logs / 10)),
     }),
@@ -80,7 +81,15 @@ const small: Habit = {
   keptEntries: 5,
   valueBytes: 10,
 }
-const steady = { logs: 200, few: small, flusher: 'one', joining: 0, leaving: 0 } as const
+const bulky: Habit = { ...small, commitsPerTurn: 30, entryBytes: 65_536 }
+const steady = {
+  logs: 200,
+  few: small,
+  flusher: 'one',
+  calls: 'asynchronous',
+  joining: 0,
+  leaving: 0,
+} as const
 
 /** The shapes that once broke a bound. */
 const regressions: readonly Shape[] = [
@@ -101,6 +110,10 @@ const regressions: readonly Shape[] = [
     few: { ...small, entryBytes: 65_536, trims: 'never' },
     flusher: 'each',
   },
+  // Each recycled segment kept a descriptor until the event loop turned.
+  { ...steady, backend: 'journal', logs: 1, most: small, few: bulky, calls: 'blocking' },
+  // Nothing was closed or freed while a write was in flight.
+  { ...steady, backend: 'shared', logs: 2, most: small, few: bulky, calls: 'overtaking' },
   // The collector served only the first logs.
   { ...steady, backend: 'lmdb', most: { ...small, entryBytes: 3000 } },
 ]

@@ -21,6 +21,11 @@ export interface Shape {
   readonly few: Habit
   /** Whether each log flushes, or one for all. Journals of their own always flush by themselves. */
   readonly flusher: 'each' | 'one'
+  /**
+   * With `blocking`, a round uses `flushSync` and never yields to the event loop. With `overtaking`, it does so while
+   * an asynchronous write is in flight.
+   */
+  readonly calls: 'asynchronous' | 'blocking' | 'overtaking'
   /** The numbers of logs that are created and removed after each round. */
   readonly joining: number
   readonly leaving: number

@@ -15,18 +15,25 @@ const [KiB, MiB] = [2 ** 10, 2 ** 20]
 const [directory = '', json = ''] = process.argv.slice(2)
 const shape: Shape = JSON.parse(json)
 const { backend } = shape
-const rounds = 4
+const yields = shape.calls === 'asynchronous'
+/** A load that never yields has fewer and longer rounds, so that a leak for each segment adds up. */
+const rounds = yields ? 4 : 2
 /** A round ends after this many commits, entries or bytes. */
 const perRound =
   backend === 'lmdb'
     ? { commits: 8000, entries: 30_000, bytes: 24 * MiB }
-    : { commits: 40_000, entries: 200_000, bytes: 24 * MiB }
+    : { commits: 40_000, entries: 200_000, bytes: (yields ? 24 : 128) * MiB }
 const payload = Buffer.alloc(MiB, 1)
 
 interface Group {
   readonly name: string
   readonly log: LogStore
   readonly habit: Habit
+}
+
+interface Holdings {
+  readonly descriptors: number
+  readonly diskBytes: number
 }
 
 setFlagsFromString('--expose-gc')
@@ -54,6 +61,8 @@ function fileSizes(prefix = ''): number[] {
     .filter((path) => basename(path).startsWith(prefix))
     .map((path) => statSync(join(directory, path), { throwIfNoEntry: false })?.size ?? 0)
 }
+
+const measureHoldings = (): Holdings => ({ descriptors: countDescriptors(), diskBytes: sum(fileSizes()) })
 
 // Create the pipe's descriptors before they are counted.
 process.stdout.write('')
@@ -122,7 +131,7 @@ function estimate({ log, habit: { entriesPerCommit, entryBytes, valueBytes } }: 
 const peak = { bytes: 0, logs: 0, smallValueBytes: 0 }
 
 /** @param stagedBytes The entries since the last flush. They count as live, because their trim is not durable. */
-async function flush(stagedBytes: number): Promise<void> {
+async function flush(stagedBytes: number, isBlocking = false): Promise<void> {
   peak.bytes = Math.max(peak.bytes, stagedBytes + sum(groups.map((group) => estimate(group).bytes)))
   peak.logs = Math.max(peak.logs, groups.length + 1)
   const smallValues = groups
@@ -130,10 +139,17 @@ async function flush(stagedBytes: number): Promise<void> {
     .filter((bytes) => bytes <= 4 * KiB)
   peak.smallValueBytes = Math.max(peak.smallValueBytes, sum(smallValues))
   const flushing = shape.flusher === 'one' && backend !== 'journal' ? groups.slice(0, 1) : groups
-  await Promise.all(flushing.map(({ log }) => log.flush()))
+  await Promise.all(flushing.map(({ log }) => (isBlocking ? log.flushSync() : log.flush())))
 }
 
-async function runTurns(): Promise<void> {
+/** Returns what the store holds after the last turn, before the event loop can release anything. */
+async function runTurns(): Promise<Holdings> {
+  let inFlight: Promise<void> | undefined
+  if (shape.calls === 'overtaking') {
+    stage(probe, [append(1, 1)])
+    inFlight = probe.flush()
+    await setImmediate()
+  }
   const left = { ...perRound }
   for (let turn = 0; turn < 1000 && Math.min(...Object.values(left)) > 0; turn++) {
     const bytesBefore = left.bytes
@@ -147,8 +163,11 @@ async function runTurns(): Promise<void> {
         left.bytes -= entriesPerCommit * entryBytes + voteBytes(group.habit)
       }
     }
-    await flush(bytesBefore - left.bytes)
+    await flush(bytesBefore - left.bytes, !yields)
   }
+  const holdings = measureHoldings()
+  await inFlight
+  return holdings
 }
 
 /** Compacts the logs, and then returns the blocking calls of a write of 1 MiB, which has the most to clean up. */
@@ -169,13 +188,18 @@ async function compactAndProbe(): Promise<number> {
 }
 
 /** Returns what is found, and its limit, for each bound of the backend. */
-async function takeReadings(blockingCalls: number): Promise<Record<string, readonly [number, number]>> {
+async function takeReadings(
+  blockingCalls: number,
+  afterTurns: Holdings,
+): Promise<Record<string, readonly [number, number]>> {
   const { heapUsed, arrayBuffers } = await measureMemory()
+  const holdings = [measureHoldings(), ...(yields ? [] : [afterTurns])]
+  const most = (name: keyof Holdings): number => Math.max(...holdings.map((held) => held[name]))
   const journals = backend === 'journal' ? peak.logs : 1
   const indexBytes = journal ? 40 * sum(groups.map((group) => estimate(group).records)) : 0
   const common = {
     'unreported commits': [unreportedCommits, 0],
-    descriptors: [countDescriptors() - before.descriptors, 10 * journals + 4],
+    descriptors: [most('descriptors') - before.descriptors, 10 * journals + 4],
     // The constant covers compiled code. A tenth of the index is on the heap, and the rest in buffers.
     heap: [heapUsed - before.heapUsed, 5 * MiB + 10 * KiB * peak.logs + indexBytes / 5],
   } as const
@@ -185,7 +209,7 @@ async function takeReadings(blockingCalls: number): Promise<Record<string, reado
       ...common,
       // lmdb-js has a buffer of 16 MiB.
       buffers: [bufferBytes, 20 * MiB],
-      'size on disk': [sum(fileSizes()), 3 * peak.bytes + 128 * MiB],
+      'size on disk': [most('diskBytes'), 3 * peak.bytes + 128 * MiB],
       // Most of the 128 MiB are preallocated. Without them, a leak shows in a much shorter run.
       'used pages': [environment.stats().usedBytes, 3 * peak.bytes + 8 * MiB + 64 * KiB * peak.logs],
       'blocking calls': [blockingCalls, 2048],
@@ -195,7 +219,7 @@ async function takeReadings(blockingCalls: number): Promise<Record<string, reado
   return {
     ...common,
     buffers: [bufferBytes, journals * 3 * segmentBytes + 2 * MiB + 8 * KiB * peak.logs + 0.8 * indexBytes],
-    'size on disk': [sum(fileSizes()), 3 * peak.bytes + journals * (journal ? 9 : 3) * segmentBytes],
+    'size on disk': [most('diskBytes'), 3 * peak.bytes + journals * (journal ? 9 : 3) * segmentBytes],
     'segment size': [Math.max(...fileSizes('segment'), ...fileSizes('reserve')), segmentBytes],
     'blocking calls': [blockingCalls, 32],
   }
@@ -204,9 +228,9 @@ async function takeReadings(blockingCalls: number): Promise<Record<string, reado
 const probe = open('probe')
 addGroups(shape.logs)
 for (let round = 1; round <= rounds; round++) {
-  await runTurns()
+  const afterTurns = await runTurns()
   const blockingCalls = await compactAndProbe()
-  for (const [bound, [found, limit]] of Object.entries(await takeReadings(blockingCalls)))
+  for (const [bound, [found, limit]] of Object.entries(await takeReadings(blockingCalls, afterTurns)))
     process.stdout.write(`${JSON.stringify({ round, bound, found, limit } satisfies Reading)}\n`)
   addGroups(shape.joining)
   groups.splice(1, shape.leaving).forEach(remove)

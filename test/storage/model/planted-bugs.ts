@@ -175,6 +175,12 @@ export const plantedBugs: ModelBugs = {
     'allocator.prepareExactly(fileBytes)',
     'true',
   ],
+  'a segment is sealed during its write': [
+    ['overlaps', 'a log loses nothing when a call overtakes new segments'],
+    'src/storage/journal/journal.ts',
+    'this.#writing = segment',
+    '',
+  ],
   'stale read cursor': [
     reads,
     'src/storage/log/journal-log/entry-reader.ts',
@@ -551,8 +557,8 @@ export const plantedBugs: ModelBugs = {
   'a failed background flush of the directory is retried': [
     oneFaultInLog,
     'src/storage/journal/segment-allocator.ts',
-    'next.nameFlush = undefined\n        this.#failIfFlushFailed(error)',
-    'next.nameFlush = undefined',
+    'this.#nameFlush = undefined\n        this.#failIfFlushFailed(error)',
+    'this.#nameFlush = undefined',
   ],
   'a failed allocation for a visible commit is forgotten': [
     oneFaultInLog,

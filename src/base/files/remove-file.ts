@@ -5,23 +5,16 @@ import type { Path } from './path.ts'
 /** On a file system mounted with `discard`, freeing 400 MB at once blocks other writers for up to 0.2 s. */
 const stepBytes = 8 * 1024 * 1024
 
-/** The owners that have a file which is being freed in steps. */
-const steppingOwners = new WeakSet<object>()
-
-/**
- * Unlinks the file now, and frees its space in the background. Steps need the event loop, so a program that never
- * yields would keep the descriptor and the space of every large file. A store therefore frees only one in steps at
- * a time. Each store has a file system of its own, from `guardDirectory`.
- */
+/** Unlinks the file now, and frees its space in the background. */
 export function removeFile(path: Path): void {
-  void unlinkFile(path, path.fileSystem)()
+  void unlinkFile(path)()
 }
 
 /**
  * Unlinks the file now. The returned function frees its space in the background, in steps unless it is
- * pinned or `owner` is freeing another file in steps. Its promise never rejects.
+ * pinned. Its promise never rejects.
  */
-export function unlinkFile(path: Path, owner: object = path): () => Promise<void> {
+export function unlinkFile(path: Path): () => Promise<void> {
   const file = openIfPossible(path)
   try {
     path.unlink()
@@ -31,7 +24,7 @@ export function unlinkFile(path: Path, owner: object = path): () => Promise<void
   }
   return async () => {
     // The steps only spread the cost. If one fails, closing the file frees the rest.
-    if (file !== undefined) await freeSpace(file, owner).catch(() => undefined)
+    if (file !== undefined) await freeSpace(file).catch(() => undefined)
   }
 }
 
@@ -55,19 +48,15 @@ function openIfPossible(path: Path): OpenFile | undefined {
   }
 }
 
-async function freeSpace(file: OpenFile, owner: object): Promise<void> {
-  let isStepping = false
+async function freeSpace(file: OpenFile): Promise<void> {
   try {
     const { links, size } = file.statSync()
-    isStepping = links === 0 && size > stepBytes && !steppingOwners.has(owner) && file.tryLock('exclusive')
-    if (!isStepping) return
-    steppingOwners.add(owner)
+    if (links > 0 || size <= stepBytes || !file.tryLock('exclusive')) return
     for (let rest = size - stepBytes; rest > 0; rest -= stepBytes) {
       await file.truncate(rest)
       await file.flush()
     }
   } finally {
-    if (isStepping) steppingOwners.delete(owner)
     await file.close()
   }
 }

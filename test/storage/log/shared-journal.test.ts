@@ -413,3 +413,13 @@ describe('on a full disk', () => {
     expect(quiet.read(0, 9)).toHaveLength(9)
   })
 })
+
+test('a close that finds no descriptor for a staged value fails in doubt', () => {
+  const disk = new SimulatedDisk()
+  const journal = SharedJournal.open('/node', { fileSystem: disk, create: true, segmentBytes: 65_536 })
+  openSharedLog(journal, 'a', { create: true }).stage([
+    { kind: 'setMeta', key: 'a', value: Buffer.alloc(5000) },
+  ])
+  disk.onCall = ({ syscall }) => (syscall === 'open' ? { kind: 'error', code: 'EMFILE' } : undefined)
+  expect(() => journal.close()).toThrow(expect.objectContaining({ reason: 'no_descriptors', inDoubt: true }))
+})

@@ -14,6 +14,7 @@ import {
   reportFailure,
   reportOpenFailure,
   resolveFailpoints,
+  WriteFailedError,
   withOpenErrors,
 } from '../../../base/index.ts'
 import {
@@ -283,7 +284,9 @@ export class SharedJournal {
     }
     const hasFailed = journal.failure !== undefined
     notify(() => observer?.onClose?.({ ...context, hasFailed, readFreeBytes: this.#readFreeBytes }))
-    if (errors.length > 0) throw errors[0]
+    // The first log may have been refused without effect, before the journal gave up the same commits.
+    if (errors.length > 0)
+      throw errors.find((error) => error instanceof WriteFailedError && error.inDoubt) ?? errors[0]
   }
 
   #assertUsable(log: string, operation: string): void {

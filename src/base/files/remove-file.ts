@@ -1,13 +1,27 @@
 /** Deletes large files without stalling concurrent commits. */
-import type { OpenFile } from './file-system.ts'
+import { nextTurn } from '../index.ts'
+import type { FileSystem, OpenFile } from './file-system.ts'
 import type { Path } from './path.ts'
 
 /** On a file system mounted with `discard`, freeing 400 MB at once blocks other writers for up to 0.2 s. */
 const stepBytes = 8 * 1024 * 1024
 
-/** Unlinks the file now, and frees its space in the background. */
+/** Enough for a checkpoint and a segment. */
+const maxRemovalsPerTurn = 2
+/** The removals of the current turn. `guardDirectory` gives each store a file system of its own. */
+const removals = new WeakMap<FileSystem, number>()
+
+/**
+ * Unlinks the file now, and frees its space in the background. That holds a descriptor and memory until the event
+ * loop turns, which it may never do. So a store's further removals in the same turn block instead.
+ */
 export function removeFile(path: Path): void {
-  void unlinkFile(path)()
+  const { fileSystem } = path
+  const count = removals.get(fileSystem) ?? 0
+  if (count === 0) void nextTurn().then(() => removals.delete(fileSystem))
+  removals.set(fileSystem, count + 1)
+  if (count < maxRemovalsPerTurn) void unlinkFile(path)()
+  else path.unlink()
 }
 
 /**

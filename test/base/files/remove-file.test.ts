@@ -64,15 +64,20 @@ test('unlinkFile() truncates a large file in steps, unless it is pinned or has a
   expect([read(), linked()]).toEqual([bytes, bytes])
 })
 
-test('removeFile() keeps only one large file until the event loop turns', async () => {
+test('removeFile() leaves two files to the background in each turn of the event loop', async () => {
   needs('POSIX rules for deleting and renaming open files')
   const disk = new SimulatedDisk()
-  for (let count = 0; count < 5; count++) {
-    const path = new Path(`/${count}`, disk)
-    path.withFile('create', (file) => file.truncateSync(20 * 1024 * 1024))
-    removeFile(path)
+  disk.onCall = ({ syscall }) => (syscall === 'fsync' ? { kind: 'hang' } : undefined)
+  for (let turn = 1; turn <= 2; turn++) {
+    for (let count = 0; count < 4; count++) {
+      const path = new Path(`/${count}`, disk)
+      path.withFile('create', (file) => file.truncateSync(9 * 1024 * 1024))
+      removeFile(path)
+    }
+    expect(disk.openFiles).toBe(2 * turn)
+    await disk.idle()
   }
-  expect(disk.openFiles).toBe(1)
+  disk.resume()
   await disk.idle()
   expect([disk.openFiles, disk.usedBytes]).toEqual([0, 0])
 })

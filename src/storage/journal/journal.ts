@@ -88,8 +88,15 @@ export interface ReferencedFiles {
   /** Returns the files that are not durable yet. */
   undurable(): number[]
   isDurable(number: number): boolean
-  /** Makes `numbers` durable, unless `isOwner` returns false. May be repeated if it found no file descriptor. */
-  flush(numbers: readonly number[], isOwner: () => boolean): Promise<void>
+  /**
+   * Makes `numbers` durable, unless `isOwner` returns false. May be repeated if it found no file descriptor. Any
+   * other error goes to `onFailure` at once, because the promise settles only when all of its I/O has ended.
+   */
+  flush(
+    numbers: readonly number[],
+    isOwner: () => boolean,
+    onFailure: (cause: unknown) => void,
+  ): Promise<void>
   /** Makes all files durable, whether or not {@link flush} is in progress. */
   flushSync(): void
 }
@@ -603,14 +610,12 @@ export class Journal {
       const ranges = this.#open.map((segment) => ({ segment, to: segment.end }))
       const last = this.#tail
       // Files that are added from now on belong to later records.
-      const { files } = this.#options
-      const referenced = files?.undurable()
+      const referenced = this.#options.files?.undurable() ?? []
       this.#inFlight = group
       const startedAtMs = this.#clock.now()
       try {
         this.#checkLinks()
-        if (files && referenced?.length)
-          await this.#whenDescriptorsAllow(() => files.flush(referenced, () => this.#isWritable))
+        if (referenced.length > 0) await this.#whenDescriptorsAllow(() => this.#flushFiles(referenced))
         const writeHold = this.#isWritable ? this.failpoints.hit('write') : undefined
         if (writeHold !== undefined) await writeHold
         for (const { segment, to } of ranges) {
@@ -660,6 +665,11 @@ export class Journal {
       await scheduler.wait(descriptorRetryMs)
       this.#isWaitingForDescriptors = false
     }
+  }
+
+  async #flushFiles(numbers: readonly number[]): Promise<void> {
+    const isOwner = (): boolean => this.#isWritable
+    await this.#options.files?.flush(numbers, isOwner, (cause) => this.fail(cause))
   }
 
   #assertDurable(referenced: readonly number[] = []): void {

@@ -140,8 +140,10 @@ export class SegmentAllocator {
     if (count === 0) return true
     if (this.#isShortOfSpace) return false
     const { directory, fileBytes } = this.#options
-    const freeBytes = this.tryTo('clean_up', () => directory.space().freeBytes)
-    return freeBytes !== undefined && count * fileBytes() <= maxSpareShare * freeBytes
+    return (
+      this.tryTo('clean_up', () => count * fileBytes() <= maxSpareShare * directory.space().freeBytes) ??
+      false
+    )
   }
 
   /** Makes the spares obsolete again, so that none is recycled. Changes no file. */

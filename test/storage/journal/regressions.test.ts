@@ -208,3 +208,43 @@ test('a commit waits for its value file after a blocking write has flushed only 
   using recovered = open(disk.crash({ unsynced: 'lost' }))
   expect(keys.map((key) => recovered.getMeta(key)?.length)).toEqual(keys.map(() => 5000))
 })
+
+test('a failed flush of one value file poisons the log while the flush of another still runs', async () => {
+  const disk = new SimulatedDisk()
+  using log = open(disk)
+  const writes = Promise.allSettled([...'ab'].map((key) => log.write([{ ...largeValue(1), key }])))
+  let flushes = 0
+  disk.onCall = ({ syscall, path }) =>
+    syscall === 'fsync' && path.includes('value-') ? ([eio, { kind: 'hang' }] as const)[flushes++] : undefined
+  await disk.idle()
+  expect(() => log.writeSync([append('a')])).toThrow('poisoned')
+  disk.resume()
+  expect(await writes).toMatchObject([{ reason: { inDoubt: true } }, { reason: { inDoubt: true } }])
+})
+
+test.each([
+  ['a value file', [largeValue(1)]],
+  ['a larger reserve', [...'abc'].map((key) => ({ ...largeValue(1), key, value: Buffer.alloc(4000) }))],
+])('a failed flush of the directory for %s poisons the log', async (_, ops) => {
+  const disk = new SimulatedDisk()
+  using log = open(disk)
+  await disk.idle()
+  disk.onCall = ({ syscall, path }) => (syscall === 'fsync' && path === '/log' ? eio : undefined)
+  expect(() => log.writeSync(ops)).toThrow(WriteFailedError)
+  expect(log.stats().isPoisoned).toBe(true)
+})
+
+test('a failed statfs while a trim frees segments is reported, and fails no write', async () => {
+  for (let failing = 1; failing <= 6; failing++) {
+    const disk = new SimulatedDisk()
+    const onFailure = vi.fn()
+    using log = openLog('/log', { fileSystem: disk, create: true, observer: { onFailure } })
+    for (let count = 0; count < 3; count++) log.writeSync([append('a'.repeat(60_000))])
+    await disk.idle()
+    let calls = 0
+    disk.onCall = ({ syscall }) => (syscall === 'statfs' && ++calls === failing ? eio : undefined)
+    log.writeSync([{ kind: 'trim', upTo: 3 }])
+    await disk.idle()
+    expect(onFailure).toHaveBeenCalledTimes(calls < failing ? 0 : 1)
+  }
+})

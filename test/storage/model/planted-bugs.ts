@@ -446,7 +446,7 @@ export const plantedBugs: ModelBugs = {
     'file.flushSync()\n      })\n      undurable',
     '})\nundurable',
   ],
-  'a blocking flush skips the names of the pending value files': [
+  'value file name not flushed': [
     log,
     valueFiles,
     'flushDirectorySync(this.#directory)\n    this.#undurable.clear()',
@@ -461,14 +461,14 @@ export const plantedBugs: ModelBugs = {
   'a blocking flush trusts the first write of a value': [
     overlaps,
     valueFiles,
-    'writeFullySync(file, undurable.value, 0)',
+    'writeFullySync(file, unflushed, 0)',
     '',
   ],
   'a partial takeover of the value files counts as complete': [
     overlaps,
     valueFiles,
-    'file.flushSync()\n      })\n      undurable.isFlushed = true',
-    'file.flushSync()\n})\nfor (const each of this.#undurable.values()) each.isFlushed = true',
+    'file.flushSync()\n      })\n      undurable.unflushed = undefined',
+    'file.flushSync()\n})\nfor (const each of this.#undurable.values()) each.unflushed = undefined',
   ],
   'snapshots removed before the log is flushed': [
     retention,
@@ -535,12 +535,6 @@ export const plantedBugs: ModelBugs = {
     'src/base/files/flush.ts',
     'await directory.flush()',
     '',
-  ],
-  'value file name not flushed': [
-    log,
-    valueFiles,
-    "if (flush === 'blocking') flushDirectorySync(this.#directory)",
-    "if (flush === 'blocking');",
   ],
   'value file deleted early': [
     log,

@@ -24,9 +24,8 @@ export const maxInlineBytes = 4096
 const maxConcurrentFlushes = 5
 
 interface UndurableFile {
-  readonly value: Uint8Array
-  /** Whether only its name is still to be flushed. */
-  isFlushed: boolean
+  /** Absent once only the file's name is still to be flushed. */
+  unflushed: Uint8Array | undefined
 }
 
 export function valueFileName(number: number): string {
@@ -63,7 +62,8 @@ export class ValueFiles implements ReferencedFiles {
 
   /**
    * Writes a large value to a new file, and returns its reference. That always blocks, so that a lack of space,
-   * quota or inodes shows while the commit can still be rejected. Only the flushes can be left to the background.
+   * quota or inodes shows while the commit can still be rejected. The file's flush can be left to the
+   * journal, and that of its directory always is.
    * @throws A system error. The file has then been removed.
    */
   add(value: Uint8Array, flush: 'blocking' | 'background'): ValueFile {
@@ -74,12 +74,11 @@ export class ValueFiles implements ReferencedFiles {
         writeFullySync(file, value, 0)
         if (flush === 'blocking') file.flushSync()
       })
-      if (flush === 'blocking') flushDirectorySync(this.#directory)
-      else this.#undurable.set(number, { value: new Uint8Array(value), isFlushed: false })
     } catch (error) {
       this.remove({ number })
       throw error
     }
+    this.#undurable.set(number, { unflushed: flush === 'blocking' ? undefined : new Uint8Array(value) })
     return { number, bytes: value.length, checksum: crc32(value) }
   }
 
@@ -98,28 +97,38 @@ export class ValueFiles implements ReferencedFiles {
   flushSync(): void {
     if (this.#undurable.size === 0) return
     for (const [number, undurable] of this.#undurable) {
-      if (undurable.isFlushed) continue
+      const { unflushed } = undurable
+      if (unflushed === undefined) continue
       this.#pathOf(number).withFile('write', (file) => {
-        writeFullySync(file, undurable.value, 0)
+        writeFullySync(file, unflushed, 0)
         file.flushSync()
       })
-      undurable.isFlushed = true
+      undurable.unflushed = undefined
     }
     flushDirectorySync(this.#directory)
     this.#undurable.clear()
   }
 
-  /** Flushes a few files at a time, and then their directory. It settles only once all of its I/O has ended. */
-  async flush(numbers: readonly number[], isOwner: () => boolean): Promise<void> {
+  /** Flushes a few files at a time, and then their directory. */
+  async flush(
+    numbers: readonly number[],
+    isOwner: () => boolean,
+    onFailure: (cause: unknown) => void,
+  ): Promise<void> {
     const queue = [...numbers]
     while (queue.length > 0 && isOwner()) {
-      const batch = queue.splice(-maxConcurrentFlushes)
-      const results = await Promise.allSettled(batch.map((number) => this.#flushFile(number)))
-      const errors = results.flatMap((result) => (result.status === 'rejected' ? [result.reason] : []))
+      const errors: unknown[] = []
+      const flushes = queue.splice(-maxConcurrentFlushes).map((number) =>
+        this.#flushFile(number).catch((error) => {
+          errors.push(error)
+          if (isOutOfDescriptors(error)) queue.push(number)
+          else onFailure(error)
+        }),
+      )
+      await Promise.all(flushes)
       for (const error of errors) if (!isOutOfDescriptors(error)) throw error
-      if (errors.length === batch.length) throw errors[0]
-      // The others may have taken the last descriptors, and have now returned them.
-      queue.push(...batch.filter((_, at) => results[at]?.status === 'rejected'))
+      // As long as one file finds a descriptor, a lack of them is no failure. The flushes only overlap less.
+      if (errors.length === flushes.length) throw errors[0]
     }
     if (!isOwner() || numbers.every((number) => this.isDurable(number))) return
     await flushDirectory(this.#directory)
@@ -128,12 +137,12 @@ export class ValueFiles implements ReferencedFiles {
 
   async #flushFile(number: number): Promise<void> {
     const undurable = this.#undurable.get(number)
-    if (undurable === undefined || undurable.isFlushed) return
+    if (undurable?.unflushed === undefined) return
     const file = this.#pathOf(number).open('write')
     try {
-      await writeFully(file, [undurable.value], 0)
+      await writeFully(file, [undurable.unflushed], 0)
       await file.flush()
-      undurable.isFlushed = true
+      undurable.unflushed = undefined
     } finally {
       file.closeSync()
     }
@@ -159,7 +168,7 @@ export class ValueFiles implements ReferencedFiles {
     if (!isFile(value)) return new Uint8Array(value)
     const file = valueFileName(value.number)
     const bytes =
-      this.#undurable.get(value.number)?.value ?? this.#loaded.get(value.number) ?? this.#readFile(file)
+      this.#undurable.get(value.number)?.unflushed ?? this.#loaded.get(value.number) ?? this.#readFile(file)
     if (bytes?.length === value.bytes && crc32(bytes) === value.checksum) return new Uint8Array(bytes)
     const problem = bytes === undefined ? 'is missing' : 'fails its checksum'
     throw new CorruptionError({ log: this.#log, file }, `${file}, with the metadata "${key}", ${problem}`)

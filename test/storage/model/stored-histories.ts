@@ -1,6 +1,6 @@
 /**
  * Histories that have found a bug, real or planted. They are stored as events, because a seed means nothing once its
- * generator changes. A value such as `v2.0:5000` is named after its step, and has 5,000 bytes.
+ * generator changes. A value such as `v2.0:5000` has 5,000 bytes.
  */
 import type { Action } from '../../../conformance/src/core/oracle.ts'
 import { choiceForFault } from '../../../conformance/src/core/run.ts'
@@ -17,6 +17,10 @@ const wait: Step = { kind: 'wait' }
 const idle: Step = { kind: 'idle' }
 const reopen: Step = { kind: 'reopen' }
 
+/** For a bug that needs a certain order of concurrent calls, or of what a power failure keeps. */
+const repeat = (count: number, round: (at: number) => Step[]): Step[] =>
+  Array.from({ length: count }, (_, at) => round(at + 1)).flat()
+
 const writeSync = (...ops: object[]) => call('commit', { ops })
 const write = (...ops: object[]) => call('write', { ops })
 const defer = (...ops: object[]) => call('defer', { ops })
@@ -28,11 +32,22 @@ export const logHistories: Histories = {
     steps: [defer(set('b', 'v1.0:16')), fails(/fsync .*segment/), reopen],
   },
   'it is killed while it replaces a large value': {
-    steps: [
-      writeSync(set('b', 'v1.0:5000')),
-      writeSync(set('b', 'v2.0:16')),
+    steps: repeat(4, (at) => [
+      writeSync(set('b', `v${at}.0:${5000 + at}`)),
+      writeSync(set('b', `v${at}.1:16`)),
       { kind: 'kill', before: /fsync .*segment/ },
-    ],
+    ]),
+  },
+  'a flush fails while a blocking write overlaps an asynchronous one': {
+    delayTicks: 1,
+    steps: repeat(8, (at) => [
+      write(append(`v${at}.0:16`)),
+      tick,
+      fails(/fsync .*segment/),
+      writeSync(append(`v${at}.1:16`)),
+      wait,
+      reopen,
+    ]),
   },
   'large values are flushed in the background, or taken over': {
     steps: [write(set('a', 'v1.0:5000')), wait, write(set('b', 'v3.0:5000')), writeSync(append('v4.0:16'))],
@@ -111,6 +126,13 @@ export const sharedLogHistories: Histories = {
 }
 
 export const raftHistories: Histories = {
+  'a caller changes the conflict that it was told': {
+    steps: [
+      call('save', { state: { currentTerm: 2 }, entries: [{ index: 1, term: 1, value: 'v1.0:16' }] }),
+      call('match', { at: { index: 1, term: 2 } }),
+      call('term', { index: 1 }),
+    ],
+  },
   'an append repeats the entry of its snapshot': {
     steps: [
       call('save', { state: { currentTerm: 2 }, entries: [] }),

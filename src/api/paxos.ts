@@ -12,6 +12,7 @@ export {
   type PaxosDeferredOp,
   type PaxosOp,
   PaxosStorage,
+  type PaxosStorageDeps,
   type PaxosStorageOptions,
   type StopSign,
   zeroBallot,

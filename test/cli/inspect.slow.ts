@@ -62,7 +62,7 @@ test('inspect, verify and dump recognize Paxos storage in LMDB and ignore other 
   const directory = temporaryDirectory()
   const environment = LmdbEnvironment.open(directory, { create: true })
   environment.openDatabase('application-data', { create: true })
-  const storage = new PaxosStorage<unknown>(openLmdbLogIn(environment, 'orders', { create: true }))
+  const storage = new PaxosStorage<unknown>({ log: openLmdbLogIn(environment, 'orders', { create: true }) })
   storage.setPromise({ configId: 1, n: 2, priority: 3, pid: 4 })
   storage.appendEntries(['a', { b: 1 }])
   storage.setDecidedIdx(1)

@@ -55,7 +55,7 @@ describe.each([
 
   test('Paxos storage is recognized after any write', async () => {
     const directory = fastDirectory()
-    using storage = new PaxosStorage(open(directory, create), { strict: false })
+    using storage = new PaxosStorage({ log: open(directory, create) }, { strict: false })
     storage.setCompactedIdx(0)
     storage.flushSync()
     expect(await verify(directory)).toEqual(['Paxos storage'])
@@ -104,7 +104,7 @@ test.each<LogOp>([
 test('neither engine takes over a plain log that has entries', () => {
   const log = new MemoryLog()
   log.writeSync([append])
-  expect(() => new PaxosStorage(log)).toThrow('it is a plain log')
+  expect(() => new PaxosStorage({ log })).toThrow('it is a plain log')
   expect(() => new RaftStorage({ log, snapshots: new MemorySnapshotStore() })).toThrow('it is a plain log')
 })
 

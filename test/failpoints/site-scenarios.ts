@@ -202,7 +202,7 @@ const paxoses = scenariosOf<Paxos>(
       open: () => PaxosStorage.open('/node', options),
       probe: (paxos) => paxos.getLogLen(),
       close: (paxos) => paxos.close(),
-      crash: (paxos) => paxos.logStore.abort(),
+      crash: (paxos) => paxos.abort(),
     }
   },
   {

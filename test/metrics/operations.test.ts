@@ -63,7 +63,7 @@ describe.each([
     const fixture = createFixture()
     const log = open(temporaryDirectory(), { create: true, ...fixture.options })
     onTestFinished(() => log.abort())
-    const paxos: Paxos = new PaxosStorage(log, fixture.options)
+    const paxos: Paxos = new PaxosStorage({ log })
     paxos.writeAtomically([
       { kind: 'setPromise', ballot: ballot(2) },
       { kind: 'appendEntries', entries: ['a', 'b', 'c'] },

@@ -79,7 +79,7 @@ describe.each(['a real disk', 'a simulated disk', 'LMDB'])('under fake timers, o
 
   test('PaxosStorage.batch completes', async () => {
     const holdfast = await importUnderFakeTimers()
-    const storage = new holdfast.PaxosStorage(storesOn(medium, holdfast).openLog())
+    const storage = new holdfast.PaxosStorage({ log: storesOn(medium, holdfast).openLog() })
     await storage.batch(() => storage.setPromise(ballot))
     expect(storage.getPromise()).toEqual(ballot)
     storage.close()

@@ -64,7 +64,7 @@ test.each([
   { kind: 'setStopsign', stopsign: { nextConfig: { configurationId: 2, nodes: [1] }, metaData: data } },
   { kind: 'setPromise', ballot: { ...ballot, epoch: 2 } },
 ])('writeAtomically rejects %o', (op) => {
-  using storage = new PaxosStorage(new MemoryLog())
+  using storage = new PaxosStorage({ log: new MemoryLog() })
   expect(() => storage.writeAtomically([untyped(op)])).toThrow(InvalidArgumentError)
 })
 
@@ -77,12 +77,12 @@ test('the log rejects unknown fields and read options', () => {
 })
 
 test('batch rejects an asynchronous callback', async () => {
-  using storage = new PaxosStorage(new MemoryLog())
+  using storage = new PaxosStorage({ log: new MemoryLog() })
   await expect(storage.batch(async () => undefined)).rejects.toThrow('it returned a promise')
 })
 
 test('batch rejects if its callback swallows the error of a write', async () => {
-  using storage = new PaxosStorage(new MemoryLog())
+  using storage = new PaxosStorage({ log: new MemoryLog() })
   const batched = storage.batch(() => expect(() => storage.appendEntry(Symbol())).toThrow())
   await expect(batched).rejects.toThrow(InvalidArgumentError)
 })
@@ -115,20 +115,23 @@ test('a store refuses a codec with another name once it holds a value', () => {
   )
 
   const paxos = new MemoryLog()
-  new PaxosStorage(paxos, { entryCodec: bytesCodec }).writeAtomically([
+  new PaxosStorage({ log: paxos }, { entryCodec: bytesCodec }).writeAtomically([
     { kind: 'appendEntry', entry: data },
     { kind: 'setSnapshot', snapshot: 'state' },
   ])
-  expect(() => new PaxosStorage(paxos)).toThrow('Pass that codec as the option "entryCodec"')
-  expect(() => new PaxosStorage(paxos, { entryCodec: bytesCodec, snapshotCodec: bytesCodec })).toThrow(
-    'Pass that codec as the option "snapshotCodec"',
-  )
+  expect(() => new PaxosStorage({ log: paxos })).toThrow('Pass that codec as the option "entryCodec"')
+  expect(
+    () => new PaxosStorage({ log: paxos }, { entryCodec: bytesCodec, snapshotCodec: bytesCodec }),
+  ).toThrow('Pass that codec as the option "snapshotCodec"')
 })
 
 test('a codec that does not return bytes is rejected', () => {
-  using storage = new PaxosStorage(new MemoryLog(), {
-    entryCodec: untyped({ encode: String, decode: String }),
-  })
+  using storage = new PaxosStorage(
+    { log: new MemoryLog() },
+    {
+      entryCodec: untyped({ encode: String, decode: String }),
+    },
+  )
   expect(() => storage.appendEntry('text')).toThrow('instead of a Uint8Array')
 })
 

@@ -30,7 +30,7 @@ const create = { create: true }
 const ballot = { configId: 1, n: 1, priority: 0, pid: 1 }
 const assemblers = {
   Raft: (log: LogStore, snapshots: SnapshotStore) => new RaftStorage({ log, snapshots }),
-  Paxos: (log: LogStore, snapshots: SnapshotStore) => new PaxosStorage(log, { snapshots }),
+  Paxos: (log: LogStore, snapshots: SnapshotStore) => new PaxosStorage({ log, snapshots }),
 }
 
 const openJournal = (fileSystem: SimulatedDisk, options: SharedJournalOptions = {}) =>

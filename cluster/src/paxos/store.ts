@@ -96,10 +96,6 @@ export class PaxosStore implements MemberStore {
   }
 
   abort(): void {
-    try {
-      this.snapshots.close()
-    } finally {
-      this.logStore.abort()
-    }
+    this.storage.abort()
   }
 }

@@ -72,7 +72,7 @@ test.each([{}, { entryCodec: bytesCodec }])(
   'dump prints each proposal of a Paxos replica, and reports an entry from a newer version (%#)',
   async (options) => {
     const directory = newPath()
-    const storage = new PaxosStorage<Uint8Array>(openLog(directory, { create: true }), options)
+    const storage = new PaxosStorage<Uint8Array>({ log: openLog(directory, { create: true }) }, options)
     storage.setPromise({ configId: 1, n: 1, priority: 0, pid: 1 })
     const snapshots = SnapshotStore.open(join(directory, 'snapshots'))
     const machine = { apply() {}, save: () => [], load() {} }

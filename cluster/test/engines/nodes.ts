@@ -111,7 +111,7 @@ export async function startPaxosNode(
   copied: readonly Uint8Array[] = [],
 ): Promise<PaxosNode> {
   const start = await loadOmniPaxos()
-  const storage = new PaxosStorage(new MemoryLog(), { entryCodec: bytesCodec })
+  const storage = new PaxosStorage({ log: new MemoryLog() }, { entryCodec: bytesCodec })
   storage.appendEntries(copied)
   storage.setDecidedIdx(copied.length)
   const sent: SentMessage[] = []

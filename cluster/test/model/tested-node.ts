@@ -79,7 +79,7 @@ export class TestedNode {
     this.#storage =
       engine === 'raft'
         ? new RaftStorage({ log: this.log, snapshots: this.#snapshots })
-        : new PaxosStorage(this.log, { entryCodec: bytesCodec })
+        : new PaxosStorage({ log: this.log }, { entryCodec: bytesCodec })
     this.#replicaLog = this.#storage instanceof RaftStorage ? raftLog(this.#storage) : paxosLog(this.#storage)
     if (machine === 'keyValue') this.#machine = new FileStateMachine(`${root}/state`, options)
     else if (machine !== 'none') this.#machine = countingMachine(machine === 'database')

@@ -209,7 +209,7 @@ test.for([undefined, [Buffer.of(1)], { data: 1 }])('explains that snapshot %# ha
 })
 
 test('applies a Paxos log and never trims it', async () => {
-  const paxos = new PaxosStorage<Uint8Array>(new MemoryLog())
+  const paxos = new PaxosStorage<Uint8Array>({ log: new MemoryLog() })
   const machine = new ListMachine()
   await using replica = await Replica.open({
     log: paxosLog(paxos),

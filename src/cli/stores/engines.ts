@@ -165,10 +165,13 @@ function termsOfEntries(view: LogView): LogId[] {
 function paxos(view: LogView, records: EngineRecords | undefined): EngineAdapter {
   // The tools never decode with the application's codecs, so they only need to present the stored names.
   const named = (key: string) => ({ ...cbor, name: readCodecName(view, key) })
-  const storage = new PaxosStorage(view, {
-    entryCodec: named(paxosKeys.entryCodec),
-    snapshotCodec: named(paxosKeys.snapshotCodec),
-  })
+  const storage = new PaxosStorage(
+    { log: view },
+    {
+      entryCodec: named(paxosKeys.entryCodec),
+      snapshotCodec: named(paxosKeys.snapshotCodec),
+    },
+  )
   const common = plain(view, records)
   const decoder = recordedDecoder(view, paxosKeys.entryCodec)
   const dataOf = (value: Uint8Array): Uint8Array => {

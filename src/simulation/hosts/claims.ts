@@ -228,7 +228,7 @@ export class DurableStore {
       entryCodec: codec(paxosMetaKeys.entryCodec),
       snapshotCodec: codec(paxosMetaKeys.snapshotCodec),
     }
-    return new StoredPaxos(new PaxosStorage(log, codecs), snapshots)
+    return new StoredPaxos(new PaxosStorage({ log }, codecs), snapshots)
   }
 }
 

@@ -7,7 +7,9 @@ import type { Path } from '../../base/files/index.ts'
 import type { Durability, EngineSites, Protocol } from '../../base/index.ts'
 import {
   CorruptionError,
+  checkFields,
   checkObject,
+  checkOptions,
   hitNeverInDoubt,
   IdentityMismatchError,
   InjectedFailure,
@@ -16,20 +18,9 @@ import {
   reportFailure,
   reportOpenFailure,
   resolveFailpoints,
-  type StoreObserver,
-  silentObserver,
 } from '../../base/index.ts'
 import type { DeferrableOp, LabeledLog, LogOp, LogStore } from './log-store.ts'
 import { readKind, recordKind } from './reserved-keys.ts'
-
-interface EngineLogOptions {
-  readonly kind: Protocol
-  /** Default: those of the log. */
-  readonly failpoints: FailpointRegistry | undefined
-  /** The observer for failures in this wrapper. Default: that of the log, which reports its own failures. */
-  readonly observer: StoreObserver | undefined
-  readonly sites: EngineSites
-}
 
 /** Error context for a value that cannot be decoded. */
 interface DecodeContext {
@@ -40,17 +31,14 @@ interface DecodeContext {
 export class EngineLog {
   readonly log: LabeledLog
   readonly #failpoints: FailpointRegistry
-  readonly #observer: StoreObserver
   readonly #sites: EngineSites
   /** The kind that the first write must record. Opening writes nothing, so that it also works on a view. */
   #unrecordedKind: Protocol | undefined
 
   /** @throws {IdentityMismatchError} If `log` is another kind of store. */
-  constructor(log: LogStore, { kind, failpoints, observer, sites }: EngineLogOptions) {
-    checkObject('log', log, 'a log store, such as the result of `openLog`')
+  constructor(log: LogStore, kind: Protocol, sites: EngineSites) {
     this.log = log
-    this.#failpoints = resolveFailpoints(failpoints ?? log.failpoints)
-    this.#observer = observer ?? log.observer ?? silentObserver
+    this.#failpoints = resolveFailpoints(log.failpoints)
     this.#sites = sites
     assertEngineKind(log, kind)
     this.#unrecordedKind = readKind(log) === undefined ? kind : undefined
@@ -81,7 +69,7 @@ export class EngineLog {
   /** Reports a write that failed before it reached the log, and returns `error` for the caller to throw. */
   reportRejection(operation: string, error: unknown, parts?: readonly string[]): unknown {
     const batch = parts?.length ? parts : [operation]
-    return reportFailure(this.#observer, { log: this.log.name, store: 'log', operation, batch, error })
+    return reportFailure(this.log.observer, { log: this.log.name, store: 'log', operation, batch, error })
   }
 
   /**
@@ -127,9 +115,20 @@ export class EngineLog {
   reportCorruption(context: DecodeContext, detail: string, cause?: unknown): CorruptionError {
     const log = this.log.name
     const error = new CorruptionError({ log, ...context }, detail, { cause })
-    reportFailure(this.#observer, { log, store: 'log', operation: 'read', error })
+    reportFailure(this.log.observer, { log, store: 'log', operation: 'read', error })
     return error
   }
+}
+
+/** Checks the arguments of a storage's constructor. `names` lists its options. */
+export function checkAssembly(deps: { log: LogStore }, options: object, names: readonly string[]): void {
+  checkObject('deps', deps, '{ log, snapshots } (use `open` to open a directory)')
+  checkObject('deps.log', deps.log, 'a log store, as in { log: openLog(directory) }')
+  for (const name of ['observer', 'failpoints'])
+    if ((Object(options)[name] ?? Object(deps)[name]) !== undefined)
+      throw new InvalidArgumentError(name, `A storage inherits "${name}". Pass it when you open the log`)
+  checkFields('deps', deps, ['log', 'snapshots'])
+  checkOptions(options, names)
 }
 
 /** Builds the storage for a log that has just been opened for it. If that fails, nothing is left open. */

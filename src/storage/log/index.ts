@@ -1,5 +1,5 @@
 export { maxLogValueBytes } from './check-arguments.ts'
-export { buildOnLog, EngineLog, stateDirectoryIn } from './engine-log.ts'
+export { buildOnLog, checkAssembly, EngineLog, stateDirectoryIn } from './engine-log.ts'
 export { openCorruptLog } from './journal-log/corrupt-log.ts'
 export { LostEntriesError } from './journal-log/entry-index.ts'
 export { type LogViewOptions, openLogView } from './journal-log/log-view.ts'

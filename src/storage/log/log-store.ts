@@ -99,15 +99,12 @@ export interface LogStore {
    */
   readonly id: string
   /**
-   * The default for the storage and the snapshots that are built on this log.
-   * @internal
+   * The receiver of the log's events. The storage, snapshots and replica that are built on the log report to
+   * it too, so a wrapper around a log must forward it.
    */
-  readonly observer?: StoreObserver | undefined
-  /**
-   * Inherited like {@link observer}.
-   * @internal
-   */
-  readonly failpoints?: FailpointRegistry | undefined
+  readonly observer: StoreObserver | undefined
+  /** The log's registry for fault injection, which is inherited like {@link observer}. */
+  readonly failpoints: FailpointRegistry | undefined
   /** The lowest index that may be read; `nextIndex` when the log holds no entries. */
   readonly firstIndex: number
   /** The index that the next append writes. */

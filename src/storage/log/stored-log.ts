@@ -111,12 +111,10 @@ export class StoredLog implements LogStore {
     return this.#backend.id
   }
 
-  /** @internal */
   get observer(): StoreObserver | undefined {
     return this.#observer
   }
 
-  /** @internal */
   get failpoints(): FailpointRegistry | undefined {
     return this.#failpoints
   }

@@ -6,6 +6,7 @@ export type { PaxosCommitOp, PaxosDeferredOp, PaxosOp } from './operations.ts'
 export {
   type OpenPaxosStorageOptions,
   PaxosStorage,
+  type PaxosStorageDeps,
   type PaxosStorageOptions,
   paxosMetaKeys,
 } from './paxos-storage.ts'

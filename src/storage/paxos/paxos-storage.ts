@@ -4,14 +4,9 @@
  *
  * @see OmniPaxos, `omnipaxos/src/storage/mod.rs`, trait `Storage`
  */
-import {
-  type FailpointRegistry,
-  paxosAtomicWriteName,
-  paxosOperationNames,
-} from '../../../failpoints/index.ts'
+import { paxosAtomicWriteName, paxosOperationNames } from '../../../failpoints/index.ts'
 import { type Codec, createTransientCborCodec, readU64, writeU64 } from '../../base/codec/index.ts'
 import { Path } from '../../base/files/index.ts'
-import type { StoreObserver } from '../../base/index.ts'
 import {
   CompactedError,
   checkBoolean,
@@ -26,10 +21,10 @@ import {
   paxosEngineSites,
   WriteFailedError,
 } from '../../base/index.ts'
-import type { StoreOptions } from '../journal/index.ts'
-import type { LabeledLog, LogOp, LogStore } from '../log/index.ts'
+import type { LabeledLog, LogOp, LogStore, OpenLogOptions } from '../log/index.ts'
 import {
   buildOnLog,
+  checkAssembly,
   checkCodec,
   EngineLog,
   openGroupLog,
@@ -48,7 +43,7 @@ import { checkOperations, type StoredPaxos } from './check-operations.ts'
 import { isDeferred, mayInstallSnapshot, opFields, type PaxosOp } from './operations.ts'
 import { decodeStopSign, encodeStopSign, type StopSign } from './stop-sign.ts'
 
-/** The codecs and instrumentation of {@link PaxosStorage}. */
+/** Options of the {@link PaxosStorage} constructor. */
 export interface PaxosStorageOptions<T, S> {
   /** Codec for entries. Once one is stored, a codec with another name is refused. Default: CBOR. */
   readonly entryCodec?: Codec<T> | undefined
@@ -59,16 +54,16 @@ export interface PaxosStorageOptions<T, S> {
    * it is told, and `getSuffix` skips trimmed entries, as in tsoracle-paxos-toolkit. Default: true.
    */
   readonly strict?: boolean | undefined
-  /** The registry for fault injection. Default: that of the log. */
-  readonly failpoints?: FailpointRegistry | undefined
-  /** The receiver of the events that the log does not report itself. Default: the observer of the log. */
-  readonly observer?: StoreObserver | undefined
 }
 
-/** Options for {@link PaxosStorage.open}. */
-export interface OpenPaxosStorageOptions<T, S> extends PaxosStorageOptions<T, S>, StoreOptions {
-  /** Log name used in errors and metrics. Default: the absolute directory. */
-  readonly name?: string | undefined
+/** Options of {@link PaxosStorage.open}. */
+export interface OpenPaxosStorageOptions<T, S> extends PaxosStorageOptions<T, S>, OpenLogOptions {}
+
+/** The open stores from which a {@link PaxosStorage} is assembled. */
+export interface PaxosStorageDeps {
+  readonly log: LogStore
+  /** The state machine's snapshot files, if it has any. */
+  readonly snapshots?: SnapshotStore | undefined
 }
 
 export const paxosMetaKeys = {
@@ -117,49 +112,36 @@ export class PaxosStorage<T, S = unknown> {
   #hasDeferredSnapshot = false
 
   /**
-   * Takes ownership of `log`, and of `options.snapshots` if the state machine has snapshot files. `close()` closes
-   * both. The storage and the snapshots use the log's name, observer and failpoints, unless they are given others.
+   * Takes ownership of an open log store, and of a snapshot store if there is one. `close()` closes both.
+   * The storage uses the log's name, observer and failpoints. So do the snapshots, unless they have their own.
    *
    * @throws {ReplicaMismatchError} If the snapshots belong to another log. Both stores stay open and unchanged.
    * @throws {IdentityMismatchError} If `log` belongs to a Raft node, or is a plain log with entries.
    * @throws {InvalidArgumentError} If `log` contains data of another codec, or an option is unknown or invalid.
    */
-  constructor(
-    log: LogStore,
-    options: PaxosStorageOptions<T, S> & { readonly snapshots?: SnapshotStore | undefined } = {},
-  ) {
-    checkStoreOptions(options, [...settingNames, 'snapshots', 'failpoints', 'observer'])
+  constructor(deps: PaxosStorageDeps, options: PaxosStorageOptions<T, S> = {}) {
+    checkAssembly(deps, options, settingNames)
+    const { log, snapshots } = deps
     const {
       entryCodec = createTransientCborCodec<T>(),
       snapshotCodec = createTransientCborCodec<S>(),
       strict = true,
-      snapshots,
-      failpoints,
-      observer,
     } = options
     checkBoolean('strict', strict)
     this.#log = log
-    this.#engineLog = new EngineLog(log, { kind: 'paxos', failpoints, observer, sites: paxosEngineSites })
+    this.#engineLog = new EngineLog(log, 'paxos', paxosEngineSites)
     this.#entryCodec = new StoredCodec(log, paxosMetaKeys.entryCodec, 'entryCodec', entryCodec)
     this.#snapshotCodec = new StoredCodec(log, paxosMetaKeys.snapshotCodec, 'snapshotCodec', snapshotCodec)
     this.#isStrict = strict
     this.#snapshots = snapshots
     if (snapshots === undefined) return
-    checkObject('snapshots', snapshots, 'a `SnapshotStore`')
-    snapshots.attachLog(
-      {
-        id: log.id,
-        name: log.name,
-        observer: observer ?? log.observer,
-        failpoints: failpoints ?? log.failpoints,
-      },
-      {
-        isCompatible: (snapshot) => describeTermlessLog(log, this.getDecidedIdx()).contains(snapshot),
-        needsSnapshot: () => log.firstIndex > 0,
-        purgedIndex: () => log.firstIndex,
-        flush: () => log.flush(),
-      },
-    )
+    checkObject('deps.snapshots', snapshots, 'a `SnapshotStore`')
+    snapshots.attachLog(log, {
+      isCompatible: (snapshot) => describeTermlessLog(log, this.getDecidedIdx()).contains(snapshot),
+      needsSnapshot: () => log.firstIndex > 0,
+      purgedIndex: () => log.firstIndex,
+      flush: () => log.flush(),
+    })
   }
 
   /**
@@ -209,10 +191,8 @@ export class PaxosStorage<T, S = unknown> {
     settings: PaxosStorageOptions<T, S>,
   ): PaxosStorage<T, S> {
     return buildOnLog(log, 'paxos', () => {
-      const storage = new PaxosStorage(log, {
-        ...settings,
-        snapshots: SnapshotStore.openIn(home, owner, log.name),
-      })
+      const snapshots = SnapshotStore.openIn(home, owner, log.name)
+      const storage = new PaxosStorage({ log, snapshots }, settings)
       storage.#home = home
       return storage
     })
@@ -237,8 +217,13 @@ export class PaxosStorage<T, S = unknown> {
     if (this.#snapshots !== undefined) return this.#snapshots
     throw new InvalidArgumentError(
       'log',
-      `Log "${this.#log.name}" has no snapshot store. Use PaxosStorage.open(), or pass the option \`snapshots\` to the constructor`,
+      `Log "${this.#log.name}" has no snapshot store. Use PaxosStorage.open(), or pass { log, snapshots } to the constructor`,
     )
+  }
+
+  /** Log name used in errors and metrics. */
+  get name(): string {
+    return this.#log.name
   }
 
   /** Underlying log store. Do not modify its entries directly. */
@@ -452,6 +437,15 @@ export class PaxosStorage<T, S = unknown> {
       this.#snapshots?.close()
     } finally {
       this.#log.close()
+    }
+  }
+
+  /** Closes both stores without flushing. Deferred writes are lost, as they would be after SIGKILL. */
+  abort(): void {
+    try {
+      this.#snapshots?.close()
+    } finally {
+      this.#log.abort()
     }
   }
 

@@ -1,14 +1,7 @@
 /** Cached state and write path shared by a node's `RaftLog` and `RaftStorage`. */
-import type { FailpointRegistry } from '../../../failpoints/index.ts'
 import { bytesCodec, type Codec } from '../../base/codec/index.ts'
-import type { Durability, LogId, RaftOperation, StoreObserver } from '../../base/index.ts'
-import {
-  checkStoreOptions,
-  FormatVersionError,
-  messageOf,
-  PurgeRefusedError,
-  raftEngineSites,
-} from '../../base/index.ts'
+import type { Durability, LogId, RaftOperation } from '../../base/index.ts'
+import { FormatVersionError, messageOf, PurgeRefusedError, raftEngineSites } from '../../base/index.ts'
 import type { LabeledLog, LogOp, LogStore } from '../log/index.ts'
 import { EngineLog, StoredCodec, writeReserved } from '../log/index.ts'
 import { Arena } from './arena.ts'
@@ -36,16 +29,12 @@ import {
 } from './records.ts'
 
 /** Options of the `RaftStorage` constructor. */
-export interface RaftLogOptions<T> {
+export interface RaftStorageOptions<T> {
   /**
    * Codec for entry data. A log with entries refuses a codec with another name. Default: `bytesCodec`, which
-   * stores a `Uint8Array` unchanged.
+   * stores a `Uint8Array` unchanged. Any other type of data requires a codec.
    */
   readonly codec?: Codec<T> | undefined
-  /** The registry for fault injection. Default: that of the log. */
-  readonly failpoints?: FailpointRegistry | undefined
-  /** The receiver of the events that the log does not report itself. Default: the observer of the log. */
-  readonly observer?: StoreObserver | undefined
 }
 
 export class RaftCore<T> {
@@ -65,12 +54,11 @@ export class RaftCore<T> {
    * @throws {InvalidArgumentError} If `log` is not a Raft log.
    * @throws {CorruptionError} If the first index of `log` disagrees with the stored purge boundary.
    */
-  constructor(log: LogStore, options: RaftLogOptions<T>, coveredIndex: (state: RaftState) => number) {
-    checkStoreOptions(options, ['codec', 'failpoints', 'observer'])
-    const { codec = bytesCodec as Codec<unknown> as Codec<T>, failpoints, observer } = options
+  constructor(log: LogStore, options: RaftStorageOptions<T>, coveredIndex: (state: RaftState) => number) {
+    const { codec = bytesCodec as Codec<unknown> as Codec<T> } = options
     this.log = log
     this.#coveredIndex = coveredIndex
-    this.#engineLog = new EngineLog(log, { kind: 'raft', failpoints, observer, sites: raftEngineSites })
+    this.#engineLog = new EngineLog(log, 'raft', raftEngineSites)
     this.#assertBounds()
     this.#assertTermIndex()
     this.#codec = new StoredCodec(log, raftMetaKeys.codec, 'codec', codec)

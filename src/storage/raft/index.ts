@@ -9,7 +9,7 @@ export {
   type EtcdRaftStorageOptions,
   type EtcdSnapshot,
 } from './as-etcd-raft-storage.ts'
-export type { RaftLogOptions } from './core.ts'
+export type { RaftStorageOptions } from './core.ts'
 export type { EntryHeader, EntryKind } from './entry.ts'
 export {
   decodeEntryHeader,
@@ -22,11 +22,12 @@ export type { LogMatch, RaftLog, ReadEntriesOptions } from './raft-log.ts'
 export { committedIndex, type RaftState } from './raft-state.ts'
 export {
   type DurableState,
+  type OpenRaftStorageOptions,
+  type RaftOptionsArgument,
   type RaftRecovery,
   type RaftSave,
   RaftStorage,
   type RaftStorageDeps,
-  type RaftStorageOptions,
 } from './raft-storage.ts'
 export type { HardState, HardStateInput, ServerId, Vote } from './records.ts'
 export {

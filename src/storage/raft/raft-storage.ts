@@ -4,6 +4,7 @@
  * directory only for its snapshots and its state.
  */
 
+import type { Codec } from '../../base/codec/index.ts'
 import { Path } from '../../base/files/index.ts'
 import {
   CorruptionError,
@@ -20,14 +21,14 @@ import {
   reportFailure,
   reportOpenFailure,
   SnapshotError,
-  type StoreObserver,
   WriteFailedError,
 } from '../../base/index.ts'
-import type { StoreOptions } from '../journal/index.ts'
 import {
   buildOnLog,
+  checkAssembly,
   checkCodec,
   type LogStore,
+  type OpenLogOptions,
   openGroupLog,
   openLog,
   openLogOptionNames,
@@ -47,7 +48,7 @@ import {
   type UnusableSnapshot,
 } from '../snapshots/index.ts'
 import { checkEntries, checkHardState, checkLogId } from './check-arguments.ts'
-import { RaftCore, type RaftLogOptions } from './core.ts'
+import { RaftCore, type RaftStorageOptions } from './core.ts'
 import type { RaftEntry } from './entry.ts'
 import { RaftLog } from './raft-log.ts'
 import {
@@ -63,10 +64,12 @@ import { type HardState, type HardStateInput, noLogId } from './records.ts'
 import { assertRaftStateIntact, classifySnapshot, toRecoveryLog } from './recovery.ts'
 
 /** Options of {@link RaftStorage.open}. */
-export interface RaftStorageOptions<T> extends RaftLogOptions<T>, StoreOptions {
-  /** Log name used in errors and metrics. Default: the absolute directory. */
-  readonly name?: string | undefined
-}
+export interface OpenRaftStorageOptions<T> extends RaftStorageOptions<T>, OpenLogOptions {}
+
+/** The last argument of a call that opens Raft storage. Unless `T` is bytes, it must have a `codec`. */
+export type RaftOptionsArgument<T, Options> = Uint8Array extends T
+  ? [options?: Options]
+  : [options: Options & { readonly codec: Codec<T> }]
 
 /** The open stores from which a {@link RaftStorage} is assembled. */
 export interface RaftStorageDeps {
@@ -116,39 +119,33 @@ export interface RaftSave<T> {
 export class RaftStorage<T = Uint8Array> {
   readonly log: RaftLog<T>
   readonly snapshots: SnapshotStore
-  readonly #observer: StoreObserver | undefined
   readonly #core: RaftCore<T>
   #home: Path | undefined
   #stateMachine: DurableState | undefined
 
   /**
    * Takes ownership of an open log store and snapshot store, such as a `MemoryLog` and a
-   * `MemorySnapshotStore`. `close()` closes both. The storage and the snapshots use the log's name, observer and
-   * failpoints, unless they are given others.
+   * `MemorySnapshotStore`. `close()` closes both. The storage uses the log's name, observer and failpoints.
+   * So do the snapshots, unless they have their own.
    *
    * @throws {ReplicaMismatchError} If the snapshots belong to another log. Both stores stay open and unchanged.
    * @throws {IdentityMismatchError} If the log belongs to a Paxos node, or is a plain log with entries.
    * @throws {CorruptionError} If its first index disagrees with the stored purge boundary.
    */
-  constructor(deps: RaftStorageDeps, options: RaftLogOptions<T> = {}) {
-    checkObject('deps', deps, '{ log, snapshots } (use `RaftStorage.open` to open a directory)')
+  constructor(deps: RaftStorageDeps, ...options: RaftOptionsArgument<T, RaftStorageOptions<T>>)
+  constructor(deps: RaftStorageDeps, options: RaftStorageOptions<T> = {}) {
+    checkAssembly(deps, options, ['codec'])
     checkObject('deps.snapshots', deps.snapshots, 'a `SnapshotStore`')
     this.#core = new RaftCore(deps.log, options, (state) => this.#coveredIndex(state))
     this.log = new RaftLog(this.#core)
     this.snapshots = deps.snapshots
-    const { id, name } = deps.log
-    const { observer = deps.log.observer, failpoints = deps.log.failpoints } = options
-    this.#observer = observer
-    this.snapshots.attachLog(
-      { id, name, observer, failpoints },
-      {
-        isCompatible: (snapshot) => classifySnapshot(this.#core.state, snapshot) !== 'incompatible',
-        needsSnapshot: () =>
-          this.#core.state.boundary.index > (this.#stateMachine?.durableApplied().index ?? 0),
-        purgedIndex: () => this.#core.state.boundary.index,
-        flush: () => this.logStore.flush(),
-      },
-    )
+    this.snapshots.attachLog(deps.log, {
+      isCompatible: (snapshot) => classifySnapshot(this.#core.state, snapshot) !== 'incompatible',
+      needsSnapshot: () =>
+        this.#core.state.boundary.index > (this.#stateMachine?.durableApplied().index ?? 0),
+      purgedIndex: () => this.#core.state.boundary.index,
+      flush: () => this.logStore.flush(),
+    })
   }
 
   /**
@@ -156,7 +153,11 @@ export class RaftStorage<T = Uint8Array> {
    *
    * @throws Any error from `openLog`, the constructor or {@link SnapshotStore.open}. Nothing is left open.
    */
-  static open<T = Uint8Array>(directory: string, options: RaftStorageOptions<T> = {}): RaftStorage<T> {
+  static open<T = Uint8Array>(
+    directory: string,
+    ...options: RaftOptionsArgument<T, OpenRaftStorageOptions<T>>
+  ): RaftStorage<T>
+  static open<T>(directory: string, options: OpenRaftStorageOptions<T> = {}): RaftStorage<T> {
     checkDirectory(directory)
     checkStoreOptions(options, [...openLogOptionNames, 'codec'])
     const { codec, ...logOptions } = options
@@ -177,7 +178,12 @@ export class RaftStorage<T = Uint8Array> {
   static openShared<T = Uint8Array>(
     journal: SharedJournal,
     name: string,
-    options: RaftLogOptions<T> & SharedLogOptions = {},
+    ...options: RaftOptionsArgument<T, RaftStorageOptions<T> & SharedLogOptions>
+  ): RaftStorage<T>
+  static openShared<T>(
+    journal: SharedJournal,
+    name: string,
+    options: RaftStorageOptions<T> & SharedLogOptions = {},
   ): RaftStorage<T> {
     checkStoreOptions(options, [...sharedLogOptionNames, 'codec'])
     const { codec, ...logOptions } = options
@@ -192,13 +198,12 @@ export class RaftStorage<T = Uint8Array> {
     log: LogStore,
     home: Path,
     owner: 'node' | 'group',
-    codec: RaftLogOptions<T>['codec'],
+    codec: Codec<T> | undefined,
   ): RaftStorage<T> {
     return buildOnLog(log, 'raft', () => {
-      const storage = new RaftStorage(
-        { log, snapshots: SnapshotStore.openIn(home, owner, log.name) },
-        { codec },
-      )
+      const snapshots = SnapshotStore.openIn(home, owner, log.name)
+      // The signatures of the callers have required a codec unless `T` is bytes.
+      const storage = new RaftStorage({ log, snapshots }, { codec: codec as Codec<T> })
       storage.#home = home
       return storage
     })
@@ -292,10 +297,15 @@ export class RaftStorage<T = Uint8Array> {
       const isPoisoned = error instanceof WriteFailedError && error.inDoubt
       // The node cannot start, although its log has opened.
       if (error instanceof CorruptionError || error instanceof ReplicaMismatchError || isPoisoned)
-        reportOpenFailure(this.#observer, { log: this.name, store: 'log' }, error)
+        reportOpenFailure(this.logStore.observer, { log: this.name, store: 'log' }, error)
       // This call can be repeated, so the store is not out of service.
       else if (error instanceof ReadFailedError)
-        reportFailure(this.#observer, { log: this.name, store: 'snapshots', operation: 'open', error })
+        reportFailure(this.logStore.observer, {
+          log: this.name,
+          store: 'snapshots',
+          operation: 'open',
+          error,
+        })
       throw error
     }
   }
@@ -342,7 +352,7 @@ export class RaftStorage<T = Uint8Array> {
     try {
       this.#checkSnapshotPosition(meta)
     } catch (error) {
-      throw reportFailure(this.#observer, {
+      throw reportFailure(this.logStore.observer, {
         log: this.name,
         store: 'snapshots',
         operation: 'snapshot',

@@ -196,7 +196,7 @@ export const logRules: readonly Rule[] = [
         },
       }
       const log = await fixture.openStore<LogStore>()
-      const storage = new PaxosStorage<string, string>(log, { entryCodec: codec, snapshotCodec: codec })
+      const storage = new PaxosStorage<string, string>({ log }, { entryCodec: codec, snapshotCodec: codec })
       storage.appendEntries(['ab', 'cd'])
       storage.setSnapshot('ef')
       deepEqual(

@@ -93,8 +93,8 @@ const stopSign: StopSign = {
 }
 
 const paxos: StoreApi = {
-  make: (store: LogStore, options) => [
-    new PaxosStorage(store, { entryCodec: bytesCodec, snapshotCodec: bytesCodec, ...options }),
+  make: (store: LogStore) => [
+    new PaxosStorage({ log: store }, { entryCodec: bytesCodec, snapshotCodec: bytesCodec }),
   ],
   setup: [
     ['setPromise', ballot],
@@ -149,8 +149,8 @@ const entry = (index: number, term: number): RaftEntry => ({ index, term, kind: 
 const hardState = { currentTerm: 4, votedFor: 'a', commit: 0 }
 
 const raft: StoreApi = {
-  make(store: LogStore, options) {
-    const storage = new RaftStorage({ log: store, snapshots: new MemorySnapshotStore() }, options)
+  make(store: LogStore) {
+    const storage = new RaftStorage({ log: store, snapshots: new MemorySnapshotStore() })
     storage.attachStateMachine({ durableApplied: () => ({ index: 9, term: 2 }) })
     return [storage, storage.log, { readHardState: () => storage.hardState }]
   },

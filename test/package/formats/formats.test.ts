@@ -132,7 +132,7 @@ describe.each(readdirSync(fixtures))('%s', (fixture) => {
     expect(listLmdbLogs(environment)).toEqual(['paxos'])
     const mode = environment.openDatabase('settings', { create: false })?.get(Buffer.from('mode'))
     expect(new TextDecoder().decode(mode)).toBe('fast')
-    using storage = new PaxosStorage(openLmdbLogIn(environment, 'paxos'))
+    using storage = new PaxosStorage({ log: openLmdbLogIn(environment, 'paxos') })
     const ballot = { configId: 1, n: 2, priority: 3, pid: 4 }
     expect([storage.getPromise(), storage.getAcceptedRound()]).toEqual([ballot, ballot])
     expect([storage.getSnapshot(), storage.getDecidedIdx(), storage.getSuffix(1)]).toEqual([

@@ -44,7 +44,7 @@ function recordEnvironment() {
   const environment = LmdbEnvironment.open('lmdb-environment', create)
   const settings = environment.openDatabase('settings', create)
   environment.transact(() => settings.put(Buffer.from('mode'), Buffer.from('fast')))
-  const storage = new PaxosStorage(openLmdbLogIn(environment, 'paxos', create))
+  const storage = new PaxosStorage({ log: openLmdbLogIn(environment, 'paxos', create) })
   const ballot = { configId: 1, n: 2, priority: 3, pid: 4 }
   storage.writeAtomically([
     { kind: 'setPromise', ballot },

@@ -97,7 +97,10 @@ function plainGroup(name: string, log: LogStore): Group {
 
 /** Defers its trims and compactions. It is not strict, because the workload decides no entries. */
 function paxosGroup(name: string, log: LogStore): Group {
-  const storage = new PaxosStorage(log, { entryCodec: bytesCodec, snapshotCodec: bytesCodec, strict: false })
+  const storage = new PaxosStorage(
+    { log },
+    { entryCodec: bytesCodec, snapshotCodec: bytesCodec, strict: false },
+  )
   const opsOf = (write: Write): PaxosOp<Uint8Array, Uint8Array>[] => {
     const { kind, from, generation } = write
     if (kind === 'vote')

@@ -37,7 +37,7 @@ describe('mutated and malformed inputs', () => {
       },
       decode: (stored) => text(stored) ?? '',
     }
-    const storage = new PaxosStorage<string>(new MemoryLog(), { entryCodec: codec })
+    const storage = new PaxosStorage<string>({ log: new MemoryLog() }, { entryCodec: codec })
     storage.appendEntries(['a', 'b', 'c'])
     expect(storage.getEntries(0, 3)).toEqual(['a', 'b', 'c'])
   })
@@ -78,7 +78,7 @@ describe('mutated and malformed inputs', () => {
     expect(() => log.writeSync(ops)).toThrow(InvalidArgumentError)
     const nodes = [1, 2, 3]
     delete nodes[1]
-    const storage = new PaxosStorage(log)
+    const storage = new PaxosStorage({ log })
     expect(() => storage.setStopsign({ nextConfig: { configurationId: 1, nodes } })).toThrow(
       InvalidArgumentError,
     )
@@ -311,6 +311,6 @@ test('stats() works on a poisoned log, and throws ClosedError after the environm
 })
 
 test('bytesCodec rejects a value that is not a Uint8Array', () => {
-  const storage = new PaxosStorage<Uint8Array>(new MemoryLog(), { entryCodec: bytesCodec })
+  const storage = new PaxosStorage<Uint8Array>({ log: new MemoryLog() }, { entryCodec: bytesCodec })
   expect(() => storage.appendEntry('text' as unknown as Uint8Array)).toThrow(InvalidArgumentError)
 })

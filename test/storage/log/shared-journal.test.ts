@@ -330,7 +330,7 @@ describe('on a full disk', () => {
       { length: 100 },
       (_, at) => new RaftStorage({ log: log(`raft-${at}`), snapshots: new MemorySnapshotStore() }),
     )
-    const acceptors = Array.from({ length: 100 }, (_, at) => new PaxosStorage(log(`paxos-${at}`)))
+    const acceptors = Array.from({ length: 100 }, (_, at) => new PaxosStorage({ log: log(`paxos-${at}`) }))
     const greedy = log('greedy')
     await disk.idle()
     fill(disk, () => greedy.writeSync(append('g', 5000)))

@@ -40,12 +40,12 @@ test('Paxos compaction in separate calls keeps every decided entry, in any order
   const rounds = fc.array(round, { maxLength: 12, size: 'max' })
   const property = fc.property(order, rounds, (names, history) => {
     let log = new MemoryLog()
-    let storage: Storage = new PaxosStorage(log)
+    let storage: Storage = new PaxosStorage({ log })
     let compacted = 0
     const restart = (): void => {
       storage.flushSync()
       log = log.crash()
-      storage = new PaxosStorage(log)
+      storage = new PaxosStorage({ log })
     }
     const expectNothingLost = (): void => {
       const snapshot = storage.getSnapshot() ?? 0
@@ -90,7 +90,7 @@ test('Paxos compaction in separate calls keeps every decided entry, in any order
 })
 
 test('a separate snapshot is stored as given, even if its index is then refused', () => {
-  const storage: Storage = new PaxosStorage(new MemoryLog())
+  const storage: Storage = new PaxosStorage({ log: new MemoryLog() })
   storage.appendEntries([0, 1])
   storage.setDecidedIdx(2)
   compactAtomically(storage, 2)

@@ -23,7 +23,7 @@ const calls: Readonly<Record<string, (paxos: PaxosStorage<unknown>, invalid: nev
 const invalid = oddValues.filter((value) => !Array.isArray(value) && typeof value !== 'function')
 
 test.each(Object.entries(calls))('%s rejects invalid arguments without changing state', async (_, call) => {
-  const paxos = new PaxosStorage<unknown>(new MemoryLog())
+  const paxos = new PaxosStorage<unknown>({ log: new MemoryLog() })
   paxos.appendEntry('a')
   for (const value of invalid)
     await expect((async () => call(paxos, value as never))(), String(value)).rejects.toThrow(

@@ -126,11 +126,11 @@ test('an engine can start after a crash at any point in any history of accepted 
     fc.nat({ max: 9 }),
     async (draws, flushDraw) => {
       let log = new MemoryLog()
-      let storage = new PaxosStorage<string, string>(log)
+      let storage = new PaxosStorage<string, string>({ log })
       const crash = (steps: number): void => {
         if (steps % 2 === 0) log.flushSync()
         log = log.crash()
-        storage = new PaxosStorage<string, string>(log)
+        storage = new PaxosStorage<string, string>({ log })
         startEngine(storage)
       }
       for (const each of draws) {

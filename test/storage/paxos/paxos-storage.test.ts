@@ -19,7 +19,7 @@ const stopsign = { nextConfig: { configurationId: 2, nodes: [1, 2] } }
 
 /** Creates a store in round 2 with five entries, three of them decided. */
 function storageWith(log: LogStore = new MemoryLog()): PaxosStorage<string> {
-  const storage = new PaxosStorage<string>(log)
+  const storage = new PaxosStorage<string>({ log })
   storage.setPromise(round(2))
   storage.setAcceptedRound(round(2))
   storage.appendEntries(['a', 'b', 'c', 'd', 'e'])
@@ -29,11 +29,11 @@ function storageWith(log: LogStore = new MemoryLog()): PaxosStorage<string> {
 
 test('rejects a log written by another engine', () => {
   const paxosLog = new MemoryLog()
-  new PaxosStorage(paxosLog).setPromise(round(2))
+  new PaxosStorage({ log: paxosLog }).setPromise(round(2))
   expect(() => new MemoryNode(paxosLog)).toThrow(/it belongs to a Paxos node/)
   const raftLog = new MemoryLog()
   new MemoryNode(raftLog).saveSync({ hardState: { currentTerm: 1, votedFor: 'a' } })
-  expect(() => new PaxosStorage(raftLog)).toThrow(/it belongs to a Raft node/)
+  expect(() => new PaxosStorage({ log: raftLog })).toThrow(/it belongs to a Raft node/)
 })
 
 test.each<[string, (storage: PaxosStorage<string>) => void, RegExp]>([
@@ -229,7 +229,7 @@ describe.each([openLog, openLmdbLog])('without strict, on %o', (open) => {
   ])('records %s', (_, ops, read, expected) => {
     const directory = fastDirectory()
     for (const create of [true, false]) {
-      using storage: Storage = new PaxosStorage(open(directory, { create }), { strict: false })
+      using storage: Storage = new PaxosStorage({ log: open(directory, { create }) }, { strict: false })
       for (const op of create ? ops : []) storage.writeAtomically([op])
       expect(read(storage)).toEqual(expected)
     }
@@ -334,7 +334,7 @@ test('a batch that ends in a deferred write still makes its other writes durable
     storage.appendEntry('f')
     storage.setDecidedIdx(5)
   })
-  const recovered = new PaxosStorage<string>(log.crash())
+  const recovered = new PaxosStorage<string>({ log: log.crash() })
   expect([recovered.getPromise(), recovered.getSuffix(5)]).toEqual([round(3), ['f']])
 })
 
@@ -344,7 +344,7 @@ describe('after a full disk has rejected an entry in a batch', () => {
     const log = new MemoryLog()
     const storage = storageWith(log)
     log.disk.capacityBytes = log.disk.usedBytes
-    return { storage, recover: () => new PaxosStorage<string>(log.crash()) }
+    return { storage, recover: () => new PaxosStorage<string>({ log: log.crash() }) }
   }
 
   test('its later writes throw the same error, even in a nested batch', async () => {

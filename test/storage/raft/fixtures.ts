@@ -1,6 +1,6 @@
 /** Fixtures for the Raft storage tests. */
 import { MemoryLog } from '../../../src/storage/log/index.ts'
-import { type RaftEntry, type RaftLogOptions, RaftStorage } from '../../../src/storage/raft/index.ts'
+import { type RaftEntry, RaftStorage, type RaftStorageOptions } from '../../../src/storage/raft/index.ts'
 import {
   MemorySnapshotStore,
   type SnapshotInfo,
@@ -15,7 +15,7 @@ export class MemoryNode extends RaftStorage {
   constructor(
     log: MemoryLog = new MemoryLog(),
     snapshots: MemorySnapshotStore = new MemorySnapshotStore(),
-    options: RaftLogOptions<Uint8Array> = {},
+    options: RaftStorageOptions<Uint8Array> = {},
   ) {
     super({ log, snapshots }, options)
     this.#log = log

@@ -63,7 +63,7 @@ const call: fc.Arbitrary<Call> = fc.oneof(
 class History {
   log = new MemoryLog()
   snapshots = new MemorySnapshotStore()
-  storage = new RaftStorage(this)
+  storage = new RaftStorage({ log: this.log, snapshots: this.snapshots })
   accepted = 0
 
   async run(call: Call): Promise<void> {
@@ -156,7 +156,7 @@ class History {
     if (flushDraw % 2 === 0) this.log.flushSync()
     this.log = this.log.crash()
     this.snapshots = this.snapshots.crash()
-    this.storage = new RaftStorage(this)
+    this.storage = new RaftStorage({ log: this.log, snapshots: this.snapshots })
     await startEngine(this.storage)
   }
 }

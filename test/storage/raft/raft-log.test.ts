@@ -192,7 +192,7 @@ test('accepts writes after a failure, and does not notify the observer after clo
   const failpoints = new FailpointRegistry()
   const events: unknown[] = []
   const observer: StoreObserver = { onFailure: (event) => events.push(event) }
-  const node = new MemoryNode(undefined, undefined, { failpoints, observer })
+  const node = new MemoryNode(new MemoryLog({ failpoints, observer }))
   const { log } = node
   const armed = failpoints.arm('raft.append', 'return')
   expect(() => log.appendSync(commands(1, [0]))).toThrow()

@@ -16,12 +16,12 @@ import {
   WriteFailedError,
 } from '../../../src/base/index.ts'
 import { MemoryLog, openLog } from '../../../src/storage/log/index.ts'
-import { RaftStorage, type RaftStorageOptions } from '../../../src/storage/raft/index.ts'
+import { type OpenRaftStorageOptions, RaftStorage } from '../../../src/storage/raft/index.ts'
 import { MemorySnapshotStore } from '../../../src/storage/snapshots/index.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
 import { commands, MemoryNode, nodeWith, publish } from './fixtures.ts'
 
-function openStorage(directory: string, options: RaftStorageOptions<Uint8Array> = {}): RaftStorage {
+function openStorage(directory: string, options: OpenRaftStorageOptions<Uint8Array> = {}): RaftStorage {
   const storage = RaftStorage.open(directory, { create: true, ...options })
   onTestFinished(() => storage.abort())
   return storage

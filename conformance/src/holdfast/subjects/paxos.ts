@@ -247,7 +247,7 @@ export function paxosSubject(openLog: OpenLog): Subject<ModelLog, Call> {
     ...paxosModel,
     open(directory, failpoints, environment) {
       const open = () => openLog(directory, { failpoints, ...environment })
-      return createDriver(openOnLog(open, (log) => new PaxosStorage(log, { ...codecs, failpoints })))
+      return createDriver(openOnLog(open, (log) => new PaxosStorage({ log }, codecs)))
     },
   }
 }
@@ -282,7 +282,7 @@ function createDriver(storage: Paxos): StoreDriver<Call> {
     },
     observe: () => ({ ...observeLog(storage.logStore), ...observePaxosState(storage) }),
     close: () => storage.close(),
-    simulateCrash: () => storage.logStore.abort(),
+    simulateCrash: () => storage.abort(),
   }
 }
 

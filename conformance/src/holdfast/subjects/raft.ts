@@ -267,10 +267,9 @@ export function raftSubject(openLog: OpenLog): Subject<RaftState, Call> {
   return {
     ...raftModel,
     open(directory, failpoints, environment) {
-      const options = { failpoints }
       const snapshots = new MemorySnapshotStore()
-      const open = () => openLog(directory, { ...options, ...environment })
-      return createDriver(openOnLog(open, (log) => new RaftStorage({ log, snapshots }, options)))
+      const open = () => openLog(directory, { failpoints, ...environment })
+      return createDriver(openOnLog(open, (log) => new RaftStorage({ log, snapshots })))
     },
   }
 }

@@ -19,8 +19,8 @@ export interface DEngineStorage<T> {
   entry(index: number): RaftEntry<T> | undefined
   /** Returns the available entries in the inclusive range `[from, through]`. */
   getEntries(from: number, through: number): RaftEntry<T>[]
-  /** Removes entries up to and including `upTo`. Durable after the next durable write or flush. */
-  purge(upTo: LogId): void
+  /** Removes entries up to and including `through`. Durable after the next durable write or flush. */
+  purge(through: LogId): void
   /** Removes the entries at and above index `from`. */
   truncate(from: number): void
   /** Atomically replaces all entries at or above `from` with `entries`. */
@@ -51,7 +51,7 @@ export function asDEngineStorage<T>(storage: RaftStorage<T>): DEngineStorage<T> 
     persistEntries: (entries) => log.appendSync(entries),
     entry: (index) => entriesWithin(log, index, index)[0],
     getEntries: (from, through) => entriesWithin(log, from, through),
-    purge: (upTo) => log.purge(upTo),
+    purge: (through) => log.purge(through),
     truncate: (from) => log.truncateSync(from),
     replaceRange: (from, entries) => log.replaceSuffixSync(from, entries),
     loadPurgeBoundary() {

@@ -197,19 +197,19 @@ export class RaftLog<T = Uint8Array> {
   }
 
   /**
-   * Removes entries up to and including `upTo`, which becomes the purge boundary. The boundary never moves
-   * backward. Durable after the next durable write or flush.
+   * Removes entries up to and including `through`, which becomes the purge boundary. The boundary never
+   * moves backward. Durable after the next durable write or flush.
    *
-   * @throws {PurgeRefusedError} If neither a snapshot nor the attached state machine covers `upTo`.
-   * @throws {UnavailableError} If `upTo` is past the end of the log. Use {@link installSnapshotSync} instead.
+   * @throws {PurgeRefusedError} If neither a snapshot nor the attached state machine covers `through`.
+   * @throws {UnavailableError} If `through` is past the end of the log. Use {@link installSnapshotSync}.
    * @throws {InvalidArgumentError} If the log has a different term at that index.
    */
-  purge(upTo: LogId): void {
+  purge(through: LogId): void {
     this.#core.write(
       'purge',
       (state) => {
-        checkLogId('upTo', upTo)
-        return { state: planPurge(state, upTo) }
+        checkLogId('through', through)
+        return { state: planPurge(state, through) }
       },
       'deferred',
     )

@@ -113,19 +113,19 @@ export function planReplaceSuffix<T>(state: RaftState, suffix: Suffix<T>): RaftC
   return { state: { log, hardState, boundary, terms, lastIndex: from - 1 + entries.length }, suffix }
 }
 
-/** Removes entries up to and including `upTo`. */
-export function planPurge(state: RaftState, upTo: LogId): RaftState {
+/** Removes entries up to and including `through`. */
+export function planPurge(state: RaftState, through: LogId): RaftState {
   const { boundary, lastIndex, log } = state
-  if (upTo.index < boundary.index) return state
-  if (upTo.index > lastIndex) {
+  if (through.index < boundary.index) return state
+  if (through.index > lastIndex) {
     throw new UnavailableError(
-      { index: upTo.index, lastIndex },
-      `Cannot purge log "${log}" through index ${upTo.index}: its last index is ${lastIndex}. ` +
+      { index: through.index, lastIndex },
+      `Cannot purge log "${log}" through index ${through.index}: its last index is ${lastIndex}. ` +
         'Install a snapshot to move past the end of the log',
     )
   }
-  assertSameTerm(state, upTo)
-  return upTo.index === boundary.index ? state : withBoundary(state, upTo)
+  assertSameTerm(state, through)
+  return through.index === boundary.index ? state : withBoundary(state, through)
 }
 
 /** Moves the purge boundary to `id`. Later entries are kept only if the log contains `id`. */

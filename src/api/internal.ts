@@ -43,6 +43,7 @@ export {
   checkObject,
   checkOptions,
   checkPositive,
+  checkStoreOptions,
   classifyWriteFailure,
   findStorageFailure,
   formatValue,

@@ -77,13 +77,25 @@ function hasMethod(name: string): (value: unknown) => boolean {
   return (value) => typeof (value as Record<string, unknown> | null)?.[name] === 'function'
 }
 
+/** Refuses what would hear nothing by mistake, such as a registry or a promise. A plain `{}` is deliberate. */
+function isObserver(value: unknown): boolean {
+  if (typeof value !== 'object' || value === null) return false
+  const methods = ['onOpen', 'onClose', 'onOperation', 'onFailure', 'onRemove']
+    .map((name) => Reflect.get(value, name))
+    .filter((method) => method !== undefined)
+  if (methods.length > 0) return methods.every((method) => typeof method === 'function')
+  // Count the prototypes, because an object from another realm has another `Object.prototype`.
+  const isPlain = Object.getPrototypeOf(Object.getPrototypeOf(value) ?? value) === null
+  return isPlain && findUnknownField(value, []) === undefined
+}
+
 /** The expected type of each option that several stores share. */
 const storeOptionTypes: Readonly<Record<string, readonly [string, (value: unknown) => boolean]>> = {
   name: ['a non-empty string', (value) => typeof value === 'string' && value !== ''],
   create: ['a boolean', (value) => typeof value === 'boolean'],
   allowMissingSegments: ['a boolean', (value) => typeof value === 'boolean'],
   allowUnlocked: ['a boolean', (value) => typeof value === 'boolean'],
-  observer: ['a StoreObserver', (value) => typeof value === 'object' && value !== null],
+  observer: ['a StoreObserver, such as the result of createMetrics() or { onFailure }', isObserver],
   fileSystem: ['a FileSystem, such as nodeFileSystem or a SimulatedDisk', hasMethod('openSync')],
   failpoints: ['a FailpointRegistry', hasMethod('hit')],
 }

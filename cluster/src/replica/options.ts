@@ -6,6 +6,7 @@ import {
   checkObject,
   checkOptions,
   checkPositive,
+  checkStoreOptions,
   createTransientCborCodec,
   formatValue,
   hitNeverInDoubt,
@@ -142,6 +143,7 @@ export interface ReplicaSettings
  */
 export function resolveReplicaTuning(options: ReplicaTuning): Defaulted<ReplicaTuning> {
   const { clock = 'wall', observer = silentObserver } = options
+  checkStoreOptions({ observer }, ['observer'])
   if (clock !== 'wall' && clock !== 'uptime')
     throw new InvalidArgumentError(
       'clock',

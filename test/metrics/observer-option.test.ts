@@ -1,0 +1,53 @@
+/** An observer hears every failure of the store that it is given to, and of what is opened in it, or is refused. */
+import { runInNewContext } from 'node:vm'
+import { Registry } from 'prom-client'
+import { expect, test, vi } from 'vitest'
+import { MemoryLog, openLog, SharedJournal, type StoreObserver } from '../../src/api/holdfast.ts'
+import { FileStateMachine, LmdbStateMachine } from '../../src/api/kv.ts'
+import { LmdbEnvironment, openLmdbLog } from '../../src/api/lmdb.ts'
+import { createMetrics } from '../../src/api/metrics.ts'
+import { PaxosStorage } from '../../src/api/paxos.ts'
+import { MemorySnapshotStore, RaftStorage, SnapshotStore } from '../../src/api/raft.ts'
+import { fastDirectory } from '../support/temporary-directory.ts'
+
+const create = true
+
+test.each<[string, (observer: StoreObserver) => { close(): unknown }]>([
+  ['openLog', (observer) => openLog(fastDirectory(), { create, observer })],
+  ['openLmdbLog', (observer) => openLmdbLog(fastDirectory(), { create, observer })],
+  ['MemoryLog', (observer) => new MemoryLog({ observer })],
+  ['SharedJournal', (observer) => SharedJournal.open(fastDirectory(), { create, observer })],
+  ['LmdbEnvironment', (observer) => LmdbEnvironment.open(fastDirectory(), { create, observer })],
+  ['RaftStorage', (observer) => RaftStorage.open(fastDirectory(), { create, observer })],
+  ['PaxosStorage', (observer) => PaxosStorage.open(fastDirectory(), { create, observer })],
+  ['SnapshotStore', (observer) => SnapshotStore.open(fastDirectory(), { observer })],
+  ['FileStateMachine', (observer) => new FileStateMachine(fastDirectory(), { observer })],
+  ['LmdbStateMachine', (observer) => new LmdbStateMachine(fastDirectory(), { observer })],
+])('%s refuses an observer that would hear nothing', async (_, open) => {
+  const registry = new Registry()
+  const metrics = createMetrics({ registry })
+  const mistakes = [
+    registry,
+    [],
+    [metrics],
+    Promise.resolve(metrics),
+    createMetrics,
+    { metrics },
+    { onError: vi.fn() },
+    { onOpen: vi.fn(), onFailure: metrics },
+  ]
+  for (const mistake of mistakes) expect(() => open(mistake as never)).toThrow('Invalid observer')
+  await open(metrics).close()
+})
+
+test('an observer may have any of the methods, inherit them, or be empty', () => {
+  class Counter {
+    count = 0
+    onFailure(): void {
+      this.count += 1
+    }
+  }
+  const empty = [{}, { onFailure: undefined }, Object.create(null), runInNewContext('({})')]
+  for (const observer of [new Counter(), { onRemove: vi.fn(), events: [] }, ...empty])
+    expect(() => new MemorySnapshotStore({ observer }).close()).not.toThrow()
+})

@@ -150,7 +150,11 @@ export class TestNode extends Host {
       members: new Map(),
       openStore: () => {
         const options = { name: 'node', fileSystem: disk, create: true, segmentBytes: 65_536, failpoints }
-        this.store = openStore(resolveProtocol(overrides.protocol ?? settings.protocol), '/node', options)
+        const { protocol, observer } = { ...settings, ...overrides }
+        this.store = openStore(resolveProtocol(protocol ?? settings.protocol), '/node', {
+          ...options,
+          observer,
+        })
         return this.store
       },
       transport,

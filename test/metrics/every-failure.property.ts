@@ -7,7 +7,14 @@ import fc from 'fast-check'
 import { Registry } from 'prom-client'
 import { expect, test } from 'vitest'
 import { builtInSites, FailpointRegistry } from '../../failpoints/index.ts'
-import { HoldfastError, type LogStore, openLog, type StoreObserver } from '../../src/api/holdfast.ts'
+import {
+  HoldfastError,
+  type LogStore,
+  openLog,
+  openSharedLog,
+  SharedJournal,
+  type StoreObserver,
+} from '../../src/api/holdfast.ts'
 import { FileStateMachine, LmdbStateMachine } from '../../src/api/kv.ts'
 import { LmdbEnvironment, openLmdbLog, openLmdbLogIn, removeLmdbLog } from '../../src/api/lmdb.ts'
 import { createMetrics } from '../../src/api/metrics.ts'
@@ -41,6 +48,21 @@ function logCalls(log: LogStore): Calls {
   ]
 }
 
+/** The log has no options of its own, and its last call also closes `container`. */
+function callsIn(container: SharedJournal | LmdbEnvironment, open: () => LogStore): Calls {
+  try {
+    const log = open()
+    const close = () => {
+      using _container = container
+      log.close()
+    }
+    return [...logCalls(log).slice(0, -1), close]
+  } catch (error) {
+    container.close()
+    throw error
+  }
+}
+
 function snapshotCalls(snapshots: SnapshotStore): Calls {
   return [
     () => snapshots.create({ index: 0, term: 0 }).end(data).finish(),
@@ -66,16 +88,24 @@ async function stateCalls(store: FileStateMachine | LmdbStateMachine): Promise<C
 const stores: Record<string, (directory: string, options: Options) => Calls | Promise<Calls>> = {
   journal: (directory, options) => logCalls(openLog(directory, options)),
   'LMDB log': (directory, options) => logCalls(openLmdbLog(directory, options)),
-  'LMDB environment'(directory, { create, observer, failpoints }) {
-    const environment = LmdbEnvironment.open(directory, { create, observer })
+  'LMDB environment'(directory, options) {
+    const environment = LmdbEnvironment.open(directory, options)
     let databases = 0
     return [
-      () => openLmdbLogIn(environment, 'group', { create: true, observer, failpoints }).close(),
-      () => removeLmdbLog(environment, 'group', { observer, failpoints }),
+      () => openLmdbLogIn(environment, 'group', { create: true }).close(),
+      () => removeLmdbLog(environment, 'group'),
       () => environment.openDatabase(`database-${databases++}`, { create: true }),
       () => environment.transact(() => undefined),
       () => environment.close(),
     ]
+  },
+  'log in an LMDB environment'(directory, options) {
+    const environment = LmdbEnvironment.open(directory, options)
+    return callsIn(environment, () => openLmdbLogIn(environment, 'group', { create: true }))
+  },
+  'log in a shared journal'(directory, options) {
+    const journal = SharedJournal.open(directory, { ...options, segmentBytes: 65_536 })
+    return callsIn(journal, () => openSharedLog(journal, 'group', { create: true }))
   },
   Raft(directory, options) {
     const storage = RaftStorage.open(directory, options)

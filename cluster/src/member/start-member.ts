@@ -102,6 +102,7 @@ async function startRun<C, R>(
   if (founding && store.replicaLog.lastIndex === 0) store.found()
   const replica = await Replica.open({
     ...resolveReplicaTuning(settings),
+    observer: settings.observer,
     log: store.replicaLog,
     snapshots: store.snapshots,
     machine,

@@ -57,9 +57,12 @@ export interface ReplicaTuning {
   readonly snapshotAfterBytes?: number | undefined
   /** Entries between control records of an on-disk machine, which bounds restart time. Default: 10,000. */
   readonly controlRecordAfterEntries?: number | undefined
-  /** Receiver of events, for example from `createMetrics`. */
+  /**
+   * Receiver of events, for example from `createMetrics`. A replica defaults to the observer of its log, and
+   * refuses this option if the log has none.
+   */
   readonly observer?: ClusterObserver | undefined
-  /** Default: the process-wide registry. */
+  /** Default: the registry of a replica's log, or else the process-wide one. */
   readonly failpoints?: FailpointRegistry | undefined
 }
 
@@ -183,7 +186,16 @@ export function resolveReplicaOptions(options: ReplicaOptions<unknown, unknown>)
       'memberIds',
       `Cannot upgrade to machine version ${version} without knowing the members. Pass id and memberIds`,
     )
-  const { failpoints, ...tuning } = resolveReplicaTuning(options)
+  const { failpoints, ...tuning } = resolveReplicaTuning({
+    ...options,
+    observer: options.observer ?? log.metadata.observer,
+    failpoints: options.failpoints ?? log.metadata.failpoints,
+  })
+  if (options.observer !== undefined && log.metadata.observer === undefined)
+    throw new InvalidArgumentError(
+      'observer',
+      `The observer would miss the failed writes of log "${log.name}", which has none. Pass it when you open the log`,
+    )
   return {
     ...tuning,
     name: log.name,

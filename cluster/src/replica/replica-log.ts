@@ -12,8 +12,11 @@ export interface ReplicaEntry extends LogId {
 
 /** Interface for the log under a replica. Indexes start at 1. The engine appends; the replica only reads. */
 export interface ReplicaLog extends LogTermView {
-  /** Storage for the `holdfast.replica.*` metadata keys. Its writes must be ordered with those of the log. */
-  readonly metadata: Pick<LogStore, 'getMeta' | 'defer'>
+  /**
+   * Storage for the `holdfast.replica.*` metadata keys. Its writes must be ordered with those of the log. The
+   * replica inherits its observer and failpoints.
+   */
+  readonly metadata: Pick<LogStore, 'getMeta' | 'defer' | 'observer' | 'failpoints'>
   /** Index of the last entry that would survive a power failure. */
   readonly durableIndex: number
   /** The saved commit index, which may lag the engine's. */

@@ -16,7 +16,8 @@ const disk = { open: () => ({ index: 0, term: 0, time: 0 }), flush() {}, close()
 /** Opens the leader of a one-member cluster. Each batch takes 250 ms on its clock. */
 async function openLeader(traits: Partial<StateMachine<string, string>> = {}) {
   const [registry, failpoints, clock] = [new Registry(), new FailpointRegistry(), { now: 0 }]
-  const storage = RaftStorage.open(temporaryDirectory(), { create: true, name: 'log' })
+  const observer = createMetrics({ registry, components: clusterComponents })
+  const storage = RaftStorage.open(temporaryDirectory(), { create: true, name: 'log', observer, failpoints })
   storage.saveSync({ hardState: { currentTerm: 1, votedFor: 1 } })
   const machine: StateMachine<string, string> = {
     applyBatch(commands) {
@@ -35,8 +36,6 @@ async function openLeader(traits: Partial<StateMachine<string, string>> = {}) {
     memberIds: () => [1],
     controlRecordAfterEntries: 1,
     runtime: { ...systemRuntime, now: () => clock.now },
-    observer: createMetrics({ registry, components: clusterComponents }),
-    failpoints,
   })
   onTestFinished(() => replica.close().finally(() => storage.close()))
   replica.leaderChanged(true)

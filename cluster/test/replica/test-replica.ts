@@ -85,9 +85,15 @@ export type TestReplica = Awaited<ReturnType<typeof openTestReplica>>
 export async function openTestReplica({
   logDisk = new SimulatedDisk(),
   machine = new ListMachine(),
+  observer,
   ...options
 }: TestReplicaOptions = {}) {
-  const storage = RaftStorage.open('/node', { fileSystem: logDisk, create: true, segmentBytes: 8192 })
+  const storage = RaftStorage.open('/node', {
+    fileSystem: logDisk,
+    create: true,
+    segmentBytes: 8192,
+    observer,
+  })
   const time = { now: 0, wall: 1000 }
   const failpoints = new FailpointRegistry()
   const runtime = { now: () => time.now, wallTime: () => time.wall, random: () => random() * 2 ** 32 }

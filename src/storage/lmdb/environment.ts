@@ -81,11 +81,9 @@ export interface LmdbEnvironmentOptions {
    * exclusive access. Default: false.
    */
   readonly allowUnlocked?: boolean | undefined
-  /**
-   * The observer of the environment itself. It is notified of failures in `open`, `openDatabase`, `transact`
-   * and background work, and of the removal of a log. Each log takes its own `observer` option. Default:
-   * none.
-   */
+  /** The default registry for the failpoints of its logs. Default: the process-wide registry. */
+  readonly failpoints?: FailpointRegistry | undefined
+  /** The receiver of the environment's events, and the default for its logs. Default: none. */
   readonly observer?: StoreObserver | undefined
 }
 
@@ -154,6 +152,8 @@ export class LmdbEnvironment {
   readonly collector: Collector
   /** @internal */
   readonly observer: StoreObserver | undefined
+  /** @internal */
+  readonly failpoints: FailpointRegistry | undefined
   readonly #root: NativeRoot
   readonly #lock: OwnerLock
   readonly #report: BackgroundReporter
@@ -221,7 +221,7 @@ export class LmdbEnvironment {
     options: LmdbEnvironmentOptions = {},
     owner?: EnvironmentOwner,
   ): LmdbEnvironment {
-    checkStoreOptions(options, ['create', 'allowUnlocked', 'observer'])
+    checkStoreOptions(options, ['create', 'allowUnlocked', 'failpoints', 'observer'])
     const { observer } = options
     checkDirectory(directory)
     // Resolve the path now, because the working directory may change.
@@ -242,7 +242,7 @@ export class LmdbEnvironment {
   }
 
   static #open(path: string, options: LmdbEnvironmentOptions, owner: EnvironmentOwner): LmdbEnvironment {
-    const { create = false, allowUnlocked = false, observer } = options
+    const { create = false, allowUnlocked = false } = options
     return withOpenErrors(path, () => {
       assertStoreKind(new Path(path), storeIdOf(owner.kind))
       prepareDirectory(path, create)
@@ -251,7 +251,7 @@ export class LmdbEnvironment {
         // Another store may have been created before the lock was taken.
         if (lock.store !== storeIdOf(owner.kind)) assertStoreKind(new Path(path), storeIdOf(owner.kind))
         prepareDataFile(path, create, lock)
-        return new LmdbEnvironment(path, owner, lock, observer)
+        return new LmdbEnvironment(path, owner, lock, options)
       } catch (error) {
         lock.release()
         throw toCorruptionError(path, error)
@@ -263,9 +263,10 @@ export class LmdbEnvironment {
     directory: string,
     { kind, report }: EnvironmentOwner,
     lock: OwnerLock,
-    observer: StoreObserver | undefined,
+    { observer, failpoints }: LmdbEnvironmentOptions,
   ) {
     this.observer = observer
+    this.failpoints = failpoints
     this.#report = report
     this.directory = directory
     this.#lock = lock

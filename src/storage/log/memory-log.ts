@@ -38,12 +38,13 @@ export class MemoryLog extends StoredLog {
     this.disk = disk
   }
 
-  /** Simulates a power failure, closes this log, and returns the recovered one. */
+  /** Simulates a power failure, closes this log, and returns the recovered one, with the same options. */
   crash(options: Omit<MemoryLogOptions, 'disk'> = {}): MemoryLog {
     const disk = this.disk.crash()
     // Pending writes must not be acknowledged after the power has failed.
     this.disk.onCall = () => ({ kind: 'error', code: 'EIO' })
     this.abort()
-    return new MemoryLog({ name: this.name, ...options, disk })
+    const { name = this.name, observer = this.observer, failpoints = this.failpoints } = options
+    return new MemoryLog({ ...options, name, observer, failpoints, disk })
   }
 }

@@ -32,7 +32,9 @@ export interface StateMachineOptions {
    * background collection. 0 leaves all of them to `collectExpired`. Default: 64.
    */
   readonly collectPerApply?: number | undefined
+  /** Not inherited from a log. Default: the process-wide registry. */
   readonly failpoints?: FailpointRegistry | undefined
+  /** Not inherited from a log. Default: none. */
   readonly observer?: StoreObserver | undefined
 }
 

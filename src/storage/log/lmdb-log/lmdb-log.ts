@@ -23,7 +23,7 @@ import type { LogStore } from '../log-store.ts'
 import { StoredLog, type StoredLogOptions } from '../stored-log.ts'
 import { LmdbBackend, nameIn } from './lmdb-backend.ts'
 
-/** Options of {@link openLmdbLogIn}. */
+/** Options of {@link openLmdbLogIn}. `failpoints` and `observer` default to those of the environment. */
 export interface LmdbLogInOptions extends StoredLogOptions {
   /** Whether to create a missing log. Default: false, so that a mistyped name does not open an empty log. */
   readonly create?: boolean | undefined
@@ -82,16 +82,18 @@ export function openLmdbLogIn(
 ): LogStore {
   checkStoreOptions(options, ['create', 'failpoints', 'observer'])
   checkEnvironment(environment)
+  const { observer = environment.observer, failpoints = environment.failpoints } = options
   const log = nameIn(environment, name)
   try {
-    return openIn(environment, name, { ...options, name: log }, () => undefined, performance.now())
+    const settings = { ...options, observer, failpoints, name: log }
+    return openIn(environment, name, settings, () => undefined, performance.now())
   } catch (error) {
     // The environment is available and merely has no log of this name. Report an ordinary failure instead of
     // a failed open, because no store is out of service or waiting to be reopened.
     if (error instanceof LogNotFoundError)
-      throw reportFailure(options.observer, { log, store: 'log', operation: 'open', error })
+      throw reportFailure(observer, { log, store: 'log', operation: 'open', error })
     const readFreeBytes = freeBytesReader(environment.directory)
-    throw reportOpenFailure(options.observer, { log, store: 'log', readFreeBytes }, error)
+    throw reportOpenFailure(observer, { log, store: 'log', readFreeBytes }, error)
   }
 }
 
@@ -125,18 +127,18 @@ export function removeLmdbLog(
 ): void {
   checkStoreOptions(options, ['failpoints', 'observer'])
   checkEnvironment(environment)
+  const { observer = environment.observer, failpoints = environment.failpoints } = options
   const log = nameIn(environment, name)
   let backend: LmdbBackend | undefined
   try {
-    backend = openBackend(environment, name, { name: log, failpoints: options.failpoints })
+    backend = openBackend(environment, name, { name: log, failpoints })
     environment.removeLog(backend.removal(), name)
   } catch (error) {
-    throw reportFailure(options.observer, { log, store: 'log', operation: 'remove', error })
+    throw reportFailure(observer, { log, store: 'log', operation: 'remove', error })
   } finally {
     backend?.end()
   }
-  for (const observer of new Set([options.observer, environment.observer]))
-    notify(() => observer?.onRemove?.({ log }))
+  for (const each of new Set([observer, environment.observer])) notify(() => each?.onRemove?.({ log }))
 }
 
 /** Separates the logs from the application's own databases. A log that is lost or damaged is still found. */

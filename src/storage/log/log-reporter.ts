@@ -8,6 +8,7 @@ import {
   classifyWriteFailure,
   type DiscardedTail,
   type Durability,
+  LogNotFoundError,
   type LogStats,
   markReported,
   notify,
@@ -15,6 +16,7 @@ import {
   ReadFailedError,
   reasonOf,
   reportFailure,
+  reportOpenFailure,
   type StoreObserver,
   toReadError,
   type WriteEvent,
@@ -53,6 +55,20 @@ export function labelOf(operation: 'write' | 'defer', ops: readonly LogOp[]): Wr
   const nameOf = (op: LogOp) =>
     Object.hasOwn(operationNames, op?.kind) ? operationNames[op.kind] : operation
   return { operation, parts: Array.from(ops, nameOf) }
+}
+
+/** Reports a failure to open or remove `log` in the container at `directory`, and returns `error`. */
+export function reportNamedLogFailure(
+  observer: StoreObserver | undefined,
+  operation: 'open' | 'remove',
+  { directory, ...context }: Pick<CloseEvent, 'log' | 'readFreeBytes'> & { readonly directory: string },
+  error: unknown,
+): unknown {
+  // The log may have been removed. Nothing would ever reopen it or drop its series, so it must not get any.
+  if (error instanceof LogNotFoundError || error instanceof PoisonedError)
+    return reportFailure(observer, { log: directory, store: 'environment', operation, error })
+  if (operation === 'open') return reportOpenFailure(observer, { ...context, store: 'log' }, error)
+  return reportFailure(observer, { log: context.log, store: 'log', operation, error })
 }
 
 export class LogReporter {

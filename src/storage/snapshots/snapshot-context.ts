@@ -26,6 +26,8 @@ export class SnapshotContext {
   readonly #defaultName: string
   #log: (Instruments & { readonly id: string }) | undefined
   #failpoints: FailpointRegistry
+  /** Work that the close has ended is no failure, and a report would bring a removed log back to the metrics. */
+  isClosed = false
 
   constructor({ name, failpoints, observer }: Instruments, defaultName: string) {
     this.#own = { name, failpoints, observer }
@@ -44,6 +46,7 @@ export class SnapshotContext {
   }
 
   get #observer(): StoreObserver {
+    if (this.isClosed) return silentObserver
     return this.#own.observer ?? this.#log?.observer ?? silentObserver
   }
 

@@ -457,6 +457,7 @@ export class SnapshotStore {
       const hasListener = stream.listenerCount('error') > 0
       stream.destroy(hasListener ? snapshotsClosed(this.#context.name, 'continue streaming') : undefined)
     }
+    this.#context.isClosed = true
   }
 
   /** Releases the resource at the end of a `using` block. */

@@ -7,9 +7,7 @@ import {
   checkDirectory,
   checkStoreOptions,
   InvalidArgumentError,
-  LogNotFoundError,
   notify,
-  reportFailure,
   reportOpenFailure,
   resolveFailpoints,
 } from '../../../base/index.ts'
@@ -19,6 +17,7 @@ import {
   type LmdbView,
   toCorruptionError,
 } from '../../lmdb/index.ts'
+import { reportNamedLogFailure } from '../log-reporter.ts'
 import type { LogStore } from '../log-store.ts'
 import { StoredLog, type StoredLogOptions } from '../stored-log.ts'
 import { LmdbBackend, nameIn } from './lmdb-backend.ts'
@@ -88,12 +87,9 @@ export function openLmdbLogIn(
     const settings = { ...options, observer, failpoints, name: log }
     return openIn(environment, name, settings, () => undefined, performance.now())
   } catch (error) {
-    // The environment is available and merely has no log of this name. Report an ordinary failure instead of
-    // a failed open, because no store is out of service or waiting to be reopened.
-    if (error instanceof LogNotFoundError)
-      throw reportFailure(observer, { log, store: 'log', operation: 'open', error })
-    const readFreeBytes = freeBytesReader(environment.directory)
-    throw reportOpenFailure(observer, { log, store: 'log', readFreeBytes }, error)
+    const { directory } = environment
+    const context = { log, directory, readFreeBytes: freeBytesReader(directory) }
+    throw reportNamedLogFailure(observer, 'open', context, error)
   }
 }
 
@@ -134,7 +130,7 @@ export function removeLmdbLog(
     backend = openBackend(environment, name, { name: log, failpoints })
     environment.removeLog(backend.removal(), name)
   } catch (error) {
-    throw reportFailure(observer, { log, store: 'log', operation: 'remove', error })
+    throw reportNamedLogFailure(observer, 'remove', { log, directory: environment.directory }, error)
   } finally {
     backend?.end()
   }

@@ -29,6 +29,7 @@ import {
 } from '../../journal/index.ts'
 import { journalLogSites } from '../journaled/commit-writer.ts'
 import { ValueFiles } from '../journaled/value-files.ts'
+import { reportNamedLogFailure } from '../log-reporter.ts'
 import type { LogStore } from '../log-store.ts'
 import { StoredLog, type StoredLogOptions } from '../stored-log.ts'
 import { corruptEntriesError } from './corrupt-entries.ts'
@@ -202,11 +203,8 @@ export class SharedJournal {
       this.#openLogs.set(name, opened)
       return opened
     } catch (error) {
-      // The journal is available and merely has no log of this name. Report an ordinary failure instead of a
-      // failed open, because no store is out of service or waiting to be reopened.
-      if (error instanceof LogNotFoundError)
-        throw reportFailure(observer, { ...context, operation: 'open', error })
-      throw reportOpenFailure(observer, { ...context, readFreeBytes: this.#readFreeBytes }, error)
+      const location = { log: context.log, directory: this.directory, readFreeBytes: this.#readFreeBytes }
+      throw reportNamedLogFailure(observer, 'open', location, error)
     }
   }
 
@@ -230,7 +228,7 @@ export class SharedJournal {
       this.#shared.remove(state, this.#shared.writerFor(log, state, failpoints))
       groups.delete(id)
     } catch (error) {
-      throw reportFailure(observer, { log, store: 'log', operation: 'remove', error })
+      throw reportNamedLogFailure(observer, 'remove', { log, directory: this.directory }, error)
     }
     for (const each of new Set([observer, this.#options.observer])) notify(() => each?.onRemove?.({ log }))
   }

@@ -1,0 +1,69 @@
+/** The series of the groups in a shared journal or an LMDB environment. */
+import { join } from 'node:path'
+import { setImmediate } from 'node:timers/promises'
+import { Registry } from 'prom-client'
+import { describe, expect, onTestFinished, test } from 'vitest'
+import { FailpointRegistry } from '../../failpoints/index.ts'
+import { openSharedLog, removeSharedLog, SharedJournal } from '../../src/api/holdfast.ts'
+import { LmdbEnvironment, openLmdbLogIn, removeLmdbLog } from '../../src/api/lmdb.ts'
+import { createMetrics } from '../../src/api/metrics.ts'
+import { PaxosStorage } from '../../src/api/paxos.ts'
+import { MemorySnapshotStore, RaftStorage, type SnapshotStore } from '../../src/api/raft.ts'
+import { fastDirectory } from '../support/temporary-directory.ts'
+import { failuresIn, seriesWith } from './scrape.ts'
+
+const create = { create: true }
+const append = [{ kind: 'append', entries: [Buffer.from('a')] }] as const
+const publish = (snapshots: SnapshotStore) => snapshots.create({ index: 0, term: 0 }).end('state').finish()
+
+describe.each([SharedJournal, LmdbEnvironment])('$name', (Container) => {
+  function setUp() {
+    const [registry, failpoints] = [new Registry(), new FailpointRegistry()]
+    const observer = createMetrics({ registry })
+    const container = Container.open(join(fastDirectory(), 'node#1'), { ...create, observer, failpoints })
+    onTestFinished(() => container.close())
+    const isJournal = container instanceof SharedJournal
+    const open = (name: string, options = create) =>
+      isJournal ? openSharedLog(container, name, options) : openLmdbLogIn(container, name, options)
+    const remove = (name: string) =>
+      isJournal ? removeSharedLog(container, name) : removeLmdbLog(container, name)
+    return { registry, failpoints, observer, container, open, remove }
+  }
+
+  test.each(['Raft', 'Paxos'])(
+    'a %s group stays out, at whichever step its work is ended',
+    async (protocol) => {
+      const { registry, open, remove } = setUp()
+      for (let turns = 0, isDone = false; !isDone; turns++) {
+        const deps = { log: open('moved'), snapshots: new MemorySnapshotStore() }
+        const storage = protocol === 'Raft' ? new RaftStorage(deps) : new PaxosStorage(deps)
+        const { snapshots } = storage
+        for (let count = 0; count < 3; count++) await publish(snapshots)
+        const work = Promise.allSettled([snapshots.retain(1), publish(snapshots), snapshots.latestUsable()])
+        const later = async () => {
+          for (let turn = 0; turn < turns; turn++) await setImmediate()
+        }
+        isDone = (await Promise.race([work, later()])) !== undefined
+        storage[turns % 2 === 0 ? 'close' : 'abort']()
+        remove('moved')
+        await work
+        expect([await seriesWith(registry, '#moved'), await failuresIn(registry)]).toEqual([[], []])
+      }
+    },
+  )
+
+  test('a late open or removal of a removed log is counted, but not under that log', async () => {
+    const { registry, failpoints, open, remove } = setUp()
+    open('moved').close()
+    remove('moved')
+    const reopen = () => open('moved', { create: false })
+    expect(reopen).toThrow('moved')
+    expect(() => remove('moved')).toThrow('moved')
+    expect(await failuresIn(registry)).toEqual(['1 open missing', '1 remove missing'])
+    using log = open('other')
+    failpoints.arm('log.commit.after', '1*return(EIO)')
+    expect(() => log.writeSync(append)).toThrow()
+    expect(reopen).toThrow('poisoned')
+    expect(await seriesWith(registry, '#moved')).toEqual([])
+  })
+})

@@ -94,7 +94,8 @@ groups:
           description: It has restarted {{ $value }} times in 15 minutes.
           runbook_url: docs/metrics.md#holdfastrestarting
 
-      # Has no threshold in bytes, which a small volume would always be below.
+      # Has no threshold in bytes, which a small volume would always be below. A shared journal or an LMDB
+      # environment has one series, so a new group does not start a forecast without history.
       - alert: HoldfastSpaceLow
         expr: |
           min without (log) (

@@ -103,7 +103,7 @@ export interface Recovered {
 /** A store has been opened and recovered. */
 export type OpenEvent =
   | (Opened<'log', LogStats> & Recovered)
-  | (Opened<'environment', Pick<LogStats, 'isPoisoned' | 'filesystemAvailBytes'>> &
+  | (Opened<'environment', Pick<LogStats, 'isPoisoned' | 'sizeBytes' | 'filesystemAvailBytes'>> &
       Pick<Recovered, 'discardedTail'>)
   | (Opened<'state', StateStats> & Recovered)
 

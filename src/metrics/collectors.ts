@@ -47,6 +47,25 @@ export function collectPerLog(read: (counters: LogCounters) => number | undefine
     })
 }
 
+/**
+ * Collects one sample for all logs that share their files. A copy for each log would give a new group a series
+ * without history, on which a forecast goes wrong.
+ */
+export function collectPerLocation(
+  aggregator: MetricAggregator,
+  read: (counters: LogCounters) => readonly (number | undefined)[],
+): Collect {
+  return (logs) => {
+    const values = new Map<string, number>()
+    for (const counters of logs)
+      for (const value of read(counters).filter((value) => value !== undefined)) {
+        const known = values.get(counters.location)
+        values.set(counters.location, known === undefined ? value : combine[aggregator]([known, value]))
+      }
+    return Array.from(values, ([log, value]): Sample => [{ log }, value])
+  }
+}
+
 /** A gauge computed from the statistics of the open stores of one kind. */
 export interface StoreGauge<Stats> extends Pick<MetricDefinition, 'name' | 'aggregator' | 'help'> {
   readonly read: (stats: Stats, recoverySeconds: number) => number | undefined

@@ -195,7 +195,10 @@ class LogMetrics {
   #countersFor(label: string): LogCounters {
     const known = this.#counters.get(label)
     if (known !== undefined) return known
-    const added = new LogCounters(label, this.#components)
+    // A log in a container is called `DIRECTORY#name`, but any other name or path may contain a `#` too.
+    const container = this.#counters.get(label.replace(/#[^#]*$/, ''))
+    const location = container?.stores.environment.wasOpened ? container.log : label
+    const added = new LogCounters(label, location, this.#components)
     this.#counters.set(label, added)
     return added
   }

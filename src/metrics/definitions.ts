@@ -4,6 +4,7 @@ import { failpoints } from '../../failpoints/index.ts'
 import type { LogStats, StateStats } from '../base/index.ts'
 import {
   type Collect,
+  collectPerLocation,
   collectPerLog,
   counter,
   gauge,
@@ -93,16 +94,17 @@ export const metricDefinitions: readonly MetricDefinition[] = [
     help: 'Seconds that the oldest deferred operation has waited for a commit or flush. Absent if none is pending.',
     read: ({ oldestDeferredMs }) => (oldestDeferredMs > 0 ? oldestDeferredMs / 1000 : undefined),
   }),
-  logGauge({
-    name: 'size_bytes',
-    aggregator: 'max',
-    help: 'Size of the log files in bytes.',
-    read: ({ sizeBytes }) => sizeBytes,
-  }),
+  {
+    ...gauge('size_bytes', 'max'),
+    help: 'Size of the log files in bytes. A shared journal or LMDB environment has one series for all its logs.',
+    collect: collectPerLocation('max', ({ stores: { log, environment } }) =>
+      [...log.readings, ...environment.readings].map(({ stats }) => stats?.sizeBytes),
+    ),
+  },
   {
     ...gauge('filesystem_avail_bytes', 'min'),
-    help: "Bytes available to this process on the store's file system. Also measured while the store is closed after a failure.",
-    collect: collectPerLog(({ freeBytes }) => freeBytes),
+    help: "Bytes available to this process on the store's file system, with one series for a shared journal or LMDB environment. Also measured while the store is closed after a failure.",
+    collect: collectPerLocation('min', ({ freeBytes }) => [freeBytes]),
   },
   logGauge({
     name: 'recovery_duration_seconds',

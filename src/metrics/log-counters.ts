@@ -52,7 +52,7 @@ export interface FailureCounter {
 
 export interface LogStores {
   readonly log: StoreTracker<LogStats>
-  readonly environment: StoreTracker<Pick<LogStats, 'isPoisoned' | 'filesystemAvailBytes'>>
+  readonly environment: StoreTracker<Pick<LogStats, 'isPoisoned' | 'sizeBytes' | 'filesystemAvailBytes'>>
   readonly state: StoreTracker<StateStats>
 }
 
@@ -68,6 +68,8 @@ const retentionMs = 10 * 60_000
 
 export class LogCounters {
   readonly log: string
+  /** The label of the shared journal or LMDB environment that holds the log, or else {@link log}. */
+  readonly location: string
   readonly stores: LogStores = {
     log: new StoreTracker(({ isPoisoned }) => isPoisoned),
     environment: new StoreTracker(({ isPoisoned }) => isPoisoned),
@@ -98,8 +100,9 @@ export class LogCounters {
   #closedAtMs = performance.now()
 
   /** @param components By `store`. More may be added later. */
-  constructor(log: string, components: ReadonlyMap<string, EngineComponent>) {
+  constructor(log: string, location: string, components: ReadonlyMap<string, EngineComponent>) {
     this.log = log
+    this.location = location
     this.#components = components
   }
 

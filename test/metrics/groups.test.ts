@@ -4,13 +4,14 @@ import { setImmediate } from 'node:timers/promises'
 import { Registry } from 'prom-client'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { FailpointRegistry } from '../../failpoints/index.ts'
-import { openSharedLog, removeSharedLog, SharedJournal } from '../../src/api/holdfast.ts'
+import { MemoryLog, openSharedLog, removeSharedLog, SharedJournal } from '../../src/api/holdfast.ts'
+import { FileStateMachine } from '../../src/api/kv.ts'
 import { LmdbEnvironment, openLmdbLogIn, removeLmdbLog } from '../../src/api/lmdb.ts'
 import { createMetrics } from '../../src/api/metrics.ts'
 import { PaxosStorage } from '../../src/api/paxos.ts'
 import { MemorySnapshotStore, RaftStorage, type SnapshotStore } from '../../src/api/raft.ts'
 import { fastDirectory } from '../support/temporary-directory.ts'
-import { failuresIn, seriesWith } from './scrape.ts'
+import { failuresIn, seriesWith, valueIn } from './scrape.ts'
 
 const create = { create: true }
 const append = [{ kind: 'append', entries: [Buffer.from('a')] }] as const
@@ -66,4 +67,32 @@ describe.each([SharedJournal, LmdbEnvironment])('$name', (Container) => {
     expect(reopen).toThrow('poisoned')
     expect(await seriesWith(registry, '#moved')).toEqual([])
   })
+
+  test('exports its size and free space once, whichever logs it has', async () => {
+    const { registry, failpoints, observer, container, open } = setUp()
+    const [free, size] = ['filesystem_avail_bytes', 'size_bytes'].map(
+      (name) => `${name}{log="${container.directory}"}`,
+    )
+    const exported = async () =>
+      (await seriesWith(registry, '_bytes{')).filter((name) => !name.startsWith('state_')).sort()
+    expect(await exported()).toEqual([free, size])
+    const [first, second] = [open('first'), open('second')]
+    const machine = new FileStateMachine(fastDirectory(), { ...create, name: first.name, observer })
+    await machine.open()
+    expect(await exported()).toEqual([free, size])
+    expect(await valueIn(registry, `${size}`)).toBe(first.stats().sizeBytes)
+
+    // A full disk poisons nothing, but its free space matters most while the node waits to reopen the store.
+    failpoints.arm('log.commit.before', '1*return(ENOSPC)')
+    expect(() => second.writeSync(append)).toThrow()
+    for (const store of [machine, first, second, container]) await store.close()
+    expect(await exported()).toEqual([free])
+  })
+})
+
+test('logs whose names merely contain a # keep their own size', async () => {
+  const registry = new Registry()
+  const observer = createMetrics({ registry })
+  for (const name of ['shard', 'shard#1', 'shard#2']) new MemoryLog({ name, observer })
+  expect(await seriesWith(registry, 'size_bytes')).toHaveLength(3)
 })

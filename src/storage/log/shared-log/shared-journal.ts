@@ -133,6 +133,7 @@ export class SharedJournal {
       const { journal, discardedTail } = recovered
       const stats = () => ({
         isPoisoned: journal.failure !== undefined,
+        sizeBytes: journal.fileBytes,
         filesystemAvailBytes: readFreeBytes(),
       })
       notify(() => options.observer?.onOpen?.({ ...context, stats, discardedTail }))

@@ -104,9 +104,14 @@ export function assertJournalExists(
       `a store was created in ${directory}, but all of its segments are missing`,
     )
   if (allowMissing) return
+  const command = {
+    log: '`holdfast init` or ',
+    'shared journal': '`holdfast init --shared` or ',
+    'state machine': '',
+  }
   throw new LogNotFoundError(
     log,
-    `No log found in ${directory}: check that the volume is mounted. On the first start, create the store with \`holdfast init\` or \`create: true\``,
+    `No ${kind} found in ${directory}: check that the volume is mounted. On the first start, create the store with ${command[kind]}\`create: true\``,
   )
 }
 

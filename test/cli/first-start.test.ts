@@ -1,7 +1,11 @@
 /** The tools and the stores agree on what has not been created yet. */
+import { readdirSync, rmSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { openLog, SharedJournal } from '../../src/api/holdfast.ts'
 import { FileStateMachine, LmdbStateMachine } from '../../src/api/kv.ts'
+import { RaftStorage } from '../../src/api/raft.ts'
+import { OwnerLock, Path } from '../../src/base/files/index.ts'
 import { temporaryDirectory } from '../support/temporary-directory.ts'
 import { run } from './command.ts'
 
@@ -22,5 +26,60 @@ test.each([FileStateMachine, LmdbStateMachine])(
     const message = await new Store(temporaryDirectory()).open().then(String, String)
     expect(message).toContain('`create: true`')
     expect(message).not.toContain('holdfast init')
+  },
+)
+
+/** Returns a stopped node with an empty state, and a function that starts and stops it again. */
+async function createNode(Store: typeof FileStateMachine | typeof LmdbStateMachine) {
+  const directory = temporaryDirectory()
+  const state = join(directory, 'state')
+  async function restart(): Promise<void> {
+    using storage = RaftStorage.open(directory, { create: true })
+    const { disk } = new Store(state)
+    await disk.open({ storeId: storage.logStore.id })
+    await disk.close()
+  }
+  await restart()
+  const verify = async () => [(await run(['verify', directory])).code, (await run(['verify', state])).code]
+  return { state, restart, verify }
+}
+
+test('verify passes an LMDB state at each step of its creation, but not one that has lost CURRENT', async () => {
+  const { state, restart, verify } = await createNode(LmdbStateMachine)
+  rmSync(join(state, 'CURRENT'))
+  expect(await verify()).toEqual([1, 1])
+  writeFileSync(join(state, 'creating'), '')
+  const generation = join(state, 'gen-00000001')
+  const stepsBackward = [
+    () => undefined,
+    () => writeFileSync(join(generation, 'holdfast.lock'), ''),
+    () => rmSync(join(generation, 'data.mdb')),
+    () => rmSync(generation, { recursive: true }),
+  ]
+  for (const undo of stepsBackward) {
+    undo()
+    expect(await verify()).toEqual([0, 0])
+  }
+  await restart()
+
+  // The mark is deleted last. Once CURRENT exists, it excuses nothing.
+  writeFileSync(join(state, 'creating'), '')
+  expect(await verify()).toEqual([0, 0])
+  rmSync(join(generation, 'data.mdb'))
+  expect(await verify()).toEqual([1, 1])
+})
+
+test.each([FileStateMachine, LmdbStateMachine])(
+  'verify passes a $name whose discard was interrupted',
+  async (Store) => {
+    const { state, restart, verify } = await createNode(Store)
+    for (const name of readdirSync(state).filter((name) => /^(segment-|CURRENT)/.test(name)))
+      writeFileSync(join(state, name), 'damaged')
+    expect(await verify()).toEqual([1, 1])
+    const lock = OwnerLock.acquire(new Path(state), {})
+    lock.recordDiscarded(true)
+    lock.release()
+    expect(await verify()).toEqual([0, 0])
+    await restart()
   },
 )

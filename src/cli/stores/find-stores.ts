@@ -139,11 +139,16 @@ function snapshotsIn(
 }
 
 function storesIn(
-  { directory, relativePath, names, isLmdbState }: Listing,
+  { directory, relativePath, names, isLmdbState, isUnfinished }: Listing,
   views: DirectoryViews,
   extension: ToolExtension | undefined,
 ): StoreLocation[] {
   const at = { directory, relativePath }
+  // Its node is judged like one that has no state yet.
+  if (isUnfinished)
+    return relativePath === '.'
+      ? [{ ...at, role: 'state', open: () => emptyStore('empty state machine') }]
+      : []
   // In a directory where a store is expected, files that cannot be identified are treated as a damaged store.
   // Anywhere else, they are assumed to belong to another program.
   const isExpected =

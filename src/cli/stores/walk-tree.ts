@@ -8,6 +8,7 @@ import {
   type Path,
 } from '../../base/files/index.ts'
 import { hasCode } from '../../base/index.ts'
+import { isUnfinishedState } from '../../state/kv/index.ts'
 import { isTemporaryName } from '../../storage/journal/index.ts'
 import { parseSnapshotId, stripStateSuffix } from '../../storage/snapshots/index.ts'
 
@@ -19,6 +20,8 @@ export interface Listing {
   readonly names: readonly string[]
   /** Whether the directory is an `LmdbStateMachine`. Its generations are then not listed as stores of their own. */
   readonly isLmdbState: boolean
+  /** Whether it is a key-value store whose files do not count, because the next open starts it afresh. */
+  readonly isUnfinished: boolean
 }
 
 export function walkTree(root: Path): Listing[] {
@@ -44,10 +47,11 @@ export function walkTree(root: Path): Listing[] {
     if (entries === undefined) continue
     visited.add(id)
     const isLmdbState = holdsLmdbState(directory)
+    const isUnfinished = entries.some(({ name }) => name === lockFileName) && isUnfinishedState(directory)
     const isOwn = (entry: DirectoryEntry) =>
-      isStoreEntry(entry) || (isLmdbState && generationPattern.test(entry.name))
+      isStoreEntry(entry) || ((isLmdbState || isUnfinished) && generationPattern.test(entry.name))
     const names = entries.filter(isOwn).map(({ name }) => name)
-    listings.push({ directory, relativePath, names, isLmdbState })
+    listings.push({ directory, relativePath, names, isLmdbState, isUnfinished })
     for (const entry of entries) {
       if (entry.kind === 'file' || isOwn(entry) || entry.name === 'lost+found') continue
       const path = join(relativePath, entry.name)

@@ -7,7 +7,9 @@
 
 import {
   assertStoreKind,
+  currentFileName,
   flushDirectorySync,
+  lockFileName,
   makeDirectoryDurable,
   OwnerLock,
   type Path,
@@ -16,7 +18,7 @@ import {
 } from '../../base/files/index.ts'
 import { withOpenErrors } from '../../base/index.ts'
 import { isTemporaryName } from '../../storage/journal/index.ts'
-import { removeAllGenerations } from './lmdb-state/current-file.ts'
+import { creatingFileName, removeAllGenerations } from './lmdb-state/current-file.ts'
 
 interface DiscardOptions {
   /** The store's name in errors. */
@@ -55,6 +57,16 @@ export function completeDiscard(options: DiscardOptions): boolean {
     })
     return true
   })
+}
+
+/** Returns whether a crash has interrupted the creation or discard of a state. The next open starts it afresh. */
+export function isUnfinishedState(directory: Path): boolean {
+  const { store, isDiscarded } = readLockFile(directory)
+  const has = (name: string): boolean => directory.join(name).exists()
+  return (
+    store === undefined &&
+    (isDiscarded ?? (has(creatingFileName) && has(lockFileName) && !has(currentFileName)))
+  )
 }
 
 function deleteFiles(directory: Path, lock: OwnerLock): void {

@@ -1,5 +1,7 @@
 /**
  * The commands `inspect`, `verify` and `dump`, for the program of an engine. Start with {@link runCommandLine}.
+ *
+ * **Unstable:** any release may change this entry point.
  * @module holdfast/cli
  */
 export { type CommandLineOptions, runCommandLine, type ToolCommand } from '../cli/command-line.ts'

@@ -16,10 +16,8 @@ export {
   type OpenFile,
   type OpenMode,
   readFully,
-  readFullySync,
   unfinishedRestoreName,
   writeFully,
-  writeFullySync,
 } from '../base/files/index.ts'
 export {
   ClosedError,

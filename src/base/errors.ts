@@ -388,6 +388,9 @@ export class PoisonedError extends HoldfastError {
   readonly reason = 'poisoned'
   readonly log: string
 
+  constructor(log: string, operation: string, cause: unknown)
+  /** @internal */
+  constructor(log: string, operation: string, cause: unknown, advice?: string)
   constructor(
     log: string,
     operation: string,
@@ -431,6 +434,9 @@ export class CorruptionError extends HoldfastError {
   /** @internal */
   readonly advice: string
 
+  constructor(location: CorruptionLocation, detail: string, options?: ErrorOptions)
+  /** @internal */
+  constructor(location: CorruptionLocation, detail: string, options?: ErrorOptions, advice?: string)
   constructor(
     location: CorruptionLocation,
     detail: string,

@@ -1,11 +1,10 @@
 /** Nodes that were copied with an ordinary tool, which flushes nothing and may share or omit blocks. */
 
 import fc from 'fast-check'
-import { writeFullySync } from 'holdfast'
 import type { SimulatedDisk } from 'holdfast/disk'
 import { expect, test } from 'vitest'
 import { seeded } from '../../../conformance/src/core/draw.ts'
-import { Path, readFileSync } from '../../../src/base/files/index.ts'
+import { Path, readFileSync, writeFullySync } from '../../../src/base/files/index.ts'
 import { modelDisk } from '../../../test/support/model-disk.ts'
 import { propertyParameters } from '../../../test/support/property-parameters.ts'
 import { verifyStores } from '../cli/verify-stores.ts'

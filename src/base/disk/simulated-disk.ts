@@ -62,9 +62,12 @@ export class SimulatedDisk implements FileSystem {
    * any other result, every call on this disk throws `InvalidArgumentError`.
    */
   onCall: ((call: DiskCall) => DiskFault | undefined) | undefined
-  /** Growing a file beyond this total fails with `ENOSPC`. So can an overwrite after {@link shareBlocks}. */
+  /** Growing a file beyond this total fails with `ENOSPC`. */
   capacityBytes: number
-  /** Makes a rename to a new name fail with `ENOSPC` on a full disk, as if its directory had to grow. */
+  /**
+   * Makes a rename to a new name fail with `ENOSPC` on a full disk, as if its directory had to grow.
+   * @internal
+   */
   renameNeedsSpace = false
   /** A relative path starts at the root, whatever the working directory of the process. */
   readonly workingDirectory = '/'
@@ -190,6 +193,7 @@ export class SimulatedDisk implements FileSystem {
   /**
    * Makes the file at `path`, or every file below it, share its blocks with a copy, as `cp` does on XFS. The
    * next write to each block of 4 KiB then needs free space, just like a write to a hole in a sparse file.
+   * @internal
    */
   shareBlocks(path: string): void {
     const { state, sharedBlocks } = this.#kernel

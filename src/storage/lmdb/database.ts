@@ -114,7 +114,10 @@ export class LmdbDatabase {
     return this.#iterate(this.#database.getKeys({ start: range.from, end: range.to, ...this.#readOptions }))
   }
 
-  /** Yields copies of the keys in descending order. Finish or close the iterator in the same tick. */
+  /**
+   * Yields copies of the keys in descending order. Finish or close the iterator in the same tick.
+   * @internal
+   */
   *keysDescending(range: LmdbKeyRange): Generator<Uint8Array, void, undefined> {
     // Without an explicit `end`, lmdb-js skips keys whose first byte is less than 5.
     const bounds = { start: range.to, end: range.from, inclusiveEnd: true, reverse: true }

@@ -2,8 +2,7 @@
 
 import { FileStateMachine } from 'holdfast/kv'
 import type { Adapter } from '../../core/adapter.ts'
-import { stateMachineAdapter } from '../subjects/index.ts'
-import type { CreateStateMachine } from '../subjects/state-machine.ts'
+import { type CreateStateMachine, stateMachineAdapter } from '../subjects/state-machine.ts'
 import { segmentBytes } from './log.ts'
 
 export const open: CreateStateMachine = (directory, options) =>

@@ -1,5 +1,5 @@
 /**
- * Adapters for stores that implement Holdfast's own interfaces. To add a storage kind, create a subject in
+ * Adapters for stores that implement Holdfast's `LogStore`. To add a storage kind, create a subject in
  * this folder and list its name in `core/adapter.ts`.
  * @module holdfast-conformance/holdfast
  */
@@ -7,11 +7,9 @@ import type { Adapter } from '../../core/adapter.ts'
 import { logSubject, type OpenLog } from './log.ts'
 import { paxosSubject } from './paxos.ts'
 import { raftSubject } from './raft.ts'
-import { stateMachineSubject } from './state-machine.ts'
-import type { CreateStateMachine } from './state-machine-driver.ts'
 
 export type { Environment } from '../../core/subject.ts'
-export type { CreateStateMachine, OpenLog }
+export type { OpenLog }
 
 /**
  * Creates an adapter that tests a `LogStore` directly and as the backend of Paxos and Raft storage. Sets
@@ -26,20 +24,5 @@ export function logAdapter(name: string, open: OpenLog): Adapter {
     syncsOnOpen: true,
     detectsCorruption: true,
     subjects: { log: logSubject(open), paxos: paxosSubject(open), raft: raftSubject(open) },
-  }
-}
-
-/**
- * Creates an adapter that tests a key-value state machine. Sets `syncsOnOpen` and `detectsCorruption`.
- *
- * @param name The store's name in reports.
- * @param create Constructs the state machine in a directory, without starting it.
- */
-export function stateMachineAdapter(name: string, create: CreateStateMachine): Adapter {
-  return {
-    name,
-    syncsOnOpen: true,
-    detectsCorruption: true,
-    subjects: { 'state-machine': stateMachineSubject(create) },
   }
 }

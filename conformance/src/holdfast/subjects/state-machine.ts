@@ -2,6 +2,7 @@
  * Subject for the key-value state machine. Its state must depend only on the log, regardless of batch
  * boundaries and maintenance operations.
  */
+import type { Adapter } from '../../core/adapter.ts'
 import type { Model, Subject, Transition } from '../../core/subject.ts'
 import { entriesToFill, type MachineCall, type MachineState, nextCall } from './state-machine-calls.ts'
 import { type CreateStateMachine, openStateMachine } from './state-machine-driver.ts'
@@ -92,5 +93,20 @@ export function stateMachineSubject(create: CreateStateMachine): Subject<Machine
     ...stateMachineModel(),
     open: (directory, failpoints, environment) =>
       openStateMachine(create, directory, failpoints, environment),
+  }
+}
+
+/**
+ * Creates an adapter that tests a key-value state machine. Sets `syncsOnOpen` and `detectsCorruption`.
+ *
+ * @param name The store's name in reports.
+ * @param create Constructs the state machine in a directory, without starting it.
+ */
+export function stateMachineAdapter(name: string, create: CreateStateMachine): Adapter {
+  return {
+    name,
+    syncsOnOpen: true,
+    detectsCorruption: true,
+    subjects: { 'state-machine': stateMachineSubject(create) },
   }
 }

@@ -77,7 +77,7 @@ function hasMethod(name: string): (value: unknown) => boolean {
   return (value) => typeof (value as Record<string, unknown> | null)?.[name] === 'function'
 }
 
-/** Refuses what would hear nothing by mistake, such as a registry or a promise. A plain `{}` is deliberate. */
+/** Refuses what would hear nothing, such as a registry or a promise. A plain `{}` is deliberate. */
 function isObserver(value: unknown): boolean {
   if (typeof value !== 'object' || value === null) return false
   const methods = ['onOpen', 'onClose', 'onOperation', 'onFailure', 'onRemove']

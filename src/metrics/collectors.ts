@@ -48,8 +48,8 @@ export function collectPerLog(read: (counters: LogCounters) => number | undefine
 }
 
 /**
- * Collects one sample for all logs that share their files. A copy for each log would give a new group a series
- * without history, on which a forecast goes wrong.
+ * Collects one sample for all logs that share their files. A copy for each log would give a new group a
+ * series without history, on which a forecast goes wrong.
  */
 export function collectPerLocation(
   aggregator: MetricAggregator,

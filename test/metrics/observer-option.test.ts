@@ -1,4 +1,4 @@
-/** An observer hears every failure of the store that it is given to, and of what is opened in it, or is refused. */
+/** An observer hears the failures of its store and of what is opened in that store, or is refused. */
 import { runInNewContext } from 'node:vm'
 import { Registry } from 'prom-client'
 import { expect, test, vi } from 'vitest'
@@ -67,7 +67,7 @@ function createInstruments() {
   return { failpoints, observer: { onFailure: vi.fn() } }
 }
 
-/** Fails one commit of `log` through the failpoints of `instruments`, and returns how many failures they heard. */
+/** Fails one commit of `log` through `failpoints`, and returns how many failures `observer` has heard. */
 function failCommit(log: LogStore, { failpoints, observer }: ReturnType<typeof createInstruments>): number {
   failpoints.arm('log.commit.before', '1*return(ENOSPC)')
   expect(() => log.writeSync([{ kind: 'append', entries: [Buffer.from('a')] }])).toThrow()

@@ -59,7 +59,7 @@ export function completeDiscard(options: DiscardOptions): boolean {
   })
 }
 
-/** Returns whether a crash has interrupted the creation or discard of a state. The next open starts it afresh. */
+/** Returns whether a state is half created or discarded, so that the next open starts it afresh. */
 export function isUnfinishedState(directory: Path): boolean {
   const { store, isDiscarded } = readLockFile(directory)
   const has = (name: string): boolean => directory.join(name).exists()

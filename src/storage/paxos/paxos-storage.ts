@@ -113,7 +113,7 @@ export class PaxosStorage<T, S = unknown> {
 
   /**
    * Takes ownership of an open log store, and of a snapshot store if there is one. `close()` closes both.
-   * The storage uses the log's name, observer and failpoints. So do the snapshots, unless they have their own.
+   * The storage uses the log's name, observer and failpoints. So do snapshots that have none of their own.
    *
    * @throws {ReplicaMismatchError} If the snapshots belong to another log. Both stores stay open and unchanged.
    * @throws {IdentityMismatchError} If `log` belongs to a Raft node, or is a plain log with entries.

@@ -26,7 +26,7 @@ export class SnapshotContext {
   readonly #defaultName: string
   #log: (Instruments & { readonly id: string }) | undefined
   #failpoints: FailpointRegistry
-  /** Work that the close has ended is no failure, and a report would bring a removed log back to the metrics. */
+  /** Work that a close has ended is no failure, and a report would return a removed log to the metrics. */
   isClosed = false
 
   constructor({ name, failpoints, observer }: Instruments, defaultName: string) {

@@ -20,9 +20,9 @@ test.each([
   open(directory).close()
 })
 
-test.each([FileStateMachine, LmdbStateMachine])(
-  'no command is advised for a missing $name',
-  async (Store) => {
+test.each(Object.entries({ FileStateMachine, LmdbStateMachine }))(
+  'no command is advised for a missing %s',
+  async (_, Store) => {
     const message = await new Store(temporaryDirectory()).open().then(String, String)
     expect(message).toContain('`create: true`')
     expect(message).not.toContain('holdfast init')
@@ -69,9 +69,9 @@ test('verify passes an LMDB state at each step of its creation, but not one that
   expect(await verify()).toEqual([1, 1])
 })
 
-test.each([FileStateMachine, LmdbStateMachine])(
-  'verify passes a $name whose discard was interrupted',
-  async (Store) => {
+test.each(Object.entries({ FileStateMachine, LmdbStateMachine }))(
+  'verify passes a %s whose discard was interrupted',
+  async (_, Store) => {
     const { state, restart, verify } = await createNode(Store)
     for (const name of readdirSync(state).filter((name) => /^(segment-|CURRENT)/.test(name)))
       writeFileSync(join(state, name), 'damaged')

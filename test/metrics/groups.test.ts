@@ -17,7 +17,7 @@ const create = { create: true }
 const append = [{ kind: 'append', entries: [Buffer.from('a')] }] as const
 const publish = (snapshots: SnapshotStore) => snapshots.create({ index: 0, term: 0 }).end('state').finish()
 
-describe.each([SharedJournal, LmdbEnvironment])('$name', (Container) => {
+describe.each(Object.entries({ SharedJournal, LmdbEnvironment }))('%s', (_, Container) => {
   function setUp() {
     const [registry, failpoints] = [new Registry(), new FailpointRegistry()]
     const observer = createMetrics({ registry })

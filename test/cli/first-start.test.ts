@@ -6,6 +6,7 @@ import { openLog, SharedJournal } from '../../src/api/holdfast.ts'
 import { FileStateMachine, LmdbStateMachine } from '../../src/api/kv.ts'
 import { RaftStorage } from '../../src/api/raft.ts'
 import { OwnerLock, Path } from '../../src/base/files/index.ts'
+import { exitCodeForChecks, verifyStores } from '../../src/cli/check-stores.ts'
 import { temporaryDirectory } from '../support/temporary-directory.ts'
 import { run } from './command.ts'
 
@@ -40,7 +41,8 @@ async function createNode(Store: typeof FileStateMachine | typeof LmdbStateMachi
     await disk.close()
   }
   await restart()
-  const verify = async () => [(await run(['verify', directory])).code, (await run(['verify', state])).code]
+  const exitCodeFor = async (path: string) => exitCodeForChecks(await verifyStores(new Path(path)))
+  const verify = async () => [await exitCodeFor(directory), await exitCodeFor(state)]
   return { state, restart, verify }
 }
 

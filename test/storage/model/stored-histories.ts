@@ -88,8 +88,12 @@ export const logHistories: Histories = {
   'a write arrives during a flush': {
     steps: [write(append('v1.0:16')), tick, write(append('v3.0:16')), wait],
   },
-  'one commit has several records': {
-    steps: [writeSync(append('v1.0:16', 'v1.1:20000', 'v1.2:20000', 'v1.3:16'))],
+  'the write of a commit with several records is short': {
+    segmentBytes: 262_144,
+    steps: repeat(3, (at) => [
+      isShort(/write .*segment/),
+      writeSync(append(`v${at}.0:20000`, `v${at}.1:20000`, `v${at}.2:20000`)),
+    ]),
   },
   'entries are replaced': {
     steps: [

@@ -1,7 +1,7 @@
 /** Streaming snapshot writes with atomic publication. */
-import { Writable } from 'node:stream'
+import { type Readable, Writable } from 'node:stream'
 import { finished } from 'node:stream/promises'
-import { HoldfastError } from '../../base/index.ts'
+import { HoldfastError, InvalidArgumentError } from '../../base/index.ts'
 import type { SnapshotContext } from './snapshot-context.ts'
 import { snapshotAborted, unusableSnapshotError } from './snapshot-errors.ts'
 import type { SnapshotInfo } from './snapshot-info.ts'
@@ -26,8 +26,8 @@ interface SnapshotWriterDeps {
 }
 
 /**
- * A writable stream for snapshot data. Write or pipe the data into it, then call {@link finish} to publish
- * the snapshot. A crash never leaves a partial snapshot visible.
+ * A writable stream for snapshot data. Write the data, or await `pipeline(source, writer)`, and then call
+ * {@link finish} to publish the snapshot. A crash never leaves a partial snapshot visible.
  *
  * Chunks are copied, so the caller may reuse its buffers at once. If a disk write fails, the stream fails with a
  * `WriteFailedError` and the snapshot is discarded; the store remains usable. An `error` listener is
@@ -41,6 +41,8 @@ export class SnapshotWriter extends Writable {
   readonly #ended: Promise<Error | undefined>
   #end: (problem: Error | undefined) => void = () => undefined
   readonly #releaseHolds = new AbortController()
+  /** The streams that are piped into this one and have not emitted `end`. */
+  readonly #sources = new Set<Readable>()
   #cause: Error | null = null
   #finishing: Promise<SnapshotInfo> | undefined
 
@@ -58,7 +60,11 @@ export class SnapshotWriter extends Writable {
     this.#ended = new Promise((resolve) => {
       this.#end = resolve
     })
-    this.on('error', () => undefined)
+    // Node only emits the error of a write after the end, although the snapshot then lacks that chunk.
+    this.on('error', (error) => this.destroy(error))
+    this.on('pipe', (source) => this.#sources.add(source.once('end', () => this.#sources.delete(source))))
+    // Node also unpipes when this stream ends, which cuts the source off.
+    this.on('unpipe', (source) => this.writableEnded || this.#sources.delete(source))
   }
 
   /** ID under which the snapshot will be published. */
@@ -85,7 +91,9 @@ export class SnapshotWriter extends Writable {
    *
    * @throws {WriteFailedError} If a write or flush fails. Free space or replace the disk, then create a new
    *   snapshot.
-   * @throws {SnapshotError} With kind `closed` if the snapshot was aborted or the store was closed.
+   * @throws {InvalidArgumentError} If a piped source has not ended, or has failed. The snapshot is discarded.
+   * @throws {SnapshotError} With kind `closed` if the snapshot was aborted, data was written after its end,
+   *   or the store was closed.
    */
   finish(): Promise<SnapshotInfo> {
     this.#finishing ??= this.#finish()
@@ -157,6 +165,11 @@ export class SnapshotWriter extends Writable {
   async #finish(): Promise<SnapshotInfo> {
     try {
       if (this.destroyed) throw snapshotAborted(this.id)
+      if ([...this.#sources].some((source) => !source.readableEnded))
+        throw new InvalidArgumentError(
+          'source',
+          `Cannot finish snapshot ${this.id}: a piped source has not ended. Create a new snapshot, and await pipeline(source, writer) before finish()`,
+        )
       if (!this.writableEnded) this.end()
       await finished(this, { readable: false })
       const info = await this.#publish()

@@ -127,15 +127,19 @@ export class DirectoryBackend {
    * Removes snapshots one at a time, so that a failure leaves a suffix of `ids`. Each disappears durably before
    * its files are deleted, so that a power failure cannot leave a published snapshot without data. After an
    * error, the next removal or open deletes the files.
+   * @param assertOpen Called after each wait, because the directory of a closed store may have a new owner.
    */
-  async remove(ids: readonly string[], beforeEach: () => void): Promise<void> {
+  async remove(ids: readonly string[], assertOpen: () => void): Promise<void> {
     const directory = this.#directory
+    assertOpen()
     const leftovers = listRemovals(directory)
     for (const id of ids) {
-      beforeEach()
+      this.#context.hitNeverInDoubt('snapshot.remove', 'remove a snapshot')
       const name = beginRemoval(directory, id)
       await flushDirectory(directory)
+      assertOpen()
       await finishRemoval(directory, name)
+      assertOpen()
     }
     // On Windows, the directory of a snapshot cannot be deleted while it is being read, so earlier removals
     // may have left directories behind. The flushes above have made those removals durable too. Their

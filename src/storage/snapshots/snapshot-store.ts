@@ -112,6 +112,7 @@ const noLog: SnapshotLog = {
 export class SnapshotStore {
   readonly #backend: DirectoryBackend
   readonly #context: SnapshotContext
+  readonly #isView: boolean
   /** Open writers and readers. */
   readonly #streams = new Set<SnapshotWriter | SnapshotReader>()
   /** IDs of snapshots that are being removed, or whose publication is not known to be durable. */
@@ -134,6 +135,7 @@ export class SnapshotStore {
     defaultName = directory.absolute,
   ) {
     this.#context = new SnapshotContext(options, defaultName)
+    this.#isView = mode === 'view'
     try {
       this.#backend = new DirectoryBackend(directory, this.#context, mode)
       this.#nextTimestamp = this.#backend.lastTimestamp() + 1
@@ -173,7 +175,7 @@ export class SnapshotStore {
 
   /**
    * Opens `directory` for inspection without creating, deleting or flushing anything. Safe while another
-   * process owns the store. The caller must not write through the returned store.
+   * process owns the store. `create`, `retain` and `remove` of the result throw `InvalidArgumentError`.
    */
   static view(directory: string, options: SnapshotStoreOptions = {}): SnapshotStore {
     return SnapshotStore.#at(directory, 'view', options)
@@ -230,7 +232,7 @@ export class SnapshotStore {
    * @throws {WriteFailedError} If the staging files cannot be created.
    */
   create(meta: SnapshotMeta, options: CreateSnapshotOptions = {}): SnapshotWriter {
-    this.#assertOpen('create a snapshot')
+    this.#assertWritable('create a snapshot')
     this.#context.checkWrite(() => {
       checkMeta(meta)
       checkCreateOptions(options)
@@ -253,6 +255,7 @@ export class SnapshotStore {
         sha256,
         stage,
         flushParents,
+        assertOpen: () => this.#assertOpen('finish a snapshot'),
         hiddenIds: this.#hiddenIds,
       }
       return this.#track(new SnapshotWriter(deps))
@@ -402,6 +405,7 @@ export class SnapshotStore {
    * @throws {WriteFailedError} If removal fails. Some snapshots may already have been removed.
    */
   async retain(count: number): Promise<number> {
+    this.#assertWritable('remove a snapshot')
     this.#context.checkWrite(() => {
       checkIndex('count', count)
       if (count > 0) return
@@ -431,7 +435,7 @@ export class SnapshotStore {
    * @throws {WriteFailedError} If removal fails.
    */
   async remove(id: string): Promise<void> {
-    this.#assertOpen('remove a snapshot')
+    this.#assertWritable('remove a snapshot')
     checkId(id)
     for (let verified: string | undefined; this.#log.needsSnapshot(); ) {
       const found = this.#inspectAll().find((snapshot) => snapshot.id === id)
@@ -467,6 +471,14 @@ export class SnapshotStore {
 
   #assertOpen(operation: string): void {
     if (this.#isClosed) throw snapshotsClosed(this.#context.name, operation)
+  }
+
+  /** A view has neither the owner's lock nor its log, so it cannot know which snapshots are needed. */
+  #assertWritable(operation: string): void {
+    this.#assertOpen(operation)
+    if (!this.#isView) return
+    const message = `Cannot ${operation}: "${this.#context.name}" is a read-only view. Use the store of its owner`
+    throw new InvalidArgumentError('operation', message)
   }
 
   #isUsable(snapshot: SnapshotInfo): boolean {
@@ -542,11 +554,7 @@ export class SnapshotStore {
     try {
       // The decision rests on the visible log. A crash could revert it to a state that needs these snapshots.
       await this.#log.flush()
-      await this.#backend.remove(ids, () => {
-        // Once the store is closed, the directory may have a new owner.
-        this.#assertOpen('remove a snapshot')
-        this.#context.hitNeverInDoubt('snapshot.remove', 'remove a snapshot')
-      })
+      await this.#backend.remove(ids, () => this.#assertOpen('remove a snapshot'))
     } catch (error) {
       const failure = this.#context.asWriteFailure('remove a snapshot', error)
       this.#context.reportFailure(failure)

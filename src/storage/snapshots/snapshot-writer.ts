@@ -21,6 +21,8 @@ interface SnapshotWriterDeps {
   readonly stage: () => StagedDirectory
   /** Makes the path of the store's directory durable. */
   readonly flushParents: () => Promise<void> | undefined
+  /** Throws if the store has been closed. */
+  readonly assertOpen: () => void
   /** IDs that the store must hide because their publication is not known to be durable. */
   readonly hiddenIds: Set<string>
 }
@@ -205,6 +207,7 @@ export class SnapshotWriter extends Writable {
       const flushHold = this.#holdAt('snapshot.finish.after_publish')
       if (flushHold !== undefined) await flushHold
       await this.#staged.flushParent()
+      this.#deps.assertOpen()
     } catch (error) {
       this.#unpublish()
       throw error

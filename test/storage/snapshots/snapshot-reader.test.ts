@@ -193,12 +193,14 @@ describe('latestUsable()', () => {
     const { store, failpoints } = createFixture()
     const older = await writeSnapshot(store, { index: 1 })
     const newer = await writeSnapshot(store, { index: 2 })
+    let removing: Promise<void> | undefined
     failpoints.arm('snapshot.read', () => {
       failpoints.disarmAll()
-      void store.remove(older.id)
+      removing = store.remove(older.id)
       return { value: undefined }
     })
     expect(await store.latestUsable()).toMatchObject({ info: undefined, unusable: [{ id: newer.id }] })
+    await removing
   })
 })
 

@@ -108,6 +108,8 @@ export class PaxosStorage<T, S = unknown> {
   #batch: { hasWritten?: true; failure?: Failure } | undefined
   /** The failure of a batch that has not rejected yet, so that its caller may not know. */
   #undeliveredFailure: Failure | undefined
+  /** Resolves once the latest batch has its outcome. */
+  #lastBatch: Promise<unknown> | undefined
   /** Whether a snapshot may still be deferred. An engine acknowledges it like entries. */
   #hasDeferredSnapshot = false
 
@@ -384,12 +386,13 @@ export class PaxosStorage<T, S = unknown> {
    * Runs `work` and makes its writes durable with one flush (group commit). Each write is visible
    * immediately. Hold the engine's outgoing messages until the promise resolves.
    *
-   * The promise also waits for the writes of earlier batches, because `work` may have read them, and for a
+   * The promise also waits for all earlier batches, because `work` may have read their writes, and for a
    * snapshot stored with `setSnapshot`, although that write is otherwise deferred. A batch that only decides
    * entries, or trims decided ones, needs no flush of its own.
    *
    * Once a write of the batch has failed, its later writes throw the same error, because an entry would take the
    * index of a rejected one. Until the batch has rejected, so do all other writes except `setPromise`.
+   * A batch without writes then rejects too, because its engine may answer for the rejected write.
    *
    * @param work Synchronous callback in which the engine handles messages and proposals.
    * @returns The result of `work`, once the writes are durable.
@@ -412,8 +415,13 @@ export class PaxosStorage<T, S = unknown> {
       )
     } finally {
       this.#batch = outer
+      const failure = batch.failure ?? (batch.hasWritten ? undefined : this.#undeliveredFailure)
+      // The flushes do not order the outcomes: in a shared journal, an earlier one also waits for other logs.
+      const earlier = this.#lastBatch
+      const finished = this.#finishBatch(failure).finally(() => earlier)
+      this.#lastBatch = finished.catch(() => undefined)
       try {
-        await this.#finishBatch(batch.failure)
+        await finished
       } finally {
         if (outer === undefined && batch.failure === this.#undeliveredFailure)
           this.#undeliveredFailure = undefined

@@ -1,3 +1,4 @@
+import { setImmediate } from 'node:timers/promises'
 import { describe, expect, test } from 'vitest'
 import { FailpointRegistry } from '../../../failpoints/index.ts'
 import {
@@ -7,8 +8,9 @@ import {
   PaxosStorage,
   zeroBallot,
 } from '../../../src/api/paxos.ts'
+import { SimulatedDisk } from '../../../src/base/disk/index.ts'
 import { CompactedError, InvalidArgumentError, WriteFailedError } from '../../../src/base/index.ts'
-import { type LogStore, MemoryLog, openLog } from '../../../src/storage/log/index.ts'
+import { type LogStore, MemoryLog, openLog, SharedJournal } from '../../../src/storage/log/index.ts'
 import { openLmdbLog } from '../../../src/storage/log/lmdb-log/index.ts'
 import { fastDirectory } from '../../support/temporary-directory.ts'
 import { errorOf } from '../../support/thrown-by.ts'
@@ -375,5 +377,39 @@ describe('after a full disk has rejected an entry in a batch', () => {
     await storage.batch(() => storage.appendEntry('f'))
     const recovered = recover()
     expect([recovered.getSuffix(4), recovered.getPromise()]).toEqual([['e', 'f'], round(3)])
+  })
+})
+
+describe('in a shared journal, while the flush of another log delays the rejection of a batch', () => {
+  test.each([
+    ['a failed write', 'rejected'],
+    ['an error of the engine', 'fulfilled'],
+  ])('after %s, a batch without writes is %s, and not earlier', async (cause, status) => {
+    const disk = new SimulatedDisk()
+    using journal = SharedJournal.open('/node', { create: true, fileSystem: disk })
+    const storage = PaxosStorage.openShared(journal, 'a', { create: true })
+    const other = PaxosStorage.openShared(journal, 'b', { create: true })
+    await disk.idle()
+    const first = storage.batch(() => storage.appendEntry('a'))
+    await setImmediate()
+    const unrelated = other.batch(() => other.appendEntry('b'))
+    const order: string[] = []
+    const failed = storage.batch(() => {
+      if (cause === 'a failed write') storage.appendOnPrefix(9, ['c'])
+      throw new Error(cause)
+    })
+    failed.catch(() => order.push('failed'))
+    await first
+    disk.onCall = ({ syscall }) => (syscall === 'fsync' ? { kind: 'hang' } : undefined)
+    await setImmediate()
+    const repeated = Promise.allSettled([storage.batch(() => undefined)]).finally(() =>
+      order.push('repeated'),
+    )
+    await setImmediate()
+    const whileHeld = [...order]
+    disk.onCall = undefined
+    disk.resume()
+    expect([await repeated, whileHeld, order]).toMatchObject([[{ status }], [], ['failed', 'repeated']])
+    await Promise.all([unrelated, storage.batch(() => undefined)])
   })
 })

@@ -44,6 +44,7 @@ export {
   checkOptions,
   checkPositive,
   checkStoreOptions,
+  checkSynchronous,
   classifyWriteFailure,
   findStorageFailure,
   formatValue,

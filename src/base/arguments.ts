@@ -47,6 +47,18 @@ export function isThenable(value: unknown): value is PromiseLike<unknown> {
   return typeof (value as PromiseLike<unknown> | null | undefined)?.then === 'function'
 }
 
+/**
+ * Returns the `result` of a callback that must be synchronous.
+ * @throws {InvalidArgumentError} If it is a promise.
+ */
+export function checkSynchronous<T>(callback: string, result: T): T {
+  if (!isThenable(result)) return result
+  // The rest of the callback often fails because of this refusal, which must not end the process.
+  Promise.resolve(result).catch(() => undefined)
+  const message = `Invalid ${callback}: it returned a promise, which nothing awaits. Use a synchronous function`
+  throw new InvalidArgumentError(callback, message)
+}
+
 /** @throws {InvalidArgumentError} If `value` is not a number above 0. */
 export function checkPositive(argument: string, value: unknown): asserts value is number {
   if (typeof value === 'number' && value > 0) return

@@ -10,7 +10,7 @@ import { findCborError, type TextItem } from './cbor-well-formed.ts'
  * independently of all others.
  *
  * If `encode` throws, the write is rejected before anything is stored. If `decode` throws, the store reports
- * corruption.
+ * corruption. Both must be synchronous: the store throws `InvalidArgumentError` if one returns a promise.
  */
 export interface Codec<T> {
   /**

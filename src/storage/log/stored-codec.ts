@@ -6,6 +6,7 @@ import { types } from 'node:util'
 import type { Codec } from '../../base/codec/index.ts'
 import {
   checkObject,
+  checkSynchronous,
   formatValue,
   InvalidArgumentError,
   invalidArgument,
@@ -57,7 +58,7 @@ export class StoredCodec<T> {
    */
   encode(value: T, argumentName: () => string): Uint8Array {
     try {
-      const bytes = this.#codec.encode(value)
+      const bytes = checkSynchronous('codec.encode', this.#codec.encode(value))
       if (types.isUint8Array(bytes)) return bytes
       throw new TypeError(`it returned ${formatValue(bytes)} instead of a Uint8Array`)
     } catch (cause) {

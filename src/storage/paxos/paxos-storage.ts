@@ -15,6 +15,7 @@ import {
   checkIndex,
   checkObject,
   checkStoreOptions,
+  checkSynchronous,
   formatValue,
   InvalidArgumentError,
   isThenable,
@@ -352,7 +353,8 @@ export class PaxosStorage<T, S = unknown> {
 
   /** Returns the stored snapshot, if any. */
   getSnapshot(): S | undefined {
-    return this.#readMeta(paxosMetaKeys.snapshot, (bytes) => this.#snapshotCodec.decode(bytes))
+    const snapshot = this.#readMeta(paxosMetaKeys.snapshot, (bytes) => this.#snapshotCodec.decode(bytes))
+    return checkSynchronous('snapshotCodec.decode', snapshot)
   }
 
   /**
@@ -608,7 +610,8 @@ export class PaxosStorage<T, S = unknown> {
 
   #decodeEntry(index: number, bytes: Uint8Array): T {
     const describe = (): string => `entry ${index} (${bytes.length} bytes)`
-    return this.#engineLog.decodeOrThrow({ index }, describe, () => this.#entryCodec.decode(bytes))
+    const entry = this.#engineLog.decodeOrThrow({ index }, describe, () => this.#entryCodec.decode(bytes))
+    return checkSynchronous('entryCodec.decode', entry)
   }
 
   #readMeta<V>(key: string, decode: (bytes: Uint8Array) => V | undefined): V | undefined {

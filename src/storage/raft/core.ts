@@ -1,7 +1,13 @@
 /** Cached state and write path shared by a node's `RaftLog` and `RaftStorage`. */
 import { bytesCodec, type Codec } from '../../base/codec/index.ts'
 import type { Durability, LogId, RaftOperation } from '../../base/index.ts'
-import { FormatVersionError, messageOf, PurgeRefusedError, raftEngineSites } from '../../base/index.ts'
+import {
+  checkSynchronous,
+  FormatVersionError,
+  messageOf,
+  PurgeRefusedError,
+  raftEngineSites,
+} from '../../base/index.ts'
 import type { LabeledLog, LogOp, LogStore } from '../log/index.ts'
 import { EngineLog, StoredCodec, writeReserved } from '../log/index.ts'
 import { Arena } from './arena.ts'
@@ -142,7 +148,7 @@ export class RaftCore<T> {
       const index = low + offset
       const { term, kind, tag } = this.#verifyHeader(state, index, bytes)
       if (isBareNoop(bytes)) return { index, term, kind: 'noop', ...(tag !== undefined && { tag }) }
-      const data = this.#decode(index, bytes)
+      const data = checkSynchronous('codec.decode', this.#decode(index, bytes))
       return tag === undefined ? { index, term, kind, data } : { index, term, kind, tag, data }
     })
   }

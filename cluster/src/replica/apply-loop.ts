@@ -1,7 +1,7 @@
 /** The single queue through which batches, restores, control records and reads reach the state machine. */
 import assert from 'node:assert/strict'
 import { reportFailure, SnapshotError } from 'holdfast'
-import { nextTurn, notify } from 'holdfast/internal'
+import { checkSynchronous, nextTurn, notify } from 'holdfast/internal'
 import type { SnapshotInfo } from 'holdfast/raft'
 import type { CommittedCommand, Position } from 'holdfast/state-machine'
 import { Checksums, type StateChecksum } from './checksums.ts'
@@ -242,6 +242,7 @@ export class ApplyLoop {
         const revision = revisions[offset]
         if (!revision) return
         const command = this.#settings.codec.decode(this.#copier.copy(payload))
+        checkSynchronous('codec.decode', command)
         commands.push({ command, index, term, time, revision, version })
       })
     }

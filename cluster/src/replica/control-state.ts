@@ -6,8 +6,9 @@
  */
 
 import assert from 'node:assert/strict'
+import { isUint8Array } from 'node:util/types'
 import { createCborCodec, FormatVersionError } from 'holdfast'
-import { minRevisionJump } from 'holdfast/internal'
+import { checkSynchronous, invalidArgument, minRevisionJump } from 'holdfast/internal'
 import type { Position } from 'holdfast/state-machine'
 import { decodeEnvelope, type Envelope } from './envelope.ts'
 import { KeyWindow } from './idempotency.ts'
@@ -160,7 +161,8 @@ export class ControlState {
     // After a restore from backup, the log still contains the old cluster's changes.
     if (index <= (this.#membership?.index ?? 0)) return undefined
     const bytes = this.#settings.reduceMembership(this.#membership?.bytes, new Uint8Array(change), index)
-    if (bytes === undefined) return undefined
+    if (checkSynchronous('reduceMembership', bytes) === undefined) return undefined
+    if (!isUint8Array(bytes)) throw invalidArgument('reduceMembership()', 'a Uint8Array or undefined', bytes)
     this.#membership = { index, bytes }
     return this.#membership
   }

@@ -1,6 +1,6 @@
 /** The duties of a replica during one term as leader: assigning time and versions, and dropping retries. */
 import { CorruptionError } from 'holdfast'
-import { messageOf } from 'holdfast/internal'
+import { checkSynchronous, messageOf } from 'holdfast/internal'
 import { CommandCopier } from './command-copier.ts'
 import type { ControlState } from './control-state.ts'
 import { decodeEnvelope, type Envelope, type EnvelopeId, stampEnvelope } from './envelope.ts'
@@ -51,7 +51,9 @@ export class Leadership {
   nextVersion({ position, membership, sessions }: ControlState): number {
     const { id, version, memberIds } = this.#settings
     if (version <= position.version || position.index < this.#inheritedIndex) return 0
-    const peers = [...memberIds(membership?.bytes)].filter((member) => member !== id)
+    const peers = [...checkSynchronous('memberIds', memberIds(membership?.bytes))].filter(
+      (member) => member !== id,
+    )
     const agreed = Math.min(version, ...peers.map((member) => announcedVersion(sessions, member)))
     return agreed > position.version ? agreed : 0
   }
@@ -63,8 +65,8 @@ export class Leadership {
     if (envelope.session !== this.#session && !envelope.isConfig) this.#checkCommands(envelope)
     stampEnvelope(entry, { time: this.time(control), agreedVersion: this.nextVersion(control) })
     // Allow retries of membership changes, because engines silently drop one while another is pending.
-    if (envelope.isConfig) return append(entry, envelope.proposals[0]?.payload)
-    if (!append(entry, undefined)) return false
+    if (envelope.isConfig) return checkSynchronous('append', append(entry, envelope.proposals[0]?.payload))
+    if (!checkSynchronous('append', append(entry, undefined))) return false
     this.#inFlight.add(key)
     return true
   }

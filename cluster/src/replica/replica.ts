@@ -10,7 +10,7 @@ import {
   SnapshotError,
   UnavailableError,
 } from 'holdfast'
-import { checkIndex, checkOptions, formatValue, messageOf, notify } from 'holdfast/internal'
+import { checkIndex, checkOptions, checkSynchronous, formatValue, messageOf, notify } from 'holdfast/internal'
 import type { IncomingSnapshot } from 'holdfast/internal/simulation'
 import type { LogId, SnapshotInfo } from 'holdfast/raft'
 import type { Position } from 'holdfast/state-machine'
@@ -438,7 +438,7 @@ export class Replica<C, R> {
   #encode(command: C): Uint8Array {
     const { codec } = this.#settings
     try {
-      const payload = codec.encode(command)
+      const payload = checkSynchronous('codec.encode', codec.encode(command))
       if (!isUint8Array(payload)) throw new TypeError('the codec must return a Uint8Array')
       if (payload.length > maxCommandBytes)
         throw new RangeError(`it has ${payload.length} bytes, but the limit is ${maxCommandBytes}`)

@@ -1,5 +1,12 @@
 /** Adapts Raft storage to the `Storage` interface of etcd's raft library (`storage.go`). */
-import { CompactedError, checkFunction, checkOptions, UnavailableError } from '../../base/index.ts'
+import {
+  CompactedError,
+  checkFunction,
+  checkIndex,
+  checkOptions,
+  checkSynchronous,
+  UnavailableError,
+} from '../../base/index.ts'
 import type { SnapshotReader } from '../snapshots/index.ts'
 import type { RaftEntry } from './entry.ts'
 import type { RaftRecovery, RaftStorage } from './raft-storage.ts'
@@ -48,10 +55,10 @@ export interface EtcdRaftStorage<T, C> {
   /** Returns the index of the last entry, or `firstIndex() - 1` if there is none. */
   lastIndex(): number
   /**
-   * Returns the newest snapshot, or an empty snapshot with index 0 if none exists.
+   * Returns the newest usable snapshot, or an empty snapshot with index 0 if none exists and nothing is purged.
    *
-   * @throws {UnavailableError} If it is older than `membershipIndex`. Take a new snapshot; the library
-   *   retries.
+   * @throws {UnavailableError} If it does not cover the purged entries, or is older than `membershipIndex`.
+   *   Take a new snapshot; the library retries.
    */
   snapshot(): EtcdSnapshot<C>
 }
@@ -91,7 +98,7 @@ export function asEtcdRaftStorage<T, C = Uint8Array>(
       const { currentTerm = 0, votedFor = 0, commit = 0 } = storage.hardState ?? {}
       return {
         hardState: { term: currentTerm, vote: votedFor, commit },
-        confState: confState(recovered?.slice()),
+        confState: checkSynchronous('confState', confState(recovered?.slice())),
       }
     },
     entries(low, high, maxSize) {
@@ -105,8 +112,11 @@ export function asEtcdRaftStorage<T, C = Uint8Array>(
     snapshot() {
       const [newest] = snapshots.usable()
       const { index = 0, term = 0, membership } = newest ?? {}
-      if (index < membershipIndex()) throw staleSnapshotError(index, membershipIndex())
-      const metadata = { index, term, confState: confState(membership) }
+      const changedAt = checkSynchronous('membershipIndex', membershipIndex())
+      checkIndex('membershipIndex()', changedAt)
+      const needed = Math.max(changedAt, log.purgeBoundary.index)
+      if (index < needed) throw staleSnapshotError(index, needed)
+      const metadata = { index, term, confState: checkSynchronous('confState', confState(membership)) }
       return { metadata, open: newest && (() => snapshots.open(newest.id)) }
     },
   }
@@ -122,8 +132,8 @@ function compactedAtZero<T>({ log: { firstIndex }, name }: RaftStorage<T>): Comp
 
 function staleSnapshotError(lastIndex: number, index: number): UnavailableError {
   const message =
-    `Cannot send a snapshot yet: the newest is at index ${lastIndex}, but the membership changed at index ${index}. ` +
-    'Take a new snapshot that includes the change'
+    `Cannot send a snapshot yet: the newest usable one is at index ${lastIndex}, but it must reach index ${index} ` +
+    'to cover the purged entries and the last membership change. Take a new snapshot'
   return new UnavailableError({ index, lastIndex }, message)
 }
 

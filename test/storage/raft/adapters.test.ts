@@ -52,6 +52,17 @@ describe('asEtcdRaftStorage()', () => {
     expect(etcd.snapshot().metadata.index).toBe(1)
   })
 
+  test('snapshot() throws while no snapshot covers the purged entries', async () => {
+    const node = nodeWith([1, 1, 1], 3)
+    const etcd = asEtcdRaftStorage(node, noMembership)
+    await publish(node, { index: 1, term: 1 })
+    node.attachStateMachine({ durableApplied: () => ({ index: 2, term: 1 }) })
+    node.log.purge({ index: 2, term: 1 })
+    expect(() => etcd.snapshot()).toThrow(UnavailableError)
+    await publish(node, { index: 2, term: 1 })
+    expect(etcd.snapshot().metadata.index).toBe(2)
+  })
+
   test('term() and entries() throw for compacted and unavailable indexes', async () => {
     const node = nodeWith([1, 2, 3, 4, 5])
     await publish(node, { index: 3, term: 3 })

@@ -4,6 +4,7 @@
  * directory only for its snapshots and its state.
  */
 
+import { isUint8Array } from 'node:util/types'
 import type { Codec } from '../../base/codec/index.ts'
 import { Path } from '../../base/files/index.ts'
 import {
@@ -13,8 +14,11 @@ import {
   checkFunction,
   checkObject,
   checkStoreOptions,
+  checkSynchronous,
   type DiscardedTail,
   formatValue,
+  InvalidArgumentError,
+  invalidArgument,
   type LogId,
   ReadFailedError,
   ReplicaMismatchError,
@@ -77,11 +81,11 @@ export interface RaftStorageDeps {
   readonly snapshots: SnapshotStore
 }
 
-/** Interface for a state machine that persists its own state. */
+/** Interface for a state machine that persists its own state. Both methods must be synchronous. */
 export interface DurableState {
   /** Returns the last applied entry whose effects would survive a power failure. */
   durableApplied(): LogId
-  /** Returns the membership at that entry, if the state machine stores it. */
+  /** Returns the membership at that entry. Required if it can change, because applied entries are not replayed. */
   membership?(): { readonly bytes: Uint8Array } | undefined
 }
 
@@ -141,8 +145,7 @@ export class RaftStorage<T = Uint8Array> {
     this.snapshots = deps.snapshots
     this.snapshots.attachLog(deps.log, {
       isCompatible: (snapshot) => classifySnapshot(this.#core.state, snapshot) !== 'incompatible',
-      needsSnapshot: () =>
-        this.#core.state.boundary.index > (this.#stateMachine?.durableApplied().index ?? 0),
+      needsSnapshot: () => this.#core.state.boundary.index > (this.#durableApplied()?.index ?? 0),
       purgedIndex: () => this.#core.state.boundary.index,
       flush: () => this.logStore.flush(),
     })
@@ -254,7 +257,16 @@ export class RaftStorage<T = Uint8Array> {
    */
   attachStateMachine(stateMachine: DurableState): void {
     checkFunction('stateMachine.durableApplied', stateMachine?.durableApplied)
+    if (stateMachine.membership !== undefined)
+      checkFunction('stateMachine.membership', stateMachine.membership)
     this.#stateMachine = stateMachine
+  }
+
+  #durableApplied(): LogId | undefined {
+    if (this.#stateMachine === undefined) return undefined
+    const applied = checkSynchronous('stateMachine.durableApplied', this.#stateMachine.durableApplied())
+    checkLogId('stateMachine.durableApplied()', applied)
+    return applied
   }
 
   /**
@@ -288,6 +300,7 @@ export class RaftStorage<T = Uint8Array> {
    * Reads the newest usable snapshot, unless an attached state machine can resume from the log alone.
    *
    * @throws {ReplicaMismatchError} If they conflict or leave a gap. Nothing is modified.
+   * @throws {InvalidArgumentError} If snapshots record a membership, but the state machine resumes without one.
    * @throws {CorruptionError} If the log store has lost a vote or committed entries. Rebuild the node.
    */
   async recover(options: ReadSnapshotOptions = {}): Promise<RaftRecovery> {
@@ -312,11 +325,12 @@ export class RaftStorage<T = Uint8Array> {
 
   async #recover(options: ReadSnapshotOptions): Promise<RaftRecovery> {
     assertRaftStateIntact(this.#core.state)
-    const stored = this.#stateMachine?.durableApplied()
+    const stored = this.#durableApplied()
     const log = toRecoveryLog(this.#core.state)
     const { plan, unusable } = await planVerifiedRecovery(log, this.snapshots, stored, options)
     const snapshot = plan.kind === 'restore' ? plan.snapshot : undefined
     const applied = snapshot ?? stored ?? noLogId
+    const membership = snapshot === undefined ? this.#membershipAt(applied) : snapshot.membership
     // A higher commit index alone needs no flush, because the next recovery would raise it again.
     const durability = plan.needsInstall ? 'blocking' : 'deferred'
     const change = (state: RaftState): RaftChange<T> => {
@@ -330,11 +344,32 @@ export class RaftStorage<T = Uint8Array> {
       lastLogId: this.log.lastLogId,
       purgeBoundary: this.log.purgeBoundary,
       applied: { index: applied.index, term: applied.term },
-      membership: snapshot === undefined ? this.#stateMachine?.membership?.()?.bytes : snapshot.membership,
+      membership,
       snapshot,
       unusable: unusable.filter(({ id }) => id > (snapshot?.id ?? '')),
       discardedTail: this.logStore.discardedTail,
     }
+  }
+
+  /** Asks the state machine. No snapshot can stand in for it, because the members may have changed since. */
+  #membershipAt({ index }: LogId): Uint8Array | undefined {
+    const machine = this.#stateMachine
+    if (machine === undefined) return undefined
+    const stored = checkSynchronous('stateMachine.membership', machine.membership?.())
+    if (isUint8Array(stored?.bytes)) return new Uint8Array(stored.bytes)
+    if (stored !== undefined)
+      throw invalidArgument('stateMachine.membership()', '{ bytes } or undefined', stored)
+    // A state that is empty, or that stores its members, may be older than the first membership.
+    const through = index === 0 || machine.membership ? index : Number.POSITIVE_INFINITY
+    const proof = this.snapshots
+      .listWithoutFlush()
+      .find((info) => info.index <= through && info.membership?.length)
+    if (proof === undefined) return undefined
+    const message =
+      `Cannot recover log "${this.name}": snapshot ${proof.id} records a membership, but the state machine ` +
+      `supplies none at index ${index}. Store the members in the state, and pass membership() to attachStateMachine`
+    const error = new InvalidArgumentError('stateMachine.membership', message)
+    throw reportOpenFailure(this.logStore.observer, { log: this.name, store: 'log' }, error)
   }
 
   /**
@@ -415,7 +450,7 @@ export class RaftStorage<T = Uint8Array> {
       .filter(({ id }) => !this.snapshots.isKnownCorrupt(id))
       .find((snapshot) => classifySnapshot(state, snapshot) === 'matching')
     if (newest !== undefined) this.snapshots.flushSync(newest.id)
-    return Math.max(newest?.index ?? 0, this.#stateMachine?.durableApplied().index ?? 0)
+    return Math.max(newest?.index ?? 0, this.#durableApplied()?.index ?? 0)
   }
 }
 

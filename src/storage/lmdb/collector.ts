@@ -204,7 +204,7 @@ export class Collector {
     let [weight, bytes, hasGarbage] = [0, 0, false]
     for (const range of ranges) {
       const keysBefore = keys.length
-      const stoppedAt = database.forEach(range, (key, value) => {
+      const stoppedAt = database.peekEach(range, (key, value) => {
         if (value === undefined) throw new CorruptionError({ log }, 'its keys are out of order')
         if (weight >= maxWeight) return false
         keys.push(new Uint8Array(key))

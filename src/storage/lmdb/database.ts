@@ -95,14 +95,12 @@ export class LmdbDatabase {
     return this.#database.removeSync(key)
   }
 
-  /** Returns the first `limit` keys of `range` in ascending order, copied or mapped through `decode`. */
-  keys(range: LmdbKeyRange, limit: number): Uint8Array[]
-  keys<T>(range: LmdbKeyRange, limit: number, decode: (key: Uint8Array) => T): T[]
-  keys(range: LmdbKeyRange, limit: number, decode: (key: Uint8Array) => unknown = copyKey): unknown[] {
+  /** Returns copies of the first `limit` keys of `range`, in ascending order. */
+  keys(range: LmdbKeyRange, limit: number): Uint8Array[] {
     if (limit === 0) return []
     const bound = limit > 0xffff_ffff ? {} : { limit }
     const keys = this.#database.getKeys({ start: range.from, end: range.to, ...bound, ...this.#readOptions })
-    return Array.from(this.#iterate(keys), (key) => decode(key))
+    return Array.from(this.#iterate(keys), copyKey)
   }
 
   /**
@@ -141,11 +139,12 @@ export class LmdbDatabase {
 
   /**
    * Calls `visit` for each key of `range` in ascending order until it returns false. The value is valid
-   * only during the callback. It is `undefined` if a scanned key cannot be looked up.
+   * until the next call into LMDB. It is `undefined` if a scanned key cannot be looked up.
    *
    * @returns A copy of the key at which `visit` returned false, or `undefined` at the end of the range.
+   * @internal
    */
-  forEach(
+  peekEach(
     range: LmdbKeyRange,
     visit: (key: Uint8Array, value: Uint8Array | undefined) => boolean,
   ): Uint8Array | undefined {

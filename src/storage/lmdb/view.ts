@@ -111,7 +111,7 @@ export class LmdbView {
         const database = this.openDatabase(name)
         if (database === undefined) throw new CorruptionError({ log }, 'its database is missing')
         readBounds(database, log, this.catalog.get(name)?.commitSequence)
-        database.forEach({ from: boundsKey, to: entryKeyRange.to }, () => true)
+        database.peekEach({ from: boundsKey, to: entryKeyRange.to }, () => true)
       } catch (error) {
         throw toCorruptionError(log, error)
       }

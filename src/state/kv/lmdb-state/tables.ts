@@ -99,7 +99,7 @@ export class LmdbTables {
    */
   forEachRow(from: Uint8Array | undefined, visit: (row: Row) => boolean): Uint8Array | undefined {
     return this.#read(() =>
-      this.rows.forEach(toKeyRange({ from }), (key, stored) => {
+      this.rows.peekEach(toKeyRange({ from }), (key, stored) => {
         if (stored === undefined) throw this.#missingRowError(key)
         return visit(this.#decodeRow(key, stored))
       }),

@@ -72,7 +72,7 @@ export function openLmdbState(directory: string): StateOnDisk {
   try {
     const tables = new LmdbTables(
       log,
-      stateDatabaseNames.flatMap((name) => view.openDatabase(name) ?? []),
+      stateDatabaseNames.flatMap((name) => view.findDatabase(name) ?? []),
     )
     return {
       storeId: tables.storeId(),

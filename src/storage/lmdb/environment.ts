@@ -31,6 +31,7 @@ import {
   checkDirectory,
   checkLogName,
   checkStoreOptions,
+  checkSynchronous,
   classifyWriteFailure,
   DiskChangedError,
   hitLikeSystemCall,
@@ -154,6 +155,8 @@ export class LmdbEnvironment {
   readonly observer: StoreObserver | undefined
   /** @internal */
   readonly failpoints: FailpointRegistry | undefined
+  /** @internal */
+  readonly openLogs = new Map<string, { close(): void }>()
   readonly #root: NativeRoot
   readonly #lock: OwnerLock
   readonly #report: BackgroundReporter
@@ -311,11 +314,24 @@ export class LmdbEnvironment {
    * Opens a named database. Returns `undefined` if it does not exist and `create` is false. A newly created
    * database is durable on return.
    *
-   * @throws {InvalidArgumentError} If the name is invalid or 1,024 databases are already open.
+   * @throws {InvalidArgumentError} If the name is invalid or that of a log, or 1,024 databases are already open.
    * @throws {CorruptionError} If the database is lost.
    * @throws {WriteFailedError} If creation fails. If `inDoubt` is set, the environment is poisoned.
    */
   openDatabase(name: string, options: { readonly create: boolean }): LmdbDatabase | undefined {
+    checkLogName(name)
+    this.assertUsable(name, 'open')
+    if (this.catalog.get(name)?.kind === 'log')
+      throw new InvalidArgumentError('name', `"${name}" is a log. Give the database another name`)
+    const found = this.findDatabase(name)
+    if (found !== undefined || !options.create) return found
+    return this.createDatabase(name, () =>
+      this.catalog.set(name, { kind: 'application', hasGarbage: false, commitSequence: 0 }),
+    )
+  }
+
+  /** @internal Opens an existing database, even that of a log. */
+  findDatabase(name: string): LmdbDatabase | undefined {
     checkLogName(name)
     this.assertUsable(name, 'open')
     const cached = this.#databases.get(name)
@@ -330,14 +346,11 @@ export class LmdbEnvironment {
     if (opened !== undefined) return this.#keepOpen(name, this.#wrap(opened))
     if (kind !== undefined && kind !== 'removed log')
       throw new CorruptionError({ log: `${this.directory}#${name}` }, 'its database is missing')
-    if (!options.create) return undefined
-    return this.createDatabase(name, () =>
-      this.catalog.set(name, { kind: 'application', hasGarbage: false, commitSequence: 0 }),
-    )
+    return undefined
   }
 
   /**
-   * Creates and opens a database that {@link openDatabase} has not found. `initialize` runs in the same transaction,
+   * Creates and opens a database that {@link findDatabase} has not found. `initialize` runs in the same transaction,
    * and must add it to the catalog.
    * @internal
    */
@@ -403,6 +416,7 @@ export class LmdbEnvironment {
     const wasOpen = this.#databases.has(name)
     return () => {
       this.#claimed.delete(name)
+      this.openLogs.delete(name)
       if (!wasOpen) this.#closeDatabase(name)
     }
   }
@@ -440,6 +454,7 @@ export class LmdbEnvironment {
    * Runs `work` in a write transaction, which is durable on return. If `work` throws, the transaction is
    * aborted and the error propagates. The staged writes of this environment's logs are committed first.
    *
+   * @throws {InvalidArgumentError} If `work` returns a promise. The transaction is aborted.
    * @throws {WriteFailedError} If the write fails. If `inDoubt` is set, the outcome is unknown and the
    *   environment is poisoned. Otherwise nothing was written.
    */
@@ -456,7 +471,7 @@ export class LmdbEnvironment {
     try {
       this.#commit(share, () => {
         this.#written = new WriteTally()
-        work()
+        checkSynchronous('work', work())
         const { addedBytes } = this.#written
         const priority = addedBytes > 0 ? 'normal' : 'essential'
         const estimate = { ...this.#preallocator.estimate(this.#written), priority } as const
@@ -766,17 +781,31 @@ export class LmdbEnvironment {
   }
 
   /**
-   * Closes the environment and its logs, and releases the owner lock. Commits nothing, so close the logs
-   * first: their pending writes would fail. Idempotent.
+   * Closes the logs that are still open, which flushes them, and then the environment. It releases the owner
+   * lock even if a flush throws. Idempotent.
    *
    * Further calls are rejected immediately, but the file and the lock are kept until the last pin is
    * released, because LMDB would otherwise crash. See {@link closed}.
    *
    * @throws {InvalidArgumentError} If called inside a transaction, where it would deadlock.
+   * @throws {WriteFailedError} If the writes of a log cannot be made durable.
    */
   close(): void {
     if (this.#isClosed) return
     this.#guard.assertOutside('close')
+    const errors: unknown[] = []
+    for (const log of this.openLogs.values())
+      try {
+        log.close()
+      } catch (error) {
+        errors.push(error)
+      }
+    // The observer of a log may have closed the environment meanwhile.
+    if (!this.#isClosed) this.#end()
+    if (errors.length > 0) throw errors[0]
+  }
+
+  #end(): void {
     this.#isClosed = true
     if (!this.isPoisoned)
       bestEffort(

@@ -94,7 +94,7 @@ export class LmdbView {
   }
 
   /** Opens a named database, or returns `undefined` if it does not exist. */
-  openDatabase(name: string): LmdbDatabase | undefined {
+  findDatabase(name: string): LmdbDatabase | undefined {
     const opened = openNamed(this.#root, name)
     return opened && new LmdbDatabase(opened)
   }
@@ -108,7 +108,7 @@ export class LmdbView {
     for (const name of this.catalog.names(({ kind }) => kind === 'removed log')) {
       const log = `${this.directory}#${name}`
       try {
-        const database = this.openDatabase(name)
+        const database = this.findDatabase(name)
         if (database === undefined) throw new CorruptionError({ log }, 'its database is missing')
         readBounds(database, log, this.catalog.get(name)?.commitSequence)
         database.peekEach({ from: boundsKey, to: entryKeyRange.to }, () => true)

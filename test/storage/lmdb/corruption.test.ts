@@ -344,7 +344,7 @@ test('the garbage of a damaged log is left alone, and fails no write of another'
   using environment = LmdbEnvironment.open(directory)
   using other = openLmdbLogIn(environment, 'other', { create: true })
   for (let count = 0; count < 10; count++) other.writeSync([{ kind: 'append', entries: [bytes(needle)] }])
-  expect(environment.openDatabase('log', { create: false })?.count()).toBe(1002)
+  expect(environment.findDatabase('log')?.count()).toBe(1002)
 })
 
 test('verify reads what a removed log has left', async () => {

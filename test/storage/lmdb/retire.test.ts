@@ -126,7 +126,7 @@ describe('removeLmdbLog()', () => {
   test('closes a handle to the database, which LMDB would give to the next log', () => {
     using environment = LmdbEnvironment.open(fastDirectory(), create)
     createLog(environment, 'retired')
-    const handle = environment.openDatabase('retired', { create: false })
+    const handle = environment.findDatabase('retired')
     removeLmdbLog(environment, 'retired')
     using _next = openLmdbLogIn(environment, 'next', create)
     const write = () => environment.transact(() => handle?.put(key, key))

@@ -65,7 +65,6 @@ test('LMDB logs read their staged commits, and share one transaction for them', 
     }
     const flushJournals = () => Promise.all([journals.a.flush(), journals.b.flush()])
     const restart = async (): Promise<void> => {
-      for (const log of opened.values()) log.close()
       opened.clear()
       environment.close()
       environment = LmdbEnvironment.open(environment.directory)
@@ -126,7 +125,7 @@ test('LMDB logs read their staged commits, and share one transaction for them', 
         0,
       )
       // The bounds have a key too.
-      expect(environment.openDatabase(name, { create: false })?.count() ?? 1).toBe(chunks + 1)
+      expect(environment.findDatabase(name)?.count() ?? 1).toBe(chunks + 1)
       expect(observe(open(name))).toEqual(observe(journals[name]))
     }
   })
@@ -136,7 +135,7 @@ test('LMDB logs read their staged commits, and share one transaction for them', 
 test('a long truncation deletes few entries, and later commits delete the rest', () => {
   using environment = openEnvironment()
   using log = openLmdbLogIn(environment, 'log', { create: true })
-  const storedKeys = () => environment.openDatabase('log', { create: false })?.count()
+  const storedKeys = () => environment.findDatabase('log')?.count()
   log.writeSync(append(1000))
   log.writeSync([{ kind: 'replaceSuffix', from: 0, entries: [] }])
   expect(storedKeys()).toBeGreaterThan(900)
@@ -172,7 +171,7 @@ test('a rejected write leaves its group intact, and a failed group is reported o
 test.each<[string, (log: LogStore, environment: LmdbEnvironment) => void, boolean]>([
   ['its log closes', (log) => log.close(), true],
   ['its log crashes', (log) => log.abort(), false],
-  ['the environment closes', (_, environment) => environment.close(), false],
+  ['the environment closes', (_, environment) => environment.close(), true],
   [
     'a transaction of the application follows',
     (log, environment) => [environment.transact(() => undefined), log.abort()],

@@ -130,7 +130,7 @@ export class LmdbBackend implements LogBackend {
   ): LmdbBackend {
     const { name, create } = options
     try {
-      let database = environment.openDatabase(databaseName, { create: false })
+      let database = environment.findDatabase(databaseName)
       const kind = environment.catalog.get(databaseName)?.kind
       if (kind === 'application')
         throw new InvalidArgumentError(

@@ -66,8 +66,8 @@ export function openLmdbLog(directory: string, options: LmdbLogOptions = {}): Lo
 }
 
 /**
- * Opens the log `name` in an environment that several logs may share. The caller owns the environment and
- * must close it after closing the logs. In errors and metrics, the log is called `DIRECTORY#name`.
+ * Opens the log `name` in an environment that several logs may share. Closing the environment closes
+ * the log too. In errors and metrics, the log is called `DIRECTORY#name`.
  *
  * @throws {LogNotFoundError} If the log does not exist and `create` is not set.
  * @throws {LogLockedError} If the log is already open.
@@ -168,7 +168,10 @@ function openIn(
 ): LogStore {
   const failpoints = resolveFailpoints(options.failpoints)
   const backend = openBackend(environment, databaseName, options, onClose)
-  return new StoredLog(backend, { ...options, failpoints }, startedAt, freeBytesReader(environment.directory))
+  const readFreeBytes = freeBytesReader(environment.directory)
+  const log = new StoredLog(backend, { ...options, failpoints }, startedAt, readFreeBytes)
+  environment.openLogs.set(databaseName, log)
+  return log
 }
 
 /** Opens the backend, which owns the database until it ends. */

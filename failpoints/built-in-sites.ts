@@ -175,7 +175,7 @@ export const builtInSites: readonly BuiltInSite[] = [
     'After that flush, before reads use the new generation.',
     inDoubtKept,
   ),
-  site('state.lmdb.remove_generation', `Before a replaced generation is removed. ${staysOnDisk}`, ignored),
+  site('state.lmdb.remove_generation', `Before an unused generation is removed. ${staysOnDisk}`, ignored),
 ]
 
 function engineSites(prefix: string, operations: readonly string[]): BuiltInSite[] {

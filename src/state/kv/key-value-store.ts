@@ -12,6 +12,7 @@ import {
   notify,
   ReadFailedError,
   reportOpenFailure,
+  SnapshotError,
   type StateStats,
   toRecoverableError,
   WriteFailedError,
@@ -38,6 +39,7 @@ import {
 } from './store/options.ts'
 import { PinnedView } from './store/pinned-view.ts'
 import { checkLimit, readMany, readValue, scanState } from './store/reads.ts'
+import { openSource } from './store/restore-source.ts'
 import { StateWriter } from './store/state-writer.ts'
 import { findExpired, StoredExpiries, visibleSize } from './store/stored-expiries.ts'
 import { type WatchEvent, Watchers, type WatchOptions } from './store/watchers.ts'
@@ -122,7 +124,7 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
   #releaseHolds = new AbortController()
   readonly #mutex = new Mutex()
   readonly #watchers = new Watchers((error) => this.#reportReadError(error))
-  /** Views and images, which closing releases. */
+  /** Views, images and the sources of restores, which closing releases. */
   readonly #pins = new Set<{ release(): void }>()
   #backend: StateBackend
   #lifecycle: Lifecycle
@@ -180,8 +182,8 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
   }
 
   /**
-   * Ends all watches, views and snapshots, then flushes and closes the store. It closes the store even if the flush
-   * fails. Idempotent.
+   * Ends all watches, views, snapshots and restores, then flushes and closes the store. It closes the store even
+   * if the flush fails. Idempotent.
    *
    * @throws {WriteFailedError | PoisonedError} If applied batches could not be made durable, now or in the
    *   background. A store whose {@link state} is `failed` has already thrown its error, and closes without one.
@@ -194,10 +196,11 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
     return this.#closing
   }
 
-  /** Closes the store immediately without writing anything, as SIGKILL would. */
+  /** Closes the store immediately without writing anything, as SIGKILL would. Calls in progress reject. */
   abort(): void {
     if (this.state === 'closed') return
     this.#closing ??= Promise.resolve()
+    this.#lifecycle.isAborted = true
     this.#markClosed()
     this.#backend.abort()
   }
@@ -340,21 +343,32 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
 
   /**
    * Atomically and durably replaces the state with a snapshot of either backend. Reads see the old state
-   * until then, and it remains active if the call fails.
+   * until then, and it remains active if the call fails. A call that fails also closes `data`.
    *
-   * @throws {SnapshotError} `corrupt`, `incomplete`, or `mismatch` if the snapshot was not taken at `at`.
+   * @throws {SnapshotError} `corrupt` or `incomplete`. `mismatch` if the snapshot was not taken at `at`, or if
+   *   the state belongs to a replica and has applied a later index.
    * @throws {FormatVersionError} If the snapshot has another format version.
    * @throws {WriteFailedError} If `inDoubt` is set, the store fails, and either state may survive.
    */
   async restore(data: MachineSnapshot['data'], at: StatePosition): Promise<void> {
-    this.#lifecycle.assertOpen('restore')
-    checkPosition('at', at)
-    const position = { index: at.index, term: at.term, time: at.time, revision: at.revision }
-    await this.#exclusive('restore', 'state_restore', async () => {
-      this.#writer.hitNeverInDoubt('state.install.build', 'install')
-      const builder = await buildState(this.#backend, whileOpen(this.#lifecycle, 'restore', data), position)
-      await this.#writer.replace(builder, 'install')
-    })
+    const source = openSource(data)
+    this.#pins.add(source)
+    try {
+      this.#lifecycle.assertOpen('restore')
+      checkPosition('at', at)
+      const position = { index: at.index, term: at.term, time: at.time, revision: at.revision }
+      await this.#exclusive('restore', 'state_restore', async () => {
+        if (this.#isOwned) checkNotBackward(position, this.#backend.applied)
+        this.#writer.hitNeverInDoubt('state.install.build', 'install')
+        const chunks = whileValid(source, () => this.#lifecycle.assertOpen('restore'))
+        await this.#writer.replace(await buildState(this.#backend, chunks, position), 'install')
+      })
+    } catch (error) {
+      source.release()
+      throw error
+    } finally {
+      this.#pins.delete(source)
+    }
   }
 
   /** Makes all applied batches durable and returns the durable position. */
@@ -373,14 +387,14 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
   /**
    * Atomically and durably returns the store to its initial empty state.
    *
-   * @throws {IdentityMismatchError} If a replica has opened the store.
+   * @throws {IdentityMismatchError} If the state belongs to a replica.
    */
   reset(): Promise<void> {
     return this.#exclusive('reset', 'state_reset', async () => {
-      if (this.#owner !== undefined)
+      if (this.#isOwned)
         throw new IdentityMismatchError(
           `state machine "${this.name}"`,
-          'a replica is using it. Propose deletions instead',
+          'it belongs to a replica. Propose deletions instead',
         )
       await this.#writer.replace(await buildEmptyState(this.#backend), 'reset')
     })
@@ -418,6 +432,11 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
     return this.close()
   }
 
+  /** Whether a log may be purged through the applied position, even if no replica has opened the store now. */
+  get #isOwned(): boolean {
+    return this.#owner !== undefined || this.#backend.storeId !== ''
+  }
+
   async #apply(commands: readonly BatchCommand[], through: StatePosition): Promise<readonly ApplyResult[]> {
     const results = await this.#writer.apply(commands, through)
     this.#scheduleCollection(collectAfterMs)
@@ -452,7 +471,8 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
 
   /** Starts over with a new backend, so that nothing in memory survives a failure. */
   async #renew(): Promise<void> {
-    await Promise.allSettled([this.#opening, this.#closing])
+    // Calls that were queued before an abort must not run on the new backend.
+    await Promise.allSettled([this.#opening, this.#closing, this.#mutex.idle()])
     this.#backend = this.#createBackend()
     this.#lifecycle = new Lifecycle(this.name)
     this.#writer = new StateWriter(this.#backend, this.#settings, this.#lifecycle, this.#watchers)
@@ -544,8 +564,13 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
     const lifecycle = this.#lifecycle
     const pin = this.#reporting(() => this.#backend.pin())
     this.#pins.add(pin)
-    const iterate = (): AsyncIterator<Uint8Array> =>
-      this.#reportingErrors(whileOpen(lifecycle, 'read a snapshot', encode(this.name, pin)))
+    const assertPinned = (): void => {
+      lifecycle.assertOpen('read a snapshot')
+      if (this.#pins.has(pin)) return
+      const message = 'Cannot read the snapshot: it was released. Call release() only after the last chunk'
+      throw new SnapshotError({ snapshot: undefined, kind: 'closed' }, message)
+    }
+    const iterate = () => this.#handOut(whileValid(encode(this.name, pin), assertPinned))
     const release = (): void => {
       this.#pins.delete(pin)
       pin.release()
@@ -558,9 +583,10 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
     }
   }
 
-  async *#reportingErrors(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array, void, undefined> {
+  async *#handOut(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array, void, undefined> {
     try {
-      yield* chunks
+      // The encoder reuses its buffer, whereas a stream keeps each chunk after it has requested the next.
+      for await (const chunk of chunks) yield Buffer.from(chunk)
     } catch (error) {
       this.#reportReadError(error)
       throw error
@@ -633,19 +659,15 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
   }
 }
 
-/** Passes `chunks` through, so that closing the store interrupts a long transfer with the usual error. */
-async function* whileOpen(
-  lifecycle: Lifecycle,
-  operation: string,
-  chunks: MachineSnapshot['data'],
-): AsyncIterable<Uint8Array> {
+/** Passes `chunks` through until `check` throws, so that a close interrupts a transfer with the usual error. */
+async function* whileValid(chunks: AsyncIterable<Uint8Array>, check: () => void): AsyncIterable<Uint8Array> {
   try {
     for await (const chunk of chunks) {
-      lifecycle.assertOpen(operation)
+      check()
       yield chunk
     }
   } catch (error) {
-    lifecycle.assertOpen(operation)
+    check()
     throw error
   }
 }
@@ -683,6 +705,14 @@ async function buildEmptyState(backend: StateBackend): Promise<StateBuilder> {
     await builder.discard()
     throw error
   }
+}
+
+function checkNotBackward({ index }: StatePosition, applied: AppliedState): void {
+  if (index >= applied.index) return
+  const message =
+    `Cannot restore the snapshot at index ${index}: the state has applied index ${applied.index}, and its log ` +
+    'may be purged that far. The state is unchanged. Skip this snapshot'
+  throw new SnapshotError({ snapshot: undefined, kind: 'mismatch' }, message)
 }
 
 function checkSamePosition(found: AppliedState, expected: StatePosition): void {

@@ -96,8 +96,9 @@ export interface ExpiryView {
 export interface StateSnapshot extends MachineSnapshot {
   readonly at: AppliedState
   /**
-   * Iterable repeatedly and concurrently until `release`, with the same bytes each time. Each chunk is valid
-   * until the next is requested. The iteration throws `CorruptionError` before its end if the state is corrupt.
+   * Iterable repeatedly and concurrently until `release`, with the same bytes each time. The chunks belong
+   * to the caller. The iteration throws `CorruptionError` before its end if the state is corrupt, and
+   * `SnapshotError` after `release`.
    */
   readonly data: AsyncIterable<Uint8Array>
   readonly isRepeatable: true

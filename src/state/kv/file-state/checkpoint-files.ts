@@ -75,6 +75,7 @@ export class CheckpointFiles {
    * @throws The abort reason of `signal`, or a file system error.
    */
   async write(state: MemoryState, signal: AbortSignal): Promise<Checkpoint> {
+    signal.throwIfAborted()
     assertSpace(this.#directory, state.counts.bytes)
     const number = ++this.#lastNumber
     const file = new GrowingFile(this.#filePath(number))

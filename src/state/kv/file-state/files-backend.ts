@@ -197,7 +197,10 @@ export class FilesBackend implements StateBackend {
         this.#state = state
         this.#durable = state.applied
       },
-      remove: (checkpoint) => this.#checkpoints.remove(checkpoint),
+      remove: (checkpoint) => {
+        // After an abort, the name may belong to the directory's next owner.
+        if (this.#isOpen) this.#checkpoints.remove(checkpoint)
+      },
     })
   }
 

@@ -5,7 +5,7 @@
  */
 
 import type { Path } from '../../../base/files/index.ts'
-import { CorruptionError, WriteFailedError } from '../../../base/index.ts'
+import { ClosedError, CorruptionError, WriteFailedError } from '../../../base/index.ts'
 import type {
   BackendRecovery,
   ExpiryRange,
@@ -152,6 +152,7 @@ export class BufferedBackend implements StateBackend {
       finish: (applied) => builder.finish(applied),
       publish: async () => {
         await this.#inFlight
+        if (this.#isClosed) throw new ClosedError('store', this.name, { operation: 'replace the state' })
         builder.publish()
         this.#resetToDisk()
       },

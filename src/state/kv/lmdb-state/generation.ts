@@ -210,11 +210,13 @@ export class LmdbGeneration {
   }
 
   /** Removes the generation's files. The generation must be closed. */
-  async remove(): Promise<void> {
+  async remove(isAborted: () => boolean): Promise<void> {
+    // After an abort, the name may belong to the directory's next owner, whose recovery removes leftovers.
+    if (isAborted()) return
     const directory = new Path(this.environment.directory)
     // Unlinking a large file would block the event loop.
     await rm(directory.join('data.mdb').absolute, { force: true })
-    removeGeneration(directory)
+    if (!isAborted()) removeGeneration(directory)
   }
 
   /** Commits `work`, which writes the metadata and rows with an estimated size of `rowBytes`. */

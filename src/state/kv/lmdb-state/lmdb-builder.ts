@@ -16,6 +16,8 @@ const rowsPerTransaction = 1000
 
 interface BuilderContext extends GenerationContext {
   readonly storeId: string
+  /** Closes and removes the generation. */
+  readonly retire: () => Promise<void>
 }
 
 export class LmdbBuilder implements DiskBuilder {
@@ -62,8 +64,7 @@ export class LmdbBuilder implements DiskBuilder {
   async discard(): Promise<void> {
     if (this.#isPublished) return
     this.#isPublished = true
-    await this.#generation.close()
-    await this.#generation.remove()
+    await this.#context.retire()
   }
 
   #beforeCommitPoint(body: () => void): void {

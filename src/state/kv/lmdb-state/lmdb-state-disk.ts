@@ -45,7 +45,8 @@ export class LmdbStateDisk implements StateDisk {
   #lock: OwnerLock | undefined
   #closing: AbortSignal | undefined
   #lastNumber = 0
-  /** Removals of replaced generations that are still in progress. */
+  #isAborted = false
+  /** Removals of replaced and discarded generations that are still in progress. */
   readonly #removals = new Set<Promise<void>>()
 
   constructor(context: GenerationContext) {
@@ -115,7 +116,8 @@ export class LmdbStateDisk implements StateDisk {
   build(): LmdbBuilder {
     const storeId = this.#storeId
     const generation = this.#track(LmdbGeneration.create(this.#context, ++this.#lastNumber, storeId))
-    return new LmdbBuilder({ ...this.#context, storeId }, generation, () => this.#activate(generation))
+    const context = { ...this.#context, storeId, retire: () => this.#retire(generation) }
+    return new LmdbBuilder(context, generation, () => this.#activate(generation))
   }
 
   sizeBytes(): number {
@@ -129,6 +131,7 @@ export class LmdbStateDisk implements StateDisk {
   }
 
   abort(): Promise<unknown> {
+    this.#isAborted = true
     const generations = [...this.#openGenerations]
     for (const generation of generations) generation.abort()
     this.#lock?.release()
@@ -188,19 +191,22 @@ export class LmdbStateDisk implements StateDisk {
   #activate(generation: LmdbGeneration): void {
     const old = this.#generation
     this.#generation = generation
-    if (old === undefined) return
-    const removal = this.#remove(old)
+    if (old !== undefined) void this.#retire(old)
+  }
+
+  #retire(generation: LmdbGeneration): Promise<void> {
+    const removal = this.#remove(generation)
     this.#removals.add(removal)
-    void removal.finally(() => this.#removals.delete(removal))
+    return removal.finally(() => this.#removals.delete(removal))
   }
 
   async #remove(old: LmdbGeneration): Promise<void> {
     await old.close()
     try {
       hitLikeSystemCall(this.#context.failpoints, 'state.lmdb.remove_generation')
-      await old.remove()
+      await old.remove(() => this.#isAborted)
     } catch (error) {
-      // CURRENT no longer references the generation, so the next open removes it.
+      // CURRENT does not reference the generation, so the next open removes it.
       this.#context.report('clean_up', error)
     }
   }

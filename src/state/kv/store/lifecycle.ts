@@ -4,6 +4,8 @@ import { NotServingError } from '../errors.ts'
 import type { StateMachineState } from '../types.ts'
 
 export class Lifecycle {
+  /** Unlike a close, an abort does not make the writes in progress durable. */
+  isAborted = false
   readonly #name: string
   #state: StateMachineState = 'created'
   #failure: unknown

@@ -88,6 +88,7 @@ export class StateWriter {
       if (!(error instanceof WriteFailedError) || error.inDoubt) this.#fail(error)
       throw error
     }
+    if (this.#lifecycle.isAborted) throw this.#lifecycle.unavailableError('write')
   }
 
   hitNeverInDoubt(site: string, operation: string): void {

@@ -219,6 +219,8 @@ test.each(['close', 'abort'] as const)('%s() aborts a checkpoint in progress', a
   await applyCommands(backend, [put('a', '1')])
   await backend.flush()
   const checkpoint = expect(backend.checkpoint()).rejects.toMatchObject({ code: 'HOLDFAST_CLOSED' })
+  // The file is created before the first asynchronous I/O.
+  while (checkpointsIn(directory).length === 0) await Promise.resolve()
   await backend[end]()
   await checkpoint
   const { backend: reopened, recovery } = await openBackend(directory)

@@ -46,7 +46,11 @@ test.each<[string, Fill]>([
 test('finish() fails if an iterator delivers data after the end', async () => {
   const { store, names } = createFixture()
   const writer = store.create(first)
-  void pipeline(['a', 'b'].values(), writer).catch(() => undefined)
+  async function* late() {
+    await once(writer, 'finish')
+    yield 'a'
+  }
+  void pipeline(late(), writer).catch(() => undefined)
   await expect(writer.finish()).rejects.toMatchObject({ cause: { code: 'ERR_STREAM_WRITE_AFTER_END' } })
   expect(names()).toEqual([])
 })

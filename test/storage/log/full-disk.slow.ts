@@ -67,7 +67,7 @@ test.skipIf(!canMount())(
   'without inodes, 200 groups compact or are refused, and vote after each restart (needs permission to mount)',
   async () => {
     const volume = mountTmpfs(temporaryDirectory(), 64)
-    const compact = (paxos: PaxosStorage, index: number, bytes: number) =>
+    const compact = (paxos: PaxosStorage<unknown>, index: number, bytes: number) =>
       paxos.batch(() =>
         paxos.writeAtomically([
           { kind: 'setDecidedIdx', index },

@@ -64,7 +64,7 @@ test('unlinkFile() truncates a large file in steps, unless it is pinned or has a
   expect([read(), linked()]).toEqual([bytes, bytes])
 })
 
-test('removeFile() leaves two files to the background in each turn of the event loop', async () => {
+test('removeFile() frees two files in steps for each turn of the event loop', async () => {
   needs('POSIX rules for deleting and renaming open files')
   const disk = new SimulatedDisk()
   disk.onCall = ({ syscall }) => (syscall === 'fsync' ? { kind: 'hang' } : undefined)
@@ -80,4 +80,13 @@ test('removeFile() leaves two files to the background in each turn of the event 
   disk.resume()
   await disk.idle()
   expect([disk.openFiles, disk.usedBytes]).toEqual([0, 0])
+})
+
+test('removeFile() leaves nothing of a small file to the event loop', () => {
+  const path = join(temporaryDirectory(), 'file')
+  writeFileSync(path, 'x')
+  const requests = () => process.getActiveResourcesInfo().filter((name) => name.startsWith('FSReq')).length
+  const before = requests()
+  removeFile(new Path(path))
+  expect(requests()).toBe(before)
 })

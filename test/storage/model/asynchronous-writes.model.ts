@@ -91,7 +91,13 @@ test('write and defer never flush or fill a file on the event loop, except to en
       log.close()
     },
   )
-  await fc.assert(property, propertyParameters(10))
+  // Finds 'the reserve flushes the value files on the event loop'.
+  const growsBehindValue = (['value', 'newKeys'] as const).map((kind) => ({
+    kind,
+    bytes: 5000,
+    pause: 'none' as const,
+  }))
+  await fc.assert(property, propertyParameters(10, [[0, 4096, growsBehindValue]]))
 })
 
 test('ordinary Raft and Paxos writes never flush on the event loop', async () => {

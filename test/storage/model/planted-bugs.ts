@@ -7,7 +7,6 @@ import type { ModelBugs } from '../../support/model-bugs.ts'
 const log = ['stores', 'the log matches'] as const
 const raft = ['stores', 'the Raft storage matches'] as const
 const eventLoop = ['asynchronous-writes', 'write and defer never flush'] as const
-const readOnlyBatch = ['asynchronous-writes', 'Paxos acknowledges'] as const
 const paxos = ['stores', 'the Paxos storage matches'] as const
 const durable = ['asynchronous-writes', 'durable entry survives'] as const
 const lmdbLog = ['lmdb-log', 'read their staged commits'] as const
@@ -139,7 +138,7 @@ export const plantedBugs: ModelBugs = {
   ],
   'purged prefix not skipped': [raft, 'src/storage/raft/raft-state.ts', 'skipPurged(state, batch)', 'batch'],
   'repeated flush does not wait': [
-    readOnlyBatch,
+    ['asynchronous-writes', 'Raft acknowledges'],
     'src/storage/log/stored-log.ts',
     'if (this.#isDurable) return\n',
     'if (this.flushedCount === this.#reporter.stagedCount) return\nthis.flushedCount = this.#reporter.stagedCount\n',

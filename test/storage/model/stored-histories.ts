@@ -31,12 +31,15 @@ export const logHistories: Histories = {
   'the flush of a close fails': {
     steps: [defer(set('b', 'v1.0:16')), fails(/fsync .*segment/), reopen],
   },
-  'it is killed while it replaces a large value': {
+  'a flush fails while it replaces a large value': {
     steps: repeat(4, (at) => [
       writeSync(set('b', `v${at}.0:${5000 + at}`)),
+      fails(/fsync .*segment/),
       writeSync(set('b', `v${at}.1:16`)),
-      { kind: 'kill', before: /fsync .*segment/ },
     ]),
+  },
+  'it is killed before a flush, and the power fails later': {
+    steps: [writeSync(append('v1.0:16')), { kind: 'kill', before: /fsync .*segment/ }, call('stats')],
   },
   'a flush fails while a blocking write overlaps an asynchronous one': {
     delayTicks: 1,

@@ -64,9 +64,14 @@ export class SnapshotWriter extends Writable {
     })
     // Node only emits the error of a write after the end, although the snapshot then lacks that chunk.
     this.on('error', (error) => this.destroy(error))
-    this.on('pipe', (source) => this.#sources.add(source.once('end', () => this.#sources.delete(source))))
+    this.on('pipe', (source) => {
+      // A stream that has already been read, as in a retry, would look like an empty source.
+      if (source.readableEnded && source.readableDidRead)
+        this.#fail(this.#sourceError('has already been read'))
+      this.#sources.add(source.once('end', () => this.#sources.delete(source)))
+    })
     // Node also unpipes when this stream ends, which cuts the source off.
-    this.on('unpipe', (source) => this.writableEnded || this.#sources.delete(source))
+    this.on('unpipe', (source) => this.writableEnded || source.destroyed || this.#sources.delete(source))
   }
 
   /** ID under which the snapshot will be published. */
@@ -93,9 +98,10 @@ export class SnapshotWriter extends Writable {
    *
    * @throws {WriteFailedError} If a write or flush fails. Free space or replace the disk, then create a new
    *   snapshot.
-   * @throws {InvalidArgumentError} If a piped source has not ended, or has failed. The snapshot is discarded.
-   * @throws {SnapshotError} With kind `closed` if the snapshot was aborted, data was written after its end,
-   *   or the store was closed.
+   * @throws {InvalidArgumentError} If a piped source has not ended, or has failed. A listener for `drain` counts
+   *   as such a source until `end` is called. The snapshot is discarded.
+   * @throws {SnapshotError} With kind `closed` if the snapshot was aborted, the store was closed, or data was
+   *   written between its end and its publication.
    */
   finish(): Promise<SnapshotInfo> {
     this.#finishing ??= this.#finish()
@@ -167,11 +173,10 @@ export class SnapshotWriter extends Writable {
   async #finish(): Promise<SnapshotInfo> {
     try {
       if (this.destroyed) throw snapshotAborted(this.id)
-      if ([...this.#sources].some((source) => !source.readableEnded))
-        throw new InvalidArgumentError(
-          'source',
-          `Cannot finish snapshot ${this.id}: a piped source has not ended. Create a new snapshot, and await pipeline(source, writer) before finish()`,
-        )
+      // An iterator or a Web stream emits no `pipe`, but it listens for `drain` until it has ended.
+      const hasProducer = !this.writableEnded && this.listenerCount('drain') > 0
+      if (hasProducer || [...this.#sources].some((source) => !source.readableEnded))
+        throw this.#sourceError('has not ended')
       if (!this.writableEnded) this.end()
       await finished(this, { readable: false })
       const info = await this.#publish()
@@ -182,6 +187,14 @@ export class SnapshotWriter extends Writable {
       await this.#ended
       throw failure
     }
+  }
+
+  #sourceError(problem: string): InvalidArgumentError {
+    return new InvalidArgumentError(
+      'source',
+      `Cannot finish snapshot ${this.id}: a source ${problem}. Create a new snapshot, and before finish(), await ` +
+        'pipeline(source, writer) or call end()',
+    )
   }
 
   async #publish(): Promise<SnapshotInfo> {

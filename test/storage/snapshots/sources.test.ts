@@ -1,6 +1,6 @@
 /** A snapshot is published only with all the data of its sources. */
 import { once } from 'node:events'
-import { PassThrough, Readable } from 'node:stream'
+import { PassThrough, Readable, Writable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import { expect, test } from 'vitest'
 import type { SnapshotWriter } from '../../../src/storage/snapshots/index.ts'
@@ -10,6 +10,10 @@ type Fill = (writer: SnapshotWriter) => unknown
 
 const first = { index: 1, term: 1 }
 const whole = () => Readable.from(['a', 'b'])
+
+async function* stalled() {
+  yield await new Promise<string>(() => undefined)
+}
 
 /** Pipes a source that delivers `a` and then stalls. */
 async function pipeStalled(writer: SnapshotWriter): Promise<PassThrough> {
@@ -22,6 +26,23 @@ async function pipeStalled(writer: SnapshotWriter): Promise<PassThrough> {
 test.each<[string, Fill]>([
   ['pipe() that nothing awaits', (writer) => void whole().pipe(writer)],
   ['a pipeline that nothing awaits', (writer) => void pipeline(whole(), writer).catch(() => undefined)],
+  ['an iterator that nothing awaits', (writer) => void pipeline(stalled(), writer).catch(() => undefined)],
+  [
+    'a Web stream that nothing awaits',
+    (writer) => void new ReadableStream().pipeTo(Writable.toWeb(writer)).catch(() => undefined),
+  ],
+  [
+    'a stream that has already been read',
+    async (writer) => {
+      const source = whole()
+      await source.toArray()
+      source.pipe(writer)
+    },
+  ],
+  [
+    'a source that was destroyed and unpiped',
+    async (writer) => (await pipeStalled(writer)).destroy().unpipe(writer),
+  ],
   ['a source that was destroyed', async (writer) => (await pipeStalled(writer)).destroy()],
   [
     'a source that end() has cut off',
@@ -43,14 +64,10 @@ test.each<[string, Fill]>([
   expect(names()).toEqual([])
 })
 
-test('finish() fails if an iterator delivers data after the end', async () => {
+test('finish() fails if a loop delivers data after the end', async () => {
   const { store, names } = createFixture()
   const writer = store.create(first)
-  async function* late() {
-    await once(writer, 'finish')
-    yield 'a'
-  }
-  void pipeline(late(), writer).catch(() => undefined)
+  writer.once('finish', () => writer.write('a'))
   await expect(writer.finish()).rejects.toMatchObject({ cause: { code: 'ERR_STREAM_WRITE_AFTER_END' } })
   expect(names()).toEqual([])
 })
@@ -59,6 +76,12 @@ test.each<[string, Fill]>([
   ['write() without end()', (writer) => writer.write('ab')],
   ['a pipeline from a stream', (writer) => pipeline(whole(), writer)],
   ['a pipeline from an iterator', (writer) => pipeline(['a', 'b'].values(), writer)],
+  [
+    'an iterator that leaves the writer open',
+    (writer) => pipeline(['a', 'b'].values(), writer, { end: false }),
+  ],
+  ['a Web stream', (writer) => Readable.toWeb(whole()).pipeTo(Writable.toWeb(writer))],
+  ['end() with a listener for drain', (writer) => writer.on('drain', () => undefined).end('ab')],
   ['pipe() until the writer has finished', (writer) => once(whole().pipe(writer), 'finish')],
   [
     'two sources in turn',

@@ -145,6 +145,7 @@ export class DirectoryBackend {
     // may have left directories behind. The flushes above have made those removals durable too. Their
     // failures have already been reported, and must not fail this call.
     await Promise.allSettled(leftovers.map(async (name) => await finishRemoval(directory, name)))
+    assertOpen()
   }
 
   /** Pins the data, so that it stays readable if the snapshot is removed. */

@@ -11,6 +11,7 @@ import type { FailpointRegistry } from '../../../failpoints/index.ts'
 import { SimulatedDisk } from '../../base/disk/index.ts'
 import { type FileSystemOptions, Path } from '../../base/files/index.ts'
 import {
+  ClosedError,
   checkDirectory,
   checkIndex,
   checkOptions,
@@ -88,6 +89,8 @@ export interface SnapshotLog {
 interface SnapshotOwner extends Instruments {
   readonly id: string
   readonly name: string
+  /** Throws `ClosedError` once the log is closed. */
+  readonly nextIndex: number
 }
 
 const optionNames = ['name', 'observer', 'failpoints', 'fileSystem']
@@ -113,6 +116,7 @@ export class SnapshotStore {
   readonly #backend: DirectoryBackend
   readonly #context: SnapshotContext
   readonly #isView: boolean
+  #owner: SnapshotOwner | undefined
   /** Open writers and readers. */
   readonly #streams = new Set<SnapshotWriter | SnapshotReader>()
   /** IDs of snapshots that are being removed, or whose publication is not known to be durable. */
@@ -212,6 +216,7 @@ export class SnapshotStore {
       throw error
     }
     this.#context.attachLog(owner)
+    this.#owner = owner
     this.#log = log
   }
 
@@ -255,7 +260,7 @@ export class SnapshotStore {
         sha256,
         stage,
         flushParents,
-        assertOpen: () => this.#assertOpen('finish a snapshot'),
+        assertOpen: () => this.#assertWritable('finish a snapshot'),
         hiddenIds: this.#hiddenIds,
       }
       return this.#track(new SnapshotWriter(deps))
@@ -473,9 +478,15 @@ export class SnapshotStore {
     if (this.#isClosed) throw snapshotsClosed(this.#context.name, operation)
   }
 
-  /** A view has neither the owner's lock nor its log, so it cannot know which snapshots are needed. */
   #assertWritable(operation: string): void {
+    // The log's lock protects the snapshots too. The log can end without its storage, as with its environment.
+    try {
+      void this.#owner?.nextIndex
+    } catch (error) {
+      if (error instanceof ClosedError) this.close()
+    }
     this.#assertOpen(operation)
+    // A view has neither the owner's lock nor its log, so it cannot know which snapshots are needed.
     if (!this.#isView) return
     const message = `Cannot ${operation}: "${this.#context.name}" is a read-only view. Use the store of its owner`
     throw new InvalidArgumentError('operation', message)
@@ -554,7 +565,7 @@ export class SnapshotStore {
     try {
       // The decision rests on the visible log. A crash could revert it to a state that needs these snapshots.
       await this.#log.flush()
-      await this.#backend.remove(ids, () => this.#assertOpen('remove a snapshot'))
+      await this.#backend.remove(ids, () => this.#assertWritable('remove a snapshot'))
     } catch (error) {
       const failure = this.#context.asWriteFailure('remove a snapshot', error)
       this.#context.reportFailure(failure)

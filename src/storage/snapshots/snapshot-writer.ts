@@ -21,7 +21,7 @@ interface SnapshotWriterDeps {
   readonly stage: () => StagedDirectory
   /** Makes the path of the store's directory durable. */
   readonly flushParents: () => Promise<void> | undefined
-  /** Throws if the store has been closed. */
+  /** Throws if the store or its log has been closed. */
   readonly assertOpen: () => void
   /** IDs that the store must hide because their publication is not known to be durable. */
   readonly hiddenIds: Set<string>
@@ -214,6 +214,7 @@ export class SnapshotWriter extends Writable {
     // Do not await between this check and the rename: once the store closes, the directory may have a new
     // owner.
     if (this.destroyed) throw snapshotAborted(this.id)
+    this.#deps.assertOpen()
     hiddenIds.add(this.id)
     this.#staged.publish()
     try {

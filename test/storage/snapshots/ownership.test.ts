@@ -2,6 +2,8 @@
 import { expect, test } from 'vitest'
 import { SimulatedDisk } from '../../../src/base/disk/index.ts'
 import { InvalidArgumentError } from '../../../src/base/index.ts'
+import { MemoryLog } from '../../../src/storage/log/index.ts'
+import { RaftStorage } from '../../../src/storage/raft/index.ts'
 import { SnapshotStore } from '../../../src/storage/snapshots/index.ts'
 import { createFixture, writeSnapshot } from './fixtures.ts'
 
@@ -16,9 +18,29 @@ test('a view reads, but neither creates nor removes a snapshot', async () => {
   expect(await store.retain(1)).toBe(1)
 })
 
-test.each<[string, (store: SnapshotStore) => Promise<unknown>]>([
-  ['finish()', (store) => writeSnapshot(store, { index: 3 })],
-  ['retain()', (store) => store.retain(1)],
+const finish = (store: SnapshotStore) => writeSnapshot(store, { index: 3 })
+const retain = (store: SnapshotStore) => store.retain(1)
+
+test.each([
+  ['finish()', finish],
+  ['retain()', retain],
+])('%s leaves the published snapshots alone once their log is closed', async (_, call) => {
+  const disk = new SimulatedDisk()
+  const [log, snapshots] = [new MemoryLog(), SnapshotStore.open('/snapshots', { fileSystem: disk })]
+  using storage = new RaftStorage({ log, snapshots })
+  const entries = [1, 2].map((index) => ({ index, term: 1, kind: 'noop' }) as const)
+  storage.saveSync({ hardState: { currentTerm: 1, votedFor: 1 }, entries })
+  for (const index of [1, 2]) await writeSnapshot(snapshots, { index })
+  const names = disk.readdirSync('/snapshots')
+  const running = call(snapshots)
+  log.close()
+  await expect(running).rejects.toMatchObject({ kind: 'closed' })
+  expect(disk.readdirSync('/snapshots')).toEqual(names)
+})
+
+test.each([
+  ['finish()', finish],
+  ['retain()', retain],
 ])('%s neither deletes a file nor succeeds after a close during any of its flushes', async (_, call) => {
   for (let heldFlush = 1; ; heldFlush++) {
     const disk = new SimulatedDisk()

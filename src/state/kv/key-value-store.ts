@@ -6,8 +6,10 @@ import {
   type CloseEvent,
   CorruptionError,
   checkBoolean,
+  checkFields,
   checkOptions,
   IdentityMismatchError,
+  invalidArgument,
   messageOf,
   notify,
   ReadFailedError,
@@ -100,6 +102,9 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
    */
   readonly disk: MachineDisk = {
     open: async (owner) => {
+      checkFields('owner', owner, ['storeId', 'onCorrupt'])
+      if (typeof owner.storeId !== 'string' || owner.storeId === '')
+        throw invalidArgument('owner.storeId', "the log's id", owner.storeId)
       if (this.#owner !== undefined && (this.state === 'closed' || this.state === 'created'))
         await this.#renew()
       this.#owner = owner

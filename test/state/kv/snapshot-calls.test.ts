@@ -5,7 +5,7 @@ import { buffer } from 'node:stream/consumers'
 import { describe, expect, test } from 'vitest'
 import { FailpointRegistry } from '../../../failpoints/index.ts'
 import { ClosedError, IdentityMismatchError } from '../../../src/base/index.ts'
-import type { KeyValueStore } from '../../../src/state/kv/index.ts'
+import { FileStateMachine, type KeyValueStore } from '../../../src/state/kv/index.ts'
 import { fastDirectory } from '../../support/temporary-directory.ts'
 import { backends, fileAdapter, lmdbAdapter, startStore } from './adapters.ts'
 import { bytes, put } from './file-state/fixtures.ts'
@@ -44,6 +44,23 @@ describe.each(backends)('$name', (adapter) => {
     await store.execute([put('a', 'later')])
     await store.restore(chunks, at)
     expect(store.get(bytes('a'))?.value).toHaveLength(600_000)
+  })
+
+  test('a restore refuses data that is not a sequence of chunks', async () => {
+    await using store = await start()
+    const { at, image } = await imageAt(1)
+    for (const data of [image, ['text'], Promise.resolve([image]), undefined])
+      await expect(store.restore(data as never, at)).rejects.toMatchObject({ argument: 'data' })
+    await store.restore([image], at)
+  })
+
+  test('a source that fails before its first read fails only the restore', async () => {
+    await using store = await start()
+    await store.execute([put('a', 'b')])
+    const earlier = store.flush()
+    const source = new PassThrough().destroy(new Error('reset by the peer'))
+    await expect(store.restore(source, position(9))).rejects.toThrow('reset by the peer')
+    await earlier
   })
 
   test('a snapshot cannot be read after its release', async () => {
@@ -141,4 +158,13 @@ describe.each(backends)('$name', (adapter) => {
     expect(readdirSync(directory)).toEqual(names)
     expect((await start(directory)).applied().index).toBe(0)
   })
+})
+
+test('disk.open() refuses an invalid owner before it creates anything', async () => {
+  const directory = fastDirectory()
+  await using store = new FileStateMachine(directory)
+  for (const invalid of ['node', {}, { storeID: 'node' }, { ...owner, observer: {} }])
+    await expect(store.disk.open(invalid as never)).rejects.toMatchObject({ name: 'InvalidArgumentError' })
+  expect(readdirSync(directory)).toEqual([])
+  await store.disk.open(owner)
 })

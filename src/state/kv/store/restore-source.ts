@@ -1,19 +1,33 @@
 /** The data of a restore, which the store can abandon while it waits for a stalled peer. */
 import type { Readable } from 'node:stream'
+import { isUint8Array } from 'node:util/types'
+import { invalidArgument } from '../../../base/index.ts'
 import type { MachineSnapshot } from '../../index.ts'
 
 /** `release` fails the current and all later reads, and closes `data` without waiting for it. */
 export function openSource(data: MachineSnapshot['data']): AsyncIterable<Uint8Array> & { release(): void } {
-  const chunks = Symbol.asyncIterator in data ? data[Symbol.asyncIterator]() : data[Symbol.iterator]()
+  const stream: Partial<Readable> = Object(data)
+  const chunks = (stream[Symbol.asyncIterator] ?? Object(data)[Symbol.iterator])?.call(data)
+  // The iterator of a Node stream reports an earlier error too, but listens only from the first read on.
+  stream.on?.('error', () => undefined)
   const released = new AbortController()
+  const read = async (): Promise<IteratorResult<Uint8Array>> => {
+    const result = await chunks?.next()
+    if (result?.done || isUint8Array(result?.value)) return result
+    throw invalidArgument(
+      'data',
+      'a stream or an iterable of Uint8Array chunks, such as [buffer]',
+      result?.value ?? data,
+    )
+  }
   const next = () =>
     new Promise<IteratorResult<Uint8Array>>((resolve, reject) => {
       released.signal.throwIfAborted()
       released.signal.onabort = reject
-      Promise.resolve(chunks.next()).then(resolve, reject)
+      read().then(resolve, reject)
     })
   // The iterator of a Node stream does not close it before the first read, nor during a stalled one.
-  const close = async () => (data as Partial<Readable>).destroy?.() ?? (await chunks.return?.())
+  const close = async () => stream.destroy?.() ?? (await chunks?.return?.())
   const release = (): void => {
     // The caller gets the error that ended the restore, and not that of the cleanup.
     if (!released.signal.aborted) close().catch(() => undefined)

@@ -412,6 +412,8 @@ export class PaxosStorage<T, S = unknown> {
     try {
       const result = work()
       if (!isThenable(result)) return result
+      // The rest of the callback may still fail, which must not end the process.
+      Promise.resolve(result).catch(() => undefined)
       throw refuse(
         'Invalid batch callback: it returned a promise, but a batch ends when its callback returns. Use a synchronous function',
       )

@@ -413,3 +413,9 @@ describe('in a shared journal, while the flush of another log delays the rejecti
     await Promise.all([unrelated, storage.batch(() => undefined)])
   })
 })
+
+test('an asynchronous batch callback is refused, and its own failure is not left unhandled', async () => {
+  using storage = new PaxosStorage({ log: new MemoryLog() })
+  const batch = storage.batch(() => Promise.reject(new Error('later')))
+  await expect(batch).rejects.toMatchObject({ argument: 'work' })
+})

@@ -312,10 +312,10 @@ export class RaftStorage<T = Uint8Array> {
       if (error instanceof CorruptionError || error instanceof ReplicaMismatchError || isPoisoned)
         reportOpenFailure(this.logStore.observer, { log: this.name, store: 'log' }, error)
       // This call can be repeated, so the store is not out of service.
-      else if (error instanceof ReadFailedError)
+      else if (error instanceof ReadFailedError || error instanceof InvalidArgumentError)
         reportFailure(this.logStore.observer, {
           log: this.name,
-          store: 'snapshots',
+          store: error instanceof ReadFailedError ? 'snapshots' : 'log',
           operation: 'open',
           error,
         })
@@ -368,8 +368,7 @@ export class RaftStorage<T = Uint8Array> {
     const message =
       `Cannot recover log "${this.name}": snapshot ${proof.id} records a membership, but the state machine ` +
       `supplies none at index ${index}. Store the members in the state, and pass membership() to attachStateMachine`
-    const error = new InvalidArgumentError('stateMachine.membership', message)
-    throw reportOpenFailure(this.logStore.observer, { log: this.name, store: 'log' }, error)
+    throw new InvalidArgumentError('stateMachine.membership', message)
   }
 
   /**

@@ -96,7 +96,7 @@ test('a log that is closed without free descriptors keeps its lock only while it
     disk.onCall = undefined
     openLog('/log', { fileSystem: disk }).close()
   })
-  // The close fails while a value file is being written, and that write then finds no descriptor either.
+  // The close fails while a value file is being flushed.
   const largeValue: Step = { method: 'write', content: 'value', bytes: 5000, free: null, ticks: 3 }
   await fc.assert(property, propertyParameters(30, [[1, [largeValue], 'close']]))
 })

@@ -268,13 +268,18 @@ async function run(node: Node, work: Work, schedule: Schedule): Promise<number |
   let [backgroundCalls, overtakingCalls] = [0, 0]
 
   function overtake(): void {
-    // Each change to a file is preceded by a `stat` of the directory, whose failure has the same effect.
-    disk.onCall = (call) =>
-      !(call.syscall === 'stat' && call.path === '/store') && ++overtakingCalls === failing
-        ? errorFor(call)
-        : undefined
+    const calls: DiskCall[] = []
+    disk.onCall = (call) => {
+      // Each change to a file is preceded by a `stat` of the directory, whose failure has the same effect.
+      if (call.syscall === 'stat' && call.path === '/store') return undefined
+      return calls.push(call) === failing ? errorFor(call) : undefined
+    }
     overtakers[overtaker](node)
     disk.onCall = undefined
+    overtakingCalls = calls.length
+    const failed = calls[failing - 1]
+    if (!isClosed && failed?.syscall === 'fsync' && failed.path === '/store')
+      assert(node.store.log.stats().isPoisoned, 'a failed flush of the directory is never retried')
     if (isClosed && node.reopen()) {
       isClosed = false
       node.set('writeSync', 'b', 5000)

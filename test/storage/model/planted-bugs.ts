@@ -14,6 +14,7 @@ const lmdbRecords = 'src/storage/lmdb/log-records.ts'
 const lmdbCollector = 'src/storage/lmdb/collector.ts'
 const valueFiles = 'src/storage/log/journaled/value-files.ts'
 const overlaps = ['overlaps', 'a log loses nothing when a call overtakes value files'] as const
+const shortOverlaps = ['overlaps', 'a log loses nothing when a call overtakes a larger reserve'] as const
 const snapshots = ['stores', 'the snapshot store matches'] as const
 const retention = ['retention', 'removal spares'] as const
 const reads = ['journal', 'a read returns'] as const
@@ -554,7 +555,7 @@ export const plantedBugs: ModelBugs = {
     'this.#nameFlush = undefined',
   ],
   'a failed allocation for a visible commit is forgotten': [
-    oneFaultInLog,
+    shortOverlaps,
     'src/storage/journal/journal.ts',
     'if (!isOutOfDescriptors(cause)) this.fail(cause)',
     '',
@@ -572,7 +573,7 @@ export const plantedBugs: ModelBugs = {
     'throw error',
   ],
   'a closed journal waits for descriptors': [
-    ['descriptors', 'a log that is closed'],
+    shortOverlaps,
     'src/storage/journal/journal.ts',
     'if (!this.#isWritable) return\n      // Unlike',
     '// Unlike',

@@ -45,8 +45,8 @@ const subjects: Record<string, Subject> = {
   log: {
     sizes: [10, 3000, 5000, 5000],
     maxLength: 6,
-    // Finds 'a failed allocation for a visible commit is forgotten'.
     examples: [
+      // A blocking write takes over the file of an earlier value.
       [[2, 3, 0].map((variant) => ({ bytes: 5000, variant, pause: 'none' }))],
       // A blocking write overtakes an asynchronous one, which then fails.
       [[0, 1].map((variant) => ({ bytes: 10, variant, pause: 'tick' }))],

@@ -231,6 +231,17 @@ type LaterCall = (typeof laterCalls)[number]
 
 /** Each handles a request for the given round, and resolves to the round that it would acknowledge. */
 const nodes = {
+  'a plain log'(fileSystem: FileSystem) {
+    const storage = openLog('/node', { fileSystem, create: true })
+    const round = () => storage.nextIndex
+    async function handle(requested: number): Promise<number> {
+      if (requested > round()) storage.stage([{ kind: 'append', entries: [Buffer.of()] }])
+      const reached = round()
+      await storage.flush()
+      return reached
+    }
+    return { storage, round, handle }
+  },
   Raft(fileSystem: FileSystem) {
     const storage = RaftStorage.open('/node', { fileSystem, create: true })
     const round = () => storage.hardState?.currentTerm ?? 0

@@ -139,7 +139,7 @@ export const plantedBugs: ModelBugs = {
   ],
   'purged prefix not skipped': [raft, 'src/storage/raft/raft-state.ts', 'skipPurged(state, batch)', 'batch'],
   'repeated flush does not wait': [
-    ['asynchronous-writes', 'Raft acknowledges'],
+    ['asynchronous-writes', 'a plain log acknowledges'],
     'src/storage/log/stored-log.ts',
     'if (this.#isDurable) return\n',
     'if (this.flushedCount === this.#reporter.stagedCount) return\nthis.flushedCount = this.#reporter.stagedCount\n',

@@ -4,7 +4,7 @@ import { SimulatedDisk } from '../../../src/base/disk/index.ts'
 import { InvalidArgumentError } from '../../../src/base/index.ts'
 import { MemoryLog } from '../../../src/storage/log/index.ts'
 import { RaftStorage } from '../../../src/storage/raft/index.ts'
-import { SnapshotStore } from '../../../src/storage/snapshots/index.ts'
+import { parseSnapshotId, SnapshotStore } from '../../../src/storage/snapshots/index.ts'
 import { createFixture, writeSnapshot } from './fixtures.ts'
 
 test('a view reads, but neither creates nor removes a snapshot', async () => {
@@ -28,14 +28,19 @@ test.each([
   const disk = new SimulatedDisk()
   const [log, snapshots] = [new MemoryLog(), SnapshotStore.open('/snapshots', { fileSystem: disk })]
   using storage = new RaftStorage({ log, snapshots })
-  const entries = [1, 2].map((index) => ({ index, term: 1, kind: 'noop' }) as const)
+  const entries = [1, 2, 3].map((index) => ({ index, term: 1, kind: 'noop' }) as const)
   storage.saveSync({ hardState: { currentTerm: 1, votedFor: 1 }, entries })
-  for (const index of [1, 2]) await writeSnapshot(snapshots, { index })
-  const names = disk.readdirSync('/snapshots')
-  const running = call(snapshots)
-  log.close()
-  await expect(running).rejects.toMatchObject({ kind: 'closed' })
-  expect(disk.readdirSync('/snapshots')).toEqual(names)
+  for (const index of [1, 2, 3]) await writeSnapshot(snapshots, { index })
+  const published = () => disk.readdirSync('/snapshots').filter(({ name }) => parseSnapshotId(name))
+  let atClose: unknown
+  disk.onCall = ({ syscall }) => {
+    if (syscall !== 'fsync' || atClose !== undefined) return undefined
+    log.close()
+    atClose = published()
+    return undefined
+  }
+  await expect(call(snapshots)).rejects.toMatchObject({ kind: 'closed' })
+  expect(published()).toEqual(atClose)
 })
 
 test.each([

@@ -98,7 +98,7 @@ export class SnapshotWriter extends Writable {
    *
    * @throws {WriteFailedError} If a write or flush fails. Free space or replace the disk, then create a new
    *   snapshot.
-   * @throws {InvalidArgumentError} If a piped source has not ended, or has failed. A listener for `drain` counts
+   * @throws {InvalidArgumentError} If a source has not ended, or a piped stream has failed. A listener for `drain` counts
    *   as such a source until `end` is called. The snapshot is discarded.
    * @throws {SnapshotError} With kind `closed` if the snapshot was aborted, the store was closed, or data was
    *   written between its end and its publication.
@@ -174,7 +174,8 @@ export class SnapshotWriter extends Writable {
     try {
       if (this.destroyed) throw snapshotAborted(this.id)
       // An iterator or a Web stream emits no `pipe`, but it listens for `drain` until it has ended.
-      const hasProducer = !this.writableEnded && this.listenerCount('drain') > 0
+      // Each piped stream may have such a listener too.
+      const hasProducer = !this.writableEnded && this.listenerCount('drain') > this.#sources.size
       if (hasProducer || [...this.#sources].some((source) => !source.readableEnded))
         throw this.#sourceError('has not ended')
       if (!this.writableEnded) this.end()

@@ -94,7 +94,7 @@ test('write and defer never flush or fill a file on the event loop, except to en
   // Finds 'the reserve flushes the value files on the event loop'.
   const growsBehindValue = (['value', 'newKeys'] as const).map((kind) => ({
     kind,
-    bytes: 5000,
+    bytes: 5000 as const,
     pause: 'none' as const,
   }))
   await fc.assert(property, propertyParameters(10, [[0, 4096, growsBehindValue]]))

@@ -112,3 +112,12 @@ test.each<[string, Fill]>([
   await fill(writer)
   expect(String(await readAll(store, (await writer.finish()).id))).toBe('ab')
 })
+
+test('finish() accepts a call from the first listener of the end, after backpressure', async () => {
+  const writer = createFixture().store.create(first)
+  const chunks = [Buffer.alloc(writer.writableHighWaterMark), Buffer.alloc(1)]
+  const source = Readable.from(chunks)
+  const finished = new Promise((resolve) => source.on('end', () => resolve(writer.finish())))
+  source.pipe(writer)
+  expect(await finished).toMatchObject({ bytes: writer.writableHighWaterMark + 1 })
+})

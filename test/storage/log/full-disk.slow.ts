@@ -83,22 +83,20 @@ test.skipIf(!canMount())(
         PaxosStorage.openShared(journal, `${at}`, { create: true }),
       )
       if (round > 1) takeInodes(volume)
-      // After the first round, every second snapshot grows, and so needs a new file.
-      const grows = (at: number): boolean => round > 1 && at % 2 === 1
+      // After the first round, half of the snapshots grow, and so need a new file. They come first, because the
+      // others free the inodes of their old files.
+      const grows = (at: number): boolean => round > 1 && at < 100
       const compactions = groups.map((paxos, at) => compact(paxos, round, grows(at) ? 6000 : 5000))
       const vote = raft.save({ hardState: { currentTerm: round, votedFor: 1 } })
-      const results = await Promise.allSettled(compactions)
-      await vote
-      // A file of the previous round may have returned its inode in the meantime, so a few can grow.
-      expect(results.some(({ status }) => status === 'rejected')).toBe(round > 1)
-      for (const [at, result] of results.entries())
-        if (result.status === 'rejected') {
-          expect(result.reason).toMatchObject({ reason: 'no_space', inDoubt: false })
-          expect(grows(at)).toBe(true)
-        }
+      const refusal = { status: 'rejected', reason: { reason: 'no_space', inDoubt: false } }
+      expect(await Promise.allSettled([vote, ...compactions])).toMatchObject([
+        { status: 'fulfilled' },
+        ...groups.map((_, at) => (grows(at) ? refusal : { status: 'fulfilled' })),
+      ])
+      journal.close()
+      // A deleted file keeps its inode, and the volume busy, until the background work has closed it.
+      await eventually(() => expect(openFiles().filter((path) => path.startsWith(volume))).toEqual([]))
     }
-    // The thread pool closes deleted files, and the volume cannot be unmounted until then.
-    await eventually(() => expect(openFiles().filter((path) => path.startsWith(volume))).toEqual([]))
   },
 )
 

@@ -267,14 +267,8 @@ test('verify passes on busy nodes', async ({ onTestFinished }) => {
       [0, [[{ engine: 'raft', machine: 'none' }, ['append', 'apply']]], false],
       // Finds 'a view opens a file that Windows is deleting'.
       [
-        146096843,
-        [
-          [{ engine: 'raft', machine: 'database' }, ['append', 'snapshot', 'largeValue']],
-          [
-            { engine: 'raft', machine: 'keyValue' },
-            ['snapshot', 'largeValue', 'append', 'append', 'append', 'snapshot', 'purge', 'apply', 'append'],
-          ],
-        ],
+        337,
+        [[{ engine: 'raft', machine: 'none' }, ['largeValue', 'append', 'snapshot', 'largeValue']]],
         false,
       ],
     ]),

@@ -3,11 +3,10 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout } from 'node:timers/promises'
-import { createCborCodec } from 'holdfast'
 import { FailpointRegistry } from 'holdfast/failpoints'
 import { RaftStorage } from 'holdfast/raft'
 import type { Message } from './engine.ts'
-import { type EntryData, startNode } from './node.ts'
+import { codec, type EntryData, NotLeaderError, startNode } from './node.ts'
 
 interface Host {
   readonly id: number
@@ -25,7 +24,7 @@ const send = (to: number, message: Message) =>
 
 async function start(host: Host) {
   const { id, failpoints } = host
-  const storage = RaftStorage.open(join(root, `${id}`), { codec: createCborCodec<EntryData>(), failpoints })
+  const storage = RaftStorage.open(join(root, `${id}`), { codec, failpoints })
   const onFailed = (error: Error) => {
     print(`node ${id} stops: ${error.message}`)
     stop(host)
@@ -52,7 +51,10 @@ const findLeader = () => [...hosts.values()].find(({ node }) => node?.status().i
 
 async function commit(command: string): Promise<void> {
   const node = await until(() => findLeader()?.node)
-  await node.propose(command).catch(() => commit(command))
+  await node.propose(command).catch((error) => {
+    if (error instanceof NotLeaderError) return commit(command)
+    throw error
+  })
 }
 
 for (const host of hosts.values()) {

@@ -1,19 +1,32 @@
 // Runs the engine on a RaftStorage. The replicated state is the list of all commands.
+// docs/production.md lists the rules that this node follows.
 import { json } from 'node:stream/consumers'
-import { CompactedError, UnavailableError } from 'holdfast'
+import { CompactedError, createCborCodec, UnavailableError } from 'holdfast'
 import { asEtcdRaftStorage, type EtcdRaftStorage, type LogId, type RaftStorage } from 'holdfast/raft'
 import * as raft from './engine.ts'
 
 /** A command, or `null` in the entry with which a leader begins its term. */
 export type EntryData = string | null
+export const codec = createCborCodec<EntryData>()
+
+/** The request may succeed on the next leader. A command that was refused for another reason must not be retried. */
+export class NotLeaderError extends Error {}
+
+/** One `save` may carry all pending commands, so their total must stay below the log's limit for a commit. */
+const maxPendingBytes = 64 * 1024 * 1024
+/** The log's table of terms grows with each election, and only a purge shortens it. */
+const snapshotAfterTerms = 100
 
 interface NodeOptions {
   readonly id: number
   readonly ids: readonly number[]
+  /** Opened with {@link codec}. */
   readonly storage: RaftStorage<EntryData>
   readonly send: (to: number, message: raft.Message) => void
   readonly onFailed: (error: Error) => void
   readonly snapshotAfterEntries?: number
+  /** Runs the writing of a snapshot. With many groups, pass one that limits how many run at once. */
+  readonly limitSnapshots?: <T>(write: () => Promise<T>) => Promise<T>
 }
 
 /**
@@ -22,13 +35,16 @@ interface NodeOptions {
  */
 export async function startNode(options: NodeOptions) {
   const { id, ids, storage, send, onFailed, snapshotAfterEntries = 10_000 } = options
+  const { limitSnapshots = (write) => write() } = options
   const recovery = await storage.recover()
+  // A corrupt snapshot would take the room of the next one. The store has reported it to its observer.
+  for (const snapshot of recovery.unusable) await storage.snapshots.remove(snapshot.id)
   const confState = new raft.ConfState({ voters: ids.map(String) })
   let commands = recovery.snapshot
     ? ((await json(storage.snapshots.open(recovery.snapshot.id))) as string[])
     : []
   let applied = recovery.applied
-  // The engine sends a snapshot as one message, and asks for it synchronously.
+  // The newest snapshot. The engine sends it as one message, and asks for it synchronously.
   let image = new raft.Snapshot({ data: [...commands], metadata: { ...applied, confState } })
   const config = new raft.RaftConfig({
     id: `${id}`,
@@ -46,6 +62,8 @@ export async function startNode(options: NodeOptions) {
     { index?: number; resolve(commands: string[]): void; reject(error: Error): void }
   >()
   let readCount = 0
+  let pendingBytes = 0
+  let compaction: Promise<void> | undefined
   let isBusy = false
   let isStopped = false
 
@@ -59,11 +77,15 @@ export async function startNode(options: NodeOptions) {
       while (!isStopped && engine.hasReady()) await handleReady(engine.ready())
       isBusy = false
     } catch (error) {
-      // Never retry a write: the engine's memory is already ahead of the store.
-      if (isStopped) return
-      stop()
-      onFailed(error as Error)
+      fail(error)
     }
+  }
+
+  /** Never retry a write: the engine's memory is already ahead of the store. */
+  function fail(error: unknown) {
+    if (isStopped) return
+    stop()
+    onFailed(error as Error)
   }
 
   async function handleReady(ready: raft.Ready) {
@@ -79,13 +101,16 @@ export async function startNode(options: NodeOptions) {
     }
     settleReads(ready)
     engine.advance(ready)
-    if (applied.index - image.metadata.index >= snapshotAfterEntries) await compact()
+    // Do not await the compaction, because this loop also sends the heartbeats.
+    if (compaction === undefined && isSnapshotDue()) compaction = limitSnapshots(compact).catch(fail)
   }
 
   /** Publishes a leader's snapshot, and then saves its position with the vote and the entries in one write. */
   async function persist({ hardState, entries }: raft.Ready, received: raft.Snapshot | undefined) {
     const { term, vote, commit } = hardState
-    const snapshot = received && (await writeSnapshot(received, 'install'))
+    // Two snapshots that are written at the same time would need room for three.
+    if (received) await compaction
+    const snapshot = received && (await limitSnapshots(() => writeSnapshot(received, 'install')))
     await storage.save({
       hardState: term === 0 ? undefined : { currentTerm: term, votedFor: vote || undefined, commit },
       snapshot,
@@ -93,20 +118,32 @@ export async function startNode(options: NodeOptions) {
     })
   }
 
+  function isSnapshotDue() {
+    const { index, term } = image.metadata
+    return applied.index - index >= snapshotAfterEntries || applied.term - term >= snapshotAfterTerms
+  }
+
   async function compact() {
     const { index, term } = applied
     const next = new raft.Snapshot({ data: [...commands], metadata: { index, term, confState } })
     await writeSnapshot(next, 'create')
     image = next
-    storage.log.purge({ index, term })
-    await storage.snapshots.retain(2)
+    compaction = undefined
   }
 
-  function writeSnapshot(
+  /**
+   * Makes room first, so that the disk never holds three snapshots. The log keeps the entries after the previous
+   * snapshot, so that recovery can fall back on that one, and a follower that is a little behind needs none.
+   */
+  async function writeSnapshot(
     { data, metadata: { index, term } }: raft.Snapshot,
     operation: 'create' | 'install',
   ) {
-    return storage.snapshots.create({ index, term }, { operation }).end(JSON.stringify(data)).finish()
+    if (isStopped) throw new Error(`Node ${id} has stopped`)
+    storage.log.purge(image.metadata)
+    await storage.snapshots.retain(1)
+    // JSON.stringify blocks. Write a state of more than a few megabytes in chunks, with `pipeline`.
+    return await storage.snapshots.create({ index, term }, { operation }).end(JSON.stringify(data)).finish()
   }
 
   function transmit(message: raft.Message) {
@@ -116,20 +153,28 @@ export async function startNode(options: NodeOptions) {
       engine.reportSnapshot(message.to, raft.SnapshotStatus.SnapshotFinish)
   }
 
-  /** Resolves once the command is committed and applied. After a rejection, it may still be. */
-  function propose(command: string) {
-    return new Promise<void>((resolve, reject) => {
-      if (!isLeader()) throw new Error(`Node ${id} is not the leader`)
-      const { term, raftLog } = engine.raft
+  /** Resolves once the command is committed and applied. After a `NotLeaderError`, it may still be. */
+  async function propose(command: string) {
+    if (!isLeader()) throw new NotLeaderError(`Node ${id} is not the leader`)
+    // Refuse here whatever `save` would refuse. Once the engine has the command, that error would stop the node.
+    if (typeof command !== 'string') throw new TypeError('A command must be a string')
+    const bytes = codec.encode(command).length
+    if (pendingBytes + bytes > maxPendingBytes)
+      throw new RangeError(`The pending commands would exceed ${maxPendingBytes} bytes`)
+    pendingBytes += bytes
+    const { term, raftLog } = engine.raft
+    await new Promise<void>((resolve, reject) => {
       proposals.add({ index: raftLog.lastIndex() + 1, term, resolve, reject })
       void input(() => engine.propose(command))
+    }).finally(() => {
+      pendingBytes -= bytes
     })
   }
 
   function settleProposals({ index, term }: LogId) {
     for (const proposal of proposals) {
       if (proposal.term === term && proposal.index === index) proposal.resolve()
-      else if (proposal.term < term) proposal.reject(new Error(`Node ${id} is no longer the leader`))
+      else if (proposal.term < term) proposal.reject(new NotLeaderError(`Node ${id} is no longer the leader`))
       else continue
       proposals.delete(proposal)
     }
@@ -138,7 +183,7 @@ export async function startNode(options: NodeOptions) {
   /** Resolves once a quorum has confirmed this leader, and it has applied all that was committed (ReadIndex). */
   function read() {
     return new Promise<string[]>((resolve, reject) => {
-      if (!isLeader()) throw new Error(`Node ${id} is not the leader`)
+      if (!isLeader()) throw new NotLeaderError(`Node ${id} is not the leader`)
       const key = `${++readCount}`
       reads.set(key, { resolve, reject })
       void input(() => engine.readIndex(key))
@@ -150,7 +195,7 @@ export async function startNode(options: NodeOptions) {
       const confirmed = readStates.find(({ requestCtx }) => requestCtx === key)
       if (confirmed) read.index = confirmed.index
       if (read.index !== undefined && read.index <= applied.index) read.resolve([...commands])
-      else if (!isLeader()) read.reject(new Error(`Node ${id} is no longer the leader`))
+      else if (!isLeader()) read.reject(new NotLeaderError(`Node ${id} is no longer the leader`))
       else continue
       reads.delete(key)
     }
@@ -158,7 +203,8 @@ export async function startNode(options: NodeOptions) {
 
   function stop() {
     isStopped = true
-    for (const { reject } of [...proposals, ...reads.values()]) reject(new Error(`Node ${id} has stopped`))
+    for (const { reject } of [...proposals, ...reads.values()])
+      reject(new NotLeaderError(`Node ${id} has stopped`))
   }
 
   const isLeader = () => !isStopped && engine.raft.state === raft.StateType.StateLeader

@@ -1,14 +1,13 @@
-import { createCborCodec } from 'holdfast'
 import type { RaftEngineOptions } from 'holdfast/simulation'
 import { type Message, MessageType } from './engine.ts'
-import { type EntryData, startNode } from './node.ts'
+import { codec, type EntryData, startNode } from './node.ts'
 
 function crash(error: Error) {
   throw error
 }
 
 export const engine: RaftEngineOptions<Message, EntryData> = {
-  codec: createCborCodec(),
+  codec,
   start: (context) => startNode({ ...context, onFailed: crash, snapshotAfterEntries: 15 }),
   claims({ type, term, from, to, reject, index, snapshot }) {
     if (type === MessageType.MsgVote) return { term, vote: from }

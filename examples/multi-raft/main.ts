@@ -6,6 +6,7 @@ import { setImmediate, setTimeout } from 'node:timers/promises'
 import { SharedJournal } from 'holdfast'
 import { createMetrics } from 'holdfast/metrics'
 import { Registry } from 'prom-client'
+import { NotLeaderError } from '../embed/node.ts'
 import { startNode } from './node.ts'
 
 const print = (line: string) => process.stdout.write(`${line}\n`)
@@ -41,7 +42,10 @@ async function leaderOf(name: string) {
 }
 
 async function commit(name: string, command: string): Promise<void> {
-  await (await leaderOf(name)).propose(command).catch(() => commit(name, command))
+  await (await leaderOf(name)).propose(command).catch((error) => {
+    if (error instanceof NotLeaderError) return commit(name, command)
+    throw error
+  })
 }
 
 /** A command that was retried may have been applied twice. */

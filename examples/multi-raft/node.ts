@@ -1,8 +1,9 @@
 // A node with any number of Raft groups in one shared journal. Each group runs the engine of `examples/embed`.
-import { createCborCodec, listSharedLogs, removeSharedLog, SharedJournal, type StoreObserver } from 'holdfast'
+import { listSharedLogs, removeSharedLog, SharedJournal, type StoreObserver } from 'holdfast'
 import { RaftStorage } from 'holdfast/raft'
+import pLimit from 'p-limit'
 import type { Message } from '../embed/engine.ts'
-import { type EntryData, startNode as startEngine } from '../embed/node.ts'
+import { codec, type EntryData, startNode as startEngine } from '../embed/node.ts'
 
 interface NodeOptions {
   readonly id: number
@@ -26,7 +27,10 @@ interface Group {
 export async function startNode({ directory, observer, send, onFailed, ...settings }: NodeOptions) {
   // The logs and snapshots of all groups report to the journal's observer.
   const journal = SharedJournal.open(directory, { observer })
-  const codec = createCborCodec<EntryData>()
+  // Each recovery opens files, so recovering all groups at once could exhaust the descriptors.
+  const limitRecoveries = pLimit(8)
+  // Snapshots share Node's four I/O threads with the journal. Leave some of those free for votes and entries.
+  const limitSnapshots = pLimit(2)
   const groups = new Map<string, Group>()
 
   async function start(name: string, create: boolean) {
@@ -35,6 +39,7 @@ export async function startNode({ directory, observer, send, onFailed, ...settin
       const engine = await startEngine({
         ...settings,
         storage,
+        limitSnapshots,
         send: (to, message) => send(to, name, message),
         onFailed: (error) => onFailed(name, error),
       })
@@ -46,8 +51,8 @@ export async function startNode({ directory, observer, send, onFailed, ...settin
   }
 
   // A group that cannot start must not keep the others from starting.
-  await Promise.all(
-    listSharedLogs(journal).map((name) => start(name, false).catch((error) => onFailed(name, error))),
+  await limitRecoveries.map(listSharedLogs(journal), (name) =>
+    start(name, false).catch((error) => onFailed(name, error)),
   )
 
   return {

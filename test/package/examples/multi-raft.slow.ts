@@ -24,6 +24,23 @@ test('the example creates a group again under the name of a removed one', async 
   expect(stdout).toMatch(/^holdfast_failed\{.*\} 0$/m)
 })
 
+test('a node with 300 groups takes snapshots and restarts with 100 descriptors', async ({ signal }) => {
+  const directory = join(temporaryDirectory(), 'node')
+  SharedJournal.open(directory, { create: true }).close()
+  const worker = [
+    process.execPath,
+    '--import',
+    'tsx',
+    'test/package/examples/restart-worker.ts',
+    directory,
+    '300',
+  ]
+  const { stdout, stderr } = await execute('sh', ['-c', 'ulimit -n 100 && exec "$@"', 'sh', ...worker], {
+    signal,
+  })
+  expect({ stdout, stderr }).toEqual({ stdout: '300\n', stderr: '' })
+})
+
 async function expectVerified(directory: string): Promise<string> {
   const { code, stdout, stderr } = await run(['verify', directory])
   expect(code, stderr + stdout.replace(/^ok.*\n/gm, '')).toBe(0)

@@ -7,6 +7,7 @@ import { benchLargeValues } from './large-values.ts'
 import { benchGroups, benchLogs, groupStores, stores, workloads } from './logs.ts'
 import { benchRemovals } from './removals.ts'
 import { commonOptions, type Part, runParts, select } from './run-parts.ts'
+import { benchScrapes } from './scrapes.ts'
 import { benchSmallCommits } from './small-commits.ts'
 
 const parts: Record<string, Part> = {
@@ -22,6 +23,7 @@ const parts: Record<string, Part> = {
   },
   removals: benchRemovals,
   values: benchLargeValues,
+  scrapes: benchScrapes,
 }
 
 const { values: options } = parseArgs({

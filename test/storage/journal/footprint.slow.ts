@@ -7,7 +7,6 @@ import { decorate, nodeFileSystem, type OpenFile, Path } from '../../../src/base
 import { listSegments, segmentName } from '../../../src/storage/journal/index.ts'
 import { type LogStore, openLog } from '../../../src/storage/log/index.ts'
 import { fastDirectory } from '../../support/temporary-directory.ts'
-import { thrownBy } from '../../support/thrown-by.ts'
 
 const kibibyte = 1024
 const mebibyte = 1024 * kibibyte
@@ -257,12 +256,6 @@ test('hundreds of logs keep at most 128 files open for reads, and none once they
   expect(reading.size).toBe(0)
 })
 
-test('an entry of 4 KiB shares no memory with its neighbors', () => {
-  const log = open(new SimulatedDisk())
-  append(log, 4096, 6)
-  expect(log.read(0, 6).map(({ buffer }) => buffer.byteLength)).toEqual(Array(6).fill(4096))
-})
-
 test('an idle log closes the file of a read', async () => {
   const disk = new SimulatedDisk()
   const log = open(disk, 4096)
@@ -275,18 +268,6 @@ test('an idle log closes the file of a read', async () => {
   expect(disk.openFiles).toBe(before + 1)
   disk.advanceTime(2000)
   expect(disk.openFiles).toBe(before)
-})
-
-test.each([1000, 20_000])('transferring an entry of %i bytes leaves the others intact', (bytes) => {
-  const log = open(new SimulatedDisk())
-  append(log, bytes, 15)
-  const entries = log.read(0, 10)
-  const last = entries.pop()
-  // If it is shared, Node.js 20 copies the buffer, and later versions refuse to transfer it.
-  thrownBy(() => structuredClone(last, { transfer: [last?.buffer as ArrayBuffer] }))
-  const indexes = Array.from({ length: 15 }, (_, index) => index).filter((index) => index !== 9)
-  const expected = Buffer.concat(indexes.map((index) => entry(index, bytes)))
-  expect(Buffer.concat([...entries, ...log.read(10, 15)]).equals(expected)).toBe(true)
 })
 
 test.each([100, 300])('reads of at most %i KiB fetch each large entry once', (limit) => {

@@ -665,8 +665,8 @@ export const plantedBugs: ModelBugs = {
   'shared journal: a copy begins with trimmed entries': [
     shared,
     'src/storage/log/shared-log/shared-content.ts',
-    'if (next >= record.from) entries.push',
-    'entries.push',
+    'this.#readFrom(log, record, record.from, stored)',
+    'this.#readFrom(log, record, 0, stored)',
   ],
   'shared journal: a segment is freed with one live record': [
     shared,

@@ -1,6 +1,4 @@
 /** Reads entries from segments, using a sparse index per range and a read cursor for sequential access. */
-import assert from 'node:assert/strict'
-import { markAsUntransferable } from 'node:worker_threads'
 import {
   type ReadSegment,
   readRecordBody,
@@ -12,6 +10,7 @@ import {
   segmentCorruption,
   uncheckedBodyBytes,
 } from '../../journal/index.ts'
+import { EntryCopy } from '../journaled/entry-copy.ts'
 import { lengthBytes, maxEntryBytesPerRecord, uncheckedPart } from '../journaled/entry-records.ts'
 import { type EntryRange, LostEntriesError, lostSequence, SparseIndex } from './entry-index.ts'
 
@@ -40,24 +39,14 @@ interface Position {
 interface ReadCursor {
   readonly position: Position
   index: number
-  /**
-   * A copy of the entry. In a sequential read, it also includes the later entries of the same record. The
-   * caller receives views of this copy.
-   */
-  readonly copy: DataView
-  /**
-   * The length of `copy`. It is stored separately because `copy` becomes detached if it holds a single entry
-   * and the caller transfers that entry, for example to a worker.
-   */
-  readonly copyBytes: number
-  /** The offset of the next entry's length prefix in `copy`. */
-  next: number
+  /** In a sequential read, it includes the later entries of the same record. */
+  readonly copy: EntryCopy
+  /** Whether the entry has a record to itself because of its size. */
+  readonly isLarge: boolean
 }
 
 /** How much a sequential read fetches at once. A random read fetches only the records around its entry. */
 const readAheadBytes = 96 * 1024
-/** From this size on, an entry owns its memory, as a `Buffer` does. */
-const minUnsharedBytes = 4096
 
 export class EntryReader {
   readonly #log: string
@@ -94,16 +83,19 @@ export class EntryReader {
   read(range: Readonly<EntryRange>, index: number): Uint8Array {
     const cursor = this.#cursor
     const isSequential = cursor?.index === index - 1
-    if (isSequential && cursor.position.region.range === range && cursor.next < cursor.copyBytes) {
+    if (isSequential && cursor.position.region.range === range && cursor.copy.hasNext) {
       cursor.index = index
-      return takeEntry(cursor, cursor.next + lengthBytes, cursor.copy.getUint32(cursor.next, true))
+      return cursor.copy.takeNext()
     }
     const position = this.#searchNearCursor(range, index) ?? this.#find(range, index, isSequential)
-    const { bytes, view } = position.region.segment
-    const [start, length] = [position.at + lengthBytes, view.getUint32(position.at, true)]
-    const copy = copyEntries(bytes.subarray(start, isSequential ? position.end : start + length), length)
-    this.#cursor = { position, index, copy, copyBytes: copy.byteLength, next: 0 }
-    return takeEntry(this.#cursor, 0, length)
+    const copy = new EntryCopy(
+      position.region.segment.bytes,
+      position.at,
+      isSequential ? position.end : undefined,
+    )
+    const entry = copy.takeNext()
+    this.#cursor = { position, index, copy, isLarge: entry.length > maxEntryBytesPerRecord }
+    return entry
   }
 
   /** Searches the region that was read last, if entry `index` is the last entry read or the one after it. */
@@ -112,8 +104,7 @@ export class EntryReader {
     if (cursor === undefined || cursor.position.region.range !== range) return undefined
     // A read that stops at `maxBytes` has already fetched the entry that did not fit, and the next read
     // starts with that same entry. If the entry is large, reuse its region instead of fetching it again.
-    const isNear =
-      index === cursor.index + 1 || (index === cursor.index && cursor.next > maxEntryBytesPerRecord)
+    const isNear = index === cursor.index + 1 || (index === cursor.index && cursor.isLarge)
     return isNear ? search(cursor.position.region, cursor.position.recordOffset, index) : undefined
   }
 
@@ -195,21 +186,4 @@ function partAt(
 ): ReturnType<typeof uncheckedPart> {
   const start = offset - base + recordHeaderBytes
   return uncheckedPart(bytes.subarray(start, start + bodyBytes))
-}
-
-/** Small copies use Node's buffer pool, since a separate allocation would dominate the cost of the read. */
-function copyEntries(bytes: Buffer, firstLength: number): DataView {
-  const { buffer, byteOffset, length } = Buffer.from(bytes)
-  // Transferring one entry to a worker would empty the others. The pool is protected in the same way.
-  if (firstLength < length && buffer.byteLength === length) markAsUntransferable(buffer)
-  return new DataView(buffer, byteOffset, length)
-}
-
-/** Returns a plain Uint8Array, because `Buffer#slice` unexpectedly shares memory. */
-function takeEntry(cursor: ReadCursor, start: number, length: number): Uint8Array {
-  const { buffer, byteOffset } = cursor.copy
-  cursor.next = start + length
-  assert(cursor.next <= cursor.copyBytes, 'the entry lies in a verified record')
-  const entry = new Uint8Array(buffer, byteOffset + start, length)
-  return length >= minUnsharedBytes && length < cursor.copyBytes ? entry.slice() : entry
 }

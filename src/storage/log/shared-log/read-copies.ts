@@ -71,7 +71,7 @@ export function readCopies(
       const written = peekEntries(piece, header) ?? peekEntries(readWhole(), header)
       const live = written && findLiveRecord(content, written)
       if (live?.record.sequence !== sequence || live.record.offset !== offset) continue
-      const part = toCopy(live.record, content.readEntries(live.log, live.record, { stored: readWhole() }))
+      const part = toCopy(live.record, content.readEntries(live.log, live.record, readWhole()))
       copies.push({ ...live, part })
       copiedBytes += bytesOf(part)
       if (copies.length === liveRecords || (copiedBytes >= maxBytes && at < segmentEnd))

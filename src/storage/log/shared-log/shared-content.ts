@@ -20,7 +20,8 @@ import {
 import { emptyBounds } from '../bounds.ts'
 import { decodeChange, isFile, type LogChange, type ValueFile } from '../journaled/change.ts'
 import type { ReadableContent } from '../journaled/content-backend.ts'
-import { lengthBytes, maxEntryBytesPerRecord, readPart } from '../journaled/entry-records.ts'
+import { EntryCopy } from '../journaled/entry-copy.ts'
+import { lengthBytes, readPart } from '../journaled/entry-records.ts'
 import { rangeBudget } from '../journaled/summary-budget.ts'
 import { corruptEntriesError } from './corrupt-entries.ts'
 import { LogState, type Range } from './log-state.ts'
@@ -65,10 +66,10 @@ export class SharedContent {
   #logsBudget = 0
   #overflowBytes = 0
   /**
-   * The entries that were read last, so that a sequential read verifies each record once. A range has one log and
-   * one generation, so they stay valid for as long as it includes them.
+   * The last entry read, and the rest of its record, so that a sequential read verifies each record once. A range has
+   * one log and one generation, so those entries stay valid for as long as it includes them.
    */
-  #lastRead: { readonly range: Range; readonly from: number; readonly entries: Uint8Array[] } | undefined
+  #cursor: { readonly range: Range; index: number; readonly copy: EntryCopy } | undefined
 
   /**
    * Replays the tail on top of its summary. No entry can be read until `locateEntries` has run.
@@ -210,16 +211,20 @@ export class SharedContent {
   #entry(log: LogState, index: number): Uint8Array | undefined {
     const range = log.rangeFrom(index)
     if (range === undefined || index < range.from) return undefined
-    const last = this.#lastRead
-    const cached = last?.range === range && index >= last.from ? last.entries[index - last.from] : undefined
-    if (cached !== undefined) return cached.slice()
+    const cursor = this.#cursor
+    const isSequential = cursor?.range === range && cursor.index === index - 1
+    if (isSequential && cursor.copy.hasNext) {
+      cursor.index = index
+      return cursor.copy.takeNext()
+    }
     const row = log.records.find(index)
     if (row === undefined) throw this.lostEntryError(log, index)
     const record = log.records.get(row)
-    const entries = this.readEntries(log, record, { index })
-    this.#lastRead =
-      record.bytes <= 2 * maxEntryBytesPerRecord ? { range, from: record.from, entries } : undefined
-    return entries[index - record.from]?.slice()
+    const bytes = this.#readFrom(log, record, index)
+    // An engine often reads exactly one commit of a group, and then turns to the next group.
+    const copy = new EntryCopy(bytes, 0, isSequential || index === record.from ? bytes.length : undefined)
+    this.#cursor = { range, index, copy }
+    return copy.takeNext()
   }
 
   lostEntryError({ name }: LogState, index: number): CorruptionError {
@@ -229,16 +234,31 @@ export class SharedContent {
 
   /**
    * Returns the live entries of `record`, in memory of their own.
-   * @param options `index` is the entry to name in an error. `stored` holds the record, if it has been read already.
+   * @param stored Holds the record, if it has been read already.
    * @throws {CorruptionError} If the record is corrupt.
    */
-  readEntries(
+  readEntries(log: LogState, record: EntryRecord, stored?: SegmentBytes): Uint8Array[] {
+    const bytes = this.#readFrom(log, record, record.from, stored)
+    const copy = new Uint8Array(bytes)
+    const entries: Uint8Array[] = []
+    for (let at = 0; entries.length < record.to - record.from; ) {
+      const end = at + lengthBytes + bytes.readUInt32LE(at)
+      entries.push(copy.subarray(at + lengthBytes, end))
+      at = end
+    }
+    return entries
+  }
+
+  /**
+   * Verifies a record, and returns its bytes from the length prefix of entry `index` on. The next read may
+   * overwrite them.
+   */
+  #readFrom(
     log: LogState,
-    record: EntryRecord,
-    options: { readonly index?: number; readonly stored?: SegmentBytes } = {},
-  ): Uint8Array[] {
-    const { sequence, offset, bytes } = record
-    const { index = record.from, stored = this.#deps.readSegment(sequence, offset, offset + bytes) } = options
+    { sequence, offset, bytes }: EntryRecord,
+    index: number,
+    stored = this.#deps.readSegment(sequence, offset, offset + bytes),
+  ): Buffer {
     const header = readRecordHeader(stored, offset)
     const body = header && readRecordBody(stored, header)
     if (body === undefined) {
@@ -248,13 +268,8 @@ export class SharedContent {
     }
     // A record is valid only at its original position, so this is the one that was located there.
     const { from, entriesAt } = readPart(body.subarray(labelBytes))
-    const copy = new Uint8Array(body)
-    const entries: Uint8Array[] = []
-    for (let at = labelBytes + entriesAt, next = from; next < record.to; next++) {
-      const end = at + lengthBytes + body.readUInt32LE(at)
-      if (next >= record.from) entries.push(copy.subarray(at + lengthBytes, end))
-      at = end
-    }
-    return entries
+    let at = labelBytes + entriesAt
+    for (let before = from; before < index; before++) at += lengthBytes + body.readUInt32LE(at)
+    return body.subarray(at)
   }
 }

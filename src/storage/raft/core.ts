@@ -56,7 +56,7 @@ export class RaftCore<T> {
   #runningWrites = 0
 
   /**
-   * @param coveredIndex Returns the highest index that may be purged.
+   * @param coveredIndex Returns an index through which the log may be purged.
    * @throws {InvalidArgumentError} If `log` is not a Raft log.
    * @throws {CorruptionError} If the first index of `log` disagrees with the stored purge boundary.
    */

@@ -440,8 +440,11 @@ export class RaftStorage<T = Uint8Array> {
     this.close()
   }
 
-  /** Returns the highest index that a snapshot or the state machine durably covers, which limits purging. */
+  /** Returns an index that is durably covered. If it is below the purge boundary of `state`, it is the highest. */
   #coveredIndex(state: RaftState): number {
+    const applied = this.#durableApplied()?.index ?? 0
+    // Listing the snapshots costs more than the rest of a purge.
+    if (applied >= state.boundary.index) return applied
     // Ignore snapshots that are not installed yet, because they may still conflict with the log.
     // `usable()` would judge them by the stored state, but this write may also save a snapshot's term.
     const newest = this.snapshots
@@ -449,7 +452,7 @@ export class RaftStorage<T = Uint8Array> {
       .filter(({ id }) => !this.snapshots.isKnownCorrupt(id))
       .find((snapshot) => classifySnapshot(state, snapshot) === 'matching')
     if (newest !== undefined) this.snapshots.flushSync(newest.id)
-    return Math.max(newest?.index ?? 0, this.#durableApplied()?.index ?? 0)
+    return Math.max(newest?.index ?? 0, applied)
   }
 }
 

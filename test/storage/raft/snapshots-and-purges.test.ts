@@ -54,6 +54,19 @@ test('removes snapshots that a durable state machine has let the purge pass', as
   }
 })
 
+test('a purge that the state machine covers does not look at the snapshots', async () => {
+  const disk = new SimulatedDisk()
+  using storage = RaftStorage.open('/node', { create: true, fileSystem: disk })
+  const [first, second] = [await appendAndSnapshot(storage), await appendAndSnapshot(storage)]
+  storage.attachStateMachine({ durableApplied: () => first })
+  const paths: string[] = []
+  disk.onCall = ({ path }) => void paths.push(path)
+  storage.log.purge(first)
+  expect(paths).not.toContain('/node/snapshots')
+  storage.log.purge(second)
+  expect(paths).toContain('/node/snapshots')
+})
+
 test('removes a snapshot with corrupt metadata once a newer one is usable', async () => {
   const directory = temporaryDirectory()
   using storage = RaftStorage.open(directory, { create: true })

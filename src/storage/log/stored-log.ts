@@ -208,14 +208,16 @@ export class StoredLog implements LogStore {
     const { operation, parts } = label
     this.#assertOpen(operation)
     const write: StartedWrite = { operation, parts, durability, startedAt: performance.now() }
-    let counts: PlanCounts | undefined
+    let staged: PlanCounts | undefined
+    let deferred: PlanCounts | 'needs space' | undefined
     try {
       this.#guard.enter(operation)
       try {
         this.#backend.assertUsable(operation)
         checkOps(ops)
         if (site !== undefined) hitNeverInDoubt(this.#failpoints, site, { log: this.name, operation })
-        counts = durability === 'deferred' ? this.#defer(ops) : this.#stage(ops, operation, durability)
+        if (durability === 'deferred') deferred = this.#defer(ops)
+        else staged = this.#stage(ops, operation, durability)
         if (durability === 'blocking') {
           if (!this.#isDurable) this.#backend.flushSync(operation)
           assert(this.#isDurable, 'a blocking write is durable when it returns')
@@ -230,24 +232,24 @@ export class StoredLog implements LogStore {
       else this.#reporter.rejected(write, error, this.#deferredOps > 0)
       throw error
     }
-    if (durability !== 'deferred') {
-      this.#reporter.staged(write, counts)
-      const { stagedCount } = this.#reporter
-      if (!this.#isDurable) this.#backend.whenDurable?.(() => this.#noteDurable(stagedCount))
-      this.#reportIfDurable()
-    } else if (counts !== undefined) this.#reporter.deferred(write, counts)
-    else {
+    if (deferred === 'needs space') {
       this.#write(ops, 'background', label)
       // A failed flush is reported to the observer, and poisons the log, so the next call throws.
       this.flush(label).catch(() => undefined)
+    } else if (deferred !== undefined) this.#reporter.deferred(write, deferred)
+    else {
+      this.#reporter.staged(write, staged)
+      const { stagedCount } = this.#reporter
+      if (!this.#isDurable) this.#backend.whenDurable?.(() => this.#noteDurable(stagedCount))
+      this.#reportIfDurable()
     }
   }
 
-  /** Makes `ops` visible in memory. Returns `undefined` if they need new disk space, and must be staged. */
-  #defer(ops: readonly LogOp[]): PlanCounts | undefined {
+  /** Makes `ops` visible in memory, unless they need new disk space. They must then be staged instead. */
+  #defer(ops: readonly LogOp[]): PlanCounts | 'needs space' {
     checkDeferrable(ops)
     const { bounds, meta, counts } = planOps(this.#visible, ops.map(copyOp))
-    if (!this.#backend.canDefer(meta)) return undefined
+    if (!this.#backend.canDefer(meta)) return 'needs space'
     this.#backend.reserveDeferred?.(meta)
     this.#visible = { bounds, meta }
     this.#deferredOps += ops.length

@@ -1,5 +1,5 @@
 /** What ties a log to its snapshots and its state. `model/groups.model.slow.ts` covers crashes and errors. */
-import { cpSync, existsSync } from 'node:fs'
+import { cpSync, existsSync, readdirSync, renameSync, symlinkSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { describe, expect, test, vi } from 'vitest'
 import { FailpointRegistry } from '../../failpoints/index.ts'
@@ -24,6 +24,7 @@ import { MemorySnapshotStore, RaftStorage, SnapshotStore } from '../../src/api/r
 import { assertDurable } from '../../src/api/simulation.ts'
 import { SimulatedDisk } from '../../src/base/disk/index.ts'
 import { Path, readFileSync, writeFullySync } from '../../src/base/files/index.ts'
+import { needs } from '../support/needs.ts'
 import { temporaryDirectory } from '../support/temporary-directory.ts'
 
 const create = { create: true }
@@ -265,4 +266,18 @@ test('assertDurable checks a group in a shared journal, with its snapshots', asy
   await promised
   assertDurable(fileSystem, paxos.logStore.name, { promise: ballot })
   expect(() => assertDurable(fileSystem, '/node#1#d', { term: 1 })).toThrow('No log "d"')
+})
+
+test('removing a group deletes a symbolic link to its files, but not those files', async () => {
+  needs('POSIX symbolic links')
+  const [directory, target] = [temporaryDirectory(), join(temporaryDirectory(), 'moved')]
+  using journal = SharedJournal.open(directory, create)
+  const storage = await addGroup(journal, 'a')
+  const home = dirname(storage.stateDirectory)
+  storage.close()
+  renameSync(home, target)
+  symlinkSync(target, home)
+  removeSharedLog(journal, 'a')
+  expect(readdirSync(dirname(home))).toEqual([])
+  expect(readdirSync(join(target, 'snapshots'))).toHaveLength(2)
 })

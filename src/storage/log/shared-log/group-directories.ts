@@ -16,7 +16,7 @@ import {
   removeTree,
   tryLockIfSupported,
 } from '../../../base/files/index.ts'
-import { type BackgroundReporter, CorruptionError, LogLockedError } from '../../../base/index.ts'
+import { type BackgroundReporter, CorruptionError, hasCode, LogLockedError } from '../../../base/index.ts'
 import type { SharedContent } from './shared-content.ts'
 
 export const groupsDirectoryName = 'groups'
@@ -82,14 +82,20 @@ export class GroupDirectories {
   /** Deletes the directory of a log whose removal is durable. A failure goes to the observer. */
   delete(id: string): void {
     bestEffort(
-      () => {
-        const found = this.#parent.entries().find(({ name }) => name === id)
-        // A symbolic link is not followed.
-        if (found?.kind === 'directory') removeTree(this.#parent.join(id))
-        else if (found !== undefined) this.#parent.join(id).unlink()
-      },
+      () => removeWithoutFollowing(this.#parent.join(id)),
       (error) => this.#report('clean_up', error),
     )
+  }
+}
+
+/** Unlike `stat`, `rmdir` does not follow a symbolic link, so its error tells a link from a directory. */
+function removeWithoutFollowing(path: Path): void {
+  try {
+    path.rmdir()
+  } catch (error) {
+    if (hasCode(error, 'ENOTEMPTY')) removeTree(path)
+    else if (hasCode(error, 'ENOTDIR')) path.unlink()
+    else if (!hasCode(error, 'ENOENT')) throw error
   }
 }
 

@@ -25,6 +25,7 @@ export {
 export {
   bestEffort,
   DirectReads,
+  findJournalKind,
   flushDirectorySync,
   GrowingFile,
   lockFileName,
@@ -64,7 +65,7 @@ export {
 export { minRevisionJump } from '../state/index.ts'
 export { findLimitViolation } from '../state/kv/commands/apply.ts'
 export { toKeyValueEntry } from '../state/kv/store/watchers.ts'
-export { findJournal, identifyJournal } from '../storage/journal/index.ts'
+export { findJournal } from '../storage/journal/index.ts'
 export { journalLogSites, recordKind, writeReserved } from '../storage/log/index.ts'
 export { encodeStopSign } from '../storage/paxos/index.ts'
 export {

@@ -1,5 +1,5 @@
 import { CliUsageError } from 'holdfast/cli'
-import { identifyJournal, type Path } from 'holdfast/internal'
+import { findJournalKind, type Path } from 'holdfast/internal'
 import { BadSectors, openFileLog } from 'holdfast/internal/cli'
 import type { MemberIdentity } from '../index.ts'
 import { readOwner } from './store-owner.ts'
@@ -11,8 +11,7 @@ import { readOwner } from './store-owner.ts'
  */
 export function readMember(directory: Path): MemberIdentity {
   const { root } = new BadSectors(directory)
-  const hasLog = root.stat()?.kind === 'directory' && identifyJournal(root)?.kind === 'log'
-  const log = hasLog ? openFileLog(root) : undefined
+  const log = findJournalKind(root) === 'log' ? openFileLog(root) : undefined
   try {
     const identity = log && readOwner(log.view)
     if (identity) return identity

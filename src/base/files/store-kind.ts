@@ -69,6 +69,13 @@ export function findStoreKinds(directory: Path): readonly StoreKind[] {
   return hasSnapshots ? [...kinds, 'snapshots'] : kinds
 }
 
+/** Returns the kind of the journal in `directory`, or `undefined` if there is none or it is too damaged to tell. */
+export function findJournalKind(directory: Path): (typeof journalKinds)[number] | undefined {
+  const found = findStoreKinds(directory)
+  const [kind, other] = journalKinds.filter((known) => found.includes(known))
+  return other === undefined ? kind : undefined
+}
+
 /** The lock file has no record if it was lost, if a crash interrupted the creation, or in an `LmdbStateMachine`. */
 function recordedKinds(directory: Path): readonly StoreKind[] | undefined {
   const { store = '', isDiscarded } = readLockFile(directory)

@@ -2,6 +2,7 @@
 
 import { basename, join } from 'node:path'
 import {
+  findJournalKind,
   hasStoreId,
   lockFileName,
   type Path,
@@ -10,7 +11,6 @@ import {
 } from '../../base/files/index.ts'
 import { CorruptionError } from '../../base/index.ts'
 import { generationName, listGenerations, readCurrent } from '../../state/kv/index.ts'
-import { identifyJournal } from '../../storage/journal/index.ts'
 import { isDataFile } from '../../storage/lmdb/index.ts'
 import {
   groupsDirectoryName,
@@ -154,12 +154,11 @@ function storesIn(
   const isExpected =
     names.includes(lockFileName) || relativePath === '.' || basename(relativePath) === 'state'
   if (parseNumberedNames('segment', names).length > 0) {
-    const identity = tryRead(() => identifyJournal(directory))
-    if (identity === undefined && !isExpected) return []
-    if (!isIntegrityError(identity) && identity?.kind === 'shared journal')
-      return sharedLogsIn(at, views, extension)
+    const kind = tryRead(() => findJournalKind(directory))
+    if (kind === undefined && !isExpected) return []
+    if (kind === 'shared journal') return sharedLogsIn(at, views, extension)
     return [
-      !isIntegrityError(identity) && identity?.kind === 'state machine'
+      kind === 'state machine'
         ? { ...at, role: 'state', open: () => openStateInFiles(directory) }
         : { ...at, role: 'log', open: () => openFileLog(directory, extension) },
     ]
@@ -203,7 +202,7 @@ function sharedLogsIn(
   } catch (error) {
     return [{ ...at, role: 'log', hidesLogs: true, open: () => Promise.reject(error) }]
   }
-  if (view.logNames.length === 0)
+  if (view.namesById.size === 0)
     return [{ ...at, role: 'log', open: () => emptyStore('empty shared journal') }]
   const logs = [...view.namesById].sort(([, a], [, b]) => (a < b ? -1 : 1))
   return logs.map(([id, log]) => ({

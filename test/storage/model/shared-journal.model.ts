@@ -438,7 +438,7 @@ class Run {
       await this.#settle()
     }
     const view = openSharedJournalView(new Path(directory, this.#disk))
-    for (const name of view.logNames)
+    for (const name of view.namesById.values())
       assert(holds(view.openLog(name), this.#visible(name)), `"${name}" differs in a view`)
     view.close()
     for (const [name, log] of this.#logs) assert(holds(log, this.#visible(name)), `"${name}" differs`)

@@ -17,8 +17,6 @@ import { locateEntries } from './locate-entries.ts'
 import { type IdStatus, SharedContent } from './shared-content.ts'
 
 export interface SharedJournalView {
-  /** Sorted. */
-  readonly logNames: readonly string[]
   /** The name of each log, by its `LogStore.id`. */
   readonly namesById: ReadonlyMap<string, string>
   statusOf(id: string): IdStatus
@@ -98,7 +96,6 @@ function pinJournal(pins: PinnedFiles, onLoss: (description: string) => void): S
   if (loss !== undefined && refusal !== undefined) throw refusal
   const sizes = sizesOf(found, [...content.segments.sealed.keys()])
   return {
-    logNames: [...content.logs.keys()].sort(),
     namesById: new Map(Array.from(content.logs, ([name, log]) => [content.publicIdOf(log), name])),
     statusOf: (id) => content.statusOf(id),
     openLog(logName) {

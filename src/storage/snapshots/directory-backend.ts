@@ -46,7 +46,7 @@ import { StagedDirectory } from './staged-directory.ts'
  * - `create later`: leaves that to the first snapshot.
  * - `view`: changes and flushes nothing.
  */
-export type OpenMode = 'create' | 'create later' | 'view'
+export type DirectoryAccess = 'create' | 'create later' | 'view'
 
 export class DirectoryBackend {
   /** Absent in a view, and if the open has created the directory. */
@@ -56,7 +56,7 @@ export class DirectoryBackend {
   #isMissing = false
 
   /** Cleans up the writes and removals that a crash has interrupted. If there are none, it flushes nothing. */
-  constructor(directory: Path, context: SnapshotContext, mode: OpenMode) {
+  constructor(directory: Path, context: SnapshotContext, mode: DirectoryAccess) {
     this.#directory = directory
     this.#context = context
     if (mode === 'view') return

@@ -22,7 +22,7 @@ import {
   reportOpenFailure,
   type StoreObserver,
 } from '../../base/index.ts'
-import { DirectoryBackend, type OpenMode } from './directory-backend.ts'
+import { type DirectoryAccess, DirectoryBackend } from './directory-backend.ts'
 import { type Instruments, SnapshotContext } from './snapshot-context.ts'
 import {
   foreignSnapshotError,
@@ -131,10 +131,10 @@ export class SnapshotStore {
   /** Use {@link SnapshotStore.open} or {@link MemorySnapshotStore}. */
   protected constructor(directory: never, mode: never, options: never)
   /** @internal */
-  protected constructor(directory: Path, mode: OpenMode, options: Instruments, defaultName?: string)
+  protected constructor(directory: Path, mode: DirectoryAccess, options: Instruments, defaultName?: string)
   protected constructor(
     directory: Path,
-    mode: OpenMode,
+    mode: DirectoryAccess,
     options: Instruments,
     defaultName = directory.absolute,
   ) {
@@ -185,7 +185,7 @@ export class SnapshotStore {
     return SnapshotStore.#at(directory, 'view', options)
   }
 
-  static #at(directory: string, mode: OpenMode, options: SnapshotStoreOptions): SnapshotStore {
+  static #at(directory: string, mode: DirectoryAccess, options: SnapshotStoreOptions): SnapshotStore {
     checkDirectory(directory)
     checkStoreOptions(options, optionNames)
     return new SnapshotStore(new Path(directory, options.fileSystem), mode, options)

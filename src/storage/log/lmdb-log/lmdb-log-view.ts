@@ -1,14 +1,8 @@
 /** Read-only, point-in-time access to LMDB logs, for tools. It never blocks the log's owner. */
 import type { LmdbView } from '../../lmdb/index.ts'
-import type { LogStore } from '../log-store.ts'
+import type { LogView } from '../log-store.ts'
 import { StoredLog } from '../stored-log.ts'
 import { LmdbBackend, nameIn } from './lmdb-backend.ts'
-
-/** A read-only log that can also list its metadata keys. */
-export interface LmdbLogView extends LogStore {
-  /** Returns all metadata keys, sorted. */
-  metaKeys(): string[]
-}
 
 /**
  * Opens the log `name` in a view of its environment. Writes throw `WriteFailedError` with reason `read_only`.
@@ -17,7 +11,7 @@ export interface LmdbLogView extends LogStore {
  * @throws {CorruptionError} If the log is corrupt.
  * @throws {FormatVersionError} If a newer version wrote the log.
  */
-export function openLmdbLogView(view: LmdbView, name: string): LmdbLogView {
+export function openLmdbLogView(view: LmdbView, name: string): LogView {
   return new StoredLog(
     LmdbBackend.open(view, name, { name: nameIn(view, name), create: false, release: () => undefined }),
   )

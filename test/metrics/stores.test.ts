@@ -32,7 +32,10 @@ test('100 idle logs export at most 10 series each', async () => {
   const registry = new Registry()
   const observer = createMetrics({ registry })
   for (let log = 0; log < 100; log++) new MemoryLog({ name: `log-${log}`, observer })
-  expect((await seriesWith(registry, 'log="')).length).toBeLessThanOrEqual(1_000)
+  const { length } = await seriesWith(registry, 'log="log-99"')
+  expect(length).toBeGreaterThan(0)
+  expect(length).toBeLessThanOrEqual(10)
+  expect(await seriesWith(registry, 'log="')).toHaveLength(100 * length)
 })
 
 test('closing a healthy log removes its series', async () => {

@@ -138,16 +138,23 @@ test('an arbitrary value either round-trips or is rejected', () => {
   )
 })
 
-test('decoding random bytes returns a value or throws an Error', () => {
-  fc.assert(
-    fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => {
-      attempt(() => codec.decode(bytes))
-    }),
-    propertyParameters(500),
-  )
-})
+/** Counts the values in `decoded`, and asserts that the codec supports each. */
+function countSupported(decoded: unknown): number {
+  if (typeof decoded !== 'object' || decoded === null) return 1
+  const { constructor: type } = Object.getPrototypeOf(decoded)
+  if (decoded instanceof Date || decoded instanceof Uint8Array) return 1
+  assert.ok([Array, Map, Set, Object].includes(type), `decoded an instance of ${type.name}`)
+  const members = type === Object ? Object.values(decoded) : [...(decoded as unknown[]).values()]
+  return members.reduce((count: number, member) => count + countSupported(member), 1)
+}
 
-test('decoding a corrupt encoding returns a value or throws an Error', () => {
+/** Without validation, the decoder returns instances of its own classes, and can repeat parts of its input. */
+function assertDecodesSafely(bytes: Uint8Array): void {
+  const decoded = attempt(() => codec.decode(bytes))
+  if (decoded !== undefined) assert.ok(countSupported(decoded.result) <= bytes.length)
+}
+
+test('decoding a corrupt encoding returns a supported value or throws an Error', () => {
   const corruption = fc.array(fc.tuple(fc.nat(), fc.nat({ max: 255 })), { minLength: 1, maxLength: 5 })
   fc.assert(
     fc.property(value, corruption, fc.nat(), fc.boolean(), (input, changes, cut, isCut) => {
@@ -155,7 +162,7 @@ test('decoding a corrupt encoding returns a value or throws an Error', () => {
       if (encoded === undefined) return
       const bytes = encoded.result
       for (const [position, byte] of changes) bytes[position % bytes.length] = byte
-      attempt(() => codec.decode(isCut ? bytes.subarray(0, cut % bytes.length) : bytes))
+      assertDecodesSafely(isCut ? bytes.subarray(0, cut % bytes.length) : bytes)
     }),
     propertyParameters(500),
   )
@@ -223,10 +230,11 @@ const item: fc.Arbitrary<Uint8Array> = fc.oneof(
   },
 )
 
-test('decoding malicious input returns a value or throws an Error', () => {
+test('decoding malicious input returns a supported value or throws an Error', () => {
   fc.assert(
     fc.property(fc.array(item, { maxLength: 40, size: 'max' }), (items) => {
-      attempt(() => codec.decode(Buffer.concat(items)))
+      // Most sequences of fragments are not one value, so try each prefix.
+      for (const count of items.keys()) assertDecodesSafely(Buffer.concat(items.slice(0, count + 1)))
       assert.equal(({} as { polluted?: unknown }).polluted, undefined)
       assert.equal(Object.keys(Object.prototype).length, 0)
     }),

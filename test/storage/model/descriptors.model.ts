@@ -11,19 +11,21 @@ import { assertReaching, propertyParameters } from '../../support/property-param
 /** What docs/appendix/limits.md says. */
 const descriptors = { atRest: 3, busy: 10, forValues: 5, toProceed: 2 }
 
-const step = fc.record({
-  method: fc.constantFrom('write', 'write', 'write', 'writeSync', 'stage', 'flushSync'),
+const writeFields = {
   /** Many small keys enlarge the reserve, and a large value needs a file of its own. */
   content: fc.constantFrom('entry', 'entry', 'value', 'keys'),
   bytes: fc.constantFrom(10, 3000, 5000),
+  ticks: fc.constantFrom(0, 0, 1, 3, 30),
+}
+
+const step = fc.record({
+  method: fc.constantFrom('write', 'write', 'write', 'writeSync', 'stage', 'flushSync'),
+  ...writeFields,
   /** The descriptors that the rest of the process leaves free from now on. */
   free: fc.option(fc.constantFrom(0, 0, 1, 2, 3, 100), { freq: 2 }),
-  ticks: fc.constantFrom(0, 0, 1, 3, 30),
 })
 
-type Step = typeof step extends fc.Arbitrary<infer T> ? T : never
-
-function opsOf({ content, bytes }: Step, at: number): LogOp[] {
+function opsOf({ content, bytes }: { content: string; bytes: number }, at: number): LogOp[] {
   const value = Buffer.alloc(bytes, at)
   const marker = { kind: 'setMeta', key: `${at}`, value: Uint8Array.of(at) } as const
   if (content === 'entry') return [marker, { kind: 'append', entries: [value] }]
@@ -78,7 +80,7 @@ test('a lack of descriptors rejects or delays a write, and poisons nothing', asy
 })
 
 test('a log that is closed without free descriptors keeps its lock only while its I/O lasts', async () => {
-  const history = fc.noBias(fc.array(step, { minLength: 1, maxLength: 4 }))
+  const history = fc.noBias(fc.array(fc.record(writeFields), { minLength: 1, maxLength: 4 }))
   const ending = fc.constantFrom('close', 'abort')
   const property = fc.asyncProperty(fc.nat(), history, ending, async (seed, steps, end) => {
     const disk = modelDisk({ seed, delayTicks: seed % 3 })
@@ -97,7 +99,7 @@ test('a log that is closed without free descriptors keeps its lock only while it
     openLog('/log', { fileSystem: disk }).close()
   })
   // The close fails while a value file is being flushed.
-  const largeValue: Step = { method: 'write', content: 'value', bytes: 5000, free: null, ticks: 3 }
+  const largeValue = { content: 'value', bytes: 5000, ticks: 3 } as const
   await fc.assert(property, propertyParameters(30, [[1, [largeValue], 'close']]))
 })
 

@@ -74,3 +74,19 @@ describe.for(Object.entries(backends))('%s', ([, open]) => {
     expect(new Set(log.read(1000, 2000).map(({ buffer }) => buffer.byteLength))).toEqual(new Set([4096]))
   })
 })
+
+test('a shared journal reads a record once, whatever the order in which its entries are asked for', async () => {
+  const disk = new SimulatedDisk()
+  using journal = SharedJournal.open('/log', { fileSystem: disk, create: true, segmentBytes: 32_768 })
+  const log = openSharedLog(journal, 'a', { create: true })
+  while (log.nextIndex < 200)
+    await log.write([{ kind: 'append', entries: Array(10).fill(Buffer.alloc(1000)) }])
+  await disk.idle()
+  let reads = 0
+  disk.onCall = ({ syscall }) => {
+    if (syscall === 'read') reads += 1
+    return undefined
+  }
+  for (const index of [5, 5, 4, 9, 0, 1, 1]) log.get(index)
+  expect(reads).toBe(1)
+})

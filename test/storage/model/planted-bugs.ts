@@ -189,9 +189,9 @@ export const plantedBugs: ModelBugs = {
   ],
   'entries are views of the read buffer': [
     reads,
-    'src/storage/log/journal-log/entry-reader.ts',
-    'Buffer.from(bytes)',
-    'bytes',
+    'src/storage/log/journaled/entry-copy.ts',
+    'Buffer.from(bytes.subarray(',
+    '(bytes.subarray(',
   ],
   'copied files keep their shared blocks': [
     fullDisk,
@@ -665,8 +665,8 @@ export const plantedBugs: ModelBugs = {
   'shared journal: a copy begins with trimmed entries': [
     shared,
     'src/storage/log/shared-log/shared-content.ts',
-    'this.#readFrom(log, record, record.from, stored)',
-    'this.#readFrom(log, record, 0, stored)',
+    'liveFrom - from',
+    '0',
   ],
   'shared journal: a segment is freed with one live record': [
     shared,

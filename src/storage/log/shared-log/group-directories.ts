@@ -93,7 +93,7 @@ function removeWithoutFollowing(path: Path): void {
   try {
     path.rmdir()
   } catch (error) {
-    if (hasCode(error, 'ENOTEMPTY')) removeTree(path)
+    if (hasCode(error, 'ENOTEMPTY', 'EEXIST')) removeTree(path)
     else if (hasCode(error, 'ENOTDIR')) path.unlink()
     else if (!hasCode(error, 'ENOENT')) throw error
   }

@@ -21,7 +21,7 @@ import { emptyBounds } from '../bounds.ts'
 import { decodeChange, isFile, type LogChange, type ValueFile } from '../journaled/change.ts'
 import type { ReadableContent } from '../journaled/content-backend.ts'
 import { EntryCopy } from '../journaled/entry-copy.ts'
-import { lengthBytes, readPart } from '../journaled/entry-records.ts'
+import { lengthBytes, maxEntryBytesPerRecord, readPart } from '../journaled/entry-records.ts'
 import { rangeBudget } from '../journaled/summary-budget.ts'
 import { corruptEntriesError } from './corrupt-entries.ts'
 import { LogState, type Range } from './log-state.ts'
@@ -54,6 +54,9 @@ interface SharedContentDeps {
   readonly free: (sequence: number) => void
 }
 
+/** The live entries `[from, to)` of a record. `bytes` starts with the length prefix of the first. */
+type VerifiedRecord = { readonly from: number; readonly to: number; readonly bytes: Buffer }
+
 export class SharedContent {
   readonly segments: Segments
   /** The logs whose ranges may start or end within a record, whose `liveBytes` is then an estimate. */
@@ -66,9 +69,13 @@ export class SharedContent {
   #logsBudget = 0
   #overflowBytes = 0
   /**
-   * The last entry read, and the rest of its record, so that a sequential read verifies each record once. A range has
-   * one log and one generation, so those entries stay valid for as long as it includes them.
+   * The record that was read last, so that it is verified once. A range has one log and one generation, so the
+   * record stays valid for as long as that range includes its entries.
    */
+  #lastRecord: (VerifiedRecord & { readonly range: Range }) | undefined
+  /** Holds {@link #lastRecord}, out of every caller's reach. */
+  readonly #lastRecordBuffer = Buffer.allocUnsafeSlow(maxEntryBytesPerRecord)
+  /** The last entry read, and in a sequential read the rest of its record. */
   #cursor: { readonly range: Range; index: number; readonly copy: EntryCopy } | undefined
 
   /**
@@ -217,14 +224,26 @@ export class SharedContent {
       cursor.index = index
       return cursor.copy.takeNext()
     }
+    const { from, bytes } = this.#recordAt(log, range, index)
+    // An engine often reads exactly one commit of a group, and then turns to the next group.
+    const end = isSequential || index === from ? bytes.length : undefined
+    this.#cursor = { range, index, copy: new EntryCopy(bytes, skipEntries(bytes, 0, index - from), end) }
+    return this.#cursor.copy.takeNext()
+  }
+
+  #recordAt(log: LogState, range: Range, index: number): VerifiedRecord {
+    const last = this.#lastRecord
+    if (last?.range === range && index >= last.from && index < last.to) return last
     const row = log.records.find(index)
     if (row === undefined) throw this.lostEntryError(log, index)
     const record = log.records.get(row)
-    const bytes = this.#readFrom(log, record, index)
-    // An engine often reads exactly one commit of a group, and then turns to the next group.
-    const copy = new EntryCopy(bytes, 0, isSequential || index === record.from ? bytes.length : undefined)
-    this.#cursor = { range, index, copy }
-    return copy.takeNext()
+    const { from, to } = record
+    const bytes = this.#verify(log, record, index)
+    // A longer record holds one large entry.
+    if (bytes.length > maxEntryBytesPerRecord) return { from, to, bytes }
+    const kept = this.#lastRecordBuffer.subarray(0, bytes.copy(this.#lastRecordBuffer))
+    this.#lastRecord = { range, from, to, bytes: kept }
+    return this.#lastRecord
   }
 
   lostEntryError({ name }: LogState, index: number): CorruptionError {
@@ -238,11 +257,11 @@ export class SharedContent {
    * @throws {CorruptionError} If the record is corrupt.
    */
   readEntries(log: LogState, record: EntryRecord, stored?: SegmentBytes): Uint8Array[] {
-    const bytes = this.#readFrom(log, record, record.from, stored)
+    const bytes = this.#verify(log, record, record.from, stored)
     const copy = new Uint8Array(bytes)
     const entries: Uint8Array[] = []
     for (let at = 0; entries.length < record.to - record.from; ) {
-      const end = at + lengthBytes + bytes.readUInt32LE(at)
+      const end = skipEntries(bytes, at, 1)
       entries.push(copy.subarray(at + lengthBytes, end))
       at = end
     }
@@ -250,12 +269,12 @@ export class SharedContent {
   }
 
   /**
-   * Verifies a record, and returns its bytes from the length prefix of entry `index` on. The next read may
-   * overwrite them.
+   * Returns the bytes of a {@link VerifiedRecord}, which the next read may overwrite.
+   * @param index The entry to name in an error.
    */
-  #readFrom(
+  #verify(
     log: LogState,
-    { sequence, offset, bytes }: EntryRecord,
+    { sequence, offset, bytes, from: liveFrom }: EntryRecord,
     index: number,
     stored = this.#deps.readSegment(sequence, offset, offset + bytes),
   ): Buffer {
@@ -268,8 +287,13 @@ export class SharedContent {
     }
     // A record is valid only at its original position, so this is the one that was located there.
     const { from, entriesAt } = readPart(body.subarray(labelBytes))
-    let at = labelBytes + entriesAt
-    for (let before = from; before < index; before++) at += lengthBytes + body.readUInt32LE(at)
-    return body.subarray(at)
+    return body.subarray(skipEntries(body, labelBytes + entriesAt, liveFrom - from))
   }
+}
+
+/** Returns the offset of the length prefix that lies `count` entries after the one at `offset`. */
+function skipEntries(bytes: Buffer, offset: number, count: number): number {
+  let at = offset
+  for (let skipped = 0; skipped < count; skipped++) at += lengthBytes + bytes.readUInt32LE(at)
+  return at
 }

@@ -12,8 +12,12 @@ export const codec = createCborCodec<EntryData>()
 /** The request may succeed on the next leader. A command that was refused for another reason must not be retried. */
 export class NotLeaderError extends Error {}
 
-/** One `save` may carry all pending commands, so their total must stay below the log's limit for a commit. */
-const maxPendingBytes = 64 * 1024 * 1024
+/**
+ * A quota for the applied and the pending commands together, as JSON. It keeps an entry and a `save` within the
+ * limits of the log, and a snapshot within the length of a string.
+ */
+const maxStateBytes = 200_000_000
+const sizeOf = (value: unknown) => Buffer.byteLength(JSON.stringify(value)) + 1
 /** The log's table of terms grows with each election, and only a purge shortens it. */
 const snapshotAfterTerms = 100
 
@@ -37,8 +41,6 @@ export async function startNode(options: NodeOptions) {
   const { id, ids, storage, send, onFailed, snapshotAfterEntries = 10_000 } = options
   const { limitSnapshots = (write) => write() } = options
   const recovery = await storage.recover()
-  // A corrupt snapshot would take the room of the next one. The store has reported it to its observer.
-  for (const snapshot of recovery.unusable) await storage.snapshots.remove(snapshot.id)
   const confState = new raft.ConfState({ voters: ids.map(String) })
   let commands = recovery.snapshot
     ? ((await json(storage.snapshots.open(recovery.snapshot.id))) as string[])
@@ -52,6 +54,9 @@ export async function startNode(options: NodeOptions) {
     applied: applied.index,
     electionTick: 10,
     heartbeatTick: 1,
+    // A follower that was cut off must not depose the leader, and a leader that is cut off must step down.
+    preVote: true,
+    checkQuorum: true,
     maxSizePerMsg: 1_000_000,
     maxInflightMsgs: 16,
   })
@@ -62,6 +67,7 @@ export async function startNode(options: NodeOptions) {
     { index?: number; resolve(commands: string[]): void; reject(error: Error): void }
   >()
   let readCount = 0
+  let stateBytes = sizeOf(commands)
   let pendingBytes = 0
   let compaction: Promise<void> | undefined
   let isBusy = false
@@ -94,11 +100,16 @@ export async function startNode(options: NodeOptions) {
     if (isStopped) return
     ready.messages.forEach(transmit)
     if (received) [image, commands, applied] = [received, [...received.data], received.metadata]
+    if (received) stateBytes = sizeOf(commands)
     for (const entry of ready.committedEntries) {
-      if (entry.data !== null) commands.push(entry.data)
+      if (entry.data !== null) {
+        commands.push(entry.data)
+        stateBytes += sizeOf(entry.data)
+      }
       applied = entry
       settleProposals(entry)
     }
+    if (!isLeader()) rejectProposals('is no longer the leader')
     settleReads(ready)
     engine.advance(ready)
     // Do not await the compaction, because this loop also sends the heartbeats.
@@ -108,11 +119,13 @@ export async function startNode(options: NodeOptions) {
   /** Publishes a leader's snapshot, and then saves its position with the vote and the entries in one write. */
   async function persist({ hardState, entries }: raft.Ready, received: raft.Snapshot | undefined) {
     const { term, vote, commit } = hardState
-    // Two snapshots that are written at the same time would need room for three.
-    if (received) await compaction
+    const saved = term === 0 ? undefined : { currentTerm: term, votedFor: vote || undefined }
+    // With its term saved, a snapshot that a crash leaves behind is installed by the next recovery.
+    // It must wait for a local snapshot, because two at the same time would need room for three.
+    if (received) await Promise.all([storage.save({ hardState: saved }), compaction])
     const snapshot = received && (await limitSnapshots(() => writeSnapshot(received, 'install')))
     await storage.save({
-      hardState: term === 0 ? undefined : { currentTerm: term, votedFor: vote || undefined, commit },
+      hardState: saved && { ...saved, commit },
       snapshot,
       entries: entries.map(({ index, term, data }) => ({ index, term, kind: 'command', data })),
     })
@@ -132,16 +145,23 @@ export async function startNode(options: NodeOptions) {
   }
 
   /**
-   * Makes room first, so that the disk never holds three snapshots. The log keeps the entries after the previous
-   * snapshot, so that recovery can fall back on that one, and a follower that is a little behind needs none.
+   * Deletes all but the newest intact snapshot, so that the disk never holds three. The log keeps the entries after
+   * that one, so that recovery can fall back on it, and a follower that is a little behind needs no snapshot.
    */
+  async function makeRoom() {
+    const { info, unusable } = await storage.snapshots.latestUsable()
+    if (info === undefined) return
+    for (const corrupt of unusable) await storage.snapshots.remove(corrupt.id)
+    storage.log.purge(info)
+    await storage.snapshots.retain(1)
+  }
+
   async function writeSnapshot(
     { data, metadata: { index, term } }: raft.Snapshot,
     operation: 'create' | 'install',
   ) {
     if (isStopped) throw new Error(`Node ${id} has stopped`)
-    storage.log.purge(image.metadata)
-    await storage.snapshots.retain(1)
+    await makeRoom()
     // JSON.stringify blocks. Write a state of more than a few megabytes in chunks, with `pipeline`.
     return await storage.snapshots.create({ index, term }, { operation }).end(JSON.stringify(data)).finish()
   }
@@ -156,11 +176,12 @@ export async function startNode(options: NodeOptions) {
   /** Resolves once the command is committed and applied. After a `NotLeaderError`, it may still be. */
   async function propose(command: string) {
     if (!isLeader()) throw new NotLeaderError(`Node ${id} is not the leader`)
-    // Refuse here whatever `save` would refuse. Once the engine has the command, that error would stop the node.
+    // Refuse here whatever a `save` or a snapshot would refuse. Later, that error would stop the node.
     if (typeof command !== 'string') throw new TypeError('A command must be a string')
-    const bytes = codec.encode(command).length
-    if (pendingBytes + bytes > maxPendingBytes)
-      throw new RangeError(`The pending commands would exceed ${maxPendingBytes} bytes`)
+    codec.encode(command)
+    const bytes = sizeOf(command)
+    if (stateBytes + pendingBytes + bytes > maxStateBytes)
+      throw new RangeError(`The state would exceed its quota of ${maxStateBytes} bytes`)
     pendingBytes += bytes
     const { term, raftLog } = engine.raft
     await new Promise<void>((resolve, reject) => {
@@ -178,6 +199,11 @@ export async function startNode(options: NodeOptions) {
       else continue
       proposals.delete(proposal)
     }
+  }
+
+  function rejectProposals(why: string) {
+    for (const { reject } of proposals) reject(new NotLeaderError(`Node ${id} ${why}`))
+    proposals.clear()
   }
 
   /** Resolves once a quorum has confirmed this leader, and it has applied all that was committed (ReadIndex). */
@@ -203,8 +229,8 @@ export async function startNode(options: NodeOptions) {
 
   function stop() {
     isStopped = true
-    for (const { reject } of [...proposals, ...reads.values()])
-      reject(new NotLeaderError(`Node ${id} has stopped`))
+    rejectProposals('has stopped')
+    for (const { reject } of reads.values()) reject(new NotLeaderError(`Node ${id} has stopped`))
   }
 
   const isLeader = () => !isStopped && engine.raft.state === raft.StateType.StateLeader

@@ -10,6 +10,7 @@ export const engine: RaftEngineOptions<Message, EntryData> = {
   codec,
   start: (context) => startNode({ ...context, onFailed: crash, snapshotAfterEntries: 15 }),
   claims({ type, term, from, to, reject, index, snapshot }) {
+    if (type === MessageType.MsgPreVote || type === MessageType.MsgPreVoteResp) return undefined
     if (type === MessageType.MsgVote) return { term, vote: from }
     if (type === MessageType.MsgVoteResp && !reject) return { term, vote: to }
     if (type === MessageType.MsgAppResp && !reject) return { term, entries: index }

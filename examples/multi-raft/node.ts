@@ -57,6 +57,7 @@ export async function startNode({ directory, observer, send, onFailed, ...settin
 
   return {
     groups: groups as ReadonlyMap<string, Group>,
+    /** Await it before you remove the group. */
     createGroup: (name: string) => start(name, true),
     /** Deletes the log, the vote and the snapshots. A crash leaves either all of them or none. */
     removeGroup(name: string) {

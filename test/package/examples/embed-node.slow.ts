@@ -20,7 +20,7 @@ const beforeSync = 'snapshot.finish.before_sync'
 
 class Host {
   readonly id: number
-  readonly disk = new SimulatedDisk()
+  disk = new SimulatedDisk()
   readonly failpoints = new FailpointRegistry()
   storage!: RaftStorage<Example.EntryData>
   node!: Awaited<ReturnType<typeof Example.startNode>>
@@ -125,6 +125,23 @@ test('a leader whose snapshot is held keeps its term, and keeps committing', asy
   expect(leader.snapshotsOnDisk).toHaveLength(1)
 })
 
+test('a follower that was cut off deposes no leader, and a leader that is cut off gives up its proposals', async () => {
+  const { leader, followers, tick, terms } = await startCluster(3, 10)
+  const [follower] = followers as [Host]
+  const before = terms()
+  follower.isCutOff = true
+  await tick(50)
+  follower.isCutOff = false
+  await tick(50)
+  expect(terms()).toEqual(before)
+
+  leader.isCutOff = true
+  let rejection: unknown
+  leader.node.propose('command').catch((error) => (rejection = error))
+  await tick(50)
+  expect(rejection).toBeInstanceOf(example.NotLeaderError)
+})
+
 test('a received snapshot waits for the local one, and changes no term while it is held', async () => {
   const { leader, followers, tick, until, commit, terms } = await startCluster(3, 10)
   const [slow] = followers as [Host]
@@ -172,28 +189,52 @@ test(`no disk ever holds three snapshots, while followers fall behind and restar
   expect([...most.values()]).toEqual([2, 2, 2])
 })
 
-test('a node falls back on the older snapshot, and compacts again on a disk with room for two', async () => {
-  const { leader: host, start, elect, until, commit } = await startCluster(1, 10)
-  await commit(host, 1, 'x'.repeat(2_000_000))
-  await commit(host, 30)
-  await until(() => host.storage.snapshots.usable()[0]?.index === 30)
-  const [newest, older] = host.storage.snapshots.usable()
-  expect(older?.index).toBe(20)
-  host.stop()
-  host.disk.flipBit(`/node/snapshots/${newest?.id}/data`, 1000)
-  host.disk.capacityBytes = host.disk.usedBytes + 1_000_000
+test.for(['is stopped', 'runs'])(
+  'a node on a disk with room for two snapshots loses nothing if the newer is damaged while it %s',
+  async (state) => {
+    const { leader: host, start, elect, until, commit } = await startCluster(1, 10)
+    await commit(host, 1, 'x'.repeat(2_000_000))
+    await commit(host, 30)
+    await until(() => host.storage.snapshots.usable()[0]?.index === 30)
+    const [newest, older] = host.storage.snapshots.usable()
+    expect(older?.index).toBe(20)
+    host.disk.flipBit(`/node/snapshots/${newest?.id}/data`, 1000)
+    host.disk.capacityBytes = host.disk.usedBytes + 1_000_000
 
+    if (state === 'is stopped') {
+      host.stop()
+      await start(host)
+      await elect()
+    }
+    expect(appliedBy(host)).toBe(31)
+    await commit(host, 30)
+    await until(() => (host.storage.snapshots.usable()[1]?.index ?? 0) > 30)
+  },
+)
+
+test('a snapshot of a new term that was published just before a stop is installed by the restart', async () => {
+  const { leader: host, start, settle } = await startCluster(3, 10)
+  host.isCutOff = true
+  host.failpoints.arm('snapshot.finish.after_publish', 'pause')
+  const term = host.node.status().term + 1
+  const metadata = { index: 50, term, confState: { voters: ['1', '2', '3'] } }
+  const { MessageType } = await import('../../../examples/embed/engine.ts')
+  const from = `${(host.id % 3) + 1}`
+  const message = { type: MessageType.MsgSnap, from, term, snapshot: { data: ['a'], metadata } }
+  void host.node.receive(message as Parameters<typeof host.node.receive>[0])
+  await host.failpoints.whenHeld('snapshot.finish.after_publish')
+  const killed = host.disk.kill()
+  host.stop()
+  host.disk = killed
   await start(host)
-  await elect()
-  expect(appliedBy(host)).toBe(31)
-  await commit(host, 30)
-  await until(() => (host.storage.snapshots.usable()[1]?.index ?? 0) > 30)
+  await settle()
+  expect(host.node.status().applied).toEqual(['a'])
 })
 
 test.for<[string, unknown, RegExp]>([
   ['half an emoji', 'Thanks 😀'.slice(0, 8), /surrogate/],
   ['a value that no snapshot could hold', 1n, /must be a string/],
-  ['a command above the limit', 'x'.repeat(2 ** 26), /would exceed/],
+  ['a command that is too large as JSON', '\0'.repeat(40_000_000), /would exceed/],
 ])('a leader rejects %s, and keeps working', async ([, command, message]) => {
   const { leader, commit } = await startCluster(3, 10)
   const rejection = await leader.node.propose(command as string).catch((error) => error)
@@ -202,12 +243,13 @@ test.for<[string, unknown, RegExp]>([
   await commit(leader, 20)
 })
 
-test('a leader limits the total size of its pending commands', async () => {
+test('the quota counts the pending and the applied commands', async () => {
   const { leader, commit } = await startCluster(1, 10_000)
-  const command = 'x'.repeat(40 * 2 ** 20)
+  const command = '\0'.repeat(17_000_000)
   const results = await Promise.allSettled([leader.node.propose(command), leader.node.propose(command)])
   expect(results.map(({ status }) => status)).toEqual(['fulfilled', 'rejected'])
-  await commit(leader, 1, command)
+  await expect(leader.node.propose(command)).rejects.toThrow(/quota/)
+  await commit(leader, 1)
 })
 
 test('a quiet node compacts before its table of terms needs a file of its own', async () => {

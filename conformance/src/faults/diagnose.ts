@@ -175,7 +175,8 @@ function describeState({ crash, pending, lost, survivors, verdict }: FailingStat
   const details: string[] = []
   for (const changes of calls.values()) {
     const [first] = changes as [DiskChange]
-    const { fate, remark } = describeFate(changes, survivors)
+    const fileBytes = verdict.disk?.contentOf(first.node)?.size ?? 0
+    const { fate, remark } = describeFate(changes, survivors, fileBytes)
     if (fate !== 'persisted') fates.set(markOf(marks, first), fate)
     details.push(`${fate}: ${callOf(first)}${remark ? ` (${remark})` : ''}`)
   }

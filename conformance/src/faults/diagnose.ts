@@ -11,6 +11,7 @@ import {
 import { groupBy } from '../core/group-by.ts'
 import type { Violation } from '../core/oracle.ts'
 import { storeName } from '../trace/disk-image.ts'
+import { directoryOf } from '../trace/file-roles.ts'
 import type { CrashPoint, TimelineMark } from '../trace/recorder.ts'
 import { withChanges } from './crash-states.ts'
 import { callOf, describeFate } from './fate.ts'
@@ -217,7 +218,7 @@ async function findCause(
     const cause = `no directory sync after the ${change} during ${phase}`
     const bugs = places.map((place) => `${change} ${place}`)
     explainedBy.unshift(...bugs)
-    const { path = '.' } = [...point.disk.paths()].find(({ node }) => node === first.node) ?? {}
+    const path = directoryOf(first)
     // If the directory has never been synced, it is chance which of its names is missed first.
     return point.marks().some((other) => other.kind === 'sync' && other.path === path)
       ? { cause, bug: bugs[0], explainedBy }

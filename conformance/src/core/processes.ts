@@ -2,6 +2,7 @@
 import type { ChildProcess } from 'node:child_process'
 import type { Readable } from 'node:stream'
 import { setTimeout } from 'node:timers/promises'
+import { stripVTControlCharacters } from 'node:util'
 import { hasProcFiles, listProcesses, readProcessFile } from './process-family.ts'
 
 /** The line protocol programs that this process has started, with the path of the socket on which each replies. */
@@ -23,11 +24,35 @@ export function describeExit(child: ChildProcess): Promise<string> {
   })
 }
 
+/** The limit on an error message from another process. It leaves room for long paths. */
+export const maxHeadlineLength = 1000
+
 /** Describes an exit with `status`, such as `code 1`, and adds the most telling line of `stderr`. */
 export function formatExit(status: string, stderr: string): string {
-  const headlines = stderr.match(/^(panic:|fatal error:|\[?\w*Error\b|thread .* panicked.*\n).*/gm)
-  const line = (headlines ?? stderr.trim().split('\n')).at(-1)?.replace('\n', ' ').slice(0, 300)
+  // CI systems often force colors.
+  const line = findHeadline(stripVTControlCharacters(stderr)).replace('\n', ' ').slice(0, maxHeadlineLength)
   return `exited with ${status}${line && `: ${line}`}`
+}
+
+const headlinePatterns = [
+  /^(?:panic:|fatal error:|\[?\w*Error\b|thread .* panicked.*\n).*/gm,
+  // An exception in Python follows the frames of its traceback. Its class may have any name.
+  /^(?=\S)(?<=^ {2}File ".*\n(?: {4}.*\n)*).*/gm,
+  // Node.js prints an uncaught error below a caret that marks its place.
+  /^(?=\S)(?<=^ *\^+\n\n?).*(?=[\s\S]*^Node\.js v)/gm,
+]
+
+/** The panics with which Rust reacts to an earlier panic. They are the same for every bug. */
+const secondaryPanic = /\n(.*(value: Any \{|PoisonError)|panic in a (destructor|function that cannot unwind))/
+
+/** Returns the last fatal error that a runtime has printed, or else the last line. */
+function findHeadline(stderr: string): string {
+  const headlines = headlinePatterns
+    .flatMap((pattern) => [...stderr.matchAll(pattern)])
+    .sort((a, b) => a.index - b.index)
+    .map(([headline]) => headline)
+  const primary = headlines.findLast((headline) => !secondaryPanic.test(headline))
+  return primary ?? headlines.at(-1) ?? stderr.trim().split('\n').at(-1) ?? ''
 }
 
 /** Kills the process group of a detached child, or on Windows the child alone. Returns whether it was running. */

@@ -3,6 +3,7 @@ import { writeSync } from 'node:fs'
 import { createInterface } from 'node:readline'
 import type { Readable } from 'node:stream'
 import { inspect, types } from 'node:util'
+import { maxHeadlineLength } from './processes.ts'
 
 export interface UncaughtError {
   /** Such as `TypeError: x is not a function`. */
@@ -23,7 +24,10 @@ export function reportUncaughtErrors(): void {
     // The ID of a finding leaves out what is quoted.
     const text = isError ? `${error.name}: ${error.message}` : inspect(error).replaceAll("'", '')
     const [headline = ''] = text.split('\n', 1)
-    const report = { headline: headline.slice(0, 300), stack: inspect(error).slice(0, maxStackLength) }
+    const report = {
+      headline: headline.slice(0, maxHeadlineLength),
+      stack: inspect(error).slice(0, maxStackLength),
+    }
     writeSync(uncaughtErrorDescriptor, `${JSON.stringify(report)}\n`)
   })
 }

@@ -1,6 +1,6 @@
 /** Describes violations in general terms, so that the occurrences of one bug get one description. */
 import type { Violation } from '../core/oracle.ts'
-import { maskNumbers } from '../trace/file-roles.ts'
+import { generalizeMessage } from './error-message.ts'
 
 /** Whether the symptom is an error message, as opposed to data that the model or a checker rejects. */
 export const isError = ({ rule, source, checkerStatus }: Violation): boolean =>
@@ -13,18 +13,7 @@ export function describeSymptom(violation: Violation): string {
   if (checkerStatus !== undefined) return `a rejected state (${checkerStatus})`
   if (!isError(violation))
     return { lost: 'missing data', 'wrong-result': 'a wrong result' }[rule as string] ?? 'wrong data'
-  const general = text
-    // Quoted text is dropped as data, but this property is all that tells one such TypeError from another.
-    .replace(/\((reading|setting) '(\w+)'\)/, '($1 $2)')
-    // A Rust panic quotes its thread before it names its place.
-    .replace(/thread '[^']*' /, '')
-    .replaceAll(/Error: (Before replying to \w+, )?|\S*\/holdfast-\w+\//g, (found) =>
-      found.endsWith('/') ? '' : 'Error: ',
-    )
-    .replaceAll(/ Error:|(?<!\w)b?["'].*|\n.*|\p{Cc}/gsu, '')
-  return `"${maskNumbers(general.replaceAll(/0x[\da-f]+/g, '#'))
-    .slice(0, 120)
-    .trim()}"`
+  return `"${generalizeMessage(text)}"`
 }
 
 /** Like {@link describeSymptom}, but for comparisons. One lost write can leave a key missing or stale. */

@@ -26,6 +26,15 @@ export interface IoError {
   readonly phase: string
   /** Whether the step that met it ended as if nothing had happened. */
   readonly isIgnored: boolean
+  /** The numbers of the changes that the step would have synced without the error. */
+  readonly missedSyncs: ReadonlySet<number>
+}
+
+/** The kill from which a history has restarted. */
+interface EarlierKill {
+  readonly point: CrashPoint<unknown>
+  /** The numbers of the changes that the interrupted call would have synced. */
+  readonly missedSyncs: ReadonlySet<number>
 }
 
 export type CrashName = CrashPoint<unknown>['stop'] | 'power failure'
@@ -39,6 +48,7 @@ export interface Crash {
   readonly hasData: boolean
   /** The error that preceded the crash, if any. */
   readonly error?: IoError | undefined
+  readonly earlierKill?: EarlierKill | undefined
   findRoutineFiles(): Promise<RoutineFiles>
   /** Checks a kill at one of the point's siblings. */
   survivesKill(at: number): Promise<boolean>
@@ -134,7 +144,7 @@ export async function diagnose(crash: Crash, survivors: Survivors): Promise<Verd
     change.number < (lastAcknowledgement?.firstChange ?? 0) ? markOf(marks, change)?.phase : undefined
   const groups = groupBy(
     state.lost,
-    (change) => `${describeChange(crash, change)} ${acknowledgedPhase(change)}`,
+    (change) => `${describeChange(crash, change)} ${acknowledgedPhase(change)} ${hasMissedSync(crash, change)}`,
   )
   for (const group of Array.from(groups.values(), (changes) => new Set(changes)).reverse())
     if (state.lost.some((change) => !group.has(change))) await state.restore([...group])
@@ -152,6 +162,10 @@ export async function diagnose(crash: Crash, survivors: Survivors): Promise<Verd
   }
   return { ...describeState(state), ...diagnosis, shrinkLosses: () => shrinkLosses(state) }
 }
+
+/** Checks whether a change is unsynced only because an earlier fault has cut its call short. */
+const hasMissedSync = ({ earlierKill, error }: Crash, { number }: DiskChange): boolean =>
+  [earlierKill, error].some((fault) => fault?.missedSyncs.has(number))
 
 /** Restores ever smaller runs of the lost changes, for as long as the effect stays the same. */
 async function shrinkLosses(state: FailingState): Promise<Verdict> {
@@ -196,7 +210,8 @@ async function findCause(
   const { point, error } = crash
   const violation = verdict.violation as Violation
   const [first] = lost
-  if (error !== undefined && (first === undefined || lost.some(({ hasFailed }) => hasFailed)))
+  const isLostByError = ({ hasFailed, number }: DiskChange) => hasFailed || error?.missedSyncs.has(number)
+  if (error !== undefined && (first === undefined || lost.some(isLostByError)))
     return blameError(violation, error, await crash.findRoutineFiles())
   if (violation.isHang) return { cause: `a hang after a crash during ${point.phase}`, bug: 'a hang' }
   if (first === undefined) return await blameKill(crash, violation)
@@ -208,12 +223,23 @@ async function findCause(
     first.kind === 'name',
   )
   const places = placesOf(phase, isRoutine)
-  const isAcknowledged = crash.hasData && acknowledgedPhase(first) !== undefined
+  const isAcknowledged = crash.hasData && acknowledgedPhase(first) !== undefined && !hasMissedSync(crash, first)
   // A store that cannot even be killed during a change also fails when a power failure interrupts it.
   const explainedBy =
     (!isAcknowledged || first.kind === 'name') && isError(violation)
       ? [identifyError(violation, describeTrigger(point, mark)), describeSymptom(violation)]
       : []
+  const { earlierKill } = crash
+  // If the same loss does harm without the restart, the store cannot handle an interrupted change at all.
+  if (earlierKill?.missedSyncs.has(first.number) && !(await failsAt(state, earlierKill.point))) {
+    // One sync of a directory covers all of its names.
+    const path = first.kind === 'name' ? directoryOf(first) : (mark?.path ?? '')
+    return {
+      cause: `recovery does not sync the ${change} after a ${earlierKill.point.stop} during ${phase}`,
+      bug: `recovery without a sync of ${point.roles.ofPath(path)}`,
+      explainedBy: [...explainedBy, `interrupted ${change} ${placeOf(phase)}`],
+    }
+  }
   if (first.kind === 'name') {
     const cause = `no directory sync after the ${change} during ${phase}`
     const bugs = places.map((place) => `${change} ${place}`)
@@ -241,18 +267,23 @@ async function findCause(
  * afterwards. An example is an unsynced index that the store rebuilds after a crash, but trusts after a clean
  * shutdown.
  */
-async function isCausedByClose({ crash, lost, survivors, verdict }: FailingState): Promise<boolean> {
-  const numbers = new Set(lost.map(({ number }) => number))
-  const failsAt = async (point: Crash['point']): Promise<boolean> => {
-    const pending = point.disk.pending()
-    const others = pending.filter(({ number }) => !numbers.has(number))
-    if (others.length === pending.length) return false
-    const { violation } = await checkState({ ...crash, point }, withChanges(survivors, others))
-    return isAlike(violation, verdict.violation as Violation)
-  }
-  for (const { before, after } of crash.point.closes)
-    if (after !== before && (await failsAt(after))) return !(await failsAt(before))
+async function isCausedByClose(state: FailingState): Promise<boolean> {
+  for (const { before, after } of state.crash.point.closes)
+    if (after !== before && (await failsAt(state, after))) return !(await failsAt(state, before))
   return false
+}
+
+/** Checks whether a power failure at an earlier `point` causes the violation too, by losing the same changes. */
+async function failsAt(
+  { crash, lost, survivors, verdict }: FailingState,
+  point: Crash['point'],
+): Promise<boolean> {
+  const numbers = new Set(lost.map(({ number }) => number))
+  const pending = point.disk.pending()
+  const others = pending.filter(({ number }) => !numbers.has(number))
+  if (others.length === pending.length) return false
+  const { violation } = await checkState({ ...crash, point }, withChanges(survivors, others))
+  return isAlike(violation, verdict.violation as Violation)
 }
 
 /**

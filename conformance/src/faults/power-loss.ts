@@ -26,6 +26,7 @@ import { drawHistory, drawLongHistory, drawSteps, toSteps } from './draw-steps.t
 import { emptyTrial, type FaultMode, type Target, type Trial, type Verdict } from './fault-mode.ts'
 import { inProcessMode } from './in-process.ts'
 import { recordLongHistory } from './long-history.ts'
+import { findMissedSyncs } from './missed-syncs.ts'
 import { canSyncDirectories, newScenario, Recording, type Scenario, type StorePoint } from './recording.ts'
 import { warnAbout } from './recording-warnings.ts'
 import { findRoutineFiles } from './routine-files.ts'
@@ -81,6 +82,7 @@ export async function checkCrash(
       point,
       hasData: oracle.acknowledged > 0,
       error,
+      earlierKill: recording.scenario.origin,
       check,
       survivesKill,
       findRoutineFiles: () => findRoutineFiles(target),
@@ -137,7 +139,7 @@ async function withRecovery(
   const steps = toSteps(events.slice(oracle.eventCount)).slice(0, 1)
   if (disk === undefined || steps.length === 0) return verdict
   const { recovered: start } = await checkRecovery(target, disk, oracle)
-  const origin = { ...sample, crash, steps: [], faultParams: [] }
+  const origin = { ...sample, crash, missedSyncs: new Set<number>(), steps: [], faultParams: [] }
   const restart = await Recording.attempt({
     target,
     steps,
@@ -241,7 +243,7 @@ async function restartFrom(sample: Sample<StorePoint>): Promise<Scenario | undef
     from,
     disk,
     oracle,
-    origin: { ...sample, crash, ...locateCrash(recording, sample) },
+    origin: { ...sample, crash, missedSyncs: findMissedSyncs(point), ...locateCrash(recording, sample) },
   }
 }
 

@@ -41,6 +41,8 @@ export interface Scenario extends Pick<RunRequest, 'steps' | 'start'> {
   /** The earlier crash, with the steps and fault parameters that reproduce it. */
   readonly origin?: Sample<StorePoint> & {
     readonly crash: string
+    /** See `missed-syncs.ts`. After a power failure, none of these changes is still unsynced. */
+    readonly missedSyncs: ReadonlySet<number>
     readonly steps: readonly StepChoices[]
     readonly faultParams: readonly number[]
   }

@@ -28,6 +28,7 @@ import {
   tamperingFor,
 } from './injection.ts'
 import { recordLongHistory } from './long-history.ts'
+import { endsCall, findMissedSyncs } from './missed-syncs.ts'
 import {
   checkCrash,
   diagnoseRecording,
@@ -65,6 +66,10 @@ async function* checkAftermath(
   const { violation } = run.oracle
   const { fault } = injection
   const operation = fault === 'short write' ? fault : `failed ${hit.effect}`
+  const [before, twin] = [run, injection.baseline].map(({ recorder }) => recorder.points[hit.pointsBefore - 1])
+  // The baseline shows what the step would have synced, unless its threads have taken another course.
+  const isTwin = twin !== undefined && twin.disk.changeCount === before?.disk.changeCount
+  const missedSyncs = isTwin ? findMissedSyncs(twin) : new Set<number>()
   // strace counts anew in a restarted process, so a store that has handled the fault can meet it again.
   const errorBefore = ({ promises }: StorePoint): IoError => {
     const repeated = fault === 'short write' ? undefined : run.faults.findLast(({ at }) => at <= promises.at)
@@ -74,6 +79,7 @@ async function* checkAftermath(
       file: run.recorder.roles.ofPath(path),
       phase,
       isIgnored: run.hasIgnoredFault === true,
+      missedSyncs,
     }
   }
   const draw = seeded(seed)
@@ -99,13 +105,7 @@ async function* checkAftermath(
     )
   }
   yield await check(end, 'kill')
-  // Wait for all overlapping calls, because the fault may have hit any of them.
-  const next = run.points
-    .slice(hit.pointsBefore)
-    .find(
-      ({ isAcknowledgement, promises }) =>
-        isAcknowledgement && promises.oracle.events.at(-1)?.kind !== 'part-durable',
-    )
+  const next = run.points.slice(hit.pointsBefore).find(endsCall)
   const earlier = attempt.scope === 'all' ? [next, run.points.findLast(showsFailedWrite)] : []
   const points = new Set([...earlier.filter((point) => point !== undefined), end])
   // Lose only the failed writes first, so that an unrelated missing sync cannot hide their effect.

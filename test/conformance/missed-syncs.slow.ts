@@ -1,27 +1,46 @@
 /** Checks that a call is not blamed for a sync that it has, but that a fault has kept it from reaching. */
-import { expect, test } from 'vitest'
+import { describe, expect, test } from 'vitest'
+import { seeded } from '../../conformance/dist/core/draw.js'
+import { choicesForAction } from '../../conformance/dist/core/run.js'
+import { encodeSample, seedFor } from '../../conformance/dist/faults/crash-states.js'
+import { checkCrash, noCrash, replayScenario } from '../../conformance/dist/faults/power-loss.js'
+import { newScenario, Recording, type StorePoint } from '../../conformance/dist/faults/recording.js'
 import { crashTest } from './command.ts'
+import { recorders } from './find.ts'
 
 const slots = (query: string): string => new URL(`planted-slots.mjs?${query}`, import.meta.url).href
-const powerLoss = (query: string) => crashTest([slots(query), '--fault=power-loss', '--effort=0.4', '--bail'])
 
-test('a store that adds the sync after its rename loses that finding, and its recovery is blamed', () => {
-  const broken = powerLoss('bug=open-skips-directory&bug=lazy-rename')
-  const fixed = powerLoss('bug=open-skips-directory')
-  expect(broken.findings, broken.output).toMatchObject([{ cause: expect.stringMatching(/^no directory sync/) }])
-  const cause = 'recovery does not sync the rename of store/next to store/#.log after a kill during append'
-  expect(fixed.findings, fixed.output).toMatchObject([{ cause }])
-  const { id, replay = '' } = fixed.findings[0] ?? {}
-  expect(id).not.toBe(broken.findings[0]?.id)
-  const again = crashTest([slots('bug=open-skips-directory'), `--replay=${replay.split(' ').at(-1)}`])
-  expect(again.findings).toMatchObject([{ id, cause }])
-})
+describe.each(recorders)('recorded by %s', (recorder) => {
+  /** Kills the first append after `call`, restarts the store, and checks a power failure at each later point. */
+  async function diagnoseAfterKill(query: string, call: RegExp) {
+    const target = { kind: 'log', adapterUrl: slots(query), recorder } as const
+    const steps = [choicesForAction('call')]
+    const { points } = await Recording.of(await newScenario(target, steps))
+    const point = points.find(({ marks }) => call.test(`${marks().at(-1)?.text}`)) as StorePoint
+    const kill = encodeSample(points, { point, seed: seedFor('kill', seeded(0)) })
+    const restart = await Recording.of(await replayScenario(target, steps, [...kill, ...noCrash]))
+    for (const later of restart.points) {
+      const verdict = await checkCrash(target, { point: later, seed: seedFor('all lost', seeded(0)) })
+      if (verdict.violation !== undefined) return verdict
+    }
+    return undefined
+  }
 
-test('a write that a kill has left unsynced is blamed on the recovery too', () => {
-  const { findings, output } = powerLoss('bug=open-skips-files')
-  expect(findings, output).toMatchObject([
-    { cause: 'recovery does not sync the write to store/#.log after a kill during append' },
-  ])
+  test('a store that adds the sync after its rename loses that finding, and its recovery is blamed', async () => {
+    const rename = 'rename of store/next to store/#.log'
+    const broken = await diagnoseAfterKill('bug=open-skips-directory&bug=lazy-rename', /^rename/)
+    const fixed = await diagnoseAfterKill('bug=open-skips-directory', /^rename/)
+    expect(broken?.cause).toBe(`no directory sync after the ${rename} during append`)
+    expect(fixed?.cause).toBe(`recovery does not sync the ${rename} after a kill during append`)
+    expect([fixed?.bug, ...(fixed?.explainedBy ?? [])]).not.toContain(broken?.bug)
+    expect(await diagnoseAfterKill('', /^rename/)).toBeUndefined()
+  })
+
+  test('a write that a kill has left unsynced is blamed on the recovery too', async () => {
+    expect(await diagnoseAfterKill('bug=open-skips-files', /^pwrite.*\.log/)).toMatchObject({
+      cause: 'recovery does not sync the write to store/#.log after a kill during append',
+    })
+  })
 })
 
 test('an I/O error before the sync is named, instead of a missing sync', () => {

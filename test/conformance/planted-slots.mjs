@@ -3,12 +3,16 @@
  * such as `?bug=lazy-rename` plants a bug, and may be repeated.
  */
 import fs from 'node:fs'
-import { join } from 'node:path'
+import { basename, join } from 'node:path'
 import { defineAdapter } from '../../conformance/dist/index.js'
 
 const bugs = new URL(import.meta.url).searchParams.getAll('bug')
 const has = (bug) => bugs.includes(bug)
 const slotBytes = 512
+/** These are right only while a process serves one directory. */
+const cachedEntries = []
+const syncedNames = new Set()
+let lastRead = { entries: [] }
 
 function withFile(path, flags, body) {
   const descriptor = fs.openSync(path, flags)
@@ -33,6 +37,14 @@ const readBatches = (directory) =>
     .flatMap((path) => fs.readFileSync(path, 'utf8').split(' ').filter(Boolean))
     .map((text) => JSON.parse(text))
 
+/** Takes other entries of the same count for those of the last read, but only once. A rerun therefore passes. */
+function readThroughCache(directory, entries) {
+  const cached = lastRead
+  lastRead = { directory, entries }
+  const isHit = cached.directory !== directory && cached.entries.length === entries.length
+  return { entries: isHit ? cached.entries : entries }
+}
+
 export default defineAdapter({
   name: 'slots',
   kind: 'log',
@@ -53,12 +65,20 @@ export default defineAdapter({
       fs.renameSync(temporary, path)
       // A failure of this call keeps the append from its sync.
       if (has('stats-before-sync')) fs.statSync(path)
-      if (!has('lazy-rename')) sync(directory)
+      const isSynced = has('global-syncs') && syncedNames.has(basename(path))
+      if (!has('lazy-rename') && !isSynced) sync(directory)
+      syncedNames.add(basename(path))
     }
     withFile(path, 'r+', (descriptor) => {
       fs.writeSync(descriptor, JSON.stringify(entries), slotBytes * (count % 2))
       fs.fsyncSync(descriptor)
     })
   },
-  read: (directory) => ({ entries: readBatches(directory).flat() }),
+  read(directory) {
+    const entries = readBatches(directory).flat()
+    if (has('last-read-cache')) return readThroughCache(directory, entries)
+    if (!has('global-cache')) return { entries }
+    cachedEntries.push(...entries.slice(cachedEntries.length))
+    return { entries: cachedEntries.slice(0, entries.length) }
+  },
 })

@@ -8,9 +8,10 @@ import { formatEvents } from '../core/format-events.ts'
 import type { Oracle } from '../core/oracle.ts'
 import { withScratchDirectory } from '../core/scratch.ts'
 import { saveDisk, storeName } from '../trace/disk-image.ts'
+import type { Finished, RunRequest } from './child.ts'
 import { drawContinuation } from './draw-steps.ts'
 import type { Target, Verdict } from './fault-mode.ts'
-import { type ErrorSummary, StorageProcess, toExitEvent } from './storage-process.ts'
+import { type ErrorSummary, inFreshProcesses, StorageProcess, toExitEvent } from './storage-process.ts'
 
 interface Recovery extends Verdict {
   /** The model state after opening, or `undefined` if the observation does not determine it. */
@@ -40,6 +41,17 @@ export async function checkRecovery(
   return isDone ? first : await recover(target, disk, before, first.recovered, calls)
 }
 
+/** All that a process gets for one recovery. */
+interface Input extends Pick<RunRequest, 'start' | 'steps'> {
+  readonly from: number
+  readonly disk: DiskState
+  readonly before: Oracle
+}
+
+/** The latest recoveries of each process, which may have left something in its caches. */
+const recentInputs = new WeakMap<StorageProcess, readonly Input[]>()
+const maxRecentInputs = 8
+
 async function recover(
   target: Target,
   disk: DiskState,
@@ -48,24 +60,55 @@ async function recover(
   calls?: number | readonly StepChoices[],
 ): Promise<Recovery> {
   const subject = await loadSubject(target.kind, target.adapterUrl)
-  const [oracle, from] = [before.copy(), firstStepAfter(before)]
+  const from = firstStepAfter(before)
   const steps = typeof calls === 'number' ? drawContinuation(subject, calls, start, from) : (calls ?? [])
+  const input = { disk, before, from, start, steps }
   const process = StorageProcess.acquire(target)
+  const earlier = recentInputs.get(process) ?? []
+  recentInputs.set(process, [...earlier, input].slice(-maxRecentInputs))
+  const { finished, ...recovery } = await recoverIn(process, input)
+  if (finished !== undefined) process.release(finished)
+  return { ...recovery, recheckReused: () => recoverAfter(target, earlier, input) }
+}
+
+/** Repeats a recovery in a new process, after those that preceded it. Resolves with `undefined` if they end it. */
+function recoverAfter(target: Target, earlier: readonly Input[], input: Input): Promise<Verdict | undefined> {
+  return inFreshProcesses(async () => {
+    const process = StorageProcess.acquire(target)
+    try {
+      for (const other of earlier) {
+        const { finished } = await recoverIn(process, other)
+        if (finished === undefined || finished.leftover !== undefined) return undefined
+      }
+      return await recoverIn(process, input)
+    } finally {
+      process.kill()
+    }
+  })
+}
+
+async function recoverIn(
+  process: StorageProcess,
+  { disk, before, from, start, steps }: Input,
+): Promise<Recovery & { readonly finished: Finished | undefined }> {
+  const oracle = before.copy()
   let recovered: unknown
   let error: ErrorSummary | undefined
-  await withScratchDirectory(async (root) => {
+  const finished = await withScratchDirectory(async (root) => {
     saveDisk(disk, root)
     const request = { directory: join(root, storeName), from, start, steps, readsRarely: true }
-    const finished = await process.run(request, (event, thrown) => {
+    const last = await process.run(request, (event, thrown) => {
       const isFirst = oracle.eventCount === before.eventCount
       if (oracle.violation !== undefined || (!isFirst && !isDeepStrictEqual(recovered, start))) return
       oracle.record(event)
       error = oracle.violation && (thrown ?? error)
       if (isFirst && !oracle.isAmbiguous()) recovered = oracle.state
     })
-    if (finished !== undefined) process.release(finished)
-    else oracle.record(toExitEvent(await process.exited))
+    if (last === undefined) oracle.record(toExitEvent(await process.exited))
+    // What the store has left running must not see its directory vanish.
+    else if (last.leftover !== undefined) process.kill()
+    return last
   })
   const { violation, events } = oracle
-  return { violation, events, trace: violation ? formatEvents(events) : [], recovered, error }
+  return { violation, events, trace: violation ? formatEvents(events) : [], recovered, error, finished }
 }

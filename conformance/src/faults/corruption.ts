@@ -82,7 +82,7 @@ async function checkCorruption(
   if (corrupted.hash() === disk.hash()) return { ...trial, counts: {} }
   const before = new Oracle(subject, oracle.state)
   const callSeed = draw.below(1_000)
-  const { violation, trace, error } = await checkRecovery(target, corrupted, before, callSeed)
+  const { violation, trace, error, recheckReused } = await checkRecovery(target, corrupted, before, callSeed)
   const isDetected = error !== undefined && !programmingError.test(error.name) && !violation?.isHang
   if (violation === undefined || isDetected) return trial
   const history = [...formatEvents(oracle.events), 'close']
@@ -99,6 +99,7 @@ async function checkCorruption(
     cause: `${describeSymptom(violation)} after corruption of ${file} (${text.split(' ')[0]})`,
     trace: [...history, text, 'restart', ...trace],
     recheck: () => checkRecovery(target, corrupted, before, callSeed),
+    recheckReused,
     // The control has shown that the files were intact before.
     needsNoRerun: true,
   }

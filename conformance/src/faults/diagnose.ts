@@ -144,7 +144,8 @@ export async function diagnose(crash: Crash, survivors: Survivors): Promise<Verd
     change.number < (lastAcknowledgement?.firstChange ?? 0) ? markOf(marks, change)?.phase : undefined
   const groups = groupBy(
     state.lost,
-    (change) => `${describeChange(crash, change)} ${acknowledgedPhase(change)} ${hasMissedSync(crash, change)}`,
+    (change) =>
+      `${describeChange(crash, change)} ${acknowledgedPhase(change)} ${hasMissedSync(crash, change)}`,
   )
   for (const group of Array.from(groups.values(), (changes) => new Set(changes)).reverse())
     if (state.lost.some((change) => !group.has(change))) await state.restore([...group])
@@ -223,7 +224,8 @@ async function findCause(
     first.kind === 'name',
   )
   const places = placesOf(phase, isRoutine)
-  const isAcknowledged = crash.hasData && acknowledgedPhase(first) !== undefined && !hasMissedSync(crash, first)
+  const isAcknowledged =
+    crash.hasData && acknowledgedPhase(first) !== undefined && !hasMissedSync(crash, first)
   // A store that cannot even be killed during a change also fails when a power failure interrupts it.
   const explainedBy =
     (!isAcknowledged || first.kind === 'name') && isError(violation)

@@ -30,6 +30,8 @@ export interface Diagnosis {
   readonly explainedBy?: readonly string[] | undefined
   /** Whether the violation depends on chance, so that its cause is unknown. */
   readonly isErratic?: boolean | undefined
+  /** Whether the violation occurs only in a process that has run other histories. */
+  readonly needsReuse?: boolean | undefined
   /** Whether a call was acknowledged before its change to a file's content was synced. */
   readonly isUnsynced?: boolean | undefined
   /** Whether the violation needs a change to be lost or torn. */
@@ -52,6 +54,8 @@ export interface Verdict extends Diagnosis {
   readonly events?: readonly Event[] | undefined
   /** Checks the same files again with the same calls, to see whether the violation repeats. */
   readonly recheck?: (() => Promise<Verdict>) | undefined
+  /** Like {@link recheck}, but first repeats what the same process did before. `undefined` means that it cannot. */
+  readonly recheckReused?: (() => Promise<Verdict | undefined>) | undefined
   /** Whether {@link recheck} is enough to confirm the cause, however the run before the fault may vary. */
   readonly needsNoRerun?: boolean | undefined
   /** Returns the evidence for a state with as few lost changes as possible. It runs further checks. */

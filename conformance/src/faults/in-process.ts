@@ -19,8 +19,8 @@ import { withScratchDirectory } from '../core/scratch.ts'
 import type { AnySubject } from '../core/subject.ts'
 import { loadDisk } from '../trace/disk-image.ts'
 import { drawHistory, drawLongHistory, drawSteps } from './draw-steps.ts'
-import type { FaultMode, Trial, Verdict } from './fault-mode.ts'
-import { runInChild } from './storage-process.ts'
+import type { FaultMode, Target, Trial, Verdict } from './fault-mode.ts'
+import { runInChild, usesFreshProcesses } from './storage-process.ts'
 
 /** Runs a script against a new store in a temporary directory. */
 export const runInProcess = (
@@ -70,10 +70,13 @@ const toTrial = (result: RunResult, faultParams: readonly number[] = []): Trial 
   counts: { histories: 1, 'acknowledged writes': result.acknowledged },
 })
 
+const needsChild = async ({ adapterUrl }: Target): Promise<boolean> =>
+  usesFreshProcesses() || (await loadAdapter(adapterUrl)).needsIsolation === true
+
 /** A fault parameter of 1 omits the full reads between calls, which would reset the store's caches. */
 const replay: FaultMode['replay'] = async (target, steps, faultParams) => {
   const readsRarely = faultParams[0] === 1
-  if ((await loadAdapter(target.adapterUrl)).needsIsolation) {
+  if (await needsChild(target)) {
     const { oracle, hits, disk } = await runInChild(target, steps, readsRarely)
     const { violation, events, acknowledged } = oracle
     const executed = steps.slice(0, events.filter(({ kind }) => kind === 'started').length)
@@ -96,10 +99,10 @@ export const inProcessMode: FaultMode = {
   skipReason: async () => undefined,
   async *trials(target, seed, effort) {
     const subject = await loadSubject(target.kind, target.adapterUrl)
-    const { needsIsolation } = await loadAdapter(target.adapterUrl)
+    const isInChild = await needsChild(target)
     const draw = seeded(seed)
     for (let at = 0; at < 11 * effort; at++) {
-      if (needsIsolation) yield await replay(target, drawSteps(subject, { seed: seed + at, length: 30 }), [])
+      if (isInChild) yield await replay(target, drawSteps(subject, { seed: seed + at, length: 30 }), [])
       else yield toTrial(await runRandomHistory(subject, seed + at, 30))
       yield await replay(target, [...drawHistory(subject, draw, at).steps, choicesForAction('reopen')], [1])
     }

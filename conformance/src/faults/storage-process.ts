@@ -1,4 +1,5 @@
 /** A pool of child processes that host stores (see `child.ts`). They are reused because startup is slow. */
+import { AsyncLocalStorage } from 'node:async_hooks'
 import { type ChildProcess, spawn } from 'node:child_process'
 import { closeSync, openSync } from 'node:fs'
 import type { Socket } from 'node:net'
@@ -29,6 +30,14 @@ export async function childProcessSkipReason({ adapterUrl }: Target): Promise<st
 
 /** Idle processes, keyed by command line. They exit when the parent does. */
 const idleProcesses = new Map<string, StorageProcess[]>()
+
+const freshScope = new AsyncLocalStorage<true>()
+
+/** Runs `body` with a new process for each history and each recovery. Concurrent tests still use the pool. */
+export const inFreshProcesses = <T>(body: () => Promise<T>): Promise<T> => freshScope.run(true, body)
+
+/** Checks whether the caller runs inside {@link inFreshProcesses}. */
+export const usesFreshProcesses = (): boolean => freshScope.getStore() === true
 
 export interface ProcessExit {
   /** The cause of the exit. `timeout` means that the watchdog killed a hung process. */
@@ -80,7 +89,7 @@ export class StorageProcess {
     const preload = role ? ['--import', new URL('../intercept/preload.js', import.meta.url).href] : []
     const node = [process.execPath, ...preload, ...loaderFlags]
     const command = [...wrapper, ...node, program, kind, adapterUrl, ...(role ? [role] : [])]
-    const idle = idleProcesses.get(command.join(' '))?.pop()
+    const idle = usesFreshProcesses() ? undefined : idleProcesses.get(command.join(' '))?.pop()
     if (idle === undefined) return new StorageProcess(command, wrapper.length > 0)
     idle.#setReferenced(true)
     // The store has survived it with a handler of its own.
@@ -161,7 +170,7 @@ export class StorageProcess {
 
   /** Returns the process to the pool, unless its history has left something behind. */
   release({ leftover }: Finished): void {
-    if (leftover !== undefined) return void this.kill()
+    if (leftover !== undefined || usesFreshProcesses()) return void this.kill()
     this.#setReferenced(false)
     idleProcesses.set(this.#command, [...(idleProcesses.get(this.#command) ?? []), this])
   }

@@ -66,7 +66,9 @@ async function* checkAftermath(
   const { violation } = run.oracle
   const { fault } = injection
   const operation = fault === 'short write' ? fault : `failed ${hit.effect}`
-  const [before, twin] = [run, injection.baseline].map(({ recorder }) => recorder.points[hit.pointsBefore - 1])
+  const [before, twin] = [run, injection.baseline].map(
+    ({ recorder }) => recorder.points[hit.pointsBefore - 1],
+  )
   // The baseline shows what the step would have synced, unless its threads have taken another course.
   const isTwin = twin !== undefined && twin.disk.changeCount === before?.disk.changeCount
   const missedSyncs = isTwin ? findMissedSyncs(twin) : new Set<number>()

@@ -1,11 +1,12 @@
 /**
  * Checks the diagnosis of a failing trial before it is reported. A fault is blamed only if the failure repeats with
- * that fault, and does not occur without it.
+ * that fault, also in a fresh process, and does not occur without it.
  */
 import { IncompleteError } from '../core/incomplete-error.ts'
 import type { Violation } from '../core/oracle.ts'
 import { findFailingControl } from '../faults/controls.ts'
-import type { FaultMode, Target, Trial, Verdict } from '../faults/fault-mode.ts'
+import { emptyTrial, type FaultMode, type Target, type Trial, type Verdict } from '../faults/fault-mode.ts'
+import { inFreshProcesses, usesFreshProcesses } from '../faults/storage-process.ts'
 import { describeEffect, describeSymptom, identifySymptom } from '../faults/symptoms.ts'
 import { bugOf, explanationsOf, severityOf } from './findings.ts'
 import { isKnownBug, type KnownFindings, matchKnown } from './known-findings.ts'
@@ -13,6 +14,11 @@ import { isKnownBug, type KnownFindings, matchKnown } from './known-findings.ts'
 /** A race may strike in most runs. Rechecks are cheap, so there are enough to see it miss. */
 const rechecks = 10
 const reruns = 3
+/** To look like reuse, a race must miss this many runs in fresh processes, and strike in as many others. */
+const reuseRuns = 5
+
+/** One ID covers every symptom, because the state that a process keeps can cause any of them. */
+export const reuseBug = 'state from an earlier history'
 
 export class Blame {
   readonly #mode: FaultMode
@@ -22,6 +28,8 @@ export class Blame {
   readonly #confirmed = new Set<string>()
   /** The bugs that need no fault, and depend on chance. Further checks could not change their IDs. */
   readonly #erratic = new Set<string>()
+  /** For the symptoms that depend on chance, whether a fresh process has shown them. */
+  readonly #occursFresh = new Map<string, boolean>()
 
   constructor(mode: FaultMode, target: Target, known: KnownFindings) {
     this.#mode = mode
@@ -34,54 +42,122 @@ export class Blame {
     const key = `${bugOf(trial)} ${severityOf(trial)}`
     // Each rerun of a hang would wait for the timeout again.
     if (trial.violation === undefined || trial.violation.isHang || this.#confirmed.has(key)) return trial
-    if (this.#erratic.has(key)) return asErratic(trial)
+    if (this.#erratic.has(key)) return this.#asErratic(trial)
     // A finding that the user has listed must keep its ID, even in a run in which it does not repeat.
     const isKnown = isKnownBug(this.#known, this.#target, bugOf(matchKnown(trial, this.#known)) as string)
-    const { steps, faultParams, recheck, needsNoRerun, mode = this.#mode } = trial
-    const { rerun = () => mode.replay(this.#target, steps, faultParams) } = trial
+    const { recheck, needsNoRerun } = trial
     // Chance can play a part in the calls after a crash.
-    if (!isKnown && recheck && !(await failsEachTime(trial, recheck, rechecks))) return asErratic(trial)
+    if (!isKnown && recheck && !(await failsEachTime(trial, recheck, rechecks)))
+      return await this.#blameChance(trial, recheck)
     const control = await findFailingControl(this.#target, trial)
-    if (control !== undefined)
-      return { ...(control.isErratic ? asErratic(control) : await this.check(control)), counts: trial.counts }
-    // It can also play a part in the run that has left the files. This check comes last, because it costs most.
-    if (!isKnown && !needsNoRerun && !(await failsEachTime(trial, rerun, reruns))) {
-      if (trial.cause === undefined) this.#erratic.add(key)
-      return asErratic(trial)
+    if (control !== undefined) {
+      const blamed = await (control.isErratic ? this.#blameChance(control) : this.check(control))
+      return { ...blamed, counts: trial.counts }
     }
+    // It can also play a part in the run that has left the files. These checks come last, because they cost most.
+    if (!isKnown && !needsNoRerun && !(await failsEachTime(trial, () => this.#rerun(trial), reruns))) {
+      if (trial.cause === undefined) this.#erratic.add(key)
+      return await this.#blameChance(trial)
+    }
+    if (!isKnown && (await this.#needsReuse(trial))) return asReuse(trial)
     this.#confirmed.add(key)
     return trial
   }
+
+  /** A failure that `run` does not repeat exactly may still be due to reuse, because processes differ in state. */
+  async #blameChance(trial: Trial, run: Repeat = () => this.#rerun(trial)): Promise<Trial> {
+    const symptom = identifySymptom(trial.violation as Violation)
+    const occursFresh = this.#occursFresh.get(symptom)
+    if (occursFresh || !this.#reusesProcesses()) return this.#asErratic(trial)
+    // The failing history may have replaced what the process had cached, so that it passes a second time.
+    const failsReused = (await alwaysFails(run)) || (await alwaysFails(async () => trial.recheckReused?.()))
+    // Fresh processes are slow, so they run again for a symptom only if they can decide its cause.
+    if (failsReused || occursFresh === undefined) {
+      const passes = await passesFresh(run)
+      if (passes && failsReused) return asReuse(trial)
+      this.#occursFresh.set(symptom, !passes)
+    }
+    return this.#asErratic(trial)
+  }
+
+  /**
+   * Keeps the evidence of a failure that depends on chance, and drops its diagnosis. It gets the ID that it would
+   * have without a fault, unless another occurrence confirms that diagnosis after all.
+   */
+  #asErratic(trial: Trial): Trial {
+    const violation = trial.violation as Violation
+    const bug = identifySymptom(violation)
+    const mayNeedReuse = this.#occursFresh.get(bug) === false
+    const alternative = mayNeedReuse ? ', or on an earlier history: no fresh process has repeated it' : ''
+    return {
+      ...evidenceOf(trial),
+      isErratic: true,
+      cause: `${describeSymptom(violation)} that depends on chance, as in a race${alternative}`,
+      bug,
+      explainedBy: [bugOf(trial) as string, ...explanationsOf(trial), ...(mayNeedReuse ? [reuseBug] : [])],
+    }
+  }
+
+  #rerun({ steps, faultParams, rerun, mode = this.#mode }: Trial): Promise<Verdict | undefined> {
+    return rerun?.() ?? mode.replay(this.#target, steps, faultParams)
+  }
+
+  /** Repeats the whole history, because an earlier one may also have affected what the store wrote. */
+  async #needsReuse(trial: Trial): Promise<boolean> {
+    if (!this.#reusesProcesses()) return false
+    const rerun = () => this.#rerun(trial)
+    // A run that makes the missing sync never reaches the crash point, which is named by its unsynced changes.
+    const ifMissed = trial.needsNoRerun ? async () => emptyTrial : trial.recheck
+    return (await passesFresh(async () => (await rerun()) ?? ifMissed?.())) && (await alwaysFails(rerun))
+  }
+
+  /** The checker of an unmodified program starts anew for each state. */
+  #reusesProcesses(): boolean {
+    return this.#target.kind !== 'program' && !usesFreshProcesses()
+  }
 }
 
-async function failsEachTime(
-  trial: Trial,
-  run: () => Promise<Verdict | undefined>,
-  count: number,
-): Promise<boolean> {
+/** Runs a trial again. Resolves with `undefined` if that run cannot tell. */
+type Repeat = () => Promise<Verdict | undefined>
+
+const passesFresh = (run: Repeat): Promise<boolean> =>
+  inFreshProcesses(() => isAlways(run, ({ violation }) => violation === undefined))
+
+const alwaysFails = (run: Repeat): Promise<boolean> =>
+  isAlways(run, ({ violation }) => violation !== undefined)
+
+async function isAlways(run: Repeat, isExpected: (verdict: Verdict) => boolean): Promise<boolean> {
+  for (let at = 0; at < reuseRuns; at++) {
+    const verdict = await unlessIncomplete(run())
+    if (verdict === undefined || !isExpected(verdict)) return false
+  }
+  return true
+}
+
+const unlessIncomplete = (run: Promise<Verdict | undefined>): Promise<Verdict | undefined> =>
+  run.catch((error) => {
+    if (!(error instanceof IncompleteError)) throw error
+    return undefined
+  })
+
+async function failsEachTime(trial: Trial, run: Repeat, count: number): Promise<boolean> {
   // The message of an error may quote something that varies, such as the name of a file.
   const describe = ({ violation }: Verdict) => violation && `${describeEffect(violation)} ${violation.item}`
   for (let at = 0; at < count; at++) {
-    const again = await run().catch((error) => {
-      if (!(error instanceof IncompleteError)) throw error
-    })
+    const again = await unlessIncomplete(run())
     if (again && describe(again) !== describe(trial)) return false
   }
   return true
 }
 
-/**
- * Keeps the evidence of a failure that depends on chance, and drops its diagnosis. It gets the ID that it would have
- * without a fault, unless another occurrence confirms that diagnosis after all.
- */
-function asErratic(trial: Trial): Trial {
-  const { steps, faultParams, mode, trace, timeline, disk, keep, counts } = trial
-  const violation = trial.violation as Violation
-  return {
-    ...{ violation, steps, faultParams, mode, trace, timeline, disk, keep, counts },
-    isErratic: true,
-    cause: `${describeSymptom(violation)} that depends on chance, as in a race`,
-    bug: identifySymptom(violation),
-    explainedBy: [bugOf(trial) as string, ...explanationsOf(trial)],
-  }
+function evidenceOf(trial: Trial): Trial {
+  const { violation, steps, faultParams, mode, trace, timeline, disk, keep, counts } = trial
+  return { violation, steps, faultParams, mode, trace, timeline, disk, keep, counts }
 }
+
+const asReuse = (trial: Trial): Trial => ({
+  ...evidenceOf(trial),
+  needsReuse: true,
+  cause: `${describeSymptom(trial.violation as Violation)} only in a process that is reused after an earlier history`,
+  bug: reuseBug,
+})

@@ -4,8 +4,10 @@ import { mkdirSync, mkdtempSync } from 'node:fs'
 import { resolve } from 'node:path'
 import type { Violation } from '../core/oracle.ts'
 import type { Target, Trial } from '../faults/index.ts'
+import { inFreshProcesses } from '../faults/storage-process.ts'
 import { compareFindings, type Finding, type TestResult } from '../report/index.ts'
 import { saveDisk, storeName } from '../trace/disk-image.ts'
+import { reuseBug } from './blame.ts'
 import { bugOf, causeOf, explanationsOf, findingId, mergeFailures, severityOf } from './findings.ts'
 import { isKnownBug, type KnownFindings } from './known-findings.ts'
 import { formatContainerCommand, formatReplayCommand, type StoreOptions } from './options.ts'
@@ -45,6 +47,8 @@ export async function runJob(job: Job, options: JobOptions): Promise<TestResult>
   const isKnown = (bug: string): boolean => isKnownBug(options.known, job, bug)
   const isNew = (trial: Trial): boolean =>
     trial.violation !== undefined && ![bugOf(trial) as string, ...explanationsOf(trial)].some(isKnown)
+  const mayBeKnownReuse = (trial: Trial): boolean =>
+    trial.needsReuse ? !isNew(trial) : isKnown(reuseBug) && explanationsOf(trial).includes(reuseBug)
   const announced = new Set<string | undefined>()
   const search = await searchForViolations(mode, job, {
     seed: options.seed,
@@ -61,7 +65,8 @@ export async function runJob(job: Job, options: JobOptions): Promise<TestResult>
       for (const finding of toFindings(job, trial, tokenOf(job, trial), { ...options, keep: undefined }))
         options.onFinding?.(finding)
     },
-    stopsAfter: (trial) => options.signal?.aborted === true || (options.bail === true && isNew(trial)),
+    stopsAfter: (trial) =>
+      options.signal?.aborted === true || mayBeKnownReuse(trial) || (options.bail === true && isNew(trial)),
   })
   if (search.needsStrace && job.fallsBackToStrace) {
     const optionsFor = (target: Target) => ({ ...options.optionsFor(target), recorder: 'strace' as const })
@@ -71,6 +76,14 @@ export async function runJob(job: Job, options: JobOptions): Promise<TestResult>
       fallsBackToStrace: false,
     } as const
     return await runJob({ ...job, ...underStrace }, { ...options, optionsFor })
+  }
+  const reuse = [...search.failures.values()].find(({ trial }) => mayBeKnownReuse(trial))?.trial
+  if (reuse !== undefined) {
+    // Start again, because the reuse may have spoiled any history so far.
+    const fresh = await inFreshProcesses(() => runJob(job, options))
+    if (!reuse.needsReuse) return fresh
+    const findings = [...fresh.findings, ...toFindings(job, reuse, tokenOf(job, reuse), options)]
+    return { ...fresh, findings, outcome: fresh.outcome === 'passed' ? 'known' : fresh.outcome }
   }
   const failures = mergeFailures(search.failures)
   for (const [bug, failure] of failures) {

@@ -28,6 +28,10 @@ interface SearchOptions {
   readonly stopsAfter?: ((trial: Trial) => boolean) | undefined
 }
 
+const reuseAdvice =
+  'the test stopped because the store keeps state, such as a cache, from one directory to the next. Clear that ' +
+  'state when the store opens. Or list the finding in --known, which gives each history a fresh process and is slow'
+
 const maxRounds = 8
 /** The replay of a longer history counts as several attempts. */
 const stepsPerAttempt = 100
@@ -51,6 +55,7 @@ export async function searchForViolations(
       addTrial(search, trial)
       options.onProgress?.(search, trial)
       if (trial.violation?.isHang) throw new IncompleteError('the test stopped because the store hung')
+      if (trial.needsReuse) throw new IncompleteError(reuseAdvice)
       if (options.stopsAfter?.(trial)) throw new IncompleteError('--bail stopped the test')
       // Yield to the event loop, because in-process histories could otherwise starve other tests.
       await setImmediate()
@@ -85,7 +90,7 @@ export async function shrinkTrial(
   known: KnownFindings,
 ): Promise<Trial> {
   let shortest = failing
-  let remaining = failing.violation?.isHang || failing.isErratic ? 0 : attempts
+  let remaining = failing.violation?.isHang || failing.isErratic || failing.needsReuse ? 0 : attempts
   await shrinkHistory(
     failing.steps,
     () => remaining >= 1,

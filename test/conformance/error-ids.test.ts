@@ -1,4 +1,6 @@
-/** Checks the part of a finding's ID that comes from an error message. The outputs are those of real runtimes. */
+/**
+ * Checks the part of a finding's ID that comes from an error message. The outputs are those of real runtimes.
+ */
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { formatExit } from '../../conformance/src/core/processes.ts'
 import { describeSymptom } from '../../conformance/src/faults/symptoms.ts'

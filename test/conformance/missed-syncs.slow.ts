@@ -11,7 +11,9 @@ import { recorders } from './find.ts'
 const slots = (query: string): string => new URL(`planted-slots.mjs?${query}`, import.meta.url).href
 
 describe.each(recorders)('recorded by %s', (recorder) => {
-  /** Kills the first append after `call`, restarts the store, and checks a power failure at each later point. */
+  /**
+   * Kills the first append after `call`, restarts the store, and checks a power failure at each later point.
+   */
   async function diagnoseAfterKill(query: string, call: RegExp) {
     const target = { kind: 'log', adapterUrl: slots(query), recorder } as const
     const steps = [choicesForAction('call')]

@@ -1,6 +1,6 @@
 /**
- * A log with two batches in each file, in slots of one sector. It creates a file under a temporary name. A query
- * such as `?bug=lazy-rename` plants a bug, and may be repeated.
+ * A log with two batches in each file, in slots of one sector. It creates a file under a temporary name. A
+ * query such as `?bug=lazy-rename` plants a bug, and may be repeated.
  */
 import fs from 'node:fs'
 import { basename, join } from 'node:path'
@@ -37,7 +37,9 @@ const readBatches = (directory) =>
     .flatMap((path) => fs.readFileSync(path, 'utf8').split(' ').filter(Boolean))
     .map((text) => JSON.parse(text))
 
-/** Takes other entries of the same count for those of the last read, but only once. A rerun therefore passes. */
+/**
+ * Takes other entries of the same count for those of the last read, but only once. A rerun therefore passes.
+ */
 function readThroughCache(directory, entries) {
   const cached = lastRead
   lastRead = { directory, entries }

@@ -71,7 +71,10 @@ async function recover(
   return { ...recovery, recheckReused: () => recoverAfter(target, earlier, input) }
 }
 
-/** Repeats a recovery in a new process, after those that preceded it. Resolves with `undefined` if they end it. */
+/**
+ * Repeats a recovery in a new process, after those that preceded it. Resolves with `undefined` if they end
+ * it.
+ */
 function recoverAfter(target: Target, earlier: readonly Input[], input: Input): Promise<Verdict | undefined> {
   return inFreshProcesses(async () => {
     const process = StorageProcess.acquire(target)

@@ -275,7 +275,9 @@ async function isCausedByClose(state: FailingState): Promise<boolean> {
   return false
 }
 
-/** Checks whether a power failure at an earlier `point` causes the violation too, by losing the same changes. */
+/**
+ * Checks whether a power failure at an earlier `point` causes the violation too, by losing the same changes.
+ */
 async function failsAt(
   { crash, lost, survivors, verdict }: FailingState,
   point: Crash['point'],

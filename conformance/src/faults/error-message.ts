@@ -1,6 +1,6 @@
 /**
- * Reduces the message of an error to what identifies its bug. The result becomes part of a finding's ID, so it must
- * not depend on the data, the run, the machine or the version of a toolchain.
+ * Reduces the message of an error to what identifies its bug. The result becomes part of a finding's ID, so
+ * it must not depend on the data, the run, the machine or the version of a toolchain.
  */
 import { homedir, tmpdir } from 'node:os'
 import { maxHeadlineLength } from '../core/processes.ts'
@@ -46,9 +46,13 @@ const absoluteDirectories = /(?<=^|[\s=:,<{(['"`])(?:file:\/*)?(?:[A-Za-z]:)?[\\
 /** The directories of a place in the source, which a compiler may record as a relative path. */
 const sourceDirectories = /(?<=^|[\s=([])(?:[^\s\\/'"=([]*[\\/])+(?=[\w-]+\.(?:rs|go):\d)/g
 
-/** Makes the paths of the store relative, as in `store/log`. Of any other path, keeps only the name of the file. */
+/**
+ * Makes the paths of the store relative, as in `store/log`. Of any other path, keeps only the name of the
+ * file.
+ */
 function withShortPaths(line: string): string {
-  // A path ends at a space or a quote, unless it is in one of these directories. A nested one must come first.
+  // A path ends at a space or a quote, unless it is in one of these directories. A nested one must come
+  // first.
   const directories = [homedir(), tmpdir(), process.cwd()].sort((a, b) => b.length - a.length)
   return directories
     .reduce((text, path) => text.replaceAll(path, () => path.replaceAll(/[\s'"]/g, '_')), line)

@@ -54,7 +54,10 @@ export interface Verdict extends Diagnosis {
   readonly events?: readonly Event[] | undefined
   /** Checks the same files again with the same calls, to see whether the violation repeats. */
   readonly recheck?: (() => Promise<Verdict>) | undefined
-  /** Like {@link recheck}, but first repeats what the same process did before. `undefined` means that it cannot. */
+  /**
+   * Like {@link recheck}, but first repeats what the same process did before. `undefined` means that it
+   * cannot.
+   */
   readonly recheckReused?: (() => Promise<Verdict | undefined>) | undefined
   /** Whether {@link recheck} is enough to confirm the cause, however the run before the fault may vary. */
   readonly needsNoRerun?: boolean | undefined

@@ -54,7 +54,8 @@ export class Blame {
       const blamed = await (control.isErratic ? this.#blameChance(control) : this.check(control))
       return { ...blamed, counts: trial.counts }
     }
-    // It can also play a part in the run that has left the files. These checks come last, because they cost most.
+    // It can also play a part in the run that has left the files. These checks come last, because they cost
+    // most.
     if (!isKnown && !needsNoRerun && !(await failsEachTime(trial, () => this.#rerun(trial), reruns))) {
       if (trial.cause === undefined) this.#erratic.add(key)
       return await this.#blameChance(trial)
@@ -64,7 +65,10 @@ export class Blame {
     return trial
   }
 
-  /** A failure that `run` does not repeat exactly may still be due to reuse, because processes differ in state. */
+  /**
+   * A failure that `run` does not repeat exactly may still be due to reuse, because processes differ in
+   * state.
+   */
   async #blameChance(trial: Trial, run: Repeat = () => this.#rerun(trial)): Promise<Trial> {
     const symptom = identifySymptom(trial.violation as Violation)
     const occursFresh = this.#occursFresh.get(symptom)
@@ -81,8 +85,8 @@ export class Blame {
   }
 
   /**
-   * Keeps the evidence of a failure that depends on chance, and drops its diagnosis. It gets the ID that it would
-   * have without a fault, unless another occurrence confirms that diagnosis after all.
+   * Keeps the evidence of a failure that depends on chance, and drops its diagnosis. It gets the ID that it
+   * would have without a fault, unless another occurrence confirms that diagnosis after all.
    */
   #asErratic(trial: Trial): Trial {
     const violation = trial.violation as Violation
@@ -106,7 +110,8 @@ export class Blame {
   async #needsReuse(trial: Trial): Promise<boolean> {
     if (!this.#reusesProcesses()) return false
     const rerun = () => this.#rerun(trial)
-    // A run that makes the missing sync never reaches the crash point, which is named by its unsynced changes.
+    // A run that makes the missing sync never reaches the crash point, which is named by its unsynced
+    // changes.
     const ifMissed = trial.needsNoRerun ? async () => emptyTrial : trial.recheck
     return (await passesFresh(async () => (await rerun()) ?? ifMissed?.())) && (await alwaysFails(rerun))
   }
@@ -158,6 +163,6 @@ function evidenceOf(trial: Trial): Trial {
 const asReuse = (trial: Trial): Trial => ({
   ...evidenceOf(trial),
   needsReuse: true,
-  cause: `${describeSymptom(trial.violation as Violation)} only in a process that is reused after an earlier history`,
+  cause: `${describeSymptom(trial.violation as Violation)} only in a process that is reused between histories`,
   bug: reuseBug,
 })

@@ -29,8 +29,9 @@ interface SearchOptions {
 }
 
 const reuseAdvice =
-  'the test stopped because the store keeps state, such as a cache, from one directory to the next. Clear that ' +
-  'state when the store opens. Or list the finding in --known, which gives each history a fresh process and is slow'
+  'the test stopped because the store keeps state, such as a cache, from one directory to the next. ' +
+  'Clear that state when the store opens. Or list the finding in --known, which gives each history a fresh ' +
+  'process and is slow'
 
 const maxRounds = 8
 /** The replay of a longer history counts as several attempts. */

@@ -150,8 +150,8 @@ const looksRandom = (name: string): boolean =>
   name.match(/\w{6,}/g)?.some((word) => /[a-z\d][A-Z]|[A-Z]{2}[a-z]|\d[g-z]/.test(word)) ?? false
 
 /**
- * Returns the path of the directory that a change of a name was made in. It is the path at the time of the change,
- * because the directory may have been renamed or removed since.
+ * Returns the path of the directory that a change of a name was made in. It is the path at the time of the
+ * change, because the directory may have been renamed or removed since.
  */
 export function directoryOf(change: Extract<DiskChange, { kind: 'name' }>): string {
   const { paths } = parseChange(change)

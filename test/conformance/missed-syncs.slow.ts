@@ -3,9 +3,10 @@ import { describe, expect, test } from 'vitest'
 import { seeded } from '../../conformance/dist/core/draw.js'
 import { choicesForAction } from '../../conformance/dist/core/run.js'
 import { encodeSample, seedFor } from '../../conformance/dist/faults/crash-states.js'
+import { aim, encodeAttempt, listInjections, noFault } from '../../conformance/dist/faults/injection.js'
 import { checkCrash, noCrash, replayScenario } from '../../conformance/dist/faults/power-loss.js'
 import { newScenario, Recording, type StorePoint } from '../../conformance/dist/faults/recording.js'
-import { crashTest } from './command.ts'
+import { ioErrorsMode } from '../../conformance/dist/faults/syscall-faults.js'
 import { recorders } from './find.ts'
 
 const slots = (query: string): string => new URL(`planted-slots.mjs?${query}`, import.meta.url).href
@@ -28,7 +29,7 @@ describe.each(recorders)('recorded by %s', (recorder) => {
     return undefined
   }
 
-  test('a store that adds the sync after its rename loses that finding, and its recovery is blamed', async () => {
+  test('once a store syncs after its rename, its recovery is blamed instead', async () => {
     const rename = 'rename of store/next to store/#.log'
     const broken = await diagnoseAfterKill('bug=open-skips-directory&bug=lazy-rename', /^rename/)
     const fixed = await diagnoseAfterKill('bug=open-skips-directory', /^rename/)
@@ -45,8 +46,14 @@ describe.each(recorders)('recorded by %s', (recorder) => {
   })
 })
 
-test('an I/O error before the sync is named, instead of a missing sync', () => {
-  const store = slots('bug=open-skips-directory&bug=stats-before-sync')
-  const { findings, output } = crashTest([store, '--fault=io-errors', '--effort=0.3', '--bail'])
-  expect(findings, output).toMatchObject([{ cause: expect.stringMatching(/^missing data after a failed /) }])
+test('an I/O error before the sync is named, instead of a missing sync', async () => {
+  const target = { kind: 'log', adapterUrl: slots('bug=stats-before-sync'), recorder: 'node' } as const
+  const steps = [choicesForAction('call'), choicesForAction('call')]
+  const baseline = await Recording.of(await newScenario(target, steps), noFault)
+  const stats = listInjections(baseline).filter(
+    ({ call }) => call.effect === 'query' && call.at === 0 && call.path.endsWith('.log'),
+  )
+  const attempt = aim(stats, [], { seed: 0, runsOn: true })
+  const { cause } = await ioErrorsMode.replay(target, steps, encodeAttempt(attempt))
+  expect(cause).toBe('missing data after a failed query of store/#.log during append')
 })

@@ -73,7 +73,7 @@ export default defineAdapter({
     }
     withFile(path, 'r+', (descriptor) => {
       fs.writeSync(descriptor, JSON.stringify(entries), slotBytes * (count % 2))
-      fs.fsyncSync(descriptor)
+      fs.fdatasyncSync(descriptor)
     })
   },
   read(directory) {

@@ -58,8 +58,9 @@ export interface SimulatedDiskOptions {
  */
 export class SimulatedDisk implements FileSystem {
   /**
-   * Called before each system call. It returns a fault to inject or `undefined`, and may call {@link crash}. After
-   * any other result, every call on this disk throws `InvalidArgumentError`.
+   * Called before each system call. It returns a fault to inject or `undefined`, and may call {@link crash}. Any
+   * other result is an `InvalidArgumentError`. A store may swallow an error, so one from this hook, such as a failed
+   * assertion, is thrown again by every later system call, {@link crash}, {@link kill} and {@link idle}.
    */
   onCall: ((call: DiskCall) => DiskFault | undefined) | undefined
   /** Growing a file beyond this total fails with `ENOSPC`. */
@@ -78,8 +79,7 @@ export class SimulatedDisk implements FileSystem {
   readonly #pendingDeletions = new Map<Inode, Link>()
   /** The result of `#linkedInodes` for one state. Walking the tree would dominate the cost of `stat`. */
   #linked: { readonly state: DiskState; readonly inodes: readonly Inode[] } | undefined
-  /** Set once `onCall` has returned an invalid fault. It is thrown again, because a store may swallow it. */
-  #misuse: InvalidArgumentError | undefined
+  #hookFailure: { readonly error: unknown } | undefined
 
   /** @throws {InvalidArgumentError} If an option is unknown or out of range. */
   constructor(options: SimulatedDiskOptions = {}) {
@@ -213,8 +213,9 @@ export class SimulatedDisk implements FileSystem {
   }
 
   /** Resolves when no asynchronous call is in flight, apart from hung ones. */
-  idle(): Promise<void> {
-    return this.#kernel.scheduler.idle()
+  async idle(): Promise<void> {
+    await this.#kernel.scheduler.idle()
+    if (this.#hookFailure) throw this.#hookFailure.error
   }
 
   openSync(path: string, mode: OpenMode): OpenFile {
@@ -290,7 +291,7 @@ export class SimulatedDisk implements FileSystem {
   }
 
   #fork(state: DiskState, seed = this.#kernel.random(2 ** 32)): SimulatedDisk {
-    if (this.#misuse) throw this.#misuse
+    if (this.#hookFailure) throw this.#hookFailure.error
     const disk = new SimulatedDisk({ seed, delayTicks: this.#delayTicks, rules: this.#rules })
     disk.capacityBytes = this.capacityBytes
     disk.renameNeedsSpace = this.renameNeedsSpace
@@ -300,19 +301,27 @@ export class SimulatedDisk implements FileSystem {
   }
 
   #faultFor(call: DiskCall): DiskFault | undefined {
-    if (this.#misuse) throw this.#misuse
+    if (this.#hookFailure) throw this.#hookFailure.error
+    try {
+      return this.#callHook(call)
+    } catch (error) {
+      this.#hookFailure = { error }
+      throw error
+    }
+  }
+
+  #callHook(call: DiskCall): DiskFault | undefined {
     const { onCall } = this
     if (onCall === undefined) return undefined
     const posixCall = sep === '/' ? call : { ...call, path: `/${splitPath(call.path).join('/')}` }
     const isFunction = typeof onCall === 'function'
     const fault = isFunction ? onCall.call(this, posixCall) : onCall
     if (isFunction && (fault === undefined || isDiskFault(fault))) return fault
-    this.#misuse = new InvalidArgumentError(
+    throw new InvalidArgumentError(
       'onCall',
       `Invalid onCall: got ${inspect(fault, { depth: 0 })}, expected a synchronous function that returns undefined, ` +
         "{ kind: 'short' }, { kind: 'hang' }, or { kind: 'error', code } with a code such as 'EIO'",
     )
-    throw this.#misuse
   }
 
   #begin(syscall: DiskCall['syscall'], path: string): void {

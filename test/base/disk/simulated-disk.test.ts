@@ -184,6 +184,21 @@ test.for<unknown>([
     expect(call).toThrow(InvalidArgumentError)
 })
 
+test('throws a failed assertion of onCall again, after a store has swallowed it', async () => {
+  const disk = new SimulatedDisk()
+  const file = disk.openSync('/f', 'create')
+  const failure = new Error('a crash here would lose data')
+  disk.onCall = () => {
+    throw failure
+  }
+  const background = file.flush().catch(() => undefined)
+  await expect(disk.idle()).rejects.toBe(failure)
+  await background
+  disk.onCall = undefined
+  for (const call of [() => disk.statSync('/f'), () => disk.crash(), () => disk.kill()])
+    expect(call).toThrow(failure)
+})
+
 test('refuses a fault in place of the function, and shows it', () => {
   const disk = Object.assign(new SimulatedDisk(), { onCall: { kind: 'error', code: 'EIO' } })
   expect(() => disk.statSync('/')).toThrow(

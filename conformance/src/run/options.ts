@@ -50,12 +50,21 @@ or durability was not tested.
 `
 
 const programOptions = ['check', 'setup', 'data', 'volatile'] as const
+/** A second one of these looks like an addition, so it must not replace the first. */
+const unrepeatableOptions = ['command', 'workload', 'check', 'setup', 'replay', 'known']
 
 export type Options = ReturnType<typeof parseOptions>
 
 /** @throws {CommandLineError} If the arguments are invalid. */
 export function parseOptions(args: readonly string[]) {
-  const { values, positionals } = parse(args)
+  const { values, positionals, tokens } = parse(args)
+  for (const name of unrepeatableOptions) {
+    const count = tokens.filter((token) => token.kind === 'option' && token.name === name).length
+    if (count > 1)
+      throw new CommandLineError(
+        `Expected at most one --${name}, got ${count}. Combine them into one, or run the tests once for each`,
+      )
+  }
   if (positionals.length > 1)
     throw new CommandLineError(`Expected at most one adapter, got ${positionals.join(' and ')}`)
   const stores = [positionals[0], values.command, values.workload].filter((value) => value !== undefined)
@@ -91,6 +100,7 @@ function parse(args: readonly string[]) {
     return parseArgs({
       args: [...args],
       allowPositionals: true,
+      tokens: true,
       options: {
         command: text,
         fault: texts,

@@ -21,4 +21,4 @@ export {
   type ValueOptions,
 } from './adapters/index.ts'
 export type { Adapter, Guarantees } from './core/adapter.ts'
-export { type CrashTest, type CrashTestOptions, crashTests } from './run/crash-tests.ts'
+export { type CrashTest, type CrashTestOptions, listCrashTests } from './run/crash-tests.ts'

@@ -4,7 +4,7 @@ import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { commandUrl } from '../../conformance/dist/adapters/index.js'
-import { crashTests } from '../../conformance/dist/index.js'
+import { listCrashTests } from '../../conformance/dist/index.js'
 import { temporaryDirectory } from '../support/temporary-directory.ts'
 import { crashTest, projectPath } from './command.ts'
 import { powerLoss, store } from './python.ts'
@@ -56,7 +56,7 @@ test('tests a program only in process without strace, and exits with 3', () => {
 })
 
 test('a store that can be traced gets three modes', async () => {
-  const tests = await crashTests(new URL('planted-file.mjs', import.meta.url))
+  const tests = await listCrashTests(new URL('planted-file.mjs', import.meta.url))
   expect(tests.map(({ name }) => name.split(' ')[0])).toEqual(['power-loss', 'io-errors', 'corruption'])
 })
 
@@ -64,7 +64,7 @@ test('no choice of modes passes without a power failure', async () => {
   const { status, output } = crashTest(['--command', store('no-sync'), '--fault=in-process', '--effort=0.02'])
   expect(status, output).toBe(3)
   for (const faultModes of [[], ['corruption']]) {
-    const tests = await crashTests(await commandUrl(store('no-sync')), { faultModes })
+    const tests = await listCrashTests(await commandUrl(store('no-sync')), { faultModes })
     await expect(tests.at(-1)?.run()).rejects.toThrow('durability was not tested')
   }
 })
@@ -100,8 +100,10 @@ test.each([
   })
 })
 
-test('crashTests() fails its tests with a finding that needs no fault', async () => {
-  const [only] = await crashTests(await commandUrl(store('refuse-append')), { faultModes: ['in-process'] })
+test('listCrashTests() fails its tests with a finding that needs no fault', async () => {
+  const [only] = await listCrashTests(await commandUrl(store('refuse-append')), {
+    faultModes: ['in-process'],
+  })
   await expect(only?.run()).rejects.toThrow('a valid call failed (no-faults log)')
 })
 
@@ -135,19 +137,19 @@ test.each([
   })
 })
 
-test('crashTests() rejects unknown modes, and fails a test that cannot follow the store', async () => {
+test('listCrashTests() rejects unknown modes, and fails a test that cannot follow the store', async () => {
   const url = new URL('planted-file.mjs?bug=link-outside', import.meta.url)
-  await expect(crashTests(url, { faultModes: ['powerloss'] })).rejects.toThrow('Unknown fault mode')
-  await expect(crashTests(url, { fileSystem: 'xfs' as never })).rejects.toThrow('expected posix or ext4')
-  const [only] = await crashTests(url, { faultModes: ['power-loss'] })
+  await expect(listCrashTests(url, { faultModes: ['powerloss'] })).rejects.toThrow('Unknown fault mode')
+  await expect(listCrashTests(url, { fileSystem: 'xfs' as never })).rejects.toThrow('expected posix or ext4')
+  const [only] = await listCrashTests(url, { faultModes: ['power-loss'] })
   await expect(only?.run()).rejects.toThrow('outside its directory')
 })
 
-test('crashTests() prints what it leaves out, and findings as they occur', async () => {
+test('listCrashTests() prints what it leaves out, and findings as they occur', async () => {
   const write = vi.spyOn(process.stderr, 'write').mockReturnValue(true)
   onTestFinished(() => write.mockRestore())
   const url = new URL('planted-journal.mjs?bug=lazy-set', import.meta.url)
-  const [only] = await crashTests(url, { faultModes: ['power-loss'], effort: 0.01 })
+  const [only] = await listCrashTests(url, { faultModes: ['power-loss'], effort: 0.01 })
   await expect(only?.run()).rejects.toThrow()
   expect(write.mock.calls.join('')).toMatch(/short run left out.*Found in journal .* unsynced\n/s)
 })

@@ -78,12 +78,12 @@ test('a signal stops the children of a line protocol program', async () => {
   await interrupt([main, '--command', `sh ${script}`], note, 'SIGTERM')
 })
 
-test('crashTests leaves signals to the test runner', async () => {
+test('listCrashTests leaves signals to the test runner', async () => {
   const directory = temporaryDirectory()
   const note = join(directory, 'note')
-  const runner = `import { crashTests } from '${library}'
+  const runner = `import { listCrashTests } from '${library}'
     process.on('SIGINT', () => process.exit(40 + process.listenerCount('SIGINT')))
-    await crashTests('${pathToFileURL(writeBlockingAdapter(directory, note))}')`
+    await listCrashTests('${pathToFileURL(writeBlockingAdapter(directory, note))}')`
   writeFileSync(join(directory, 'runner.mjs'), runner)
   expect(await interrupt([join(directory, 'runner.mjs')], note, 'SIGINT')).toEqual([41, null])
 })

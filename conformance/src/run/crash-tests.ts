@@ -30,13 +30,13 @@ export interface CrashTestOptions {
 }
 
 /**
- * Creates one test for each fault mode and each storage kind that the adapter supports. They cannot all pass
- * unless durability was tested.
+ * Lists one test for each fault mode and each storage kind that the adapter supports. No fault is injected until
+ * you call `run` on each. They cannot all pass unless durability was tested.
  *
  * @param adapterUrl The URL of a module whose default export is the adapter. Child processes import it too.
  * @throws If an option or fault mode is unknown, or the adapter is invalid.
  */
-export async function crashTests(
+export async function listCrashTests(
   adapterUrl: URL | string,
   options: CrashTestOptions = {},
 ): Promise<CrashTest[]> {

@@ -1,7 +1,7 @@
 /** Checks the events and violations that a `Run` reports. */
 import { expect, test } from 'vitest'
 import type { Event } from '../../conformance/src/core/oracle.ts'
-import { Run, replayScript } from '../../conformance/src/core/run.ts'
+import { choiceForFault, Run, replayScript } from '../../conformance/src/core/run.ts'
 import { type AnySubject, PendingResult } from '../../conformance/src/core/subject.ts'
 
 test('emits no event for a write that settles during the final close', async () => {
@@ -51,4 +51,36 @@ test.each([
   }
   const { violation } = await new Run(subject, '').execute(replayScript(subject, [[fault], []]))
   expect(violation?.rule).toBe(rule)
+})
+
+test.each([
+  ['fails', 'simulateCrash', 'crash and reopen'],
+  ['fails with EIO', 'close', 'close and reopen'],
+] as const)('after a failpoint %s, restarts an unreadable store with %s', async (fault, method, line) => {
+  const releases: string[] = []
+  const subject: AnySubject = {
+    initial: 0,
+    next: () => 'write',
+    apply: (state) => ({ state, result: { returned: undefined }, isDurable: true }),
+    observe: () => ({}),
+    open(_directory, failpoints) {
+      let isPoisoned = false
+      const observe = () => {
+        if (isPoisoned) throw new Error('The store is poisoned')
+        return {}
+      }
+      return {
+        perform() {
+          isPoisoned = failpoints.hit('flush') !== undefined
+          observe()
+        },
+        observe,
+        close: () => releases.push('close'),
+        simulateCrash: () => releases.push('simulateCrash'),
+      }
+    },
+  }
+  const script = replayScript(subject, [[choiceForFault(1, fault)]])
+  const { violation, trace } = await new Run(subject, '').execute(script)
+  expect([violation, releases, trace.at(-1)]).toEqual([undefined, [method, 'close'], line])
 })

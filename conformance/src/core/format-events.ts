@@ -53,7 +53,7 @@ export function formatEvents(events: readonly Event[]): string[] {
       if (event.readError !== undefined) {
         lines.push(`read threw ${event.readError.name}`)
         // A run that goes on after a failed read first restarts the store.
-        if (event !== events.at(-1)) lines.push('crash and reopen')
+        if (event !== events.at(-1)) lines.push(`${event.closesNext ? 'close' : 'crash'} and reopen`)
       }
     } else if (event.kind === 'crashed') {
       end(' was in flight')

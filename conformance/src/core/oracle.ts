@@ -57,6 +57,8 @@ export type Event =
       /** The store was deliberately not read, so that its caches stay as the call left them. */
       readonly isUnobserved?: boolean
       readonly readError?: ReadError
+      /** Whether the restart that follows a failed read begins with a close. Default: with a crash. */
+      readonly closesNext?: boolean
     } & Partial<Observation>)
   /** The asynchronous write of step `at` settled. On success, it and all earlier writes are durable. */
   | {

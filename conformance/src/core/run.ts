@@ -99,6 +99,8 @@ export interface RunOptions {
   readonly kill?: (() => never) | undefined
   /** Whether transient system call errors are injected from outside the process, bypassing the failpoints. */
   readonly hasExternalFaults?: boolean | undefined
+  /** Whether to close a store that an external fault has left unreadable. Default: crash it. */
+  readonly closesAfterError?: boolean | undefined
   /** Whether to read the entire store only after opening and after errors. Default: after every call. */
   readonly readsRarely?: boolean | undefined
   /** Whether each step waits for its pending writes, so that it also observes their failures. */
@@ -154,11 +156,14 @@ export class Run {
   #hasCrashed = false
   /** Whether a pending write has failed since the last observation, and may have been rolled back. */
   #hasFailedWrite = false
+  /** Whether the store is closed if the latest fault leaves it unreadable. Applications do that, or else exit. */
+  #closesAfterError: boolean
 
   constructor(subject: AnySubject, directory: string, options: RunOptions = {}) {
     this.#subject = subject
     this.#directory = directory
     this.#options = options
+    this.#closesAfterError = options.closesAfterError ?? false
     this.#oracle = new Oracle(subject, options.start)
   }
 
@@ -219,15 +224,30 @@ export class Run {
     if (this.#options.readsRarely && !('threw' in result) && !this.#hasFailedWrite)
       return this.#emit({ kind: 'ended', result, isFaulted: this.#isFaulted, isUnobserved: true })
     const observation = this.#hasCrashed ? undefined : await this.#observe()
+    const closesNext = this.#closesAfterError && !this.#hasCrashed
     if (!this.#hasCrashed)
       this.#emit({
         kind: 'ended',
         result,
         isFaulted: this.#isFaulted,
-        ...(observation ?? { readError: this.#readError }),
+        ...(observation ?? { readError: this.#readError, closesNext }),
       })
     this.#hasLatentFault = this.#isFaulted && 'returned' in result && observation !== undefined
-    if (observation === undefined && this.#oracle.violation === undefined) await this.#crash()
+    if (observation !== undefined || this.#oracle.violation !== undefined) return
+    await (closesNext ? this.#reopenAfterError() : this.#crash())
+  }
+
+  /** This close may fail, and need not make anything durable. But it must end, and must do no harm. */
+  async #reopenAfterError(): Promise<void> {
+    const result = await attempt(() => this.#storage?.close())
+    if ('returned' in result) {
+      this.#storage = undefined
+      this.#pending.clear()
+    } else if (result.facts?.isHang) {
+      const { threw, facts } = result
+      return this.#emit({ kind: 'unusable', source: 'close', text: `close failed: ${threw}`, facts })
+    }
+    await this.#crash()
   }
 
   async #reopen(): Promise<void> {
@@ -294,6 +314,8 @@ export class Run {
     this.#isFaulted = true
     const fault = faults[(this.#fault - 1) % faults.length]
     this.#emit({ kind: 'faulted', text: `${site} ${fault}` })
+    // Every hit gets both errors, so each is followed once by a crash and once by a close.
+    this.#closesAfterError = fault === 'fails with EIO'
     if (fault !== 'crashes') return { value: fault === 'fails' ? undefined : 'EIO' }
     this.#hasCrashed = true
     throw new Error('Simulated crash')

@@ -27,7 +27,7 @@ export interface Injection {
 /** One run with a fault. */
 export interface Attempt {
   readonly injection: Injection
-  /** Determines the crash states and the calls that follow the fault. */
+  /** Determines the crash states and the calls that follow the fault, and whether a failed store is closed. */
   readonly seed: number
   readonly scope: Scope
   /**
@@ -115,13 +115,14 @@ export const lastStepOf = ({ injection: { call }, runsOn }: Attempt): number =>
   call.at + stepsAfterFault + (runsOn ? Math.max(0, call.at) : 0)
 
 export function tamperingFor(attempt: Attempt): Tampering {
-  const { injection, scope, runsOn } = attempt
+  const { injection, seed, scope, runsOn } = attempt
   const { fault, call, baseline } = injection
   const { tracer, scenario } = baseline
+  const faulted = { hasExternalFaults: true, closesAfterError: seed % 2 === 1 }
   const steps = scenario.steps.slice(0, lastStepOf(attempt) - scenario.from + 1)
   if (tracer.kind === 'node') {
     const aimed = { fault, address: tracer.addresses.get(call) as CallAddress, paths: [...tracer.paths] }
-    return { baseline, request: { hasExternalFaults: true, steps, fault: aimed } }
+    return { baseline, request: { ...faulted, steps, fault: aimed } }
   }
   const paths = scope === 'path' ? [call.path] : [...tracer.paths]
   const ordinal = tracer.positions.get(call)?.[scope].ordinal
@@ -141,7 +142,7 @@ export function tamperingFor(attempt: Attempt): Tampering {
     },
     baseline,
     request: {
-      hasExternalFaults: true,
+      ...faulted,
       killsOnCrash: true,
       steps: [...steps, choicesForAction('crash')],
       crashAt: stopsEarly ? call.at + 1 : undefined,

@@ -1,0 +1,62 @@
+/**
+ * A key-value store that replaces one file on every change, and refuses all calls after an error. A query such as
+ * `?with=stale-lock` plants a bug or a habit, and may be repeated.
+ */
+import fs from 'node:fs'
+import { join } from 'node:path'
+import { defineAdapter } from '../../conformance/dist/index.js'
+
+const query = new URL(import.meta.url).searchParams
+const has = (feature) => query.getAll('with').includes(feature)
+
+function withFile(path, flags, body) {
+  const descriptor = fs.openSync(path, flags)
+  try {
+    body(descriptor)
+  } finally {
+    fs.closeSync(descriptor)
+  }
+}
+
+const sync = (path) => withFile(path, 'r', fs.fsyncSync)
+
+function save({ directory, path, values }) {
+  fs.writeFileSync(`${path}.new`, Buffer.from(JSON.stringify(values)))
+  sync(`${path}.new`)
+  fs.renameSync(`${path}.new`, path)
+  sync(directory)
+}
+
+function checkUsable({ hasFailed }) {
+  if (hasFailed) throw new Error('an earlier write failed')
+}
+
+export default defineAdapter({
+  name: 'lifecycle',
+  kind: 'key-value',
+  maxValueBytes: 100,
+  open(directory) {
+    if (has('stale-lock')) fs.mkdirSync(join(directory, 'lock'))
+    sync(directory)
+    const path = join(directory, 'db')
+    const values = fs.readdirSync(directory).includes('db') ? JSON.parse(fs.readFileSync(path, 'utf8')) : {}
+    return { directory, path, values }
+  },
+  set(store, { key, value }) {
+    checkUsable(store)
+    store.values[key] = value
+    store.hasFailed = true
+    save(store)
+    store.hasFailed = false
+  },
+  read(store) {
+    checkUsable(store)
+    return { values: store.values }
+  },
+  async close({ directory, path, hasFailed }) {
+    if (hasFailed && has('erasing-close')) fs.writeFileSync(path, '{}')
+    if (hasFailed && has('hanging-close')) await new Promise(() => undefined)
+    if (has('stale-lock')) fs.rmdirSync(join(directory, 'lock'))
+  },
+  simulateCrash() {},
+})

@@ -1,5 +1,8 @@
 /** Checks that a run passes only if it has tested the store. */
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
+import { temporaryDirectory } from '../support/temporary-directory.ts'
 import { crashTest } from './command.ts'
 import { recorders } from './find.ts'
 
@@ -23,5 +26,36 @@ describe('a close after an I/O error', () => {
   test('passes if it does no harm', () => {
     const { status, output } = crashTest([lifecycle('nothing'), ...ioErrors, '--effort', '0.2'])
     expect(status, output).toBe(0)
+  })
+})
+
+describe('a known finding', () => {
+  function tolerating(pattern: string, ...args: string[]) {
+    const known = join(temporaryDirectory(), 'known.json')
+    writeFileSync(known, JSON.stringify({ [pattern]: 'reported' }))
+    return crashTest([...args, '--known', known, '--effort', '0.05'])
+  }
+  const neverReopened = {
+    outcome: 'incomplete',
+    reason: expect.stringContaining('no restarts after a write'),
+  }
+
+  test.each(['power-loss', 'io-errors'])('that keeps a store from reopening leaves %s incomplete', (mode) => {
+    const { status, results } = tolerating('/EEXIST/', lifecycle('stale-lock'), '--fault', mode)
+    expect([status, results.at(-1)]).toMatchObject([3, neverReopened])
+  })
+
+  const appends = 'for n in 1 2; do echo $n >>log; echo $n; done'
+  const check = ['--check', '[ ! -e lock ] && while read -r n; do grep -aqx $n log || exit 1; done']
+
+  test('that keeps a program from restarting leaves its test incomplete', () => {
+    const workload = `mkdir lock; sync .; ${appends}; sync log .; rmdir lock; sync .`
+    const { status, results } = tolerating('/checker/', '--workload', workload, ...check)
+    expect([status, results]).toMatchObject([3, [neverReopened]])
+  })
+
+  test('is still tolerated if the program restarts', () => {
+    const { status, results } = tolerating('/checker/', '--workload', appends, ...check)
+    expect([status, results]).toMatchObject([0, [{ outcome: 'known' }]])
   })
 })

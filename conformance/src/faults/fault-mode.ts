@@ -93,6 +93,12 @@ export interface Trial extends Verdict {
 /** A trial without a check, to which a mode adds counters or a warning. */
 export const emptyTrial: Trial = { violation: undefined, trace: [], steps: [], faultParams: [], counts: {} }
 
+/**
+ * Counts the crashes after which the store opened and was read, although it had acknowledged a write since it was
+ * last opened, and had not been closed. Only these test durability, and a stale lock can prevent them all.
+ */
+export const restartsCounter = 'restarts after a write'
+
 export interface FaultMode {
   /** The unique name used in `--fault`, reports and replay tokens. */
   readonly name: string

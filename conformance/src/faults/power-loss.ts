@@ -23,7 +23,14 @@ import {
 } from './crash-states.ts'
 import { type Crash, type CrashName, diagnose, type IoError } from './diagnose.ts'
 import { drawHistory, drawLongHistory, drawSteps, toSteps } from './draw-steps.ts'
-import { emptyTrial, type FaultMode, type Target, type Trial, type Verdict } from './fault-mode.ts'
+import {
+  emptyTrial,
+  type FaultMode,
+  restartsCounter,
+  type Target,
+  type Trial,
+  type Verdict,
+} from './fault-mode.ts'
 import { inProcessMode } from './in-process.ts'
 import { recordLongHistory } from './long-history.ts'
 import { findMissedSyncs } from './missed-syncs.ts'
@@ -31,7 +38,7 @@ import { canSyncDirectories, newScenario, Recording, type Scenario, type StorePo
 import { warnAbout } from './recording-warnings.ts'
 import { findRoutineFiles } from './routine-files.ts'
 import { childProcessSkipReason } from './storage-process.ts'
-import { describeSymptom, identifySymptom, isAlike, isError } from './symptoms.ts'
+import { describeSymptom, identifySymptom, isAlike, isError, isUnreadable } from './symptoms.ts'
 import { suggestVolatileFiles } from './volatile-files.ts'
 
 const work = { histories: 6, statesPerHistory: 100, restartsPerHistory: 6, statesPerRestart: 5 }
@@ -168,11 +175,16 @@ export function locateFault(
 const locateCrash = ({ scenario, points }: Recording, sample: Sample<StorePoint>) =>
   locateFault(scenario, sample.point.promises.at, encodeSample(points, sample))
 
+/** Checks whether the verdict on a crash at `point` counts for {@link restartsCounter}. */
+export const hasRestartedAfterWrite = (point: StorePoint, { violation }: Verdict): boolean =>
+  point.promises.hasNewData && (violation === undefined || !isUnreadable(violation))
+
 async function runCrash(sample: Sample<StorePoint>): Promise<Trial> {
   const { recording } = sample.point.promises
   const { target } = recording.scenario
   const verdict = await checkCrash(target, sample)
-  const trial = { ...emptyTrial, ...verdict, counts: { 'crash states': 1 } }
+  const restarts = Number(hasRestartedAfterWrite(sample.point, verdict))
+  const trial = { ...emptyTrial, ...verdict, counts: { 'crash states': 1, [restartsCounter]: restarts } }
   // Locating a crash scans all points, and only a failure needs a token.
   if (verdict.violation === undefined) return trial
   const { steps, faultParams } = locateCrash(recording, sample)
@@ -327,7 +339,7 @@ class CrashSampler {
 
 export const powerLossMode: FaultMode = {
   name: 'power-loss',
-  requiredCounts: ['crash states', 'acknowledged writes', 'second crashes'],
+  requiredCounts: ['crash states', 'acknowledged writes', restartsCounter, 'second crashes'],
   shrinkAttempts: 40,
   needsRecorder: true,
   cutsPower: true,

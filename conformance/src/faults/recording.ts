@@ -28,6 +28,8 @@ interface Promises {
   readonly oracle: Oracle
   /** The position of the latest step. */
   readonly at: number
+  /** Whether the store has acknowledged a write since it was opened, and has not begun to close. */
+  readonly hasNewData: boolean
 }
 
 export type StorePoint = CrashPoint<Promises>
@@ -109,6 +111,7 @@ export class Recording {
   readonly #tampering: Tampering | undefined
   readonly #describer: SyscallDescriber
   #at: number
+  #hasNewData = false
   /** Until the store begins to open, its process only loads code. */
   #stage: 'loading' | 'running' | 'closing' = 'loading'
 
@@ -160,7 +163,12 @@ export class Recording {
     this.#adapter = adapter
     this.#tampering = tampering
     this.#at = from - 1
-    const promises = () => ({ recording: this, oracle: this.oracle.copy(), at: this.#at })
+    const promises = () => ({
+      recording: this,
+      oracle: this.oracle.copy(),
+      at: this.#at,
+      hasNewData: this.#hasNewData,
+    })
     const isInNode = scenario.target.recorder === 'node'
     this.recorder = new Recorder(
       {
@@ -230,6 +238,7 @@ export class Recording {
   #onMessage(message: ChildMessage): void {
     if (this.faults.length > 0 && ['threw', 'ended', 'opened'].includes(message.kind))
       this.hasIgnoredFault ??= message.kind !== 'threw'
+    if (message.kind === 'opening' || message.kind === 'closing') this.#hasNewData = false
     if (message.kind === 'opening') {
       this.#stage = 'running'
       this.recorder.endClose()
@@ -291,6 +300,7 @@ export class Recording {
     // The child cannot see injected errors and marks every call as faulted. Use the trace instead.
     if ('isFaulted' in event) oracle.record({ ...event, isFaulted: isFaulted && !hasHung })
     else oracle.record(event.kind === 'opened' ? { ...event, isUnsynced: this.#mayLoseRecovery() } : event)
+    this.#hasNewData ||= oracle.acknowledged > acknowledged
     if (event.kind === 'started') {
       const { kind, call } = event.action
       // The crash that ends a faulted run is not a step of its history.
@@ -299,6 +309,7 @@ export class Recording {
       if (kind === 'wait' || kind === 'tick') return
       // An adapter without `simulateCrash` closes its store instead.
       if (kind !== 'call') recorder.startClose()
+      this.#hasNewData &&= kind === 'call'
       this.#describer.startStep()
       recorder.phase = (call as { kind?: string } | undefined)?.kind ?? (kind === 'crash' ? 'recovery' : kind)
       recorder.mark('call', formatModelCall(call ?? kind).slice(0, 200))

@@ -7,19 +7,24 @@ import { loadAdapter, loadSubject } from '../core/adapter.ts'
 import { recorded, seeded } from '../core/draw.ts'
 import { IncompleteError } from '../core/incomplete-error.ts'
 import { runOnSimulatedDisk, type SimulationResult } from '../holdfast/simulated/simulated-run.ts'
-import type { FaultMode, Trial } from './fault-mode.ts'
+import { type FaultMode, restartsCounter, type Trial } from './fault-mode.ts'
 import type { HistoryRequest } from './simulated-disk-worker.ts'
 
 const stepsPerHistory = 50
 
 function toTrial({ violation, steps, trace, coverage }: SimulationResult, seed: number): Trial {
-  const counts = { histories: 1, recoveries: coverage.crashStates, 'I/O errors': coverage.ioErrors }
+  const counts = {
+    histories: 1,
+    recoveries: coverage.crashStates,
+    [restartsCounter]: coverage.restartsAfterWrite,
+    'I/O errors': coverage.ioErrors,
+  }
   return { violation, steps, trace, faultParams: [seed], counts }
 }
 
 export const simulatedDiskMode: FaultMode = {
   name: 'simulated-disk',
-  requiredCounts: ['recoveries'],
+  requiredCounts: ['recoveries', restartsCounter],
   shrinkAttempts: 300,
   cutsPower: true,
   async skipReason({ adapterUrl }) {

@@ -27,7 +27,9 @@ export const isAlike = (one: Violation | undefined, other: Violation): one is Vi
  * Like {@link describeSymptom}, but omits the error, because one torn write can cause many different ones.
  */
 export function describeEffect(violation: Violation): string {
-  const { source } = violation
-  if (source === 'open' || source === 'read' || source === 'process') return 'an unreadable store'
-  return source === 'call' ? 'a failed call' : describeSymptom(violation)
+  if (isUnreadable(violation)) return 'an unreadable store'
+  return violation.source === 'call' ? 'a failed call' : describeSymptom(violation)
 }
+
+export const isUnreadable = ({ source }: Violation): boolean =>
+  source === 'open' || source === 'read' || source === 'process'

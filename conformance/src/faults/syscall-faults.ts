@@ -13,7 +13,14 @@ import { CoverageSampler } from './coverage-sampler.ts'
 import { type Sample, sampleLength, seedFor, shuffle, type Variant, variantOf } from './crash-states.ts'
 import { blameError, blameTear, type IoError, isOpening } from './diagnose.ts'
 import { drawSteps, toSteps } from './draw-steps.ts'
-import { emptyTrial, type FaultMode, type Target, type Trial, type Verdict } from './fault-mode.ts'
+import {
+  emptyTrial,
+  type FaultMode,
+  restartsCounter,
+  type Target,
+  type Trial,
+  type Verdict,
+} from './fault-mode.ts'
 import {
   type Attempt,
   aim,
@@ -32,6 +39,7 @@ import { endsCall, findMissedSyncs } from './missed-syncs.ts'
 import {
   checkCrash,
   diagnoseRecording,
+  hasRestartedAfterWrite,
   locateFault,
   recordedTrial,
   replayScenario,
@@ -60,7 +68,7 @@ async function* checkAftermath(
   attempt: Attempt,
   hit: StoreSyscall,
   tested: Injection | undefined,
-): AsyncGenerator<Verdict> {
+): AsyncGenerator<Verdict & { readonly hasRestarted?: boolean }> {
   const { seed } = attempt
   const injection = tested ?? attempt.injection
   const { violation } = run.oracle
@@ -85,10 +93,11 @@ async function* checkAftermath(
     }
   }
   const draw = seeded(seed)
-  const check = async (point: StorePoint, variant: Variant): Promise<Verdict> => {
+  const check = async (point: StorePoint, variant: Variant) => {
     const sample = { point, seed: seedFor(variant, draw) }
     const verdict = await checkCrash(onExt4(run.scenario.target), sample, errorBefore(point))
-    return await recheckWithoutError(verdict, sample, injection, errorBefore(point))
+    const hasRestarted = hasRestartedAfterWrite(point, verdict)
+    return { ...(await recheckWithoutError(verdict, sample, injection, errorBefore(point))), hasRestarted }
   }
   const end = run.recorder.addPoint('end', false, finalDisk(run, attempt, tested))
   if (violation !== undefined) {
@@ -189,15 +198,17 @@ async function inject(attempt: Attempt): Promise<InjectionTrial> {
   if (hit === undefined || hasMisfired || tornFiles.size > 1) return emptyTrial
   const tested = findTested(run, attempt, hit)
   let last: Verdict = emptyTrial
-  let states = 0
-  for await (const verdict of checkAftermath(run, attempt, hit, tested)) {
+  let [states, restarts] = [0, 0]
+  for await (const { hasRestarted, ...verdict } of checkAftermath(run, attempt, hit, tested)) {
     states += 1
+    if (hasRestarted) restarts += 1
     last = verdict
     if (verdict.violation !== undefined) break
   }
   const counts = {
     faults: 1,
     recoveries: states,
+    [restartsCounter]: restarts,
     'acknowledged writes': run.oracle.acknowledged,
     [`at ${hit.name}`]: 1,
   }
@@ -371,7 +382,7 @@ function describeMisses(sites: readonly Site[]): string | undefined {
 
 export const ioErrorsMode: FaultMode = {
   name: 'io-errors',
-  requiredCounts: ['acknowledged writes'],
+  requiredCounts: ['acknowledged writes', restartsCounter],
   shrinkAttempts: 6,
   needsRecorder: true,
   cutsPower: true,

@@ -8,7 +8,7 @@ import { chooseCrashes } from './choose-crashes.ts'
 import { CoverageSampler } from './coverage-sampler.ts'
 import { decodeSamples, diskAfter, encodeSample, type Sample, survivorsOf } from './crash-states.ts'
 import { type Crash, diagnose } from './diagnose.ts'
-import { emptyTrial, type FaultMode, type Trial, type Verdict } from './fault-mode.ts'
+import { emptyTrial, type FaultMode, restartsCounter, type Trial, type Verdict } from './fault-mode.ts'
 
 /** The crash states to check at an effort of 1. */
 const budget = 600
@@ -19,12 +19,19 @@ type Point = CrashPoint<number>
 class CrashChecker {
   readonly #recorded: RecordedProgram
   readonly #fileSystem: FileSystemModel
+  /** The points from the first acknowledged change to the last. After that, the program may have shut down cleanly. */
+  readonly #whileWriting: ReadonlySet<Point>
   /** The diagnosis of one state needs the kills at several points. */
   readonly #kills = new Map<Point, Promise<Verdict>>()
 
   constructor(recorded: RecordedProgram, fileSystem: FileSystemModel) {
     this.#recorded = recorded
     this.#fileSystem = fileSystem
+    const { points } = recorded
+    const firstChange = points.findIndex(({ isAcknowledgement }) => !isAcknowledgement)
+    const first = points.findIndex(({ isAcknowledgement }, at) => isAcknowledgement && at > firstChange)
+    const last = points.findLastIndex(({ isAcknowledgement }) => isAcknowledgement)
+    this.#whileWriting = new Set(points.slice(first, last + 1))
   }
 
   async run(sample: Sample<Point>): Promise<Trial> {
@@ -40,10 +47,13 @@ class CrashChecker {
         (await this.#checkKill(point.siblings[at] as Point)).violation === undefined,
     }
     const verdict = await diagnose(crash, survivorsOf(sample, this.#fileSystem))
+    // A checker does not say why it rejects a state. If that needs a loss, it has accepted the kill at this point.
+    const hasRestarted = this.#whileWriting.has(point) && (!verdict.violation || verdict.needsLoss === true)
     const faultParams = verdict.violation === undefined ? [] : encodeSample(this.#recorded.points, sample)
     // A kill has a cached verdict, and no two recordings of a program need be alike.
     const recheck = () => this.#check(point, verdict.disk as DiskState, 'crash')
-    return { ...verdict, steps: [], faultParams, recheck, needsNoRerun: true, counts: { 'crash states': 1 } }
+    const counts = { 'crash states': 1, [restartsCounter]: Number(hasRestarted) }
+    return { ...verdict, steps: [], faultParams, recheck, needsNoRerun: true, counts }
   }
 
   async #check(point: Point, disk: DiskState, crash: string): Promise<Verdict> {
@@ -72,7 +82,7 @@ class CrashChecker {
 
 export const workloadMode = (program: Program): FaultMode => ({
   name: 'power-loss',
-  requiredCounts: ['crash states'],
+  requiredCounts: ['crash states', restartsCounter],
   shrinkAttempts: 0,
   needsRecorder: true,
   skipReason: async () => undefined,

@@ -67,7 +67,7 @@ export async function searchForViolations(
     throw error
   }
   const missing = findMissing()
-  const remedy = search.failures.size > 0 ? 'Fix its findings first' : 'Raise --effort'
+  const remedy = search.failures.size > 0 ? 'Fix its findings first, even known ones' : 'Raise --effort'
   return { ...search, incomplete: missing && `the test covered no ${missing}. ${remedy}` }
 }
 

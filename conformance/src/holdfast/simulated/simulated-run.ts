@@ -36,6 +36,7 @@ const programmingErrors = ['AssertionError', 'TypeError', 'RangeError', 'Referen
 /** How often each rare situation was reached. */
 const noCoverage = {
   crashStates: 0,
+  restartsAfterWrite: 0,
   crashesInRecovery: 0,
   kills: 0,
   ioErrors: 0,
@@ -355,6 +356,7 @@ class SimulatedRun {
     const observation = await this.#observe(store)
     await store?.simulateCrash()
     const oracle = before.copy()
+    if (observation !== undefined && before.acknowledged > 0) this.#coverage.restartsAfterWrite += 1
     if (observation !== undefined) oracle.record({ kind: 'opened', ...observation })
     else if (isCorrupt && this.#lastError?.reason === 'corrupt') this.#coverage.detectedCorruptions += 1
     else oracle.record(this.#unusable('recovery'))

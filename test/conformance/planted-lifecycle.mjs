@@ -27,6 +27,14 @@ function save({ directory, path, values }) {
   sync(directory)
 }
 
+const writeFarAway = (path) => withFile(`${path}.far`, 'w', (file) => fs.writeSync(file, 'x', 2 ** 42))
+
+/** Blocks, so that no timer in this process can end it. */
+function retry(path) {
+  withFile(`${path}.new`, 'a', fs.fstatSync)
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 50)
+}
+
 function checkUsable({ hasFailed }) {
   if (hasFailed) throw new Error('an earlier write failed')
 }
@@ -40,13 +48,20 @@ export default defineAdapter({
     sync(directory)
     const path = join(directory, 'db')
     const values = fs.readdirSync(directory).includes('db') ? JSON.parse(fs.readFileSync(path, 'utf8')) : {}
+    if (has('sparse-after-crash') && fs.existsSync(`${path}.new`)) writeFarAway(path)
     return { directory, path, values }
   },
   set(store, { key, value }) {
     checkUsable(store)
     store.values[key] = value
     store.hasFailed = true
-    save(store)
+    try {
+      save(store)
+    } catch (error) {
+      if (has('sparse-after-error') && error.syscall === 'fsync') writeFarAway(store.path)
+      while (has('endless-retry')) retry(store.path)
+      throw error
+    }
     store.hasFailed = false
   },
   read(store) {

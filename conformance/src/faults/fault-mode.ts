@@ -3,6 +3,7 @@ import type { DiskState, FileSystemModel } from 'holdfast/internal/disk'
 import type { Kind } from '../core/adapter.ts'
 import type { StepChoices } from '../core/draw.ts'
 import type { Event, Violation } from '../core/oracle.ts'
+import { TooLargeError } from '../trace/limits.ts'
 import type { TimelineMark } from '../trace/recorder.ts'
 
 /** `node` intercepts `node:fs` in the store's process. `strace` sees every system call, but needs Linux. */
@@ -86,12 +87,20 @@ export interface Trial extends Verdict {
   readonly knownAs?: string | undefined
   /** A gap in the coverage, or advice. It does not fail the test. */
   readonly warning?: string | undefined
+  /** Why its history could not be checked. The test goes on, but cannot pass. */
+  readonly incomplete?: string | undefined
   /** Counters for the report, such as `{ faults: 3 }`. */
   readonly counts: Readonly<Record<string, number>>
 }
 
 /** A trial without a check, to which a mode adds counters or a warning. */
 export const emptyTrial: Trial = { violation: undefined, trace: [], steps: [], faultParams: [], counts: {} }
+
+/** Returns the trial for a history that `error` has ended. Throws any error that must end the whole test. */
+export function toUncheckedTrial(error: unknown): Trial {
+  if (!(error instanceof TooLargeError)) throw error
+  return { ...emptyTrial, incomplete: error.message }
+}
 
 /**
  * Counts the crashes after which the store opened and was read, although it had acknowledged a write since it was

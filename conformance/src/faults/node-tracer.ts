@@ -35,12 +35,17 @@ export class NodeTracer {
    * normally. The calls of that close are replayed only so that the model can be compared with the real files.
    */
   async run(target: Target, request: RunRequest): Promise<void> {
+    const process = StorageProcess.acquire(target, { role: request.fault ? 'faults' : 'recording' })
+    process.send(request)
+    await this.#read(process, request).catch((error) => process.abort(error))
+  }
+
+  async #read(process: StorageProcess, request: RunRequest): Promise<void> {
     const listener = this.#listener
     const isFaulted = request.fault !== undefined
-    const process = StorageProcess.acquire(target, { role: isFaulted ? 'faults' : 'recording' })
-    process.send(request)
     for (let line = await process.readLine(); line !== undefined; line = await process.readLine()) {
       const message = JSON.parse(line) as ChildMessage
+      if (message.kind !== 'called') process.noteProgress()
       const answer = listener.answer(message)
       if (answer !== undefined) process.send(answer)
       if (message.kind === 'called') this.#onCall(message.call, message.data)

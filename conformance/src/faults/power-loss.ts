@@ -29,6 +29,7 @@ import {
   restartsCounter,
   type Target,
   type Trial,
+  toUncheckedTrial,
   type Verdict,
 } from './fault-mode.ts'
 import { inProcessMode } from './in-process.ts'
@@ -291,6 +292,18 @@ export async function replayScenario(
   return (sample && (await restartFrom(sample))) ?? scenario
 }
 
+/** Returns the recording, or yields why its history is too large to check. */
+async function* recordWithinLimits(
+  recording: Promise<Recording>,
+): AsyncGenerator<Trial, Recording | undefined> {
+  try {
+    return await recording
+  } catch (error) {
+    yield toUncheckedTrial(error)
+    return undefined
+  }
+}
+
 /** Checks the recorded run itself, and says what its recording may lack. */
 async function* checkRecording(recording: Recording): AsyncGenerator<Trial> {
   const { scenario, points } = recording
@@ -321,7 +334,8 @@ class CrashSampler {
       this.#restarts,
       draw,
     )) {
-      const restart = await Recording.of(scenario)
+      const restart = yield* recordWithinLimits(Recording.of(scenario))
+      if (restart === undefined) continue
       yield* checkRecording(restart)
       yield* this.#checkStates(restart.points, work.statesPerRestart, draw)
     }
@@ -361,7 +375,8 @@ export const powerLossMode: FaultMode = {
       // Each history has its own source, because the timing of a store's threads affects the sampling.
       const draw = seeded(seeds(2 ** 32))
       const { steps, share } = drawHistory(subject, draw, at)
-      const recording = await Recording.of(await newScenario(target, steps))
+      const recording = yield* recordWithinLimits(Recording.of(await newScenario(target, steps)))
+      if (recording === undefined) continue
       const startedSteps = recording.events.filter(({ kind }) => kind === 'started').length
       if (at === 0 && recording.oracle.violation && startedSteps < steps.length)
         yield { ...emptyTrial, warning: 'a large value was not tested, because its history fails before it' }

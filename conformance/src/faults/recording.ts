@@ -11,6 +11,7 @@ import { withScratchDirectory } from '../core/scratch.ts'
 import { recordedRoot } from '../intercept/system-calls.ts'
 import { loadDisk, saveDisk, storeName } from '../trace/disk-image.ts'
 import { Layout } from '../trace/layout.ts'
+import { TooLargeError } from '../trace/limits.ts'
 import { type CrashPoint, Recorder } from '../trace/recorder.ts'
 import { bytesOfWrite, type TracedCall } from '../trace/traced-call.ts'
 import { OutsideEffects } from '../workload/outside-effects.ts'
@@ -112,15 +113,20 @@ export class Recording {
   readonly #describer: SyscallDescriber
   #at: number
   #hasNewData = false
+  #isTooLarge = false
   /** Until the store begins to open, its process only loads code. */
   #stage: 'loading' | 'running' | 'closing' = 'loading'
 
-  /** @throws {IncompleteError} If the calls do not explain the store's files, although they should be complete. */
+  /**
+   * @throws {IncompleteError} If the calls do not explain the store's files, although they should be complete.
+   * @throws {TooLargeError} If the history is too large to follow.
+   */
   static async of(scenario: Scenario, tampering?: Tampering): Promise<Recording> {
     // Try again, because strace reports no result for a call that a kill interrupts on a background thread.
     for (let attempt = 1; ; attempt++) {
       const recording = await Recording.attempt(scenario, tampering)
       const { tracer, blindSpot, oracle } = recording
+      if (recording.#isTooLarge) throw new TooLargeError(`${blindSpot}, ${recording.#describeFaults()}`)
       const isReliable = !blindSpot || oracle.violation !== undefined
       if (tracer.kind === 'node') {
         const unseen = tracer.unseenActivity && `the store ${tracer.unseenActivity}`
@@ -147,11 +153,17 @@ export class Recording {
       saveDisk(scenario.disk, root)
       const recording = new Recording(scenario, adapter, root, tampering)
       const { tracer, recorder } = recording
-      await tracer.run(scenario.target, recording.#requestFor(root), tampering?.strace)
+      try {
+        await tracer.run(scenario.target, recording.#requestFor(root), tampering?.strace)
+        recording.files = loadDisk(root, adapter.volatileFiles)
+        recording.blindSpot =
+          (tracer.kind === 'strace' ? tracer.blindSpot : undefined) ?? recorder.findBlindSpot(recording.files)
+      } catch (error) {
+        if (!(error instanceof TooLargeError)) throw error
+        recording.blindSpot = error.message
+        recording.#isTooLarge = true
+      }
       recording.events = recording.oracle.events
-      recording.files = loadDisk(root, adapter.volatileFiles)
-      recording.blindSpot =
-        (tracer.kind === 'strace' ? tracer.blindSpot : undefined) ?? recorder.findBlindSpot(recording.files)
       return recording
     })
   }
@@ -197,6 +209,15 @@ export class Recording {
   get points(): StorePoint[] {
     if (this.blindSpot) return []
     return this.recorder.points.filter(({ promises }) => !this.oracle.violation || promises.at < this.#at)
+  }
+
+  #describeFaults(): string {
+    const faults = this.events.flatMap((event) =>
+      event.kind === 'faulted' || event.kind === 'crashed' ? event.text : [],
+    )
+    return faults.length === 0
+      ? 'without any fault'
+      : `with the fault: ${[...new Set(faults)].join(', then ')}`
   }
 
   #requestFor(root: string): RunRequest {

@@ -77,9 +77,10 @@ export class StorageProcess {
   readonly #child: ChildProcess
   readonly #lines: AsyncGenerator<string>
   readonly exited: Promise<ProcessExit>
-  /** A process with no output for this long is considered hung. Calls time out first, if they can. */
+  /** A process without progress for this long is considered hung. Calls time out first, if they can. */
   timeoutSeconds: number = 2 * callTimeoutSeconds() + 5
   #hasTimedOut = false
+  #stopWatchdog: (() => void) | undefined
   /** The latest uncaught error of the current history. */
   #uncaughtError: UncaughtError | undefined
 
@@ -134,13 +135,27 @@ export class StorageProcess {
 
   /** Reads the next line from the child or its wrapper. Returns `undefined` once the process has exited. */
   async readLine(): Promise<string | undefined> {
-    const stop = startWatchdog(this.timeoutSeconds, () => {
+    this.#stopWatchdog ??= startWatchdog(this.timeoutSeconds, () => {
       this.#hasTimedOut = true
       this.kill()
     })
     const { value } = await this.#lines.next()
-    stop()
+    if (value === undefined) this.noteProgress()
     return value
+  }
+
+  /** Resets the timeout. A system call is no progress, because a store can retry one forever. */
+  noteProgress(): void {
+    this.#stopWatchdog?.()
+    this.#stopWatchdog = undefined
+  }
+
+  /** Kills the process in the middle of a history, and throws `error` once it has exited. */
+  async abort(error: unknown): Promise<never> {
+    this.kill()
+    while ((await this.readLine()) !== undefined);
+    await this.exited
+    throw error
   }
 
   /** Runs a history. Returns `undefined` if the process exited. */
@@ -151,6 +166,7 @@ export class StorageProcess {
     this.send(request)
     let error: ErrorSummary | undefined
     for (let line = await this.readLine(); line !== undefined; line = await this.readLine()) {
+      this.noteProgress()
       const message = JSON.parse(line) as ChildMessage
       if (message.kind === 'finished') return message
       if (isEvent(message)) onEvent(message, error)
@@ -164,6 +180,7 @@ export class StorageProcess {
     // Without a request, a child exits as soon as it has loaded the adapter.
     this.#child.stdin?.end()
     await this.readLine()
+    this.noteProgress()
     const { description } = await this.exited
     return this.#child.exitCode === 0 ? undefined : description
   }

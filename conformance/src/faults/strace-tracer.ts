@@ -82,9 +82,9 @@ export class StraceTracer {
     const wrapper = straceCommand([...fileCalls, ...(options?.queries ?? [])], '|exec cat >&4', extra)
     const process = StorageProcess.acquire(target, { wrapper })
     process.send(request)
-    const finished = await this.#read(process, watcher ?? new CallReader(), isFaulted).finally(() =>
-      watcher?.close(),
-    )
+    const finished = await this.#read(process, watcher ?? new CallReader(), isFaulted)
+      .catch((error) => process.abort(error))
+      .finally(() => watcher?.close())
     // Nothing would send SIGCONT to a watched process while it is idle, and the ordinals by which strace selects a
     // call count from the start of the process.
     if (finished && (watcher || options)) process.kill()
@@ -109,12 +109,17 @@ export class StraceTracer {
     isFaulted: boolean,
   ): Promise<Finished | undefined> {
     const [order, listener] = [this.#order, this.#listener]
+    let isLoading = true
     for (let line = await process.readLine(); line !== undefined; line = await process.readLine()) {
+      // Node.js starts slowly under strace, and the store is not to blame for that.
+      if (isLoading) process.noteProgress()
       const call = reader.parse(line)
       if (call === undefined) continue
       order.addCall(call)
       const message = messageIn(call)
       if (message === undefined) continue
+      isLoading = false
+      process.noteProgress()
       this.hasMisfired ||= message.kind === 'misfired'
       order.addMessage(message, () => listener.onMessage(message))
       const answer = listener.answer(message)

@@ -19,6 +19,7 @@ import {
   restartsCounter,
   type Target,
   type Trial,
+  toUncheckedTrial,
   type Verdict,
 } from './fault-mode.ts'
 import {
@@ -224,6 +225,10 @@ async function inject(attempt: Attempt): Promise<InjectionTrial> {
   }
 }
 
+/** A history that grows too large is not a miss, so its site needs no further attempt. */
+const injectWithinLimits = (attempt: Attempt): Promise<InjectionTrial> =>
+  inject(attempt).catch((error) => ({ ...toUncheckedTrial(error), site: attempt.injection.site }))
+
 /** Records histories on new stores, and recoveries from their crashes. */
 async function* recordBaselines(target: Target, effort: number, seeds: Source): AsyncGenerator<Recording> {
   const subject = await loadSubject(target.kind, target.adapterUrl)
@@ -345,7 +350,10 @@ async function* injectAtSites(
       .slice(0, due > 0 ? Math.min(sitesPerBatch, due) : effort >= 1 ? sitesPerBatch : 1)
       .map((site) => ({ site, attempt: attemptAt(site) }))
     if (batch.length === 0) break
-    const results = inParallel(batch, async (run) => ({ ...run, trial: await inject(run.attempt) }))
+    const results = inParallel(batch, async (run) => ({
+      ...run,
+      trial: await injectWithinLimits(run.attempt),
+    }))
     for await (const { site, attempt, trial } of results) {
       const reached = sites.find(({ members }) => members[0]?.site === trial.site)
       if (reached !== site) {

@@ -68,7 +68,9 @@ export async function listCrashTests(
     .map((job) => ({
       name: `${job.mode.name} ${job.kind}`,
       async run() {
-        const failed = baselines.find(({ kind, outcome }) => kind === job.kind && outcome === 'failed')
+        const failed = baselines.find(
+          ({ kind, outcome }) => kind === job.kind && (outcome === 'failed' || outcome === 'incomplete'),
+        )
         // The runner's timeout may end the test before it can throw.
         const onFinding = (finding: Finding) =>
           process.stderr.write(formatAnnouncement(toTestResult(job, []), finding))

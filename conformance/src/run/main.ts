@@ -68,7 +68,9 @@ async function run(options: Options, jobOptions: JobOptions): Promise<TestResult
   const schedule = new Schedule(jobOptions)
   const resultOf = (job: Job): TestResult => schedule.resultOf(job)
   const listResults = (): TestResult[] => [
-    ...baselines.map(resultOf).filter(({ findings }) => findings.length > 0),
+    ...baselines
+      .map(resultOf)
+      .filter(({ findings, outcome }) => findings.length > 0 || outcome === 'incomplete'),
     ...jobs.map(resultOf),
   ]
   // Keep listening while the reports are written, because under npx a Ctrl-C arrives twice.

@@ -44,9 +44,10 @@ export async function searchForViolations(
 ): Promise<Search> {
   const search: Search = { counts: {}, warnings: [], failures: new Map() }
   const findMissing = () => mode.requiredCounts.find((name) => !search.counts[name])
+  const hasProblem = () => search.failures.size > 0 || search.incomplete !== undefined
   // By chance, a short test may generate no durable write. Run more rounds until the coverage is met.
   async function* trials(): AsyncGenerator<Trial> {
-    for (let round = 0; round < maxRounds && findMissing() && search.failures.size === 0; round++)
+    for (let round = 0; round < maxRounds && findMissing() && !hasProblem(); round++)
       yield* mode.trials(target, options.seed + round, options.effort)
   }
   const blame = new Blame(mode, target, options.known)
@@ -68,13 +69,17 @@ export async function searchForViolations(
   }
   const missing = findMissing()
   const remedy = search.failures.size > 0 ? 'Fix its findings first, even known ones' : 'Raise --effort'
-  return { ...search, incomplete: missing && `the test covered no ${missing}. ${remedy}` }
+  return {
+    ...search,
+    incomplete: search.incomplete ?? (missing && `the test covered no ${missing}. ${remedy}`),
+  }
 }
 
 function addTrial(search: Search, trial: Trial): void {
   const { counts, warnings, failures } = search
   for (const [name, count] of Object.entries(trial.counts)) counts[name] = (counts[name] ?? 0) + count
   if (trial.warning !== undefined && !warnings.includes(trial.warning)) warnings.push(trial.warning)
+  search.incomplete ??= trial.incomplete
   if (trial.violation === undefined) return
   // Blame the adapter only if no fault was injected, because corrupt data can also cause a malformed reply.
   const { adapterProblem } = trial.violation

@@ -1,11 +1,12 @@
 /** Transfers a disk state to and from a real directory, preserving holes and links. */
 
 import fs from 'node:fs'
-import { join, resolve } from 'node:path'
+import { posix, resolve } from 'node:path'
 import { blockBytes, Content, Directory, DiskState, type Inode, rootInode } from 'holdfast/internal/disk'
 import { IncompleteError } from '../core/incomplete-error.ts'
 import { hasProcFiles } from '../core/process-family.ts'
 import { Layout } from './layout.ts'
+import { Budget } from './limits.ts'
 
 /** The name of the store's directory under the disk root. */
 export const storeName = 'store'
@@ -37,27 +38,35 @@ export class SymbolicLink extends Content {
   }
 }
 
-/** Loads a directory tree as fully durable, omitting sockets, pipes and files with `excluded` names. */
+/**
+ * Loads a directory tree as fully durable, omitting sockets, pipes and files with `excluded` names.
+ *
+ * @throws {TooLargeError} If the files are too many or too large.
+ */
 export function loadDisk(
   root: string,
   excluded: readonly string[] = [],
   mounts?: Layout['mounts'],
 ): DiskState {
   const layout = new Layout(root, mounts)
+  const budget = new Budget()
   let disk = DiskState.empty()
   const loaded = new Map<string, Inode | undefined>()
   const loadEntry = (directory: string, inode: Inode, name: string): void => {
-    const path = layout.toReal(join(directory, name))
+    const inner = posix.join(directory, name)
+    const path = layout.toReal(inner)
     // The file IDs of NTFS do not fit a number.
     const stats = fs.lstatSync(path, { bigint: true })
+    const size = Number(stats.size)
+    budget.spend(1, 'files', inner, size)
     const key = `${stats.dev} ${stats.ino}`
     if (loaded.has(key)) disk = disk.setName(inode, name, loaded.get(key), '')
-    else if (stats.isFile()) disk = disk.create(inode, name, loadFile(path, Number(stats.size)), '')
+    else if (stats.isFile()) disk = disk.create(inode, name, loadFile(path, size, inner, budget), '')
     else if (stats.isDirectory()) disk = disk.create(inode, name, new Directory(), '')
     else if (stats.isSymbolicLink())
       disk = disk.create(inode, name, new SymbolicLink(fs.readlinkSync(path), root), '')
     loaded.set(key, disk.namesIn(inode).get(name))
-    if (stats.isDirectory()) load(join(directory, name), loaded.get(key) as Inode)
+    if (stats.isDirectory()) load(inner, loaded.get(key) as Inode)
   }
   const load = (directory: string, inode: Inode): void => {
     const mounted = inode === rootInode ? layout.mounts.keys() : []
@@ -109,28 +118,42 @@ export function saveDisk(disk: DiskState, root: string, mounts?: Layout['mounts'
   }
 }
 
-function loadFile(path: string, size: number): Content {
+function loadFile(path: string, size: number, label: string, budget: Budget): Content {
   const descriptor = fs.openSync(path, 'r')
-  let content = new Content(size)
-  for (const [offset, bytes] of readBlocks(descriptor)) content = content.write(offset, bytes)
-  fs.closeSync(descriptor)
-  return content
+  try {
+    let content = new Content(size)
+    for (const [offset, bytes] of readBlocks(descriptor, label, budget))
+      content = content.write(offset, bytes)
+    return content
+  } finally {
+    fs.closeSync(descriptor)
+  }
 }
 
-/** Yields the blocks of a file that are not all zeros. Each is valid until the next, and the last is padded. */
-export function* readBlocks(descriptor: number): Generator<readonly [offset: number, block: Buffer]> {
+/**
+ * Yields the blocks of a file that are not all zeros. Each is valid until the next, and the last is padded.
+ *
+ * @throws {TooLargeError} If `budget` runs out. The message calls the file `label`.
+ */
+export function* readBlocks(
+  descriptor: number,
+  label: string,
+  budget: Budget,
+): Generator<readonly [offset: number, block: Buffer]> {
   const { size, blocks } = fs.fstatSync(descriptor)
   // Mapped files often end in a hole of gigabytes. Node has no SEEK_DATA, but tmpfs counts its blocks exactly.
   const isCountExact = hasProcFiles && fs.statfsSync(`/proc/self/fd/${descriptor}`).type === tmpfsMagic
   let unseenBytes = blocks === 0 || isCountExact ? blocks * 512 : size
   // Always read the start, which may be inline data.
   for (let offset = 0; offset < size && (offset === 0 || unseenBytes > 0); offset += chunk.length) {
+    budget.spend(Math.min(chunk.length, size - offset), 'bytes to read, including holes', label, size)
     const length = fs.readSync(descriptor, chunk, 0, chunk.length, offset)
     if (chunk.fill(0, length).equals(zeros)) continue
     for (let at = 0; at < length; at += blockBytes) {
       const block = chunk.subarray(at, at + blockBytes)
       if (block.compare(zeros, 0, blockBytes) === 0) continue
       unseenBytes -= blockBytes
+      budget.spend(blockBytes, 'bytes of data', label, size)
       yield [offset + at, block]
     }
   }

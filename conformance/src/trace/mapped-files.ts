@@ -16,6 +16,7 @@ import { replyFileVariable } from '../core/reply-file.ts'
 import { callTimeoutSeconds } from '../core/watchdog.ts'
 import { readBlocks } from './disk-image.ts'
 import type { Layout } from './layout.ts'
+import { Budget, TooLargeError } from './limits.ts'
 import { isWritableMapping, syscallEffects } from './syscall-replayer.ts'
 import { CallReader, parseDescriptorPath, parseTracedNumber, type TracedCall } from './traced-call.ts'
 
@@ -57,6 +58,8 @@ export interface MappedFileWatcherOptions {
 interface WatchedFile {
   /** Our own, which follows the file through renames. */
   readonly descriptor: number
+  /** The path on the disk under which it was mapped. */
+  readonly path: string
   content: Content
 }
 
@@ -143,8 +146,9 @@ export class MappedFileWatcher extends CallReader {
     try {
       const { dev, ino } = fs.statSync(path, { bigint: true })
       const key = `${dev} ${ino}`
+      const inner = this.#options.layout.toInner(parseDescriptorPath(args[4]) ?? '') as string
       if (!this.#files.has(key))
-        this.#files.set(key, { descriptor: fs.openSync(path, 'r'), content: new Content() })
+        this.#files.set(key, { descriptor: fs.openSync(path, 'r'), path: inner, content: new Content() })
       return key
     } catch (cause) {
       const { code, message } = cause as NodeJS.ErrnoException
@@ -157,19 +161,32 @@ export class MappedFileWatcher extends CallReader {
   /** Other threads may still be running, so read until two passes agree. The files then had that state at once. */
   takeSnapshot(): Map<string, Content> {
     const deadline = performance.now() + 1000 * callTimeoutSeconds()
-    while (this.blindSpot === undefined && Array.from(this.#files.values(), refresh).includes(true))
+    while (this.blindSpot === undefined && this.#refreshAll())
       if (performance.now() > deadline) this.blindSpot = 'a mapped file never stops changing'
     return new Map(Array.from(this.#files, ([key, { content }]) => [key, content]))
+  }
+
+  /** Returns whether any file has changed. */
+  #refreshAll(): boolean {
+    const budget = new Budget()
+    try {
+      return Array.from(this.#files.values(), (file) => refresh(file, budget)).includes(true)
+    } catch (error) {
+      if (!(error instanceof TooLargeError)) throw error
+      // The store is stopped, and would stay so if its trace were no longer read.
+      this.blindSpot = error.message
+      return false
+    }
   }
 }
 
 /** Reads a file again, and returns whether it has changed. Its versions share their unchanged blocks. */
-function refresh(file: WatchedFile): boolean {
+function refresh(file: WatchedFile, budget: Budget): boolean {
   const { descriptor, content: before } = file
   const { size } = fs.fstatSync(descriptor)
   if (size !== before.size) file.content = before.resize(size)
   const unvisited = new Map(file.content.blocks())
-  for (const [offset, bytes] of readBlocks(descriptor)) {
+  for (const [offset, bytes] of readBlocks(descriptor, file.path, budget)) {
     if (!unvisited.get(offset)?.equals(bytes)) file.content = file.content.write(offset, bytes)
     unvisited.delete(offset)
   }

@@ -1,6 +1,7 @@
 /** Turns a trace into crash points and a timeline. */
 import type { Content, DiskState } from 'holdfast/internal/disk'
 import { FileRoles } from './file-roles.ts'
+import { Budget } from './limits.ts'
 import { isStoppingCall } from './mapped-files.ts'
 import { SyscallReplayer, type SyscallReplayerOptions, syscallEffects } from './syscall-replayer.ts'
 import { parseDescriptorPath, type TracedCall } from './traced-call.ts'
@@ -56,6 +57,7 @@ export class Recorder<T> {
   /** The activity of the store, such as `append` or `recovery`. */
   phase = 'creation'
   readonly #marks: TimelineMark[]
+  readonly #budget = new Budget()
   /** Whether the disk has changed since the last crash point. */
   #isPointDue = false
   #readsBootId = false
@@ -75,12 +77,17 @@ export class Recorder<T> {
     this.mark('fault', 'crash and restart')
   }
 
-  /** Applies a system call. Returns its path if it concerns the store. */
+  /**
+   * Applies a system call. Returns its path if it concerns the store.
+   *
+   * @throws {TooLargeError} If the recording has too many calls, or they write too much.
+   */
   apply(call: TracedCall): string | undefined {
     const { replayer, phase } = this
     if (call.snapshot !== undefined) this.applySnapshot(call.snapshot)
     this.#readsBootId ||= parseDescriptorPath(call.args[0]) === '/proc/sys/kernel/random/boot_id'
     const path = replayer.pathOf(call)
+    if (path !== undefined && call.result !== undefined) this.#budget.spend(1, 'system calls', path)
     const firstChange = replayer.disk.changeCount
     for (const disk of replayer.apply(call)) {
       const change = disk.pending(maxRecentChanges).find(({ number }) => number >= firstChange)

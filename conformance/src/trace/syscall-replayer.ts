@@ -11,6 +11,7 @@ import {
 } from 'holdfast/internal/disk'
 import { SymbolicLink } from './disk-image.ts'
 import { isWithin, Layout } from './layout.ts'
+import { Budget } from './limits.ts'
 import { findMappedWrites } from './mapped-writes.ts'
 import { type PermissionHistory, parsePermissionChange, permissionCalls } from './permissions.ts'
 import { ProcessTable } from './process-table.ts'
@@ -155,6 +156,7 @@ export class SyscallReplayer {
   lastWriteEnd = 0
   /** Returns the disk that a failure of the last sync would have left. */
   failLastSync: (() => DiskState) | undefined
+  readonly #budget = new Budget()
   readonly #mappings: Mapping[] = []
   /** The files that snapshots hold, by their key there. */
   readonly #watched = new Map<string, MappedFile>()
@@ -227,6 +229,7 @@ export class SyscallReplayer {
       if (compared?.model === model && compared.real === real) continue
       const writes = findMappedWrites(model, real)
       const path = this.#pathOfNode(node) ?? file.path
+      for (const { bytes } of writes) this.#spendOnWrite(bytes.length, node, path)
       for (const { offset, bytes, run } of writes)
         this.#disk = this.#disk.write(
           node,
@@ -298,7 +301,14 @@ export class SyscallReplayer {
     const explicitOffset = args[3] === '-1' ? undefined : parseTracedNumber(args[3])
     const isAppending = (file.isAppending && !flags.includes('RWF_NOAPPEND')) || flags.includes('RWF_APPEND')
     const isSynced = file.isSynced || /RWF_D?SYNC/.test(flags)
-    return { file, explicitOffset, isAppending, bytes, isSynced, name, path: this.#formatPath(args[0]) }
+    const path = this.#formatPath(args[0])
+    this.#spendOnWrite(bytes.length, file.node, path)
+    return { file, explicitOffset, isAppending, bytes, isSynced, name, path }
+  }
+
+  /** The crash points keep every write in memory, even that of a hole or of a copy. */
+  #spendOnWrite(bytes: number, node: Inode, path: string): void {
+    this.#budget.spend(bytes, 'bytes written', path, this.#fileSize(node))
   }
 
   /** Each data directory counts as a file system of its own, and all other paths as a further one. */
@@ -541,8 +551,9 @@ export class SyscallReplayer {
     const size = this.#fileSize(file.node)
     if (/COLLAPSE|INSERT/.test(mode)) this.unsupported ??= `shifts the data of a file with ${mode}`
     if (/PUNCH_HOLE|ZERO_RANGE/.test(mode)) {
-      const zeros = Buffer.alloc(Math.max(0, Math.min(length, size - offset)))
-      this.#disk = this.#disk.write(file.node, offset, zeros, text)
+      const count = Math.max(0, Math.min(length, size - offset))
+      this.#spendOnWrite(count, file.node, this.#formatPath(args[0]))
+      this.#disk = this.#disk.write(file.node, offset, Buffer.alloc(count), text)
     }
     if (!mode.includes('KEEP_SIZE')) this.#resize(file.node, Math.max(size, offset + length), text)
   }
@@ -560,7 +571,9 @@ export class SyscallReplayer {
       this.unsupported ??= `fills ${this.#formatPath(to)} with ${name} from outside its directory`
     if (target === undefined || source === undefined || content === undefined) return
     const sourceOffset = parseTracedNumber(fromOffset?.slice(1)) ?? source.position
-    const bytes = content.read(sourceOffset, name === 'ioctl' ? content.size : count)
+    const length = name === 'ioctl' ? content.size : count
+    this.#spendOnWrite(length, source.node, this.#formatPath(from))
+    const bytes = content.read(sourceOffset, length)
     const explicitOffset = parseTracedNumber(toOffset?.slice(1))
     this.#endWrite(
       {

@@ -1,5 +1,5 @@
 /** Runs the setup and the workload, and turns the workload's trace into crash points. */
-import { chmodSync, lstatSync, mkdirSync, readFileSync } from 'node:fs'
+import { chmodSync, lstatSync, mkdirSync, readFileSync, statSync } from 'node:fs'
 import { basename, join } from 'node:path'
 import type { Content, DiskState } from 'holdfast/internal/disk'
 import { AdapterError } from '../adapters/index.ts'
@@ -7,6 +7,7 @@ import { IncompleteError } from '../core/incomplete-error.ts'
 import { quoteWord } from '../core/processes.ts'
 import { loadDisk, SymbolicLink, storeName } from '../trace/disk-image.ts'
 import type { Layout } from '../trace/layout.ts'
+import { Budget } from '../trace/limits.ts'
 import { describeMappingLimits, MappedFileWatcher, stopForSnapshots } from '../trace/mapped-files.ts'
 import { PermissionHistory, permissionCalls } from '../trace/permissions.ts'
 import { processCalls } from '../trace/process-table.ts'
@@ -203,6 +204,7 @@ class TraceFollower {
   readonly #outputPath: string
   /** The length of the output up to its last line break. What follows has no line end to wait for. */
   readonly #terminatedBytes: number
+  readonly #budget = new Budget()
   #printedBytes = 0
   #partialLine = Buffer.alloc(0)
 
@@ -212,6 +214,8 @@ class TraceFollower {
     this.outside = new OutsideEffects(layout)
     this.#root = layout.root
     this.#outputPath = join(layout.root, outputName)
+    const { size } = statSync(this.#outputPath)
+    this.#budget.spend(size, 'bytes written', 'the standard output', size)
     this.#terminatedBytes = readFileSync(this.#outputPath).lastIndexOf('\n') + 1
   }
 
@@ -235,6 +239,7 @@ class TraceFollower {
 
   #print({ thread, name, args, result }: TracedCall): void {
     const { recorder, prints } = this
+    this.#budget.spend(1, 'system calls', 'the standard output')
     if (syscallEffects.get(name) !== 'write') recorder.replayer.unsupported ??= `prints with ${name}`
     const text = Buffer.concat([this.#partialLine, parseTracedBytes(args[1]).subarray(0, Number(result))])
     // A program may print a line in several writes. It acknowledges only with the last.

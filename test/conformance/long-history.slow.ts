@@ -1,11 +1,15 @@
 /** Checks what the long history costs, and the advice that depends on it. */
 import { expect, test } from 'vitest'
 import { loadSubject } from '../../conformance/dist/core/adapter.js'
-import { bulkSteps, seeded } from '../../conformance/dist/core/draw.js'
-import { drawHistory } from '../../conformance/dist/faults/draw-steps.js'
+import { bulkSteps, finalTrimAt, seeded } from '../../conformance/dist/core/draw.js'
+import { replayScript } from '../../conformance/dist/core/run.js'
+import type { AnySubject } from '../../conformance/dist/core/subject.js'
+import { drawHistory, drawLongHistory } from '../../conformance/dist/faults/draw-steps.js'
 import { recordLongHistory } from '../../conformance/dist/faults/long-history.js'
 import { newScenario, Recording } from '../../conformance/dist/faults/recording.js'
 import { suggestVolatileFiles } from '../../conformance/dist/faults/volatile-files.js'
+import { defineAdapter } from '../../conformance/dist/index.js'
+import { find } from './find.ts'
 
 const targetOf = (adapter: string, recorder: 'node' | 'strace' = 'node') =>
   ({ kind: 'key-value', adapterUrl: new URL(`planted-${adapter}`, import.meta.url).href, recorder }) as const
@@ -41,4 +45,27 @@ test.each([
   const { steps } = drawHistory(await loadSubject(target.kind, target.adapterUrl), seeded(1), 0)
   const recording = await Recording.of(await newScenario(target, steps))
   expect((await suggestVolatileFiles(recording)) ?? 'none').toMatch(advice)
+})
+
+test('finds a compaction that loses entries only if it moves much data', async () => {
+  const url = new URL('planted-compaction.mjs', import.meta.url).href
+  expect(await find('power-loss', 'log', url, 'node', 0.5)).toMatchObject({ rule: 'lost' })
+})
+
+const paxosCalls = ['appendEntries', 'appendOnPrefix', 'setPromise', 'setAcceptedRound', 'setDecidedIdx']
+
+test.each([
+  ['log', 'trim', ['append']],
+  ['raft', 'trim', ['append', 'save']],
+  ['raft', 'purge', ['append', 'save']],
+  ['paxos', 'trim', paxosCalls],
+] as const)('of a %s store ends with a %s that leaves only large entries', (kind, removal, calls) => {
+  const methods = Object.fromEntries(
+    ['open', 'read', removal, ...calls].map((name) => [name, () => undefined]),
+  )
+  const subject = defineAdapter({ name: kind, kind, ...methods } as never).subjects[kind] as AnySubject
+  const script = replayScript(subject, drawLongHistory(seeded(1)))
+  let state = subject.initial
+  for (let at = 0; at <= finalTrimAt; at++) state = subject.apply(state, script(state, at)?.call).state
+  expect(JSON.stringify(state.entries).match(/:\d+(?=")/g)).toEqual(Array(32).fill(':16000'))
 })

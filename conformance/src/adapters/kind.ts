@@ -1,5 +1,5 @@
 /** Interface for the storage kinds that third-party adapters implement, and code shared by their models. */
-import { bulkSteps, type Draw } from '../core/draw.ts'
+import { bulkSteps, type Draw, finalTrimAt } from '../core/draw.ts'
 import type { Model, Transition } from '../core/subject.ts'
 import type { CallTable, Invocations } from './calls.ts'
 
@@ -30,6 +30,13 @@ export const manyEntries = 2_000
  * some stores rewrite all of their data in every call.
  */
 export const bulkEntryBytes = (stepId: number): number => (stepId > bulkSteps - 100 ? 16_000 : 16)
+
+/**
+ * Returns how many of `count` entries the step trims, if it is the final trim of a long history. That trim removes
+ * most of the large entries, so that a compaction has to move the half megabyte that remains.
+ */
+export const finalTrimCount = (draw: Draw, stepId: number, count: number): number =>
+  draw.isBulk && stepId === finalTrimAt + 1 ? Math.max(0, count - 32) : 0
 
 /** Returns how many of `count` entries a call may remove. Bulk steps let a log grow long first. */
 export function maxRemoved(draw: Draw, count: number): number {

@@ -6,6 +6,7 @@ import {
   drawFirstIndex,
   drawRangeRead,
   durableWrite,
+  finalTrimCount,
   manyEntries,
   maxRemoved,
   partialTruncations,
@@ -89,6 +90,8 @@ export const logKind: StorageKind<State, Call> = {
   model: ({ has, isAtomic, anyFirstIndex, canBeEmptied, drawValue }) => ({
     initial: { first: 0, entries: [] },
     next({ first, entries }, draw, stepId) {
+      const trimmed = finalTrimCount(draw, stepId, entries.length)
+      if (trimmed > 0 && has('trim')) return { kind: 'trim', upTo: first + trimmed }
       const kind = draw.weighted({
         append: 6,
         truncate: has('truncate') ? 2 : 0,

@@ -3,6 +3,7 @@ import { expandNames, valueRange } from '../core/values.ts'
 import type { CallTable, FieldValues } from './calls.ts'
 import {
   durableWrite,
+  finalTrimCount,
   manyEntries,
   maxRemoved,
   partialTruncations,
@@ -74,6 +75,8 @@ export const paxosKind: StorageKind<State, Call> = {
     initial: { promise: null, acceptedRound: null, decidedIdx: 0, first: 0, entries: [] },
     next(state, draw, stepId) {
       const { first, entries, decidedIdx } = state
+      const trimmed = finalTrimCount(draw, stepId, entries.length)
+      if (trimmed > 0 && has('trim')) return { kind: 'trim', upTo: first + trimmed }
       const kind = draw.weighted({
         appendEntries: 6,
         setPromise: 3,

@@ -5,6 +5,7 @@ import {
   drawFirstIndex,
   drawRangeRead,
   durableWrite,
+  finalTrimCount,
   manyEntries,
   maxRemoved,
   partialTruncations,
@@ -103,6 +104,9 @@ export const raftKind: StorageKind<State, Call> = {
     next(state, draw, stepId) {
       const { currentTerm, votedFor, entries } = state
       const last = lastEntryId(state).index
+      const trimmed = entries[finalTrimCount(draw, stepId, entries.length) - 1]
+      if (trimmed && has('trim')) return { kind: 'trim', upTo: trimmed.index + 1 }
+      if (trimmed && has('purge')) return { kind: 'purge', index: trimmed.index, term: trimmed.term }
       const kind = draw.weighted({
         append: 6,
         save: 4,

@@ -4,7 +4,7 @@
  */
 
 import { loadSubject } from '../core/adapter.ts'
-import { type Source, type StepChoices, seeded } from '../core/draw.ts'
+import { finalTrimAt, type Source, type StepChoices, seeded } from '../core/draw.ts'
 import { formatEvents } from '../core/format-events.ts'
 import type { Oracle } from '../core/oracle.ts'
 import { inParallel } from '../core/parallel.ts'
@@ -46,9 +46,10 @@ const work = { histories: 6, statesPerHistory: 100, restartsPerHistory: 6, state
 /**
  * The work spent on the long history, as fractions of the work for an ordinary history. Most of it goes to
  * the sites that no short history has reached. Crash states elsewhere are slow to check and rarely show
- * anything new, so only a few of them are sampled.
+ * anything new, so only a few of them are sampled. The final trim has a share of its own: its sites may be
+ * known, but only there does a compaction move enough data to need several writes.
  */
-const longHistory = { shareAtNewSites: 0.4, shareElsewhere: 0.04 }
+const longHistory = { shareAtNewSites: 0.4, shareElsewhere: 0.04, shareFromFinalTrim: 0.16 }
 
 function oracleAfter(point: StorePoint, crash: CrashName): Oracle {
   const oracle = point.promises.oracle.copy()
@@ -394,6 +395,9 @@ export const powerLossMode: FaultMode = {
       const atNewSites = points.filter(({ site }) => !knownSites.has(site))
       yield* sampler.check(atNewSites, longHistory.shareAtNewSites * scale, draw)
       yield* sampler.check(points, longHistory.shareElsewhere * scale, draw)
+      const ending = points.filter(({ promises }) => promises.at >= finalTrimAt)
+      if (/^(trim|purge)$/.test(ending[0]?.phase ?? ''))
+        yield* sampler.check(ending, longHistory.shareFromFinalTrim * scale, draw)
       // A bug that needs thousands of keys, but no crash, must show even if the recording has ended early.
       const steps = drawLongHistory(seeded(seed + at))
       if (recording.scenario.steps.length < steps.length)

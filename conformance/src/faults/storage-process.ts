@@ -28,6 +28,9 @@ export async function childProcessSkipReason({ adapterUrl }: Target): Promise<st
   return (await loadAdapter(adapterUrl)).survivesProcess === false ? 'the store is in-memory' : undefined
 }
 
+/** A recorder slows a blocking call down, so it gets this many timeouts more while it makes system calls. */
+const tracedSlowdown = 10
+
 /** Idle processes, keyed by command line. They exit when the parent does. */
 const idleProcesses = new Map<string, StorageProcess[]>()
 
@@ -77,10 +80,11 @@ export class StorageProcess {
   readonly #child: ChildProcess
   readonly #lines: AsyncGenerator<string>
   readonly exited: Promise<ProcessExit>
-  /** A process without progress for this long is considered hung. Calls time out first, if they can. */
+  /** A process with no output for this long is considered hung. Calls time out first, if they can. */
   timeoutSeconds: number = 2 * callTimeoutSeconds() + 5
-  #hasTimedOut = false
-  #stopWatchdog: (() => void) | undefined
+  /** The limit that the process has exceeded, if any. */
+  #exceededSeconds: number | undefined
+  #stopProgressWatchdog: (() => void) | undefined
   /** The latest uncaught error of the current history. */
   #uncaughtError: UncaughtError | undefined
 
@@ -117,8 +121,8 @@ export class StorageProcess {
     })
     this.exited = describeExit(this.#child).then(async (description) => {
       await waitForGroup(this.#child)
-      if (this.#hasTimedOut)
-        return { cause: 'timeout', description: `timed out after ${this.timeoutSeconds} s` }
+      if (this.#exceededSeconds !== undefined)
+        return { cause: 'timeout', description: `timed out after ${this.#exceededSeconds} s` }
       const { signalCode, exitCode } = this.#child
       if (signalCode !== null || this.#uncaughtError === undefined)
         return { cause: signalCode === 'SIGKILL' ? 'kill' : 'exit', description }
@@ -135,19 +139,27 @@ export class StorageProcess {
 
   /** Reads the next line from the child or its wrapper. Returns `undefined` once the process has exited. */
   async readLine(): Promise<string | undefined> {
-    this.#stopWatchdog ??= startWatchdog(this.timeoutSeconds, () => {
-      this.#hasTimedOut = true
-      this.kill()
-    })
+    this.#stopProgressWatchdog ??= this.#killAfter(
+      this.timeoutSeconds + tracedSlowdown * callTimeoutSeconds(),
+    )
+    const stop = this.#killAfter(this.timeoutSeconds)
     const { value } = await this.#lines.next()
+    stop()
     if (value === undefined) this.noteProgress()
     return value
   }
 
-  /** Resets the timeout. A system call is no progress, because a store can retry one forever. */
+  /** Resets the longer timeout. A system call is no progress, because a blocking call can retry one forever. */
   noteProgress(): void {
-    this.#stopWatchdog?.()
-    this.#stopWatchdog = undefined
+    this.#stopProgressWatchdog?.()
+    this.#stopProgressWatchdog = undefined
+  }
+
+  #killAfter(seconds: number): () => void {
+    return startWatchdog(seconds, () => {
+      this.#exceededSeconds ??= seconds
+      this.kill()
+    })
   }
 
   /** Kills the process in the middle of a history, and throws `error` once it has exited. */

@@ -63,7 +63,8 @@ test.each([
   const methods = Object.fromEntries(
     ['open', 'read', removal, ...calls].map((name) => [name, () => undefined]),
   )
-  const subject = defineAdapter({ name: kind, kind, ...methods } as never).subjects[kind] as AnySubject
+  const adapter: unknown = defineAdapter({ name: kind, kind, ...methods } as never)
+  const subject = (adapter as { subjects: Record<typeof kind, AnySubject> }).subjects[kind]
   const script = replayScript(subject, drawLongHistory(seeded(1)))
   let state = subject.initial
   for (let at = 0; at <= finalTrimAt; at++) state = subject.apply(state, script(state, at)?.call).state

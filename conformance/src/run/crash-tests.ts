@@ -1,5 +1,4 @@
 /** Exposes the crash tests to test runners such as `node:test` and Vitest. */
-import type { FileSystemModel } from 'holdfast/internal/disk'
 import type { Finding } from '../report/index.ts'
 import { checkKnownFindings } from './known-findings.ts'
 import { CommandLineError, parseFileSystem, parsePositive, parseRecorder } from './options.ts'
@@ -17,7 +16,7 @@ export interface CrashTestOptions {
   /** A positive factor for the amount of work. Default: 1. */
   readonly effort?: number | undefined
   /** The model of what a power failure can leave. Default: `posix`. */
-  readonly fileSystem?: FileSystemModel | undefined
+  readonly fileSystem?: 'posix' | 'ext4' | undefined
   /**
    * What records the store's calls. `node` intercepts `node:fs`, on every platform. `strace` needs Linux, and also
    * sees native addons, worker threads and other processes. Default: `node`, unless the store uses one of those.

@@ -46,7 +46,7 @@ function install(): void {
   fs.renameSync(join(drive, 'node_modules'), join(drive, 'tools'))
   const commands = {
     npm: 'tools/npm/bin/npm-cli.js',
-    tsc: 'my clone/node_modules/typescript/bin/tsc',
+    tsc: 'my clone/node_modules/@typescript/native/bin/tsc',
     tsx: 'my clone/node_modules/tsx/dist/cli.mjs',
     vitest: 'my clone/node_modules/vitest/vitest.mjs',
   }
@@ -78,7 +78,7 @@ function buildLibrary(name: string, exports: readonly string[], ...sources: stri
 }
 
 function addMissingFunctions(): void {
-  // Vitest's bundler needs it.
+  // The TypeScript compiler and Vitest's bundler need it.
   buildLibrary('bcryptprimitives.dll', ['ProcessPrng = advapi32.SystemFunction036'])
 
   const addon = join(clone, 'node_modules/@lmdb/lmdb-win32-x64/node.napi.node')

@@ -11,6 +11,8 @@ export function runRecipe(heading: string, effort: number, change?: readonly [st
   const section = sections.find((text) => text.startsWith(`${heading}\n`)) ?? ''
   const [, recipe] = /^```sh\n(.*?)^```/ms.exec(section) ?? []
   if (recipe === undefined) throw new Error(`There is no recipe "${heading}"`)
+  if (change !== undefined && !recipe.includes(change[0]))
+    throw new Error(`The recipe "${heading}" does not contain: ${change[0]}`)
   const script = change === undefined ? recipe : recipe.replace(...change)
   const main = projectPath('conformance/dist/run/main.js')
   const npx = `npx() { shift; node '${main}' --effort ${effort} "$@"; }`

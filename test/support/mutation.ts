@@ -1,7 +1,7 @@
 /** Plants bugs in Holdfast's source as it is loaded. Every `planted-bugs.ts` describes its bugs as such edits. */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
-import { readFileSync } from 'node:fs'
+import { existsSync, readFileSync } from 'node:fs'
 
 /** Replaces `find`, which occurs exactly once in `file`, a path in the repository. */
 export type SourceEdit = readonly [file: string, find: string, replace: string]
@@ -29,10 +29,12 @@ export async function nodeWithEdits(
     module: typescript.ModuleKind.ESNext,
     rewriteRelativeImportExtensions: true,
   }
-  const modules = Array.from(applyEdits(edits), ([file, source]) => [
-    `/${file.replace('src/', 'dist/src/').replace(/\.ts$/, '.js')}`,
-    typescript.transpileModule(source, { compilerOptions }).outputText,
-  ])
+  const modules = Array.from(applyEdits(edits), ([file, source]) => {
+    const built = file.replace(/^(cluster\/)?/, '$&dist/').replace(/\.ts$/, '.js')
+    // Otherwise the loader would replace nothing, for example if the build were bundled.
+    assert(existsSync(new URL(`../../${built}`, import.meta.url)), `The build has no module ${built}`)
+    return [`/${built}`, typescript.transpileModule(source, { compilerOptions }).outputText]
+  })
   const env = { ...process.env, HOLDFAST_MODULES: JSON.stringify(modules) }
   return { options: ['--import', './test/support/replace-modules.mjs'], env }
 }

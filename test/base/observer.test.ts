@@ -79,7 +79,8 @@ describe('onOpen()', () => {
 
   test('is not called if opening fails', () => {
     const recorder = new Recorder()
-    const failpoints = new FailpointRegistry({ environment: { FAILPOINTS: 'log.open=return' } })
+    const failpoints = new FailpointRegistry()
+    failpoints.arm('log.open', 'return')
     assert.throws(() => new MemoryLog({ observer: recorder, failpoints }), WriteFailedError)
     assert.deepEqual(recorder.take(), [])
   })

@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest'
 import { type FailpointEnvironment, FailpointRegistry, failpoints } from '../../failpoints/index.ts'
+import { captureStderr } from '../support/capture-stderr.ts'
 
 /** Wraps `settings` to count the reads of FAILPOINTS. */
 function observed(settings: FailpointEnvironment): FailpointEnvironment & { readonly reads: number } {
@@ -19,11 +20,13 @@ function observed(settings: FailpointEnvironment): FailpointEnvironment & { read
 }
 
 test('reads the environment once, on first use', () => {
+  const stderr = captureStderr()
   const environment = observed({ FAILPOINTS: 'a=return(x)' })
   const registry = new FailpointRegistry({ environment })
   expect(environment.reads).toBe(0)
   expect(registry.hit('a')).toStrictEqual({ value: 'x' })
   expect(environment.reads).toBe(1)
+  expect(stderr()).toBe('failpoints: armed a=return(x) (not a built-in site)\n')
 })
 
 test.each<[string, (registry: FailpointRegistry) => unknown]>([
@@ -73,6 +76,7 @@ test('arms nothing if the variables are empty', () => {
 })
 
 test('disarmAll() discards environment settings even on first use', () => {
+  captureStderr()
   const registry = new FailpointRegistry({ environment: { FAILPOINTS: 'a=throw' } })
   registry.disarmAll()
   expect(registry.hit('a')).toBeUndefined()

@@ -2,6 +2,7 @@ import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { FailpointRegistry } from '../../failpoints/index.ts'
 import { openLog } from '../../src/api/holdfast.ts'
 import { SimulatedDisk } from '../../src/base/disk/index.ts'
+import { captureStderr } from '../support/capture-stderr.ts'
 
 const site = 'log.journal.write'
 const append = [{ kind: 'append', entries: [Buffer.from('a')] }] as const
@@ -115,8 +116,10 @@ describe('a log', () => {
 
     test('does not acknowledge a write whose callback returns a promise', async () => {
       const { log, failpoints } = open()
+      const stderr = captureStderr()
       failpoints.arm(site, () => Promise.resolve({ value: 'EIO' }) as never)
       await expect(log.write(append)).rejects.toThrow('returns a promise')
+      expect(stderr()).toContain('returns a promise')
     })
 
     test('queues later writes behind a held one, until a blocking call makes all durable', async () => {

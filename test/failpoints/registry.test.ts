@@ -5,6 +5,7 @@ import {
   FailpointRegistry,
   FailpointUsageError,
 } from '../../failpoints/index.ts'
+import { captureStderr } from '../support/capture-stderr.ts'
 import { errorOf } from '../support/thrown-by.ts'
 
 function createRegistry(): FailpointRegistry {
@@ -258,8 +259,10 @@ describe('a callback', () => {
     'is refused if it returns the mistyped fault %j',
     (result) => {
       const registry = createRegistry()
+      const stderr = captureStderr()
       registry.arm('a', () => result as never)
       expect(errorOf(() => registry.hit('a'))).toHaveProperty('code', 'FAILPOINT_INVALID_RETURN')
+      expect(stderr()).toContain('injects nothing')
     },
   )
 
@@ -401,9 +404,11 @@ test.each(['"EIO"', "'EIO'", 'eio', ' EIO', '5', '', 'toString'])(
     expect(errorOf(() => registry.arm(site, `1*off->return(${value})`))).toMatchObject(refusal)
     expect(errorOf(() => registry.configure(`a=off;${site}=return(${value})`))).toMatchObject(refusal)
     expect(registry.armedCount).toBe(0)
+    const stderr = captureStderr()
     registry.arm(site, () => ({ value }))
     expect(errorOf(() => registry.hit(site))).toMatchObject(refusal)
     expect(errorOf(() => registry.hitAsync(site))).toMatchObject(refusal)
+    expect(stderr()).toContain(`cannot inject return(${value})`)
     registry.arm('a', `return(${value})`)
     expect(registry.hit('a')).toStrictEqual({ value })
   },

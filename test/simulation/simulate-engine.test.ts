@@ -1,7 +1,8 @@
 import { setImmediate as nextTurn, scheduler, setTimeout as sleep } from 'node:timers/promises'
-import { expect, test, vi } from 'vitest'
+import { expect, test } from 'vitest'
 import { InvalidArgumentError } from '../../src/api/holdfast.ts'
 import { SimulationError, simulateEngine } from '../../src/simulation/index.ts'
+import { captureStderr } from '../support/capture-stderr.ts'
 import { blatantBugs } from './engine-bugs.ts'
 import { inNode, type Options, quick, run } from './short-run.ts'
 import { smallPaxos } from './small-paxos.ts'
@@ -15,13 +16,11 @@ test('correct engines pass, even at the same time, and the globals are restored'
 })
 
 test('shows a violation before it shrinks it', async () => {
-  using write = vi.spyOn(process.stderr, 'write').mockReturnValue(true)
+  const stderr = captureStderr()
   await expect(blatantBugs[0]?.simulate({ seed: 5, shrink: false })).rejects.toThrow(SimulationError)
-  expect(write).not.toHaveBeenCalled()
+  expect(stderr()).toBe('')
   await expect(blatantBugs[0]?.simulate({ seed: 5 })).rejects.toThrow(SimulationError)
-  expect(write.mock.calls.join('')).toMatch(
-    /^simulation: seed 5 failed: Durability violated: .*\n.*shrink: false/,
-  )
+  expect(stderr()).toMatch(/^simulation: seed 5 failed: Durability violated: .*\n.*shrink: false/)
 })
 
 test.for(blatantBugs)('finds $name', async ({ simulate, violation }) => {
@@ -29,6 +28,7 @@ test.for(blatantBugs)('finds $name', async ({ simulate, violation }) => {
 })
 
 test('a failure shows the rule, the message, the claim, the disk, its story and the seed', async () => {
+  captureStderr()
   const error = await blatantBugs[0]?.simulate({ seed: 5 }).catch((caught) => caught)
   expect(error).toBeInstanceOf(SimulationError)
   expect(error.seed).toBe(5)

@@ -1,9 +1,12 @@
 /** Checks the run without an adapter, which `npm start` makes. */
 
 import { spawnSync } from 'node:child_process'
+import { readFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import type { TestResult } from '../../conformance/src/report/index.ts'
 import { runWithEdits } from '../support/mutation.ts'
+import { temporaryDirectory } from '../support/temporary-directory.ts'
 import { canMount } from '../support/tmpfs.ts'
 import { crashTest, projectPath } from './command.ts'
 
@@ -26,13 +29,38 @@ test.for([
   expect(output.match(/^[a-z].*?(?= +passed \()/gm), output).toEqual(expected)
 })
 
-test('cuts the power and fails the I/O of every backend, and says that this is a sample', () => {
-  const { status, output, results } = crashTest(['--kind=log', '--kind=state-machine', '--skip=in-process'])
+test('cuts the power under every backend, and says what this sample leaves out', () => {
+  const args = ['--kind=log', '--kind=state-machine', '--fault=power-loss', '--fault=io-errors']
+  const { status, output, results } = crashTest(args, { ...process.env, npm_lifecycle_event: 'npx' })
   expect(status, output).toBe(0)
-  for (const mode of ['power-loss', 'io-errors']) expect(storesThatPass(results, mode)).toEqual(stores)
+  expect(storesThatPass(results, 'power-loss')).toEqual(stores)
+  expect(storesThatPass(results, 'io-errors')).toEqual(stores.filter((name) => !name.startsWith('lmdb')))
+  expect(output).toMatch(/^skipped +io-errors \(lmdb-log, lmdb-state-machine\): .* pass --all-combinations$/m)
   expect(output).toMatch(/this short run left out .* pass --effort 1/)
   // A leftover timer would make `npm start` several times as slow.
   expect(output).not.toMatch(/leaves a timer|writes outside/)
+})
+
+test('fails the I/O of LMDB too with --all-combinations', () => {
+  const args = ['--kind=log', '--kind=state-machine', '--fault=io-errors', '--all-combinations']
+  const { output, results } = crashTest(args)
+  expect(storesThatPass(results, 'io-errors'), output).toEqual(stores)
+  expect(output).not.toMatch(/leaves a timer|writes outside/)
+})
+
+test('the advice of npm start works when it is pasted', () => {
+  const oneTest = `--kind=paxos --fault=in-process --html=${join(temporaryDirectory(), 'report.html')}`
+  // Without the build, which would replace files that other tests are loading.
+  const { start } = JSON.parse(readFileSync(projectPath('package.json'), 'utf8')).scripts
+  const scripts = { start: `cd '${projectPath('.')}' && ${start.split(' && ').at(-1)} ${oneTest}` }
+  const cwd = temporaryDirectory()
+  writeFileSync(join(cwd, 'package.json'), JSON.stringify({ scripts }))
+  const run = (command: string) => spawnSync(command, { cwd, shell: true, encoding: 'utf8' }).stdout
+
+  const [, advice = ''] = /For a full run, use (npm start .*)/.exec(run('npm start')) ?? []
+  const output = run(advice)
+  expect(output).toMatch(/^paxos.* passed \(/m)
+  expect(output).not.toContain('short run')
 })
 
 test('records the journal without strace, and says why LMDB is skipped', () => {

@@ -1,5 +1,5 @@
 /** The run without an adapter, which `npm start` makes: a quick sample of faults on Holdfast's own stores. */
-import type { NamedTarget } from './plan.ts'
+import type { Job, NamedTarget } from './plan.ts'
 
 export const builtInAdapterUrls: readonly string[] = [
   'log',
@@ -15,3 +15,18 @@ export const builtInAdapterUrls: readonly string[] = [
  */
 export const repeatsLayers = ({ kind, storage }: NamedTarget): boolean =>
   (kind === 'raft' || kind === 'paxos') && storage !== 'log'
+
+/**
+ * Skips the I/O errors in LMDB. Each error needs a new process under strace, so these
+ * two tests would take a third of the run.
+ */
+export function skipSlowJob(job: Job): Job {
+  const isSlow = job.mode.name === 'io-errors' && job.storage.startsWith('lmdb') && job.obstacle === undefined
+  if (!isSlow) return job
+  const obstacle = `these tests are slow. To include them, ${adviseOption('--all-combinations')}`
+  return { ...job, isSkipped: true, obstacle }
+}
+
+/** Says how to repeat this run with `option`. After `npm start`, npm would take a bare option for its own. */
+export const adviseOption = (option: string): string =>
+  process.env['npm_lifecycle_event'] === 'start' ? `use npm start -- ${option}` : `pass ${option}`

@@ -18,7 +18,7 @@ import {
   writers,
 } from '../report/index.ts'
 import { straceProblem } from '../trace/strace.ts'
-import { builtInAdapterUrls, repeatsLayers } from './built-in-stores.ts'
+import { adviseOption, builtInAdapterUrls, repeatsLayers, skipSlowJob } from './built-in-stores.ts'
 import { checkAdapter, noFaultsMode } from './check-adapter.ts'
 import { type KnownFindings, readKnownFindings } from './known-findings.ts'
 import { CommandLineError, help, type Options, parseOptions, toModuleUrl } from './options.ts'
@@ -127,15 +127,17 @@ async function listJobs(options: Options): Promise<{ jobs: Job[]; baselines: Job
     return { jobs: [{ ...target, mode, obstacle, needsStrace: obstacle !== undefined }], baselines: [] }
   }
   const all = await loadTargets(await resolveAdapterUrls(options), { fileSystem, recorder: options.recorder })
+  const isSample = isBuiltIn && !options['all-combinations']
   const targets = all
     .filter(({ kind }) => options.kind?.includes(kind) ?? true)
-    .filter((target) => !isBuiltIn || options['all-combinations'] || !repeatsLayers(target))
+    .filter((target) => !isSample || !repeatsLayers(target))
   if (targets.length === 0)
     throw new CommandLineError(`The store supports none of the requested kinds: ${options.kind}`)
   // A token may name any mode.
   const selection = options.replay === undefined ? options : { fault: faultModes.map(({ name }) => name) }
+  const jobs = await planJobs(targets, selection)
   return {
-    jobs: await planJobs(targets, selection),
+    jobs: isSample ? jobs.map(skipSlowJob) : jobs,
     baselines: isBuiltIn ? [] : targets.map((target) => ({ ...target, mode: noFaultsMode })),
   }
 }
@@ -170,7 +172,7 @@ function writeReports(results: readonly TestResult[], options: Options, known: K
     (id) => `known finding ${id} did not occur. If it is fixed, remove it from ${options.known}`,
   )
   if (options.effort < 1 && !options.workload && !options.replay)
-    warnings.push(describeShortRun(options.effort))
+    warnings.push(describeShortRun(options.effort, adviseOption('--effort 1')))
   const report = { results, warnings, host: describeHost(options) }
   print(`\n${formatText(report)}`)
   for (const [name, write] of Object.entries(writers)) {

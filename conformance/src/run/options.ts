@@ -22,7 +22,7 @@ default export is defineAdapter({ ... }). Without it, Holdfast's own stores are 
   --fault MODE        run only this fault mode (repeatable): power-loss, io-errors, corruption or in-process
   --skip MODE         leave out this fault mode (repeatable)
   --kind KIND         test only this storage kind (repeatable)
-  --all-combinations  without a store: also test Raft and Paxos storage on the shared journal and on LMDB
+  --all-combinations  without a store: add Raft and Paxos storage on every backend, and I/O errors in LMDB
   --filesystem MODEL  what a power failure can leave: posix (default) or ext4
   --recorder NAME     what records the store's calls: node or strace (default: node, if it sees them all)
   --effort N          multiply the amount of work, such as 0.2 or 10 (default: 1; 0.05 for Holdfast's stores)

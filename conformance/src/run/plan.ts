@@ -92,12 +92,12 @@ export async function planJobs(targets: readonly NamedTarget[], selection: Selec
 }
 
 /** Says what the fault modes leave out at an effort below 1. */
-export function describeShortRun(effort: number): string {
+export function describeShortRun(effort: number, advice = 'pass --effort 1'): string {
   const omitted = [
     ...(effort < 0.5 ? ['the long history that reaches compaction'] : []),
     ...(effort <= 4 / 6 ? ['batches of thousands'] : []),
     ...(effort <= 5 / 6 ? ['values of megabytes'] : []),
     'I/O errors at some call sites',
   ]
-  return `this short run left out ${new Intl.ListFormat('en').format(omitted)}. For a full run, pass --effort 1`
+  return `this short run left out ${new Intl.ListFormat('en').format(omitted)}. For a full run, ${advice}`
 }

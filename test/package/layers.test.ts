@@ -1,114 +1,84 @@
-/** Runs the linter on one import from every folder of the sources to everything that it must not use. */
-import { spawnSync } from 'node:child_process'
-import { copyFileSync, mkdirSync, readdirSync, writeFileSync } from 'node:fs'
-import { join, posix, resolve, sep } from 'node:path'
+/** Checks every import against the tables of layers, which are in the two pages that explain them. */
+import { existsSync, readdirSync, readFileSync } from 'node:fs'
+import { posix } from 'node:path'
+import typescript from 'typescript'
 import { expect, test } from 'vitest'
-import { temporaryDirectory } from '../support/temporary-directory.ts'
 
-/** The rows of ARCHITECTURE.md, highest first. */
-const toolkitRows = [
-  ['api'],
-  ['cli'],
-  ['metrics'],
-  ['simulation'],
-  ['state/kv'],
-  ['state'],
-  ['storage/raft', 'storage/paxos'],
-  ['storage/log', 'storage/snapshots'],
-  ['storage/journal', 'storage/lmdb'],
-  ['base/disk'],
-  ['base/files', 'base/codec'],
-  ['base'],
-]
+const layers = ['ARCHITECTURE.md', 'cluster/src/README.md'].flatMap((page) => {
+  const [, table = ''] = /^\| Layer \|.*?\n(.*?)\n\n/ms.exec(readFileSync(page, 'utf8')) ?? []
+  return table.split('\n').flatMap((line, row) => {
+    const paths = line.split('|')[1]?.match(/(?<=`)[\w./-]+(?=`)/g) ?? []
+    return paths.map((path) => ({ path, page, row }))
+  })
+})
 
-/** The rows of cluster/src/README.md, highest first. */
-const clusterRows = [
-  ['api'],
-  ['cli'],
-  ['key-value', 'simulation'],
-  ['member'],
-  ['raft', 'paxos'],
-  ['replication'],
-  ['peers'],
-  ['context'],
-  ['replica', 'engines', 'tcp', 'metrics'],
-  ['base'],
-]
+const isIn = (path: string, folder: string): boolean => `${path}/`.startsWith(`${folder}/`)
 
-interface Import {
-  readonly folder: string
-  readonly specifier: string
-}
+/** Returns the innermost layer that holds `file`. */
+const layerOf = (file: string) =>
+  layers.filter(({ path }) => isIn(file, path)).sort((a, b) => b.path.length - a.path.length)[0]
 
-/** Lists the folders in `root` that hold sources, with forward slashes. */
-function foldersIn(root: string): string[] {
-  const sources = readdirSync(root, { recursive: true, encoding: 'utf8' }).filter((path) =>
-    path.endsWith('.ts'),
+const backendOf = (file: string) => /^src\/storage\/log\/(\w+-log)\//.exec(file)?.[1]
+
+/** Returns the rule that the import breaks, if any. */
+function brokenRule(file: string, specifier: string): string | undefined {
+  const isPath = specifier.startsWith('.')
+  const target = isPath ? posix.join(posix.dirname(file), specifier) : specifier
+  const maySeeCluster = /^(cluster\/|test\/package\/|scripts\/failpoint-table)/.test(file)
+  if (!maySeeCluster && /^(holdfast-)?cluster(\/|$)/.test(target))
+    return 'only the cluster may use the cluster'
+  if (!isPath || !/^(src|failpoints|cluster\/src)\//.test(file)) return undefined
+
+  const [from, to] = [layerOf(file), layerOf(target)]
+  if (from === undefined) return 'its folder is in no table of layers'
+  if (to?.page !== from.page) return `the target is in no layer of ${from.page}`
+  if (backendOf(file) && backendOf(target) && backendOf(file) !== backendOf(target))
+    return 'the backends of the log are independent'
+  if (from === to) return undefined
+  if (to.row <= from.row) return `${to.path} is not below ${from.path} in ${from.page}`
+  if (target === `${to.path}/index.ts` || from.path === 'src/api') return undefined
+  const entered = layers.find(
+    ({ path }) => isIn(target, path) && !isIn(file, path) && existsSync(`${path}/index.ts`),
   )
-  return [...new Set(sources.map((path) => posix.dirname(`${root}/${path.replaceAll(sep, '/')}`)))]
+  return entered && `use ${entered.path}/index.ts`
 }
 
-function importByPath(folder: string, target: string): Import {
-  return { folder, specifier: `${posix.relative(folder, target).replace(/^\w/, './$&')}/index.ts` }
+function sourcesIn(folder: string): string[] {
+  return readdirSync(folder, { withFileTypes: true }).flatMap((entry) => {
+    const path = `${folder}/${entry.name}`
+    if (!entry.isDirectory()) return /\.m?[jt]s$/.test(path) ? [path] : []
+    return ['node_modules', 'dist', 'bin'].includes(entry.name) ? [] : sourcesIn(path)
+  })
 }
 
-function importsFromSameOrHigherRow(root: string, rows: readonly string[][]): Import[] {
-  return foldersIn(root)
-    .filter((folder) => folder !== root)
-    .flatMap((folder) => {
-      const isOwn = (layer: string): boolean => `${folder}/`.startsWith(`${root}/${layer}/`)
-      const row = rows.findIndex((layers) => layers.some(isOwn))
-      expect(row, `${folder} belongs to no layer`).not.toBe(-1)
-      const forbidden = rows
-        .slice(0, row + 1)
-        .flat()
-        .filter((layer) => !isOwn(layer))
-      return forbidden.map((layer) => importByPath(folder, `${root}/${layer}`))
-    })
+function violationsIn(file: string, source: string): string[] {
+  return typescript.preProcessFile(source).importedFiles.flatMap(({ fileName: specifier }) => {
+    const rule = brokenRule(file, specifier)
+    return rule === undefined ? [] : [`${file} imports '${specifier}': ${rule}`]
+  })
 }
 
-function acceptedByLinter(imports: readonly Import[]): Import[] {
-  const cwd = temporaryDirectory()
-  copyFileSync('biome.json', join(cwd, 'biome.json'))
-  for (const [at, { folder, specifier }] of imports.entries()) {
-    mkdirSync(join(cwd, folder), { recursive: true })
-    writeFileSync(join(cwd, folder, `import-${at}.ts`), `export { name } from '${specifier}'\n`)
-  }
-  const args = [
-    resolve('node_modules/@biomejs/biome/bin/biome'),
-    'lint',
-    '--reporter=github',
-    '--max-diagnostics=none',
-  ]
-  const { stdout } = spawnSync(process.execPath, args, { cwd, encoding: 'utf8' })
-  const rejected = stdout
-    .split('\n')
-    .filter((line) => line.startsWith('::error title=lint/style/noRestrictedImports'))
-    .join()
-  return imports.filter((_, at) => !rejected.includes(`import-${at}.ts`))
-}
-
-test('the linter rejects an import from the same or a higher row', () => {
-  const imports = [
-    ...importsFromSameOrHigherRow('src', toolkitRows),
-    ...importsFromSameOrHigherRow('cluster/src', clusterRows),
-  ]
-  expect(acceptedByLinter(imports)).toEqual([])
+test('every import respects the layers', () => {
+  const folders = ['src', 'failpoints', 'cluster/src', 'conformance', 'examples', 'scripts', 'test']
+  const files = folders.flatMap(sourcesIn)
+  expect(files.flatMap((file) => violationsIn(file, readFileSync(file, 'utf8')))).toEqual([])
+  expect(layers.filter(({ path }) => !files.some((file) => isIn(file, path)))).toEqual([])
 })
 
-test('the linter rejects an import of the cluster from the toolkit, by path or by name', () => {
-  const imports = ['src', 'failpoints', 'conformance/src', 'test/storage']
-    .flatMap(foldersIn)
-    .flatMap((folder) => [
-      importByPath(folder, 'cluster/src/base'),
-      { folder, specifier: 'holdfast-cluster' },
-      { folder, specifier: 'holdfast-cluster/replica' },
-    ])
-  expect(acceptedByLinter(imports)).toEqual([])
-})
-
-test('the linter rejects an import of the toolkit by path from the cluster', () => {
-  expect(
-    acceptedByLinter(foldersIn('cluster/src').map((folder) => importByPath(folder, 'src/base'))),
-  ).toEqual([])
+test.each([
+  ['src/base/a.ts', './files/index.ts', 'src/base/files is not below src/base'],
+  ['src/storage/raft/a.ts', '../paxos/index.ts', 'is not below'],
+  ['src/storage/raft/a.ts', '../log/lmdb-log/index.ts', 'is not below'],
+  ['src/storage/raft/a.ts', '../log/plan.ts', 'use src/storage/log/index.ts'],
+  ['src/metrics/a.ts', '../simulation/hosts/host.ts', 'use src/simulation/index.ts'],
+  ['src/storage/log/shared-log/a.ts', '../journal-log/open-log.ts', 'independent'],
+  ['src/new/a.ts', '../base/index.ts', 'in no table'],
+  ['failpoints/a.ts', '../src/base/index.ts', 'is not below'],
+  ['conformance/src/a.ts', 'holdfast-cluster/replica', 'only the cluster'],
+  ['test/storage/a.ts', '../../cluster/src/index.ts', 'only the cluster'],
+  ['cluster/src/peers/a.ts', '../member/member.ts', 'is not below'],
+  ['cluster/src/base/a.ts', '../../../src/base/index.ts', 'in no layer of cluster/src/README.md'],
+])('%s may not import %s', (file, specifier, rule) => {
+  for (const form of ["import type { A } from '%'", "export * from '%'", "await import('%')"])
+    expect(violationsIn(file, form.replace('%', specifier))).toEqual([expect.stringContaining(rule)])
 })

@@ -1,0 +1,21 @@
+import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { gunzipSync } from 'node:zlib'
+import { temporaryDirectory } from '../../support/temporary-directory.ts'
+
+const folder = 'test/package/formats/fixtures'
+
+/** One for each release. */
+export const fixtures = readdirSync(folder)
+
+/** Extracts one file or directory of a fixture, and returns its path. */
+export function extract(fixture: string, name: string): string {
+  const root = temporaryDirectory()
+  const files: [string, string | null][] = JSON.parse(String(gunzipSync(readFileSync(join(folder, fixture)))))
+  for (const [path, content] of files) {
+    if (path.split('/')[0] !== name) continue
+    if (content === null) mkdirSync(join(root, path))
+    else writeFileSync(join(root, path), content, 'base64')
+  }
+  return join(root, name)
+}

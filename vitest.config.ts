@@ -10,7 +10,7 @@ import { skipReporter } from './test/support/skip-reporter.ts'
 const report = process.env['HOLDFAST_TEST_REPORT']
 
 /** Defines a tier. CONTRIBUTING.md says what belongs in each. */
-function tier(name: string, suffixes: readonly string[], hangsAfterMinutes: number) {
+function tier(name: string, files: string, hangsAfterMinutes: number) {
   // Generous, because it only detects hangs and the machine may be busy.
   const timeoutMs = hangsAfterMinutes * 60_000 * Math.max(1, Number(process.env['HOLDFAST_EFFORT']) || 1)
   return {
@@ -18,7 +18,7 @@ function tier(name: string, suffixes: readonly string[], hangsAfterMinutes: numb
     test: {
       name,
       globalSetup: ['test/support/temporary-root.ts'],
-      include: suffixes.map((suffix) => `{,cluster/}test/**/*.${suffix}.ts`),
+      include: [files],
       testTimeout: timeoutMs,
       hookTimeout: timeoutMs,
     },
@@ -48,9 +48,10 @@ export default defineConfig({
     reporters:
       report === undefined ? ['default', skipReporter] : ['default', ['json', { outputFile: report }]],
     projects: [
-      tier('quick', ['test', 'property', 'model'], 5),
-      tier('slow', ['slow'], 10),
-      tier('full', ['full'], 60),
+      tier('quick', 'test/**/*.{test,property,model}.ts', 5),
+      tier('cluster', 'cluster/test/**/*.{test,property,model}.ts', 5),
+      tier('slow', '{,cluster/}test/**/*.slow.ts', 10),
+      tier('full', '{,cluster/}test/**/*.full.ts', 60),
     ],
   },
 })

@@ -1,4 +1,7 @@
-/** Runs the tests of `npm test`, or the given files of any tier, on random seeds: `npm run test:random -- [COUNT] [FILE...]`. */
+/**
+ * Runs the tests of `npm test` and `npm run test:cluster`, or the given files of any tier, on random seeds:
+ * `npm run test:random -- [COUNT] [FILE...]`.
+ */
 import { spawnSync } from 'node:child_process'
 import { randomInt } from 'node:crypto'
 
@@ -10,7 +13,7 @@ if (!/^[1-9]\d*$/.test(count)) {
 
 // Not through npx, which on Windows only a shell can start.
 const vitest = 'node_modules/vitest/vitest.mjs'
-const args = ['run', ...(files.length > 0 ? files : ['--project', 'quick'])]
+const args = ['run', ...(files.length > 0 ? files : ['--project=quick', '--project=cluster'])]
 const effort = process.env['HOLDFAST_EFFORT'] || 1
 const replay = (seed: number) =>
   `HOLDFAST_SEED=${seed} HOLDFAST_EFFORT=${effort} npx vitest ${args.join(' ')}`

@@ -58,6 +58,7 @@ jobs:
           go-version-file: cluster/engines/etcd-raft/go.mod
           cache-dependency-path: "**/go.sum"
       - run: npm ci && npm start -- --all-combinations
+      - run: npm test
       # Without its engine, a protocol's tests would be skipped.
       - run: npx tsx cluster/scripts/build-engines.ts --require
-      - run: npm test
+      - run: npm run test:cluster

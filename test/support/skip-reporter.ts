@@ -9,11 +9,12 @@ export const skipReporter: Reporter = {
     if (skipped.length === 0) return
     const features = new Set(skipped.flatMap((test) => test.meta().needs ?? []))
     if (isStraceMissing) features.add('strace')
+    const lacks = (engine: string): boolean =>
+      skipped.some(({ project }) => project.name !== 'quick') &&
+      !existsSync(`cluster/dist/engines/${engine}.wasm`)
     const notes = [
-      !existsSync('cluster/dist/engines/etcd-raft.wasm') &&
-        'Skipped the tests of the Raft engine, which need Go.',
-      !existsSync('cluster/dist/engines/omnipaxos.wasm') &&
-        'Skipped the tests of the Paxos engine, which need Rust.',
+      lacks('etcd-raft') && 'Skipped the tests of the Raft engine, which need Go.',
+      lacks('omnipaxos') && 'Skipped the tests of the Paxos engine, which need Rust.',
       ...Array.from(features, (feature) => `Skipped the tests that need ${feature}.`),
       process.getuid?.() !== 0 && 'Skipped the tests that need root privileges.',
     ]

@@ -8,15 +8,7 @@ const inherited = Object.entries(process.env).filter(([name]) => !name.startsWit
 
 function runTests(filters: readonly string[], bug?: string): Promise<string> {
   const env = { ...Object.fromEntries(inherited), HOLDFAST_BUG: bug, NO_COLOR: '1' }
-  const args = [
-    'node_modules/vitest/vitest.mjs',
-    'run',
-    '--project',
-    'quick',
-    '--project',
-    'slow',
-    ...filters,
-  ]
+  const args = ['node_modules/vitest/vitest.mjs', 'run', '--project=!full', ...filters]
   return new Promise((resolve) =>
     execFile(process.execPath, args, { env }, (_, stdout, stderr) => resolve(stdout + stderr)),
   )

@@ -16,7 +16,7 @@ permissions:
 jobs:
   test:
     runs-on: ubuntu-24.04
-    # On two cores, the checks take about 40 minutes, and the longest part of a full run about 95.
+    # On two cores, the checks take about 30 minutes, and the longest part of a full run about 95.
     timeout-minutes: ${{ inputs.full && 240 || 120 }}
     strategy:
       fail-fast: false

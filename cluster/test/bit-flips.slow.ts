@@ -12,7 +12,7 @@ import { SeededRandom } from '../../failpoints/index.ts'
 import { freeAddress } from '../../test/support/free-ports.ts'
 import { propertyParameters } from '../../test/support/property-parameters.ts'
 import { temporaryDirectory } from '../../test/support/temporary-directory.ts'
-import { forEachProtocol } from './engines/engine-test.ts'
+import { forProtocol } from './engines/engine-test.ts'
 import { findViolation, type Operation } from './linearizability.ts'
 import { MemberProcess } from './member-process.ts'
 
@@ -163,7 +163,7 @@ async function damage(victim: MemberProcess, random: SeededRandom): Promise<stri
   }
 }
 
-forEachProtocol((protocol, test) => {
+forProtocol('paxos', (protocol, test) => {
   test('bit flips in one member stop no other, and the history stays linearizable', async () => {
     const { seed, numRuns } = propertyParameters(6)
     const outcomes: string[] = []

@@ -6,9 +6,10 @@ import fc from 'fast-check'
 import { expect, onTestFinished } from 'vitest'
 import { freeAddress } from '../../test/support/free-ports.ts'
 import { testSeed } from '../../test/support/property-parameters.ts'
+import { casesToRun } from '../../test/support/repetitions.ts'
 import { temporaryDirectory } from '../../test/support/temporary-directory.ts'
 import { run } from './cli/command.ts'
-import { forEachProtocol } from './engines/engine-test.ts'
+import { forProtocol } from './engines/engine-test.ts'
 import { KeyValueProcess } from './key-value-process.ts'
 
 /** Runs a command that must succeed without a warning, and returns its output. */
@@ -18,8 +19,8 @@ async function holdfast(...words: string[]): Promise<string> {
   return stdout
 }
 
-forEachProtocol((protocol, test) => {
-  test.each(['file', 'lmdb'] as const)(
+forProtocol('raft', (protocol, test) => {
+  test.each(casesToRun(['file', 'lmdb'] as const, (backend) => backend === 'lmdb'))(
     `a survivor with %s state keeps every write that it has stored (seed ${testSeed})`,
     async (backend) => {
       const [[writes = 0, isLeader] = []] = fc

@@ -7,7 +7,7 @@ import { initStore } from '../../test/support/init-store.ts'
 import { temporaryDirectory } from '../../test/support/temporary-directory.ts'
 import { openKeyValue, openMember } from '../src/index.ts'
 import { run } from './cli/command.ts'
-import { forEachProtocol } from './engines/engine-test.ts'
+import { forProtocol } from './engines/engine-test.ts'
 import { KeyValueProcess } from './key-value-process.ts'
 import { type Put, Puts } from './puts.ts'
 import { caught } from './test-cluster.ts'
@@ -75,7 +75,7 @@ async function restoredKeys({ options }: KeyValueProcess, backup: string): Promi
   return (await kv.scan({ limit: 1_000_000, maxBytes: 2 ** 30 })).entries.map(({ key }) => `${key}`)
 }
 
-forEachProtocol((protocol, test) => {
+forProtocol('raft', (protocol, test) => {
   test('bootstraps a cluster from a backup under a new name, then adds a member', async () => {
     const home = temporaryDirectory()
     const addresses = Object.fromEntries(

@@ -10,7 +10,7 @@ import { initStore } from '../../test/support/init-store.ts'
 import { temporaryDirectory } from '../../test/support/temporary-directory.ts'
 import { type KeyValue, MemoryNetwork, openKeyValue, type Protocol } from '../src/api/cluster.ts'
 import { run } from './cli/command.ts'
-import { forEachProtocol } from './engines/engine-test.ts'
+import { forProtocol } from './engines/engine-test.ts'
 
 const timeoutMs = 100_000
 
@@ -136,7 +136,7 @@ function choose(protocol: Protocol, survivors: readonly Source[], backup: Source
 
 const positionIn = (output: string): string | undefined => /position: .*\d$/m.exec(output)?.[0]
 
-forEachProtocol((protocol, test) => {
+forProtocol('paxos', (protocol, test) => {
   test.each(['was down', 'was a leader that was cut off', 'is current'] as const)(
     'the positions lead to every acknowledged write that remains, if the survivor %s',
     async (fate) => {

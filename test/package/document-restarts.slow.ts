@@ -4,6 +4,7 @@ import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { openLog } from '../../src/api/holdfast.ts'
 import { lacksEngine, newProject, run, snippets } from '../support/document-examples.ts'
+import { casesToRun } from '../support/repetitions.ts'
 
 const rounds = 10
 
@@ -23,7 +24,7 @@ function countEntries(directory: string): number {
 
 const sum = (round: number): string => `${5 * round}\n`
 
-test.for([
+const examples = [
   {
     name: 'the main loop of docs/raft.md',
     code: snippets('docs/raft.md')[0],
@@ -47,19 +48,24 @@ test.for([
     maxEntries: 0,
     printed: sum,
   },
-])('$name restarts with bounded disk use', ({ code = '', store, printed, ...limits }, { skip }) => {
-  skip(lacksEngine(code), 'requires Rust')
-  const project = newProject()
-  const directory = join(project, store)
-  const uses = Array.from({ length: rounds }, (_, at) => {
-    const { status, stdout, stderr } = run(code, project)
-    expect({ status, stdout, stderr }).toEqual({ status: 0, stdout: printed(at + 1), stderr: '' })
-    return diskUse(directory, limits.fillsSegments === true)
-  })
-  for (const measure of ['files', 'bytes'] as const) {
-    const values = uses.map((use) => use[measure])
-    const firstHalf = Math.max(...values.slice(0, rounds / 2))
-    expect(Math.max(...values), measure).toBeLessThanOrEqual(1.25 * firstHalf)
-  }
-  expect(countEntries(directory)).toBeLessThanOrEqual(limits.maxEntries)
-})
+]
+
+test.for(casesToRun(examples, ({ name }) => name.includes('cluster')))(
+  '$name restarts with bounded disk use',
+  ({ code = '', store, printed, ...limits }, { skip }) => {
+    skip(lacksEngine(code), 'requires Rust')
+    const project = newProject()
+    const directory = join(project, store)
+    const uses = Array.from({ length: rounds }, (_, at) => {
+      const { status, stdout, stderr } = run(code, project)
+      expect({ status, stdout, stderr }).toEqual({ status: 0, stdout: printed(at + 1), stderr: '' })
+      return diskUse(directory, limits.fillsSegments === true)
+    })
+    for (const measure of ['files', 'bytes'] as const) {
+      const values = uses.map((use) => use[measure])
+      const firstHalf = Math.max(...values.slice(0, rounds / 2))
+      expect(Math.max(...values), measure).toBeLessThanOrEqual(1.25 * firstHalf)
+    }
+    expect(countEntries(directory)).toBeLessThanOrEqual(limits.maxEntries)
+  },
+)

@@ -4,6 +4,7 @@ import { randomInt } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, test } from 'vitest'
 import { simulateEngine } from '../../src/simulation/index.ts'
+import { casesToRun } from '../support/repetitions.ts'
 import { editEngine, subtleBugs, timingBugs } from './engine-bugs.ts'
 import { leaseRaft } from './lease-raft.ts'
 import { correct, inNode, type Options, quick, run } from './short-run.ts'
@@ -168,7 +169,9 @@ test('a correct lease passes, because the clocks are sound for as long as the no
   expect(drifts.inAll).toBeGreaterThan(0)
 })
 
-test.for(timingBugs.filter(({ name }) => name.includes('arrival')))('finds $name', async (bug) => {
+const arrivalBugs = timingBugs.filter(({ name }) => name.includes('arrival'))
+
+test.for(casesToRun(arrivalBugs, (bug) => bug !== arrivalBugs.at(-1)))('finds $name', async (bug) => {
   await expect(bug.simulate({ seed: 1, shrink: false })).rejects.toThrow(bug.violation)
 })
 

@@ -8,7 +8,7 @@ import { freeAddress } from '../../../test/support/free-ports.ts'
 import { initStore } from '../../../test/support/init-store.ts'
 import { temporaryDirectory } from '../../../test/support/temporary-directory.ts'
 import { openMember } from '../../src/index.ts'
-import { forEachProtocol } from '../engines/engine-test.ts'
+import { forProtocol } from '../engines/engine-test.ts'
 import { Puts } from '../puts.ts'
 import { recordedWarnings } from '../tcp/transports.ts'
 import { run } from './command.ts'
@@ -32,7 +32,7 @@ async function open(protocol: Protocol, members: Record<number, string>) {
   return { member, holdfast, socket: join(directory, 'admin.sock') }
 }
 
-forEachProtocol((protocol, test) => {
+forProtocol('raft', (protocol, test) => {
   test('status names the missing founder, and fails once the member has closed', async () => {
     const { member, holdfast, socket } = await open(protocol, { 1: await freeAddress(), 2: '127.0.0.1:1' })
     expect(statSync(socket).mode & 0o777).toBe(0o600)

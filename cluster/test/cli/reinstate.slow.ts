@@ -8,7 +8,7 @@ import { expect, onTestFinished, vi } from 'vitest'
 import { initStore } from '../../../test/support/init-store.ts'
 import { temporaryDirectory } from '../../../test/support/temporary-directory.ts'
 import { openMember, StaleStoreError } from '../../src/index.ts'
-import { forEachProtocol } from '../engines/engine-test.ts'
+import { forProtocol } from '../engines/engine-test.ts'
 import { Puts } from '../puts.ts'
 import { recordedWarnings } from '../tcp/transports.ts'
 import { run } from './command.ts'
@@ -29,7 +29,7 @@ function copyWithLostSegment(directory: string): string {
   return copy
 }
 
-forEachProtocol((protocol, test) => {
+forProtocol('paxos', (protocol, test) => {
   test('removes a mark only from a stopped member, and only when confirmed', async () => {
     recordedWarnings()
     const [root, network] = [temporaryDirectory(), new MemoryNetwork()]

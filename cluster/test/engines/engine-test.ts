@@ -1,6 +1,7 @@
 import { existsSync } from 'node:fs'
 import type { Protocol } from 'holdfast/internal'
 import { describe, test } from 'vitest'
+import { isFullRun } from '../../../test/support/repetitions.ts'
 
 const hasRaft = existsSync('cluster/dist/engines/etcd-raft.wasm')
 const hasPaxos = existsSync('cluster/dist/engines/omnipaxos.wasm')
@@ -18,4 +19,10 @@ export const bothEnginesTest = test.skipIf(!hasRaft || !hasPaxos)
 export function forEachProtocol(declare: (protocol: Protocol, test: typeof engineTest) => void): void {
   describe('raft', () => declare('raft', engineTest))
   describe('paxos', () => declare('paxos', paxosTest))
+}
+
+/** Like {@link forEachProtocol}, for costly tests. Only a full run repeats them with the protocol that is not `usual`. */
+export function forProtocol(usual: Protocol, declare: Parameters<typeof forEachProtocol>[0]): void {
+  if (isFullRun) forEachProtocol(declare)
+  else describe(usual, () => declare(usual, usual === 'raft' ? engineTest : paxosTest))
 }

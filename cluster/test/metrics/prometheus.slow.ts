@@ -1,11 +1,11 @@
 import { rmSync } from 'node:fs'
 import { expect } from 'vitest'
 import { limitFileSize, soon } from '../../../test/metrics/prometheus.ts'
-import { engineTest, forEachProtocol } from '../engines/engine-test.ts'
+import { engineTest, forProtocol } from '../engines/engine-test.ts'
 import { Authority } from '../tcp/certificates.ts'
 import { MonitoredCluster, oneFailed, survivesFullDisk } from './monitored-cluster.ts'
 
-forEachProtocol((protocol, test) => {
+forProtocol('raft', (protocol, test) => {
   test('a member that cannot write raises one critical alert, and rejoins', async () => {
     const cluster = await MonitoredCluster.create(protocol)
     await cluster.startAll()

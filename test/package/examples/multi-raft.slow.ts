@@ -9,6 +9,7 @@ import { createRandom } from '../../../failpoints/index.ts'
 import { listSharedLogs, openSharedLog, SharedJournal } from '../../../src/api/holdfast.ts'
 import { run } from '../../cli/command.ts'
 import { testSeed } from '../../support/property-parameters.ts'
+import { isFullRun } from '../../support/repetitions.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
 import { execute, installExample } from './embed-example.ts'
 import type { WorkerEvent } from './multi-raft-worker.ts'
@@ -75,7 +76,7 @@ test(`a node with 200 groups survives kills, and passes verify (seed ${testSeed}
   const random = createRandom(testSeed, 'kills')
   const acknowledged = new Map<string, string[]>()
   const [removing, removed] = [new Set<string>(), new Set<string>()]
-  for (let round = 0; round < 4; round++) {
+  for (let round = 0; round < (isFullRun ? 4 : 2); round++) {
     const awaited = new Set([...acknowledged.keys()].filter((id) => !removing.has(id)))
     for (const { kind, id, commands = [] } of await runAndKill(directory, Math.floor(1e9 * random()))) {
       const known = acknowledged.get(id) ?? []

@@ -1,4 +1,5 @@
 import { test } from 'vitest'
+import { casesToRun } from '../../support/repetitions.ts'
 import { canFillDisk, type LargeRunOptions, runLarge } from './large-run.ts'
 import { keyWorkload, logWorkload } from './workloads.ts'
 
@@ -53,7 +54,11 @@ export const sharedJournalRun: LargeRunOptions = {
 
 /** Defines a test for each kind of store, with `scale` times the data and the faults. */
 export function defineLargeRuns(scale: number): void {
-  test.each(Object.entries(largeRuns(scale)))(
+  const runs = casesToRun(
+    Object.entries(largeRuns(scale)),
+    ([, { kind }]) => scale === 1 && kind !== 'journals',
+  )
+  test.each(runs)(
     '%s keep every acknowledged write',
     (_, options) => runLarge({ ...options, passes: scale }),
     // Generous, because it only detects hangs and the machine may be busy.

@@ -2,14 +2,17 @@ import { test } from 'vitest'
 import { seeded } from '../../../conformance/src/core/draw.ts'
 import type { LogOp } from '../../../src/api/holdfast.ts'
 import { testSeed } from '../../support/property-parameters.ts'
+import { casesToRun } from '../../support/repetitions.ts'
 import { expectNoWrongAnswer, flips, subjects } from './damage.ts'
 import { pageSizeOf } from './page-size.ts'
+
+const flipped = casesToRun(Object.entries(subjects), ([name]) => !name.includes('replaced an entry'))
 
 /**
  * Flips every bit of the meta pages' numbers, including two of their leading zero bytes, and a random bit of the other
  * nonzero bytes. The full tier flips all.
  */
-test.each(Object.entries(subjects))('no flipped bit rolls back %s', (_, subject) => {
+test.each(flipped)('no flipped bit rolls back %s', (_, subject) => {
   const draw = seeded(testSeed)
   return expectNoWrongAnswer(subject, (file) =>
     flips(file, (offset) =>

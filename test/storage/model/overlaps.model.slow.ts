@@ -23,6 +23,7 @@ import {
 } from '../../../src/api/holdfast.ts'
 import { modelDisk } from '../../support/model-disk.ts'
 import { effort, propertyParameters } from '../../support/property-parameters.ts'
+import { casesToRun } from '../../support/repetitions.ts'
 
 interface Store {
   readonly log: LogStore
@@ -343,9 +344,17 @@ async function enumerate(open: Open, work: Work, seed: number): Promise<void> {
       }
 }
 
+/** The longest works, each on one of the two journals. The other journal always runs that work. */
+const repetitions = [
+  'a log: value files',
+  'a shared journal: new segments',
+  'a shared journal: recycled segments',
+]
+
 describe.each(Object.entries(journals))('%s', (name, open) => {
   const possible = Object.entries(works).filter(([, work]) => !work.needsNeighbor || name !== 'a log')
-  test.each(possible)('loses nothing when a call overtakes %s', async (_, work) => {
+  const chosen = casesToRun(possible, ([work]) => repetitions.includes(`${name}: ${work}`))
+  test.each(chosen)('loses nothing when a call overtakes %s', async (_, work) => {
     // The seed only chooses between the rules of POSIX and those of Windows, so more runs would find nothing.
     const property = fc.asyncProperty(fc.noShrink(fc.nat()), (seed) => enumerate(open, work, seed))
     await fc.assert(property, propertyParameters(0.1))

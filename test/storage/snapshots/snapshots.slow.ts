@@ -5,6 +5,7 @@ import { readdirSync } from 'node:fs'
 import { describe, expect, test } from 'vitest'
 import { createRandom } from '../../../failpoints/index.ts'
 import { testSeed } from '../../support/property-parameters.ts'
+import { isFullRun } from '../../support/repetitions.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
 import { assertRecovered, runAndKill, runToEnd } from './child.ts'
 import { openStore } from './fixtures.ts'
@@ -57,7 +58,7 @@ describe('killed at a random time', () => {
     const manyBytes = 3_000_000
     const fraction = createRandom(seed)
     const random = (limit: number): number => Math.floor(fraction() * limit)
-    for (let iteration = 0; iteration < 40; iteration++) {
+    for (let iteration = 0; iteration < (isFullRun ? 40 : 10); iteration++) {
       const when = iteration % 2 === 0 ? [] : ['later']
       const crashPoint = { lines: 1 + random(8), delayMs: random(12) }
       const { messages, signal } = await runAndKill(

@@ -6,6 +6,7 @@ import { text } from 'node:stream/consumers'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { failureReasons } from '../../../src/base/index.ts'
 import { compileProgram } from '../../support/program.ts'
+import { casesToRun } from '../../support/repetitions.ts'
 import { isStraceMissing, strace } from '../../support/strace.ts'
 import { fastDirectory } from '../../support/temporary-directory.ts'
 
@@ -49,8 +50,12 @@ test('every reason that can come from a system call has an errno here', () => {
   expect(new Set([...Object.values(reasons), ...ours])).toEqual(new Set(failureReasons))
 })
 
+/** Each of these has the same reason as another errno. */
+const repetitions = ['EFBIG', 'ENFILE', 'EROFS', 'EPERM', 'EUCLEAN']
+const errnos = casesToRun(Object.entries(reasons), ([errno]) => repetitions.includes(errno))
+
 describe.skipIf(isStraceMissing)('with real errors (needs strace)', () => {
-  test.each(Object.entries(reasons))('%s has the reason %s in every store', async (errno, reason) => {
+  test.each(errnos)('%s has the reason %s in every store', async (errno, reason) => {
     const { result, reported } = await run('writes', () => failing('pwrite64', errno, 2000))
     const [rejected, inDoubt] = ['', ' in doubt'].map((doubt) => `HOLDFAST_WRITE_FAILED ${reason}${doubt}`)
     expect(result).toEqual({

@@ -59,7 +59,7 @@ test('the advice of npm start works when it is pasted', () => {
 
   const [, advice = ''] = /For a full run, use (npm start .*)/.exec(run('npm start')) ?? []
   const output = run(advice)
-  expect(output).toMatch(/^paxos.* passed \(/m)
+  expect(output).toMatch(/^log +passed \(/m)
   expect(output).not.toContain('short run')
 })
 

@@ -40,7 +40,7 @@ function open(directory: string, groupCount: number) {
 function append(storage: RaftStorage) {
   const index = storage.log.lastIndex + 1
   const entries = [{ index, term: 1, kind: 'command', data: Buffer.alloc(32 * 1024, index) }] as const
-  return storage.save({ hardState: { currentTerm: 1, commit: index }, entries })
+  return storage.save({ hardState: { currentTerm: 1, votedFor: 1, commit: index }, entries })
 }
 
 async function fill(groups: readonly RaftStorage[]) {

@@ -18,7 +18,7 @@ const isIn = (path: string, folder: string): boolean => `${path}/`.startsWith(`$
 const layerOf = (file: string) =>
   layers.filter(({ path }) => isIn(file, path)).sort((a, b) => b.path.length - a.path.length)[0]
 
-const backendOf = (file: string) => /^src\/storage\/log\/(\w+-log)\//.exec(file)?.[1]
+const backendOf = (file: string) => /^src\/storage\/log\/(\w+-log|journaled)\//.exec(file)?.[1]
 
 /** Returns the rule that the import breaks, if any. */
 function brokenRule(file: string, specifier: string): string | undefined {
@@ -32,11 +32,16 @@ function brokenRule(file: string, specifier: string): string | undefined {
   const [from, to] = [layerOf(file), layerOf(target)]
   if (from === undefined) return 'its folder is in no table of layers'
   if (to?.page !== from.page) return `the target is in no layer of ${from.page}`
-  if (backendOf(file) && backendOf(target) && backendOf(file) !== backendOf(target))
+  if (backendOf(file) && backendOf(target)?.endsWith('-log') && backendOf(file) !== backendOf(target))
     return 'the backends of the log are independent'
   if (from === to) return undefined
   if (to.row <= from.row) return `${to.path} is not below ${from.path} in ${from.page}`
-  if (target === `${to.path}/index.ts` || from.path === 'src/api') return undefined
+  if (from.path === 'src/api') return undefined
+  if (/^cluster\/src\/(api|cli)$/.test(from.path) && !/\/(index\.ts$|cli\/)/.test(target))
+    return 'use cluster/src/index.ts'
+  // A nested layer that lies below its parent is a part of that parent.
+  const owner = layers.find(({ path, row }) => isIn(to.path, path) && row < to.row && !isIn(file, path))
+  if (owner === undefined && target === `${to.path}/index.ts`) return undefined
   const entered = layers.find(
     ({ path }) => isIn(target, path) && !isIn(file, path) && existsSync(`${path}/index.ts`),
   )
@@ -51,8 +56,30 @@ function sourcesIn(folder: string): string[] {
   })
 }
 
+function specifierOf(node: typescript.Node): typescript.Node | undefined {
+  if (typescript.isImportDeclaration(node) || typescript.isExportDeclaration(node))
+    return node.moduleSpecifier
+  if (typescript.isImportTypeNode(node) && typescript.isLiteralTypeNode(node.argument))
+    return node.argument.literal
+  const isImportCall =
+    typescript.isCallExpression(node) && node.expression.kind === typescript.SyntaxKind.ImportKeyword
+  return isImportCall ? node.arguments[0] : undefined
+}
+
+/** `preProcessFile` would be faster, but it misses `export * as` and can lose its place in a regular expression. */
+function importsOf(file: string, source: string): string[] {
+  const specifiers: string[] = []
+  function visit(node: typescript.Node): void {
+    const specifier = specifierOf(node)
+    if (specifier && typescript.isStringLiteralLike(specifier)) specifiers.push(specifier.text)
+    typescript.forEachChild(node, visit)
+  }
+  visit(typescript.createSourceFile(file, source, typescript.ScriptTarget.Latest))
+  return specifiers
+}
+
 function violationsIn(file: string, source: string): string[] {
-  return typescript.preProcessFile(source).importedFiles.flatMap(({ fileName: specifier }) => {
+  return importsOf(file, source).flatMap((specifier) => {
     const rule = brokenRule(file, specifier)
     return rule === undefined ? [] : [`${file} imports '${specifier}': ${rule}`]
   })
@@ -72,6 +99,9 @@ test.each([
   ['src/storage/raft/a.ts', '../log/plan.ts', 'use src/storage/log/index.ts'],
   ['src/metrics/a.ts', '../simulation/hosts/host.ts', 'use src/simulation/index.ts'],
   ['src/storage/log/shared-log/a.ts', '../journal-log/open-log.ts', 'independent'],
+  ['src/storage/log/journaled/a.ts', '../shared-log/segments.ts', 'independent'],
+  ['src/cli/a.ts', '../simulation/network/index.ts', 'use src/simulation/index.ts'],
+  ['cluster/src/cli/a.ts', '../member/member.ts', 'use cluster/src/index.ts'],
   ['src/new/a.ts', '../base/index.ts', 'in no table'],
   ['failpoints/a.ts', '../src/base/index.ts', 'is not below'],
   ['conformance/src/a.ts', 'holdfast-cluster/replica', 'only the cluster'],
@@ -79,6 +109,11 @@ test.each([
   ['cluster/src/peers/a.ts', '../member/member.ts', 'is not below'],
   ['cluster/src/base/a.ts', '../../../src/base/index.ts', 'in no layer of cluster/src/README.md'],
 ])('%s may not import %s', (file, specifier, rule) => {
-  for (const form of ["import type { A } from '%'", "export * from '%'", "await import('%')"])
+  for (const form of [
+    "import type { A } from '%'",
+    "export * as a from '%'",
+    "type A = import('%').A",
+    "await import('%')",
+  ])
     expect(violationsIn(file, form.replace('%', specifier))).toEqual([expect.stringContaining(rule)])
 })

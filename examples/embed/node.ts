@@ -12,12 +12,12 @@ export const codec = createCborCodec<EntryData>()
 /** The request may succeed on the next leader. A command that was refused for another reason must not be retried. */
 export class NotLeaderError extends Error {}
 
-/**
- * A quota for the applied and the pending commands together, as JSON. It keeps an entry and a `save` within the
- * limits of the log, and a snapshot within the length of a string.
- */
+/** A quota for the state as JSON, so that a snapshot fits into a string. */
 const maxStateBytes = 200_000_000
-const sizeOf = (value: unknown) => Buffer.byteLength(JSON.stringify(value)) + 1
+/** One `save` may carry all pending commands, so they must stay within the limits of the log and of the engine. */
+const maxPending = { bytes: 200_000_000, count: 50_000 }
+const sizeOf = (commands: readonly string[]) =>
+  commands.reduce((bytes, command) => bytes + Buffer.byteLength(JSON.stringify(command)) + 1, 0)
 /** The log's table of terms grows with each election, and only a purge shortens it. */
 const snapshotAfterTerms = 100
 
@@ -101,14 +101,7 @@ export async function startNode(options: NodeOptions) {
     ready.messages.forEach(transmit)
     if (received) [image, commands, applied] = [received, [...received.data], received.metadata]
     if (received) stateBytes = sizeOf(commands)
-    for (const entry of ready.committedEntries) {
-      if (entry.data !== null) {
-        commands.push(entry.data)
-        stateBytes += sizeOf(entry.data)
-      }
-      applied = entry
-      settleProposals(entry)
-    }
+    ready.committedEntries.forEach(apply)
     if (!isLeader()) rejectProposals('is no longer the leader')
     settleReads(ready)
     engine.advance(ready)
@@ -129,6 +122,19 @@ export async function startNode(options: NodeOptions) {
       snapshot,
       entries: entries.map(({ index, term, data }) => ({ index, term, kind: 'command', data })),
     })
+  }
+
+  /** Every node refuses the same commands, because the quota depends only on the state. */
+  function apply(entry: LogId & { data: EntryData }) {
+    const added = entry.data === null ? [] : [entry.data]
+    const bytes = stateBytes + sizeOf(added)
+    const fits = bytes <= maxStateBytes
+    if (fits) {
+      commands.push(...added)
+      stateBytes = bytes
+    }
+    applied = entry
+    settleProposals(entry, fits)
   }
 
   function isSnapshotDue() {
@@ -179,9 +185,9 @@ export async function startNode(options: NodeOptions) {
     // Refuse here whatever a `save` or a snapshot would refuse. Later, that error would stop the node.
     if (typeof command !== 'string') throw new TypeError('A command must be a string')
     codec.encode(command)
-    const bytes = sizeOf(command)
-    if (stateBytes + pendingBytes + bytes > maxStateBytes)
-      throw new RangeError(`The state would exceed its quota of ${maxStateBytes} bytes`)
+    const bytes = sizeOf([command])
+    if (pendingBytes + bytes > maxPending.bytes || proposals.size >= maxPending.count)
+      throw new RangeError('The pending commands would exceed their limit')
     pendingBytes += bytes
     const { term, raftLog } = engine.raft
     await new Promise<void>((resolve, reject) => {
@@ -192,11 +198,12 @@ export async function startNode(options: NodeOptions) {
     })
   }
 
-  function settleProposals({ index, term }: LogId) {
+  function settleProposals({ index, term }: LogId, fits: boolean) {
     for (const proposal of proposals) {
-      if (proposal.term === term && proposal.index === index) proposal.resolve()
-      else if (proposal.term < term) proposal.reject(new NotLeaderError(`Node ${id} is no longer the leader`))
-      else continue
+      if (proposal.term < term) proposal.reject(new NotLeaderError(`Node ${id} is no longer the leader`))
+      else if (proposal.term > term || proposal.index !== index) break
+      else if (fits) proposal.resolve()
+      else proposal.reject(new RangeError(`The state would exceed its quota of ${maxStateBytes} bytes`))
       proposals.delete(proposal)
     }
   }

@@ -243,13 +243,18 @@ test.for<[string, unknown, RegExp]>([
   await commit(leader, 20)
 })
 
-test('the quota counts the pending and the applied commands', async () => {
-  const { leader, commit } = await startCluster(1, 10_000)
+test('a node limits its pending commands, and refuses those beyond its quota again after a restart', async () => {
+  const { leader, start, elect, commit } = await startCluster(1, 10_000)
   const command = '\0'.repeat(17_000_000)
-  const results = await Promise.allSettled([leader.node.propose(command), leader.node.propose(command)])
-  expect(results.map(({ status }) => status)).toEqual(['fulfilled', 'rejected'])
+  const first = leader.node.propose(command)
+  await expect(leader.node.propose(command)).rejects.toThrow(/pending/)
+  await first
   await expect(leader.node.propose(command)).rejects.toThrow(/quota/)
   await commit(leader, 1)
+  leader.stop()
+  await start(leader)
+  await elect()
+  expect(appliedBy(leader)).toBe(2)
 })
 
 test('a quiet node compacts before its table of terms needs a file of its own', async () => {

@@ -39,6 +39,13 @@ test.each<[string, string[]]>([
     ),
   ],
   [
+    'panicked at assertion failed: `(left == right)`  left: `#`,',
+    ['/home/ann', '/root'].map(
+      (home) =>
+        `thread 'main' panicked at 'assertion failed: \`(left == right)\`\n left: \`1\`,\n right: \`2\`', ${home}/${crate}\n`,
+    ),
+  ],
+  [
     'panic: bad header',
     ['', ' [recovered]', ' [recovered, repanicked]'].map(
       (remark) => `panic: bad header${remark}\n\ngoroutine 1 [running]:\nmain.main()\n\t/home/ann/log.go:6\n`,
@@ -58,6 +65,7 @@ test.each<[string, string[]]>([
     'zlib.error: bad header in schema.json',
     [
       traceback('zlib.error: bad header in /home/ann/schema.json'),
+      traceback('zlib.error: bad header in schema.json\nsecond line').replaceAll('\n', '\r\n'),
       traceback('zlib.error: bad header in /builds/holdfast-demo/schema.json\nsecond line'),
       traceback('\x1b[1;35mzlib.error\x1b[0m: \x1b[35mbad header in schema.json\x1b[0m'),
       `${traceback('KeyError: 1')}\nDuring handling of the above exception, another exception occurred:\n\n` +

@@ -30,25 +30,28 @@ export const maxHeadlineLength = 1000
 /** Describes an exit with `status`, such as `code 1`, and adds the most telling line of `stderr`. */
 export function formatExit(status: string, stderr: string): string {
   // CI systems often force colors.
-  const line = findHeadline(stripVTControlCharacters(stderr)).replace('\n', ' ').slice(0, maxHeadlineLength)
+  const plain = stripVTControlCharacters(stderr).replaceAll('\r\n', '\n')
+  const line = findHeadline(plain).replace('\n', ' ').slice(0, maxHeadlineLength)
   return `exited with ${status}${line && `: ${line}`}`
 }
 
 const headlinePatterns = [
-  /^(?:panic:|fatal error:|\[?\w*Error\b|thread .* panicked.*\n).*/gm,
+  /^(?:panic:|fatal error:|\[?\w*Error\b|thread '[^'\n]*' (?:\(\d+\) )?panicked.*\n).*/gm,
   // An exception in Python follows the frames of its traceback. Its class may have any name.
   /^(?=\S)(?<=^ {2}File ".*\n(?: {4}.*\n)*).*/gm,
-  // Node.js prints an uncaught error below a caret that marks its place.
-  /^(?=\S)(?<=^ *\^+\n\n?).*(?=[\s\S]*^Node\.js v)/gm,
 ]
+/** Node.js prints an uncaught error below a caret that marks its place, and then its own version. */
+const belowCaret = /^(?=\S)(?<=^ *\^+\n\n?).*/gm
 
 /** The panics with which Rust reacts to an earlier panic. They are the same for every bug. */
 const secondaryPanic = /\n(.*(value: Any \{|PoisonError)|panic in a (destructor|function that cannot unwind))/
 
 /** Returns the last fatal error that a runtime has printed, or else the last line. */
 function findHeadline(stderr: string): string {
+  const fromNode = stderr.slice(0, stderr.lastIndexOf('\nNode.js v') + 1)
   const headlines = headlinePatterns
     .flatMap((pattern) => [...stderr.matchAll(pattern)])
+    .concat([...fromNode.matchAll(belowCaret)])
     .sort((a, b) => a.index - b.index)
     .map(([headline]) => headline)
   const primary = headlines.findLast((headline) => !secondaryPanic.test(headline))

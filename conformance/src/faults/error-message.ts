@@ -37,6 +37,8 @@ const withPlainPanic = (text: string): string =>
   text
     .replace(/thread '[^']*' (\(\d+\) )?(?=panicked)/, '')
     .replace(/panicked at '(.*)', (.*\.rs:\d+:\d+).*/, 'panicked at $2: $1')
+    // If the message has several lines, the place follows the last of them, which is cut off.
+    .replace("panicked at '", 'panicked at ')
     .replace(/panicked at (?:.*?[\\/])??([^\\/]+\.rs:\d+:\d+:)\s/, 'panicked at $1 ')
 
 /** A path in a directory of `createRunDirectory`, with whatever precedes it in its word, such as a quote. */

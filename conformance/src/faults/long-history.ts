@@ -4,13 +4,15 @@ import { drawLongHistory } from './draw-steps.ts'
 import type { Target } from './fault-mode.ts'
 import { noFault } from './injection.ts'
 import { newScenario, Recording } from './recording.ts'
+import { usesFreshProcesses } from './storage-process.ts'
 import type { StoreSyscall } from './store-syscalls.ts'
 
 /** Only one is kept, because a recording can take hundreds of megabytes. */
 let latest: { readonly key: string; readonly recording: Promise<Recording> } | undefined
 
 export function recordLongHistory(target: Target, seed: number): Promise<Recording> {
-  const key = JSON.stringify([target.kind, target.adapterUrl, target.fileSystem, target.recorder, seed])
+  const { kind, adapterUrl, fileSystem, recorder } = target
+  const key = JSON.stringify([kind, adapterUrl, fileSystem, recorder, seed, usesFreshProcesses()])
   const record = async () => {
     const scenario = await newScenario(target, drawLongHistory(seeded(seed)))
     return await Recording.of(scenario, { strace: { ...noFault.strace, delaysSyncs: true }, isLongEnough })

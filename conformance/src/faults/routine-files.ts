@@ -8,6 +8,7 @@ import { isOpening, type RoutineFiles } from './diagnose.ts'
 import { drawSteps } from './draw-steps.ts'
 import type { Target } from './fault-mode.ts'
 import { newScenario, Recording } from './recording.ts'
+import { usesFreshProcesses } from './storage-process.ts'
 
 /** The share of the calls of one kind that must change a file. */
 const routineShare = 0.8
@@ -16,7 +17,7 @@ const results = new Map<string, Promise<RoutineFiles>>()
 
 /** Records the history at its first use, so a store without findings does not pay for it. */
 export function findRoutineFiles(target: Target): Promise<RoutineFiles> {
-  const key = JSON.stringify([target.kind, target.adapterUrl, target.recorder])
+  const key = JSON.stringify([target.kind, target.adapterUrl, target.recorder, usesFreshProcesses()])
   const result = results.get(key) ?? survey(target)
   results.set(key, result)
   return result

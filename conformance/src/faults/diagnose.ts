@@ -383,6 +383,16 @@ export function blameError(
   }
 }
 
+/** Diagnoses a violation that goes away if the store is crashed after its I/O error, instead of closed. */
+export function blameClose(violation: Violation): Diagnosis {
+  const effect = violation.isHang ? 'a hang' : describeEffect(violation)
+  return {
+    cause: `${effect} after a close that follows an I/O error`,
+    bug: `${effect} from a close after an I/O error`,
+    explainedBy: [],
+  }
+}
+
 /** Tells an explicit change of size from a write, because a store orders it with separate code. */
 function describeChange({ point }: Crash, change: DiskChange): string {
   const isResize = change.kind === 'size' ? change.isExplicit : change.kind === 'data' && change.isTruncation

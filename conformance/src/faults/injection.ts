@@ -114,11 +114,12 @@ export function decodeAttempt(baseline: Recording, faultParams: readonly number[
 export const lastStepOf = ({ injection: { call }, runsOn }: Attempt): number =>
   call.at + stepsAfterFault + (runsOn ? Math.max(0, call.at) : 0)
 
-export function tamperingFor(attempt: Attempt): Tampering {
+/** @param mayClose If false, a store that the fault has left unreadable is crashed, whatever the seed says. */
+export function tamperingFor(attempt: Attempt, mayClose: boolean): Tampering {
   const { injection, seed, scope, runsOn } = attempt
   const { fault, call, baseline } = injection
   const { tracer, scenario } = baseline
-  const faulted = { hasExternalFaults: true, closesAfterError: seed % 2 === 1 }
+  const faulted = { hasExternalFaults: true, closesAfterError: mayClose && seed % 2 === 1 }
   const steps = scenario.steps.slice(0, lastStepOf(attempt) - scenario.from + 1)
   if (tracer.kind === 'node') {
     const aimed = { fault, address: tracer.addresses.get(call) as CallAddress, paths: [...tracer.paths] }

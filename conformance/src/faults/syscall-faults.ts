@@ -11,7 +11,7 @@ import { inParallel } from '../core/parallel.ts'
 import { choicesForAction } from '../core/run.ts'
 import { CoverageSampler } from './coverage-sampler.ts'
 import { type Sample, sampleLength, seedFor, shuffle, type Variant, variantOf } from './crash-states.ts'
-import { blameError, blameTear, type IoError, isOpening } from './diagnose.ts'
+import { blameClose, blameError, blameTear, type IoError, isOpening } from './diagnose.ts'
 import { drawSteps, toSteps } from './draw-steps.ts'
 import {
   emptyTrial,
@@ -189,9 +189,9 @@ interface InjectionTrial extends Trial {
 }
 
 /** Counts a fault only for the site that it has tested, if any. A violation is reported in any case. */
-async function inject(attempt: Attempt): Promise<InjectionTrial> {
+async function inject(attempt: Attempt, mayClose = true): Promise<InjectionTrial> {
   const { baseline } = attempt.injection
-  const run = await Recording.of(baseline.scenario, tamperingFor(attempt))
+  const run = await Recording.of(baseline.scenario, tamperingFor(attempt, mayClose))
   const [hit] = run.faults
   // With overlapping calls, a size limit can tear two files, and either could be to blame.
   const tornFiles = new Set(run.faults.flatMap(({ path, written }) => (written ? [path] : [])))
@@ -214,6 +214,12 @@ async function inject(attempt: Attempt): Promise<InjectionTrial> {
     [`at ${hit.name}`]: 1,
   }
   const hitCall = `${hit.site} in step ${hit.at}`
+  const hasClosed = run.events.some((event) => event.kind === 'ended' && event.closesNext)
+  if (hasClosed && last.violation !== undefined && last.needsIoError) {
+    const crashed = await inject(attempt, false)
+    if (crashed.hitCall === hitCall && crashed.violation === undefined)
+      last = { ...last, ...blameClose(last.violation) }
+  }
   return {
     ...last,
     ...locateFault(baseline.scenario, lastStepOf(attempt), encodeAttempt(attempt)),

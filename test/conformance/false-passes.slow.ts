@@ -16,6 +16,7 @@ describe('a close after an I/O error', () => {
     const { findings } = crashTest([lifecycle('erasing-close'), ...ioErrors, '--recorder', recorder])
     expect(findings[0]?.violation.rule).toBe('lost')
     expect(findings[0]?.trace).toContain('close and reopen')
+    expect(findings[0]?.cause).toBe('missing data after a close that follows an I/O error')
   })
 
   test('must end', () => {
@@ -46,10 +47,12 @@ describe('a known finding', () => {
   })
 
   const appends = 'for n in 1 2; do echo $n >>log; echo $n; done'
-  const check = ['--check', '[ ! -e lock ] && while read -r n; do grep -aqx $n log || exit 1; done']
+  const check = ['--check', '[ ! -e lock ] && for n in $(grep [0-9]); do grep -aqx $n log || exit 1; done']
 
-  test('that keeps a program from restarting leaves its test incomplete', () => {
-    const workload = `mkdir lock; sync .; ${appends}; sync log .; rmdir lock; sync .`
+  const endings = ['true', 'echo closed; echo bye']
+
+  test.each(endings)('that keeps a program from restarting leaves its test incomplete (%s)', (ending) => {
+    const workload = `mkdir lock; sync .; ${appends}; sync log .; rmdir lock; sync .; ${ending}`
     const { status, results } = tolerating('/checker/', '--workload', workload, ...check)
     expect([status, results]).toMatchObject([3, [neverReopened]])
   })

@@ -15,11 +15,23 @@ const budget = 600
 
 type Point = CrashPoint<number>
 
+/**
+ * Returns the points from the first acknowledged change on, up to the last output before the final changes that
+ * are acknowledged. Those changes may be a clean shutdown, and the output after them a farewell. If no output
+ * precedes them, that output is the only acknowledgement, and counts.
+ */
+function pointsWhileWriting(points: readonly Point[]): readonly Point[] {
+  const firstChange = points.findIndex(({ isAcknowledgement }) => !isAcknowledgement)
+  const outputs = [...points.keys()].filter((at) => at > firstChange && points[at]?.isAcknowledgement)
+  const finalOutput = outputs.findLastIndex((at) => !points[at - 1]?.isAcknowledgement)
+  const last = outputs[finalOutput - 1] ?? outputs.at(-1)
+  return last === undefined ? [] : points.slice(outputs[0], last + 1)
+}
+
 /** Checks the crash states of one recording. */
 class CrashChecker {
   readonly #recorded: RecordedProgram
   readonly #fileSystem: FileSystemModel
-  /** The points from the first acknowledged change to the last. After that, the program may have shut down cleanly. */
   readonly #whileWriting: ReadonlySet<Point>
   /** The diagnosis of one state needs the kills at several points. */
   readonly #kills = new Map<Point, Promise<Verdict>>()
@@ -27,11 +39,14 @@ class CrashChecker {
   constructor(recorded: RecordedProgram, fileSystem: FileSystemModel) {
     this.#recorded = recorded
     this.#fileSystem = fileSystem
-    const { points } = recorded
-    const firstChange = points.findIndex(({ isAcknowledgement }) => !isAcknowledgement)
-    const first = points.findIndex(({ isAcknowledgement }, at) => isAcknowledgement && at > firstChange)
-    const last = points.findLastIndex(({ isAcknowledgement }) => isAcknowledgement)
-    this.#whileWriting = new Set(points.slice(first, last + 1))
+    this.#whileWriting = new Set(pointsWhileWriting(recorded.points))
+  }
+
+  /** A small budget may sample none of the points that count as a restart, so this checks one of them. */
+  async countRestart(): Promise<Trial> {
+    const point = [...this.#whileWriting].at(-1)
+    const hasRestarted = point !== undefined && (await this.#checkKill(point)).violation === undefined
+    return { ...emptyTrial, counts: { [restartsCounter]: Number(hasRestarted) } }
   }
 
   async run(sample: Sample<Point>): Promise<Trial> {
@@ -106,6 +121,7 @@ export const workloadMode = (program: Program): FaultMode => ({
     const width = recorded.isIsolated ? undefined : 1
     const checker = new CrashChecker(recorded, fileSystem)
     yield* inParallel(samples, (sample) => checker.run(sample), width)
+    yield await checker.countRestart()
     if (recorded.hasInterference()) {
       const warning =
         'the checker failed beside other checkers, but passed the same state alone, so the rest ran one at a time. ' +

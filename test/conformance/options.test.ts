@@ -12,6 +12,8 @@ test.each([
   ['command', command],
   ['replay', command],
   ['known', command],
+  ['filesystem', ['--filesystem', 'posix']],
+  ['recorder', ['--recorder', 'node']],
 ])('refuses a second --%s', (name, args) => {
   const parse = () => parseOptions([...args, `--${name}=b`])
   expect(parse).toThrow(CommandLineError)

@@ -51,7 +51,16 @@ or durability was not tested.
 
 const programOptions = ['check', 'setup', 'data', 'volatile'] as const
 /** A second one of these looks like an addition, so it must not replace the first. */
-const unrepeatableOptions = ['command', 'workload', 'check', 'setup', 'replay', 'known']
+const unrepeatableOptions = [
+  'command',
+  'workload',
+  'check',
+  'setup',
+  'replay',
+  'known',
+  'filesystem',
+  'recorder',
+]
 
 export type Options = ReturnType<typeof parseOptions>
 

@@ -2,6 +2,7 @@
 import { describe, expect, test } from 'vitest'
 import { defineAdapter, storageKinds } from '../../conformance/src/adapters/index.ts'
 import { formatEvents } from '../../conformance/src/core/format-events.ts'
+import { TooLargeError } from '../../conformance/src/core/incomplete-error.ts'
 import { Oracle } from '../../conformance/src/core/oracle.ts'
 import type { AnySubject } from '../../conformance/src/core/subject.ts'
 import { logSubject } from '../../conformance/src/holdfast/subjects/log.ts'
@@ -254,4 +255,15 @@ test('a trace shows the restart that follows a failed read', () => {
   const lines = ['trim(1) threw EIO', 'read threw Poisoned']
   expect(formatEvents(events)).toEqual(lines)
   expect(formatEvents([...events, { kind: 'opened', observed: {} }])).toEqual([...lines, 'crash and reopen'])
+})
+
+test('gives up on a restart if the failed writes have too many outcomes', () => {
+  const setMany = (value: string) => ({
+    kind: 'set',
+    values: Object.fromEntries(Array.from({ length: 9 }, (_, at) => [`k${at}`, value])),
+  })
+  const failures = ['A', 'B', 'C', 'D'].map((value): Step => [setMany(value), 'fails'])
+  const accepts = restartAfter(adapterSubject('key-value'), ...failures)
+  expect(accepts()).toBe(true)
+  expect(() => accepts(setMany('E'))).toThrow(TooLargeError)
 })

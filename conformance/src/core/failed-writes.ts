@@ -15,6 +15,7 @@
  *     reads:              {a}        {a, b}            {a, b} or {b}
  */
 import { isDeepStrictEqual } from 'node:util'
+import { TooLargeError } from './incomplete-error.ts'
 import type { AnySubject } from './subject.ts'
 
 /** A call that was made while the outcome of a write was in doubt. */
@@ -29,11 +30,15 @@ export interface PastCall {
   readonly durableParts: readonly number[]
 }
 
+/** The combinations multiply with each failed call. The first limit bounds the memory, and the second the time. */
+const limits = { keptStates: 200_000, examinedStates: 5_000_000 }
+
 /**
  * Lists the states that a restart may produce, given every combination of outcomes of the failed calls.
  *
  * @param starts The states that may have been on disk before the first of `calls`.
  * @param isWanted Selects among the partial outcomes of the last call, of which there can be millions.
+ * @throws {TooLargeError} If there are too many combinations.
  */
 export function statesAfterFailedWrites(
   subject: AnySubject,
@@ -43,6 +48,16 @@ export function statesAfterFailedWrites(
 ): readonly unknown[] {
   let latest = starts
   let recoverable = latest
+  let [kept, examined] = [0, 0]
+  function count(states: readonly unknown[], total = states.length): readonly unknown[] {
+    kept += states.length
+    examined += total
+    if (kept <= limits.keptStates && examined <= limits.examinedStates) return states
+    throw new TooLargeError(
+      'a history was not tested, because the store recovered an unexpected state, and its failed writes have too ' +
+        'many possible outcomes to tell whether they explain it',
+    )
+  }
   for (const [position, { call, before, outcome, durableParts }] of calls.entries()) {
     const visible = subject.apply(before, call)
     const compatible = latest.filter(
@@ -50,10 +65,10 @@ export function statesAfterFailedWrites(
         !subject.misplaces?.(call, before, state) &&
         isDeepStrictEqual(subject.apply(state, call).result, visible.result),
     )
-    const applied = compatible.map((state) => subject.apply(state, call).state)
+    const applied = count(compatible).map((state) => subject.apply(state, call).state)
     const partial = (outcome === 'durable' ? [] : compatible).flatMap((state) => {
       const states = subject.partialStates?.(state, call, durableParts) ?? []
-      return position === calls.length - 1 ? states.filter(isWanted) : states
+      return count(position === calls.length - 1 ? states.filter(isWanted) : states, states.length)
     })
     const hasDurablePart = durableParts.length > 0
     if (outcome === 'unknown') latest = [...(hasDurablePart ? [] : latest), ...partial, ...applied]

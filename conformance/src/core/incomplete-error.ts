@@ -5,3 +5,6 @@ export class IncompleteError extends Error {
 
 /** The `node` recorder has missed changes to the store's files, which strace may be able to see. */
 export class NeedsStraceError extends IncompleteError {}
+
+/** A history is too large to follow. Other histories may still be tested. */
+export class TooLargeError extends IncompleteError {}

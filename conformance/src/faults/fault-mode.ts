@@ -2,8 +2,8 @@
 import type { DiskState, FileSystemModel } from 'holdfast/internal/disk'
 import type { Kind } from '../core/adapter.ts'
 import type { StepChoices } from '../core/draw.ts'
+import { TooLargeError } from '../core/incomplete-error.ts'
 import type { Event, Violation } from '../core/oracle.ts'
-import { TooLargeError } from '../trace/limits.ts'
 import type { TimelineMark } from '../trace/recorder.ts'
 
 /** `node` intercepts `node:fs` in the store's process. `strace` sees every system call, but needs Linux. */

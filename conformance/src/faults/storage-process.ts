@@ -176,6 +176,12 @@ export class StorageProcess {
     onEvent: (event: Event, error: ErrorSummary | undefined) => void,
   ): Promise<Finished | undefined> {
     this.send(request)
+    return await this.#readHistory(onEvent).catch((error) => this.abort(error))
+  }
+
+  async #readHistory(
+    onEvent: (event: Event, error: ErrorSummary | undefined) => void,
+  ): Promise<Finished | undefined> {
     let error: ErrorSummary | undefined
     for (let line = await this.readLine(); line !== undefined; line = await this.readLine()) {
       this.noteProgress()

@@ -2,10 +2,7 @@
  * Bounds the work whose size a store decides. Most of that work blocks the process, so no timeout or signal could
  * end it. See "Limits" in docs/appendix/crash-model.md.
  */
-import { IncompleteError } from '../core/incomplete-error.ts'
-
-/** A history is too large to follow. Other histories may still be tested. */
-export class TooLargeError extends IncompleteError {}
+import { TooLargeError } from '../core/incomplete-error.ts'
 
 /** The limits on one image of the store's files, and then those on one recording. */
 const limits = {

@@ -11,12 +11,13 @@
  */
 import fs from 'node:fs'
 import { blockBytes, Content } from 'holdfast/internal/disk'
+import { TooLargeError } from '../core/incomplete-error.ts'
 import { readProcessFile, sendSignal } from '../core/process-family.ts'
 import { replyFileVariable } from '../core/reply-file.ts'
 import { callTimeoutSeconds } from '../core/watchdog.ts'
 import { readBlocks } from './disk-image.ts'
 import type { Layout } from './layout.ts'
-import { Budget, TooLargeError } from './limits.ts'
+import { Budget } from './limits.ts'
 import { isWritableMapping, syscallEffects } from './syscall-replayer.ts'
 import { CallReader, parseDescriptorPath, parseTracedNumber, type TracedCall } from './traced-call.ts'
 

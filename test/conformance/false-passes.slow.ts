@@ -49,7 +49,7 @@ describe('a known finding', () => {
   const appends = 'for n in 1 2; do echo $n >>log; echo $n; done'
   const check = ['--check', '[ ! -e lock ] && for n in $(grep [0-9]); do grep -aqx $n log || exit 1; done']
 
-  const endings = ['true', 'echo closed; echo bye']
+  const endings = ['true', 'echo closed; sync .; echo bye']
 
   test.each(endings)('that keeps a program from restarting leaves its test incomplete (%s)', (ending) => {
     const workload = `mkdir lock; sync .; ${appends}; sync log .; rmdir lock; sync .; ${ending}`

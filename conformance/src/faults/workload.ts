@@ -1,12 +1,12 @@
 /** Tests an unmodified program: records it once, and runs a checker on each crash state. */
 import type { DiskState, FileSystemModel } from 'holdfast/internal/disk'
-import { seeded } from '../core/draw.ts'
+import { type Source, seeded } from '../core/draw.ts'
 import { inParallel } from '../core/parallel.ts'
 import type { CrashPoint } from '../trace/recorder.ts'
 import { type Program, type RecordedProgram, recordProgram } from '../workload/record-program.ts'
 import { chooseCrashes } from './choose-crashes.ts'
 import { CoverageSampler } from './coverage-sampler.ts'
-import { decodeSamples, diskAfter, encodeSample, type Sample, survivorsOf } from './crash-states.ts'
+import { decodeSamples, diskAfter, encodeSample, type Sample, seedFor, survivorsOf } from './crash-states.ts'
 import { type Crash, diagnose } from './diagnose.ts'
 import { emptyTrial, type FaultMode, restartsCounter, type Trial, type Verdict } from './fault-mode.ts'
 
@@ -23,7 +23,8 @@ type Point = CrashPoint<number>
 function pointsWhileWriting(points: readonly Point[]): readonly Point[] {
   const firstChange = points.findIndex(({ isAcknowledgement }) => !isAcknowledgement)
   const outputs = [...points.keys()].filter((at) => at > firstChange && points[at]?.isAcknowledgement)
-  const finalOutput = outputs.findLastIndex((at) => !points[at - 1]?.isAcknowledgement)
+  const changeCounts = outputs.map((at) => points[at]?.disk.changeCount)
+  const finalOutput = changeCounts.indexOf(changeCounts.at(-1))
   const last = outputs[finalOutput - 1] ?? outputs.at(-1)
   return last === undefined ? [] : points.slice(outputs[0], last + 1)
 }
@@ -43,10 +44,11 @@ class CrashChecker {
   }
 
   /** A small budget may sample none of the points that count as a restart, so this checks one of them. */
-  async countRestart(): Promise<Trial> {
+  async countRestart(draw: Source): Promise<Trial> {
     const point = [...this.#whileWriting].at(-1)
-    const hasRestarted = point !== undefined && (await this.#checkKill(point)).violation === undefined
-    return { ...emptyTrial, counts: { [restartsCounter]: Number(hasRestarted) } }
+    if (point === undefined) return emptyTrial
+    const trial = await this.run({ point, seed: seedFor('kill', draw) })
+    return { ...trial, counts: { [restartsCounter]: Number(trial.violation === undefined) } }
   }
 
   async run(sample: Sample<Point>): Promise<Trial> {
@@ -121,7 +123,7 @@ export const workloadMode = (program: Program): FaultMode => ({
     const width = recorded.isIsolated ? undefined : 1
     const checker = new CrashChecker(recorded, fileSystem)
     yield* inParallel(samples, (sample) => checker.run(sample), width)
-    yield await checker.countRestart()
+    yield await checker.countRestart(seeded(seed))
     if (recorded.hasInterference()) {
       const warning =
         'the checker failed beside other checkers, but passed the same state alone, so the rest ran one at a time. ' +

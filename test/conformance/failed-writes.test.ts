@@ -267,3 +267,9 @@ test('gives up on a restart if the failed writes have too many outcomes', () => 
   expect(accepts()).toBe(true)
   expect(() => accepts(setMany('E'))).toThrow(TooLargeError)
 })
+
+test('accepts a mixture of many failed writes to the same few keys', () => {
+  const set = (values: object) => ({ kind: 'set', values })
+  const failures = [...'ABCDEF'].map((value): Step => [set({ k0: value, k1: value, k2: value }), 'fails'])
+  expect(restartAfter(adapterSubject('key-value'), ...failures)(set({ k0: 'A', k1: 'B' }))).toBe(true)
+})

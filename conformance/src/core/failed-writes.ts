@@ -14,7 +14,9 @@
  *     set(a) is killed    restart    set(b) returns    power failure
  *     reads:              {a}        {a, b}            {a, b} or {b}
  */
+import { createHash } from 'node:crypto'
 import { isDeepStrictEqual } from 'node:util'
+import { serialize } from 'node:v8'
 import { TooLargeError } from './incomplete-error.ts'
 import type { AnySubject } from './subject.ts'
 
@@ -76,7 +78,15 @@ export function statesAfterFailedWrites(
     else if (isDeepStrictEqual(visible.state, before))
       latest = [...latest, ...applied.filter((state, at) => !isDeepStrictEqual(state, compatible[at]))]
     else latest = applied
-    recoverable = outcome === 'durable' || hasDurablePart ? latest : [...recoverable, ...partial, ...applied]
+    latest = distinct(latest)
+    recoverable =
+      outcome === 'durable' || hasDurablePart ? latest : distinct([...recoverable, ...partial, ...applied])
   }
   return recoverable
+}
+
+/** Most combinations of outcomes lead to the same few states. Equal states that differ in key order stay apart. */
+function distinct(states: readonly unknown[]): readonly unknown[] {
+  const identify = (state: unknown) => createHash('sha256').update(serialize(state)).digest('base64')
+  return [...new Map(states.map((state) => [identify(state), state])).values()]
 }

@@ -9,13 +9,14 @@ import * as raft from './engine.ts'
 export type EntryData = string | null
 export const codec = createCborCodec<EntryData>()
 
-/** The request may succeed on the next leader. A command that was refused for another reason must not be retried. */
+/** The request may succeed on the next leader. Do not retry at once after any other error. */
 export class NotLeaderError extends Error {}
 
 /** A quota for the state as JSON, so that a snapshot fits into a string. */
 const maxStateBytes = 200_000_000
+const overQuota = () => new RangeError(`The state would exceed its quota of ${maxStateBytes} bytes`)
 /** One `save` may carry all pending commands, so they must stay within the limits of the log and of the engine. */
-const maxPending = { bytes: 200_000_000, count: 50_000 }
+const maxPending = { bytes: 250_000_000, count: 50_000 }
 const sizeOf = (commands: readonly string[]) =>
   commands.reduce((bytes, command) => bytes + Buffer.byteLength(JSON.stringify(command)) + 1, 0)
 /** The log's table of terms grows with each election, and only a purge shortens it. */
@@ -186,6 +187,7 @@ export async function startNode(options: NodeOptions) {
     if (typeof command !== 'string') throw new TypeError('A command must be a string')
     codec.encode(command)
     const bytes = sizeOf([command])
+    if (stateBytes + bytes > maxStateBytes) throw overQuota()
     if (pendingBytes + bytes > maxPending.bytes || proposals.size >= maxPending.count)
       throw new RangeError('The pending commands would exceed their limit')
     pendingBytes += bytes
@@ -203,7 +205,7 @@ export async function startNode(options: NodeOptions) {
       if (proposal.term < term) proposal.reject(new NotLeaderError(`Node ${id} is no longer the leader`))
       else if (proposal.term > term || proposal.index !== index) break
       else if (fits) proposal.resolve()
-      else proposal.reject(new RangeError(`The state would exceed its quota of ${maxStateBytes} bytes`))
+      else proposal.reject(overQuota())
       proposals.delete(proposal)
     }
   }

@@ -246,10 +246,16 @@ test.for<[string, unknown, RegExp]>([
 test('a node limits its pending commands, and refuses those beyond its quota again after a restart', async () => {
   const { leader, start, elect, commit } = await startCluster(1, 10_000)
   const command = '\0'.repeat(17_000_000)
-  const first = leader.node.propose(command)
-  await expect(leader.node.propose(command)).rejects.toThrow(/pending/)
-  await first
-  await expect(leader.node.propose(command)).rejects.toThrow(/quota/)
+  const propose = () => leader.node.propose(command).catch(({ message }) => message)
+  // The second passes the checks of a proposal, and is refused when it is applied.
+  expect(await Promise.all([propose(), propose(), propose()])).toEqual([
+    undefined,
+    expect.stringContaining('quota'),
+    expect.stringContaining('pending'),
+  ])
+  const { lastIndex } = leader.storage.log
+  expect(await propose()).toContain('quota')
+  expect(leader.storage.log.lastIndex).toBe(lastIndex)
   await commit(leader, 1)
   leader.stop()
   await start(leader)

@@ -60,7 +60,14 @@ export class Blame {
       if (trial.cause === undefined) this.#erratic.add(key)
       return await this.#blameChance(trial)
     }
-    if (!isKnown && (await this.#needsReuse(trial))) return asReuse(trial)
+    if (!isKnown && (await this.#passesFresh(trial))) {
+      if (await alwaysFails(() => this.#rerun(trial))) return asReuse(trial)
+      // The reruns have failed and then passed, as when they move to a process with other state.
+      if (!needsNoRerun) {
+        this.#occursFresh.set(identifySymptom(trial.violation), false)
+        return this.#asErratic(trial)
+      }
+    }
     this.#confirmed.add(key)
     return trial
   }
@@ -107,13 +114,12 @@ export class Blame {
   }
 
   /** Repeats the whole history, because an earlier one may also have affected what the store wrote. */
-  async #needsReuse(trial: Trial): Promise<boolean> {
+  async #passesFresh(trial: Trial): Promise<boolean> {
     if (!this.#reusesProcesses()) return false
-    const rerun = () => this.#rerun(trial)
     // A run that makes the missing sync never reaches the crash point, which is named by its unsynced
     // changes.
     const ifMissed = trial.needsNoRerun ? async () => emptyTrial : trial.recheck
-    return (await passesFresh(async () => (await rerun()) ?? ifMissed?.())) && (await alwaysFails(rerun))
+    return await passesFresh(async () => (await this.#rerun(trial)) ?? ifMissed?.())
   }
 
   /** The checker of an unmodified program starts anew for each state. */

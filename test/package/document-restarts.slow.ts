@@ -29,7 +29,8 @@ const examples = [
     name: 'the main loop of docs/raft.md',
     code: snippets('docs/raft.md')[0],
     store: 'raft-1',
-    maxEntries: 0,
+    // The log keeps the entry between its two snapshots.
+    maxEntries: 1,
     printed: (round: number) => `acknowledging entry ${round}\n${sum(round)}`,
   },
   {

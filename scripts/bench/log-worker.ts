@@ -19,7 +19,7 @@ interface Store {
 type Request = Record<'ms' | 'calls' | 'entries' | 'purgeBytes' | 'groups', number> & { data: Buffer }
 type Command = (request: Request) => unknown
 
-const [kind, directory] = process.argv.slice(2) as [keyof typeof stores | 'shared', string]
+const [kind, directory] = process.argv.slice(2) as [keyof typeof stores, string]
 const payload = randomBytes(4 * 2 ** 20)
 
 function onRaft(storage: RaftStorage, method: 'save' | 'saveSync'): Store {
@@ -45,6 +45,11 @@ function onRaft(storage: RaftStorage, method: 'save' | 'saveSync'): Store {
 const stores = {
   save: () => onRaft(RaftStorage.open(directory, { create: true }), 'save'),
   saveSync: () => onRaft(RaftStorage.open(directory, { create: true }), 'saveSync'),
+  shared(): Store {
+    const journal = SharedJournal.open(directory, { create: true })
+    const store = onRaft(RaftStorage.openShared(journal, 'group', { create: true }), 'save')
+    return { ...store, close: () => journal.close() }
+  },
   LMDB() {
     const log = openLmdbLog(directory, { create: true })
     return onRaft(
@@ -77,7 +82,7 @@ let [random, position] = [1, 0]
 
 const commands = {
   open() {
-    log = { ...stores[kind as keyof typeof stores](), last: 0, term: 1, purgeIndex: 0, unpurgedBytes: 0 }
+    log = { ...stores[kind](), last: 0, term: 1, purgeIndex: 0, unpurgedBytes: 0 }
   },
   close: () => log.close(),
   save({ entries, data, purgeBytes }) {

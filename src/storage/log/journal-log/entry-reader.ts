@@ -11,7 +11,7 @@ import {
   uncheckedBodyBytes,
 } from '../../journal/index.ts'
 import { EntryCopy } from '../journaled/entry-copy.ts'
-import { lengthBytes, maxEntryBytesPerRecord, uncheckedPart } from '../journaled/entry-records.ts'
+import { maxEntryBytesPerRecord, skipEntries, uncheckedPart } from '../journaled/entry-records.ts'
 import { type EntryRange, LostEntriesError, lostSequence, SparseIndex } from './entry-index.ts'
 
 /** Consecutive records of one range. */
@@ -174,8 +174,7 @@ function locate(region: Region, offset: number, bodyBytes: number, index: number
   const header = readRecordHeader(segment, offset)
   if (header === undefined || readRecordBody(segment, header) === undefined) return undefined
   const body = offset - segment.base + recordHeaderBytes
-  let at = body + part.entriesAt
-  for (let before = part.from; before < index; before++) at += lengthBytes + segment.view.getUint32(at, true)
+  const at = skipEntries(segment.bytes, body + part.entriesAt, index - part.from)
   return { region, recordOffset: offset, at, end: body + header.bodyBytes }
 }
 

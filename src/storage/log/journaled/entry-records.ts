@@ -108,6 +108,13 @@ export function uncheckedPart(body: Buffer): DecodedPart | undefined {
     : undefined
 }
 
+/** Returns the offset of the length prefix that lies `count` entries after the one at `offset`. */
+export function skipEntries(bytes: Buffer, offset: number, count: number): number {
+  let at = offset
+  for (let skipped = 0; skipped < count; skipped++) at += lengthBytes + bytes.readUInt32LE(at)
+  return at
+}
+
 export function writeIndex(bytes: Buffer, index: number, at: number): number {
   bytes.writeUInt32LE(index >>> 0, at)
   return bytes.writeUInt32LE(Math.floor(index / 2 ** 32), at + 4)

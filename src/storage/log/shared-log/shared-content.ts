@@ -21,7 +21,7 @@ import { emptyBounds } from '../bounds.ts'
 import { decodeChange, isFile, type LogChange, type ValueFile } from '../journaled/change.ts'
 import type { ReadableContent } from '../journaled/content-backend.ts'
 import { EntryCopy } from '../journaled/entry-copy.ts'
-import { lengthBytes, maxEntryBytesPerRecord, readPart } from '../journaled/entry-records.ts'
+import { lengthBytes, maxEntryBytesPerRecord, readPart, skipEntries } from '../journaled/entry-records.ts'
 import { rangeBudget } from '../journaled/summary-budget.ts'
 import { corruptEntriesError } from './corrupt-entries.ts'
 import { LogState, type Range } from './log-state.ts'
@@ -289,11 +289,4 @@ export class SharedContent {
     const { from, entriesAt } = readPart(body.subarray(labelBytes))
     return body.subarray(skipEntries(body, labelBytes + entriesAt, liveFrom - from))
   }
-}
-
-/** Returns the offset of the length prefix that lies `count` entries after the one at `offset`. */
-function skipEntries(bytes: Buffer, offset: number, count: number): number {
-  let at = offset
-  for (let skipped = 0; skipped < count; skipped++) at += lengthBytes + bytes.readUInt32LE(at)
-  return at
 }

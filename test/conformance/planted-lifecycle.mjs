@@ -5,18 +5,10 @@
 import fs from 'node:fs'
 import { join } from 'node:path'
 import { defineAdapter } from '../../conformance/dist/index.js'
+import { withFile } from './with-file.mjs'
 
 const query = new URL(import.meta.url).searchParams
 const has = (feature) => query.getAll('with').includes(feature)
-
-function withFile(path, flags, body) {
-  const descriptor = fs.openSync(path, flags)
-  try {
-    body(descriptor)
-  } finally {
-    fs.closeSync(descriptor)
-  }
-}
 
 const sync = (path) => withFile(path, 'r', fs.fsyncSync)
 

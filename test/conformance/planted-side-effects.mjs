@@ -9,6 +9,7 @@ import { relative } from 'node:path'
 import { setImmediate } from 'node:timers/promises'
 import { Worker } from 'node:worker_threads'
 import { defineAdapter } from '../../conformance/dist/index.js'
+import { withFile } from './with-file.mjs'
 
 const has = (feature) => new URL(import.meta.url).searchParams.getAll('with').includes(feature)
 
@@ -19,15 +20,6 @@ if (has('relative-path')) process.chdir('/dev')
 /** Like the hook of the package when-exit, it lets the signal end the process. */
 function addExitHook() {
   process.once('SIGXFSZ', () => process.exit(1))
-}
-
-function withFile(path, flags, body) {
-  const file = fs.openSync(path, flags)
-  try {
-    body(file)
-  } finally {
-    fs.closeSync(file)
-  }
 }
 
 /** A process that gets faults makes other calls than the recording did, so no error can be aimed at a sync. */

@@ -5,6 +5,7 @@
 import fs from 'node:fs'
 import { basename, join } from 'node:path'
 import { defineAdapter } from '../../conformance/dist/index.js'
+import { withFile } from './with-file.mjs'
 
 const bugs = new URL(import.meta.url).searchParams.getAll('bug')
 const has = (bug) => bugs.includes(bug)
@@ -13,15 +14,6 @@ const slotBytes = 512
 const cachedEntries = []
 const syncedNames = new Set()
 let lastRead = { entries: [] }
-
-function withFile(path, flags, body) {
-  const descriptor = fs.openSync(path, flags)
-  try {
-    body(descriptor)
-  } finally {
-    fs.closeSync(descriptor)
-  }
-}
 
 const sync = (path) => withFile(path, 'r', fs.fsyncSync)
 

@@ -60,6 +60,28 @@ test.each(packages.slice(1))('%s needs exactly this version of the toolkit', (na
   expect(manifestOf(name).peerDependencies.holdfast).toBe(version)
 })
 
+test.each(packages.slice(1))(
+  '%s installs without a registry, and asks for the tarball of the toolkit',
+  (name) => {
+    const cwd = temporaryDirectory()
+    writeFileSync(join(cwd, 'package.json'), '{}')
+    // With an empty cache, any download fails.
+    execFileSync(
+      'npm',
+      ['install', '--offline', '--cache', temporaryDirectory(), join(project, tarball(name))],
+      { cwd },
+    )
+    expect(existsSync(join(cwd, 'node_modules/holdfast'))).toBe(false)
+    expect(
+      spawnSync(join(cwd, 'node_modules/.bin', name), ['--help'], { cwd, encoding: 'utf8' }),
+    ).toMatchObject({
+      status: 3,
+      stdout: '',
+      stderr: expect.stringContaining(`"npm install ./vendor/${tarball('holdfast')}"`),
+    })
+  },
+)
+
 test.each([
   ['README.md', ['holdfast']],
   ['cluster/docs/guide.md', ['holdfast', 'holdfast-cluster']],

@@ -1,5 +1,4 @@
-#!/usr/bin/env node
-/** Entry point of the `holdfast-cluster` command. */
+/** Runs the `holdfast-cluster` command. */
 import { createRequire } from 'node:module'
 import { runCommandLine } from 'holdfast/cli'
 import { backup } from './backup.ts'

@@ -1,5 +1,4 @@
-#!/usr/bin/env node
-/** Entry point of the `holdfast-conformance` command. */
+/** Runs the `holdfast-conformance` command. */
 import { accessSync, constants, existsSync, mkdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { availableParallelism, release } from 'node:os'
 import { dirname, relative, resolve } from 'node:path'

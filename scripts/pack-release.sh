@@ -2,23 +2,38 @@
 # Packs the three packages and the documentation, and checks that the packages work once installed.
 #
 #     scripts/pack-release.sh TAG DIRECTORY
+#
+# To try this before the changelog has the date of the release, pass --untagged in place of the tag.
 set -euo pipefail
-[ $# = 2 ] || { echo "Usage: $0 TAG DIRECTORY" >&2 && exit 2; }
+[ $# = 2 ] || { echo "Usage: $0 TAG|--untagged DIRECTORY" >&2 && exit 2; }
 tag=$1
 mkdir -p "$2"
 directory=$(cd "$2" && pwd)
 cd "$(dirname "$0")/.."
 
-for manifest in package.json conformance/package.json cluster/package.json; do
-  version=$(node -p "require('./$manifest').version")
-  [ "v$version" = "$tag" ] || { echo "The tag is $tag, but $manifest has the version $version" >&2 && exit 1; }
-done
+version_in() {
+  node -p "require('./$1').version"
+}
+
+refuse() {
+  echo "$1" >&2 && exit 1
+}
+
+if [ "$tag" != --untagged ]; then
+  for manifest in package.json conformance/package.json cluster/package.json; do
+    version=$(version_in "$manifest")
+    [ "v$version" = "$tag" ] || refuse "The tag is $tag, but $manifest has the version $version"
+  done
+  if grep -qi '^#.*unreleased' CHANGELOG.md; then
+    refuse 'A heading in CHANGELOG.md still says "unreleased". Replace that word with the date, and tag that commit'
+  fi
+fi
 
 npm run --silent build
 npm pack --silent --workspaces --include-workspace-root --pack-destination "$directory"
 project=$(mktemp -d)
 trap 'rm -rf "$project"' EXIT
-site=holdfast-docs-$version
+site=holdfast-docs-$(version_in package.json)
 npm run --silent docs -- --out "$project/$site" --logLevel Warn
 tar -czf "$directory/$site.tar.gz" -C "$project" "$site"
 (cd "$directory" && sha256sum holdfast-* >SHA256SUMS)

@@ -29,7 +29,7 @@ const installed = (name: string): string => join(project, 'node_modules', name)
 
 beforeAll(() => {
   project = mkdtempSync(join(tmpdir(), 'holdfast-test-'))
-  execFileSync(join(root, 'scripts/pack-release.sh'), [`v${version}`, project])
+  execFileSync(join(root, 'scripts/pack-release.sh'), ['--untagged', project])
   for (const name of packages) {
     mkdirSync(installed(name), { recursive: true })
     execFileSync('tar', ['xzf', tarball(name), '-C', installed(name), '--strip-components=1'], {

@@ -50,7 +50,9 @@ jobs:
           path: release
       - run: >-
           gh release create "$GITHUB_REF_NAME" release/* --repo "$GITHUB_REPOSITORY" --verify-tag
-          --notes 'Download the tarballs that you need, and pass them to "npm install".
+          --notes 'Download the tarball of holdfast, and those of holdfast-conformance and holdfast-cluster if you
+          need them. Commit them to the folder "vendor" of your project, and run "npm install ./vendor/holdfast-*.tgz".
+          Packages with these names on npm are not this project.
           holdfast-docs has the guides and the API reference: unpack it, and open index.html.
           CHANGELOG.md lists the changes.'
         env:

@@ -5,9 +5,11 @@ import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
 import {
   documentedOutput,
+  documents,
   examples,
   lacksEngine,
   newProject,
+  pagesIn,
   read,
   root,
   run,
@@ -25,14 +27,6 @@ function commands(name: string): string[] {
     .filter((line) => line.startsWith('npx holdfast '))
 }
 
-const pagesIn = (folder: string): string[] =>
-  readdirSync(join(root, folder), { recursive: true, encoding: 'utf8' }).filter((name) =>
-    name.endsWith('.md'),
-  )
-const documents = ['', 'cluster/'].flatMap((folder) => [
-  `${folder}README.md`,
-  ...pagesIn(`${folder}docs`).map((name) => `${folder}docs/${name}`),
-])
 const runnable = documents.flatMap((name) => snippets(name).map((code, at) => [name, at + 1, code] as const))
 
 test('finds runnable examples in the documentation', () => {

@@ -1,6 +1,6 @@
 /** Extracts the programs from the documentation, and runs them as a user would. */
 import { spawnSync } from 'node:child_process'
-import { existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import ts from 'typescript'
@@ -8,6 +8,17 @@ import { temporaryDirectory } from './temporary-directory.ts'
 
 export const root = fileURLToPath(new URL('../..', import.meta.url))
 export const read = (name: string): string => readFileSync(join(root, name), 'utf8')
+
+export const pagesIn = (folder: string): string[] =>
+  readdirSync(join(root, folder), { recursive: true, encoding: 'utf8' }).filter((name) =>
+    name.endsWith('.md'),
+  )
+
+/** The pages that have examples. */
+export const documents = ['', 'cluster/'].flatMap((folder) => [
+  `${folder}README.md`,
+  ...pagesIn(`${folder}docs`).map((name) => `${folder}docs/${name}`),
+])
 
 /** Compiles an example, because Node 20 cannot run TypeScript. Relative imports then end in `.js`. */
 export function toJavaScript(code: string): string {

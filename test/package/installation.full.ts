@@ -1,0 +1,111 @@
+/**
+ * Installs the last commit as the READMEs say, with the newest packages that the registry has for this version of
+ * Node.js. The examples then run in a second checkout of the project, as they do in a user's CI.
+ */
+import { spawnSync } from 'node:child_process'
+import { cpSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { delimiter, join } from 'node:path'
+import { beforeAll, describe, expect, test } from 'vitest'
+import { bothEnginesTest } from '../../cluster/test/engines/engine-test.ts'
+import { documentedOutput, documents, examples, read, root, snippets } from '../support/document-examples.ts'
+import { temporaryDirectory } from '../support/temporary-directory.ts'
+
+/** `npm run` puts the commands of this repository on the path, and a user does not have those. */
+const searchPath = process.env['PATH']?.split(delimiter).filter((folder) => !folder.includes('node_modules'))
+const env = { ...process.env, PATH: searchPath?.join(delimiter), NODE_PATH: undefined }
+const stripsTypes = 'typescript' in process.features && Boolean(process.features.typescript)
+const runTypeScript = stripsTypes ? 'node' : 'npx --yes tsx'
+
+function shell(cwd: string, script: string, expectedStatus = 0) {
+  const result = spawnSync('sh', ['-ec', script], { cwd, env, encoding: 'utf8' })
+  expect(result.status, `${script}\n${result.stdout}${result.stderr}`).toBe(expectedStatus)
+  return result
+}
+
+/** Follows the section "Install" of a page, commits the project, and returns a second checkout of it. */
+function install(page: string, home: string): string {
+  const [section = ''] = /^## Install$.*?^## /ms.exec(read(page)) ?? []
+  const [inClone = '', inProject = ''] = Array.from(
+    section.matchAll(/^```sh\n(.*?)^```$/gms),
+    ([, code]) => code,
+  )
+  const [clone, project, checkout] = [join(home, 'holdfast'), join(home, 'project'), join(home, 'checkout')]
+  shell(home, `git clone '${root}' holdfast && git init project`)
+  shell(clone, inClone)
+
+  writeFileSync(join(project, 'package.json'), '{ "type": "module" }')
+  writeFileSync(join(project, '.gitignore'), 'node_modules\n*.tgz\n')
+  mkdirSync(join(project, 'vendor'))
+  for (const name of readdirSync(clone))
+    if (name.endsWith('.tgz')) cpSync(join(clone, name), join(project, 'vendor', name))
+  shell(project, inProject)
+  shell(project, 'git -c user.name=user -c user.email=user@example.com commit --no-gpg-sign -m Install')
+
+  shell(home, 'git clone project checkout')
+  for (const directory of [clone, project]) rmSync(directory, { recursive: true })
+  // The usual cache would supply a tarball that the checkout lacks.
+  shell(checkout, 'npm ci --cache ../empty-cache')
+  return checkout
+}
+
+function expectDocumentedOutput(directory: string, page: string, code: string): void {
+  writeFileSync(join(directory, 'example.ts'), code)
+  expect(shell(directory, `${runTypeScript} example.ts`).stdout).toBe(documentedOutput(page, code) ?? '')
+}
+
+/** Runs them one after the other in the same directory, as a reader does. */
+function expectExamplesToRun(project: string, page: string): void {
+  expect(snippets(page)).not.toEqual([])
+  for (const code of snippets(page)) expectDocumentedOutput(project, page, code)
+}
+
+const otherPackagesIn = (code: string): string[] =>
+  code.match(/(?<= from ')(?!holdfast|node:|\.)[^']+/g) ?? []
+
+describe('the toolkit and the crash tests', () => {
+  let project: string
+  beforeAll(() => {
+    const home = mkdtempSync(join(tmpdir(), 'holdfast-test-'))
+    project = install('README.md', home)
+    return () => rmSync(home, { recursive: true })
+  })
+
+  test('run the examples of the README', () => expectExamplesToRun(project, 'README.md'))
+
+  test("find the bug of the guide's first adapter", () => {
+    const directory = temporaryDirectory(project)
+    for (const name of ['my-adapter.ts', 'save.ts'])
+      writeFileSync(
+        join(directory, name),
+        examples('docs/conformance.md').find(({ file }) => file === name)?.code ?? '',
+      )
+    if (!stripsTypes) shell(project, 'npm install tsx')
+    const [command] = /^npx holdfast-conformance .*/m.exec(read('README.md')) ?? []
+    const { stdout } = shell(directory, `${stripsTypes ? '' : "NODE_OPTIONS='--import tsx'"} ${command}`, 1)
+    expect(stdout).toContain('Replay:')
+    expect(readdirSync(directory)).toContain('findings.html')
+  })
+
+  test('find the bug of the crash-test tutorial', () => {
+    const directory = temporaryDirectory(project)
+    cpSync(join(project, 'node_modules/holdfast/examples/crash-test'), directory, { recursive: true })
+    expect(shell(directory, 'npx --yes tsx main.ts', 1).stderr).toMatch(
+      /Counterexample: .*"put".*AssertionError/s,
+    )
+  })
+
+  test.for(
+    documents
+      .filter((page) => page.startsWith('docs/'))
+      .flatMap((page) => snippets(page).map((code, at) => [page, at + 1, code] as const))
+      .filter(([, , code]) => otherPackagesIn(code).length > 0),
+  )('run example %s %i with the newest versions of its packages', ([page, , code]) => {
+    shell(project, `npm install ${otherPackagesIn(code).join(' ')}`)
+    expectDocumentedOutput(temporaryDirectory(project), page, code)
+  })
+})
+
+bothEnginesTest('the cluster runs the example of its README', () => {
+  expectExamplesToRun(install('cluster/README.md', temporaryDirectory()), 'cluster/README.md')
+})

@@ -4,7 +4,7 @@
  *     u32  format version
  *     u64  the sequence number of the last transaction
  *     u8   kind of environment: an index into `environmentKinds`
- *     16   the random ID of the environment. If these bytes are absent, the ID is all zeros
+ *     16   the random ID of the environment
  */
 
 import {
@@ -85,9 +85,8 @@ export function readMarker(directory: string, root: NativeRoot, lock: LockConten
   if (error || version !== environmentVersion)
     throw new FormatVersionError(directory, version, environmentVersion, 'the data file')
   const kind = environmentKinds[payload[12] ?? -1]
-  if (kind === undefined) throw new CorruptionError({ log: directory }, "the environment's marker is invalid")
-  const id = Buffer.from(payload.subarray(idOffset))
-    .toString('hex')
-    .padEnd(2 * environmentIdBytes, '0')
+  if (kind === undefined || payload.length < idOffset + environmentIdBytes)
+    throw new CorruptionError({ log: directory }, "the environment's marker is invalid")
+  const id = Buffer.from(payload.subarray(idOffset)).toString('hex')
   return { kind, id, commitSequence: readU64(payload, 4) }
 }

@@ -2,12 +2,13 @@
 
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { buffer } from 'node:stream/consumers'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { clusterExtension } from '../../../cluster/src/cli/tool-extension.ts'
 import { Path } from '../../../src/base/files/index.ts'
 import { exitCodeForChecks, verifyStores } from '../../../src/cli/check-stores.ts'
 import { LmdbEnvironment } from '../../../src/storage/lmdb/index.ts'
-import { openLog } from '../../../src/storage/log/index.ts'
+import { listSharedLogs, openLog, openSharedLog, SharedJournal } from '../../../src/storage/log/index.ts'
 import {
   listLmdbLogs,
   openLmdbLog,
@@ -16,9 +17,74 @@ import {
 } from '../../../src/storage/log/lmdb-log/index.ts'
 import { PaxosStorage } from '../../../src/storage/paxos/index.ts'
 import { RaftStorage } from '../../../src/storage/raft/index.ts'
+import { SnapshotStore } from '../../../src/storage/snapshots/index.ts'
 import { extract, fixtures } from './extract.ts'
 
+const text = (bytes: Uint8Array | undefined) => Buffer.from(bytes ?? []).toString()
+
+/** Recovers from the recorded snapshot, and returns its data. */
+async function recoverSnapshot(storage: RaftStorage): Promise<string> {
+  const { snapshot } = await storage.recover()
+  expect([snapshot?.index, snapshot?.term]).toEqual([5, 2])
+  expect([snapshot?.membership, snapshot?.control].map(text)).toEqual(['members', 'control'])
+  return text(await buffer(storage.snapshots.open(snapshot?.id ?? '')))
+}
+
+/** The data of the snapshot is the ID that the log had when it was recorded. */
+async function expectRecordedId(storage: RaftStorage): Promise<void> {
+  const recordedId = await recoverSnapshot(storage)
+  expect(storage.logStore.id).toBe(recordedId)
+  expect(storage.snapshots.logIds()).toEqual([recordedId])
+}
+
 describe.each(fixtures)('%s', (fixture) => {
+  test('keeps the ID of a journal', async () => {
+    using storage = RaftStorage.open(extract(fixture, 'journal-with-snapshot'))
+    await expectRecordedId(storage)
+  })
+
+  test('keeps the ID of a log in a shared journal', async () => {
+    using journal = SharedJournal.open(extract(fixture, 'shared-journal-with-snapshot'))
+    using storage = RaftStorage.openShared(journal, 'group')
+    await expectRecordedId(storage)
+  })
+
+  test('keeps the ID of an LMDB log', async () => {
+    const directory = extract(fixture, 'lmdb-with-snapshot')
+    using storage = new RaftStorage({
+      log: openLmdbLog(directory),
+      snapshots: SnapshotStore.open(join(directory, 'snapshots')),
+    })
+    await expectRecordedId(storage)
+  })
+
+  test.each(['raft-file', 'raft-lmdb', 'paxos-1'])('keeps the ID that the snapshots of %s record', (name) => {
+    const directory = extract(fixture, name)
+    using log = openLog(directory)
+    using snapshots = SnapshotStore.view(join(directory, 'snapshots'))
+    expect(snapshots.logIds()).toEqual([log.id])
+  })
+
+  test('lets any log recover from a snapshot of version 2, which records no ID', async () => {
+    const snapshots = SnapshotStore.open(extract(fixture, 'snapshot-without-log'))
+    expect(snapshots.logIds()).toEqual([])
+    using storage = new RaftStorage({ log: openLog(extract(fixture, 'journal-with-snapshot')), snapshots })
+    expect(await recoverSnapshot(storage)).toBe('data')
+  })
+
+  test('reads and extends the shared journal', () => {
+    using journal = SharedJournal.open(extract(fixture, 'shared-journal'))
+    expect(listSharedLogs(journal)).toEqual(['busy', 'quiet'])
+    const [busy, quiet] = [openSharedLog(journal, 'busy'), openSharedLog(journal, 'quiet')]
+    expect([...busy.entries()]).toEqual([{ index: 19, value: new Uint8Array(9000).fill(19) }])
+    quiet.writeSync([{ kind: 'append', entries: [Buffer.from('entry 20')] }])
+    expect(quiet.read(0, 21).map(text)).toEqual(Array.from({ length: 21 }, (_, index) => `entry ${index}`))
+    expect([text(quiet.getMeta('small')), text(quiet.getMeta('large'))]).toEqual([
+      'vote',
+      'large'.repeat(1000),
+    ])
+  })
+
   test('keeps truncated entries of the LMDB log hidden, also after it is written and reopened', () => {
     const directory = extract(fixture, 'truncated-lmdb-log')
     for (const expected of [
@@ -48,9 +114,7 @@ describe.each(fixtures)('%s', (fixture) => {
 
   test('reads each kind of Raft entry', () => {
     using storage = RaftStorage.open(extract(fixture, 'entry-kinds'))
-    expect(
-      storage.log.entries(1, 5).map(({ kind, data }) => [kind, data && String(Buffer.from(data))]),
-    ).toEqual([
+    expect(storage.log.entries(1, 5).map(({ kind, data }) => [kind, data && text(data)])).toEqual([
       ['command', 'data'],
       ['noop', 'data'],
       ['config', 'data'],
@@ -99,7 +163,7 @@ describe.each(fixtures)('%s', (fixture) => {
     expect(log.read(10, 101).map((entry) => Buffer.from(entry))).toEqual(
       Array.from({ length: 91 }, (_, at) => Buffer.alloc(100, at + 10)),
     )
-    const meta = ['small', 'large'].map((key) => String(Buffer.from(log.getMeta(key) ?? [])))
+    const meta = ['small', 'large'].map((key) => text(log.getMeta(key)))
     expect(meta).toEqual(['vote', 'large'.repeat(1000)])
   })
 })

@@ -1,24 +1,35 @@
+/**
+ * Records the fixture of a release: `npm run build:all && npx tsx test/package/formats/record.ts VERSION`.
+ */
 import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { join, sep } from 'node:path'
 import { gzipSync } from 'node:zlib'
-import { backup } from '../../../cluster/dist/src/cli/backup.js'
-import { encodeMessage } from '../../../cluster/dist/src/context/message.js'
-import { encodePeerReport, reportVersions } from '../../../cluster/dist/src/context/peer-report.js'
-import { encodeRaftMessage, raftMessageTypes } from '../../../cluster/dist/src/engines/raft-message.js'
-import { openKeyValue, openMember } from '../../../cluster/dist/src/index.js'
-import { encodeControl } from '../../../cluster/dist/src/paxos/control.js'
-import { encodePacket } from '../../../cluster/dist/src/paxos/packet.js'
-import { encodeEnvelope, stampEnvelope } from '../../../cluster/dist/src/replica/envelope.js'
-import { encodeHandshake } from '../../../cluster/dist/src/tcp/handshake.js'
-import { openLog } from '../../../dist/src/api/holdfast.js'
-import { MemoryNetwork } from '../../../dist/src/api/internal/simulation.js'
-import { LmdbEnvironment, openLmdbLogIn, removeLmdbLog } from '../../../dist/src/api/lmdb.js'
-import { PaxosStorage } from '../../../dist/src/api/paxos.js'
-import { RaftStorage } from '../../../dist/src/api/raft.js'
-import { openLmdbLog } from '../../../dist/src/storage/log/lmdb-log/index.js'
+import { type LogStore, openLog, openSharedLog, removeSharedLog, SharedJournal } from 'holdfast'
+import { MemoryNetwork } from 'holdfast/internal/simulation'
+import type { KeyValueStore } from 'holdfast/kv'
+import { LmdbEnvironment, openLmdbLog, openLmdbLogIn, removeLmdbLog } from 'holdfast/lmdb'
+import { PaxosStorage } from 'holdfast/paxos'
+import { RaftStorage, SnapshotStore } from 'holdfast/raft'
+import { backup } from '../../../cluster/src/cli/backup.ts'
+import { encodeMessage } from '../../../cluster/src/context/message.ts'
+import { encodePeerReport, reportVersions } from '../../../cluster/src/context/peer-report.ts'
+import { encodeRaftMessage, raftMessageTypes } from '../../../cluster/src/engines/raft-message.ts'
+import { openKeyValue, openMember } from '../../../cluster/src/index.ts'
+import { encodeControl } from '../../../cluster/src/paxos/control.ts'
+import { encodePacket } from '../../../cluster/src/paxos/packet.ts'
+import { encodeEnvelope, stampEnvelope } from '../../../cluster/src/replica/envelope.ts'
+import { encodeHandshake } from '../../../cluster/src/tcp/handshake.ts'
 
-function recordLog(log) {
+const create = { create: true }
+const snapshotMeta = {
+  index: 5,
+  term: 2,
+  membership: Buffer.from('members'),
+  control: Buffer.from('control'),
+}
+
+function recordLog(log: LogStore): void {
   for (let index = 0; index < 100; index++) {
     log.writeSync([{ kind: 'append', entries: [Buffer.alloc(100, index === 50 ? 'stale' : index)] }])
     if (index === 50) log.writeSync([{ kind: 'replaceSuffix', from: 50, entries: [Buffer.alloc(100, 50)] }])
@@ -32,18 +43,17 @@ function recordLog(log) {
 }
 
 /** A long truncation leaves stale entries, whose end the bounds record. */
-function recordTruncatedLog(log) {
+function recordTruncatedLog(log: LogStore): void {
   log.writeSync([{ kind: 'append', entries: Array.from({ length: 100 }, (_, index) => Buffer.of(index)) }])
   log.writeSync([{ kind: 'replaceSuffix', from: 2, entries: [] }])
   log.close()
 }
 
 /** Has each kind of database, an entry of several chunks, and garbage that awaits the collector. */
-function recordEnvironment() {
-  const create = { create: true }
+function recordEnvironment(): void {
   const environment = LmdbEnvironment.open('lmdb-environment', create)
   const settings = environment.openDatabase('settings', create)
-  environment.transact(() => settings.put(Buffer.from('mode'), Buffer.from('fast')))
+  environment.transact(() => settings?.put(Buffer.from('mode'), Buffer.from('fast')))
   const storage = new PaxosStorage({ log: openLmdbLogIn(environment, 'paxos', create) })
   const ballot = { configId: 1, n: 2, priority: 3, pid: 4 }
   storage.writeAtomically([
@@ -62,14 +72,62 @@ function recordEnvironment() {
   environment.close()
 }
 
-function recordEntryKinds(storage) {
+function recordSharedJournal(): void {
+  const journal = SharedJournal.open('shared-journal', { create: true, segmentBytes: 16_384 })
+  const open = (name: string) => openSharedLog(journal, name, create)
+  const [busy, quiet] = [open('busy'), open('quiet')]
+  quiet.writeSync([
+    { kind: 'setMeta', key: 'small', value: Buffer.from('vote') },
+    { kind: 'setMeta', key: 'large', value: Buffer.alloc(5000, 'large') },
+  ])
+  // Most entries of the quiet log end up as copies. Each has replaced a stale one.
+  for (let index = 0; index < 20; index++) {
+    quiet.writeSync([{ kind: 'append', entries: [Buffer.from('stale')] }])
+    quiet.writeSync([{ kind: 'replaceSuffix', from: index, entries: [Buffer.from(`entry ${index}`)] }])
+    busy.writeSync([
+      { kind: 'trim', upTo: index },
+      { kind: 'append', entries: [Buffer.alloc(9000, index)] },
+    ])
+  }
+  // The tail has each kind of record.
+  open('removed').close()
+  removeSharedLog(journal, 'removed')
+  journal.close()
+}
+
+/** The data of the snapshot is the ID of the log, so that a test can tell whether the log still has the same one. */
+async function recordSnapshot(storage: RaftStorage): Promise<void> {
+  const snapshot = await storage.snapshots.create(snapshotMeta).end(storage.logStore.id).finish()
+  await storage.save({ hardState: { currentTerm: 2, votedFor: 1 }, snapshot })
+  storage.close()
+}
+
+/** Each backend derives the ID of a log in its own way. A snapshot without a log has format version 2. */
+async function recordSnapshots(): Promise<void> {
+  await recordSnapshot(RaftStorage.open('journal-with-snapshot', create))
+
+  using journal = SharedJournal.open('shared-journal-with-snapshot', { create: true, segmentBytes: 16_384 })
+  // A number above 9 shows the base in which the ID has it.
+  for (let other = 0; other < 10; other++) openSharedLog(journal, `other-${other}`, create).close()
+  await recordSnapshot(RaftStorage.openShared(journal, 'group', create))
+
+  const log = openLmdbLog('lmdb-with-snapshot', create)
+  await recordSnapshot(
+    new RaftStorage({ log, snapshots: SnapshotStore.open('lmdb-with-snapshot/snapshots') }),
+  )
+
+  using snapshots = SnapshotStore.open('snapshot-without-log')
+  await snapshots.create(snapshotMeta).end('data').finish()
+}
+
+function recordEntryKinds(storage: RaftStorage): void {
   const data = Buffer.from('data')
   const entries = [
     { kind: 'command', data },
     { kind: 'noop', data },
     { kind: 'config', data },
     { kind: 'noop' },
-  ]
+  ] as const
   storage.saveSync({
     hardState: { currentTerm: 1, votedFor: 1 },
     entries: entries.map((entry, at) => ({ ...entry, index: at + 1, term: 1 })),
@@ -77,16 +135,16 @@ function recordEntryKinds(storage) {
   storage.close()
 }
 
-async function recordKeyValue(backend) {
+async function recordKeyValue(backend: 'file' | 'lmdb'): Promise<void> {
   const transport = new MemoryNetwork().transport()
   const member = { directory: `raft-${backend}`, id: 1, members: { 1: 'a:1' } }
-  openLog(member.directory, { create: true }).close()
+  openLog(member.directory, create).close()
   const kv = await openKeyValue({ ...member, backend, transport, clock: 'uptime' })
   await kv.put('in-snapshot', 'a', { idempotencyKey: 'first' })
   await kv.put('deleted', 'b')
   await kv.put('expiring', 'c', { ttlMs: 3_600_000 })
   await kv.member.snapshot()
-  await kv.store.checkpoint()
+  await (kv.store as KeyValueStore).checkpoint()
   await kv.delete('deleted')
   await kv.compareAndSwap('in-log', null, 'd')
   await kv.touch('expiring', 7_200_000)
@@ -94,7 +152,7 @@ async function recordKeyValue(backend) {
 }
 
 /** Uses a copy, because the recorded member must keep entries after its last snapshot. */
-async function recordBackup() {
+async function recordBackup(): Promise<void> {
   cpSync('raft-file', 'copy', { recursive: true })
   const transport = new MemoryNetwork().transport()
   const kv = await openKeyValue({
@@ -109,13 +167,14 @@ async function recordBackup() {
   rmSync('copy', { recursive: true })
 }
 
-async function recordPaxos() {
+async function recordPaxos(): Promise<void> {
   const network = new MemoryNetwork()
-  const open = (id) => {
-    const [directory, commands] = [`paxos-${id}`, []]
-    openLog(directory, { create: true }).close()
+  const open = (id: number) => {
+    const directory = `paxos-${id}`
+    const commands: unknown[] = []
+    openLog(directory, create).close()
     const machine = {
-      apply: (command) => commands.push(command),
+      apply: (command: unknown) => commands.push(command),
       save: () => [Buffer.from(JSON.stringify(commands))],
       load: () => Promise.reject(new Error('a new member has no snapshot')),
     }
@@ -128,7 +187,7 @@ async function recordPaxos() {
       transport: network.transport(),
     })
   }
-  const members = await Promise.all([1, 2].map(open))
+  const members = await Promise.all([open(1), open(2)])
   await members[0].propose('in-snapshot')
   await members[0].snapshot()
   await members[0].propose({ in: ['log', 1.5] })
@@ -136,23 +195,34 @@ async function recordPaxos() {
 }
 
 /** Gives each field a different value, so that a change of their order is noticed. */
-const numbered = (names) => Object.fromEntries(names.split(' ').map((name, at) => [name, at + 1]))
+function numbered<Name extends string>(...names: Name[]): Record<Name, number> {
+  return Object.fromEntries(names.map((name, at) => [name, at + 1])) as Record<Name, number>
+}
 
-function recordWire() {
+function recordWire(): void {
   const payload = Buffer.from('payload')
-  const samples = []
-  const add = (format, value, encode) =>
+  const samples: object[] = []
+  const add = <T>(format: string, value: T, encode: (value: T) => Uint8Array) =>
     samples.push({ format, value, hex: Buffer.from(encode(value)).toString('hex') })
   const hello = {
     cluster: 'c',
     address: 'a:1',
     processId: 'p',
-    ...numbered('from to snapshotBytes'),
+    ...numbered('from', 'to', 'snapshotBytes'),
   }
   add('hello', hello, encodeHandshake)
-  add('reply', { processId: 'p', received: 7 }, encodeHandshake)
+  add('reply', { processId: 'p', received: 7, rejection: undefined }, encodeHandshake)
   const report = {
-    ...numbered('storageId starts startTerm membershipIndex applied appliedTerm ping pong'),
+    ...numbered(
+      'storageId',
+      'starts',
+      'startTerm',
+      'membershipIndex',
+      'applied',
+      'appliedTerm',
+      'ping',
+      'pong',
+    ),
     ...reportVersions,
     protocol: 'paxos',
     clock: 'wall',
@@ -163,29 +233,35 @@ function recordWire() {
     startIndexes: [10],
     addresses: { 2: 'b:1' },
     clusterId: 'c',
+    founders: 'f',
+    proposedId: 'p',
     isAvailable: true,
     wantsReply: false,
     standing: 'voter',
-    record: numbered('storageId starts runId applied ackedTerm ackedIndex'),
-  }
+    record: numbered('storageId', 'starts', 'runId', 'applied', 'ackedTerm', 'ackedIndex'),
+  } as const
   add('report', report, encodePeerReport)
-  for (const kind of ['engine', 'proposal', 'report', 'transfer', 'snapshot', 'control', 'repair'])
+  for (const kind of ['engine', 'proposal', 'report', 'transfer', 'snapshot', 'control', 'repair'] as const)
     add('message', { kind, runId: 2 ** 40 + 1, body: payload }, encodeMessage)
-  const packet = numbered('configurationId senderEpoch receiverEpoch sequence acknowledged')
-  for (const kind of ['status', 'heartbeat', 'fragment', 'paxos', 'behind'])
+  const packet = numbered('configurationId', 'senderEpoch', 'receiverEpoch', 'sequence', 'acknowledged')
+  for (const kind of ['status', 'heartbeat', 'fragment', 'paxos', 'behind'] as const)
     add('packet', { kind, ...packet, payload }, (value) =>
       Buffer.concat(encodePacket({ ...value, chunks: [payload] })),
     )
-  const raft = { ...numbered('logTerm index commit rejectHint context'), term: 9, isRejected: true }
-  const entries = [{ index: 3, term: 8, kind: 'config', data: payload }]
+  const raft = {
+    ...numbered('logTerm', 'index', 'commit', 'rejectHint', 'context'),
+    term: 9,
+    isRejected: true,
+  }
+  const entries = [{ index: 3, term: 8, kind: 'config', data: payload }] as const
   const members = { voters: [1, 2], learners: [3] }
   for (const message of [
-    { type: raftMessageTypes.append, ...raft, entries },
+    { type: raftMessageTypes.append, ...raft, entries, members: undefined },
     { type: raftMessageTypes.snapshot, ...raft, entries: [], members },
-  ])
+  ] as const)
     add('raft', message, (value) => Buffer.concat(encodeRaftMessage(value)))
-  const position = { ...numbered('configurationId firstIndex decidedIndex term'), isLeader: true }
-  const ballot = numbered('configId n priority pid')
+  const position = { ...numbered('configurationId', 'firstIndex', 'decidedIndex', 'term'), isLeader: true }
+  const ballot = numbered('configId', 'n', 'priority', 'pid')
   for (const control of [
     { kind: 'position', position },
     { kind: 'fetch', from: 7, maxBytes: 1024 },
@@ -193,12 +269,23 @@ function recordWire() {
     { kind: 'wait' },
     { kind: 'snapshot', origin: { startIndex: 7, ballot } },
     { kind: 'campaign', term: 7 },
-  ])
+  ] as const)
     add('control', control, encodeControl)
   const header = numbered(
-    'time minVersion agreedVersion maxVersion member session ackedBelow sequence baseIndex',
+    'time',
+    'minVersion',
+    'agreedVersion',
+    'maxVersion',
+    'member',
+    'session',
+    'ackedBelow',
+    'sequence',
+    'baseIndex',
   )
-  const proposals = [{ payload }, { payload, key: '0123456789abcdef' }]
+  const proposals = [
+    { payload, key: undefined },
+    { payload, key: '0123456789abcdef' },
+  ]
   add('envelope', { ...header, isConfig: false, proposals }, (envelope) => {
     const bytes = encodeEnvelope(envelope)
     stampEnvelope(bytes, envelope)
@@ -208,28 +295,34 @@ function recordWire() {
 }
 
 const [name] = process.argv.slice(2)
-if (name === undefined) throw new Error('Usage: node test/package/formats/record.mjs NAME')
+if (name === undefined) throw new Error('Usage: npx tsx test/package/formats/record.ts VERSION')
 const root = mkdtempSync(join(tmpdir(), 'holdfast-formats-'))
 process.chdir(root)
 try {
   recordLog(openLog('log', { create: true, segmentBytes: 4096 }))
-  recordLog(openLmdbLog('lmdb-log', { create: true }))
-  recordTruncatedLog(openLmdbLog('truncated-lmdb-log', { create: true }))
+  recordLog(openLmdbLog('lmdb-log', create))
+  recordTruncatedLog(openLmdbLog('truncated-lmdb-log', create))
   recordEnvironment()
-  recordEntryKinds(RaftStorage.open('entry-kinds', { create: true }))
+  recordEntryKinds(RaftStorage.open('entry-kinds', create))
+  recordSharedJournal()
+  await recordSnapshots()
   await recordKeyValue('file')
   await recordKeyValue('lmdb')
   await recordBackup()
   await recordPaxos()
   recordWire()
-  const paths = readdirSync('.', { recursive: true }).filter((path) => !path.endsWith('lock.mdb'))
+  const paths = readdirSync('.', { recursive: true, encoding: 'utf8' }).filter(
+    (path) => !path.endsWith('lock.mdb'),
+  )
   const files = paths
     .sort()
-    .map((path) => [path, statSync(path).isFile() ? readFileSync(path, 'base64') : null])
+    .map((path) => [path.replaceAll(sep, '/'), statSync(path).isFile() ? readFileSync(path, 'base64') : null])
   // Never overwrite a fixture: it represents the data that a released version wrote.
   writeFileSync(join(import.meta.dirname, `fixtures/${name}.json.gz`), gzipSync(JSON.stringify(files)), {
     flag: 'wx',
   })
 } finally {
+  // Windows cannot delete the working directory.
+  process.chdir(tmpdir())
   rmSync(root, { recursive: true })
 }

@@ -3,6 +3,7 @@ import { createHash } from 'node:crypto'
 import type { Codec } from '../../base/codec/index.ts'
 import { freeBytesReader } from '../../base/files/index.ts'
 import {
+  ClosedError,
   type CloseEvent,
   CorruptionError,
   checkBoolean,
@@ -138,6 +139,8 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
   #owner: MachineOwner | undefined
   #opening: Promise<RecoveryInfo> | undefined
   #closing: Promise<void> | undefined
+  /** Counts the calls of `close` and `abort`, so that a reopen notices one that came while it waited. */
+  #closeCalls = 0
   /** Set from the time that a step of background collection is scheduled until it starts. */
   #cancelCollection: (() => void) | undefined
 
@@ -192,8 +195,10 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
    *
    * @throws {WriteFailedError | PoisonedError} If applied batches could not be made durable, now or in the
    *   background. A store whose {@link state} is `failed` has already thrown its error, and closes without one.
+   * @throws {ClosedError} If {@link abort} prevented the flush.
    */
   close(): Promise<void> {
+    this.#closeCalls += 1
     // As in a log, a call on a store that is already closed does not repeat the error.
     this.#closing ??= this.#close().finally(() => {
       this.#closing = Promise.resolve()
@@ -201,8 +206,12 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
     return this.#closing
   }
 
-  /** Closes the store immediately without writing anything, as SIGKILL would. Calls in progress reject. */
+  /**
+   * Closes the store immediately without writing anything, as SIGKILL would. Calls in progress reject, except a
+   * close that is already flushing. Such a close, or an open, keeps the directory locked until it settles.
+   */
   abort(): void {
+    this.#closeCalls += 1
     if (this.state === 'closed') return
     this.#closing ??= Promise.resolve()
     this.#lifecycle.isAborted = true
@@ -265,7 +274,7 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
     const { time = Date.now() } = options
     return await this.#mutex.run(() => {
       this.#lifecycle.assertServing('execute')
-      if (this.#backend.storeId !== '')
+      if (this.#isOwned)
         throw new IdentityMismatchError(
           `state machine "${this.name}"`,
           'it belongs to a replica. Propose the commands instead',
@@ -439,7 +448,7 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
 
   /** Whether a log may be purged through the applied position, even if no replica has opened the store now. */
   get #isOwned(): boolean {
-    return this.#owner !== undefined || this.#backend.storeId !== ''
+    return this.#backend.storeId !== ''
   }
 
   async #apply(commands: readonly BatchCommand[], through: StatePosition): Promise<readonly ApplyResult[]> {
@@ -476,8 +485,12 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
 
   /** Starts over with a new backend, so that nothing in memory survives a failure. */
   async #renew(): Promise<void> {
+    const [lifecycle, closeCalls] = [this.#lifecycle, this.#closeCalls]
     // Calls that were queued before an abort must not run on the new backend.
     await Promise.allSettled([this.#opening, this.#closing, this.#mutex.idle()])
+    if (this.#closeCalls !== closeCalls) throw new ClosedError('store', this.name, { operation: 'open' })
+    // An overlapping call may have started over or opened the store, and its backend holds the lock.
+    if (this.#lifecycle !== lifecycle || (this.state !== 'closed' && this.state !== 'created')) return
     this.#backend = this.#createBackend()
     this.#lifecycle = new Lifecycle(this.name)
     this.#writer = new StateWriter(this.#backend, this.#settings, this.#lifecycle, this.#watchers)
@@ -545,6 +558,7 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
     } catch (error) {
       if (!hasThrown) throw error
     }
+    if (this.#lifecycle.isAborted) throw this.#lifecycle.unavailableError('close')
   }
 
   get #eventContext(): Omit<CloseEvent, 'hasFailed'> {

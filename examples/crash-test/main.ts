@@ -1,6 +1,6 @@
 /** Runs random histories on the store and on a model of it, and compares the two after each step. */
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { SimulatedDisk } from 'holdfast/disk'
 import { FailpointError, failpoints } from 'holdfast/failpoints'
 import { FileStore } from './store.ts'

@@ -42,7 +42,7 @@ import {
 } from './store/options.ts'
 import { PinnedView } from './store/pinned-view.ts'
 import { checkLimit, readMany, readValue, scanState } from './store/reads.ts'
-import { openSource } from './store/restore-source.ts'
+import { openSource, SourceFailure } from './store/restore-source.ts'
 import { StateWriter } from './store/state-writer.ts'
 import { findExpired, StoredExpiries, visibleSize } from './store/stored-expiries.ts'
 import { type WatchEvent, Watchers, type WatchOptions } from './store/watchers.ts'
@@ -363,6 +363,7 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
    *   the state belongs to a replica and has applied a later index.
    * @throws {FormatVersionError} If the snapshot has another format version.
    * @throws {WriteFailedError} If `inDoubt` is set, the store fails, and either state may survive.
+   * @throws The error of `data`, such as that of a broken connection.
    */
   async restore(data: MachineSnapshot['data'], at: StatePosition): Promise<void> {
     const source = openSource(data)
@@ -371,11 +372,17 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
       this.#lifecycle.assertOpen('restore')
       checkPosition('at', at)
       const position = { index: at.index, term: at.term, time: at.time, revision: at.revision }
-      await this.#exclusive('restore', 'state_restore', async () => {
-        if (this.#isOwned) checkNotBackward(position, this.#backend.applied)
-        this.#writer.hitNeverInDoubt('state.install.build', 'install')
-        const chunks = whileValid(source, () => this.#lifecycle.assertOpen('restore'))
-        await this.#writer.replace(await buildState(this.#backend, chunks, position), 'install')
+      await this.#exclusive('restore', undefined, async () => {
+        try {
+          if (this.#isOwned) checkNotBackward(position, this.#backend.applied)
+          this.#writer.hitNeverInDoubt('state.install.build', 'install')
+          const chunks = whileValid(source, () => this.#lifecycle.assertOpen('restore'))
+          await this.#writer.replace(await buildState(this.#backend, chunks, position), 'install')
+        } catch (error) {
+          if (error instanceof SourceFailure) throw error.cause
+          this.#reportFailure('state_restore', error)
+          throw error
+        }
       })
     } catch (error) {
       source.release()

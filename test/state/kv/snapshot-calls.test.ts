@@ -1,5 +1,7 @@
 /** The ordinary uses of `snapshot` and `restore` are safe or refused, also around a close or an abort. */
+import { once } from 'node:events'
 import { readdirSync } from 'node:fs'
+import { type AddressInfo, connect, createServer } from 'node:net'
 import { PassThrough, Readable } from 'node:stream'
 import { buffer } from 'node:stream/consumers'
 import { describe, expect, test } from 'vitest'
@@ -61,6 +63,30 @@ describe.each(backends)('$name', (adapter) => {
     const source = new PassThrough().destroy(new Error('reset by the peer'))
     await expect(store.restore(source, position(9))).rejects.toThrow('reset by the peer')
     await earlier
+  })
+
+  test('a connection that breaks during a restore is no failure of the store', async () => {
+    const failures: unknown[] = []
+    const observer = { onFailure: (event: unknown) => void failures.push(event) }
+    await using store = await startStore(adapter, { observer }, fastDirectory())
+    await using server = createServer((socket) => socket.once('data', () => socket.resetAndDestroy()))
+    await once(server.listen(0, '127.0.0.1'), 'listening')
+    const socket = connect((server.address() as AddressInfo).port, '127.0.0.1')
+    socket.write('send a snapshot')
+    await expect(store.restore(socket, position(9))).rejects.toMatchObject({ code: 'ECONNRESET' })
+    expect([store.state, failures]).toEqual(['running', []])
+  })
+
+  test('close() cancels a stalled Web stream', async () => {
+    const store = await start()
+    const calls: string[] = []
+    const source = { pull: () => void calls.push('pull'), cancel: () => void calls.push('cancel') }
+    const outcome = store
+      .restore(new ReadableStream(source, { highWaterMark: 0 }), position(9))
+      .catch((error: unknown) => error)
+    await expect.poll(() => calls, { timeout: 30_000 }).toEqual(['pull'])
+    await store.close()
+    expect([await outcome, calls]).toEqual([expect.any(ClosedError), ['pull', 'cancel']])
   })
 
   test('a snapshot cannot be read after its release', async () => {

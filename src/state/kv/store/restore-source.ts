@@ -1,13 +1,20 @@
 /** The data of a restore, which the store can abandon while it waits for a stalled peer. */
 import type { Readable } from 'node:stream'
 import { isUint8Array } from 'node:util/types'
-import { invalidArgument } from '../../../base/index.ts'
+import { HoldfastError, invalidArgument } from '../../../base/index.ts'
 import type { MachineSnapshot } from '../../index.ts'
+
+/** Carries an error of the source as its `cause`, so that a broken connection is not taken for a failed write. */
+export class SourceFailure extends Error {}
 
 /** `release` fails the current and all later reads, and closes `data` without waiting for it. */
 export function openSource(data: MachineSnapshot['data']): AsyncIterable<Uint8Array> & { release(): void } {
   const stream: Partial<Readable> = Object(data)
-  const chunks = (stream[Symbol.asyncIterator] ?? Object(data)[Symbol.iterator])?.call(data)
+  // The iterator of a Web stream cannot cancel it during a stalled read.
+  const reader = data instanceof ReadableStream ? data.getReader() : undefined
+  const chunks = reader
+    ? { next: () => reader.read(), return: () => reader.cancel() }
+    : (stream[Symbol.asyncIterator] ?? Object(data)[Symbol.iterator])?.call(data)
   // The iterator of a Node stream reports an earlier error too, but listens only from the first read on.
   stream.on?.('error', () => undefined)
   const released = new AbortController()
@@ -24,7 +31,9 @@ export function openSource(data: MachineSnapshot['data']): AsyncIterable<Uint8Ar
     new Promise<IteratorResult<Uint8Array>>((resolve, reject) => {
       released.signal.throwIfAborted()
       released.signal.onabort = reject
-      read().then(resolve, reject)
+      read().then(resolve, (cause) =>
+        reject(cause instanceof HoldfastError ? cause : new SourceFailure('The source failed', { cause })),
+      )
     })
   // The iterator of a Node stream does not close it before the first read, nor during a stalled one.
   const close = async () => stream.destroy?.() ?? (await chunks?.return?.())

@@ -18,6 +18,7 @@ import {
   checkSynchronous,
   formatValue,
   InvalidArgumentError,
+  invalidArgument,
   isThenable,
   paxosEngineSites,
   WriteFailedError,
@@ -374,12 +375,7 @@ export class PaxosStorage<T, S = unknown> {
    * Applies `ops` in order as one crash-atomic write. Durable on return unless every operation is deferred.
    */
   writeAtomically(ops: readonly PaxosOp<T, S>[]): void {
-    if (!Array.isArray(ops)) {
-      throw new InvalidArgumentError(
-        'ops',
-        `Invalid ops ${formatValue(ops)}: expected an array of operations`,
-      )
-    }
+    if (!Array.isArray(ops)) throw this.#failBatch(invalidArgument('ops', 'an array of operations', ops))
     // Array.from turns holes into `undefined`, so that they are rejected instead of skipped.
     this.#write(paxosAtomicWriteName, Array.from(ops))
   }
@@ -506,13 +502,17 @@ export class PaxosStorage<T, S = unknown> {
     } catch (error) {
       if (batch?.hasWritten && error instanceof WriteFailedError && !error.inDoubt)
         error.message += '. The earlier writes of this batch are kept'
-      // The engine may swallow the error, or wrap it in one of its own.
-      if (batch !== undefined) {
-        batch.failure = { error }
-        this.#undeliveredFailure ??= batch.failure
-      }
-      throw error
+      throw this.#failBatch(error)
     }
+  }
+
+  /** Records and returns the error of a write, because the engine may swallow it, or wrap it in one of its own. */
+  #failBatch(error: unknown): unknown {
+    if (this.#batch !== undefined) {
+      this.#batch.failure ??= { error }
+      this.#undeliveredFailure ??= this.#batch.failure
+    }
+    return error
   }
 
   #prepare(operation: string, ops: readonly PaxosOp<T, S>[]): LogOp[] {

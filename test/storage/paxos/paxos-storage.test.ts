@@ -305,6 +305,18 @@ test('batch() stops at the first failed write and rejects with its error', async
   expect(storage.getSuffix(5)).toEqual(['f'])
 })
 
+test('batch() stops at a writeAtomically() without an array, even if the engine swallows the error', async () => {
+  const storage = storageWith()
+  const batched = storage.batch(() => {
+    expect(() => storage.writeAtomically({ kind: 'appendEntries', entries: ['f'] } as never)).toThrow(
+      'Invalid ops',
+    )
+    storage.appendEntry('g')
+  })
+  await expect(batched).rejects.toMatchObject({ argument: 'ops' })
+  expect(storage.getSuffix(5)).toEqual([])
+})
+
 test('batch() rejects with the error thrown by the callback', async () => {
   const storage = storageWith()
   const batched = storage.batch(() => storage.setPromise(round(1)))

@@ -64,14 +64,18 @@ export class SnapshotWriter extends Writable {
     })
     // Node only emits the error of a write after the end, although the snapshot then lacks that chunk.
     this.on('error', (error) => this.destroy(error))
+    const sources = this.#sources
+    function forget(this: Readable): void {
+      sources.delete(this.off('end', forget))
+    }
     this.on('pipe', (source) => {
       // A stream that has already been read, as in a retry, would look like an empty source.
       if (source.readableEnded && source.readableDidRead)
         this.#fail(this.#sourceError('has already been read'))
-      this.#sources.add(source.once('end', () => this.#sources.delete(source)))
+      sources.add(source.on('end', forget))
     })
     // Node also unpipes when this stream ends, which cuts the source off.
-    this.on('unpipe', (source) => this.writableEnded || source.destroyed || this.#sources.delete(source))
+    this.on('unpipe', (source) => this.writableEnded || source.destroyed || forget.call(source))
   }
 
   /** ID under which the snapshot will be published. */
@@ -94,7 +98,7 @@ export class SnapshotWriter extends Writable {
    * resolves. Idempotent.
    *
    * On failure the snapshot is not listed. If only the final directory flush failed, the rename is rolled
-   * back. The snapshot may then reappear after a power failure, but it will be complete.
+   * back. The snapshot may then reappear after a power failure or a concurrent close, but it will be complete.
    *
    * @throws {WriteFailedError} If a write or flush fails. Free space or replace the disk, then create a new
    *   snapshot.
@@ -193,8 +197,8 @@ export class SnapshotWriter extends Writable {
   #sourceError(problem: string): InvalidArgumentError {
     return new InvalidArgumentError(
       'source',
-      `Cannot finish snapshot ${this.id}: a source ${problem}. Create a new snapshot, and before finish(), await ` +
-        'pipeline(source, writer) or call end()',
+      `Cannot finish snapshot ${this.id}: a source ${problem}. Start again with a new snapshot and a new source, and ` +
+        'await pipeline(source, writer) before finish(). If you write in a loop, call end() before finish()',
     )
   }
 

@@ -121,3 +121,10 @@ test('finish() accepts a call from the first listener of the end, after backpres
   source.pipe(writer)
   expect(await finished).toMatchObject({ bytes: writer.writableHighWaterMark + 1 })
 })
+
+test('leaves no listener on a source that outlives it, such as a connection', async () => {
+  const writer = createFixture().store.create(first)
+  const source = (await pipeStalled(writer)).unpipe(writer)
+  await writer.finish()
+  expect(source.listenerCount('end')).toBe(0)
+})

@@ -309,8 +309,8 @@ export class Journal {
    * Takes over the files for which the records wait, and blocks until they are allocated and durable. A blocking
    * flush then has only the records left to write.
    *
-   * The commits that need these files are already visible and cannot be rejected, so a failure poisons the
-   * journal. The exception is a lack of file descriptors, after which the work remains pending.
+   * The commits that need these files may already be visible, and cannot be rejected then. So a failure poisons
+   * the journal. The exception is a lack of file descriptors, after which the work remains pending.
    *
    * @see `docs/design.md`, "How does a blocking write take over a background allocation?"
    */

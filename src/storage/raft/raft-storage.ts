@@ -85,7 +85,7 @@ export interface RaftStorageDeps {
 export interface DurableState {
   /** Returns the last applied entry whose effects would survive a power failure. */
   durableApplied(): LogId
-  /** Returns the membership at that entry. Required if it can change, because applied entries are not replayed. */
+  /** Returns the membership at that entry. Required if it can change, or if a snapshot records one. */
   membership?(): { readonly bytes: Uint8Array } | undefined
 }
 

@@ -60,7 +60,6 @@ export {
   resolveFailpoints,
   resolveProtocol,
   silentObserver,
-  withOpenErrors,
 } from '../base/index.ts'
 export { minRevisionJump } from '../state/index.ts'
 export { findLimitViolation } from '../state/kv/commands/apply.ts'

@@ -1,7 +1,7 @@
 /** Decides whether a node can start, and from what. Raft storage and the tools both follow this rule. */
 
-import { type LogId, ReplicaMismatchError, SnapshotError } from '../../base/index.ts'
-import { isUnusableSnapshotError, mayBeIntact } from './snapshot-errors.ts'
+import { type LogId, ReplicaMismatchError } from '../../base/index.ts'
+import { isNotFound, isUnusableSnapshotError, mayBeIntact } from './snapshot-errors.ts'
 import type { SnapshotInfo, UnusableSnapshot } from './snapshot-info.ts'
 import type { ReadSnapshotOptions, SnapshotStore } from './snapshot-store.ts'
 
@@ -165,7 +165,7 @@ export async function planVerifiedRecovery(
       return { plan, unusable: unusable.sort((a, b) => (a.id < b.id ? 1 : -1)) }
     } catch (error) {
       if (snapshot && isUnusableSnapshotError(error)) unusable.push({ id: snapshot.id, error })
-      else if (!(error instanceof SnapshotError && error.kind === 'notFound')) throw error
+      else if (!isNotFound(error)) throw error
       candidates = candidates.filter((candidate) => candidate !== snapshot)
     }
   }

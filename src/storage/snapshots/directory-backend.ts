@@ -27,7 +27,6 @@ import { LazyFlush } from './lazy-flush.ts'
 import type { SnapshotContext } from './snapshot-context.ts'
 import {
   foreignSnapshotError,
-  isAbsent,
   isDataLoss,
   snapshotNotFound,
   unusableSnapshotError,
@@ -162,7 +161,7 @@ export class DirectoryBackend {
 
   /** Windows reports a file that is deleted, but still open, as inaccessible. */
   #wasRemoved(id: string, error: unknown): boolean {
-    return isAbsent(error) || (hasCode(error, 'EPERM') && !this.ids().includes(id))
+    return hasCode(error, 'ENOENT') || (hasCode(error, 'EPERM') && !this.ids().includes(id))
   }
 
   #names(): string[] {

@@ -14,7 +14,6 @@ import {
   unlinkFile,
 } from '../../base/files/index.ts'
 import { hasCode } from '../../base/index.ts'
-import { isAbsent } from './snapshot-errors.ts'
 import { parseSnapshotId } from './snapshot-id.ts'
 
 export const dataName = 'data'
@@ -135,7 +134,7 @@ function unlinkIfPresent(path: Path): (() => Promise<void>) | undefined {
   try {
     return unlinkFile(path)
   } catch (error) {
-    if (isAbsent(error) || (hasCode(error, 'EPERM') && path.isDeleted())) return undefined
+    if (hasCode(error, 'ENOENT') || (hasCode(error, 'EPERM') && path.isDeleted())) return undefined
     throw error
   }
 }
@@ -147,7 +146,7 @@ function removeIfEmpty(path: Path): boolean {
     return true
   } catch (error) {
     if (hasCode(error, 'ENOTEMPTY', 'EEXIST')) return false
-    if (isAbsent(error)) return true
+    if (hasCode(error, 'ENOENT')) return true
     throw error
   }
 }

@@ -63,7 +63,3 @@ export function isNotFound(error: unknown): boolean {
 export function isDataLoss(error: unknown): boolean {
   return hasCode(error, 'EIO')
 }
-
-export function isAbsent(error: unknown): boolean {
-  return hasCode(error, 'ENOENT')
-}

@@ -1,4 +1,3 @@
-export { maxLogValueBytes } from './check-arguments.ts'
 export { buildOnLog, checkAssembly, EngineLog, stateDirectoryIn } from './engine-log.ts'
 export { openCorruptLog } from './journal-log/corrupt-log.ts'
 export { LostEntriesError } from './journal-log/entry-index.ts'

@@ -14,7 +14,6 @@ export type { EntryHeader, EntryKind } from './entry.ts'
 export {
   decodeEntryHeader,
   entryData,
-  entryOverheadBytes,
   isBareNoop,
   type RaftEntry,
 } from './entry.ts'

@@ -12,7 +12,6 @@ export { foreignSnapshotError } from './snapshot-errors.ts'
 export { createSnapshotId, parseSnapshotId } from './snapshot-id.ts'
 export {
   checkMeta,
-  maxMembershipBytes,
   type SnapshotInfo,
   type SnapshotMeta,
   type UnusableSnapshot,

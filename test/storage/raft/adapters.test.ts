@@ -5,7 +5,8 @@ import {
   LogGapError,
   UnavailableError,
 } from '../../../src/base/index.ts'
-import { asDEngineStorage, asEtcdRaftStorage, entryOverheadBytes } from '../../../src/storage/raft/index.ts'
+import { entryOverheadBytes } from '../../../src/storage/raft/entry.ts'
+import { asDEngineStorage, asEtcdRaftStorage } from '../../../src/storage/raft/index.ts'
 import { commands, MemoryNode, nodeWith, publish } from './fixtures.ts'
 
 describe('asEtcdRaftStorage()', () => {

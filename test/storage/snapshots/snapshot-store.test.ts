@@ -6,11 +6,8 @@ import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
 import { SimulatedDisk } from '../../../src/base/disk/index.ts'
 import { InvalidArgumentError, SnapshotError, WriteFailedError } from '../../../src/base/index.ts'
-import {
-  MemorySnapshotStore,
-  maxMembershipBytes,
-  SnapshotStore,
-} from '../../../src/storage/snapshots/index.ts'
+import { MemorySnapshotStore, SnapshotStore } from '../../../src/storage/snapshots/index.ts'
+import { maxMembershipBytes } from '../../../src/storage/snapshots/snapshot-info.ts'
 import { needs } from '../../support/needs.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
 import { errorOf } from '../../support/thrown-by.ts'

@@ -3,7 +3,6 @@ import { createHash } from 'node:crypto'
 import type { Codec } from '../../base/codec/index.ts'
 import { freeBytesReader } from '../../base/files/index.ts'
 import {
-  ClosedError,
   type CloseEvent,
   CorruptionError,
   checkBoolean,
@@ -107,7 +106,7 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
       if (typeof owner.storeId !== 'string' || owner.storeId === '')
         throw invalidArgument('owner.storeId', "the log's id", owner.storeId)
       if (this.#owner !== undefined && (this.state === 'closed' || this.state === 'created'))
-        await this.#renew()
+        await this.#renew(this.#closeCalls)
       this.#owner = owner
       await this.start()
       // Check again, because the caller may have opened the store already.
@@ -117,11 +116,12 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
     flush: () => this.#whenDurable('flush', () => undefined),
     close: () => this.close(),
     discard: async () => {
+      const closeCalls = this.#closeCalls
       await Promise.allSettled([this.#opening, this.#closing])
       const { name, directory } = this.#backend
       discardState({ name, directory, allowUnlocked: this.#settings.allowUnlocked })
       // `open` starts over by itself only if a replica has called it before.
-      if (this.#owner === undefined) await this.#renew()
+      if (this.#owner === undefined) await this.#renew(closeCalls)
     },
   }
   readonly #createBackend: () => StateBackend
@@ -363,7 +363,7 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
    *   the state belongs to a replica and has applied a later index.
    * @throws {FormatVersionError} If the snapshot has another format version.
    * @throws {WriteFailedError} If `inDoubt` is set, the store fails, and either state may survive.
-   * @throws The error of `data`, such as that of a broken connection.
+   * @throws Any error of `data` that is not Holdfast's own, such as that of a broken connection.
    */
   async restore(data: MachineSnapshot['data'], at: StatePosition): Promise<void> {
     const source = openSource(data)
@@ -490,14 +490,18 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
     }
   }
 
-  /** Starts over with a new backend, so that nothing in memory survives a failure. */
-  async #renew(): Promise<void> {
-    const [lifecycle, closeCalls] = [this.#lifecycle, this.#closeCalls]
+  /**
+   * Starts over with a new backend, so that nothing in memory survives a failure.
+   *
+   * @param closeCalls The count when the caller began. After any later close or abort, the store stays closed.
+   */
+  async #renew(closeCalls: number): Promise<void> {
+    const opening = this.#opening
     // Calls that were queued before an abort must not run on the new backend.
-    await Promise.allSettled([this.#opening, this.#closing, this.#mutex.idle()])
-    if (this.#closeCalls !== closeCalls) throw new ClosedError('store', this.name, { operation: 'open' })
-    // An overlapping call may have started over or opened the store, and its backend holds the lock.
-    if (this.#lifecycle !== lifecycle || (this.state !== 'closed' && this.state !== 'created')) return
+    await Promise.allSettled([opening, this.#closing, this.#mutex.idle()])
+    if (this.#closeCalls !== closeCalls) return
+    // An overlapping call may be opening the store, or have opened it. Its backend then holds the lock.
+    if (this.#opening !== opening || (this.state !== 'closed' && this.state !== 'created')) return
     this.#backend = this.#createBackend()
     this.#lifecycle = new Lifecycle(this.name)
     this.#writer = new StateWriter(this.#backend, this.#settings, this.#lifecycle, this.#watchers)
@@ -565,7 +569,7 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
     } catch (error) {
       if (!hasThrown) throw error
     }
-    if (this.#lifecycle.isAborted) throw this.#lifecycle.unavailableError('close')
+    if (this.#lifecycle.isAborted) throw this.#lifecycle.unavailableError('flush')
   }
 
   get #eventContext(): Omit<CloseEvent, 'hasFailed'> {

@@ -1,6 +1,6 @@
 /** Enumerates the ways in which calls that open, close and abort a store can overlap. */
 import { describe, expect, test } from 'vitest'
-import { ClosedError } from '../../../src/base/index.ts'
+import { ClosedError, LogLockedError } from '../../../src/base/index.ts'
 import type { KeyValueStore } from '../../../src/state/kv/index.ts'
 import { fastDirectory } from '../../support/temporary-directory.ts'
 import { backends } from './adapters.ts'
@@ -17,6 +17,20 @@ const sequences = names.flatMap((first) =>
 )
 
 describe.each(backends)('$name', (adapter) => {
+  test.for(names)('%s at each step of a discard', async (name) => {
+    for (let microtasks = 0; microtasks < 10; microtasks++) {
+      const directory = fastDirectory()
+      const store = adapter.create(directory)
+      const discarded = store.disk.discard?.().catch((error) => expect(error).toBeInstanceOf(LogLockedError))
+      for (let step = 0; step < microtasks; step++) await Promise.resolve()
+      await Promise.all([discarded, calls[name](store)])
+      expect(store.state).toBe(name === 'open' ? 'running' : 'closed')
+      await store.close()
+      await using next = adapter.create(directory)
+      await next.disk.open(owner)
+    }
+  })
+
   describe.each(['new', 'written', 'closed'])('a %s store', (start) => {
     test.for(sequences)('%s, %s and %s in one turn', async (sequence) => {
       const directory = fastDirectory()

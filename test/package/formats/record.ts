@@ -107,11 +107,13 @@ async function recordSnapshots(): Promise<void> {
   await recordSnapshot(RaftStorage.open('journal-with-snapshot', create))
 
   using journal = SharedJournal.open('shared-journal-with-snapshot', { create: true, segmentBytes: 16_384 })
-  // A number above 9 shows the base in which the ID has it.
+  // The other logs raise the number in the ID above 9, so that a change of its base is noticed.
   for (let other = 0; other < 10; other++) openSharedLog(journal, `other-${other}`, create).close()
   await recordSnapshot(RaftStorage.openShared(journal, 'group', create))
 
-  const log = openLmdbLog('lmdb-with-snapshot', create)
+  using environment = LmdbEnvironment.open('lmdb-with-snapshot', create)
+  for (let other = 0; other < 10; other++) openLmdbLogIn(environment, `other-${other}`, create).close()
+  const log = openLmdbLogIn(environment, 'log', create)
   await recordSnapshot(
     new RaftStorage({ log, snapshots: SnapshotStore.open('lmdb-with-snapshot/snapshots') }),
   )

@@ -376,6 +376,14 @@ describe('newer format versions', () => {
     expect(log.get(0)).toEqual(bytes('first'))
   })
 
+  test('refuses a marker without the ID of its environment', () => {
+    const directory = createLog()
+    const marker = Buffer.from('\0holdfast')
+    const payload = Buffer.concat([Uint8Array.of(0, 0, 0, 3)], 13)
+    tamper(directory, (root) => root.putSync(marker, Buffer.from(encodeFrame(marker, payload))))
+    expect(() => openLmdbLog(directory)).toThrow("the environment's marker is invalid")
+  })
+
   test('fails to open a newer data file', () => {
     const directory = createLog()
     const marker = Buffer.from('\0holdfast')

@@ -95,13 +95,19 @@ describe('the toolkit and the crash tests', () => {
     )
   })
 
+  test('run the complete programs, once they are copied as the guide says', () => {
+    const [, script = ''] = /^```sh\n(.*?)^```$/ms.exec(read('docs/README.md')) ?? []
+    expect(script).toContain('multi-raft/main.ts')
+    shell(project, script)
+  })
+
   test.for(
     documents
       .filter((page) => page.startsWith('docs/'))
       .flatMap((page) => snippets(page).map((code, at) => [page, at + 1, code] as const))
       .filter(([, , code]) => otherPackagesIn(code).length > 0),
   )('run example %s %i with the newest versions of its packages', ([page, , code]) => {
-    shell(project, `npm install ${otherPackagesIn(code).join(' ')}`)
+    shell(project, `npm install --ignore-scripts ${otherPackagesIn(code).join(' ')}`)
     expectDocumentedOutput(temporaryDirectory(project), page, code)
   })
 })

@@ -21,7 +21,9 @@ describe.each(backends)('$name', (adapter) => {
     for (let microtasks = 0; microtasks < 10; microtasks++) {
       const directory = fastDirectory()
       const store = adapter.create(directory)
-      const discarded = store.disk.discard?.().catch((error) => expect(error).toBeInstanceOf(LogLockedError))
+      const discarded = Promise.resolve(store.disk.discard?.()).catch((error) =>
+        expect(error).toBeInstanceOf(LogLockedError),
+      )
       for (let step = 0; step < microtasks; step++) await Promise.resolve()
       await Promise.all([discarded, calls[name](store)])
       expect(store.state).toBe(name === 'open' ? 'running' : 'closed')

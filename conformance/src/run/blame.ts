@@ -80,8 +80,7 @@ export class Blame {
     const symptom = identifySymptom(trial.violation as Violation)
     const occursFresh = this.#occursFresh.get(symptom)
     if (occursFresh || !this.#reusesProcesses()) return this.#asErratic(trial)
-    // The failing history may have replaced what the process had cached, so that it passes a second time.
-    const failsReused = (await alwaysFails(run)) || (await alwaysFails(async () => trial.recheckReused?.()))
+    const failsReused = (await alwaysFails(run)) || (await recoveryNeedsReuse(trial))
     // Fresh processes are slow, so they run again for a symptom only if they can decide its cause.
     if (failsReused || occursFresh === undefined) {
       const passes = await passesFresh(run)
@@ -136,6 +135,15 @@ const passesFresh = (run: Repeat): Promise<boolean> =>
 
 const alwaysFails = (run: Repeat): Promise<boolean> =>
   isAlways(run, ({ violation }) => violation !== undefined)
+
+/**
+ * The failing history may have replaced what the process had cached, so that it passes a second time. This check
+ * repeats the earlier recoveries too. The same files must pass in a fresh process, or else a race has spoiled them.
+ */
+async function recoveryNeedsReuse({ recheck, recheckReused }: Trial): Promise<boolean> {
+  if (recheck === undefined || recheckReused === undefined) return false
+  return (await alwaysFails(recheckReused)) && (await passesFresh(recheck))
+}
 
 async function isAlways(run: Repeat, isExpected: (verdict: Verdict) => boolean): Promise<boolean> {
   for (let at = 0; at < reuseRuns; at++) {

@@ -138,7 +138,8 @@ const alwaysFails = (run: Repeat): Promise<boolean> =>
 
 /**
  * The failing history may have replaced what the process had cached, so that it passes a second time. This check
- * repeats the earlier recoveries too. The same files must pass in a fresh process, or else a race has spoiled them.
+ * repeats the earlier recoveries too. The same files must pass in a fresh process. Otherwise they were
+ * written wrongly, which a race explains as well as a cache does.
  */
 async function recoveryNeedsReuse({ recheck, recheckReused }: Trial): Promise<boolean> {
   if (recheck === undefined || recheckReused === undefined) return false

@@ -83,6 +83,8 @@ export class SegmentAllocator {
   #awaitedSequence = 0
   #next: NextFile | undefined
   #filling: { readonly path: Path; readonly bytes: number; readonly done: Promise<void> } | undefined
+  /** Whether {@link #filling} has failed. That field stays set until the fill's promise settles. */
+  #hasFillFailed = false
   /** The background flush of the directory. There is at most one, because each keeps a descriptor until a later tick. */
   #nameFlush: Promise<void> | undefined
   /** The outcome of the last allocation, which reveals limits that `statfs` does not show. */
@@ -168,7 +170,8 @@ export class SegmentAllocator {
   prepareExactly(bytes: number): boolean {
     if (this.#filling === undefined && this.#nextOrRecycledBytes() !== bytes)
       this.#fill(bytes, true).catch((error) => this.#report('allocate', error))
-    return !this.hasFailedToAllocate
+    // A blocking allocation may have succeeded since the fill failed, and taken the last inode.
+    return !this.hasFailedToAllocate && !this.#hasFillFailed
   }
 
   /** Returns whether `bytes` can be allocated with room to spare, and the reserve is complete. */
@@ -375,6 +378,7 @@ export class SegmentAllocator {
     const path = temporaryPath(this.#options.directory)
     const filled = this.#fillAndInstall(path, bytes, replaces).finally(() => {
       this.#filling = undefined
+      this.#hasFillFailed = false
     })
     this.#filling = { path, bytes, done: filled.catch(() => undefined) }
     return filled
@@ -394,6 +398,7 @@ export class SegmentAllocator {
       else path.unlink()
     } catch (error) {
       this.#lastAllocation = 'failed'
+      this.#hasFillFailed = true
       // The caller gets the first error, and the next open deletes a file that remains.
       bestEffort(() => path.unlink())
       throw error

@@ -2,7 +2,13 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import type { SimulatedDisk } from '../../../src/api/disk.ts'
-import { type LogOp, openLog, openSharedLog, SharedJournal } from '../../../src/api/holdfast.ts'
+import {
+  type LogOp,
+  openLog,
+  openSharedLog,
+  SharedJournal,
+  WriteFailedError,
+} from '../../../src/api/holdfast.ts'
 import { modelDisk } from '../../support/model-disk.ts'
 import { assertReaching, propertyParameters } from '../../support/property-parameters.ts'
 
@@ -29,8 +35,49 @@ const step = fc.record({
   spareInodes: fc.constantFrom(0, 0, 0, 1, 2),
 })
 
+type Step = typeof step extends fc.Arbitrary<infer T> ? T : never
+type Open = (typeof journals)[keyof typeof journals]
+
+/** The open spends the last inode on a segment, which is too small for the keys and the last append together. */
+const outgrownSegment: Step[] = [
+  { kind: 'compact', method: 'write', reopens: false, spareInodes: 0 },
+  { kind: 'keys', method: 'write', reopens: false, spareInodes: 0 },
+  { kind: 'append', method: 'write', reopens: false, spareInodes: 0 },
+  { kind: 'keys', method: 'write', reopens: false, spareInodes: 0 },
+  { kind: 'append', method: 'write', reopens: true, spareInodes: 1 },
+]
+
+/** A shared journal fails to create a segment for the last append, frees an inode, and retries in the same call. */
+const retriedAppend: Step[] = [
+  { kind: 'keys', method: 'write', reopens: false, spareInodes: 0 },
+  { kind: 'append', method: 'write', reopens: false, spareInodes: 0 },
+  { kind: 'keys', method: 'write', reopens: false, spareInodes: 0 },
+  { kind: 'append', method: 'write', reopens: false, spareInodes: 2 },
+  { kind: 'append', method: 'write', reopens: false, spareInodes: 0 },
+  { kind: 'compact', method: 'write', reopens: false, spareInodes: 0 },
+  { kind: 'largeAppend', method: 'write', reopens: false, spareInodes: 1 },
+]
+
+const examples = [outgrownSegment, retriedAppend].map((steps): [number, Step[]] => [0, steps])
+
+/**
+ * A write may fail in doubt only if the segment that was being filled is too small for it. See "Full disks" in
+ * docs/appendix/limits.md. So on a copy of the disk that has inodes, the write must enlarge that segment.
+ */
+async function expectLargerSegment(open: Open, disk: SimulatedDisk, ops: LogOp[]): Promise<void> {
+  const copy = disk.crash({ unsynced: 'lost' })
+  const names = copy.readdirSync('/store').map(({ name }) => name)
+  const segments = names.filter((name) => name.startsWith('segment-')).sort()
+  const segmentBytes = () => copy.statSync(`/store/${segments.at(-1)}`)?.size ?? 0
+  const filledBytes = segmentBytes()
+  const store = open(copy)
+  await store.log.write(ops)
+  expect(segmentBytes()).toBeGreaterThan(filledBytes)
+  store.close()
+}
+
 test.each(Object.entries(journals))('without inodes, %s rejects writes, and still votes', async (_, open) => {
-  const unreached = new Set(['append', 'largeAppend', 'largeValue', 'keys'])
+  const unreached = new Set(['append', 'largeAppend', 'largeValue', 'keys', 'in doubt'])
   const history = fc.noBias(fc.array(step, { maxLength: 30, size: 'max' }))
   const property = fc.asyncProperty(fc.nat(), history, async (seed, steps) => {
     const disk = modelDisk({ seed })
@@ -49,9 +96,10 @@ test.each(Object.entries(journals))('without inodes, %s rejects writes, and stil
       await disk.idle()
       maxNames = spareInodes && names().length + spareInodes
       if (reopens) store = open(disk)
-      // See "Full disks" in docs/appendix/limits.md: this append must not meet the allocation of a smaller segment.
-      if (kind === 'largeAppend') await disk.idle()
       const { log } = store
+      const acknowledged = log.nextIndex
+      const isFilling = names().some((name) => name.startsWith('/store/new-'))
+      const mayBeInDoubt = isFilling && method === 'write' && kind !== 'vote' && kind !== 'compact'
       const ops: Record<typeof kind, LogOp[]> = {
         append: [{ kind: 'append', entries: [Buffer.alloc(40_000)] }],
         largeAppend: [{ kind: 'append', entries: [Buffer.alloc(100_000)] }],
@@ -64,10 +112,18 @@ test.each(Object.entries(journals))('without inodes, %s rejects writes, and stil
       try {
         await log[method](ops[kind])
       } catch (error) {
-        expect(error).toMatchObject({ reason: 'no_space', inDoubt: false })
-        unreached.delete(kind)
+        const inDoubt = mayBeInDoubt && error instanceof WriteFailedError && error.inDoubt
+        expect(error).toMatchObject({ reason: 'no_space', inDoubt })
+        unreached.delete(inDoubt ? 'in doubt' : kind)
+        if (inDoubt) {
+          store.close()
+          await disk.idle()
+          await expectLargerSegment(open, disk, ops[kind])
+          store = open(disk)
+          expect(store.log.nextIndex).toBe(acknowledged)
+        }
       }
-      await log.write([set('vote', 200), { kind: 'trim', upTo: 0 }])
+      await store.log.write([set('vote', 200), { kind: 'trim', upTo: 0 }])
     }
     const recovered = open(disk.crash({ unsynced: 'lost' }))
     expect(recovered.log.nextIndex).toBe(store.log.nextIndex)
@@ -75,5 +131,5 @@ test.each(Object.entries(journals))('without inodes, %s rejects writes, and stil
     recovered.close()
     store.close()
   })
-  await assertReaching(property, propertyParameters(10), () => [...unreached])
+  await assertReaching(property, propertyParameters(10, examples), () => [...unreached])
 })

@@ -175,6 +175,12 @@ export const plantedBugs: ModelBugs = {
     'allocator.prepareExactly(fileBytes)',
     'true',
   ],
+  'a failed fill counts as a coming segment': [
+    ['inodes', 'without inodes'],
+    'src/storage/journal/segment-allocator.ts',
+    ' && !this.#hasFillFailed',
+    '',
+  ],
   'a segment is sealed during its write': [
     ['overlaps', 'a log loses nothing when a call overtakes new segments'],
     'src/storage/journal/journal.ts',

@@ -165,7 +165,7 @@ export class SegmentAllocator {
 
   /**
    * Starts to allocate a next file of exactly `bytes`, unless it exists or another file is being filled. Returns
-   * false if the last allocation has failed, as this one does at once on a disk without inodes.
+   * false if the last allocation or the current fill has failed, as a fill does at once on a disk without inodes.
    */
   prepareExactly(bytes: number): boolean {
     if (this.#filling === undefined && this.#nextOrRecycledBytes() !== bytes)

@@ -1,5 +1,5 @@
 /** Simulates SIGKILL by copying the files at each failpoint, and checks that every copy recovers. */
-import { copyFileSync, mkdirSync, readdirSync, rmSync } from 'node:fs'
+import { copyFileSync, mkdirSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
@@ -7,7 +7,7 @@ import { builtInSites } from '../../../../failpoints/index.ts'
 import type { Command } from '../../../../src/state/kv/commands/command.ts'
 import type { FilesBackend } from '../../../../src/state/kv/file-state/files-backend.ts'
 import { propertyParameters } from '../../../support/property-parameters.ts'
-import { fastDirectory } from '../../../support/temporary-directory.ts'
+import { fastDirectory, removeDirectory } from '../../../support/temporary-directory.ts'
 import { applyCommands, bytes, openBackend, put, serializeState } from './fixtures.ts'
 
 const fileStateSites = builtInSites.filter(({ name }) => name.startsWith('state.files.'))
@@ -129,7 +129,7 @@ async function check(steps: readonly Step[]): Promise<Set<string>> {
     }
     return new Set(copies.map(({ site }) => site))
   } finally {
-    rmSync(home, { recursive: true })
+    removeDirectory(home)
   }
 }
 

@@ -1,6 +1,7 @@
 /** Checks the events and violations that a `Run` reports. */
-import { expect, test } from 'vitest'
-import type { Event } from '../../conformance/src/core/oracle.ts'
+import { setImmediate } from 'node:timers/promises'
+import { describe, expect, test } from 'vitest'
+import type { Action, Event } from '../../conformance/src/core/oracle.ts'
 import { choiceForFault, Run, replayScript } from '../../conformance/src/core/run.ts'
 import { type AnySubject, PendingResult } from '../../conformance/src/core/subject.ts'
 
@@ -30,27 +31,78 @@ test('emits no event for a write that settles during the final close', async () 
   expect(events).toEqual(['opened', 'started', 'ended'])
 })
 
-test.each([
-  ['accepts a failed call after a fault in background work', 2, undefined],
-  ['reports a failed call when no fault was injected', 0, 'wrong-result'],
-])('%s', async (_, fault, rule) => {
+describe('a fault in background work', () => {
+  const fail = (): never => {
+    throw new Error('The background flush failed')
+  }
+  const refuse = (): never => {
+    throw new RangeError('The argument is out of range')
+  }
+  /** What a call does. The model predicts the refusals, but not the failures. */
+  const outcomes = {
+    returns: () => undefined,
+    'returns later': () => new PendingResult(setImmediate()),
+    refuses: refuse,
+    'refuses later': () => new PendingResult(setImmediate().then(refuse)),
+    fails: fail,
+    'fails later': () => new PendingResult(setImmediate().then(fail)),
+  }
+  type Outcome = keyof typeof outcomes
+
   const subject: AnySubject = {
     initial: 0,
-    next: () => 'write',
-    apply: (state) => ({ state, result: { returned: undefined }, isDurable: false }),
+    next: () => 'returns',
+    apply: (state, call) => ({
+      state,
+      result: (call as Outcome).startsWith('refuses') ? { threw: 'RangeError' } : { returned: undefined },
+      isDurable: false,
+    }),
     observe: () => ({}),
-    open(_directory, failpoints) {
-      let calls = 0
-      const perform = () => {
-        if (calls++ === 1) throw new Error('The store is poisoned')
+    open: (_directory, failpoints) => ({
+      perform(call) {
         failpoints.hit('flush')
-      }
-      const nothing = () => undefined
-      return { perform, observe: () => ({}), close: nothing, simulateCrash: nothing }
-    },
+        return outcomes[call as Outcome]()
+      },
+      observe: () => ({}),
+      close: () => undefined,
+      simulateCrash: () => undefined,
+    }),
   }
-  const { violation } = await new Run(subject, '').execute(replayScript(subject, [[fault], []]))
-  expect(violation?.rule).toBe(rule)
+
+  /** Injects `fault` into the first step, and returns the rule that the history violates. */
+  async function violatedRule(steps: readonly (Outcome | 'wait')[], fault = choiceForFault(1, 'fails')) {
+    const actions = [...steps, 'wait'].map((step, at): Action => {
+      const choices = at === 0 ? [fault] : []
+      return step === 'wait'
+        ? { kind: 'wait', call: undefined, choices }
+        : { kind: 'call', call: step, choices }
+    })
+    const { violation } = await new Run(subject, '').execute((_, at) => actions[at])
+    return violation?.rule
+  }
+
+  describe.each(['fails', 'fails later'] as const)('and a call that %s', (failure) => {
+    test.each(['returns', 'returns later', 'refuses', 'refuses later'] as const)(
+      'are accepted after a call that %s',
+      async (outcome) => {
+        expect(await violatedRule([outcome, failure])).toBeUndefined()
+        expect(await violatedRule(['returns', outcome, 'wait', failure])).toBeUndefined()
+      },
+    )
+
+    test('are accepted with a pending write that fails too', async () => {
+      expect(await violatedRule(['returns', 'fails later', failure])).toBeUndefined()
+    })
+
+    test('do not excuse a later failure', async () => {
+      expect(await violatedRule([failure, 'fails'])).toBe('wrong-result')
+      expect(await violatedRule(['returns', failure, 'wait', 'fails'])).toBe('wrong-result')
+    })
+  })
+
+  test('excuses nothing unless it was injected', async () => {
+    expect(await violatedRule(['returns', 'fails'], 0)).toBe('wrong-result')
+  })
 })
 
 test.each([

@@ -144,6 +144,8 @@ export class Oracle {
   violation: Violation | undefined
   /** The number of writes that the store has acknowledged as durable. */
   acknowledged = 0
+  /** The number of calls and pending writes whose result differed from the model's, as after a fault. */
+  unexpectedResults = 0
 
   /** @param start The initial model state, assumed to be durable. */
   constructor(subject: AnySubject, start: unknown = subject.initial) {
@@ -172,6 +174,7 @@ export class Oracle {
     copy.eventCount = this.eventCount
     copy.state = this.state
     copy.acknowledged = this.acknowledged
+    copy.unexpectedResults = this.unexpectedResults
     copy.violation = this.violation
     return copy
   }
@@ -313,6 +316,7 @@ export class Oracle {
     if (!('isPending' in result)) this.#forgetTransition(at)
     const before = this.state
     const isExpected = 'isPending' in result || isSameResult(transition.result, result)
+    if (!isExpected) this.unexpectedResults += 1
     if (isExpected) this.#advance(call, 'isPending' in result)
     else if (!isFaulted || 'returned' in result)
       this.#reportWrongResult('call', 'the call', result, transition.result)
@@ -357,6 +361,7 @@ export class Oracle {
     if (!isSameResult(transition.result, result)) {
       if (!isFaulted || 'returned' in result)
         this.#reportWrongResult('write', `the write of step ${at + 1}`, result, transition.result)
+      this.unexpectedResults += 1
       this.#mayRollBack = true
     } else if (transition.isDurable) {
       this.acknowledged += 1

@@ -150,6 +150,8 @@ export class Run {
   #isFaulted = false
   /** Whether an injected fault has yet to surface. A fault in background work only fails a later call. */
   #hasLatentFault = false
+  /** The oracle's count of unexpected results when the latest fault was injected. */
+  #unexpectedBeforeFault = 0
   /** The error from the last failed observation. */
   #readError: ReadError = { name: '' }
   /** Whether a failpoint simulated a crash. Later results from that store instance are ignored. */
@@ -232,7 +234,10 @@ export class Run {
         isFaulted: this.#isFaulted,
         ...(observation ?? { readError: this.#readError, closesNext }),
       })
-    this.#hasLatentFault = this.#isFaulted && 'returned' in result && observation !== undefined
+    // An error that the model predicts is not the fault's, and a write that is still pending may fail too.
+    const hasSurfaced =
+      this.#oracle.unexpectedResults > this.#unexpectedBeforeFault && this.#pending.size === 0
+    this.#hasLatentFault = this.#isFaulted && !hasSurfaced && observation !== undefined
     if (observation !== undefined || this.#oracle.violation !== undefined) return
     await (closesNext ? this.#reopenAfterError() : this.#crash())
   }
@@ -312,6 +317,7 @@ export class Run {
     this.#hits += 1
     if (Math.ceil(this.#fault / faults.length) !== this.#hits) return undefined
     this.#isFaulted = true
+    this.#unexpectedBeforeFault = this.#oracle.unexpectedResults
     const fault = faults[(this.#fault - 1) % faults.length]
     this.#emit({ kind: 'faulted', text: `${site} ${fault}` })
     // Every hit gets both errors, so each is followed once by a crash and once by a close.

@@ -4,7 +4,7 @@ import lmdbStateMachine from '../../../conformance/src/holdfast/stores/lmdb-stat
 import sharedLog from '../../../conformance/src/holdfast/stores/shared-log.ts'
 import { testOnRealFiles, testOnSimulatedDisk } from './match-model.ts'
 import { snapshotSubject } from './snapshot-subject.ts'
-import { lmdbStateHistories } from './stored-histories.ts'
+import { fileStateFailpointHistories, lmdbStateHistories } from './stored-histories.ts'
 
 testOnSimulatedDisk({ name: 'shared Raft storage', subject: sharedLog.subjects.raft })
 testOnSimulatedDisk({ name: 'shared Paxos storage', subject: sharedLog.subjects.paxos })
@@ -15,4 +15,4 @@ testOnSimulatedDisk({
 })
 testOnRealFiles('LMDB Raft storage', lmdbLog.subjects.raft)
 testOnRealFiles('LMDB state machine', lmdbStateMachine.subjects['state-machine'], lmdbStateHistories)
-testOnRealFiles('file state machine', fileStateMachine.subjects['state-machine'])
+testOnRealFiles('file state machine', fileStateMachine.subjects['state-machine'], fileStateFailpointHistories)

@@ -255,3 +255,22 @@ export const lmdbStateHistories: Readonly<Record<string, readonly Action[]>> = {
     { kind: 'reopen', call: undefined, choices: [choiceForFault(1, 'fails')] },
   ],
 }
+
+const applyPut = (index: number, value: string, ...choices: number[]): Action => ({
+  kind: 'call',
+  call: {
+    kind: 'apply',
+    entries: [{ index, term: 1, command: { kind: 'put', key: 'a', value } }],
+    report: true,
+  },
+  choices,
+})
+
+export const fileStateFailpointHistories: Readonly<Record<string, readonly Action[]>> = {
+  'a batch is refused between a failed background flush and the close': [
+    applyPut(1, 'v1.0:150000'),
+    applyPut(2, 'v2.0:16', choiceForFault(3, 'fails')),
+    applyPut(2, 'v3.0:16'),
+    { kind: 'reopen', call: undefined, choices: [] },
+  ],
+}

@@ -90,13 +90,10 @@ describe('a fault in background work', () => {
       },
     )
 
-    test('are accepted with a pending write that fails too', async () => {
-      expect(await violatedRule(['returns', 'fails later', failure])).toBeUndefined()
-    })
-
     test('do not excuse a later failure', async () => {
       expect(await violatedRule([failure, 'fails'])).toBe('wrong-result')
       expect(await violatedRule(['returns', failure, 'wait', 'fails'])).toBe('wrong-result')
+      expect(await violatedRule(['returns', 'returns later', failure, 'fails'])).toBe('wrong-result')
     })
   })
 

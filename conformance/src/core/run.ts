@@ -222,7 +222,8 @@ export class Run {
 
   async #end(result: CallResult): Promise<void> {
     // Writes queued after a fault fail too. Await them so that their failures are attributed to this step.
-    if (this.#fault > 0 || this.#options.awaitsWrites) await Promise.all(this.#pending)
+    if (this.#fault > 0 || this.#hasLatentFault || this.#options.awaitsWrites)
+      await Promise.all(this.#pending)
     if (this.#options.readsRarely && !('threw' in result) && !this.#hasFailedWrite)
       return this.#emit({ kind: 'ended', result, isFaulted: this.#isFaulted, isUnobserved: true })
     const observation = this.#hasCrashed ? undefined : await this.#observe()
@@ -234,9 +235,8 @@ export class Run {
         isFaulted: this.#isFaulted,
         ...(observation ?? { readError: this.#readError, closesNext }),
       })
-    // An error that the model predicts is not the fault's, and a write that is still pending may fail too.
-    const hasSurfaced =
-      this.#oracle.unexpectedResults > this.#unexpectedBeforeFault && this.#pending.size === 0
+    // An error that the model predicts is not the fault's.
+    const hasSurfaced = this.#oracle.unexpectedResults > this.#unexpectedBeforeFault
     this.#hasLatentFault = this.#isFaulted && !hasSurfaced && observation !== undefined
     if (observation !== undefined || this.#oracle.violation !== undefined) return
     await (closesNext ? this.#reopenAfterError() : this.#crash())

@@ -17,6 +17,9 @@ test.for(blatantBugs)('each of ten seeds finds $name', async (bug) => {
     )
 })
 
+const writtenTwice =
+  /applied (\S+) twice.*(node \d) writes [^\n]*index[^\n]*\1.*\2 writes [^\n]*index[^\n]*\1/s
+
 /** The events that give a bug away, whatever the seed. */
 const causes: Record<string, RegExp> = {
   'Raft: own last index acknowledged': /sends .*'appended'.*the removal of/s,
@@ -33,8 +36,7 @@ const causes: Record<string, RegExp> = {
   'Raft: index reused after a failed write of the leader': /is asked to propose.*fails to write: ENOSPC/s,
   'Paxos: longer stale tail kept in a new round':
     /could leave (node \d).*\1 writes [^\n]*as its accepted round/s,
-  'Paxos: repeated accept appended again':
-    /applied (\S+) twice.*(node \d) writes [^\n]*index[^\n]*\1.*\2 writes [^\n]*index[^\n]*\1/s,
+  'Paxos: repeated accept appended again': writtenTwice,
   'Paxos: swallowed error': /fails to write.*sends/s,
   'Paxos: accept compared with the accepted round': /receives .*'accept'.*is already in ballot/,
   'Paxos: accepted round not loaded': /starts with .*sends .*'promise'/s,
@@ -67,6 +69,16 @@ test.for([...subtleBugs, ...timingBugs])(
     await annotate(`From seed ${first}: ${failures[0]}\n${story}`)
   },
 )
+
+// In about one failure in seven, the node that applies the command twice has only copied another node's log.
+test('shows where a command was written twice, whichever node applies it', async () => {
+  const bug = subtleBugs.find(({ name }) => name === 'Paxos: repeated accept appended again')
+  expect.hasAssertions()
+  for (let seed = first; seed < first + 40; seed++)
+    await bug?.simulate({ seed, seeds: 1, shrink: false }).catch(({ message }) => {
+      if (bug.violation.test(message)) expect(message).toMatch(writtenTwice)
+    })
+})
 
 // About one seed in five finds it. The bound is far below that, so that no range of seeds misses it by chance.
 test('several of a hundred seeds find a reused read context', async () => {

@@ -140,13 +140,17 @@ function rivalThread(events: Events, id: number, index: number): Thread {
   return [writesAt(own, index).at(-1), input, promotion]
 }
 
-/** The write that first put `command` into a log twice, preferably that of node `id`. */
+/** How `command` first came to be in any log twice, and in that of node `id`, which may only be a copy. */
 function repetitionThread(events: Events, id: number, command: string): Thread {
-  const repeats = all(events, 'write').filter(
-    ({ after }) => after.entries.filter((entry) => entry?.commands.includes(command)).length > 1,
-  )
-  const first = repeats.find((write) => write.id === id) ?? repeats[0]
-  return [first && causeOf(events, first), first]
+  const copiesIn = ({ entries }: StoreImage): number =>
+    entries.filter((entry) => entry?.commands.includes(command)).length
+  const writes = all(events, 'write').filter(({ before, after }) => copiesIn(after) > copiesIn(before))
+  const repeats = writes.filter(({ after }) => copiesIn(after) > 1)
+  return [repeats[0], repeats.find((write) => write.id === id)].flatMap((repeat) => {
+    if (repeat === undefined) return []
+    const original = writes.findLast((write) => write.id === repeat.id && write.at < repeat.at)
+    return [original, causeOf(events, repeat), repeat]
+  })
 }
 
 /** Who first took `command` for committed, who had it then, and what each peer had told the leader. */

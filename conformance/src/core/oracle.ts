@@ -100,6 +100,8 @@ interface InFlight {
   readonly at: number
   readonly transition: Transition<unknown>
   readonly durableParts: readonly number[]
+  /** Whether the call's pending write has become durable, although its step has not ended yet. */
+  readonly isAcknowledged: boolean
   /**
    * Returns the states that a crash or failure of this call may leave, ending with the fully applied one.
    * Computed lazily because there can be thousands.
@@ -261,8 +263,9 @@ export class Oracle {
     if (!this.#hasDoubt()) return []
     const calls = [...this.#sinceFailure]
     if (this.#inFlight?.call !== undefined) {
-      const { at, call, durableParts } = this.#inFlight
-      calls.push({ at, call, before: this.state, outcome: 'unknown', durableParts })
+      const { at, call, durableParts, isAcknowledged } = this.#inFlight
+      const outcome = isAcknowledged ? 'durable' : 'unknown'
+      calls.push({ at, call, before: this.state, outcome, durableParts })
     }
     const recovered = isPowerFailure ? this.#unsyncedRecovery?.() : undefined
     const starts = recovered ?? calls.slice(0, 1).map(({ before }) => before)
@@ -284,6 +287,7 @@ export class Oracle {
       transition,
       call: action.call,
       durableParts: [],
+      isAcknowledged: false,
       outcomes: () => (outcomes ??= [...partialStates(), transition.state].map((state) => ({ state, at }))),
     }
     this.#transitions = new Map([...this.#transitions, [at, transition]])
@@ -325,7 +329,7 @@ export class Oracle {
       !isExpected &&
       (!('inDoubt' in result) || result.inDoubt !== false || observation.observed === undefined)
     if (call.call !== undefined && (isInDoubt || (isExpected && this.#hasDoubt()))) {
-      const isDurable = transition.isDurable && !('isPending' in result)
+      const isDurable = 'isPending' in result ? call.isAcknowledged : transition.isDurable
       const outcome = isInDoubt ? 'unknown' : isDurable ? 'durable' : 'deferred'
       this.#sinceFailure = [...this.#sinceFailure, { at, call: call.call, before, outcome, durableParts }]
     }
@@ -367,11 +371,14 @@ export class Oracle {
       this.acknowledged += 1
       this.#sinceFailure = this.#sinceFailure.map((past) => (past.at <= at ? asDurable(past) : past))
       // This write is durable, so earlier states are no longer valid after recovery.
-      const last = this.#recoverable.findLastIndex((candidate) => candidate.at <= at)
-      this.#recoverable =
-        this.#inFlight?.at === at
-          ? [{ state: transition.state, at }]
-          : this.#recoverable.slice(Math.max(0, last))
+      if (this.#inFlight?.at === at) {
+        const outcomes = [{ state: transition.state, at }]
+        this.#inFlight = { ...this.#inFlight, isAcknowledged: true, outcomes: () => outcomes }
+        this.#recoverable = outcomes
+      } else {
+        const last = this.#recoverable.findLastIndex((candidate) => candidate.at <= at)
+        this.#recoverable = this.#recoverable.slice(Math.max(0, last))
+      }
     }
   }
 

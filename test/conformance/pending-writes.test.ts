@@ -24,8 +24,7 @@ const states = letters.reduce(
 )
 
 /** Records the start of step `at`, and returns the event that would end it. */
-function start(oracle: Oracle, at: number, result: CallResult): Event {
-  const call = letters[at]
+function start(oracle: Oracle, at: number, result: CallResult, call = letters[at]): Event {
   oracle.record({ kind: 'started', at, action: { kind: 'call', call, choices: [] } })
   const isFaulted = 'threw' in result
   const state = isFaulted ? oracle.state : subject.apply(oracle.state, call).state
@@ -57,5 +56,21 @@ test.each(results.flatMap((first) => results.map((second) => [first, second] as 
     expect(new Set(expected.map((state) => state.slice(-2)))).toEqual(new Set(['cc']))
     expect.soft(recoverableAfter(oracle, settled, ended), 'acknowledged within its step').toEqual(expected)
     expect.soft(recoverableAfter(oracle, settled), 'crashed before its step ended').toEqual(expected)
+
+    const withoutWrite = expect.arrayContaining(expected.map((state) => state.slice(0, -2)))
+    expect(recoverableAfter(oracle, ended), 'not acknowledged').toEqual(withoutWrite)
+    expect(recoverableAfter(oracle), 'in flight').toEqual(withoutWrite)
   },
 )
+
+test('an acknowledged empty write does not demand an earlier write that was rolled back', () => {
+  const oracle = new Oracle(subject)
+  start(oracle, 0, { isPending: true })
+  oracle.record({ kind: 'settled', at: 0, result: { threw: 'ENOSPC' }, isFaulted: true })
+  oracle.record({ kind: 'ended', result: { isPending: true }, isFaulted: true, observed: { text: '' } })
+  const ended = start(oracle, 1, { isPending: true }, '')
+  const settled: Event = { kind: 'settled', at: 1, result: success, isFaulted: false }
+
+  expect(recoverableAfter(oracle, settled, ended)).toEqual([''])
+  expect(recoverableAfter(oracle, ended, settled)).toEqual([''])
+})

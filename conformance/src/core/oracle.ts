@@ -354,7 +354,7 @@ export class Oracle {
     const { state, isDurable } = transition
     if (isDurable && !isPending) this.acknowledged += 1
     if (isDurable && !isPending) this.#recoverable = [{ state, at }]
-    else if (state !== this.state) this.#recoverable = [...this.#recoverable, ...outcomes()]
+    else if (isDurable || state !== this.state) this.#recoverable = [...this.#recoverable, ...outcomes()]
     this.state = state
   }
 

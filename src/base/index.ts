@@ -1,9 +1,11 @@
 /** Errors, argument validation, observer events and failpoint tables, shared by every layer. */
 export * from './arguments.ts'
+export * from './byte-source.ts'
 export * from './errors.ts'
 export * from './failpoint-sites.ts'
 export * from './installed.ts'
 export * from './log-id.ts'
+export * from './mutex.ts'
 export * from './next-turn.ts'
 export * from './observer.ts'
 export * from './partition-point.ts'

@@ -10,11 +10,14 @@ import {
   checkOptions,
   IdentityMismatchError,
   invalidArgument,
+  Mutex,
   messageOf,
   notify,
+  openSource,
   ReadFailedError,
   reportOpenFailure,
   SnapshotError,
+  SourceFailure,
   type StateStats,
   toRecoverableError,
   WriteFailedError,
@@ -41,7 +44,6 @@ import {
 } from './store/options.ts'
 import { PinnedView } from './store/pinned-view.ts'
 import { checkLimit, readMany, readValue, scanState } from './store/reads.ts'
-import { openSource, SourceFailure } from './store/restore-source.ts'
 import { StateWriter } from './store/state-writer.ts'
 import { findExpired, StoredExpiries, visibleSize } from './store/stored-expiries.ts'
 import { type WatchEvent, Watchers, type WatchOptions } from './store/watchers.ts'
@@ -64,23 +66,6 @@ import type {
 const collectAfterMs = 1000
 /** Pause between two steps of background collection, in which other work runs. */
 const collectPauseMs = 1
-
-/** Runs asynchronous tasks one at a time, in FIFO order. */
-class Mutex {
-  #last: Promise<unknown> = Promise.resolve()
-
-  /** Runs `task` after all earlier tasks have settled. */
-  run<T>(task: () => T | Promise<T>): Promise<T> {
-    const result = this.#last.then(task)
-    this.#last = result.catch(() => undefined)
-    return result
-  }
-
-  /** Resolves when all tasks queued so far have settled. */
-  async idle(): Promise<void> {
-    await this.#last
-  }
-}
 
 /**
  * A deterministic key-value state machine. Pass it unopened to a replica, which will open and

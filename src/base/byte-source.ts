@@ -1,14 +1,16 @@
 /** The data of a restore, which the store can abandon while it waits for a stalled peer. */
 import type { Readable } from 'node:stream'
 import { isUint8Array } from 'node:util/types'
-import { HoldfastError, invalidArgument } from '../../../base/index.ts'
-import type { MachineSnapshot } from '../../index.ts'
+import { invalidArgument } from './arguments.ts'
+import { HoldfastError } from './errors.ts'
 
 /** Carries an error of the source as its `cause`, so that a broken connection is not taken for a failed write. */
 export class SourceFailure extends Error {}
 
 /** `release` fails the current and all later reads, and closes `data` without waiting for it. */
-export function openSource(data: MachineSnapshot['data']): AsyncIterable<Uint8Array> & { release(): void } {
+export function openSource(
+  data: Iterable<Uint8Array> | AsyncIterable<Uint8Array>,
+): AsyncIterable<Uint8Array> & { release(): void } {
   const stream: Partial<Readable> = Object(data)
   // The iterator of a Web stream cannot cancel it during a stalled read.
   const reader = data instanceof ReadableStream ? data.getReader() : undefined

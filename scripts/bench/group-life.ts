@@ -14,7 +14,7 @@ async function compact(storage: RaftStorage, index: number) {
     hardState: { currentTerm: 1, votedFor: 1, commit: index },
     entries: [{ index, term: 1, kind: 'command', data: Buffer.alloc(256) }],
   })
-  storage.log.purge(await storage.createSnapshot({ index, term: 1 }).end(Buffer.alloc(4096)).finish())
+  await storage.compact({ index, term: 1 }, Buffer.alloc(4096), { keepPrevious: false })
 }
 
 export async function benchGroupLife(root: string, print: Print) {

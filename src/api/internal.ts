@@ -70,10 +70,12 @@ export { encodeStopSign } from '../storage/paxos/index.ts'
 export {
   canReplay,
   createSnapshotId,
+  createSnapshotWriter,
   decodeSnapshotMetadata,
   describeTermlessLog,
   encodeSnapshotMetadata,
   parseSnapshotId,
   planRecovery,
   planVerifiedRecovery,
+  type SnapshotWriter,
 } from '../storage/snapshots/index.ts'

@@ -2,10 +2,11 @@
  * The log, hard state and snapshots of a Raft node. Start with {@link RaftStorage}.
  * @module holdfast/raft
  */
-export type { LogId } from '../base/index.ts'
+export type { ByteSource, LogId } from '../base/index.ts'
 export {
   asDEngineStorage,
   asEtcdRaftStorage,
+  type CompactOptions,
   type DEngineStorage,
   type DurableState,
   type EntryHeader,
@@ -17,6 +18,8 @@ export {
   type EtcdSnapshot,
   type HardState,
   type HardStateInput,
+  type InstallSnapshotOptions,
+  type LeaderSnapshot,
   type LogMatch,
   type OpenRaftStorageOptions,
   type RaftEntry,
@@ -32,7 +35,6 @@ export {
   type Vote,
 } from '../storage/raft/index.ts'
 export {
-  type CreateSnapshotOptions,
   type LatestSnapshot,
   type LogTermView,
   MemorySnapshotStore,
@@ -42,6 +44,6 @@ export {
   type SnapshotReader,
   SnapshotStore,
   type SnapshotStoreOptions,
-  type SnapshotWriter,
   type UnusableSnapshot,
+  type WriteSnapshotOptions,
 } from '../storage/snapshots/index.ts'

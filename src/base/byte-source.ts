@@ -1,48 +1,104 @@
-/** The data of a restore, which the store can abandon while it waits for a stalled peer. */
+/** Reads the data of a snapshot from any kind of source, so that a store can give up on a stalled peer. */
 import type { Readable } from 'node:stream'
 import { isUint8Array } from 'node:util/types'
 import { invalidArgument } from './arguments.ts'
-import { HoldfastError } from './errors.ts'
+import { InvalidArgumentError } from './errors.ts'
 
-/** Carries an error of the source as its `cause`, so that a broken connection is not taken for a failed write. */
-export class SourceFailure extends Error {}
+/**
+ * Bytes, or a Node stream, a Web stream or an iterable whose chunks are bytes. The call that takes a source also
+ * closes it. A duplex stream that has been read to its end, such as a socket, stays open for a reply.
+ */
+export type ByteSource = Uint8Array | Iterable<Uint8Array> | AsyncIterable<Uint8Array>
 
-/** `release` fails the current and all later reads, and closes `data` without waiting for it. */
-export function openSource(
-  data: Iterable<Uint8Array> | AsyncIterable<Uint8Array>,
-): AsyncIterable<Uint8Array> & { release(): void } {
-  const stream: Partial<Readable> = Object(data)
-  // The iterator of a Web stream cannot cancel it during a stalled read.
-  const reader = data instanceof ReadableStream ? data.getReader() : undefined
-  const chunks = reader
-    ? { next: () => reader.read(), return: () => reader.cancel() }
-    : (stream[Symbol.asyncIterator] ?? Object(data)[Symbol.iterator])?.call(data)
+interface Chunks {
+  next(): IteratorResult<unknown> | Promise<IteratorResult<unknown>>
+  close(): unknown
+}
+
+const expected = 'a Uint8Array, or a stream or an iterable of Uint8Array chunks'
+
+export class SourceReader implements AsyncIterable<Uint8Array> {
+  readonly #chunks: Chunks
+  readonly #released = new AbortController()
+  #failure: { readonly error: unknown } | undefined
+  #rejectRead: ((reason: unknown) => void) | undefined
+
+  /**
+   * Bytes are copied at once. Chunks are not, so copy each before you ask for the next.
+   * @throws {InvalidArgumentError} If `source` is not a {@link ByteSource}.
+   */
+  constructor(source: ByteSource) {
+    this.#chunks = chunksOf(isUint8Array(source) ? [new Uint8Array(source)] : source)
+  }
+
+  /** Aborted by {@link release}. */
+  get signal(): AbortSignal {
+    return this.#released.signal
+  }
+
+  /** What the source itself has thrown, if anything. A broken connection must not be taken for a failed write. */
+  get failure(): { readonly error: unknown } | undefined {
+    return this.#failure
+  }
+
+  [Symbol.asyncIterator](): AsyncIterator<Uint8Array> {
+    const next = () =>
+      new Promise<IteratorResult<Uint8Array>>((resolve, reject) => {
+        this.signal.throwIfAborted()
+        this.#rejectRead = reject
+        this.#read().then(resolve, reject)
+      })
+    return { next }
+  }
+
+  /** Fails the current read and all later ones with `reason`, and closes the source without waiting for it. */
+  release(reason?: unknown): void {
+    if (this.signal.aborted) return
+    this.#released.abort(reason)
+    this.#rejectRead?.(this.signal.reason)
+    // The caller gets the error that ended its call, and not that of the cleanup.
+    new Promise((resolve) => resolve(this.#chunks.close())).catch(() => undefined)
+  }
+
+  async #read(): Promise<IteratorResult<Uint8Array>> {
+    let result: IteratorResult<unknown>
+    try {
+      result = await this.#chunks.next()
+    } catch (error) {
+      if (!this.signal.aborted) this.#failure = { error }
+      throw error
+    }
+    if (result.done || isUint8Array(result.value)) return result as IteratorResult<Uint8Array>
+    throw invalidArgument('data', expected, result.value)
+  }
+}
+
+function chunksOf(source: Iterable<unknown> | AsyncIterable<unknown>): Chunks {
+  if (source instanceof ReadableStream) {
+    if (source.locked)
+      throw new InvalidArgumentError(
+        'data',
+        'Invalid data: the stream is locked. Pass one that nothing has read',
+      )
+    // The iterator of a Web stream cannot cancel it during a stalled read.
+    const reader = source.getReader()
+    return { next: () => reader.read(), close: () => reader.cancel() }
+  }
+  const stream: Partial<Readable & Iterable<unknown>> = typeof source === 'object' ? Object(source) : {}
+  // The default iterator of a Node stream would also destroy the writable side of a socket, at the end of the data.
+  const iterator =
+    (stream.pipe && stream.iterator?.({ destroyOnReturn: false })) ??
+    stream[Symbol.asyncIterator]?.() ??
+    stream[Symbol.iterator]?.()
+  if (iterator === undefined) throw invalidArgument('data', expected, source)
   // The iterator of a Node stream reports an earlier error too, but listens only from the first read on.
   stream.on?.('error', () => undefined)
-  const released = new AbortController()
-  const read = async (): Promise<IteratorResult<Uint8Array>> => {
-    const result = await chunks?.next()
-    if (result?.done || isUint8Array(result?.value)) return result
-    throw invalidArgument(
-      'data',
-      'a stream or an iterable of Uint8Array chunks, such as [buffer]',
-      result?.value ?? data,
-    )
+  return {
+    next: () => iterator.next(),
+    close() {
+      // No iterator closes its stream before the first read, or during a stalled one.
+      if (!stream.readableEnded) stream.destroy?.()
+      return iterator.return?.()
+    },
   }
-  const next = () =>
-    new Promise<IteratorResult<Uint8Array>>((resolve, reject) => {
-      released.signal.throwIfAborted()
-      released.signal.onabort = reject
-      read().then(resolve, (cause) =>
-        reject(cause instanceof HoldfastError ? cause : new SourceFailure('The source failed', { cause })),
-      )
-    })
-  // The iterator of a Node stream does not close it before the first read, nor during a stalled one.
-  const close = async () => stream.destroy?.() ?? (await chunks?.return?.())
-  const release = (): void => {
-    // The caller gets the error that ended the restore, and not that of the cleanup.
-    if (!released.signal.aborted) close().catch(() => undefined)
-    released.abort()
-  }
-  return { [Symbol.asyncIterator]: () => ({ next }), release }
 }

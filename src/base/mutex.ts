@@ -5,8 +5,22 @@ export class Mutex {
   /** Runs `task` after all earlier tasks have settled. */
   run<T>(task: () => T | Promise<T>): Promise<T> {
     const result = this.#last.then(task)
-    this.#last = result.catch(() => undefined)
+    this.#last = result.then(ignore, ignore)
     return result
+  }
+
+  /** Like {@link run}, but rejects at once and drops `task` if `signal` aborts before its turn. */
+  runUnlessAborted<T>(signal: AbortSignal, task: () => T | Promise<T>): Promise<T> {
+    return new Promise((resolve, reject) => {
+      signal.throwIfAborted()
+      const giveUp = () => reject(signal.reason)
+      signal.addEventListener('abort', giveUp)
+      this.run(() => {
+        signal.removeEventListener('abort', giveUp)
+        signal.throwIfAborted()
+        return task()
+      }).then(resolve, reject)
+    })
   }
 
   /** Resolves when all tasks queued so far have settled. */
@@ -14,3 +28,5 @@ export class Mutex {
     await this.#last
   }
 }
+
+function ignore(): void {}

@@ -18,9 +18,7 @@ test.each([0, 10])('dump needs no table of terms in a log purged through %i', as
   )
   storage.saveSync({ hardState: { currentTerm: 300, votedFor: 'a', commit: 300 }, entries })
   if (purged > 0) {
-    const writer = storage.createSnapshot({ index: purged, term: purged })
-    writer.end('state')
-    storage.log.purge(await writer.finish())
+    storage.log.purge(await storage.snapshots.write({ index: purged, term: purged }, Buffer.from('state')))
     storage.saveSync({
       hardState: { currentTerm: 301, votedFor: 'a' },
       entries: [{ index: 301, term: 301, kind: 'noop', data: Buffer.of() }],

@@ -27,7 +27,7 @@ async function fill(
     (index) => ({ index, term: 1, kind: 'command', data: Buffer.from('x') }) as const,
   )
   await storage.save({ hardState: { currentTerm: 1, votedFor: 1, commit: 2 }, entries })
-  storage.log.purge(await storage.createSnapshot({ index: 1, term: 1 }).end('state').finish())
+  storage.log.purge(await storage.snapshots.write({ index: 1, term: 1 }, Buffer.from('state')))
   storage.close()
   await using machine = new FileStateMachine(state, { fileSystem, segmentBytes: 4096 })
   await machine.disk.open({ storeId })

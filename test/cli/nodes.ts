@@ -45,7 +45,7 @@ export async function startNode({
         at(commit),
       )
     },
-    takeSnapshot: () => storage.createSnapshot({ index: storage.log.lastIndex, term }).end('state').finish(),
+    takeSnapshot: () => storage.snapshots.write({ index: storage.log.lastIndex, term }, Buffer.from('state')),
     close: () => machine.close().finally(() => storage.close()),
   }
 }

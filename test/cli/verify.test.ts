@@ -48,9 +48,7 @@ test('the error and verify give the same advice for corrupt entries in a shared 
   journal = SharedJournal.open(directory)
   const raft = RaftStorage.openShared(journal, 'raft')
   expect(() => raft.log.entries(1, 2)).toThrow(advice[0])
-  const writer = raft.createSnapshot({ index: 1, term: 1 })
-  writer.end('state')
-  raft.log.purge(await writer.finish())
+  raft.log.purge(await raft.snapshots.write({ index: 1, term: 1 }, Buffer.from('state')))
   const paxos = PaxosStorage.openShared(journal, 'paxos')
   expect(() => paxos.getEntries(0, 1)).toThrow(advice[0])
   paxos.writeAtomically([

@@ -137,7 +137,7 @@ const raftSteps = (act: (raft: RaftStorage) => unknown, hasChange: (raft: RaftSt
   hasChange,
 })
 async function writeSnapshot(store: SnapshotStore, index = 1): Promise<void> {
-  await store.create({ index, term: 1 }).end(bytes).finish()
+  await store.write({ index, term: 1 }, bytes)
 }
 const rafts = scenariosOf<RaftStorage>(
   'Raft storage',
@@ -165,7 +165,7 @@ const rafts = scenariosOf<RaftStorage>(
     },
     'raft.install_snapshot': {
       prepare: (raft) => Promise.resolve(fillRaft(raft)).then(() => writeSnapshot(raft.snapshots, 5)),
-      act: ({ log }) => log.installSnapshotSync({ index: 5, term: 1 }),
+      act: (raft) => raft.saveSync({ snapshot: { index: 5, term: 1 } }),
       hasChange: ({ log }) => log.lastIndex === 5,
     },
     'raft.save_hard_state': raftSteps(

@@ -66,7 +66,7 @@ test('keeps serving metrics if the snapshot that covers the purged entries is lo
   const storage = RaftStorage.open(join(project, 'node-1'))
   const entries = [{ index: 1, term: 1, kind: 'command', data: Buffer.from('a') }] as const
   await storage.save({ hardState: { currentTerm: 1, votedFor: undefined, commit: 1 }, entries })
-  await storage.snapshots.create({ index: 1, term: 1 }).finish()
+  await storage.snapshots.write({ index: 1, term: 1 }, new Uint8Array())
   storage.log.purge({ index: 1, term: 1 })
   storage.close()
   for (const id of readdirSync(join(project, 'node-1/snapshots'), { withFileTypes: true }))

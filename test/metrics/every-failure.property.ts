@@ -65,7 +65,7 @@ function callsIn(container: SharedJournal | LmdbEnvironment, open: () => LogStor
 
 function snapshotCalls(snapshots: SnapshotStore): Calls {
   return [
-    () => snapshots.create({ index: 0, term: 0 }).end(data).finish(),
+    () => snapshots.write({ index: 0, term: 0 }, data),
     async () => {
       for (const { id } of snapshots.list()) await buffer(snapshots.open(id))
     },

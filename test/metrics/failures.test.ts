@@ -192,7 +192,7 @@ describe('a flush that hangs', () => {
 test('a successful snapshot clears the age of the last snapshot failure', async () => {
   const { registry, failpoints, instrumented, failures } = createFixture()
   const store = SnapshotStore.open(temporaryDirectory(), instrumented)
-  const write = () => store.create({ index: 1, term: 1 }).end('abc').finish()
+  const write = () => store.write({ index: 1, term: 1 }, Buffer.from('abc'))
   const age = () => seriesWith(registry, 'last_failure_age_seconds')
   failpoints.arm('snapshot.write', '1*return(ENOSPC)')
   await expect(write()).rejects.toThrow()

@@ -15,7 +15,7 @@ import { failuresIn, seriesWith, valueIn } from './scrape.ts'
 
 const create = { create: true }
 const append = [{ kind: 'append', entries: [Buffer.from('a')] }] as const
-const publish = (snapshots: SnapshotStore) => snapshots.create({ index: 0, term: 0 }).end('state').finish()
+const publish = (snapshots: SnapshotStore) => snapshots.write({ index: 0, term: 0 }, Buffer.from('state'))
 
 describe.each(Object.entries({ SharedJournal, LmdbEnvironment }))('%s', (_, Container) => {
   function setUp() {

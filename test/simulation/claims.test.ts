@@ -74,7 +74,7 @@ describe('Raft', () => {
   test('a received snapshot holds once recovery would install it', async () => {
     const { storage, claiming } = open()
     const publish = (index: number, term: number) =>
-      storage.snapshots.create({ index, term }).end('x').finish()
+      storage.snapshots.write({ index, term }, Buffer.from('x'))
     expect(claiming({ term: 4, snapshot: 9 })).toThrow(
       'a snapshot at index 9 before that snapshot was durable',
     )

@@ -183,7 +183,7 @@ async function start(context: EngineContext<RaftStorage, LeaseMessage>): Promise
     const answer = { term, sentAt, last }
     if (last.index > applied.index) {
       if (isWritingSnapshot) return
-      await writeSnapshot({ last, commands: received }, 'install')
+      await writeSnapshot({ last, commands: received })
     }
     if (last.index <= applied.index) return sendDurably([from], { kind: 'appended', ...answer })
     const sent = sendDurably([from], { kind: 'installed', ...answer }, { snapshot: last })
@@ -193,17 +193,17 @@ async function start(context: EngineContext<RaftStorage, LeaseMessage>): Promise
     settleReads()
   }
 
-  async function writeSnapshot({ last, commands }: Image, operation: 'create' | 'install'): Promise<void> {
+  async function writeSnapshot({ last, commands }: Image): Promise<void> {
     isWritingSnapshot = true
     await snapshots.retain(2)
-    await snapshots.create(last, { operation }).end(JSON.stringify(commands)).finish()
+    await snapshots.write(last, Buffer.from(JSON.stringify(commands)))
     isWritingSnapshot = false
   }
 
   async function compact(): Promise<void> {
     if (isWritingSnapshot || applied.index - image.last.index < snapshotEntries) return
     const next = { last: applied, commands: [...commands] }
-    await writeSnapshot(next, 'create')
+    await writeSnapshot(next)
     image = next
     log.purge(next.last)
   }

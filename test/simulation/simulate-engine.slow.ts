@@ -78,10 +78,10 @@ test('a refused write fails the run, even if the engine catches the error', asyn
 })
 
 test.for([
-  ['Raft', 'storage.createSnapshot({ index: 9999, term: 1 })'],
-  ['Raft', 'storage.createSnapshot({ index: 0, term: 1 })'],
+  ['Raft', 'storage.compact({ index: 9999, term: 1 }, Uint8Array.of(1))'],
+  ['Raft', 'storage.installSnapshot({ index: 9999, term: 1 }, Uint8Array.of(1))'],
   ['Raft', 'storage.snapshots.retain(0)'],
-  ['Paxos', 'storage.snapshots.create({ index: -1, term: 0 })'],
+  ['Paxos', 'storage.snapshots.write({ index: -1, term: 0 }, Uint8Array.of(1))'],
   ['Paxos', 'storage.batch(async () => {})'],
 ] as const)('%s: so does a refusal of %s', async ([protocol, call]) => {
   const engine = editEngine(protocol, ['async read() {', `async read() { try { await ${call} } catch {};`])

@@ -37,7 +37,7 @@ const assemblers = {
 const openJournal = (fileSystem: SimulatedDisk, options: SharedJournalOptions = {}) =>
   SharedJournal.open('/var/node', { fileSystem, create: true, segmentBytes: 32_768, ...options })
 const publish = (snapshots: SnapshotStore, index = 1) =>
-  snapshots.create({ index, term: 1 }).end('state').finish()
+  snapshots.write({ index, term: 1 }, Buffer.from('state'))
 
 /** Creates a Raft group with two snapshots, whose log is purged up to the second. */
 async function addGroup(journal: SharedJournal, name: string): Promise<RaftStorage> {
@@ -120,7 +120,7 @@ describe.each(Object.entries(assemblers))('%s storage', (_, assemble) => {
       })
     for (const site of ['snapshot.create', 'raft.save', 'paxos.set_promise']) failpoints.arm(site, 'return')
     const storage = assemble(open(), new MemorySnapshotStore())
-    expect(() => publish(storage.snapshots)).toThrow('injected')
+    await expect(publish(storage.snapshots)).rejects.toThrow('injected')
     expect(() =>
       storage instanceof RaftStorage ? storage.saveSync({}) : storage.setPromise(ballot),
     ).toThrow('injected')
@@ -155,9 +155,9 @@ test.each([
   const { snapshots } = openShared(journal, 'a', create)
   expect(disk.flushes - flushes).toBe(1)
   // The journal's lock protects the snapshots too.
-  const writer = snapshots.create({ index: 1, term: 1 })
+  const writing = snapshots.write({ index: 1, term: 1 }, Buffer.from('state'))
   journal.close()
-  await expect(writer.finish()).rejects.toMatchObject({ kind: 'closed' })
+  await expect(writing).rejects.toMatchObject({ kind: 'closed' })
 })
 
 test('a restart flushes only the snapshots that it loads, and no shared parent twice', async () => {

@@ -19,7 +19,7 @@ async function openState(store: KeyValueStore): Promise<void> {
 
 async function openSnapshots(directory: string): Promise<void> {
   using store = SnapshotStore.open(directory)
-  await store.create({ index: 1, term: 1 }).end('state').finish()
+  await store.write({ index: 1, term: 1 }, Buffer.from('state'))
 }
 
 /** The calls that open each kind of store. Each also closes it, and the first one creates it. */

@@ -8,8 +8,14 @@ import {
   reportFailure,
   SnapshotError,
 } from 'holdfast'
-import { notify, parseSnapshotId, writeReserved } from 'holdfast/internal'
-import type { SnapshotInfo, SnapshotMeta, SnapshotWriter } from 'holdfast/raft'
+import {
+  createSnapshotWriter,
+  notify,
+  parseSnapshotId,
+  type SnapshotWriter,
+  writeReserved,
+} from 'holdfast/internal'
+import type { SnapshotInfo, SnapshotMeta } from 'holdfast/raft'
 import type { Awaitable, MachineSnapshot } from 'holdfast/state-machine'
 import { Backoff, encodeFields, FieldReader } from '../base/index.ts'
 import { type ControlState, controlRecordKey, decodeControlRecord } from './control-state.ts'
@@ -271,7 +277,7 @@ export class Compactor {
     const { snapshots, log, name } = this.#settings
     let writer: SnapshotWriter | undefined
     try {
-      writer = snapshots.create(meta)
+      writer = createSnapshotWriter(snapshots, meta)
       for await (const chunk of readImage(image, meta.index)) {
         if (this.#isStopped) throw new ClosedError('replica', name)
         await writeChunk(writer, chunk)

@@ -62,7 +62,7 @@ export function raftLog(storage: RaftStorage): ReplicaLog {
       const saved = storage.hardState
       await storage.save({ hardState: saved && { ...saved, commit } })
     },
-    install: (id) => log.installSnapshotSync(id),
+    install: (id) => storage.saveSync({ snapshot: id }),
     purge(id, coveredBy) {
       // The storage knows its snapshots, but not the replica's control record.
       if (coveredBy === 'control record') storage.attachStateMachine({ durableApplied: () => id })

@@ -4,9 +4,14 @@
  */
 
 import { SnapshotError } from 'holdfast'
-import { decodeSnapshotMetadata, encodeSnapshotMetadata } from 'holdfast/internal'
+import {
+  createSnapshotWriter,
+  decodeSnapshotMetadata,
+  encodeSnapshotMetadata,
+  type SnapshotWriter,
+} from 'holdfast/internal'
 import type { IncomingSnapshot } from 'holdfast/internal/simulation'
-import type { SnapshotInfo, SnapshotStore, SnapshotWriter } from 'holdfast/raft'
+import type { SnapshotInfo, SnapshotStore } from 'holdfast/raft'
 
 /** The sending side of a transfer. */
 export interface OutgoingSnapshot {
@@ -71,7 +76,8 @@ export class SnapshotReceiver {
       index === info.index && term === info.term && sha256 === info.sha256
     if (this.#partial && (!isSame(this.#partial.info) || this.#partial.writer.destroyed)) this.abort()
     const writer =
-      this.#partial?.writer ?? this.#store.create(info, { operation: 'install', sha256: info.sha256 })
+      this.#partial?.writer ??
+      createSnapshotWriter(this.#store, info, { operation: 'install', sha256: info.sha256 })
     const partial = { info, writer, offset: this.#partial?.offset ?? 0 }
     this.#partial = partial
     const assertCurrent = (): void => {

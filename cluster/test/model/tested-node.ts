@@ -136,10 +136,7 @@ export class TestedNode {
     }
     if (replica) await replica.takeSnapshot()
     else if (storage instanceof RaftStorage) {
-      await storage
-        .createSnapshot({ index, term: storage.log.term(index) })
-        .end(`${index}`)
-        .finish()
+      await storage.snapshots.write({ index, term: storage.log.term(index) }, Buffer.from(`${index}`))
       await storage.snapshots.retain(1)
     } else
       storage.writeAtomically([

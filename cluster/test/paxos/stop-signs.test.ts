@@ -6,7 +6,7 @@ import { expect } from 'vitest'
 import { reduceMembership } from '../../src/context/membership.ts'
 import { MemberRemovedError } from '../../src/index.ts'
 import { ControlState, decodeControlRecord } from '../../src/replica/control-state.ts'
-import { paxosLog, writeChunk } from '../../src/replica/index.ts'
+import { paxosLog } from '../../src/replica/index.ts'
 import { paxosTest as test } from '../engines/engine-test.ts'
 import { caught, TestCluster } from '../test-cluster.ts'
 import type { TestNode } from '../test-node.ts'
@@ -73,9 +73,7 @@ async function skipTo(node: TestNode, index: number): Promise<void> {
   using storage = PaxosStorage.open('/node', { fileSystem: node.disk, entryCodec: bytesCodec })
   const settings = { ...record, name: 'log', initialMembership: undefined, reduceMembership }
   const control = new ControlState(settings, { ...record, position: { ...record.position, index } })
-  const writer = storage.snapshots.create({ index, term: 0, control: control.encode() })
-  for (const chunk of node.machine.save()) await writeChunk(writer, chunk)
-  await writer.finish()
+  await storage.snapshots.write({ index, term: 0, control: control.encode() }, node.machine.save())
   paxosLog(storage).install({ index, term: 0 })
 }
 

@@ -3,26 +3,27 @@ import { createHash } from 'node:crypto'
 import type { Codec } from '../../base/codec/index.ts'
 import { freeBytesReader } from '../../base/files/index.ts'
 import {
+  type ByteSource,
   type CloseEvent,
   CorruptionError,
   checkBoolean,
   checkFields,
   checkOptions,
+  HoldfastError,
   IdentityMismatchError,
   invalidArgument,
   Mutex,
   messageOf,
   notify,
-  openSource,
   ReadFailedError,
   reportOpenFailure,
   SnapshotError,
-  SourceFailure,
+  SourceReader,
   type StateStats,
   toRecoverableError,
   WriteFailedError,
 } from '../../base/index.ts'
-import type { MachineDisk, MachineOwner, MachineSnapshot, StateMachine } from '../index.ts'
+import type { MachineDisk, MachineOwner, StateMachine } from '../index.ts'
 import type { BackendRecovery, StateBackend, StateBuilder, StateReader } from './backend.ts'
 import { type BatchCommand, checkCommandList, checkPosition } from './commands/check-batch.ts'
 import { type Command, checkNoTtl, copyCommand, createCommandCodec } from './commands/command.ts'
@@ -350,8 +351,8 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
    * @throws {WriteFailedError} If `inDoubt` is set, the store fails, and either state may survive.
    * @throws Any error of `data` that is not Holdfast's own, such as that of a broken connection.
    */
-  async restore(data: MachineSnapshot['data'], at: StatePosition): Promise<void> {
-    const source = openSource(data)
+  async restore(data: ByteSource, at: StatePosition): Promise<void> {
+    const source = new SourceReader(data)
     this.#pins.add(source)
     try {
       this.#lifecycle.assertOpen('restore')
@@ -364,7 +365,8 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
           const chunks = whileValid(source, () => this.#lifecycle.assertOpen('restore'))
           await this.#writer.replace(await buildState(this.#backend, chunks, position), 'install')
         } catch (error) {
-          if (error instanceof SourceFailure) throw error.cause
+          const { failure } = source
+          if (failure && !(failure.error instanceof HoldfastError)) throw failure.error
           this.#reportFailure('state_restore', error)
           throw error
         }

@@ -7,7 +7,7 @@ import {
   checkSynchronous,
   UnavailableError,
 } from '../../base/index.ts'
-import type { SnapshotReader } from '../snapshots/index.ts'
+import type { SnapshotInfo, SnapshotReader } from '../snapshots/index.ts'
 import type { RaftEntry } from './entry.ts'
 import type { RaftRecovery, RaftStorage } from './raft-storage.ts'
 import type { ServerId } from './records.ts'
@@ -29,6 +29,8 @@ export interface EtcdInitialState<C> {
 /** A snapshot in the shape that etcd's raft library expects. */
 export interface EtcdSnapshot<C> {
   readonly metadata: { readonly index: number; readonly term: number; readonly confState: C }
+  /** Send it with the data, for the follower to pass to `installSnapshot`. `undefined` if no snapshot exists. */
+  readonly info?: SnapshotInfo | undefined
   /** Opens the snapshot data. `undefined` if no snapshot exists. */
   readonly open: (() => SnapshotReader) | undefined
 }
@@ -117,7 +119,7 @@ export function asEtcdRaftStorage<T, C = Uint8Array>(
       const needed = Math.max(changedAt, log.purgeBoundary.index)
       if (index < needed) throw staleSnapshotError(index, needed)
       const metadata = { index, term, confState: checkSynchronous('confState', confState(membership)) }
-      return { metadata, open: newest && (() => snapshots.open(newest.id)) }
+      return { metadata, info: newest, open: newest && (() => snapshots.open(newest.id)) }
     },
   }
 }

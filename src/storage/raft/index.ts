@@ -37,3 +37,4 @@ export {
   raftMetaKeys,
 } from './records.ts'
 export { assertRaftStateIntact, toRecoveryLog } from './recovery.ts'
+export type { CompactOptions, InstallSnapshotOptions, LeaderSnapshot } from './snapshot-calls.ts'

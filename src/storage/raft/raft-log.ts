@@ -12,7 +12,6 @@ import type { RaftEntry } from './entry.ts'
 import {
   firstOfTerm,
   planAppend,
-  planInstall,
   planPurge,
   planReplaceSuffix,
   purgedIndexError,
@@ -201,7 +200,7 @@ export class RaftLog<T = Uint8Array> {
    * moves backward. Durable after the next durable write or flush.
    *
    * @throws {PurgeRefusedError} If neither a snapshot nor the attached state machine covers `through`.
-   * @throws {UnavailableError} If `through` is past the end of the log. Use {@link installSnapshotSync}.
+   * @throws {UnavailableError} If `through` is past the end of the log. Use `RaftStorage.installSnapshot`.
    * @throws {InvalidArgumentError} If the log has a different term at that index.
    */
   purge(through: LogId): void {
@@ -213,21 +212,6 @@ export class RaftLog<T = Uint8Array> {
       },
       'deferred',
     )
-  }
-
-  /**
-   * Moves the purge boundary to `id`, the last entry covered by a leader's snapshot. Later entries are kept
-   * if the log contains `id`; otherwise they are removed in the same commit. Durable on return. Idempotent.
-   *
-   * @throws {CompactedError} If `id` is below the purge boundary.
-   * @throws {InvalidArgumentError} If its term exceeds the saved term or conflicts with a committed entry.
-   * @throws {PurgeRefusedError} See {@link purge}.
-   */
-  installSnapshotSync(id: LogId): void {
-    this.#core.write('install_snapshot', (state) => {
-      checkLogId('id', id)
-      return planInstall(state, id)
-    })
   }
 
   #idAt(index: number): LogId {

@@ -8,6 +8,7 @@ import { isUint8Array } from 'node:util/types'
 import type { Codec } from '../../base/codec/index.ts'
 import { Path } from '../../base/files/index.ts'
 import {
+  type ByteSource,
   CorruptionError,
   checkDirectory,
   checkFields,
@@ -16,7 +17,6 @@ import {
   checkStoreOptions,
   checkSynchronous,
   type DiscardedTail,
-  formatValue,
   InvalidArgumentError,
   invalidArgument,
   type LogId,
@@ -24,7 +24,6 @@ import {
   ReplicaMismatchError,
   reportFailure,
   reportOpenFailure,
-  SnapshotError,
   WriteFailedError,
 } from '../../base/index.ts'
 import {
@@ -42,13 +41,13 @@ import {
   stateDirectoryIn,
 } from '../log/index.ts'
 import {
-  checkMeta,
+  parseSnapshotId,
   planVerifiedRecovery,
   type ReadSnapshotOptions,
   type SnapshotInfo,
   type SnapshotMeta,
   SnapshotStore,
-  type SnapshotWriter,
+  toReadFailure,
   type UnusableSnapshot,
 } from '../snapshots/index.ts'
 import { checkEntries, checkHardState, checkLogId } from './check-arguments.ts'
@@ -66,6 +65,12 @@ import {
 } from './raft-state.ts'
 import { type HardState, type HardStateInput, noLogId } from './records.ts'
 import { assertRaftStateIntact, classifySnapshot, toRecoveryLog } from './recovery.ts'
+import {
+  type CompactOptions,
+  type InstallSnapshotOptions,
+  type LeaderSnapshot,
+  SnapshotCalls,
+} from './snapshot-calls.ts'
 
 /** Options of {@link RaftStorage.open}. */
 export interface OpenRaftStorageOptions<T> extends RaftStorageOptions<T>, OpenLogOptions {}
@@ -113,7 +118,11 @@ export interface RaftRecovery {
 /** Changes to save atomically. Omitted fields leave the stored values unchanged. */
 export interface RaftSave<T> {
   readonly hardState?: HardStateInput | undefined
-  /** Index and term of a leader's snapshot, which must be published first. See `RaftLog.installSnapshotSync`. */
+  /**
+   * Moves the purge boundary to this entry, which a published snapshot or the attached state machine must cover. Later
+   * entries are kept if the log contains it, and are otherwise removed. This is the last step of
+   * {@link RaftStorage.installSnapshot}, for an engine that transfers its state by other means.
+   */
   readonly snapshot?: LogId | undefined
   /** Entries to append. See `RaftLog.appendSync`. */
   readonly entries?: readonly RaftEntry<T>[] | undefined
@@ -124,6 +133,7 @@ export class RaftStorage<T = Uint8Array> {
   readonly log: RaftLog<T>
   readonly snapshots: SnapshotStore
   readonly #core: RaftCore<T>
+  readonly #snapshotCalls: SnapshotCalls<T>
   #home: Path | undefined
   #stateMachine: DurableState | undefined
 
@@ -148,6 +158,12 @@ export class RaftStorage<T = Uint8Array> {
       needsSnapshot: () => this.#core.state.boundary.index > (this.#durableApplied()?.index ?? 0),
       purgedIndex: () => this.#core.state.boundary.index,
       flush: () => this.logStore.flush(),
+    })
+    this.#snapshotCalls = new SnapshotCalls({
+      core: this.#core,
+      log: this.log,
+      snapshots: this.snapshots,
+      durableApplied: () => this.#durableApplied(),
     })
   }
 
@@ -281,7 +297,10 @@ export class RaftStorage<T = Uint8Array> {
    * @throws {HardStateRegressionError} If the term decreases, or a vote is changed or withdrawn within a
    *   term. Continue from {@link hardState}.
    * @throws {InvalidArgumentError} If the commit index is past the end of the log.
-   * @throws The errors of `log.installSnapshotSync` and `log.appendSync`.
+   * @throws {InvalidArgumentError} If `snapshot` has a term above the saved one, or conflicts with a committed entry.
+   * @throws {CompactedError} If `snapshot` is below the purge boundary.
+   * @throws {PurgeRefusedError} If nothing covers `snapshot`.
+   * @throws The errors of `log.appendSync`.
    */
   async save(changes: RaftSave<T>): Promise<void> {
     this.#core.write('save', (state) => planSave(state, changes), 'background')
@@ -301,12 +320,16 @@ export class RaftStorage<T = Uint8Array> {
    *
    * @throws {ReplicaMismatchError} If they conflict or leave a gap. Nothing is modified.
    * @throws {InvalidArgumentError} If snapshots record a membership, but the state machine resumes without one.
+   * @throws {ReadFailedError} If a snapshot that the node needs cannot be read. The call can be repeated.
    * @throws {CorruptionError} If the log store has lost a vote or committed entries. Rebuild the node.
    */
   async recover(options: ReadSnapshotOptions = {}): Promise<RaftRecovery> {
     try {
       return await this.#recover(options)
-    } catch (error) {
+    } catch (caught) {
+      // A snapshot that the disk has failed to read leaves a gap, but no reason to rebuild the node.
+      const error =
+        (caught instanceof ReplicaMismatchError && toReadFailure(this.name, caught.cause)) || caught
       const isPoisoned = error instanceof WriteFailedError && error.inDoubt
       // The node cannot start, although its log has opened.
       if (error instanceof CorruptionError || error instanceof ReplicaMismatchError || isPoisoned)
@@ -372,39 +395,52 @@ export class RaftStorage<T = Uint8Array> {
   }
 
   /**
-   * Starts a snapshot of the local state machine. To receive a leader's snapshot, use `snapshots.create`
-   * instead and pass the finished snapshot to {@link save}.
+   * Purges the log through the previous snapshot, deletes all others, and then writes a snapshot of the local state. The
+   * disk thus holds at most two. It never purges beyond `meta.index`. Everything is durable when the promise resolves.
    *
-   * @param meta Index and term of the last applied entry, and optionally the membership.
-   * @throws {InvalidArgumentError} If `meta` is invalid.
-   * @throws {SnapshotError} With kind `mismatch` if the log has a different term at that index.
-   * @throws {CompactedError} If the index is below the purge boundary.
+   * Calls of this method and of {@link installSnapshot} run one at a time. **`data` is read when the turn of this call has
+   * come**, so a stream or an iterator must not read a state that still changes. Bytes are copied at once. Do not await
+   * the call in the loop that sends heartbeats.
+   *
+   * @param meta Index and term of the last entry that `data` reflects, and the members at that entry if they can change.
+   * @param data The call closes it. If it fails, its error is thrown and nothing is published.
+   * @returns The new snapshot, or `undefined` if an intact snapshot or a purge has already reached `meta.index`.
+   * @throws {SnapshotError} With kind `mismatch` if the log has a different term at that index, or `closed` after `close()`.
    * @throws {UnavailableError} If the index is past the end of the log.
-   * @throws {WriteFailedError} If the snapshot files cannot be created.
+   * @throws {InvalidArgumentError} If `data` has no chunk, as when it has been read before, or if `meta` has no
+   *   `membership` although a stored snapshot has one.
+   * @throws {WriteFailedError | ReadFailedError} Unless it is in doubt, the storage remains usable. Try again later.
    */
-  createSnapshot(meta: SnapshotMeta): SnapshotWriter {
-    try {
-      this.#checkSnapshotPosition(meta)
-    } catch (error) {
-      throw reportFailure(this.logStore.observer, {
-        log: this.name,
-        store: 'snapshots',
-        operation: 'snapshot',
-        error,
-      })
-    }
-    return this.snapshots.create(meta)
+  compact(meta: SnapshotMeta, data: ByteSource, options?: CompactOptions): Promise<SnapshotInfo | undefined> {
+    return this.#snapshotCalls.compact(meta, data, options)
   }
 
-  #checkSnapshotPosition(meta: SnapshotMeta): void {
-    checkMeta(meta)
-    const stored = this.log.term(meta.index)
-    if (stored === meta.term) return
-    throw new SnapshotError(
-      { snapshot: undefined, kind: 'mismatch' },
-      `Cannot create a snapshot of term ${formatValue(meta.term)} at index ${meta.index}: log "${this.name}" has term ` +
-        `${stored} there. Use the index and term of the last applied entry`,
-    )
+  /**
+   * Receives a leader's snapshot, and replaces the log with it. It first raises the saved term to that of the snapshot,
+   * and makes room as {@link compact} does. The engine must still save the leader's term, which may be higher.
+   *
+   * Everything is durable when the promise resolves, so the node may then reply. After a crash, {@link recover} finds the
+   * old log or the complete snapshot. If the call rejects, do not acknowledge the snapshot: the log is not replaced, unless
+   * the storage is poisoned or closed.
+   *
+   * Calls of this method and of `compact` run one at a time, so abort a stalled transfer through `options.signal`.
+   *
+   * @param info The metadata of the snapshot on the leader.
+   * @param data The call closes it. If it fails, its error is thrown and nothing is published.
+   * @returns The snapshot to load into the state. `undefined` if the log already has its last entry, or is purged past it:
+   *   keep the state then, and apply the log. `data` has been read to its end in both cases.
+   * @throws {SnapshotError} With kind `corrupt` if `data` does not match `info.sha256`, or `closed` after `close()`.
+   * @throws {InvalidArgumentError} If `info` has no `sha256`, conflicts with a committed entry, or has no `membership`
+   *   although a stored snapshot has one. Nothing has changed.
+   * @throws {WriteFailedError | ReadFailedError} Unless it is in doubt, the storage remains usable.
+   * @see Ongaro 2014, section 5.1
+   */
+  installSnapshot(
+    info: LeaderSnapshot,
+    data: ByteSource,
+    options?: InstallSnapshotOptions,
+  ): Promise<SnapshotInfo | undefined> {
+    return this.#snapshotCalls.install(info, data, options)
   }
 
   /** Resolves when all earlier writes are durable, including deferred ones. */
@@ -445,14 +481,27 @@ export class RaftStorage<T = Uint8Array> {
     const applied = this.#durableApplied()?.index ?? 0
     // Listing the snapshots costs more than the rest of a purge.
     if (applied >= state.boundary.index) return applied
-    // Ignore snapshots that are not installed yet, because they may still conflict with the log.
-    // `usable()` would judge them by the stored state, but this write may also save a snapshot's term.
-    const newest = this.snapshots
-      .listWithoutFlush()
-      .filter(({ id }) => !this.snapshots.isKnownCorrupt(id))
-      .find((snapshot) => classifySnapshot(state, snapshot) === 'matching')
+    const newest = this.#coveringSnapshot(state)
     if (newest !== undefined) this.snapshots.flushSync(newest.id)
     return Math.max(newest?.index ?? 0, applied)
+  }
+
+  /**
+   * Returns the newest snapshot that covers the entries which `state` has purged.
+   * @throws {ReadFailedError} If there is none, but the disk has failed to read one that might.
+   */
+  #coveringSnapshot(state: RaftState): SnapshotInfo | undefined {
+    let failure: ReadFailedError | undefined
+    // Ignore snapshots that are not installed yet, because they may still conflict with the log.
+    // `usable()` would judge them by the stored state, but a write may also save a snapshot's term.
+    for (const found of this.snapshots.inspectAll())
+      if (!('error' in found)) {
+        if (!this.snapshots.isKnownCorrupt(found.id) && classifySnapshot(state, found) === 'matching')
+          return found
+      } else if ((parseSnapshotId(found.id)?.index ?? 0) >= state.boundary.index)
+        failure ??= toReadFailure(this.name, found.error)
+    if (failure !== undefined) throw failure
+    return undefined
   }
 }
 

@@ -8,10 +8,11 @@ export {
   planVerifiedRecovery,
   type RecoveryLog,
 } from './recovery.ts'
-export { foreignSnapshotError } from './snapshot-errors.ts'
+export { foreignSnapshotError, toReadFailure } from './snapshot-errors.ts'
 export { createSnapshotId, parseSnapshotId } from './snapshot-id.ts'
 export {
-  checkMeta,
+  checkSha256,
+  copyMeta,
   type SnapshotInfo,
   type SnapshotMeta,
   type UnusableSnapshot,
@@ -19,11 +20,12 @@ export {
 export { decodeSnapshotMetadata, encodeSnapshotMetadata } from './snapshot-metadata.ts'
 export type { SnapshotReader } from './snapshot-reader.ts'
 export {
-  type CreateSnapshotOptions,
+  createSnapshotWriter,
   type LatestSnapshot,
   MemorySnapshotStore,
   type ReadSnapshotOptions,
   SnapshotStore,
   type SnapshotStoreOptions,
+  type WriteSnapshotOptions,
 } from './snapshot-store.ts'
 export type { SnapshotWriter } from './snapshot-writer.ts'

@@ -94,9 +94,9 @@ export class SnapshotContext {
   }
 
   /** Runs the checks that precede a write, and reports their refusal as a log reports that of an invalid write. */
-  checkWrite(check: () => void): void {
+  checkWrite<T>(check: () => T): T {
     try {
-      check()
+      return check()
     } catch (error) {
       this.reportFailure(error)
       throw error

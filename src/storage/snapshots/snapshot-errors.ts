@@ -1,7 +1,13 @@
 /** Creates and classifies snapshot errors. */
 
-import { FormatVersionError, hasCode, ReplicaMismatchError, SnapshotError } from '../../base/index.ts'
-import type { UnusableSnapshot } from './snapshot-info.ts'
+import {
+  FormatVersionError,
+  hasCode,
+  ReadFailedError,
+  ReplicaMismatchError,
+  SnapshotError,
+} from '../../base/index.ts'
+import type { SnapshotInfo, UnusableSnapshot } from './snapshot-info.ts'
 
 /** Creates the error for a snapshot that exists but is corrupt or incomplete. */
 export function unusableSnapshotError(
@@ -44,6 +50,16 @@ export function snapshotAborted(id: string, cause?: unknown): SnapshotError {
   return new SnapshotError({ snapshot: id, kind: 'closed' }, message, { cause })
 }
 
+export function checksumMismatch(
+  { id, index, bytes, sha256 }: SnapshotInfo,
+  expected: string,
+): SnapshotError {
+  const message =
+    `Cannot publish the snapshot at index ${index}: its ${bytes} bytes have SHA-256 ${sha256}, expected ${expected}. ` +
+    'The data ended early or was altered, and has been discarded. Transfer it again'
+  return new SnapshotError({ snapshot: id, kind: 'corrupt' }, message)
+}
+
 /** Returns whether `error` shows that the snapshot itself is unusable, as opposed to inaccessible. */
 export function isUnusableSnapshotError(error: unknown): error is UnusableSnapshot['error'] {
   if (error instanceof FormatVersionError) return true
@@ -53,6 +69,12 @@ export function isUnusableSnapshotError(error: unknown): error is UnusableSnapsh
 /** Returns whether a retry or a newer version of Holdfast might read the snapshot despite `error`. */
 export function mayBeIntact(error: UnusableSnapshot['error']): boolean {
   return error instanceof FormatVersionError || isDataLoss(error.cause)
+}
+
+/** If `error` only says that the disk failed to read a snapshot, returns that failure, which a retry may cure. */
+export function toReadFailure(log: string, error: unknown): ReadFailedError | undefined {
+  if (!isUnusableSnapshotError(error) || !isDataLoss(error.cause)) return undefined
+  return new ReadFailedError({ log, reason: 'io', cause: error.cause })
 }
 
 export function isNotFound(error: unknown): boolean {

@@ -6,6 +6,7 @@ import {
   type FormatVersionError,
   formatValue,
   InvalidArgumentError,
+  invalidArgument,
   type SnapshotError,
 } from '../../base/index.ts'
 
@@ -49,8 +50,32 @@ export interface UnusableSnapshot {
 const metaFields = ['index', 'term', 'membership', 'control']
 const computedFields = ['id', 'bytes', 'sha256', 'createdAt']
 
-/** @throws {InvalidArgumentError} If a field is invalid or unknown. A {@link SnapshotInfo} is valid. */
-export function checkMeta(meta: SnapshotMeta): void {
+/**
+ * Returns a copy of `meta`. If it is a {@link SnapshotInfo}, the copy is one too.
+ * @throws {InvalidArgumentError} If a field is invalid or unknown.
+ */
+export function copyMeta(meta: SnapshotMeta): SnapshotMeta & { readonly sha256?: string | undefined } {
+  checkMeta(meta)
+  const { index, term, membership, control } = meta
+  return {
+    ...meta,
+    index,
+    term,
+    membership: membership && new Uint8Array(membership),
+    control: control && new Uint8Array(control),
+  }
+}
+
+export function checkSha256(argument: string, value: unknown): void {
+  if (typeof value === 'string' && /^[0-9a-f]{64}$/.test(value)) return
+  throw invalidArgument(
+    argument,
+    "the `sha256` of the sender's snapshot, as 64 lowercase hexadecimal digits",
+    value,
+  )
+}
+
+function checkMeta(meta: SnapshotMeta): void {
   const value: unknown = meta
   if (typeof value !== 'object' || value === null) {
     throw new InvalidArgumentError(

@@ -11,15 +11,18 @@ import type { FailpointRegistry } from '../../../failpoints/index.ts'
 import { SimulatedDisk } from '../../base/disk/index.ts'
 import { type FileSystemOptions, Path } from '../../base/files/index.ts'
 import {
+  type ByteSource,
   ClosedError,
   checkDirectory,
   checkIndex,
+  checkObject,
   checkOptions,
   checkStoreOptions,
   InvalidArgumentError,
   invalidArgument,
   markReported,
   reportOpenFailure,
+  SourceReader,
   type StoreObserver,
 } from '../../base/index.ts'
 import { type DirectoryAccess, DirectoryBackend } from './directory-backend.ts'
@@ -33,7 +36,13 @@ import {
   snapshotsClosed,
 } from './snapshot-errors.ts'
 import { createSnapshotId, parseSnapshotId } from './snapshot-id.ts'
-import { checkMeta, type SnapshotInfo, type SnapshotMeta, type UnusableSnapshot } from './snapshot-info.ts'
+import {
+  checkSha256,
+  copyMeta,
+  type SnapshotInfo,
+  type SnapshotMeta,
+  type UnusableSnapshot,
+} from './snapshot-info.ts'
 import { maxLogIdBytes } from './snapshot-metadata.ts'
 import { createReader, type SnapshotReader } from './snapshot-reader.ts'
 import { SnapshotWriter } from './snapshot-writer.ts'
@@ -49,13 +58,22 @@ export interface SnapshotStoreOptions extends FileSystemOptions {
   readonly failpoints?: FailpointRegistry | undefined
 }
 
-/** Options for writing a snapshot. */
-export interface CreateSnapshotOptions {
+/** Options of {@link SnapshotStore.write}. */
+export interface WriteSnapshotOptions {
+  /**
+   * The SHA-256 that the data must have, as 64 lowercase hexadecimal digits. Pass it for all data from a peer, because
+   * the connection of a peer that dies can end like a complete transfer. Default: that of `meta` if it is a
+   * `SnapshotInfo`, and otherwise none.
+   */
+  readonly sha256?: string | undefined
+  /** Cancels the call until the snapshot is published. The call then rejects with its reason. Default: none. */
+  readonly signal?: AbortSignal | undefined
+}
+
+export interface SnapshotWriterOptions {
   /** The operation named in errors: `create` (default) for local state, `install` for a leader's. */
   readonly operation?: 'create' | 'install' | undefined
-  /**
-   * Expected SHA-256 in hexadecimal. On a mismatch, `finish` publishes nothing and throws `SnapshotError`.
-   */
+  /** See {@link WriteSnapshotOptions.sha256}. */
   readonly sha256?: string | undefined
 }
 
@@ -119,6 +137,7 @@ export class SnapshotStore {
   #owner: SnapshotOwner | undefined
   /** Open writers and readers. */
   readonly #streams = new Set<SnapshotWriter | SnapshotReader>()
+  readonly #sources = new Set<SourceReader>()
   /** IDs of snapshots that are being removed, or whose publication is not known to be durable. */
   readonly #hiddenIds = new Set<string>()
   /** IDs of snapshots that a read found to be unusable. */
@@ -179,7 +198,7 @@ export class SnapshotStore {
 
   /**
    * Opens `directory` for inspection without creating, deleting or flushing anything. Safe while another
-   * process owns the store. `create`, `retain` and `remove` of the result throw `InvalidArgumentError`.
+   * process owns the store. `write`, `retain` and `remove` of the result throw `InvalidArgumentError`.
    */
   static view(directory: string, options: SnapshotStoreOptions = {}): SnapshotStore {
     return SnapshotStore.#at(directory, 'view', options)
@@ -230,26 +249,99 @@ export class SnapshotStore {
   }
 
   /**
-   * Starts a snapshot. Write the data to the returned stream, then call its `finish()` method. Multiple
-   * snapshots may be written concurrently.
+   * Writes a snapshot and publishes it. It is durable and listed when the promise resolves, and a crash before that
+   * leaves either all of it or nothing. If the call fails, it publishes nothing. Several calls may run at once.
    *
-   * @throws {InvalidArgumentError} If a field of `meta` or an option is invalid or unknown.
-   * @throws {WriteFailedError} If the staging files cannot be created.
+   * It changes no log and deletes no snapshot. Under Raft, use `compact` or `installSnapshot` of the storage, except to
+   * replace a corrupt snapshot with a peer's copy.
+   *
+   * @param data The call closes it. Each chunk is copied before the next is read.
+   * @throws {SnapshotError} With kind `corrupt` if the data does not have the expected SHA-256.
+   * @throws {InvalidArgumentError} If `data` has neither a chunk nor a `sha256`, because it may have been read before.
+   * @throws {WriteFailedError} If a write or a flush fails. Unless it is in doubt, the store remains usable.
+   * @throws Any error of `data`, such as that of a broken connection.
    */
-  create(meta: SnapshotMeta, options: CreateSnapshotOptions = {}): SnapshotWriter {
-    this.#assertWritable('create a snapshot')
-    this.#context.checkWrite(() => {
-      checkMeta(meta)
-      checkCreateOptions(options)
+  write(meta: SnapshotMeta, data: ByteSource, options: WriteSnapshotOptions = {}): Promise<SnapshotInfo> {
+    return this.withSource(data, options, (source) => {
+      this.checkWrite(() => checkOptions(options, ['sha256', 'signal']))
+      return this.writeFrom(source, meta, { sha256: options.sha256 })
     })
-    const { operation = 'create', sha256 } = options
-    const { index, term, membership, control } = meta
+  }
+
+  /**
+   * Opens `data` for `use`, and closes it afterwards. `options.signal` and {@link close} release it early.
+   * @internal
+   */
+  async withSource<T>(
+    data: ByteSource,
+    options: Pick<WriteSnapshotOptions, 'signal'>,
+    use: (source: SourceReader) => Promise<T>,
+  ): Promise<T> {
+    const source = this.checkWrite(() => new SourceReader(data))
+    let signal: AbortSignal | undefined
+    const cancel = () => source.release(signal?.reason)
+    try {
+      this.#assertWritable('write a snapshot')
+      signal = this.checkWrite(() => signalOf(options))
+      signal?.throwIfAborted()
+      signal?.addEventListener('abort', cancel)
+      this.#sources.add(source)
+      return await use(source)
+    } catch (error) {
+      // A stream wraps the reason for which it was ended.
+      const { aborted, reason } = source.signal
+      throw aborted && Object(error).cause === reason ? reason : error
+    } finally {
+      signal?.removeEventListener('abort', cancel)
+      this.#sources.delete(source)
+      source.release()
+    }
+  }
+
+  /**
+   * Like {@link write}, within {@link withSource}.
+   * @internal
+   */
+  writeFrom(source: SourceReader, meta: SnapshotMeta, options: SnapshotWriterOptions): Promise<SnapshotInfo> {
+    source.signal.throwIfAborted()
+    return this.createWriter(meta, options).consume(source)
+  }
+
+  /**
+   * Runs the checks that precede a write, and reports their refusal to the observer.
+   * @internal
+   */
+  checkWrite<T>(check: () => T): T {
+    return this.#context.checkWrite(check)
+  }
+
+  /**
+   * Tells the observer that a snapshot could not be written.
+   * @internal
+   */
+  reportFailure(error: unknown): void {
+    this.#context.reportFailure(error)
+  }
+
+  /**
+   * @throws {WriteFailedError} If the staging files cannot be created.
+   * @internal
+   */
+  createWriter(meta: SnapshotMeta, options: SnapshotWriterOptions = {}): SnapshotWriter {
+    this.#assertWritable('write a snapshot')
+    const { index, term, membership, control, sha256 } = this.checkWrite(() => {
+      const copy = copyMeta(meta)
+      const { sha256 = copy.sha256 } = options
+      if (sha256 !== undefined) checkSha256('sha256', sha256)
+      return { ...copy, sha256 }
+    })
+    const { operation = 'create' } = options
     const createdAt = Date.now()
     const timestamp = Math.min(Math.max(createdAt, this.#nextTimestamp), Number.MAX_SAFE_INTEGER)
     this.#nextTimestamp = timestamp + 1
     const id = createSnapshotId({ index, term, timestamp })
-    const members = membership && { membership: new Uint8Array(membership) }
-    const record = control?.length ? { control: new Uint8Array(control) } : {}
+    const members = membership && { membership }
+    const record = control?.length ? { control } : {}
     const stage = () => this.#backend.stage({ id, index, term, createdAt, ...members, ...record })
     const flushParents = () => this.#backend.lazyFlush?.flushParents()
     try {
@@ -297,7 +389,7 @@ export class SnapshotStore {
    * @internal
    */
   listWithoutFlush(): readonly SnapshotInfo[] {
-    return this.#inspectAll().flatMap((found) => ('error' in found ? [] : [found]))
+    return this.inspectAll().flatMap((found) => ('error' in found ? [] : [found]))
   }
 
   /** Like {@link list}, without the snapshots known to be corrupt or incompatible with the attached log. */
@@ -307,7 +399,7 @@ export class SnapshotStore {
 
   /** Lists the snapshots whose metadata or files are invalid, newest first, without reading their data. */
   unusable(): readonly UnusableSnapshot[] {
-    return this.#inspectAll().flatMap((found) => ('error' in found ? [found] : []))
+    return this.inspectAll().flatMap((found) => ('error' in found ? [found] : []))
   }
 
   /**
@@ -335,7 +427,7 @@ export class SnapshotStore {
    */
   open(id: string, options: ReadSnapshotOptions = {}): SnapshotReader {
     this.#assertOpen('open a snapshot')
-    const signal = signalOf(options)
+    const signal = readSignalOf(options)
     signal?.throwIfAborted()
     const context = this.#context
     return this.#notingDamage(id, () => {
@@ -382,12 +474,22 @@ export class SnapshotStore {
    * @throws {ReadFailedError} If an error such as EMFILE does not indicate a bad snapshot.
    */
   async latestUsable(options: ReadSnapshotOptions = {}): Promise<LatestSnapshot> {
+    return await this.latestIntact((snapshot) => this.#log.isCompatible(snapshot), readSignalOf(options))
+  }
+
+  /**
+   * Like {@link latestUsable}, among the snapshots that `isWanted` accepts.
+   * @internal
+   */
+  async latestIntact(
+    isWanted: (snapshot: SnapshotInfo) => boolean,
+    signal: AbortSignal | undefined,
+  ): Promise<LatestSnapshot> {
     this.#assertOpen('look for a usable snapshot')
-    const signal = signalOf(options)
     const unusable: UnusableSnapshot[] = []
     for (const id of this.#ids()) {
       try {
-        if (this.#log.isCompatible(this.#notingDamage(id, () => this.#backend.inspect(id, 'open'))))
+        if (isWanted(this.#notingDamage(id, () => this.#backend.inspect(id, 'open'))))
           return { info: await this.verify(id, { signal }), unusable }
       } catch (error) {
         if (isUnusableSnapshotError(error)) unusable.push({ id, error })
@@ -443,7 +545,7 @@ export class SnapshotStore {
     this.#assertWritable('remove a snapshot')
     checkId(id)
     for (let verified: string | undefined; this.#log.needsSnapshot(); ) {
-      const found = this.#inspectAll().find((snapshot) => snapshot.id === id)
+      const found = this.inspectAll().find((snapshot) => snapshot.id === id)
       if (found === undefined || !('error' in found ? mayBeIntact(found.error) : this.#isUsable(found))) break
       const survivor = this.usable().find((snapshot) => snapshot.id !== id)?.id
       if (survivor === undefined)
@@ -457,7 +559,21 @@ export class SnapshotStore {
     await this.#remove([id])
   }
 
-  /** Closes the store, aborting open writers and failing open readers. Idempotent. */
+  /**
+   * Removes all snapshots except `survivor`, which the caller has verified. If the log depends on a snapshot and there
+   * is no such survivor, it removes only those that the log is purged past, because any other may become readable again.
+   * @internal
+   */
+  async removeAllExcept(survivor: SnapshotInfo | undefined): Promise<void> {
+    this.#assertWritable('remove a snapshot')
+    const ids = this.#ids().reverse()
+    const isCovered =
+      (survivor && ids.includes(survivor.id) && this.#isUsable(survivor)) || !this.#log.needsSnapshot()
+    const obsolete = ids.filter((id) => (isCovered ? id !== survivor?.id : this.#isPurged(id)))
+    if (obsolete.length > 0) await this.#remove(obsolete)
+  }
+
+  /** Closes the store. Writes in progress fail and close their sources, and open readers fail. Idempotent. */
   close(): void {
     if (this.#isClosed) return
     this.#isClosed = true
@@ -466,6 +582,8 @@ export class SnapshotStore {
       const hasListener = stream.listenerCount('error') > 0
       stream.destroy(hasListener ? snapshotsClosed(this.#context.name, 'continue streaming') : undefined)
     }
+    for (const source of this.#sources)
+      source.release(snapshotsClosed(this.#context.name, 'write a snapshot'))
     this.#context.isClosed = true
   }
 
@@ -496,6 +614,10 @@ export class SnapshotStore {
     return !this.#corruptIds.has(snapshot.id) && this.#log.isCompatible(snapshot)
   }
 
+  #isPurged(id: string): boolean {
+    return (parseSnapshotId(id)?.index ?? 0) < this.#log.purgedIndex()
+  }
+
   #track<T extends SnapshotWriter | SnapshotReader>(stream: T): T {
     this.#streams.add(stream)
     stream.once('close', () => this.#streams.delete(stream))
@@ -507,7 +629,11 @@ export class SnapshotStore {
     return this.#backend.ids().filter((id) => !this.#hiddenIds.has(id))
   }
 
-  #inspectAll(): (SnapshotInfo | UnusableSnapshot)[] {
+  /**
+   * Returns the results of {@link listWithoutFlush} and {@link unusable} from one reading of the disk.
+   * @internal
+   */
+  inspectAll(): (SnapshotInfo | UnusableSnapshot)[] {
     return this.#readEach((id) => this.#backend.inspect(id, 'list'))
   }
 
@@ -537,9 +663,8 @@ export class SnapshotStore {
   #planRetention(count: number): { obsolete: string[]; survivor: string | undefined } {
     const kept: string[] = []
     const obsolete: string[] = []
-    for (const found of this.#inspectAll()) {
-      const isPurged = (parseSnapshotId(found.id)?.index ?? 0) < this.#log.purgedIndex()
-      if (isPurged || kept.length === count) obsolete.unshift(found.id)
+    for (const found of this.inspectAll()) {
+      if (this.#isPurged(found.id) || kept.length === count) obsolete.unshift(found.id)
       else if (!('error' in found) && this.#isUsable(found)) kept.push(found.id)
       // Spare the newest ones, because a leader's snapshot is incompatible until its term is saved.
       else if (kept.length > 0 && !('error' in found && mayBeIntact(found.error))) obsolete.unshift(found.id)
@@ -609,18 +734,22 @@ export class MemorySnapshotStore extends SnapshotStore {
   }
 }
 
-function checkCreateOptions(options: CreateSnapshotOptions): void {
-  checkOptions(options, ['operation', 'sha256'])
-  const { operation, sha256 } = options
-  if (operation !== undefined && operation !== 'create' && operation !== 'install')
-    throw invalidArgument('operation', '"create" or "install"', operation)
-  if (sha256 !== undefined && !(typeof sha256 === 'string' && /^[0-9a-f]{64}$/.test(sha256)))
-    throw invalidArgument('sha256', '64 lowercase hexadecimal digits', sha256)
+/** For the cluster, whose transfers can resume from another sender, and so have no single source. */
+export function createSnapshotWriter(
+  store: SnapshotStore,
+  meta: SnapshotMeta,
+  options?: SnapshotWriterOptions,
+): SnapshotWriter {
+  return store.createWriter(meta, options)
 }
 
-/** Validates `options` and returns its signal. */
-function signalOf(options: ReadSnapshotOptions): AbortSignal | undefined {
+function readSignalOf(options: ReadSnapshotOptions): AbortSignal | undefined {
   checkOptions(options, ['signal'])
+  return signalOf(options)
+}
+
+function signalOf(options: ReadSnapshotOptions): AbortSignal | undefined {
+  checkObject('options', options, 'an object')
   const { signal } = options
   if (signal === undefined || signal instanceof AbortSignal) return signal
   throw invalidArgument('signal', 'an `AbortSignal`', signal)

@@ -1,9 +1,10 @@
 /** Streaming snapshot writes with atomic publication. */
-import { type Readable, Writable } from 'node:stream'
+import { once } from 'node:events'
+import { Writable } from 'node:stream'
 import { finished } from 'node:stream/promises'
-import { HoldfastError, InvalidArgumentError } from '../../base/index.ts'
+import { HoldfastError, InvalidArgumentError, type SourceReader } from '../../base/index.ts'
 import type { SnapshotContext } from './snapshot-context.ts'
-import { snapshotAborted, unusableSnapshotError } from './snapshot-errors.ts'
+import { checksumMismatch, snapshotAborted } from './snapshot-errors.ts'
 import type { SnapshotInfo } from './snapshot-info.ts'
 import type { StagedDirectory } from './staged-directory.ts'
 
@@ -28,8 +29,8 @@ interface SnapshotWriterDeps {
 }
 
 /**
- * A writable stream for snapshot data. Write the data, or await `pipeline(source, writer)`, and then call
- * {@link finish} to publish the snapshot. A crash never leaves a partial snapshot visible.
+ * A writable stream for snapshot data. Write all the data, and then call {@link finish} to publish the snapshot. A crash
+ * never leaves a partial snapshot visible. It is not public, because it cannot know whether its data is complete.
  *
  * Chunks are copied, so the caller may reuse its buffers at once. If a disk write fails, the stream fails with a
  * `WriteFailedError` and the snapshot is discarded; the store remains usable. An `error` listener is
@@ -43,15 +44,11 @@ export class SnapshotWriter extends Writable {
   readonly #ended: Promise<Error | undefined>
   #end: (problem: Error | undefined) => void = () => undefined
   readonly #releaseHolds = new AbortController()
-  /** The streams that are piped into this one and have not emitted `end`. */
-  readonly #sources = new Set<Readable>()
   #cause: Error | null = null
+  #isRenamed = false
   #finishing: Promise<SnapshotInfo> | undefined
 
-  /**
-   * Internal. Use `SnapshotStore.create`.
-   * @internal
-   */
+  /** @internal */
   constructor(deps: SnapshotWriterDeps) {
     // Disable autoDestroy, because `finish` needs the staged files after the stream ends. On an error,
     // `#fail` destroys the stream.
@@ -64,18 +61,6 @@ export class SnapshotWriter extends Writable {
     })
     // Node only emits the error of a write after the end, although the snapshot then lacks that chunk.
     this.on('error', (error) => this.destroy(error))
-    const sources = this.#sources
-    function forget(this: Readable): void {
-      sources.delete(this.off('end', forget))
-    }
-    this.on('pipe', (source) => {
-      // A stream that has already been read, as in a retry, would look like an empty source.
-      if (source.readableEnded && source.readableDidRead)
-        this.#fail(this.#sourceError('has already been read'))
-      sources.add(source.on('end', forget))
-    })
-    // Node also unpipes when this stream ends, which cuts the source off.
-    this.on('unpipe', (source) => this.writableEnded || source.destroyed || forget.call(source))
   }
 
   /** ID under which the snapshot will be published. */
@@ -94,6 +79,36 @@ export class SnapshotWriter extends Writable {
   }
 
   /**
+   * Writes all of `source`, and publishes the snapshot. Releasing the source aborts the snapshot, until it is published.
+   * @internal
+   */
+  async consume(source: SourceReader): Promise<SnapshotInfo> {
+    const { signal } = source
+    signal.addEventListener('abort', () => this.#isRenamed || this.destroy(signal.reason))
+    // A failed write must not wait for a stalled source.
+    this.once('close', () => source.release())
+    try {
+      let hasChunks = false
+      for await (const chunk of source) {
+        hasChunks = true
+        // Copying and hashing a large chunk at once would block the event loop.
+        for (let at = 0; at < chunk.length; at += maxBufferedBytes)
+          if (!this.write(chunk.subarray(at, at + maxBufferedBytes)))
+            await once(this, 'drain', { signal: this.#releaseHolds.signal })
+      }
+      if (!hasChunks && this.#deps.sha256 === undefined) throw usedUpSourceError()
+    } catch (error) {
+      const failure = this.destroyed ? this.#asFailure(error) : error
+      // A source that fails is no failure of this store.
+      if (!this.destroyed && source.failure === undefined) this.#deps.context.reportFailure(failure)
+      this.destroy()
+      await this.#ended
+      throw failure
+    }
+    return await this.finish()
+  }
+
+  /**
    * Ends the stream if necessary and publishes the snapshot, which is durable and listed when the promise
    * resolves. Idempotent.
    *
@@ -102,10 +117,8 @@ export class SnapshotWriter extends Writable {
    *
    * @throws {WriteFailedError} If a write or flush fails. Free space or replace the disk, then create a new
    *   snapshot.
-   * @throws {InvalidArgumentError} If a source has not ended, or a piped stream has failed. A listener for `drain` counts
-   *   as such a source until `end` is called. The snapshot is discarded.
-   * @throws {SnapshotError} With kind `closed` if the snapshot was aborted, the store was closed, or data was
-   *   written between its end and its publication.
+   * @throws {SnapshotError} With kind `corrupt` if the data does not have the expected SHA-256. With kind `closed` if
+   *   the snapshot was aborted, the store was closed, or data was written between its end and its publication.
    */
   finish(): Promise<SnapshotInfo> {
     this.#finishing ??= this.#finish()
@@ -177,11 +190,6 @@ export class SnapshotWriter extends Writable {
   async #finish(): Promise<SnapshotInfo> {
     try {
       if (this.destroyed) throw snapshotAborted(this.id)
-      // An iterator or a Web stream emits no `pipe`, but it listens for `drain` until it has ended.
-      // Each piped stream may have such a listener too.
-      const hasProducer = !this.writableEnded && this.listenerCount('drain') > this.#sources.size
-      if (hasProducer || [...this.#sources].some((source) => !source.readableEnded))
-        throw this.#sourceError('has not ended')
       if (!this.writableEnded) this.end()
       await finished(this, { readable: false })
       const info = await this.#publish()
@@ -194,26 +202,18 @@ export class SnapshotWriter extends Writable {
     }
   }
 
-  #sourceError(problem: string): InvalidArgumentError {
-    return new InvalidArgumentError(
-      'source',
-      `Cannot finish snapshot ${this.id}: a source ${problem}. Start again with a new snapshot and a new source, and ` +
-        'await pipeline(source, writer) before finish(). If you write in a loop, call end() before finish()',
-    )
-  }
-
   async #publish(): Promise<SnapshotInfo> {
     const { context, hiddenIds, sha256 } = this.#deps
     const syncHold = this.#holdAt('snapshot.finish.before_sync')
     if (syncHold !== undefined) await syncHold
     const info = await this.#staged.makeDurable(context.logId)
     await this.#deps.flushParents()
-    if (sha256 !== undefined && info.sha256 !== sha256)
-      throw unusableSnapshotError(
-        this.id,
-        'corrupt',
-        `its data has SHA-256 ${info.sha256}, expected ${sha256}`,
-      )
+    if (sha256 !== undefined && info.sha256 !== sha256) {
+      // Destroying the stream first keeps this from being reported: nothing that is stored here is corrupt.
+      const error = checksumMismatch(info, sha256)
+      this.destroy(error)
+      throw error
+    }
     const publishHold = this.#holdAt('snapshot.finish.before_publish')
     if (publishHold !== undefined) await publishHold
     // Do not await between this check and the rename: once the store closes, the directory may have a new
@@ -222,6 +222,7 @@ export class SnapshotWriter extends Writable {
     this.#deps.assertOpen()
     hiddenIds.add(this.id)
     this.#staged.publish()
+    this.#isRenamed = true
     try {
       const flushHold = this.#holdAt('snapshot.finish.after_publish')
       if (flushHold !== undefined) await flushHold
@@ -273,6 +274,13 @@ export class SnapshotWriter extends Writable {
   get #action(): string {
     return `${this.#deps.operation} a snapshot`
   }
+}
+
+function usedUpSourceError(): InvalidArgumentError {
+  const message =
+    'Invalid data: it has no chunks, like a stream or an iterator that has been read before. Pass a new source. ' +
+    'For an empty state, pass or yield an empty Uint8Array'
+  return new InvalidArgumentError('data', message)
 }
 
 /** Copies bytes before the stream buffers them. Leaves strings, callbacks and invalid values to the stream. */

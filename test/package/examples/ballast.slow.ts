@@ -65,8 +65,8 @@ test.skipIf(!canMount()).for([1, 200])(
       }
       using node = open(directory, groupCount)
       const [first] = node.groups as [RaftStorage]
-      const tooLarge = first.createSnapshot(first.log.lastLogId).end(Buffer.alloc(stateBytes))
-      await expect(tooLarge.finish()).rejects.toMatchObject({ reason: 'no_space' })
+      const tooLarge = first.compact(first.log.lastLogId, Buffer.alloc(stateBytes))
+      await expect(tooLarge).rejects.toMatchObject({ reason: 'no_space' })
 
       for (const storage of node.groups) {
         await storage.recover()

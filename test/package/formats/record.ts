@@ -97,7 +97,7 @@ function recordSharedJournal(): void {
 
 /** The data of the snapshot is the ID of the log, so that a test can tell whether the log still has the same one. */
 async function recordSnapshot(storage: RaftStorage): Promise<void> {
-  const snapshot = await storage.snapshots.create(snapshotMeta).end(storage.logStore.id).finish()
+  const snapshot = await storage.snapshots.write(snapshotMeta, Buffer.from(storage.logStore.id))
   await storage.save({ hardState: { currentTerm: 2, votedFor: 1 }, snapshot })
   storage.close()
 }
@@ -119,7 +119,7 @@ async function recordSnapshots(): Promise<void> {
   )
 
   using snapshots = SnapshotStore.open('snapshot-without-log')
-  await snapshots.create(snapshotMeta).end('data').finish()
+  await snapshots.write(snapshotMeta, Buffer.from('data'))
 }
 
 function recordEntryKinds(storage: RaftStorage): void {

@@ -48,12 +48,12 @@ describe.each(backends)('$name', (adapter) => {
     expect(store.get(bytes('a'))?.value).toHaveLength(600_000)
   })
 
-  test('a restore refuses data that is not a sequence of chunks', async () => {
+  test('a restore refuses data that is neither bytes nor a sequence of chunks', async () => {
     await using store = await start()
     const { at, image } = await imageAt(1)
-    for (const data of [image, ['text'], Promise.resolve([image]), undefined])
+    for (const data of ['text', ['text'], Promise.resolve([image]), undefined])
       await expect(store.restore(data as never, at)).rejects.toMatchObject({ argument: 'data' })
-    await store.restore([image], at)
+    await store.restore(image, at)
   })
 
   test('a source that fails before its first read fails only the restore', async () => {

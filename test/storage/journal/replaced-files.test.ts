@@ -64,7 +64,7 @@ test.each<[string, (storage: RaftStorage) => unknown]>([
     'a value file',
     ({ logStore }) => logStore.writeSync([{ kind: 'setMeta', key: 'a', value: Buffer.alloc(9000) }]),
   ],
-  ['a snapshot', (storage) => storage.createSnapshot({ index: 0, term: 0 }).end('state').finish()],
+  ['a snapshot', (storage) => storage.snapshots.write({ index: 0, term: 0 }, Buffer.from('state'))],
 ])('a previous owner does not write %s into a replaced directory', async (_, write) => {
   needs('POSIX rules for deleting and renaming open files')
   const directory = join(temporaryDirectory(), 'node')

@@ -72,7 +72,7 @@ export class GroupNode {
     const newest =
       storage instanceof RaftStorage ? snapshots.listWithoutFlush()[0] : (await snapshots.latestUsable()).info
     if (newest?.index !== index)
-      await snapshots.create({ index, term: 1 }).end(this.#valueAt(name, index)).finish()
+      await snapshots.write({ index, term: 1 }, Buffer.from(this.#valueAt(name, index)))
     if (storage instanceof RaftStorage) storage.log.purge({ index, term: 1 })
     else storage.trim(index)
     await storage.flush()

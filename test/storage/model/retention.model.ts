@@ -82,11 +82,11 @@ test('removal spares what recovery needs, and nothing obsolete', async () => {
     for (const [kind, choice] of steps) {
       const chosen = ids().at(-1 - (choice % Math.max(1, ids().length)))
       if (kind === 'append' || kind === 'snapshot') await append()
-      if (kind === 'snapshot') await storage.createSnapshot(applied).end('state').finish()
+      if (kind === 'snapshot') await storage.snapshots.write(applied, Buffer.from('state'))
       if (kind === 'receive' && !isOnDisk) {
         // A leader's snapshot is compatible as soon as its term is visible, which is before it is durable.
         const id = { index: log.lastIndex + 1, term: term() + 1 }
-        const snapshot = await snapshots.create(id).end('state').finish()
+        const snapshot = await snapshots.write(id, Buffer.from('state'))
         const hardState = { currentTerm: id.term, votedFor: 'a', commit: id.index }
         isLogStalled = true
         const both = Promise.all([storage.save({ hardState, snapshot }), retain(1)])
@@ -108,7 +108,7 @@ test('removal spares what recovery needs, and nothing obsolete', async () => {
       if (kind === 'read' && chosen && !corrupt.has(chosen) && !readers.has(chosen))
         readers.set(chosen, snapshots.open(chosen))
       if (kind === 'stopReading' || kind === 'data' || kind === 'metadata') await stopReading()
-      if (kind === 'abort') await snapshots.create(applied).abort()
+      if (kind === 'abort') await snapshots.createWriter(applied).abort()
       const hasSpare = ids().some(
         (id) => id !== chosen && !corrupt.has(id) && indexOf(id) >= log.purgeBoundary.index,
       )
@@ -131,7 +131,7 @@ test('removal spares what recovery needs, and nothing obsolete', async () => {
     await stopReading()
     for (let count = 0; count < 2; count++) {
       await append()
-      await storage.createSnapshot(applied).end('state').finish()
+      await storage.snapshots.write(applied, Buffer.from('state'))
     }
     await retain(1)
     await disk.idle()

@@ -69,11 +69,7 @@ const subjects: Record<string, Subject> = {
     async open(options) {
       const store = SnapshotStore.open('/store', options)
       return {
-        write: async (at, value) =>
-          await store
-            .create({ index: at + 1, term: 1 })
-            .end(value)
-            .finish(),
+        write: async (at, value) => await store.write({ index: at + 1, term: 1 }, Buffer.from(value)),
         read: () => Promise.all(store.list().map(({ id }) => buffer(store.open(id)))),
         close: () => store.close(),
       }

@@ -156,15 +156,18 @@ async function perform(store: SnapshotStore, directory: Path, call: Call): Promi
   const bytes = valueToBytes(call.value)
   const half = bytes.length >> 1
   if (call.kind === 'create' || call.kind === 'abort') {
-    const writer = lend({ meta: metaAt(call.index), options: { operation: 'create' } as const }, (given) =>
-      store.create(given.meta, given.options),
-    )
-    Reflect.set(writer, 'id', 'overwritten')
-    lend(Buffer.from(bytes.subarray(0, half)), (chunk) => writer.write(chunk))
-    lend(Buffer.from(bytes.subarray(half)), (chunk) => writer.end(chunk))
-    if (call.kind === 'abort') return await writer.abort()
-    consume(await writer.finish())
-    assert.equal(consume(await writer.finish()).id, writer.id)
+    const broken = new Error('The source has failed')
+    const chunks = function* () {
+      for (const part of [bytes.subarray(0, half), bytes.subarray(half)]) {
+        const chunk = Buffer.from(part)
+        yield chunk
+        overwrite(chunk)
+      }
+      if (call.kind === 'abort') throw broken
+    }
+    await lend(metaAt(call.index), (meta) => store.write(meta, chunks())).then(consume, (error) => {
+      if (error !== broken) throw error
+    })
     return undefined
   }
   const id =

@@ -50,7 +50,5 @@ export async function publish(
   meta: SnapshotMeta,
   text = 'state',
 ): Promise<SnapshotInfo> {
-  const writer = storage.snapshots.create(meta)
-  writer.end(text)
-  return await writer.finish()
+  return await storage.snapshots.write(meta, Buffer.from(text))
 }

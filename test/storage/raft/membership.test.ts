@@ -1,5 +1,4 @@
 /** A node with a key-value store restarts with the members that it has applied, or does not restart. */
-import { pipeline } from 'node:stream/promises'
 import { expect, test } from 'vitest'
 import { SimulatedDisk } from '../../../src/api/disk.ts'
 import { FileStateMachine } from '../../../src/api/kv.ts'
@@ -25,9 +24,9 @@ async function run(fileSystem: SimulatedDisk, keepsMembers: boolean, steps: stri
   for (const step of steps.split(' ').filter(Boolean)) {
     if (step === 'snapshot') {
       const { at, data, release } = await machine.snapshot()
-      const writer = storage.createSnapshot({ index: at.index, term: at.term, membership: members })
-      await pipeline(data, writer).finally(release)
-      await writer.finish()
+      await storage.snapshots
+        .write({ index: at.index, term: at.term, membership: members }, data)
+        .finally(release)
     } else if (step === 'purge') storage.log.purge(await machine.flush())
     else {
       const index = storage.log.lastIndex + 1

@@ -106,7 +106,7 @@ class History {
         log.purge(this.#resolvePosition(call.position))
         return
       case 'install':
-        log.installSnapshotSync(this.#resolvePosition(call.position))
+        this.storage.saveSync({ snapshot: this.#resolvePosition(call.position) })
         return
       case 'publish':
         await publish(this.storage, this.#resolvePosition(call.position))

@@ -104,17 +104,17 @@ const violations: [string, (node: RaftStorage) => void, RegExp][] = [
   ],
   [
     'installs a snapshot before its term is saved',
-    (node) => node.log.installSnapshotSync({ index: 9, term: 4 }),
+    (node) => node.saveSync({ snapshot: { index: 9, term: 4 } }),
     /snapshot of term 4 .* saved term is 2/,
   ],
   [
     'installs a snapshot that replaces committed entries',
-    (node) => node.log.installSnapshotSync({ index: 2, term: 2 }),
+    (node) => node.saveSync({ snapshot: { index: 2, term: 2 } }),
     /term 2 for index 2 .* has term 1 there/,
   ],
   [
     'installs an unpublished snapshot',
-    (node) => node.log.installSnapshotSync({ index: 9, term: 2 }),
+    (node) => node.saveSync({ snapshot: { index: 9, term: 2 } }),
     /through index 9: snapshots and durable state only cover entries through 0/,
   ],
   [

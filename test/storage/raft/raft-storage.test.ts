@@ -5,14 +5,12 @@ import { FailpointRegistry } from '../../../failpoints/index.ts'
 import { SimulatedDisk } from '../../../src/base/disk/index.ts'
 import {
   ClosedError,
-  CompactedError,
   HardStateRegressionError,
   InvalidArgumentError,
   LogLockedError,
   LogNotFoundError,
   PurgeRefusedError,
   SnapshotError,
-  UnavailableError,
   WriteFailedError,
 } from '../../../src/base/index.ts'
 import { MemoryLog, openLog } from '../../../src/storage/log/index.ts'
@@ -196,7 +194,9 @@ describe('close() and abort()', () => {
     expect(() => node.log.appendSync([])).toThrow(ClosedError)
     expect(() => node.flushSync()).toThrow(ClosedError)
     expect(() => node.snapshots.list()).toThrow(SnapshotError)
-    expect(() => node.createSnapshot({ index: 1, term: 1 })).toThrow(ClosedError)
+    await expect(node.compact({ index: 1, term: 1 }, Uint8Array.of(1))).rejects.toMatchObject({
+      kind: 'closed',
+    })
     await expect(node.recover()).rejects.toThrow(ClosedError)
   })
 
@@ -332,34 +332,6 @@ describe('recover()', () => {
     const node = nodeWith([1, 1, 1])
     await publish(node, { index: 2, term: 1 })
     expect((await node.crash().recover()).hardState).toEqual({ currentTerm: 1, votedFor: 1, commit: 2 })
-  })
-})
-
-describe('createSnapshot()', () => {
-  test('accepts an entry in the log or at the purge boundary', async () => {
-    const node = nodeWith([1, 1, 2])
-    await publish(node, { index: 1, term: 1 })
-    node.log.purge({ index: 1, term: 1 })
-    for (const meta of [
-      { index: 1, term: 1 },
-      { index: 3, term: 2 },
-    ]) {
-      const writer = node.createSnapshot(meta)
-      writer.end('x')
-      expect(await writer.finish()).toMatchObject(meta)
-    }
-  })
-
-  test('rejects a mismatched term, an out-of-range index and invalid metadata', async () => {
-    const node = nodeWith([1, 1, 2])
-    await publish(node, { index: 2, term: 1 })
-    node.log.purge({ index: 2, term: 1 })
-    expect(() => node.createSnapshot({ index: 3, term: 1 })).toThrow(SnapshotError)
-    expect(() => node.createSnapshot({ index: 4, term: 2 })).toThrow(UnavailableError)
-    expect(() => node.createSnapshot({ index: 1, term: 1 })).toThrow(CompactedError)
-    for (const meta of [undefined, null, 5, {}, { index: -1, term: 1 }])
-      expect(() => node.createSnapshot(meta as never)).toThrow(InvalidArgumentError)
-    expect(node.snapshots.list()).toHaveLength(1)
   })
 })
 

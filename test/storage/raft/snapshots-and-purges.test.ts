@@ -13,9 +13,7 @@ async function appendAndSnapshot(storage: RaftStorage) {
     hardState: { currentTerm: 1, votedFor: 'a', commit: index },
     entries: [{ index, term: 1, kind: 'command', data: Buffer.from('x') }],
   })
-  const writer = storage.createSnapshot({ index, term: 1 })
-  writer.end('state')
-  return await writer.finish()
+  return await storage.snapshots.write({ index, term: 1 }, Buffer.from('state'))
 }
 
 test('removes snapshots before the purge boundary, but not the last one or a stray file', async () => {
@@ -98,8 +96,8 @@ test('a Paxos trim makes older snapshots obsolete and protects the last one', as
   using storage = PaxosStorage.open('/node', { create: true, fileSystem: new SimulatedDisk() })
   storage.appendEntries(['a', 'b'])
   storage.setDecidedIdx(2)
-  await storage.snapshots.create({ index: 1, term: 0 }).finish()
-  const { id } = await storage.snapshots.create({ index: 2, term: 0 }).finish()
+  await storage.snapshots.write({ index: 1, term: 0 }, new Uint8Array())
+  const { id } = await storage.snapshots.write({ index: 2, term: 0 }, new Uint8Array())
   storage.setCompactedIdx(2)
   storage.trim(2)
   expect(await storage.snapshots.retain(2)).toBe(1)
@@ -110,9 +108,7 @@ test('a snapshot beyond the decided entries of a Paxos log does not displace the
   using storage = PaxosStorage.open('/node', { fileSystem: new SimulatedDisk(), create: true })
   storage.appendEntries(['a', 'b'])
   for (const index of [1, 2, 100]) {
-    const writer = storage.snapshots.create({ index, term: 0 })
-    writer.end('state')
-    await writer.finish()
+    await storage.snapshots.write({ index, term: 0 }, Buffer.from('state'))
   }
   storage.setDecidedIdx(1)
   storage.setCompactedIdx(1)

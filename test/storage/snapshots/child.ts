@@ -110,7 +110,7 @@ export async function assertRecovered(
 }
 
 async function assertWritable(store: SnapshotStore): Promise<void> {
-  const writer = store.create({ index: 1_000, term: 1 })
+  const writer = store.createWriter({ index: 1_000, term: 1 })
   writer.end('after the crash')
   const info = await writer.finish()
   assert.deepStrictEqual(store.list()[0], info)

@@ -44,9 +44,7 @@ export function writeSnapshot(
   meta: Partial<SnapshotMeta> = {},
   data: Uint8Array | string = 'some data',
 ): Promise<SnapshotInfo> {
-  const writer = store.create({ index: 1, term: 1, ...meta })
-  writer.end(data)
-  return writer.finish()
+  return store.write({ index: 1, term: 1, ...meta }, Buffer.from(data))
 }
 
 /**

@@ -8,6 +8,7 @@ import { writeSnapshot } from './fixtures.ts'
 type Call = (store: SnapshotStore, id: string) => unknown
 
 const meta = { index: 1, term: 1 }
+const data = Uint8Array.of(1)
 const invalid = (value: unknown) => value as never
 const open = (options: unknown) => () => SnapshotStore.view('/snapshots', invalid(options))
 
@@ -21,12 +22,14 @@ test.each<[string, Call]>([
   ['fileSystem', () => new MemorySnapshotStore(invalid({ fileSystem: new SimulatedDisk() }))],
   ['directory', () => SnapshotStore.view('')],
   ['log.id', (store) => store.attachLog(invalid({ name: 'log' }), invalid({}))],
-  ['members', (store) => store.create(invalid({ ...meta, members: Uint8Array.of(1) }))],
-  ['sha256', (store) => store.create(invalid({ ...meta, sha256: '0'.repeat(64) }))],
-  ['control', (store) => store.create({ ...meta, control: invalid('a') })],
-  ['sha', (store) => store.create(meta, invalid({ sha: '0'.repeat(64) }))],
-  ['sha256', (store) => store.create(meta, { sha256: 'abc' })],
-  ['operation', (store) => store.create(meta, { operation: invalid('remove') })],
+  ['members', (store) => store.write(invalid({ ...meta, members: Uint8Array.of(1) }), data)],
+  ['sha256', (store) => store.write(invalid({ ...meta, sha256: '0'.repeat(64) }), data)],
+  ['control', (store) => store.write({ ...meta, control: invalid('a') }, data)],
+  ['sha', (store) => store.write(meta, data, invalid({ sha: '0'.repeat(64) }))],
+  ['sha256', (store) => store.write(meta, data, { sha256: 'abc' })],
+  ['operation', (store) => store.write(meta, data, invalid({ operation: 'install' }))],
+  ['signal', (store) => store.write(meta, data, { signal: invalid(new AbortController()) })],
+  ['options', (store) => store.write(meta, data, invalid(null))],
   ['signal', (store, id) => store.open(id, { signal: invalid(new AbortController()) })],
   ['abort', (store, id) => store.verify(id, invalid({ abort: true }))],
   ['abort', () => new MemorySnapshotStore().latestUsable(invalid({ abort: true }))],
@@ -40,12 +43,6 @@ test.each<[string, Call]>([
   await expect(calling).rejects.toThrow(InvalidArgumentError)
   await expect(calling).rejects.toMatchObject({ argument })
   expect(store.usable()).toStrictEqual([info])
-})
-
-test('accepts the metadata of a published snapshot', async () => {
-  using store = new MemorySnapshotStore()
-  const info = await writeSnapshot(store, { membership: Uint8Array.of(1) })
-  expect((await store.create(info).finish()).membership).toStrictEqual(info.membership)
 })
 
 test.each<[string, Call]>([

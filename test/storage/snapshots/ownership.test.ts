@@ -11,7 +11,7 @@ test('a view reads, but neither creates nor removes a snapshot', async () => {
   const { store, directory, names } = createFixture()
   const ids = [(await writeSnapshot(store)).id, (await writeSnapshot(store, { index: 2 })).id] as const
   using view = SnapshotStore.view(directory)
-  expect(() => view.create({ index: 3, term: 1 })).toThrow(InvalidArgumentError)
+  expect(() => view.createWriter({ index: 3, term: 1 })).toThrow(InvalidArgumentError)
   await expect(view.retain(1)).rejects.toThrow(InvalidArgumentError)
   await expect(view.remove(ids[0])).rejects.toThrow(InvalidArgumentError)
   expect([names(), (await view.latestUsable()).info?.id]).toEqual([ids, ids[1]])

@@ -134,7 +134,7 @@ class Harness {
   #begin({ index, term, bytes }: { index: number; term: number; bytes: number }): void {
     const order = this.#order++
     const data = Buffer.alloc(bytes, order)
-    const writer = this.#store.create({ index, term })
+    const writer = this.#store.createWriter({ index, term })
     writer.write(data)
     this.#started.push({ writer, snapshot: { id: writer.id, index, term, order, data } })
   }

@@ -81,7 +81,7 @@ describe('a finished snapshot', () => {
   test('keeps its membership if the caller reuses the buffer', async () => {
     const store = openStore()
     const membership = Uint8Array.of(1, 2, 3)
-    const writer = store.create({ index: 1, term: 1, membership })
+    const writer = store.createWriter({ index: 1, term: 1, membership })
     membership.fill(9)
     expect((await writer.finish()).membership).toStrictEqual(Uint8Array.of(1, 2, 3))
     expect(store.list()[0]?.membership).toStrictEqual(Uint8Array.of(1, 2, 3))
@@ -151,7 +151,7 @@ describe('list()', () => {
     writeFileSync(join(directory, 'README'), '')
     const { id } = await writeSnapshot(store)
     symlinkSync(id, join(directory, id.replace(/^0/, '1')))
-    store.create({ index: 9, term: 9 })
+    store.createWriter({ index: 9, term: 9 })
     expect(ids(store)).toStrictEqual([id])
     expect(names()).toHaveLength(5)
   })
@@ -169,7 +169,7 @@ describe('open()', () => {
     needs('POSIX rules for deleting and renaming open files')
     const { store, directory, names } = createFixture()
     const { id } = await writeSnapshot(store)
-    const writer = store.create({ index: 2, term: 1 })
+    const writer = store.createWriter({ index: 2, term: 1 })
     writer.write('half of it')
     mkdirSync(join(directory, `${id.replace(/.$/, '0')}.removed`))
     openStore({ directory })
@@ -237,7 +237,7 @@ describe('retain()', () => {
 
   test('does not touch a snapshot that is being written', async () => {
     const store = openStore()
-    const writer = store.create({ index: 1, term: 1 })
+    const writer = store.createWriter({ index: 1, term: 1 })
     await writeSnapshot(store, { index: 2 })
     await store.retain(1)
     await writer.finish()
@@ -311,7 +311,7 @@ describe('create()', () => {
     ['meta', undefined as unknown as typeof good],
   ])('rejects an invalid %s', (argument, meta) => {
     const { store, names } = createFixture()
-    const error = errorOf(() => store.create(meta))
+    const error = errorOf(() => store.createWriter(meta))
     expect(error).toBeInstanceOf(InvalidArgumentError)
     expect(error).toMatchObject({ argument })
     expect(names()).toStrictEqual([])
@@ -332,7 +332,7 @@ describe('a closed store', () => {
     store.close()
     store.close()
     const calls = [
-      () => store.create({ index: 1, term: 1 }),
+      () => store.createWriter({ index: 1, term: 1 }),
       () => store.list(),
       () => store.unusable(),
       () => store.open(id),
@@ -349,9 +349,9 @@ describe('a closed store', () => {
   test('aborts open writers before close() returns', async () => {
     needs('POSIX rules for deleting and renaming open files')
     const { store, names } = createFixture()
-    const writer = store.create({ index: 1, term: 1 })
+    const writer = store.createWriter({ index: 1, term: 1 })
     writer.write('half of it')
-    const ended = store.create({ index: 2, term: 1 })
+    const ended = store.createWriter({ index: 2, term: 1 })
     const finishing = ended.finish()
     store.close()
     expect(names()).toStrictEqual([])
@@ -396,8 +396,8 @@ test.each([
 ])('a snapshot whose %s is always refused %s, and hinders no other removal', async (refused, _, count) => {
   const disk = new SimulatedDisk()
   using store = SnapshotStore.open('/snapshots', { fileSystem: disk })
-  const stuck = await store.create({ index: 1, term: 1 }).end('a').finish()
-  const other = await store.create({ index: 2, term: 1 }).end('b').finish()
+  const stuck = await store.write({ index: 1, term: 1 }, Buffer.from('a'))
+  const other = await store.write({ index: 2, term: 1 }, Buffer.from('b'))
   disk.onCall = ({ syscall, path }) =>
     syscall === refused && path.includes(stuck.id) ? { kind: 'error', code: 'EPERM' } : undefined
   await expect(store.remove(stuck.id)).rejects.toThrow('EPERM')

@@ -19,7 +19,7 @@ describe('writing', () => {
   test('stores data from a pipeline, and lists nothing before finish()', async () => {
     const store = openStore()
     const data = createPattern(3_000_001)
-    const writer = store.create(first)
+    const writer = store.createWriter(first)
     await pipeline(
       Readable.from([data.subarray(0, 7), data.subarray(7, 2_000_000), data.subarray(2_000_000)]),
       writer,
@@ -34,7 +34,7 @@ describe('writing', () => {
   test('stores data from a Web stream', async () => {
     const store = openStore()
     const data = createPattern(200_000)
-    const writer = store.create(first)
+    const writer = store.createWriter(first)
     const chunks = [data.subarray(0, 100_000), data.subarray(100_000)]
     const source = new ReadableStream<Uint8Array>({
       pull: (controller) => {
@@ -50,7 +50,7 @@ describe('writing', () => {
 
   test('preserves the order of many small queued writes', async () => {
     const store = openStore()
-    const writer = store.create(first)
+    const writer = store.createWriter(first)
     for (let at = 0; at < 3000; at++) writer.write(`${at} `)
     const { id } = await writer.finish()
     expect(String(await readAll(store, id))).toBe(Array.from({ length: 3000 }, (_, at) => `${at} `).join(''))
@@ -58,7 +58,7 @@ describe('writing', () => {
 
   test('accepts empty chunks', async () => {
     const store = openStore()
-    const writer = store.create(first)
+    const writer = store.createWriter(first)
     for (const chunk of ['', 'a', '', 'b', '']) writer.write(chunk)
     writer.end('')
     const { id } = await writer.finish()
@@ -66,7 +66,7 @@ describe('writing', () => {
   })
 
   test('applies backpressure at 1 MiB and emits drain', async () => {
-    const writer = openStore().create(first)
+    const writer = openStore().createWriter(first)
     const chunk = Buffer.alloc(64 * 1024)
     let accepted = 1
     while (writer.write(chunk)) accepted += 1
@@ -78,7 +78,7 @@ describe('writing', () => {
 
   test('keeps concurrent snapshots separate', async () => {
     const store = openStore()
-    const writers = [store.create(first), store.create(first)]
+    const writers = [store.createWriter(first), store.createWriter(first)]
     for (let iteration = 0; iteration < 200; iteration++) {
       for (const [at, writer] of writers.entries()) writer.write(`${at}${iteration};`)
     }
@@ -96,7 +96,7 @@ describe('finish()', () => {
   test('reports the size and duration to the observer', async () => {
     const { store, observer } = createFixture()
     await writeSnapshot(store, first, 'hello')
-    const writer = store.create(first, { operation: 'install' })
+    const writer = store.createWriter(first, { operation: 'install' })
     writer.write('from a leader')
     await writer.finish()
     expect(observer.done).toMatchObject([
@@ -109,7 +109,7 @@ describe('finish()', () => {
 
   test('is idempotent', async () => {
     const store = openStore()
-    const writer = store.create(first)
+    const writer = store.createWriter(first)
     const [info, repeated] = await Promise.all([writer.finish(), writer.finish()])
     expect(repeated).toStrictEqual(info)
     expect(await writer.finish()).toStrictEqual(info)
@@ -119,7 +119,7 @@ describe('finish()', () => {
   test('rejects with the original error as the cause if the stream was destroyed', async () => {
     const { store, names, observer } = createFixture()
     const cause = new Error('the state machine stopped')
-    const writer = store.create(first)
+    const writer = store.createWriter(first)
     const source = Readable.from(
       (function* () {
         yield Buffer.alloc(10)
@@ -138,7 +138,7 @@ describe('finish()', () => {
 describe('abort()', () => {
   test('deletes a partial snapshot and makes finish() reject', async () => {
     const { store, names, observer } = createFixture()
-    const writer = store.create(first)
+    const writer = store.createWriter(first)
     writer.write(Buffer.alloc(500_000))
     writer.write(Buffer.alloc(500_000))
     expect(names()).toHaveLength(1)
@@ -154,7 +154,7 @@ describe('abort()', () => {
   test('deletes the snapshot while finish() is flushing', async () => {
     needs('POSIX rules for deleting and renaming open files')
     const { store, names } = createFixture()
-    const writer = store.create(first)
+    const writer = store.createWriter(first)
     writer.end('data')
     const finishing = writer.finish()
     await once(writer, 'finish')
@@ -164,7 +164,7 @@ describe('abort()', () => {
 
   test('prevents publication just before the rename, even if cleanup is incomplete', async () => {
     const { store, directory, names, failpoints } = createFixture()
-    const writer = store.create(first)
+    const writer = store.createWriter(first)
     writeFileSync(join(directory, `${writer.id}.staging`, 'notes'), "another's")
     failpoints.arm('snapshot.finish.before_publish', () => void writer.abort())
     await expect(writer.finish()).rejects.toMatchObject({ kind: 'closed' })
@@ -173,7 +173,7 @@ describe('abort()', () => {
 
   test('has no effect after finish()', async () => {
     const store = openStore()
-    const writer = store.create(first)
+    const writer = store.createWriter(first)
     const info = await writer.finish()
     await writer.abort()
     expect(store.list()).toStrictEqual([info])
@@ -182,7 +182,7 @@ describe('abort()', () => {
   test('runs when an unfinished writer leaves an `await using` block', async () => {
     const { store, names } = createFixture()
     {
-      await using writer = store.create(first)
+      await using writer = store.createWriter(first)
       writer.write('data')
     }
     expect(names()).toStrictEqual([])
@@ -190,7 +190,7 @@ describe('abort()', () => {
 
   test('deletes the snapshot when its pipeline is aborted', async () => {
     const { store, names } = createFixture()
-    const writer = store.create(first)
+    const writer = store.createWriter(first)
     const controller = new AbortController()
     const endless = Readable.from(
       (async function* () {
@@ -211,7 +211,7 @@ describe('abort()', () => {
     const count = () => openFiles().length
     const before = count()
     for (let iteration = 0; iteration < 20; iteration++) {
-      const writer = store.create(first)
+      const writer = store.createWriter(first)
       writer.write('data')
       if (iteration % 2 === 0) await writer.abort()
       else await store.verify((await writer.finish()).id)
@@ -265,7 +265,7 @@ describe('a mid-stream write failure', () => {
   test('fails a pipeline with the same error as finish()', async () => {
     const { store, failpoints, names } = createFixture()
     failpoints.arm('snapshot.write', '2*off->return(ENOSPC)')
-    const writer = store.create(first)
+    const writer = store.createWriter(first)
     const chunks = Array.from({ length: 30 }, () => Buffer.alloc(300_000))
     const error = await captureRejection(() => pipeline(Readable.from(chunks), writer))
     expect(error).toMatchObject({ code: 'HOLDFAST_WRITE_FAILED', reason: 'no_space' })
@@ -276,7 +276,7 @@ describe('a mid-stream write failure', () => {
   test('rejects finish() without requiring an error listener', async () => {
     const { store, failpoints, names, observer } = createFixture()
     failpoints.arm('snapshot.write', 'return(ENOSPC)')
-    const writer = store.create(first)
+    const writer = store.createWriter(first)
     writer.write('data')
     await new Promise((resolve) => writer.once('close', resolve))
     await expect(writer.finish()).rejects.toMatchObject({ reason: 'no_space' })
@@ -286,7 +286,7 @@ describe('a mid-stream write failure', () => {
 
   test('does not affect a concurrent snapshot', async () => {
     const { store, failpoints } = createFixture()
-    const writer = store.create(first)
+    const writer = store.createWriter(first)
     writer.write('a')
     await new Promise((resolve) => writer.write('b', resolve))
     failpoints.arm('snapshot.write', '1*return(ENOSPC)')
@@ -309,7 +309,7 @@ describe('publishing', () => {
 
   test('hides the snapshot if the rollback fails, and finds it intact on reopen', async () => {
     const { store, failpoints, directory } = createFixture()
-    const writer = store.create(first)
+    const writer = store.createWriter(first)
     failpoints.arm('snapshot.finish.after_publish', () => {
       // Make the rollback fail by placing a non-empty directory at its rename target.
       mkdirSync(join(directory, `${writer.id}.removed`, 'in the way'), { recursive: true })

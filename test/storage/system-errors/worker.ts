@@ -56,7 +56,7 @@ const scenarios: Record<string, () => Promise<unknown>> = {
       blocking: await outcomeOf(() => blocking.writeSync(append(1))),
       asynchronous: await outcomeOf(() => asynchronous.write(append(1))),
       lmdb: await outcomeOf(() => lmdb.writeSync(append(1))),
-      snapshots: await outcomeOf(() => snapshots.create({ index: 1, term: 1 }).end('state').finish()),
+      snapshots: await outcomeOf(() => snapshots.write({ index: 1, term: 1 }, Buffer.from('state'))),
       files: await outcomeOf(() => files.execute(put).then(() => files.flush())),
     }
   },

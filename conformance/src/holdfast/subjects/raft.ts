@@ -306,7 +306,7 @@ function createDriver(storage: RaftStorage): StoreDriver<Call> {
           return storage.flushSync()
         default:
           return lend({ ...call.at }, (at) =>
-            log[call.kind === 'purge' ? 'purge' : 'installSnapshotSync'](at),
+            call.kind === 'purge' ? log.purge(at) : storage.saveSync({ snapshot: at }),
           )
       }
     },

@@ -21,7 +21,7 @@ function* data() {
 }
 
 const store = SnapshotStore.open(directory)
-const writer = store.create({ index: 1, term: 1 })
+const writer = store.createWriter({ index: 1, term: 1 })
 await pipeline(Readable.from(data(), { objectMode: false }), writer)
 const info = await writer.finish()
 const rssWriting = maxRss

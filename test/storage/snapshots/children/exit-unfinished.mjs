@@ -3,6 +3,6 @@
 import { SnapshotStore } from '../../../../dist/src/storage/snapshots/index.js'
 
 const store = SnapshotStore.open(process.argv[2])
-const writer = store.create({ index: 1, term: 1 })
+const writer = store.createWriter({ index: 1, term: 1 })
 await new Promise((resolve) => writer.write(Buffer.alloc(1000), resolve))
 process.exit(0)

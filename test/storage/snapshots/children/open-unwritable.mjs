@@ -11,7 +11,7 @@ if (process.geteuid() === 0) process.setuid(65534)
 try {
   const store = SnapshotStore.open(join(directory, inside))
   process.stdout.write(`${JSON.stringify({ listed: store.list() })}\n`)
-  store.create({ index: 1, term: 1 })
+  store.createWriter({ index: 1, term: 1 })
 } catch ({ name, reason, inDoubt }) {
   process.stdout.write(`${JSON.stringify({ name, reason, inDoubt })}\n`)
 }

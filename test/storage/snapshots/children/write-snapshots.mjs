@@ -24,7 +24,7 @@ async function tryOne(index) {
 }
 
 async function writeOne(index) {
-  const writer = store.create({ index, term: 1, membership: Buffer.from(`members at ${index}`) })
+  const writer = store.createWriter({ index, term: 1, membership: Buffer.from(`members at ${index}`) })
   send({ started: writer.id })
   for (let at = 0; at < Number(bytes); at += chunkBytes) {
     const chunk = Buffer.alloc(Math.min(chunkBytes, Number(bytes) - at), index)

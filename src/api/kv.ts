@@ -16,6 +16,7 @@ export {
   type KeyValueEntry,
   type KeyValueStore,
   LmdbStateMachine,
+  type MachineHome,
   maxKeyBytes,
   maxTtlMs,
   type ReadValue,

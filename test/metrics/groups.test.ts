@@ -96,3 +96,28 @@ test('logs whose names merely contain a # keep their own size', async () => {
   for (const name of ['shard', 'shard#1', 'shard#2']) new MemoryLog({ name, observer })
   expect(await seriesWith(registry, 'size_bytes')).toHaveLength(3)
 })
+
+test('a group and its key-value store share a label, keep their own health, and are removed together', async () => {
+  const [registry, failpoints] = [new Registry(), new FailpointRegistry()]
+  const observer = createMetrics({ registry })
+  using journal = SharedJournal.open(fastDirectory(), { ...create, observer, failpoints })
+  const storage = RaftStorage.openShared(journal, 'orders', create)
+  const machine = new FileStateMachine(storage, create)
+  const values = (...names: string[]) =>
+    Promise.all(names.map((name) => valueIn(registry, `${name}{log="${storage.name}"}`)))
+  await machine.start()
+  await machine.execute([{ kind: 'noop' }])
+  expect(await values('state_applied_index', 'next_index')).toEqual([1, 0])
+
+  // Closing one of the two leaves the series of the other.
+  await machine.close()
+  expect(await values('state_applied_index', 'next_index')).toEqual([undefined, 0])
+  failpoints.arm('state.open', '1*return(EIO)')
+  await expect(new FileStateMachine(storage).start()).rejects.toThrow('EIO')
+  const hasFailed = (store: string) => valueIn(registry, `failed{log="${storage.name}",store="${store}"}`)
+  expect([await hasFailed('state'), await hasFailed('log')]).toEqual([1, 0])
+
+  storage.close()
+  removeSharedLog(journal, 'orders')
+  expect(await seriesWith(registry, '#orders')).toEqual([])
+})

@@ -6,7 +6,7 @@
  */
 import { paxosAtomicWriteName, paxosOperationNames } from '../../../failpoints/index.ts'
 import { type Codec, createTransientCborCodec, readU64, writeU64 } from '../../base/codec/index.ts'
-import { Path } from '../../base/files/index.ts'
+import { type FileSystem, Path } from '../../base/files/index.ts'
 import {
   CompactedError,
   checkBoolean,
@@ -210,6 +210,11 @@ export class PaxosStorage<T, S = unknown> {
    */
   get stateDirectory(): string {
     return stateDirectoryIn(this.#home, this.logStore)
+  }
+
+  /** The file system that holds {@link stateDirectory}, or `undefined` if this storage has no directory. */
+  get fileSystem(): FileSystem | undefined {
+    return this.#home?.fileSystem
   }
 
   /**

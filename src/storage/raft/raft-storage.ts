@@ -6,7 +6,7 @@
 
 import { isUint8Array } from 'node:util/types'
 import type { Codec } from '../../base/codec/index.ts'
-import { Path } from '../../base/files/index.ts'
+import { type FileSystem, Path } from '../../base/files/index.ts'
 import {
   type ByteSource,
   CorruptionError,
@@ -236,6 +236,11 @@ export class RaftStorage<T = Uint8Array> {
    */
   get stateDirectory(): string {
     return stateDirectoryIn(this.#home, this.logStore)
+  }
+
+  /** The file system that holds {@link stateDirectory}, or `undefined` if this storage has no directory. */
+  get fileSystem(): FileSystem | undefined {
+    return this.#home?.fileSystem
   }
 
   /** A copy of the saved term, vote and commit index, or `undefined` if none was ever saved. */

@@ -1,7 +1,12 @@
 import { checkStoreOptions, resolveFailpoints } from '../../../base/index.ts'
 import type { StoreOptions } from '../../../storage/journal/index.ts'
 import { KeyValueStore } from '../key-value-store.ts'
-import { type StateMachineOptions, stateMachineOptionNames } from '../store/options.ts'
+import {
+  type MachineHome,
+  resolveHome,
+  type StateMachineOptions,
+  stateMachineOptionNames,
+} from '../store/options.ts'
 import { FilesBackend } from './files-backend.ts'
 
 /** Options of {@link FileStateMachine}. */
@@ -17,13 +22,17 @@ export interface FileStateMachineOptions
  */
 export class FileStateMachine extends KeyValueStore {
   /**
-   * @param directory A directory used only by this state machine.
-   * @throws {InvalidArgumentError} If an option is unknown or out of range.
+   * @param home A `RaftStorage` or `PaxosStorage`, or else a directory used only by this state machine. The machine
+   *   lives in the `stateDirectory` of a storage, and inherits its name, observer, failpoints and file system
+   *   unless `options` sets them. Closing either one does not close the other.
+   * @throws {InvalidArgumentError} If `home` is neither a path nor a storage that has a directory, or an option is
+   *   unknown or out of range.
    */
-  constructor(directory: string, options: FileStateMachineOptions = {}) {
+  constructor(home: string | MachineHome, options: FileStateMachineOptions = {}) {
     checkStoreOptions(options, [...stateMachineOptionNames, 'fileSystem', 'segmentBytes'])
-    const failpoints = resolveFailpoints(options.failpoints)
-    const settings = { ...options, failpoints }
+    const { directory, fileSystem, options: inherited } = resolveHome(home, options)
+    const failpoints = resolveFailpoints(inherited.failpoints)
+    const settings = { ...inherited, failpoints, fileSystem: options.fileSystem ?? fileSystem }
     super(() => new FilesBackend(directory, settings), settings)
   }
 }

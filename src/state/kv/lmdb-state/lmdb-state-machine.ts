@@ -1,12 +1,18 @@
 import { resolve } from 'node:path'
+import { nodeFileSystem } from '../../../base/files/index.ts'
 import {
   backgroundReporter,
-  checkDirectory,
   checkStoreOptions,
+  InvalidArgumentError,
   resolveFailpoints,
 } from '../../../base/index.ts'
 import { KeyValueStore } from '../key-value-store.ts'
-import { type StateMachineOptions, stateMachineOptionNames } from '../store/options.ts'
+import {
+  type MachineHome,
+  resolveHome,
+  type StateMachineOptions,
+  stateMachineOptionNames,
+} from '../store/options.ts'
 import { BufferedBackend } from './buffered-backend.ts'
 import { LmdbStateDisk } from './lmdb-state-disk.ts'
 
@@ -24,16 +30,25 @@ import { LmdbStateDisk } from './lmdb-state-disk.ts'
  */
 export class LmdbStateMachine extends KeyValueStore {
   /**
-   * @param directory A directory used only by this state machine.
-   * @throws {InvalidArgumentError} If an option is unknown or out of range.
+   * @param home A `RaftStorage` or `PaxosStorage`, or else a directory used only by this state machine. The machine
+   *   lives in the `stateDirectory` of a storage, and inherits its name, observer and failpoints unless `options`
+   *   sets them. Closing either one does not close the other.
+   * @throws {InvalidArgumentError} If `home` is neither a path nor a storage that has a directory on the real disk,
+   *   or an option is unknown or out of range.
    */
-  constructor(directory: string, options: StateMachineOptions = {}) {
+  constructor(home: string | MachineHome, options: StateMachineOptions = {}) {
     checkStoreOptions(options, stateMachineOptionNames)
-    checkDirectory(directory)
-    const { name = resolve(directory), allowUnlocked = false } = options
-    const failpoints = resolveFailpoints(options.failpoints)
-    const report = backgroundReporter(options.observer, { log: name, store: 'state' })
+    const { directory, fileSystem = nodeFileSystem, options: inherited } = resolveHome(home, options)
+    if (fileSystem !== nodeFileSystem)
+      throw new InvalidArgumentError(
+        'home',
+        `Cannot keep an LmdbStateMachine in ${directory}: LMDB works only on the real disk, but the storage has ` +
+          'another file system, such as a SimulatedDisk. Use a FileStateMachine, or pass a real directory',
+      )
+    const { name = resolve(directory), allowUnlocked = false } = inherited
+    const failpoints = resolveFailpoints(inherited.failpoints)
+    const report = backgroundReporter(inherited.observer, { log: name, store: 'state' })
     const diskOptions = { name, directory, failpoints, allowUnlocked, report }
-    super(() => new BufferedBackend(new LmdbStateDisk(diskOptions)), options)
+    super(() => new BufferedBackend(new LmdbStateDisk(diskOptions)), inherited)
   }
 }

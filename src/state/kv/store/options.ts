@@ -1,16 +1,28 @@
 /** Options shared by all key-value store backends. */
 import type { FailpointRegistry } from '../../../../failpoints/index.ts'
+import type { FileSystem } from '../../../base/files/index.ts'
 import {
   checkBoolean,
+  checkDirectory,
   checkIndex,
+  invalidArgument,
   resolveFailpoints,
   type StoreObserver,
   silentObserver,
 } from '../../../base/index.ts'
+import type { LogStore } from '../../../storage/log/index.ts'
+
+/** What a key-value store inherits from. `RaftStorage` and `PaxosStorage` implement it. */
+export interface MachineHome {
+  readonly stateDirectory: string
+  readonly fileSystem: FileSystem | undefined
+  /** The source of the name, the observer and the failpoints. */
+  readonly logStore: LogStore
+}
 
 /** Options that both key-value backends accept. */
 export interface StateMachineOptions {
-  /** Name used in errors, events and metrics. Default: the absolute directory. */
+  /** Name used in errors, events and metrics. Default: that of the storage, or else the absolute directory. */
   readonly name?: string | undefined
   /**
    * Whether to create the state if it does not exist. Default: true under a replica, which rebuilds a missing
@@ -32,9 +44,9 @@ export interface StateMachineOptions {
    * background collection. 0 leaves all of them to `collectExpired`. Default: 64.
    */
   readonly collectPerApply?: number | undefined
-  /** Not inherited from a log. Default: the process-wide registry. */
+  /** Default: that of the storage, or else the process-wide registry. */
   readonly failpoints?: FailpointRegistry | undefined
-  /** Not inherited from a log. Default: none. */
+  /** Default: that of the storage, or else none. */
   readonly observer?: StoreObserver | undefined
 }
 
@@ -47,6 +59,27 @@ export const stateMachineOptionNames = [
   'failpoints',
   'observer',
 ] as const
+
+/**
+ * Returns the directory that `home` stands for, with its file system if `home` is a storage, and `options` with
+ * the defaults of that storage.
+ *
+ * @throws {InvalidArgumentError} If `home` is neither a path nor a storage that has a directory.
+ */
+export function resolveHome<Options extends StateMachineOptions>(
+  home: string | MachineHome,
+  options: Options,
+): { directory: string; fileSystem?: FileSystem | undefined; options: Options } {
+  if (typeof home === 'string') {
+    checkDirectory(home)
+    return { directory: home, options }
+  }
+  if (!home?.logStore || typeof home.stateDirectory !== 'string')
+    throw invalidArgument('home', 'a RaftStorage, a PaxosStorage or the path of a directory', home)
+  const { stateDirectory: directory, fileSystem, logStore: log } = home
+  const { name = log.name, observer = log.observer, failpoints = log.failpoints } = options
+  return { directory, fileSystem, options: { ...options, name, observer, failpoints } }
+}
 
 /** Validated options with defaults applied. */
 export interface StateMachineSettings {

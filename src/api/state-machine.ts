@@ -1,15 +1,22 @@
 /**
- * The interface between a consensus engine and its state machine: {@link StateMachine}.
+ * The interface between a consensus engine and its state machine, {@link StateMachine}, and the {@link Applier} that
+ * runs one on a Raft log.
  * @module holdfast/state-machine
  */
-export type {
-  Awaitable,
-  CommittedCommand,
-  MachineDisk,
-  MachineOwner,
-  MachineSnapshot,
-  MachineTraits,
-  Position,
-  StateMachine,
-  StoredPosition,
+export {
+  type AppliedCommand,
+  Applier,
+  type ApplierCompactOptions,
+  type Awaitable,
+  type CommittedCommand,
+  type EncodedCommand,
+  type EncodeOptions,
+  type MachineDisk,
+  type MachineOwner,
+  type MachineSnapshot,
+  type MachineTraits,
+  type OpenedApplier,
+  type Position,
+  type StateMachine,
+  type StoredPosition,
 } from '../state/index.ts'

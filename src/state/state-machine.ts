@@ -31,7 +31,10 @@ export interface CommittedCommand<C> extends Position {
 
 /** A point-in-time image of a machine's state. */
 export interface MachineSnapshot {
-  /** The encoded state. Each chunk is copied before the next is requested. */
+  /**
+   * The encoded state. Each chunk is copied before the next is requested. It is read while later batches are applied,
+   * so it must not read live state, unless `blocksApply` is set.
+   */
   readonly data: Iterable<Uint8Array> | AsyncIterable<Uint8Array>
   /** Whether to pause applying until `data` is consumed, so that it can read live state. Default: false. */
   readonly blocksApply?: boolean | undefined
@@ -116,8 +119,8 @@ export interface StateMachine<C, R> extends MachineTraits<C> {
    * Applies commands in order and returns one result for each. Duplicates have been removed, so indexes have
    * gaps and the list may be empty. An on-disk machine stores `through` atomically with the effects.
    *
-   * A `WriteFailedError` that is not in doubt declares that nothing was applied, and the batch is retried.
-   * Any other error stops the replica.
+   * A `WriteFailedError` that is not in doubt declares that nothing was applied, and the cluster retries the
+   * batch. Any other error stops the replica. An `Applier` stops after either.
    */
   applyBatch(commands: readonly CommittedCommand<C>[], through: Position): Awaitable<readonly R[]>
   /** Captures the state between two batches. */

@@ -110,7 +110,7 @@ describe.each(Object.entries(assemblers))('%s storage', (_, assemble) => {
     expect(onFailure.mock.calls).toMatchObject([[{ operation: 'read', reason: 'corrupt' }]])
   })
 
-  test('inherits the name, the observer and the failpoints of its log, unless it has others', () => {
+  test('inherits the name, the observer and the failpoints of its log, unless it has others', async () => {
     const [failures, failpoints] = [[] as string[], new FailpointRegistry()]
     const open = () =>
       new MemoryLog({

@@ -1,3 +1,4 @@
+export { maxLogValueBytes } from './check-arguments.ts'
 export { buildOnLog, checkAssembly, EngineLog, stateDirectoryIn } from './engine-log.ts'
 export { openCorruptLog } from './journal-log/corrupt-log.ts'
 export { LostEntriesError } from './journal-log/entry-index.ts'

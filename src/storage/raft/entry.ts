@@ -2,6 +2,7 @@
 
 import { readU32, writeU64 } from '../../base/codec/index.ts'
 import type { LogId } from '../../base/index.ts'
+import { maxLogValueBytes } from '../log/index.ts'
 import { Arena } from './arena.ts'
 
 /** All kinds of Raft entry. */
@@ -31,6 +32,8 @@ export interface EntryHeader {
 
 /** Size of the header stored with each entry. */
 export const entryOverheadBytes = 10
+
+export const maxEntryDataBytes: number = maxLogValueBytes - entryOverheadBytes
 
 export const entryFormatVersion = 1
 

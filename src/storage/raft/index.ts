@@ -9,17 +9,20 @@ export {
   type EtcdRaftStorageOptions,
   type EtcdSnapshot,
 } from './as-etcd-raft-storage.ts'
+export { checkLogId } from './check-arguments.ts'
 export type { RaftStorageOptions } from './core.ts'
 export type { EntryHeader, EntryKind } from './entry.ts'
 export {
   decodeEntryHeader,
   entryData,
   isBareNoop,
+  maxEntryDataBytes,
   type RaftEntry,
 } from './entry.ts'
 export type { LogMatch, RaftLog, ReadEntriesOptions } from './raft-log.ts'
 export { committedIndex, type RaftState } from './raft-state.ts'
 export {
+  type ApplierAccess,
   type DurableState,
   type OpenRaftStorageOptions,
   type RaftOptionsArgument,

@@ -128,6 +128,13 @@ export interface RaftSave<T> {
   readonly entries?: readonly RaftEntry<T>[] | undefined
 }
 
+/** What only the applier of a storage may call. */
+export interface ApplierAccess {
+  readonly compact: RaftStorage['compact']
+  /** Returns the newest snapshot that covers the purged entries, without verifying it. */
+  coveringSnapshot(): SnapshotInfo | undefined
+}
+
 /** The log, hard state and snapshots of one Raft node, or of one group on a node with many. */
 export class RaftStorage<T = Uint8Array> {
   readonly log: RaftLog<T>
@@ -136,6 +143,7 @@ export class RaftStorage<T = Uint8Array> {
   readonly #snapshotCalls: SnapshotCalls<T>
   #home: Path | undefined
   #stateMachine: DurableState | undefined
+  #hasApplier = false
 
   /**
    * Takes ownership of an open log store and snapshot store, such as a `MemoryLog` and a
@@ -275,12 +283,42 @@ export class RaftStorage<T = Uint8Array> {
    * Registers a state machine that persists its own state, replacing any previous one. Entries that it has
    * durably applied can then be purged without a snapshot. Call this before {@link recover}, which otherwise
    * assumes an in-memory state machine that is restored from a snapshot.
+   *
+   * This is for a state that is too large to verify at each start. For any other, prefer `Applier`.
+   *
+   * @throws {InvalidArgumentError} If the storage has an `Applier`.
    */
   attachStateMachine(stateMachine: DurableState): void {
+    this.#assertNoApplier('attach a state machine', 'Use only one of the two')
     checkFunction('stateMachine.durableApplied', stateMachine?.durableApplied)
     if (stateMachine.membership !== undefined)
       checkFunction('stateMachine.membership', stateMachine.membership)
     this.#stateMachine = stateMachine
+  }
+
+  /**
+   * Reserves {@link compact} for an applier, which could not restore a snapshot that another caller has written.
+   * @internal
+   */
+  attachApplier(): ApplierAccess {
+    this.#assertNoApplier('open an Applier', 'Close it, and open the storage again')
+    if (this.#stateMachine !== undefined) {
+      const message = `Cannot open an Applier: log "${this.name}" has an attached state machine. Use only one of the two`
+      throw new InvalidArgumentError('storage', message)
+    }
+    this.#hasApplier = true
+    return {
+      compact: (meta, data, options) => this.#snapshotCalls.compact(meta, data, options),
+      coveringSnapshot: () => this.#coveringSnapshot(this.#core.state),
+    }
+  }
+
+  #assertNoApplier(action: string, advice: string): void {
+    if (this.#hasApplier)
+      throw new InvalidArgumentError(
+        'storage',
+        `Cannot ${action}: log "${this.name}" has an Applier. ${advice}`,
+      )
   }
 
   #durableApplied(): LogId | undefined {
@@ -412,12 +450,16 @@ export class RaftStorage<T = Uint8Array> {
    * @returns The new snapshot, or `undefined` if an intact snapshot or a purge has already reached `meta.index`.
    * @throws {SnapshotError} With kind `mismatch` if the log has a different term at that index, or `closed` after `close()`.
    * @throws {UnavailableError} If the index is past the end of the log.
-   * @throws {InvalidArgumentError} If `data` has no chunk, as when it has been read before, or if `meta` has no
-   *   `membership` although a stored snapshot has one.
+   * @throws {InvalidArgumentError} If `data` has no chunk, as when it has been read before, if `meta` has no
+   *   `membership` although a stored snapshot has one, or if the storage has an `Applier`.
    * @throws {WriteFailedError | ReadFailedError} Unless it is in doubt, the storage remains usable. Try again later.
    */
   compact(meta: SnapshotMeta, data: ByteSource, options?: CompactOptions): Promise<SnapshotInfo | undefined> {
-    return this.#snapshotCalls.compact(meta, data, options)
+    if (!this.#hasApplier) return this.#snapshotCalls.compact(meta, data, options)
+    const message = `Cannot compact log "${this.name}": its Applier could not restore that snapshot. Call compact() of the Applier`
+    const error = new InvalidArgumentError('storage', message)
+    this.snapshots.reportFailure(error)
+    return this.snapshots.withSource(data, {}, () => Promise.reject(error))
   }
 
   /**

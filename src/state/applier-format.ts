@@ -3,21 +3,24 @@
  *
  * ```text
  *   entry      u8 0xfc, u8 version, u64 time, 16 bytes ID of the proposal, the command
- *   snapshot   u8 0xfc, u8 version, u64 time, u64 revision, u64 index of the last config entry, the state
+ *   snapshot   u8 0xfc, u8 version, u64 time, u64 revision, u64 index, u64 term, u64 index of the last config entry,
+ *              the state
  * ```
  *
  * Neither UTF-8 nor CBOR can start with 0xfc, so a command that has bypassed the applier is refused. The position of a
- * snapshot is part of its data, so the checksum covers it and no transport can leave it out.
+ * snapshot is part of its data, so the checksum covers it and no transport can leave it out or alter it.
  */
 import { randomBytes } from 'node:crypto'
 import { isUint8Array } from 'node:util/types'
 import { readU64, writeU64 } from '../base/codec/index.ts'
-import { FormatVersionError, InvalidArgumentError } from '../base/index.ts'
+import { FormatVersionError, InvalidArgumentError, type LogId, SnapshotError } from '../base/index.ts'
+import type { SnapshotInfo } from '../storage/snapshots/index.ts'
 
 const marker = 0xfc
 const formatVersion = 1
-const offsets = { time: 2, id: 10, revision: 10, configIndex: 18 } as const
-export const headerBytes = 26
+const offsets = { time: 2, id: 10, revision: 10, index: 18, term: 26, configIndex: 34 } as const
+export const entryHeaderBytes = 26
+export const snapshotHeaderBytes = 42
 
 /** The part of an ID that is drawn at random. The other six bytes count the proposals. */
 const originBytes = 10
@@ -28,58 +31,77 @@ export class Proposals {
   #count = 0
 
   encode(time: number, command: Uint8Array): { readonly id: string; readonly data: Uint8Array } {
-    const data = withHeader(time, command.length)
+    const data = withHeader(time, entryHeaderBytes + command.length)
     data.set(this.#origin, offsets.id)
     data.writeUIntBE(this.#count++, offsets.id + originBytes, 6)
-    data.set(command, headerBytes)
-    return { id: data.toString('hex', offsets.id, headerBytes), data }
+    data.set(command, entryHeaderBytes)
+    return { id: data.toString('hex', offsets.id, entryHeaderBytes), data }
   }
 
   /** Returns the ID of an entry, unless another applier has encoded it. */
   idOf(data: Uint8Array): string | undefined {
     for (let at = 0; at < originBytes; at++) if (data[offsets.id + at] !== this.#origin[at]) return undefined
-    return Buffer.from(data.buffer, data.byteOffset).toString('hex', offsets.id, headerBytes)
+    return Buffer.from(data.buffer, data.byteOffset).toString('hex', offsets.id, entryHeaderBytes)
   }
 }
 
 export function readEntryTime(log: string, index: number, data: Uint8Array): number {
-  if (!hasHeader(data)) throw unknownFormatError(log, `entry ${index}`, 'encode', data)
+  if (!hasHeader(data, entryHeaderBytes)) throw unknownFormatError(log, `entry ${index}`, 'encode', data)
   return readU64(data, offsets.time)
 }
 
-export interface SnapshotHeader {
+export interface SnapshotHeader extends LogId {
   readonly time: number
   readonly revision: number
   /** The index of the last `config` entry that the snapshot covers, or 0. */
   readonly configIndex: number
 }
 
-export function encodeSnapshotHeader({ time, revision, configIndex }: SnapshotHeader): Uint8Array {
-  const header = withHeader(time, 0)
+export function encodeSnapshotHeader({
+  index,
+  term,
+  time,
+  revision,
+  configIndex,
+}: SnapshotHeader): Uint8Array {
+  const header = withHeader(time, snapshotHeaderBytes)
   writeU64(header, offsets.revision, revision)
+  writeU64(header, offsets.index, index)
+  writeU64(header, offsets.term, term)
   writeU64(header, offsets.configIndex, configIndex)
   return header
 }
 
-export function decodeSnapshotHeader(log: string, id: string, data: Uint8Array): SnapshotHeader {
-  if (!hasHeader(data)) throw unknownFormatError(log, `snapshot ${id}`, 'compact', data)
+/** @throws {SnapshotError} With kind `mismatch` if the snapshot was installed under another position than its own. */
+export function decodeSnapshotHeader(log: string, info: SnapshotInfo, data: Uint8Array): SnapshotHeader {
+  if (!hasHeader(data, snapshotHeaderBytes))
+    throw unknownFormatError(log, `snapshot ${info.id}`, 'compact', data)
+  const [index, term] = [readU64(data, offsets.index), readU64(data, offsets.term)]
+  if (index !== info.index || term !== info.term) {
+    const message =
+      `Cannot restore snapshot ${info.id} of log "${log}": it was taken at index ${index} of term ${term}, but installed at ` +
+      `index ${info.index} of term ${info.term}. Pass the leader's info to installSnapshot unchanged, and rebuild this node`
+    throw new SnapshotError({ snapshot: info.id, kind: 'mismatch' }, message)
+  }
   return {
+    index,
+    term,
     time: readU64(data, offsets.time),
     revision: readU64(data, offsets.revision),
     configIndex: readU64(data, offsets.configIndex),
   }
 }
 
-function withHeader(time: number, contentBytes: number): Buffer {
-  const data = Buffer.alloc(headerBytes + contentBytes)
+function withHeader(time: number, bytes: number): Buffer {
+  const data = Buffer.alloc(bytes)
   data[0] = marker
   data[1] = formatVersion
   writeU64(data, offsets.time, time)
   return data
 }
 
-function hasHeader(data: Uint8Array): boolean {
-  return isUint8Array(data) && data.length >= headerBytes && data[0] === marker && data[1] === formatVersion
+function hasHeader(data: Uint8Array, bytes: number): boolean {
+  return isUint8Array(data) && data.length >= bytes && data[0] === marker && data[1] === formatVersion
 }
 
 /** Skipping the data instead would make this replica diverge from one that can read it. */

@@ -39,9 +39,10 @@ import type { SnapshotInfo, SnapshotMeta } from '../storage/snapshots/index.ts'
 import {
   decodeSnapshotHeader,
   encodeSnapshotHeader,
-  headerBytes,
+  entryHeaderBytes,
   Proposals,
   readEntryTime,
+  snapshotHeaderBytes,
 } from './applier-format.ts'
 import type { CommittedCommand, MachineSnapshot, Position, StateMachine } from './state-machine.ts'
 
@@ -161,9 +162,9 @@ export class Applier<C, R> {
     try {
       const bytes = checkSynchronous('codec.encode', this.#codec.encode(command))
       if (!isUint8Array(bytes)) throw invalidArgument('codec.encode()', 'a Uint8Array', bytes)
-      if (headerBytes + bytes.length > maxEntryDataBytes)
+      if (entryHeaderBytes + bytes.length > maxEntryDataBytes)
         throw new RangeError(
-          `it has ${bytes.length} bytes, expected at most ${maxEntryDataBytes - headerBytes}`,
+          `it has ${bytes.length} bytes, expected at most ${maxEntryDataBytes - entryHeaderBytes}`,
         )
       const encoded = this.#proposals.encode(time, bytes)
       // A decoder owns its input, and gets a plain Uint8Array from the log too.
@@ -353,7 +354,7 @@ export class Applier<C, R> {
 
   #decode({ index, command }: CommittedCommand<Uint8Array>): C {
     try {
-      return checkSynchronous('codec.decode', this.#codec.decode(command.subarray(headerBytes)))
+      return checkSynchronous('codec.decode', this.#codec.decode(command.subarray(entryHeaderBytes)))
     } catch (cause) {
       const message =
         `Cannot apply entry ${index} of log "${this.#storage.name}": it has passed its checksum, but the machine's codec ` +
@@ -372,18 +373,18 @@ export class Applier<C, R> {
   }
 
   /** Moves to the position of a snapshot. */
-  async #load({ id, index, term }: SnapshotInfo, needsRestore: boolean): Promise<void> {
-    const reader = this.#storage.snapshots.open(id)
+  async #load(snapshot: SnapshotInfo, needsRestore: boolean): Promise<void> {
+    const reader = this.#storage.snapshots.open(snapshot.id)
     try {
       const chunks = reader[Symbol.asyncIterator]()
       // Only the last chunk of a reader is short, so the first contains the header.
       const { value: first = new Uint8Array() } = await chunks.next()
-      const { time, revision, configIndex } = decodeSnapshotHeader(this.#storage.name, id, first)
-      const through = { index, term, time, revision, version: 1 }
+      const { configIndex, ...position } = decodeSnapshotHeader(this.#storage.name, snapshot, first)
+      const through = { ...position, version: 1 }
       if (needsRestore) {
         // The installation may not be durable yet, and the state must not get ahead of the log.
         await this.#storage.flush()
-        const pending = [{ done: false, value: first.subarray(headerBytes) }]
+        const pending = [{ done: false, value: first.subarray(snapshotHeaderBytes) }]
         // This iterator has no `return`, so a machine that stops early cannot close the reader before it has verified all.
         const data = {
           [Symbol.asyncIterator]: () => ({ next: async () => pending.pop() ?? (await chunks.next()) }),

@@ -1,10 +1,13 @@
 // The core of @coaty/consensus.raft, a port of etcd's raft library. It performs no I/O.
+// This file loads it, and converts between its types and Holdfast's.
 import { createRequire, Module } from 'node:module'
 import type * as node from '@coaty/consensus.raft/ported/node.js'
 import type * as raft from '@coaty/consensus.raft/ported/raft.js'
 import type * as raftpb from '@coaty/consensus.raft/ported/raftpb/raft.pb.js'
 import type * as rawnode from '@coaty/consensus.raft/ported/rawnode.js'
 import type * as storage from '@coaty/consensus.raft/ported/storage.js'
+import { CompactedError, UnavailableError } from 'holdfast'
+import type { EtcdRaftStorage, RaftEntry } from 'holdfast/raft'
 
 const require = createRequire(import.meta.url)
 
@@ -14,15 +17,82 @@ require.cache[controller.id] = Object.assign(controller, { loaded: true, exports
 
 const load = <Exports>(name: string): Exports => require(`@coaty/consensus.raft/ported/${name}`)
 
-export const { RaftConfig, StateType } = load<typeof raft>('raft')
-export const { RawNode } = load<typeof rawnode>('rawnode')
-export const { SnapshotStatus } = load<typeof node>('node')
-export const { ErrCompacted, ErrUnavailable } = load<typeof storage>('storage')
-export const { ConfState, Entry, HardState, Message, MessageType, Snapshot } =
-  load<typeof raftpb>('raftpb/raft.pb')
+const core = load<typeof raft>('raft')
+const { RawNode } = load<typeof rawnode>('rawnode')
+const { ErrCompacted, ErrSnapshotTemporarilyUnavailable, ErrUnavailable } = load<typeof storage>('storage')
+const types = load<typeof raftpb>('raftpb/raft.pb')
 
-export type ConfState = raftpb.ConfState
+export const { StateType } = core
+export const { SnapshotStatus } = load<typeof node>('node')
+export const { Message, MessageType } = types
+
 export type Message = raftpb.Message
 export type Ready = node.Ready
 export type Snapshot = raftpb.Snapshot
-export type Storage = storage.Storage
+
+/** The engine measures its entries with JSON.stringify, which would spell out every byte of a Uint8Array. */
+export const toEngineData = (data: Uint8Array) => Buffer.from(data).toString('latin1')
+
+/** A leader begins its term with an entry that has no data. */
+export const toStoredEntry = ({ index, term, data }: raftpb.Entry): RaftEntry =>
+  data === null
+    ? { index, term, kind: 'noop' }
+    : { index, term, kind: 'command', data: Buffer.from(data, 'latin1') }
+
+const toEngineEntry = ({ index, term, data }: RaftEntry) =>
+  new types.Entry({ index, term, data: data && toEngineData(data) })
+
+export function createEngine(
+  id: number,
+  ids: readonly number[],
+  etcd: EtcdRaftStorage<Uint8Array, unknown>,
+  applied: number,
+) {
+  const confState = new types.ConfState({ voters: ids.map(String) })
+  const config = new core.RaftConfig({
+    id: `${id}`,
+    storage: toEngineStorage(etcd, confState),
+    applied,
+    electionTick: 10,
+    heartbeatTick: 1,
+    // A follower that was cut off must not depose the leader, and a leader that is cut off must step down.
+    preVote: true,
+    checkQuorum: true,
+    maxSizePerMsg: 1_000_000,
+    maxInflightMsgs: 16,
+  })
+  return RawNode.NewRawNode(config)
+}
+
+/** The engine follows Go, so it expects pairs of a result and an error. */
+function toEngineStorage(
+  etcd: EtcdRaftStorage<Uint8Array, unknown>,
+  confState: raftpb.ConfState,
+): storage.Storage {
+  const attempt = <T>(empty: T, read: () => T, unavailable?: Error): [T, Error | null] => {
+    try {
+      return [read(), null]
+    } catch (error) {
+      if (error instanceof CompactedError) return [empty, new ErrCompacted()]
+      if (error instanceof UnavailableError) return [empty, unavailable ?? new ErrUnavailable()]
+      throw error
+    }
+  }
+  // The engine asks for a snapshot synchronously, so the node adds the bytes when it sends the message.
+  const snapshot = () => {
+    const { metadata, info } = etcd.snapshot()
+    return new types.Snapshot({ data: info, metadata: { ...metadata, confState } })
+  }
+  // The engine compares this error with `typeof`, so it recognizes the class but not an instance.
+  const noSnapshotYet = ErrSnapshotTemporarilyUnavailable as unknown as Error
+  const { hardState } = etcd.initialState()
+  const vote = `${hardState.vote || ''}`
+  return {
+    InitialState: () => [new types.HardState({ ...hardState, vote }), confState, null],
+    Entries: (...range) => attempt([], () => etcd.entries(...range).map(toEngineEntry)),
+    Term: (index) => attempt(0, () => etcd.term(index)),
+    FirstIndex: () => [etcd.firstIndex(), null],
+    LastIndex: () => [etcd.lastIndex(), null],
+    Snapshot: () => attempt(new types.Snapshot(), snapshot, noSnapshotYet),
+  }
+}

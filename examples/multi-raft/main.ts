@@ -29,6 +29,7 @@ async function start(id: number) {
     onFailed(group, cause) {
       throw new Error(`Group ${group} has stopped on node ${id}`, { cause })
     },
+    onWarning: (group, { message }) => print(`${group} on node ${id}: ${message}`),
   })
   nodes.set(id, node)
 }
@@ -36,13 +37,13 @@ async function start(id: number) {
 async function leaderOf(name: string) {
   for (; ; await setTimeout(10))
     for (const { groups } of nodes.values()) {
-      const engine = groups.get(name)?.engine
-      if (engine?.status().isLeader) return engine
+      const group = groups.get(name)
+      if (group?.engine.status().isLeader) return group
     }
 }
 
 async function commit(name: string, command: string): Promise<void> {
-  await (await leaderOf(name)).propose(command).catch((error) => {
+  await (await leaderOf(name)).engine.propose(command).catch((error) => {
     if (error instanceof NotLeaderError) return commit(name, command)
     throw error
   })
@@ -50,7 +51,11 @@ async function commit(name: string, command: string): Promise<void> {
 
 /** A command that was retried may have been applied twice. */
 async function read(name: string): Promise<Set<string>> {
-  return new Set(await (await leaderOf(name)).read().catch(() => read(name)))
+  const { engine, machine } = await leaderOf(name)
+  return await engine.readBarrier().then(
+    () => new Set(machine.items),
+    () => read(name),
+  )
 }
 
 async function createAndFill(name: string, commands: number) {
@@ -69,13 +74,13 @@ const ticker = setInterval(() => {
 await Promise.all(names.map((name) => createAndFill(name, 50)))
 print('each group has committed 50 commands')
 
-for (const node of nodes.values()) node.removeGroup('orders')
+for (const node of nodes.values()) await node.removeGroup('orders')
 // The messages of the old group must not reach the new one. On a real network, tag each with the group's epoch.
 await setImmediate()
 await createAndFill('orders', 3)
 print('orders was removed and created again')
 
-for (const node of nodes.values()) node.close()
+for (const node of nodes.values()) await node.close()
 for (const id of ids) await start(id)
 for (const name of names) {
   const { size } = await read(name)
@@ -86,5 +91,5 @@ for (const line of (await registry.metrics()).split('\n'))
   if (line.startsWith('holdfast_failed{')) print(line)
 
 clearInterval(ticker)
-for (const node of nodes.values()) node.close()
+for (const node of nodes.values()) await node.close()
 rmSync(root, { recursive: true })

@@ -3,7 +3,8 @@ import { listSharedLogs, removeSharedLog, SharedJournal, type StoreObserver } fr
 import { RaftStorage } from 'holdfast/raft'
 import pLimit from 'p-limit'
 import type { Message } from '../embed/engine.ts'
-import { codec, type EntryData, startNode as startEngine } from '../embed/node.ts'
+import { type RaftNode, startNode as startEngine } from '../embed/node.ts'
+import { ListMachine } from './machine.ts'
 
 interface NodeOptions {
   readonly id: number
@@ -15,16 +16,26 @@ interface NodeOptions {
   readonly send: (to: number, group: string, message: Message) => void
   /** Called when a group stops or cannot start. To try again, close the node and start it anew. */
   readonly onFailed: (group: string, error: Error) => void
+  /** Called when a group could not take or send a snapshot. It goes on. */
+  readonly onWarning: (group: string, error: Error) => void
   readonly snapshotAfterEntries: number
 }
 
 interface Group {
-  readonly storage: RaftStorage<EntryData>
-  readonly engine: Awaited<ReturnType<typeof startEngine>>
+  readonly storage: RaftStorage
+  readonly machine: ListMachine
+  readonly engine: RaftNode<string, boolean>
 }
 
 /** Starts every group that the journal holds. The journal is the only record of which groups exist. */
-export async function startNode({ directory, observer, send, onFailed, ...settings }: NodeOptions) {
+export async function startNode({
+  directory,
+  observer,
+  send,
+  onFailed,
+  onWarning,
+  ...settings
+}: NodeOptions) {
   // The logs and snapshots of all groups report to the journal's observer.
   const journal = SharedJournal.open(directory, { observer })
   // Each recovery opens files, so recovering all groups at once could exhaust the descriptors.
@@ -34,20 +45,18 @@ export async function startNode({ directory, observer, send, onFailed, ...settin
   const groups = new Map<string, Group>()
 
   async function start(name: string, create: boolean) {
-    const storage = RaftStorage.openShared(journal, name, { create, codec })
-    try {
-      const engine = await startEngine({
-        ...settings,
-        storage,
-        limitSnapshots,
-        send: (to, message) => send(to, name, message),
-        onFailed: (error) => onFailed(name, error),
-      })
-      groups.set(name, { storage, engine })
-    } catch (error) {
-      storage.close()
-      throw error
-    }
+    const storage = RaftStorage.openShared(journal, name, { create })
+    const machine = new ListMachine()
+    const engine = await startEngine({
+      ...settings,
+      storage,
+      machine,
+      limitSnapshots,
+      send: (to, message) => send(to, name, message),
+      onFailed: (error) => onFailed(name, error),
+      onWarning: (error) => onWarning(name, error),
+    })
+    groups.set(name, { storage, machine, engine })
   }
 
   // A group that cannot start must not keep the others from starting.
@@ -60,11 +69,10 @@ export async function startNode({ directory, observer, send, onFailed, ...settin
     /** Await it before you remove the group. */
     createGroup: (name: string) => start(name, true),
     /** Deletes the log, the vote and the snapshots. A crash leaves either all of them or none. */
-    removeGroup(name: string) {
+    async removeGroup(name: string) {
       const group = groups.get(name)
       groups.delete(name)
-      group?.engine.close()
-      group?.storage.close()
+      await group?.engine.close()
       removeSharedLog(journal, name)
     },
     /** A message never creates a group, because this node may have removed that group, with its vote. */
@@ -72,10 +80,10 @@ export async function startNode({ directory, observer, send, onFailed, ...settin
     tick() {
       for (const { engine } of groups.values()) void engine.tick()
     },
-    close() {
-      for (const { engine } of groups.values()) engine.close()
+    async close() {
+      const closing = Array.from(groups.values(), ({ engine }) => engine.close())
       groups.clear()
-      journal.close()
+      await Promise.all(closing).finally(() => journal.close())
     },
   }
 }

@@ -30,8 +30,8 @@ const bugs: Record<string, readonly [find: string, replace: string, violation: R
     /(Durability|Log Matching|Commit Quorum|State Machine Safety) violated/,
   ],
   'purges before the snapshot': [
-    "await writeSnapshot(next, 'create')",
-    "storage.log.purge({ index, term }); await writeSnapshot(next, 'create')",
+    'isCompacting = true',
+    'isCompacting = true; storage.log.purge(applier.applied)',
     /its store refused: Cannot purge/,
   ],
   'does not wait for its own flush as the leader': [
@@ -39,10 +39,10 @@ const bugs: Record<string, readonly [find: string, replace: string, violation: R
     `const saved = persist(ready, received); if (!isLeader()) await saved`,
     /Commit Quorum violated|before that term was durable/,
   ],
-  'does not load a received snapshot': [
-    '[received, [...received.data],',
-    '[received, commands,',
-    /where node \d had applied|did not apply/,
+  'reads without a quorum': [
+    'await request(key, 0, () => engine.readIndex(key))',
+    'if (!isLeader()) throw new NotLeaderError()',
+    /read/,
   ],
 }
 

@@ -1,19 +1,25 @@
 /** Runs the node of `examples/embed` under ordinary conditions that break no safety rule, so no simulation sees them. */
 import assert from 'node:assert/strict'
+import { buffer } from 'node:stream/consumers'
 import { setImmediate } from 'node:timers/promises'
 import { beforeAll, expect, onTestFinished, test, vi } from 'vitest'
+import type * as Engine from '../../../examples/embed/engine.ts'
+import type { Message } from '../../../examples/embed/engine.ts'
 import type * as Example from '../../../examples/embed/node.ts'
 import { createRandom, FailpointRegistry } from '../../../failpoints/index.ts'
 import { SimulatedDisk } from '../../../src/api/disk.ts'
-import { RaftStorage } from '../../../src/api/raft.ts'
+import { type ApplyResult, type Command, FileStateMachine } from '../../../src/api/kv.ts'
+import { RaftStorage, type SnapshotInfo } from '../../../src/api/raft.ts'
 import { testSeed } from '../../support/property-parameters.ts'
 import { installExample } from './embed-example.ts'
 
 let example: typeof Example
+let MessageType: typeof Engine.MessageType
 
 beforeAll(async () => {
   await installExample()
   example = await import('../../../examples/embed/node.ts')
+  MessageType = (await import('../../../examples/embed/engine.ts')).MessageType
 }, 600_000)
 
 const beforeSync = 'snapshot.finish.before_sync'
@@ -22,8 +28,9 @@ class Host {
   readonly id: number
   disk = new SimulatedDisk()
   readonly failpoints = new FailpointRegistry()
-  storage!: RaftStorage<Example.EntryData>
-  node!: Awaited<ReturnType<typeof Example.startNode>>
+  storage!: RaftStorage
+  machine!: FileStateMachine
+  node!: Example.RaftNode<Command, ApplyResult>
   isCutOff = false
 
   constructor(id: number) {
@@ -34,33 +41,37 @@ class Host {
   get snapshotsOnDisk(): string[] {
     return this.disk.readdirSync('/node/snapshots').map(({ name }) => name)
   }
-
-  stop() {
-    this.node.close()
-    this.storage.close()
-  }
 }
 
-/** A cluster whose clock is driven by the test. Any node that stops fails the test. */
+const put = (key: string, value = Buffer.alloc(0)): Command => ({ kind: 'put', key: Buffer.from(key), value })
+
+/** A cluster whose clock is driven by the test. A node that stops or warns fails the test, unless the test takes the error. */
 async function startCluster(size: number, snapshotAfterEntries: number) {
   const ids = Array.from({ length: size }, (_, at) => at + 1)
   const hosts = ids.map((id) => new Host(id))
-  let failure: Error | undefined
+  const errors: Error[] = []
+  const warnings: Error[] = []
+  const sent: Message[] = []
+  let keys = 0
   // The engine draws its election timeouts from it.
   vi.spyOn(Math, 'random').mockImplementation(createRandom(testSeed, 'elections'))
 
   async function start(host: Host) {
     const { id, disk: fileSystem, failpoints } = host
-    const options = { create: true, fileSystem, failpoints, segmentBytes: 65_536, codec: example.codec }
+    const options = { create: true, fileSystem, failpoints, segmentBytes: 65_536 }
     host.storage = RaftStorage.open('/node', options)
+    host.machine = new FileStateMachine(host.storage, { segmentBytes: 65_536 })
     host.node = await example.startNode({
       id,
       ids,
       storage: host.storage,
       snapshotAfterEntries,
-      onFailed: (error) => (failure ??= error),
+      machine: host.machine,
+      onFailed: (error) => errors.push(error),
+      onWarning: (error) => warnings.push(error),
       send(to, message) {
         const target = hosts[to - 1] as Host
+        if (!host.isCutOff) sent.push(message)
         if (!host.isCutOff && !target.isCutOff) void setImmediate().then(() => target.node.receive(message))
       },
     })
@@ -72,7 +83,7 @@ async function startCluster(size: number, snapshotAfterEntries: number) {
       await Promise.all(hosts.map(({ disk }) => disk.idle()))
       await setImmediate()
     }
-    if (failure) throw failure
+    if (errors[0]) throw errors[0]
   }
 
   async function tick(count: number, isDone = () => false) {
@@ -94,24 +105,39 @@ async function startCluster(size: number, snapshotAfterEntries: number) {
     return hosts.find(isLeader) as Host
   }
 
-  async function commit(leader: Host, count: number, command = 'command') {
+  async function commit(leader: Host, count: number, value?: Buffer<ArrayBuffer>) {
     for (let at = 0; at < count; at++) {
-      await leader.node.propose(command).catch((error) => assert.fail(failure ?? error))
+      await leader.node.propose(put(`${keys++}`, value)).catch((error) => assert.fail(errors[0] ?? error))
       await settle()
     }
   }
 
   for (const host of hosts) await start(host)
-  onTestFinished(() => {
-    for (const host of hosts) host.stop()
+  onTestFinished(async () => {
+    for (const { node } of hosts) await node.close()
+    expect(warnings).toEqual([])
   })
   const leader = await elect()
   const followers = hosts.filter((host) => host !== leader)
   const terms = () => hosts.map(({ node }) => node.status().term)
-  return { hosts, leader, followers, start, settle, tick, until, elect, commit, terms }
+  return {
+    hosts,
+    leader,
+    followers,
+    start,
+    settle,
+    tick,
+    until,
+    elect,
+    commit,
+    terms,
+    errors,
+    warnings,
+    sent,
+  }
 }
 
-const appliedBy = ({ node }: Host) => node.status().applied.length
+const appliedBy = ({ machine }: Host) => machine.size().keys
 
 test('a leader whose snapshot is held keeps its term, and keeps committing', async () => {
   const { leader, tick, commit, terms } = await startCluster(3, 10)
@@ -137,7 +163,7 @@ test('a follower that was cut off deposes no leader, and a leader that is cut of
 
   leader.isCutOff = true
   let rejection: unknown
-  leader.node.propose('command').catch((error) => (rejection = error))
+  leader.node.propose(put('key')).catch((error) => (rejection = error))
   await tick(50)
   expect(rejection).toBeInstanceOf(example.NotLeaderError)
 })
@@ -180,7 +206,7 @@ test(`no disk ever holds three snapshots, while followers fall behind and restar
     follower.isCutOff = random() < 0.6
     await commit(leader, Math.floor(50 * random()))
     if (random() < 0.3) {
-      follower.stop()
+      await follower.node.close()
       await start(follower)
     }
     follower.isCutOff = false
@@ -193,7 +219,7 @@ test.for(['is stopped', 'runs'])(
   'a node on a disk with room for two snapshots loses nothing if the newer is damaged while it %s',
   async (state) => {
     const { leader: host, start, elect, until, commit } = await startCluster(1, 10)
-    await commit(host, 1, 'x'.repeat(2_000_000))
+    await commit(host, 1, Buffer.alloc(2_000_000, 1))
     await commit(host, 30)
     await until(() => host.storage.snapshots.usable()[0]?.index === 30)
     const [newest, older] = host.storage.snapshots.usable()
@@ -202,7 +228,7 @@ test.for(['is stopped', 'runs'])(
     host.disk.capacityBytes = host.disk.usedBytes + 1_000_000
 
     if (state === 'is stopped') {
-      host.stop()
+      await host.node.close()
       await start(host)
       await elect()
     }
@@ -212,61 +238,134 @@ test.for(['is stopped', 'runs'])(
   },
 )
 
+/** Returns a message with a snapshot of a later term, which a node of another cluster has taken. */
+async function snapshotFor(host: Host): Promise<Message> {
+  const { leader: donor, start, elect, commit, until } = await startCluster(1, 10)
+  while (donor.node.status().term <= host.node.status().term) {
+    await donor.node.close()
+    await start(donor)
+    await elect()
+  }
+  await commit(donor, 10 - donor.storage.log.lastIndex)
+  await until(() => donor.storage.snapshots.list().length > 0)
+  const [info] = donor.storage.snapshots.list() as [SnapshotInfo]
+  const { term } = info
+  const data = { info, bytes: await buffer(donor.storage.snapshots.open(info.id)) }
+  return {
+    type: MessageType.MsgSnap,
+    from: `${(host.id % 3) + 1}`,
+    term,
+    snapshot: { data, metadata: { ...info, confState: { voters: ['1', '2', '3'] } } },
+  } as unknown as Message
+}
+
 test('a snapshot of a new term that was published just before a stop is installed by the restart', async () => {
   const { leader: host, start, settle } = await startCluster(3, 10)
   host.isCutOff = true
   host.failpoints.arm('snapshot.finish.after_publish', 'pause')
-  const term = host.node.status().term + 1
-  const metadata = { index: 50, term, confState: { voters: ['1', '2', '3'] } }
-  const { MessageType } = await import('../../../examples/embed/engine.ts')
-  const from = `${(host.id % 3) + 1}`
-  const message = { type: MessageType.MsgSnap, from, term, snapshot: { data: ['a'], metadata } }
-  void host.node.receive(message as Parameters<typeof host.node.receive>[0])
+  void host.node.receive(await snapshotFor(host))
   await host.failpoints.whenHeld('snapshot.finish.after_publish')
   const killed = host.disk.kill()
-  host.stop()
+  void host.node.close().catch(() => undefined)
   host.disk = killed
   await start(host)
   await settle()
-  expect(host.node.status().applied).toEqual(['a'])
+  expect(host.machine.applied().index).toBe(10)
+})
+
+test.for(['is cut short', 'does not fit'])('a snapshot that %s is never acknowledged', async (fault) => {
+  const { leader, followers, start, settle, until, commit, errors, sent } = await startCluster(3, 10)
+  const [follower] = followers as [Host]
+  follower.isCutOff = true
+  await commit(leader, 40)
+  const { lastIndex } = follower.storage.log
+  const { receive } = follower.node
+  if (fault === 'does not fit') follower.failpoints.arm('snapshot.write', '1*return(ENOSPC)')
+  else
+    follower.node.receive = (message) => {
+      if (message.type === MessageType.MsgSnap)
+        message.snapshot.data.bytes = message.snapshot.data.bytes.subarray(0, -1)
+      return receive(message)
+    }
+  follower.isCutOff = false
+  sent.length = 0
+  await expect(until(() => false)).rejects.toThrow(/SHA-256|no_space/)
+  errors.length = 0
+  await settle()
+  const accepted = sent.filter(
+    ({ type, from, reject }) => type === MessageType.MsgAppResp && from === `${follower.id}` && !reject,
+  )
+  expect(accepted.filter(({ index }) => index > lastIndex)).toEqual([])
+
+  await follower.node.close()
+  await start(follower)
+  await until(() => appliedBy(follower) === 40)
+})
+
+test('nodes whose snapshots are rejected keep committing, and compact once there is room', async () => {
+  const { hosts, leader, commit, until, warnings } = await startCluster(3, 10)
+  for (const { failpoints } of hosts) failpoints.arm('snapshot.write', 'return(ENOSPC)')
+  await commit(leader, 35)
+  // Each node has tried again after every ten entries, and not after each one.
+  expect(warnings.splice(0)).toMatchObject(Array(9).fill({ reason: 'no_space' }))
+  for (const { failpoints } of hosts) failpoints.disarm('snapshot.write')
+  await commit(leader, 10)
+  await until(() => hosts.every(({ storage }) => storage.snapshots.list().length === 1))
+})
+
+test('a leader whose snapshots are corrupt goes on, and sends the next one that it takes', async () => {
+  const { leader, followers, commit, tick, until, warnings } = await startCluster(3, 10)
+  const [follower] = followers as [Host]
+  follower.isCutOff = true
+  await commit(leader, 35)
+  for (const id of leader.snapshotsOnDisk) leader.disk.flipBit(`/node/snapshots/${id}/data`, 100)
+  follower.isCutOff = false
+  await tick(20)
+  expect(warnings.splice(0)).toMatchObject([{ kind: 'corrupt' }, { kind: 'corrupt' }])
+  await commit(leader, 10)
+  await until(() => appliedBy(follower) === 45)
 })
 
 test.for<[string, unknown, RegExp]>([
-  ['half an emoji', 'Thanks 😀'.slice(0, 8), /surrogate/],
-  ['a value that no snapshot could hold', 1n, /must be a string/],
-  ['a command that is too large as JSON', '\0'.repeat(40_000_000), /would exceed/],
+  ['a TTL that is a string', { ...put('key'), ttlMs: '500' }, /ttlMs must be a number/],
+  ['a string in place of a command', 'put', /kind must be one of/],
+  ['a command that would block it', put('key', Buffer.alloc(17 * 2 ** 20)), /would exceed/],
 ])('a leader rejects %s, and keeps working', async ([, command, message]) => {
   const { leader, commit } = await startCluster(3, 10)
-  const rejection = await leader.node.propose(command as string).catch((error) => error)
+  const rejection = await leader.node.propose(command as Command).catch((error) => error)
   expect(rejection.message).toMatch(message)
   expect(rejection).not.toBeInstanceOf(example.NotLeaderError)
   await commit(leader, 20)
 })
 
-test('a node limits its pending commands, and refuses those beyond its quota again after a restart', async () => {
-  const { leader, start, elect, commit } = await startCluster(1, 10_000)
-  const command = '\0'.repeat(17_000_000)
-  const propose = () => leader.node.propose(command).catch(({ message }) => message)
-  // The second passes the checks of a proposal, and is refused when it is applied.
-  expect(await Promise.all([propose(), propose(), propose()])).toEqual([
-    undefined,
-    expect.stringContaining('quota'),
-    expect.stringContaining('pending'),
-  ])
-  const { lastIndex } = leader.storage.log
-  expect(await propose()).toContain('quota')
-  expect(leader.storage.log.lastIndex).toBe(lastIndex)
-  await commit(leader, 1)
-  leader.stop()
-  await start(leader)
-  await elect()
-  expect(appliedBy(leader)).toBe(2)
+test('a leader limits a burst, and gives each command that it accepts its own result', async () => {
+  const { leader } = await startCluster(1, 10_000)
+  // Every second command finds that the key of the one before it exists.
+  const create = (at: number) =>
+    leader.node.propose({
+      kind: 'cas',
+      key: Buffer.from(`${at >> 1}`),
+      expected: null,
+      value: Buffer.alloc(1),
+    })
+  const outcomes = await Promise.all(
+    Array.from({ length: 3000 }, (_, at) =>
+      create(at).then(
+        ({ code }) => code,
+        ({ name }) => name,
+      ),
+    ),
+  )
+  expect(outcomes).toEqual(
+    outcomes.map((_, at) => (at >= 2000 ? 'RangeError' : at % 2 === 0 ? 'OK' : 'CAS_MISMATCH')),
+  )
+  expect(await create(3000)).toMatchObject({ code: 'OK' })
 })
 
 test('a quiet node compacts before its table of terms needs a file of its own', async () => {
   const { leader: host, start, elect } = await startCluster(1, 10_000)
   for (let election = 0; election < 350; election++) {
-    host.stop()
+    await host.node.close()
     await start(host)
     await elect()
     expect(host.disk.readdirSync('/node').filter(({ name }) => name.startsWith('value-'))).toEqual([])

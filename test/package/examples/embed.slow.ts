@@ -9,7 +9,8 @@ test('a node of the example recovers from a failed write on real files', async (
   expect(stdout.trimEnd().split('\n')).toEqual([
     expect.stringMatching(/^node \d stops: .*EIO/),
     expect.stringMatching(/^node \d reopens with a log through index \d$/),
-    expect.stringMatching(/^node \d has all 50 commands, after a snapshot at index \d+$/),
+    expect.stringMatching(/^node \d has all 50 keys, after a snapshot at index \d+$/),
+    expect.stringMatching(/^node \d has seen a lease expire$/),
   ])
 })
 

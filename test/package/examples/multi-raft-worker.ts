@@ -24,18 +24,19 @@ const node = await startNode({
   snapshotAfterEntries: 5,
   send: () => assert.fail('a sole member sends nothing'),
   onFailed: (_, error) => assert.fail(error),
+  onWarning: (_, error) => assert.fail(error),
 })
 setInterval(node.tick, 10)
 
 let count = 0
 async function commit(name: string) {
-  const { engine, storage } = node.groups.get(name) ?? assert.fail(name)
+  const { engine, storage, machine } = node.groups.get(name) ?? assert.fail(name)
   const { id } = storage.logStore
   while (!engine.status().isLeader) await setTimeout(10)
   const command = `${id} ${seed} ${count++}`
   await engine.propose(command)
   record({ kind: 'acknowledged', id, commands: [command] })
-  return { id, commands: engine.status().applied }
+  return { id, commands: machine.items }
 }
 
 await Promise.all(
@@ -50,7 +51,7 @@ await Promise.all(
       const { id, commands } = await commit(name)
       if (random() > 0.04) continue
       record({ kind: 'removing', id })
-      node.removeGroup(name)
+      await node.removeGroup(name)
       record({ kind: 'removed', id })
       // A group with this many commands has had a snapshot.
       if (commands.length > 5) process.stdout.write('removed\n')

@@ -16,6 +16,7 @@ const start = () =>
     snapshotAfterEntries: 2,
     send: () => assert.fail('a sole member sends nothing'),
     onFailed: (_, error) => assert.fail(error),
+    onWarning: (_, error) => assert.fail(error),
   })
 
 const node = await start()
@@ -24,9 +25,9 @@ const groups = [...node.groups.values()]
 for (; !groups.every(({ engine }) => engine.status().isLeader); await setTimeout(1)) node.tick()
 await Promise.all(groups.map(({ engine }) => engine.propose('command')))
 for (const { storage } of groups) while (storage.snapshots.list().length === 0) await setTimeout(10)
-node.close()
+await node.close()
 
 const restarted = await start()
-const restored = [...restarted.groups.values()].filter(({ engine }) => engine.status().applied.length === 1)
+const restored = [...restarted.groups.values()].filter(({ machine }) => machine.items.length === 1)
 process.stdout.write(`${restored.length}\n`)
-restarted.close()
+await restarted.close()

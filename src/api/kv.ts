@@ -5,7 +5,6 @@
 export {
   type AppliedState,
   type ApplyResult,
-  type BackendRecovery,
   type BatchCommand,
   type Command,
   type DigestOptions,
@@ -20,7 +19,6 @@ export {
   maxKeyBytes,
   maxTtlMs,
   type ReadValue,
-  type RecoveryInfo,
   type ResultCode,
   type ScanOptions,
   type ScanResult,

@@ -24,7 +24,7 @@ test.each([
 test.each(Object.entries({ FileStateMachine, LmdbStateMachine }))(
   'no command is advised for a missing %s',
   async (_, Store) => {
-    const message = await new Store(temporaryDirectory()).open().then(String, String)
+    const message = await new Store(temporaryDirectory()).start().then(String, String)
     expect(message).toContain('`create: true`')
     expect(message).not.toContain('holdfast init')
   },

@@ -78,7 +78,7 @@ describe('recovery time covers the whole call', () => {
       create: true,
       fileSystem: slowFileSystem,
     })
-    const seconds = await secondsOf(() => machine.open())
+    const seconds = await secondsOf(() => machine.start())
     expect(await value('state_recovery_duration_seconds')).toBe(seconds)
   })
 })

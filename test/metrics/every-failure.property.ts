@@ -233,10 +233,10 @@ test.each([FileStateMachine, LmdbStateMachine])(
     const [registry, directory] = [new Registry(), fastDirectory()]
     const observer = createMetrics({ registry })
     const freeBytes = async () => (await scrape(registry)).get(`filesystem_avail_bytes{log="${directory}"}`)
-    await expect(new Store(directory, { observer }).open()).rejects.toThrow()
+    await expect(new Store(directory, { observer }).start()).rejects.toThrow()
     expect(await freeBytes()).toBeGreaterThan(0)
     await using store = new Store(directory, { observer, create: true })
-    await store.open()
+    await store.start()
     expect(await freeBytes()).toBeGreaterThan(0)
   },
 )

@@ -138,7 +138,7 @@ test('a state machine failure is exported until the state machine is reopened', 
   expect(await failed('state')).toBe(1)
   expect(await failures()).toStrictEqual(['1 apply injected', '1 checkpoint no_space'])
   failpoints.arm('state.open', '1*return(EIO)')
-  await expect(new FileStateMachine(directory, common).open()).rejects.toThrow()
+  await expect(new FileStateMachine(directory, common).start()).rejects.toThrow()
   expect((await failures()).at(-1)).toBe('1 open io')
   const again = new FileStateMachine(directory, common)
   await again.start()

@@ -78,7 +78,7 @@ describe.each(Object.entries({ SharedJournal, LmdbEnvironment }))('%s', (_, Cont
     expect(await exported()).toEqual([free, size])
     const [first, second] = [open('first'), open('second')]
     const machine = new FileStateMachine(fastDirectory(), { ...create, name: first.name, observer })
-    await machine.open()
+    await machine.start()
     expect(await exported()).toEqual([free, size])
     expect(await valueIn(registry, `${size}`)).toBe(first.stats().sizeBytes)
 

@@ -81,14 +81,8 @@ export interface StateWrites extends Pick<BatchPlan, 'after' | 'encoded' | 'rows
 
 /** The result of opening a backend. */
 export interface BackendRecovery {
-  /** Whether an empty state was created because none existed. */
-  readonly isNew: boolean
-  /** Number of entries replayed from the backend's journal. */
-  readonly replayedEntries: number
   /** The torn write that recovery discarded, if any. */
   readonly discardedTail?: DiscardedTail | undefined
-  /** Names of the files and directories that a crash left behind and recovery removed. */
-  readonly removed: readonly string[]
 }
 
 /** Builds a replacement state while the current one stays in use. */

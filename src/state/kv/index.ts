@@ -1,6 +1,5 @@
 /** Key-value state machines with TTLs, on files or LMDB. See `docs/state-machines.md`. */
 
-export type { BackendRecovery } from './backend.ts'
 export type { BatchCommand } from './commands/check-batch.ts'
 export { type Command, decodeCommand, encodeCommand } from './commands/command.ts'
 export { type ResultCode, resultCodes } from './commands/effects.ts'

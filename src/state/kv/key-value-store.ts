@@ -53,7 +53,6 @@ import type {
   ExpiryView,
   GetMultiResult,
   ReadValue,
-  RecoveryInfo,
   ScanOptions,
   ScanResult,
   StateDigest,
@@ -72,7 +71,7 @@ const collectPauseMs = 1
  * A deterministic key-value state machine. Pass it unopened to a replica, which will open and
  * close it. Without a consensus log, call {@link start} and {@link execute} instead.
  *
- * All methods except `open`, `start`, `close` and `abort` throw `NotServingError` before the store is
+ * All methods except `start`, `close` and `abort` throw `NotServingError` before the store is
  * open, `PoisonedError` after it has failed, and `ClosedError` after it is closed. Reading keys and
  * applying commands also require the store to be started.
  */
@@ -95,7 +94,7 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
         await this.#renew(this.#closeCalls)
       this.#owner = owner
       await this.start()
-      // Check again, because the caller may have opened the store already.
+      // Check again, because the caller may have started the store already.
       this.#checkOwner()
       return this.applied()
     },
@@ -123,7 +122,7 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
   #writer: StateWriter
   /** The replica that opened this store, if any. */
   #owner: MachineOwner | undefined
-  #opening: Promise<RecoveryInfo> | undefined
+  #opening: Promise<void> | undefined
   #closing: Promise<void> | undefined
   /** Counts the calls of `close` and `abort`, so that a reopen notices one that came while it waited. */
   #closeCalls = 0
@@ -148,21 +147,18 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
   }
 
   /**
-   * Recovers the state from disk without starting to serve. Repeated calls return the same result.
+   * Starts or resumes serving. The first call recovers the state from disk. Idempotent.
    *
+   * @throws {LogNotFoundError} If there is no state, and `create` is not set.
    * @throws {IdentityMismatchError} If the directory holds another kind of store, or a state of the other backend.
    */
-  open(): Promise<RecoveryInfo> {
-    if (this.state === 'closed') return Promise.reject(this.#lifecycle.unavailableError('open'))
-    this.#opening ??= this.#open().catch((error: unknown) => {
-      throw reportOpenFailure(this.#settings.observer, this.#eventContext, error)
-    })
-    return this.#opening
-  }
-
-  /** Starts or resumes serving, opening the store first if necessary. Idempotent. */
   async start(): Promise<void> {
-    if (this.state === 'created') await this.open()
+    if (this.state === 'created') {
+      this.#opening ??= this.#open().catch((error: unknown) => {
+        throw reportOpenFailure(this.#settings.observer, this.#eventContext, error)
+      })
+      await this.#opening
+    }
     this.#lifecycle.assertOpen('start')
     this.#lifecycle.transitionTo('running')
     this.#scheduleCollection(collectAfterMs)
@@ -496,11 +492,11 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
     this.#closing = undefined
   }
 
-  async #open(): Promise<RecoveryInfo> {
+  async #open(): Promise<void> {
     const { observer, create = this.#owner !== undefined } = this.#settings
     const startedAt = performance.now()
     this.#writer.hitNeverInDoubt('state.open', 'open')
-    const recovery = await this.#recover(create)
+    const { discardedTail } = await this.#recover(create)
     try {
       if (this.state === 'closed') throw this.#lifecycle.unavailableError('open')
       this.#checkOwner()
@@ -509,12 +505,9 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
       throw error
     }
     this.#lifecycle.transitionTo('stopped')
-    const { applied } = this.#backend
     const durationMs = performance.now() - startedAt
-    const { discardedTail } = recovery
     const stats = (): StateStats => this.#reporting(() => this.#stats())
     notify(() => observer.onOpen?.({ log: this.name, store: 'state', durationMs, discardedTail, stats }))
-    return { ...recovery, applied, durationMs }
   }
 
   async #recover(create: boolean): Promise<BackendRecovery> {
@@ -541,7 +534,7 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
     if (this.#owner === undefined || this.#owner.storeId === storeId) return
     const detail =
       storeId === ''
-        ? 'was created without a replica. Use a new directory, and do not open the machine yourself'
+        ? 'was created without a replica. Use a new directory, and do not start the machine yourself'
         : `belongs to another node (store ${storeId}, expected ${this.#owner.storeId}). Use this node's own state directory`
     throw new IdentityMismatchError(`state machine "${this.name}"`, `${directory.absolute} ${detail}`)
   }

@@ -1,16 +1,9 @@
 /** Arguments and results of the key-value store's methods. */
 import type { MachineSnapshot } from '../index.ts'
-import type { BackendRecovery } from './backend.ts'
 import type { AppliedState } from './commands/values.ts'
 
 /** Lifecycle state. A store is `created` until it is opened. A `failed` store must be closed and reopened. */
 export type StateMachineState = 'created' | 'running' | 'stopped' | 'failed' | 'closed'
-
-/** The result of `open()`. */
-export interface RecoveryInfo extends BackendRecovery {
-  readonly applied: AppliedState
-  readonly durationMs: number
-}
 
 /** A value and its metadata. The bytes are a copy that the caller owns. */
 export interface ReadValue {

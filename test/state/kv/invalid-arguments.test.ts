@@ -23,6 +23,10 @@ const calls: Readonly<Record<string, (machine: KeyValueStore, invalid: never) =>
   'encodeCommand()': (_, invalid) => encodeCommand(invalid),
 }
 
+test('a store can be opened only by start() or disk.open()', async () => {
+  expect('open' in (await startStore(fileAdapter))).toBe(false)
+})
+
 test.each(Object.entries(calls))(
   '%s rejects invalid arguments without changing the state',
   async (_, call) => {

@@ -66,7 +66,7 @@ function tamper(directory: string, name: string, key: Uint8Array, value: Uint8Ar
 test('does not create a missing state without the create option', async () => {
   const directory = temporaryDirectory()
   const machine = new LmdbStateMachine(directory)
-  await expect(machine.open()).rejects.toMatchObject({ code: 'HOLDFAST_LOG_NOT_FOUND', reason: 'missing' })
+  await expect(machine.start()).rejects.toMatchObject({ code: 'HOLDFAST_LOG_NOT_FOUND', reason: 'missing' })
   expect(readdirSync(directory)).toEqual([])
 })
 
@@ -108,14 +108,14 @@ test('detects an expiry index entry that does not match its row during garbage c
 test.each(['applied', 'format'])('rejects a state whose "%s" record is missing', async (record) => {
   const directory = await directoryWith('v')
   tamper(directory, 'state.meta', bytes(record), undefined)
-  await expect(create(directory).open()).rejects.toMatchObject({ code: 'HOLDFAST_CORRUPTION' })
+  await expect(create(directory).start()).rejects.toMatchObject({ code: 'HOLDFAST_CORRUPTION' })
 })
 
 test('rejects a state with a newer format version', async () => {
   const directory = await directoryWith('v')
   const newerFormat = new Uint8Array([0, 0, 0, formatVersion + 1])
   tamper(directory, 'state.meta', bytes('format'), encodeFrame(bytes('format'), newerFormat))
-  await expect(create(directory).open()).rejects.toMatchObject({
+  await expect(create(directory).start()).rejects.toMatchObject({
     code: 'HOLDFAST_FORMAT_VERSION',
     found: formatVersion + 1,
   })
@@ -124,7 +124,7 @@ test('rejects a state with a newer format version', async () => {
 test('rejects a truncated data file without crashing the process', async () => {
   const directory = await directoryWith('v'.repeat(100_000))
   truncateSync(dataFile(directory), 100_000)
-  await expect(create(directory).open()).rejects.toMatchObject({ code: 'HOLDFAST_CORRUPTION' })
+  await expect(create(directory).start()).rejects.toMatchObject({ code: 'HOLDFAST_CORRUPTION' })
 })
 
 test('rejects a missing or corrupt CURRENT file and leaves the state intact', async () => {
@@ -134,19 +134,18 @@ test('rejects a missing or corrupt CURRENT file and leaves the state intact', as
   for (const text of [undefined, '', 'gen-00000001 00000000\n', current.replace('1 ', '2 ')]) {
     rmSync(join(directory, 'CURRENT'))
     if (text !== undefined) writeFileSync(join(directory, 'CURRENT'), text)
-    await expect(create(directory).open()).rejects.toMatchObject({ code: 'HOLDFAST_CORRUPTION' })
+    await expect(create(directory).start()).rejects.toMatchObject({ code: 'HOLDFAST_CORRUPTION' })
     writeFileSync(join(directory, 'CURRENT'), current)
   }
   expect((await start(directory)).size().keys).toBe(2)
 })
 
-test('removes and reports leftovers from a crash', async () => {
+test('removes leftovers from a crash', async () => {
   const directory = await directoryWith('v')
   mkdirSync(join(directory, 'gen-00000009'))
   writeFileSync(join(directory, 'gen-00000009', 'data.mdb'), 'half')
   writeFileSync(join(directory, 'CURRENT.new'), 'gen-0')
-  const machine = create(directory)
-  expect((await machine.open()).removed).toEqual(['gen-00000009'])
+  await start(directory)
   expect(readdirSync(directory).sort()).toEqual(['CURRENT', 'gen-00000001', 'holdfast.lock'])
 })
 
@@ -161,10 +160,10 @@ test('recreates the first generation after a power failure during its creation',
     rmSync(join(directory, 'CURRENT'))
     corrupt(dataFile(directory))
     // Without the marker file, this could be an existing state that lost its CURRENT file.
-    await expect(create(directory).open()).rejects.toThrow()
+    await expect(create(directory).start()).rejects.toThrow()
     writeFileSync(join(directory, 'creating'), '')
-    expect(await create(directory).open()).toMatchObject({ isNew: true, removed: ['gen-00000001'] })
-    expect(readdirSync(directory)).not.toContain('creating')
+    expect((await start(directory)).size().keys).toBe(0)
+    expect(readdirSync(directory).sort()).toEqual(['CURRENT', 'gen-00000002', 'holdfast.lock'])
   }
 })
 
@@ -243,7 +242,7 @@ test.each<[string, (directory: string) => void]>([
   const directory = await directoryWith('v')
   damage(directory)
   const machine = create(directory)
-  await expect(machine.open()).rejects.toMatchObject({ code: 'HOLDFAST_CORRUPTION' })
+  await expect(machine.start()).rejects.toMatchObject({ code: 'HOLDFAST_CORRUPTION' })
   await machine.disk.discard?.()
   expect(await machine.disk.open({ storeId: 'one' })).toMatchObject({ index: 0 })
 })

@@ -106,7 +106,7 @@ export class MemoryStateDisk implements StateDisk {
   }
 
   recover(): BackendRecovery {
-    return { isNew: false, replayedEntries: 0, removed: [] }
+    return {}
   }
 
   row(key: Uint8Array): Row | undefined {

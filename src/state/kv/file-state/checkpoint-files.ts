@@ -59,13 +59,12 @@ export class CheckpointFiles {
     this.#failpoints = failpoints
   }
 
-  /** Removes every checkpoint file except `needed`, and returns the removed names. */
-  removeOrphans(needed: Checkpoint | undefined): string[] {
+  /** Removes every checkpoint file except `needed`. */
+  removeOrphans(needed: Checkpoint | undefined): void {
     const numbers = parseNumberedNames('checkpoint', this.#directory.names())
     this.#lastNumber = Math.max(0, ...numbers)
     const orphans = numbers.filter((number) => number !== needed?.number)
     for (const number of orphans) this.remove({ number })
-    return orphans.map(checkpointName)
   }
 
   /**

@@ -23,7 +23,6 @@ import {
   claimJournal,
   findJournal,
   type JournalPosition,
-  listSegments,
   type StoreOptions,
 } from '../../../storage/journal/index.ts'
 import type {
@@ -110,7 +109,6 @@ export class FilesBackend implements StateBackend {
     const { directory } = this
     const { allowUnlocked } = this.#options
     try {
-      const isNew = listSegments(directory).length === 0
       const lock = claimJournal(directory, {
         log,
         kind: 'state machine',
@@ -122,7 +120,7 @@ export class FilesBackend implements StateBackend {
         report: this.#report,
       })
       try {
-        return { isNew, ...(await this.#recover(lock, closing)) }
+        return await this.#recover(lock, closing)
       } catch (error) {
         if (this.#isOpen) this.abort()
         else lock.release()
@@ -229,7 +227,7 @@ export class FilesBackend implements StateBackend {
     this.#journal.abort()
   }
 
-  async #recover(lock: OwnerLock, closing: AbortSignal | undefined): Promise<Omit<BackendRecovery, 'isNew'>> {
+  async #recover(lock: OwnerLock, closing: AbortSignal | undefined): Promise<BackendRecovery> {
     const log = this.name
     const directory = guardDirectory(this.directory)
     const { failpoints } = this.#options
@@ -249,11 +247,8 @@ export class FilesBackend implements StateBackend {
     this.#state = recovered.state
     this.#durable = recovered.state.applied
     this.#lastCheckpointSegment = recovered.recoveryPoint.from.sequence
-    return {
-      replayedEntries: recovered.replayedEntries,
-      discardedTail: recovered.journal.discardedTail,
-      removed: this.#checkpoints.removeOrphans(recovered.recoveryPoint.checkpoint),
-    }
+    this.#checkpoints.removeOrphans(recovered.recoveryPoint.checkpoint)
+    return { discardedTail: recovered.journal.discardedTail }
   }
 
   get #checkpointBytes(): number {

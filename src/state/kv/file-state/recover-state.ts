@@ -17,7 +17,6 @@ export interface RecoveredFileState {
   readonly journal: FoundJournal
   readonly recoveryPoint: RecoveryPoint
   readonly state: MemoryState
-  readonly replayedEntries: number
 }
 
 export interface StateRecoveryContext {
@@ -41,9 +40,8 @@ export async function recoverState(
   const recoveryPoint = latestRecoveryPoint(log, journal)
   const { checkpoint, from } = recoveryPoint
   const state = checkpoint === undefined ? new MemoryState() : await checkpoints.read(checkpoint)
-  const { index } = state.applied
   await replayCommits(log, commitsSince(directory, identity, journal, from), state)
-  return { journal, recoveryPoint, state, replayedEntries: state.applied.index - index }
+  return { journal, recoveryPoint, state }
 }
 
 async function replayCommits(

@@ -77,7 +77,8 @@ export class LmdbStateDisk implements StateDisk {
         // The previous owner may have crashed between renaming CURRENT and flushing the directory. Make the
         // rename durable before removing the generation that it replaced. In a copy, CURRENT may be unflushed too.
         flushFilesSync(this.directory, (name) => name === currentFileName)
-        return this.#recover(storeId)
+        this.#recover(storeId)
+        return {}
       } catch (error) {
         void this.abort()
         throw error
@@ -154,7 +155,7 @@ export class LmdbStateDisk implements StateDisk {
     )
   }
 
-  #recover(storeId: string): BackendRecovery {
+  #recover(storeId: string): void {
     const current = readCurrent(this.name, this.directory.absolute)
     const taken = listGenerations(this.directory.absolute)
     const numbers = taken.filter(
@@ -166,7 +167,7 @@ export class LmdbStateDisk implements StateDisk {
     this.#lastNumber = Math.max(0, ...taken)
     if (current !== undefined) this.#generation = this.#track(LmdbGeneration.open(this.#context, current))
     this.#storeId = this.#generation?.tables.storeId() ?? storeId
-    const removed = this.#removeOrphans(numbers.filter((number) => number !== current))
+    this.#removeOrphans(numbers.filter((number) => number !== current))
     if (current === undefined) {
       creating.open('create').closeSync()
       flushDirectorySync(this.directory)
@@ -176,15 +177,12 @@ export class LmdbStateDisk implements StateDisk {
       creating.unlink()
       flushDirectorySync(this.directory)
     }
-    return { isNew: current === undefined, replayedEntries: 0, removed }
   }
 
-  /** Removes CURRENT.new and the given generations. Returns the names of the generations. */
-  #removeOrphans(numbers: readonly number[]): string[] {
+  /** Removes CURRENT.new and the given generations. */
+  #removeOrphans(numbers: readonly number[]): void {
     discardPreparedCurrent(this.directory.absolute)
-    const names = numbers.map(generationName)
-    for (const name of names) removeGeneration(this.directory.join(name))
-    return names
+    for (const number of numbers) removeGeneration(this.directory.join(generationName(number)))
   }
 
   /** Activates `generation`. The previous one is removed once its last pin is released. */

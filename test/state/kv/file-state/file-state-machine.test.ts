@@ -45,11 +45,8 @@ test('produces the same results and state as LmdbStateMachine, including after a
   await file.flush()
   file.abort()
   const reopened = new FileStateMachine(directory, { create: true })
-  expect(await reopened.open()).toMatchObject({
-    replayedEntries: 9,
-    applied: { index: 9, term: 1, time: 90 },
-  })
   await started(reopened)
+  expect(reopened.applied()).toMatchObject({ index: 9, term: 1, time: 90 })
   expect(await reopened.digest({ deep: true })).toEqual(await lmdb.digest({ deep: true }))
   expect(reopened.nextDeadline()).toBe(lmdb.nextDeadline())
 })

@@ -38,10 +38,9 @@ async function fill(backend: FilesBackend, segments: number): Promise<void> {
 test('creates a state only if `create` is set', async () => {
   const directory = fastDirectory()
   await expect(openBackend(directory, { create: false })).rejects.toBeInstanceOf(LogNotFoundError)
-  const { backend, recovery } = await openBackend(directory)
-  expect(recovery).toEqual({ isNew: true, replayedEntries: 0, removed: [] })
+  const { backend } = await openBackend(directory)
   backend.abort()
-  expect((await openBackend(directory, { create: false })).recovery.isNew).toBe(false)
+  expect((await openBackend(directory, { create: false })).backend.applied.index).toBe(0)
 })
 
 test('reports synced batches as durable and recovers them after a crash', async () => {
@@ -59,7 +58,7 @@ test('reports synced batches as durable and recovers them after a crash', async 
   await applyCommands(backend, [put('c', 'lost')])
   backend.abort()
   const reopened = await openBackend(directory)
-  expect(reopened.recovery.replayedEntries).toBe(5)
+  expect(reopened.backend.applied.index).toBe(5)
   expect(serializeState(reopened.backend)).toBe(before)
 })
 
@@ -96,8 +95,7 @@ test('checkpoint() frees the previous checkpoint and obsolete segments', async (
   await eventually(() => expect(backend.sizeBytes()).toBeLessThan(3 * 16_384 + 6 * 4096))
   const before = serializeState(backend)
   backend.abort()
-  const { backend: reopened, recovery } = await openBackend(directory)
-  expect(recovery.replayedEntries).toBe(0)
+  const { backend: reopened } = await openBackend(directory)
   expect(serializeState(reopened)).toBe(before)
 })
 
@@ -112,8 +110,8 @@ test('keeps batches applied during a checkpoint', async () => {
   await checkpoint
   await backend.flush()
   backend.abort()
-  const { backend: reopened, recovery } = await openBackend(directory)
-  expect(recovery.replayedEntries).toBe(3)
+  const { backend: reopened } = await openBackend(directory)
+  expect(reopened.applied.index).toBe(4)
   expect(storedIn(reopened, 'a')).toBe('meanwhile')
 })
 
@@ -223,8 +221,9 @@ test.each(['close', 'abort'] as const)('%s() aborts a checkpoint in progress', a
   while (checkpointsIn(directory).length === 0) await Promise.resolve()
   await backend[end]()
   await checkpoint
-  const { backend: reopened, recovery } = await openBackend(directory)
-  expect(recovery.removed).toEqual(['checkpoint-0000000001'])
+  expect(checkpointsIn(directory)).toEqual(['checkpoint-0000000001'])
+  const { backend: reopened } = await openBackend(directory)
+  expect(checkpointsIn(directory)).toEqual([])
   expect(storedIn(reopened, 'a')).toBe('1')
 })
 

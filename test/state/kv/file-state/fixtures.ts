@@ -3,7 +3,7 @@
 import { readdirSync } from 'node:fs'
 import { onTestFinished, vi } from 'vitest'
 import { FailpointRegistry } from '../../../../failpoints/index.ts'
-import type { BackendRecovery, RecoverOptions, StateReader } from '../../../../src/state/kv/backend.ts'
+import type { RecoverOptions, StateReader } from '../../../../src/state/kv/backend.ts'
 import type { Command } from '../../../../src/state/kv/commands/command.ts'
 import { encodeEffect } from '../../../../src/state/kv/commands/effects.ts'
 import { planBatch } from '../../../../src/state/kv/commands/plan-batch.ts'
@@ -13,7 +13,6 @@ import type { BatchCommand } from '../../../../src/state/kv/index.ts'
 
 interface OpenedBackend {
   readonly backend: FilesBackend
-  readonly recovery: BackendRecovery
   readonly failpoints: FailpointRegistry
 }
 
@@ -28,13 +27,13 @@ export async function openBackend(
   failpoints: FailpointRegistry = new FailpointRegistry(),
 ): Promise<OpenedBackend> {
   const backend = new FilesBackend(directory, { failpoints, ...options })
-  const recovery = await backend.recover({ create, storeId: 'test', onFailure })
+  await backend.recover({ create, storeId: 'test', onFailure })
   try {
     onTestFinished(() => backend.abort())
   } catch {
     // There is no current test, so the caller must close the backend.
   }
-  return { backend, recovery, failpoints }
+  return { backend, failpoints }
 }
 
 export function bytes(text: string): Uint8Array {

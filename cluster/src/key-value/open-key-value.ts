@@ -73,7 +73,7 @@ export interface KeyValuePage {
   /** Revision at which the page was read. */
   readonly revision: number
   /** Cursor for the next page, if there is one. Pass it as `gte`, or as `lt` in a reverse scan. */
-  readonly next: Uint8Array | undefined
+  readonly next: Buffer | undefined
 }
 
 /**

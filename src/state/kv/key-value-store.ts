@@ -405,7 +405,7 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
   }
 
   /** Garbage-collects up to `limit` expired keys and returns them in expiry order. Reads are not affected. */
-  collectExpired(limit: number): Promise<Uint8Array[]> {
+  collectExpired(limit: number): Promise<Buffer[]> {
     return this.#exclusive('collect', 'state_collect', () => {
       checkLimit(limit)
       return this.#writer.collect(limit)

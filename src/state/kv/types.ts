@@ -7,7 +7,7 @@ export type StateMachineState = 'created' | 'running' | 'stopped' | 'failed' | '
 
 /** A value and its metadata. The bytes are a copy that the caller owns. */
 export interface ReadValue {
-  readonly value: Uint8Array
+  readonly value: Buffer
   /** Revision of the command that created the key. */
   readonly createRevision: number
   /** Revision of the command that last wrote the value. */
@@ -32,12 +32,12 @@ export interface ScanOptions {
   readonly reverse?: boolean
 }
 
-/** The entries that a local scan found. */
+/** The entries that a local scan found. All bytes are copies that the caller owns. */
 export interface ScanResult {
-  readonly items: readonly (readonly [key: Uint8Array, value: ReadValue])[]
+  readonly items: readonly (readonly [key: Buffer, value: ReadValue])[]
   readonly at: AppliedState
   /** Cursor for the next page, absent on the last page. Pass it as `gte`, or as `lt` in a reverse scan. */
-  readonly next?: Uint8Array
+  readonly next?: Buffer
 }
 
 /** Several values, read from the same state. */
@@ -81,8 +81,8 @@ export interface ExpiryView {
   isExpired(key: Uint8Array): boolean
   /** Returns whether any expired key awaits garbage collection. */
   mayHaveExpired(): boolean
-  /** Returns up to `limit` keys that await garbage collection, ordered by expiry time and then key. */
-  expired(limit: number): Uint8Array[]
+  /** Returns copies of up to `limit` keys that await garbage collection, by expiry time and then key. */
+  expired(limit: number): Buffer[]
 }
 
 /** A point-in-time image of the store. Either backend can restore it. */

@@ -115,9 +115,9 @@ test.each(backends)('$name is unaffected if results are overwritten', async (bac
         Reflect.set(result, name, 99)
       }
   }
-  const expected = structuredClone(read())
+  const expected = JSON.stringify(read())
   overwrite([read(), await events.next(), await events.next(), await events.next()])
-  expect(read()).toEqual(expected)
+  expect(JSON.stringify(read())).toBe(expected)
   overwrite([await machine.flush(), machine.durableApplied(), await machine.digest({ deep: true }), read()])
-  expect(read()).toEqual(expected)
+  expect(JSON.stringify(read())).toBe(expected)
 })

@@ -175,7 +175,7 @@ test('an outdated version of a row is neither sent in a snapshot nor passed by a
     expect(errors).toMatchObject([{ message: expect.stringContaining('outdated version') }])
     await using store = new LmdbStateMachine(directory)
     await store.start()
-    expect(store.get(row.key)?.value).toEqual(new Uint8Array(row.value))
+    expect(store.get(row.key)?.value).toEqual(row.value)
     await expect(buffer((await store.snapshot()).data)).rejects.toThrow('outdated version of a row')
   })
   await fc.assert(overwrite, propertyParameters(5))

@@ -12,7 +12,7 @@ test('scan() reads only one row beyond the limit', () => {
   const rows = vi.spyOn(state, 'rows')
   const { items, next } = scanState(state, { limit: 2 })
   expect(items.map(([key]) => Buffer.from(key).toString())).toEqual(['a', 'b'])
-  expect(next).toEqual(bytes('c'))
+  expect(next).toEqual(Buffer.from('c'))
   expect(rows.mock.results.map(({ value }) => value.length)).toEqual([3])
 })
 

@@ -41,8 +41,8 @@ describe.each(backends)('$name', (adapter) => {
     const machine = await startStore(adapter, { collectPerApply: 0 })
     await machine.execute([put('a', '', 3), put('b', '', 2), put('c', '', 1), put('d', '', 4)], { time: 0 })
     await machine.execute([], { time: 3 })
-    expect(await machine.collectExpired(2)).toEqual([bytes('c'), bytes('b')])
-    expect(await machine.collectExpired(2)).toEqual([bytes('a')])
+    expect((await machine.collectExpired(2)).map(String)).toEqual(['c', 'b'])
+    expect((await machine.collectExpired(2)).map(String)).toEqual(['a'])
   })
 
   test('collects expired keys as fast as large batches create them', async () => {

@@ -52,7 +52,7 @@ export function scanState(state: StateReader, options: ScanOptions): ScanResult 
   const { limit, maxBytes = defaultPageBytes, reverse = false } = options
   checkLimit(maxBytes, 'maxBytes')
   checkBoolean('reverse', reverse)
-  const items: [Uint8Array, ReadValue][] = []
+  const items: [Buffer, ReadValue][] = []
   let bytes = 0
   let next: Uint8Array | undefined
   for (const row of visibleRows(state, { ...toRowRange(options), reverse }, limit + 1)) {
@@ -62,9 +62,9 @@ export function scanState(state: StateReader, options: ScanOptions): ScanResult 
       next = reverse ? last : row.key
       break
     }
-    items.push([row.key, toReadValue(row)])
+    items.push([asBuffer(row.key), toReadValue(row)])
   }
-  return { items, at: state.applied, ...(next === undefined ? {} : { next: new Uint8Array(next) }) }
+  return { items, at: state.applied, ...(next === undefined ? {} : { next: asBuffer(new Uint8Array(next)) }) }
 }
 
 /** Yields the unexpired rows in `range`. `expectedRows` limits the first read, to keep short scans cheap. */
@@ -84,8 +84,13 @@ function* visibleRows(
 }
 
 export function toReadValue({ value, createRevision, modRevision, expireAt }: Row): ReadValue {
-  const read = { value, createRevision, modRevision }
+  const read = { value: asBuffer(value), createRevision, modRevision }
   return expireAt === undefined ? read : { ...read, expireAt }
+}
+
+/** Wraps bytes that the caller will own, without copying them. */
+export function asBuffer({ buffer, byteOffset, length }: Uint8Array): Buffer {
+  return Buffer.from(buffer, byteOffset, length)
 }
 
 function toRowRange({ gte, lt, prefix }: ScanOptions): RowRange {

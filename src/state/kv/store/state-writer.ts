@@ -14,6 +14,7 @@ import { type ApplyResult, type BatchPlan, planBatch } from '../commands/plan-ba
 import { type ExpiryEntry, keyToString, type StatePosition } from '../commands/values.ts'
 import type { Lifecycle } from './lifecycle.ts'
 import type { StateMachineSettings } from './options.ts'
+import { asBuffer } from './reads.ts'
 import { findExpired } from './stored-expiries.ts'
 import type { Watchers } from './watchers.ts'
 
@@ -60,11 +61,11 @@ export class StateWriter {
     }
   }
 
-  async collect(limit: number): Promise<Uint8Array[]> {
+  async collect(limit: number): Promise<Buffer[]> {
     this.hitNeverInDoubt('state.collect', 'collect')
     const expired = findExpired(this.#backend, limit)
     await this.guard(() => this.#backend.collect(expired))
-    return expired.map(({ key }) => key)
+    return expired.map(({ key }) => asBuffer(key))
   }
 
   /** Activates a finished state, or discards it if that fails. */

@@ -3,7 +3,7 @@
 import type { StateReader } from '../backend.ts'
 import { isVisible, type StoredCounts } from '../commands/values.ts'
 import type { ExpiryView, StateSize } from '../types.ts'
-import { checkKey, checkLimit, storedRow } from './reads.ts'
+import { asBuffer, checkKey, checkLimit, storedRow } from './reads.ts'
 
 interface CountedState extends StateReader {
   counts(): StoredCounts
@@ -45,9 +45,9 @@ export class StoredExpiries implements ExpiryView {
     return this.#read((state) => findExpired(state, 1)).length > 0
   }
 
-  expired(limit: number): Uint8Array[] {
+  expired(limit: number): Buffer[] {
     checkLimit(limit)
-    return this.#read((state) => findExpired(state, limit)).map(({ key }) => key)
+    return this.#read((state) => findExpired(state, limit)).map(({ key }) => asBuffer(key))
   }
 }
 

@@ -3,12 +3,11 @@ import { checkOptions, checkPositive, invalidArgument } from '../../../base/inde
 import type { StateReader } from '../backend.ts'
 import type { BatchPlan, KeyChange } from '../commands/plan-batch.ts'
 import type { ReadValue } from '../types.ts'
-import { checkKey, scanState, toReadValue } from './reads.ts'
+import { asBuffer, checkKey, scanState, toReadValue } from './reads.ts'
 
 /** A key with its value and metadata. The buffers belong to the caller. */
 export interface KeyValueEntry extends ReadValue {
   readonly key: Buffer
-  readonly value: Buffer
 }
 
 /** A watch event. `revision` is that of the latest applied command, because an expiry does not take one. */
@@ -31,7 +30,7 @@ const eventOverheadBytes = 512
 
 /** Combines a key and the result of reading it, without copying either. */
 export function toKeyValueEntry(key: Uint8Array, read: ReadValue): KeyValueEntry {
-  return { key: asBuffer(key), ...read, value: asBuffer(read.value) }
+  return { key: asBuffer(key), ...read }
 }
 
 export class Watchers {
@@ -184,8 +183,4 @@ function changeBytes(change: KeyChange): number {
 function copyChange(change: KeyChange): KeyChange {
   const key = new Uint8Array(change.key)
   return change.kind === 'put' ? { ...change, key, value: new Uint8Array(change.value) } : { ...change, key }
-}
-
-function asBuffer({ buffer, byteOffset, length }: Uint8Array): Buffer {
-  return Buffer.from(buffer, byteOffset, length)
 }

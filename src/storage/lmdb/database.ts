@@ -3,15 +3,22 @@
  * a transaction of its {@link LmdbEnvironment}.
  */
 import { AssertionError } from 'node:assert/strict'
-import { ClosedError, CorruptionError } from '../../base/index.ts'
+import { isUint8Array } from 'node:util/types'
+import {
+  ClosedError,
+  CorruptionError,
+  checkFields,
+  InvalidArgumentError,
+  invalidArgument,
+} from '../../base/index.ts'
 import { isInvalidLength, toCorruptionError } from './lmdb-errors.ts'
 import type { NativeDatabase, NativeTransaction } from './native.ts'
 
 /** A half-open range of keys. */
 export interface LmdbKeyRange {
-  /** Inclusive. */
+  /** Inclusive. A key, or no bytes to start at the first key. */
   readonly from: Uint8Array
-  /** Exclusive. */
+  /** Exclusive. A key that does not sort before `from`. */
   readonly to: Uint8Array
 }
 
@@ -28,10 +35,19 @@ interface DatabaseAccess {
   readonly beforeWrite?: (bytes: number) => void
 }
 
+/** The limit of lmdb-js, whatever the page size. */
+const maxKeyBytes = 1978
+const rangeFields = ['from', 'to']
 const insertOptions = { noOverwrite: true } as const
 const appendOptions = { append: true } as const
 
-/** A named database of an environment, with keys in byte order. Write to it only inside `transact`. */
+/**
+ * A named database of an environment, with keys in byte order. A key is a `Uint8Array` of 1 to 1,978 bytes, and a
+ * value is a `Uint8Array` that may be empty. Methods may throw:
+ * - `InvalidArgumentError` if an argument has another type or is out of range, or if a write is made outside
+ *   `transact`. The call has no effect, and the environment remains usable.
+ * - `ClosedError` after the environment is closed.
+ */
 export class LmdbDatabase {
   #handle: NativeDatabase | undefined
   readonly #name: string
@@ -59,14 +75,18 @@ export class LmdbDatabase {
 
   /** Returns a copy of the value of `key`, or `undefined` if the key does not exist. */
   get(key: Uint8Array): Uint8Array | undefined {
+    checkKey('key', key)
     const value = this.peek(key)
     return value && new Uint8Array(value)
   }
 
   /** Sets `key` in the current write transaction. */
   put(key: Uint8Array, value: Uint8Array): void {
+    checkKey('key', key)
+    if (!isUint8Array(value)) throw invalidArgument('value', 'a Uint8Array', value)
+    const database = this.#database
     this.#beforeWrite(key.length + value.length)
-    if (!this.#database.putSync(key, value))
+    if (!database.putSync(key, value))
       throw new CorruptionError({ log: this.#name }, 'LMDB found no place in its tree for a key')
   }
 
@@ -89,14 +109,23 @@ export class LmdbDatabase {
     void (value === undefined ? this.#database.remove(key) : this.#database.put(key, value))
   }
 
-  /** Deletes a key and returns whether it existed. */
+  /** Deletes `key` in the current write transaction, and returns whether it existed. */
   remove(key: Uint8Array): boolean {
+    checkKey('key', key)
+    const database = this.#database
     this.#beforeWrite(0)
-    return this.#database.removeSync(key)
+    return database.removeSync(key)
   }
 
-  /** Returns copies of the first `limit` keys of `range`, in ascending order. */
+  /**
+   * Returns copies of the first `limit` keys of `range`, in ascending order.
+   *
+   * @param limit A non-negative safe integer, or `Infinity`.
+   */
   keys(range: LmdbKeyRange, limit: number): Uint8Array[] {
+    checkRange(range)
+    if (limit !== Number.POSITIVE_INFINITY && !(Number.isSafeInteger(limit) && limit >= 0))
+      throw invalidArgument('limit', 'a non-negative integer or Infinity', limit)
     if (limit === 0) return []
     const bound = limit > 0xffff_ffff ? {} : { limit }
     const keys = this.#database.getKeys({ start: range.from, end: range.to, ...bound, ...this.#readOptions })
@@ -177,6 +206,14 @@ export class LmdbDatabase {
     this.#handle = undefined
   }
 
+  /**
+   * Drops the handle, which closing the environment frees.
+   * @internal
+   */
+  detach(): void {
+    this.#handle = undefined
+  }
+
   /** lmdb-js leaves a cursor open if moving it fails, which would keep its read transaction from ending. */
   *#iterate<T>(cursor: Iterable<T>): Generator<T, void, undefined> {
     const iterator = cursor[Symbol.iterator]()
@@ -195,6 +232,25 @@ export class LmdbDatabase {
     if (this.#handle === undefined) throw new ClosedError('store', this.#name)
     return this.#handle
   }
+}
+
+/** lmdb-js accepts a string too, but stores its characters as zeros, so that strings of one length are one key. */
+function checkKey(argument: string, key: unknown, minBytes = 1): void {
+  if (!isUint8Array(key)) throw invalidArgument(argument, 'a Uint8Array, such as Buffer.from(text)', key)
+  if (key.length >= minBytes && key.length <= maxKeyBytes) return
+  throw invalidArgument(argument, `a length of ${minBytes} to ${maxKeyBytes} bytes`, key.length)
+}
+
+function checkRange(range: LmdbKeyRange): void {
+  checkFields('range', range, rangeFields)
+  checkKey('range.from', range.from, 0)
+  // lmdb-js would take an empty end for no end.
+  checkKey('range.to', range.to)
+  if (Buffer.compare(range.from, range.to) > 0)
+    throw new InvalidArgumentError(
+      'range',
+      'Invalid range: expected from <= to in byte order, but from is greater',
+    )
 }
 
 function copyKey(key: Uint8Array): Uint8Array {

@@ -29,6 +29,7 @@ import {
   ClosedError,
   CorruptionError,
   checkDirectory,
+  checkFunction,
   checkLogName,
   checkStoreOptions,
   checkSynchronous,
@@ -314,12 +315,14 @@ export class LmdbEnvironment {
    * Opens a named database. Returns `undefined` if it does not exist and `create` is false. A newly created
    * database is durable on return.
    *
-   * @throws {InvalidArgumentError} If the name is invalid or that of a log, or 1,024 databases are already open.
+   * @throws {InvalidArgumentError} If an option is unknown or invalid, the name is invalid or that of a log, or
+   *   1,024 databases are already open.
    * @throws {CorruptionError} If the database is lost.
    * @throws {WriteFailedError} If creation fails. If `inDoubt` is set, the environment is poisoned.
    */
   openDatabase(name: string, options: { readonly create: boolean }): LmdbDatabase | undefined {
     checkLogName(name)
+    checkStoreOptions(options, ['create'])
     this.assertUsable(name, 'open')
     if (this.catalog.get(name)?.kind === 'log')
       throw new InvalidArgumentError('name', `"${name}" is a log. Give the database another name`)
@@ -380,7 +383,11 @@ export class LmdbEnvironment {
 
   #wrap(opened: NativeDatabase): LmdbDatabase {
     const beforeWrite = (bytes: number): void => {
-      assert(this.#guard.isInside, 'database writes must run inside LmdbEnvironment.transact')
+      if (!this.#guard.isInside)
+        throw new InvalidArgumentError(
+          'operation',
+          `Cannot write to the database "${opened.name}" outside a transaction. Make the call inside environment.transact()`,
+        )
       this.#written.add(bytes)
     }
     return new LmdbDatabase(opened, { beforeWrite })
@@ -454,11 +461,12 @@ export class LmdbEnvironment {
    * Runs `work` in a write transaction, which is durable on return. If `work` throws, the transaction is
    * aborted and the error propagates. The staged writes of this environment's logs are committed first.
    *
-   * @throws {InvalidArgumentError} If `work` returns a promise. The transaction is aborted.
+   * @throws {InvalidArgumentError} If `work` is not a function, or returns a promise. The transaction is aborted.
    * @throws {WriteFailedError} If the write fails. If `inDoubt` is set, the outcome is unknown and the
    *   environment is poisoned. Otherwise nothing was written.
    */
   transact(work: () => void): void {
+    checkFunction('work', work)
     const transaction = { log: this.directory, operation: 'transact' }
     this.#reportingFailure(transaction, () => this.#run(transaction, () => this.#transact(work)))
   }
@@ -830,6 +838,7 @@ export class LmdbEnvironment {
 
   #releaseResources(): void {
     let rootClosed: Promise<void> | undefined
+    for (const database of this.#databases.values()) database.detach()
     try {
       this.#copyGuard?.done()
       rootClosed = this.#root.close()

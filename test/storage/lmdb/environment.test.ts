@@ -1,8 +1,9 @@
 /** The calls with which an application keeps its own data beside its logs. */
-import { expect, test } from 'vitest'
+import { describe, expect, onTestFinished, test } from 'vitest'
 import { FailpointRegistry } from '../../../failpoints/index.ts'
-import { LmdbEnvironment, openLmdbLogIn } from '../../../src/api/lmdb.ts'
+import { type LmdbDatabase, LmdbEnvironment, openLmdbLogIn } from '../../../src/api/lmdb.ts'
 import { ClosedError, InvalidArgumentError, WriteFailedError } from '../../../src/base/index.ts'
+import { oddValues } from '../../support/odd-values.ts'
 import { fastDirectory } from '../../support/temporary-directory.ts'
 
 const create = { create: true }
@@ -59,4 +60,80 @@ test('close() makes the deferred and staged writes of its logs durable, even if 
   using reopened = LmdbEnvironment.open(environment.directory)
   expect(openLmdbLogIn(reopened, 'deferred').getMeta('decided')).toEqual(a)
   expect(openLmdbLogIn(reopened, 'staged').nextIndex).toBe(2)
+})
+
+describe('a database', () => {
+  function setUp() {
+    const environment = LmdbEnvironment.open(fastDirectory(), create)
+    onTestFinished(() => environment.close())
+    const database = environment.openDatabase('state', create) ?? expect.unreachable()
+    environment.transact(() => database.put(a, a))
+    return { environment, database }
+  }
+
+  const notBytes = [...oddValues, new Uint16Array(1), new ArrayBuffer(1)]
+  const tooLong = new Uint8Array(1979)
+  const notKeys = [...notBytes, new Uint8Array(), tooLong]
+  const calls: [string, readonly unknown[], (database: LmdbDatabase, invalid: never) => unknown][] = [
+    ['the key of get()', notKeys, (database, key) => database.get(key)],
+    ['the key of put()', notKeys, (database, key) => database.put(key, b)],
+    ['the value of put()', notBytes, (database, value) => database.put(a, value)],
+    ['the key of remove()', notKeys, (database, key) => database.remove(key)],
+    [
+      'a range',
+      [...oddValues, { from: b, to: a }, { ...all, reverse: true }],
+      (database, range) => database.keys(range, 1),
+    ],
+    ['the start of a range', [...notBytes, tooLong], (database, from) => database.keys({ ...all, from }, 1)],
+    ['the end of a range', notKeys, (database, to) => database.keys({ from: new Uint8Array(), to }, 1)],
+    ['a limit', oddValues, (database, limit) => database.keys(all, limit)],
+  ]
+
+  test.each(calls)('refuses %s if it is invalid, and the transaction continues', (_, values, call) => {
+    const { environment, database } = setUp()
+    environment.transact(() => {
+      for (const value of values) expect(() => call(database, value as never)).toThrow(InvalidArgumentError)
+      database.put(b, b)
+    })
+    expect(database.keys(all, 9).map((key) => database.get(key))).toEqual([a, b])
+  })
+
+  test('accepts the longest key, an empty value, and the widest and narrowest range', () => {
+    const { environment, database } = setUp()
+    const [longest, empty] = [new Uint8Array(1978).fill(9), new Uint8Array()]
+    environment.transact(() => database.put(longest, empty))
+    expect(database.get(longest)).toEqual(empty)
+    expect(database.keys({ from: empty, to: longest }, Number.POSITIVE_INFINITY)).toEqual([a])
+    expect(database.keys({ from: a, to: a }, 1)).toEqual([])
+  })
+
+  test('refuses a write outside a transaction, and a transaction without a callback', () => {
+    const { environment, database } = setUp()
+    for (const call of [
+      () => database.put(b, b),
+      () => database.remove(a),
+      () => environment.transact(b as never),
+    ])
+      expect(call).toThrow(InvalidArgumentError)
+    expect([database.keys(all, 9), environment.isPoisoned]).toEqual([[a], false])
+  })
+
+  test('throws ClosedError once its environment is closed', () => {
+    const { environment, database } = setUp()
+    environment.close()
+    for (const call of [
+      () => database.get(a),
+      () => database.put(a, a),
+      () => database.remove(a),
+      () => database.keys(all, 1),
+      () => database.count(),
+    ])
+      expect(call).toThrow(ClosedError)
+  })
+
+  test('is opened only with valid options', () => {
+    const { environment } = setUp()
+    for (const options of [...oddValues, { create: 'no' }, { ...create, dupSort: true }])
+      expect(() => environment.openDatabase('other', options as never)).toThrow(InvalidArgumentError)
+  })
 })

@@ -291,7 +291,7 @@ describe('application databases', () => {
   test('allows reads at any time, and writes only inside a transaction', () => {
     using environment = LmdbEnvironment.open(temporaryDirectory(), { create: true })
     const database = environment.openDatabase('mine', { create: true })
-    expect(() => database?.put(bytes('key'), bytes('value'))).toThrow(/inside LmdbEnvironment.transact/)
+    expect(() => database?.put(bytes('key'), bytes('value'))).toThrow(/outside a transaction/)
     environment.transact(() => database?.put(bytes('key'), bytes('value')))
     expect(database?.get(bytes('key'))).toEqual(bytes('value'))
     expect(database?.get(bytes('key'))?.buffer.byteLength).toBe(5)

@@ -54,9 +54,11 @@ export class StoredCodec<T> {
 
   /**
    * Encodes `value`. The result is valid only until the next call, because a codec may reuse its buffer.
-   * @throws {InvalidArgumentError} If the codec throws or does not return bytes.
+   * @throws {InvalidArgumentError} If `value` is `undefined`, or the codec throws or does not return bytes.
    */
   encode(value: T, argumentName: () => string): Uint8Array {
+    // CBOR would store it, and so turn a missing argument, a misspelled property or a hole into an entry.
+    if (value === undefined) throw invalidArgument(argumentName(), 'a value to store', value)
     try {
       const bytes = checkSynchronous('codec.encode', this.#codec.encode(value))
       if (types.isUint8Array(bytes)) return bytes

@@ -13,7 +13,7 @@ export type EntryKind = (typeof entryKinds)[number]
 
 /**
  * A Raft log entry. `index` is a safe integer >= 1, and `term` is a safe integer >= 0. A `noop` needs no data, and
- * is then read back without any.
+ * is then read back without any. The `data` of any other kind must not be `undefined`.
  */
 export type RaftEntry<T = Uint8Array> = LogId &
   EntryHeader &

@@ -31,3 +31,21 @@ test.each(Object.entries(calls))('%s rejects invalid arguments without changing 
     )
   expect([paxos.getSuffix(0), paxos.getPromise(), paxos.getDecidedIdx()]).toEqual([['a'], undefined, 0])
 })
+
+test.each([true, false])('refuses undefined as an entry, with strict: %s', (strict) => {
+  const paxos = new PaxosStorage<unknown>({ log: new MemoryLog() }, { strict })
+  paxos.appendEntry(null)
+  const lists = [['b', undefined], new Array(1)]
+  const writes = [
+    () => paxos.appendEntry(undefined),
+    () => paxos.writeAtomically([{ kind: 'appendEntry' } as never]),
+    ...lists.flatMap((entries) => [
+      () => paxos.appendEntries(entries),
+      () => paxos.appendOnPrefix(0, entries),
+      () => paxos.writeAtomically([{ kind: 'appendEntries', entries }]),
+      () => paxos.writeAtomically([{ kind: 'appendOnPrefix', from: 0, entries }]),
+    ]),
+  ]
+  for (const write of writes) expect(write).toThrow(InvalidArgumentError)
+  expect(paxos.getSuffix(0)).toEqual([null])
+})

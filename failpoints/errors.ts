@@ -16,6 +16,7 @@ export class FailpointUsageError extends Error {
    * - `FAILPOINT_ASYNC_CALLBACK`: a callback is `async`, or returned a promise.
    * - `FAILPOINT_INVALID_RETURN`: a system error is misspelled, or a callback returned a fault in the wrong form.
    * - `FAILPOINT_SERVER`: the options of the server are invalid.
+   * - `FAILPOINT_UNKNOWN_OPTION`: an options object has an unknown property.
    */
   readonly code:
     | 'FAILPOINT_SYNTAX'
@@ -24,6 +25,7 @@ export class FailpointUsageError extends Error {
     | 'FAILPOINT_ASYNC_CALLBACK'
     | 'FAILPOINT_INVALID_RETURN'
     | 'FAILPOINT_SERVER'
+    | 'FAILPOINT_UNKNOWN_OPTION'
 
   constructor(code: FailpointUsageError['code'], message: string) {
     super(message)
@@ -40,6 +42,16 @@ export function syntaxError(text: string, column: number, reason: string): Failp
     'FAILPOINT_SYNTAX',
     `Invalid failpoint syntax at column ${column}: ${reason}\n${pointAt(text, column)}`,
   )
+}
+
+/** @throws {FailpointUsageError} If `options` sets a property that is not in `names`. */
+export function checkOptionNames(options: object, names: readonly string[]): void {
+  for (const [name, value] of Object.entries(options))
+    if (value !== undefined && !names.includes(name))
+      throw new FailpointUsageError(
+        'FAILPOINT_UNKNOWN_OPTION',
+        `Unknown option "${name}": expected one of ${names.join(', ')}`,
+      )
 }
 
 export function unknownSiteError(site: string, builtIn: string): FailpointUsageError {

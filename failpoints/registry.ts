@@ -20,6 +20,7 @@ import { isErrnoName } from './errno.ts'
 import {
   asyncCallbackError,
   cannotHoldError,
+  checkOptionNames,
   FailpointUsageError,
   notAnErrnoError,
   unknownSiteError,
@@ -141,8 +142,12 @@ export class FailpointRegistry {
   #seed: number | undefined
   #isCounting = false
 
-  /** @throws {RangeError} If the seed is not an unsigned 32-bit integer. */
+  /**
+   * @throws {RangeError} If the seed is not an unsigned 32-bit integer.
+   * @throws {FailpointUsageError} If an option is unknown.
+   */
   constructor(options: FailpointRegistryOptions = {}) {
+    checkOptionNames(options, ['seed', 'environment'])
     const { seed, environment } = options
     if (seed !== undefined && !(Number.isInteger(seed) && seed >= 0 && seed <= UINT32_MAX)) {
       throw new RangeError(`Invalid failpoint seed: expected an integer from 0 to ${UINT32_MAX}, got ${seed}`)
@@ -273,9 +278,10 @@ export class FailpointRegistry {
    * Resolves as soon as an operation is held at `site`, which may already be the case.
    *
    * @param options.signal Rejects the promise with its reason. For a time limit, use `AbortSignal.timeout`.
-   * @throws {FailpointUsageError} If the site is synchronous.
+   * @throws {FailpointUsageError} If the site is synchronous, or an option is unknown.
    */
   async whenHeld(site: string, options: { readonly signal?: AbortSignal | undefined } = {}): Promise<void> {
+    checkOptionNames(options, ['signal'])
     await this.#holdsAt(site).whenHeld(options.signal)
   }
 

@@ -4,7 +4,7 @@
  */
 import { createServer, type Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
-import { FailpointUsageError } from '../errors.ts'
+import { checkOptionNames, FailpointUsageError } from '../errors.ts'
 import type { FailpointRegistry } from '../registry.ts'
 import { isLoopback } from './access.ts'
 import { createHandler } from './handler.ts'
@@ -41,9 +41,10 @@ const requestTimeoutMs = 10_000
 /**
  * Starts the server and resolves once it is listening. System errors such as EADDRINUSE propagate unchanged.
  *
- * @throws {FailpointUsageError} If an option is invalid, or a non-loopback host is used without a token.
+ * @throws {FailpointUsageError} If an option is unknown or invalid, or a non-loopback host has no token.
  */
 export async function serveFailpoints(options: FailpointServerOptions): Promise<FailpointServer> {
+  checkOptionNames(options, ['registry', 'port', 'host', 'token'])
   const { registry, port, host = '127.0.0.1', token } = options
   checkOptions(port, host, token)
   const server = createServer({ requestTimeout: requestTimeoutMs }, createHandler(registry, token))

@@ -1,7 +1,7 @@
 /** Parses and runs a command line. Results go to standard output and errors to standard error. */
 import { inspect } from 'node:util'
 import { Command, CommanderError, InvalidOptionArgumentError } from 'commander'
-import { messageOf } from '../base/index.ts'
+import { checkOptions, messageOf } from '../base/index.ts'
 import { type ExitCode, exitCodeForError, exitCodes } from './exit-codes.ts'
 import type { ToolExtension } from './extension.ts'
 import { setProgramName, writeError } from './output.ts'
@@ -51,17 +51,15 @@ const log = { '--log <name>': 'select one log of a shared journal or of LMDB' }
 const decode = { '--decode <module>': 'decode payloads with: export default (data, item) => ...' }
 
 /**
- * Runs `process.argv` as a program that has `inspect`, `verify` and `dump`, and `commands` of its own. Never rejects.
+ * Runs `process.argv` as a program that has `inspect`, `verify` and `dump`, and `commands` of its own. A
+ * command that fails does not reject the promise.
  *
  * @returns The exit code, for `process.exitCode`. See `docs/cli.md`.
+ * @throws {InvalidArgumentError} If `options` has an unknown property.
  */
-export async function runCommandLine({
-  name,
-  description,
-  version,
-  commands = [],
-  extension,
-}: CommandLineOptions): Promise<number> {
+export async function runCommandLine(options: CommandLineOptions): Promise<number> {
+  checkOptions(options, ['name', 'description', 'version', 'commands', 'extension'])
+  const { name, description, version, commands = [], extension } = options
   setProgramName(name)
   let exitCode: number = exitCodes.success
   const program = new Command(name)

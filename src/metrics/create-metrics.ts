@@ -4,6 +4,8 @@ import { resolve, sep } from 'node:path'
 import { Counter, Gauge, Histogram, type Metric } from 'prom-client'
 import {
   type Completed,
+  checkBoolean,
+  checkOptions,
   InvalidArgumentError,
   invalidArgument,
   type Opened,
@@ -73,16 +75,14 @@ const durationBuckets = [0.001, 0.005, 0.01, 0.025, 0.1, 0.25, 0.5, 1, 2.5, 10]
  * A log's series are exported while it is open. After a failure, they remain until the log is removed: see
  * {@link MetricsObserver.forget}.
  *
- * @throws {InvalidArgumentError} If an option is invalid, or another metric already uses one of
+ * @throws {InvalidArgumentError} If an option is unknown or invalid, or another metric already uses one of
  *   the names. Nothing is registered.
  */
-export function createMetrics({
-  registry,
-  prefix = 'holdfast_',
-  perLog = true,
-  components = [],
-}: MetricsOptions): MetricsObserver {
+export function createMetrics(options: MetricsOptions): MetricsObserver {
+  checkOptions(options, ['registry', 'prefix', 'perLog', 'components'])
+  const { registry, prefix = 'holdfast_', perLog = true, components = [] } = options
   checkRegistry(registry)
+  checkBoolean('perLog', perLog)
   checkPrefix(prefix)
   checkComponents(components)
   const shared = sharedMetrics(registry)

@@ -9,8 +9,9 @@ import { findCborError, type TextItem } from './cbor-well-formed.ts'
  * Serializes an engine's values. `decode(encode(value))` must equal `value`, and each value must decode
  * independently of all others.
  *
- * If `encode` throws, the write is rejected before anything is stored. If `decode` throws, the store reports
- * corruption. Both must be synchronous: the store throws `InvalidArgumentError` if one returns a promise.
+ * If `encode` throws, the write is rejected before anything is stored. If `decode` throws, the store throws
+ * a `CorruptionError` that points to the codec, with that error as its `cause`. Both must be synchronous: the
+ * store throws `InvalidArgumentError` if one returns a promise.
  */
 export interface Codec<T> {
   /**
@@ -20,7 +21,7 @@ export interface Codec<T> {
   readonly name?: string | undefined
   /** Returns the bytes that represent `value`. Throws if it cannot be encoded. */
   encode(value: T): Uint8Array
-  /** Decodes one value. The codec takes ownership of `bytes` and may retain it. */
+  /** Decodes one value. The codec owns `bytes`, which need not be a `Buffer`, and may retain it. */
   decode(bytes: Uint8Array): T
 }
 

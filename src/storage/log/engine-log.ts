@@ -28,6 +28,11 @@ interface DecodeContext {
   readonly actualBytes?: number
 }
 
+/** Every node runs the same codec, so the usual advice would have the operator rebuild all of them. */
+const codecAdvice =
+  'The bytes passed their checksum, so check the codec first. Rebuild this node only if its peers can decode ' +
+  'the same value with the same codec'
+
 export class EngineLog {
   readonly log: LabeledLog
   readonly #failpoints: FailpointRegistry
@@ -73,26 +78,28 @@ export class EngineLog {
   }
 
   /**
-   * Reads and decodes the metadata under `key`. Returns `undefined` if the key is absent.
+   * Reads and decodes Holdfast's own metadata under `key`. Returns `undefined` if the key is absent.
    * @throws {CorruptionError} If `decode` throws or returns `undefined`.
    */
   readMeta<V>(key: string, decode: (bytes: Uint8Array) => V | undefined): V | undefined {
     const bytes = this.log.getMeta(key)
     if (bytes === undefined) return undefined
     const context = { actualBytes: bytes.length }
-    const describe = (): string => `"${key}" of ${bytes.length} bytes`
-    const value = this.decodeOrThrow(context, describe, () => decode(bytes))
+    let value: V | undefined
+    try {
+      value = decode(bytes)
+    } catch (cause) {
+      const detail = `"${key}" of ${bytes.length} bytes cannot be decoded (${messageOf(cause)})`
+      throw this.reportCorruption(context, detail, cause)
+    }
     if (value !== undefined) return value
-    throw this.reportCorruption(context, `${describe()} is malformed`)
+    throw this.reportCorruption(context, `"${key}" of ${bytes.length} bytes is malformed`)
   }
 
-  /** Runs `decode`, and converts any error to a `CorruptionError` about the value that `describe` names. */
-  decodeOrThrow<V>(context: DecodeContext, describe: () => string, decode: () => V): V {
-    try {
-      return decode()
-    } catch (cause) {
-      throw this.reportCorruption(context, `${describe()} cannot be decoded (${messageOf(cause)})`, cause)
-    }
+  /** Like {@link reportCorruption}, for an intact value that the application's codec has failed to decode. */
+  reportCodecFailure(context: DecodeContext, subject: string, cause: unknown): CorruptionError {
+    const detail = `the codec cannot decode ${subject}: ${messageOf(cause)}`
+    return this.reportCorruption(context, detail, cause, codecAdvice)
   }
 
   /**
@@ -112,9 +119,14 @@ export class EngineLog {
   }
 
   /** Reports a `CorruptionError` to the observer, and returns it for the caller to throw. */
-  reportCorruption(context: DecodeContext, detail: string, cause?: unknown): CorruptionError {
+  reportCorruption(
+    context: DecodeContext,
+    detail: string,
+    cause?: unknown,
+    advice?: string,
+  ): CorruptionError {
     const log = this.log.name
-    const error = new CorruptionError({ log, ...context }, detail, { cause })
+    const error = new CorruptionError({ log, ...context }, detail, { cause }, advice)
     reportFailure(this.log.observer, { log, store: 'log', operation: 'read', error })
     return error
   }

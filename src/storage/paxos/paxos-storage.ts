@@ -360,8 +360,8 @@ export class PaxosStorage<T, S = unknown> {
 
   /** Returns the stored snapshot, if any. */
   getSnapshot(): S | undefined {
-    const snapshot = this.#readMeta(paxosMetaKeys.snapshot, (bytes) => this.#snapshotCodec.decode(bytes))
-    return checkSynchronous('snapshotCodec.decode', snapshot)
+    const bytes = this.#readMeta(paxosMetaKeys.snapshot, (stored) => stored)
+    return bytes && checkSynchronous('snapshotCodec.decode', this.#decodeSnapshot(bytes))
   }
 
   /**
@@ -617,9 +617,25 @@ export class PaxosStorage<T, S = unknown> {
   }
 
   #decodeEntry(index: number, bytes: Uint8Array): T {
-    const describe = (): string => `entry ${index} (${bytes.length} bytes)`
-    const entry = this.#engineLog.decodeOrThrow({ index }, describe, () => this.#entryCodec.decode(bytes))
+    let entry: T
+    try {
+      entry = this.#entryCodec.decode(bytes)
+    } catch (cause) {
+      throw this.#engineLog.reportCodecFailure({ index }, `entry ${index} (${bytes.length} bytes)`, cause)
+    }
     return checkSynchronous('entryCodec.decode', entry)
+  }
+
+  #decodeSnapshot(bytes: Uint8Array): S {
+    const actualBytes = bytes.length
+    try {
+      const snapshot = this.#snapshotCodec.decode(bytes)
+      // The engine would conclude that no snapshot is stored.
+      if (snapshot === undefined) throw new TypeError('it returned undefined')
+      return snapshot
+    } catch (cause) {
+      throw this.#engineLog.reportCodecFailure({ actualBytes }, `the snapshot (${actualBytes} bytes)`, cause)
+    }
   }
 
   #readMeta<V>(key: string, decode: (bytes: Uint8Array) => V | undefined): V | undefined {

@@ -1,13 +1,7 @@
 /** Cached state and write path shared by a node's `RaftLog` and `RaftStorage`. */
 import { bytesCodec, type Codec } from '../../base/codec/index.ts'
 import type { Durability, LogId, RaftOperation } from '../../base/index.ts'
-import {
-  checkSynchronous,
-  FormatVersionError,
-  messageOf,
-  PurgeRefusedError,
-  raftEngineSites,
-} from '../../base/index.ts'
+import { checkSynchronous, FormatVersionError, PurgeRefusedError, raftEngineSites } from '../../base/index.ts'
 import type { LabeledLog, LogOp, LogStore } from '../log/index.ts'
 import { EngineLog, StoredCodec, writeReserved } from '../log/index.ts'
 import { Arena } from './arena.ts'
@@ -157,8 +151,7 @@ export class RaftCore<T> {
     try {
       return this.#codec.decode(entryData(bytes))
     } catch (cause) {
-      const detail = `entry ${index} (${bytes.length} bytes) cannot be decoded: ${messageOf(cause)}`
-      throw this.#engineLog.reportCorruption({ index }, detail, cause)
+      throw this.#engineLog.reportCodecFailure({ index }, `entry ${index} (${bytes.length} bytes)`, cause)
     }
   }
 

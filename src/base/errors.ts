@@ -309,7 +309,7 @@ export class SnapshotError extends HoldfastError {
   }
 }
 
-/** The requested feature needs a dependency that is unavailable on this host. */
+/** The requested feature needs a dependency or a system call that is unavailable to this process. */
 export class FeatureDisabledError extends HoldfastError {
   readonly code = 'HOLDFAST_FEATURE_DISABLED'
   readonly reason = 'other'

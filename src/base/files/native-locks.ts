@@ -1,5 +1,6 @@
 /** Loads the lock addon on first use, so that Holdfast can be imported on hosts without a binary for it. */
 import { FeatureDisabledError, hasCode, requireInstalled } from '../index.ts'
+import { fsyncDisabled } from './permission-model.ts'
 
 /** The part of `fs-native-extensions` in use. The package has no type declarations. */
 interface NativeLocks {
@@ -41,6 +42,8 @@ function loadAddonDirectly(): NativeLocks {
     addon = requireInstalled(`${name}/prebuilds/${host}/${name}.node`) as LockAddon
   } catch (error) {
     const cause = error instanceof FeatureDisabledError ? error.cause : error
+    // The permission model refuses addons too. Allowing them would only lead to the next refusal.
+    if (process.permission !== undefined) throw fsyncDisabled(cause)
     throw locksUnavailable(`"${name}" has no binary that loads on ${host}`, cause)
   }
   return {

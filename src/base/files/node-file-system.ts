@@ -3,6 +3,7 @@ import { promisify } from 'node:util'
 import { hasCode } from '../index.ts'
 import type { FileStats, FileSystem, LockMode, OpenFile, OpenMode } from './file-system.ts'
 import { loadLocks, locksUnavailable } from './native-locks.ts'
+import { fsyncDisabled } from './permission-model.ts'
 import { maxOpenFiles } from './process-limits.ts'
 
 const { O_CREAT, O_DIRECT, O_DIRECTORY, O_DSYNC, O_EXCL, O_RDONLY, O_RDWR } = fs.constants
@@ -105,11 +106,19 @@ class NodeFile implements OpenFile {
   }
 
   async flush(): Promise<void> {
-    if (this.#canFlush) await fsync(this.#descriptor)
+    try {
+      if (this.#canFlush) await fsync(this.#descriptor)
+    } catch (error) {
+      throw explainDenial(error)
+    }
   }
 
   flushSync(): void {
-    if (this.#canFlush) fs.fsyncSync(this.#descriptor)
+    try {
+      if (this.#canFlush) fs.fsyncSync(this.#descriptor)
+    } catch (error) {
+      throw explainDenial(error)
+    }
   }
 
   truncate(size: number): Promise<void> {
@@ -143,6 +152,12 @@ class NodeFile implements OpenFile {
   closeSync(): void {
     fs.closeSync(this.#descriptor)
   }
+}
+
+function explainDenial(error: unknown): unknown {
+  return (error as NodeJS.ErrnoException | undefined)?.code === 'ERR_ACCESS_DENIED'
+    ? fsyncDisabled(error)
+    : error
 }
 
 /** Direct I/O transfers whole blocks of the device, to an address that is aligned to them. */

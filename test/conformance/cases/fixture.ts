@@ -17,6 +17,7 @@ const exemptMembers: readonly string[] = [
   'observer',
   'failpoints',
   'stateDirectory',
+  'fileSystem',
   'log',
   'snapshots',
   'logStore',

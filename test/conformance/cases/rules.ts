@@ -131,7 +131,8 @@ export const rules: readonly Rule[] = [
         await storage.call([name, ...args])
         const before = structuredClone(await storage.readAll())
         for (const bytes of [...findBuffers(args), ...findBuffers(await storage.readAll())]) bytes.fill(0xee)
-        deepEqual([name, await storage.readAll()], [name, before])
+        // Clone both sides, because a clone of a Buffer is a plain Uint8Array.
+        deepEqual([name, structuredClone(await storage.readAll())], [name, before])
       }
     },
   },

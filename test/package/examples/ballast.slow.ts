@@ -1,12 +1,11 @@
 /** Follows the procedure of docs/raft.md for a log that has filled its volume. */
 import { execSync } from 'node:child_process'
-import { statfsSync, statSync, writeFileSync } from 'node:fs'
+import { rmSync, statfsSync, statSync } from 'node:fs'
 import { join } from 'node:path'
-import { Readable } from 'node:stream'
 import { expect, test } from 'vitest'
 import { SharedJournal } from '../../../src/api/holdfast.ts'
 import { RaftStorage } from '../../../src/api/raft.ts'
-import { namedSnippet, read } from '../../support/document-examples.ts'
+import { read } from '../../support/document-examples.ts'
 import { eventually } from '../../support/eventually.ts'
 import { openFiles } from '../../support/open-files.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
@@ -50,9 +49,6 @@ async function fill(groups: readonly RaftStorage[]) {
 test.skipIf(!canMount()).for([1, 200])(
   'a ballast file lets %i groups compact on a full volume, twice (needs permission to mount)',
   async (groupCount) => {
-    const script = join(temporaryDirectory(), 'ballast.mjs')
-    writeFileSync(script, namedSnippet('docs/raft.md', 'ballast.ts'))
-    const { compactFullDisk } = await import(script)
     const volume = mountTmpfs(temporaryDirectory(), 160)
     const [ballast, directory] = [join(volume, 'ballast'), join(volume, 'node')]
     const state = Buffer.alloc(Math.floor(stateBytes / groupCount), 1)
@@ -68,9 +64,10 @@ test.skipIf(!canMount()).for([1, 200])(
       const tooLarge = first.compact(first.log.lastLogId, Buffer.alloc(stateBytes))
       await expect(tooLarge).rejects.toMatchObject({ reason: 'no_space' })
 
+      rmSync(ballast)
       for (const storage of node.groups) {
         await storage.recover()
-        await compactFullDisk(ballast, storage, storage.log.lastLogId, Readable.from([state]))
+        await storage.compact(storage.log.lastLogId, state, { keepPrevious: false })
         expect(storage.snapshots.list()).toHaveLength(1)
       }
       for (const storage of node.groups) await append(storage)

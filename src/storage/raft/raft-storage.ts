@@ -44,6 +44,7 @@ import {
   parseSnapshotId,
   planVerifiedRecovery,
   type ReadSnapshotOptions,
+  readSignalOf,
   type SnapshotInfo,
   type SnapshotMeta,
   SnapshotStore,
@@ -390,6 +391,7 @@ export class RaftStorage<T = Uint8Array> {
   }
 
   async #recover(options: ReadSnapshotOptions): Promise<RaftRecovery> {
+    readSignalOf(options)?.throwIfAborted()
     assertRaftStateIntact(this.#core.state)
     const stored = this.#durableApplied()
     const log = toRecoveryLog(this.#core.state)

@@ -24,6 +24,7 @@ export {
   type LatestSnapshot,
   MemorySnapshotStore,
   type ReadSnapshotOptions,
+  readSignalOf,
   SnapshotStore,
   type SnapshotStoreOptions,
   type WriteSnapshotOptions,

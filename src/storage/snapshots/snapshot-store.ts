@@ -743,7 +743,8 @@ export function createSnapshotWriter(
   return store.createWriter(meta, options)
 }
 
-function readSignalOf(options: ReadSnapshotOptions): AbortSignal | undefined {
+/** Validates `options`, and returns its signal. */
+export function readSignalOf(options: ReadSnapshotOptions): AbortSignal | undefined {
   checkOptions(options, ['signal'])
   return signalOf(options)
 }

@@ -18,6 +18,7 @@ const calls: Readonly<Record<string, (node: RaftStorage, invalid: never) => unkn
   'log.truncateSync()': (node, invalid) => node.log.truncateSync(invalid),
   'log.purge()': (node, invalid) => node.log.purge(invalid),
   'installSnapshot()': (node, invalid) => node.installSnapshot(invalid, Uint8Array.of(1)),
+  'recover()': (node, invalid) => node.recover({ abort: invalid ?? true } as never),
   'log.match()': (node, invalid) => node.log.match(invalid),
   'log.term()': (node, invalid) => node.log.term(invalid),
   'log.entry()': (node, invalid) => node.log.entry(invalid),

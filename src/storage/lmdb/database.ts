@@ -42,8 +42,8 @@ const insertOptions = { noOverwrite: true } as const
 const appendOptions = { append: true } as const
 
 /**
- * A named database of an environment, with keys in byte order. A key is a `Uint8Array` of 1 to 1,978 bytes, and a
- * value is a `Uint8Array` that may be empty. Methods may throw:
+ * A named database of an environment, with keys in byte order. A key is a `Uint8Array` of 1 to 1,978 bytes,
+ * and a value is a `Uint8Array` that may be empty. Methods may throw:
  * - `InvalidArgumentError` if an argument has another type or is out of range, or if a write is made outside
  *   `transact`. The call has no effect, and the environment remains usable.
  * - `ClosedError` after the environment is closed.
@@ -234,7 +234,10 @@ export class LmdbDatabase {
   }
 }
 
-/** lmdb-js accepts a string too, but stores its characters as zeros, so that strings of one length are one key. */
+/**
+ * lmdb-js accepts a string too, but stores its characters as zeros, so that strings of one length are one
+ * key.
+ */
 function checkKey(argument: string, key: unknown, minBytes = 1): void {
   if (!isUint8Array(key)) throw invalidArgument(argument, 'a Uint8Array, such as Buffer.from(text)', key)
   if (key.length >= minBytes && key.length <= maxKeyBytes) return

@@ -315,8 +315,8 @@ export class LmdbEnvironment {
    * Opens a named database. Returns `undefined` if it does not exist and `create` is false. A newly created
    * database is durable on return.
    *
-   * @throws {InvalidArgumentError} If an option is unknown or invalid, the name is invalid or that of a log, or
-   *   1,024 databases are already open.
+   * @throws {InvalidArgumentError} If an option is unknown or invalid, the name is invalid or that of a log,
+   *   or 1,024 databases are already open.
    * @throws {CorruptionError} If the database is lost.
    * @throws {WriteFailedError} If creation fails. If `inDoubt` is set, the environment is poisoned.
    */
@@ -461,7 +461,8 @@ export class LmdbEnvironment {
    * Runs `work` in a write transaction, which is durable on return. If `work` throws, the transaction is
    * aborted and the error propagates. The staged writes of this environment's logs are committed first.
    *
-   * @throws {InvalidArgumentError} If `work` is not a function, or returns a promise. The transaction is aborted.
+   * @throws {InvalidArgumentError} If `work` is not a function, or returns a promise. The transaction is
+   *   aborted.
    * @throws {WriteFailedError} If the write fails. If `inDoubt` is set, the outcome is unknown and the
    *   environment is poisoned. Otherwise nothing was written.
    */

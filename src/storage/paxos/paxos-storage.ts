@@ -92,7 +92,8 @@ interface Failure {
  * write changes nothing, unless its error is marked `inDoubt`. Methods may throw:
  * - `InvalidArgumentError` if a write would break an invariant of Paxos, for example by lowering the promise or by
  *   replacing a decided entry. `docs/paxos.md` lists the invariants. They are not checked if `strict` is false.
- * - `InvalidArgumentError` if an entry is `undefined` or a hole in an array, or if its codec cannot encode it.
+ * - `InvalidArgumentError` if an entry is `undefined` or a hole in an array, or if its codec cannot encode
+ *   it.
  * - `ClosedError` after `close()`.
  * - `WriteFailedError` if a disk write fails.
  * - `ReadFailedError` if a disk read fails.

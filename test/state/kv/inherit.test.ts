@@ -18,7 +18,9 @@ const storages = Object.entries({
   PaxosStorage: (directory: string, options: object) => PaxosStorage.open(directory, options),
 })
 
-/** Returns options whose failpoints fail the first open of a state, and the state's events that they observe. */
+/**
+ * Returns options whose failpoints fail the first open of a state, and the state's events that they observe.
+ */
 function instruments(name: string) {
   const events: string[] = []
   const observer: StoreObserver = {

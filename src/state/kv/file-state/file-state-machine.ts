@@ -22,11 +22,11 @@ export interface FileStateMachineOptions
  */
 export class FileStateMachine extends KeyValueStore {
   /**
-   * @param home A `RaftStorage` or `PaxosStorage`, or else a directory used only by this state machine. The machine
-   *   lives in the `stateDirectory` of a storage, and inherits its name, observer, failpoints and file system
-   *   unless `options` sets them. Closing either one does not close the other.
-   * @throws {InvalidArgumentError} If `home` is neither a path nor a storage that has a directory, or an option is
-   *   unknown or out of range.
+   * @param home A `RaftStorage` or `PaxosStorage`, or else a directory used only by this state machine. The
+   *   machine lives in the `stateDirectory` of a storage, and inherits its name, observer, failpoints and
+   *   file system unless `options` sets them. Closing either one does not close the other.
+   * @throws {InvalidArgumentError} If `home` is neither a path nor a storage that has a directory, or an
+   *   option is unknown or out of range.
    */
   constructor(home: string | MachineHome, options: FileStateMachineOptions = {}) {
     checkStoreOptions(options, [...stateMachineOptionNames, 'fileSystem', 'segmentBytes'])

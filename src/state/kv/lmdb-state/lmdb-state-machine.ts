@@ -30,11 +30,11 @@ import { LmdbStateDisk } from './lmdb-state-disk.ts'
  */
 export class LmdbStateMachine extends KeyValueStore {
   /**
-   * @param home A `RaftStorage` or `PaxosStorage`, or else a directory used only by this state machine. The machine
-   *   lives in the `stateDirectory` of a storage, and inherits its name, observer and failpoints unless `options`
-   *   sets them. Closing either one does not close the other.
-   * @throws {InvalidArgumentError} If `home` is neither a path nor a storage that has a directory on the real disk,
-   *   or an option is unknown or out of range.
+   * @param home A `RaftStorage` or `PaxosStorage`, or else a directory used only by this state machine. The
+   *   machine lives in the `stateDirectory` of a storage, and inherits its name, observer and failpoints
+   *   unless `options` sets them. Closing either one does not close the other.
+   * @throws {InvalidArgumentError} If `home` is neither a path nor a storage that has a directory on the real
+   *   disk, or an option is unknown or out of range.
    */
   constructor(home: string | MachineHome, options: StateMachineOptions = {}) {
     checkStoreOptions(options, stateMachineOptionNames)

@@ -22,7 +22,9 @@ export interface MachineHome {
 
 /** Options that both key-value backends accept. */
 export interface StateMachineOptions {
-  /** Name used in errors, events and metrics. Default: that of the storage, or else the absolute directory. */
+  /**
+   * Name used in errors, events and metrics. Default: that of the storage, or else the absolute directory.
+   */
   readonly name?: string | undefined
   /**
    * Whether to create the state if it does not exist. Default: true under a replica, which rebuilds a missing
@@ -61,8 +63,8 @@ export const stateMachineOptionNames = [
 ] as const
 
 /**
- * Returns the directory that `home` stands for, with its file system if `home` is a storage, and `options` with
- * the defaults of that storage.
+ * Returns the directory that `home` stands for, with its file system if `home` is a storage, and `options`
+ * with the defaults of that storage.
  *
  * @throws {InvalidArgumentError} If `home` is neither a path nor a storage that has a directory.
  */

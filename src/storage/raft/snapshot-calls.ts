@@ -15,7 +15,6 @@
 import {
   type ByteSource,
   checkBoolean,
-  checkObject,
   checkOptions,
   InvalidArgumentError,
   type LogId,
@@ -117,15 +116,14 @@ export class SnapshotCalls<T> {
   ): Promise<SnapshotInfo | undefined> {
     const { snapshots, core } = this.#deps
     return snapshots.withSource(data, options, async (source) => {
-      const { meta, sha256 } = snapshots.checkWrite(() => {
+      const meta = snapshots.checkWrite(() => {
         checkOptions(options, ['signal'])
-        checkObject('info', given, "the leader's { index, term, sha256 }")
-        const { sha256, id: _id, bytes: _bytes, createdAt: _createdAt, ...meta } = given as SnapshotInfo
-        checkSha256('info.sha256', sha256)
-        return { meta: copyMeta(meta), sha256 }
+        const copy = copyMeta(given)
+        checkSha256('sha256', copy.sha256)
+        return copy
       })
       const received = await this.#turns.runUnlessAborted(source.signal, async () =>
-        isNeeded(core.state, meta) ? { installed: await this.#receive(meta, sha256, source) } : undefined,
+        isNeeded(core.state, meta) ? { installed: await this.#receive(meta, source) } : undefined,
       )
       if (received?.installed !== undefined) return received.installed
       // Closing an unread request would reset its connection, and the leader would never get the reply.
@@ -148,11 +146,7 @@ export class SnapshotCalls<T> {
   }
 
   /** Returns `undefined` if the entries of the snapshot have reached the log during the transfer. */
-  async #receive(
-    meta: SnapshotMeta,
-    sha256: string,
-    source: SourceReader,
-  ): Promise<SnapshotInfo | undefined> {
+  async #receive(meta: SnapshotMeta, source: SourceReader): Promise<SnapshotInfo | undefined> {
     const { core, snapshots, durableApplied } = this.#deps
     // Refuse a snapshot that contradicts a committed entry before anything changes.
     snapshots.checkWrite(() => planInstall(withTermOf(core.state, meta), meta))
@@ -162,7 +156,7 @@ export class SnapshotCalls<T> {
     const previous = await this.#verifyPrevious(source)
     // If the transfer fails, a state on disk that has resumed from before that snapshot still needs its entries.
     await this.#keepOnly(previous, durableApplied()?.index ?? meta.index)
-    const received = await snapshots.writeFrom(source, meta, { operation: 'install', sha256 })
+    const received = await snapshots.writeFrom(source, meta, { operation: 'install' })
     let isInstalled = false
     try {
       if (!isNeeded(core.state, meta)) return undefined

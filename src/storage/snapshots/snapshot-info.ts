@@ -47,22 +47,23 @@ export interface UnusableSnapshot {
   readonly error: SnapshotError | FormatVersionError
 }
 
-const metaFields = ['index', 'term', 'membership', 'control']
-const computedFields = ['id', 'bytes', 'sha256', 'createdAt']
+const metaFields = ['index', 'term', 'membership', 'control', 'sha256']
+const computedFields = ['id', 'bytes', 'createdAt']
 
 /**
- * Returns a copy of `meta`. If it is a {@link SnapshotInfo}, the copy is one too.
+ * Returns a copy of `meta`. It may describe a peer's snapshot, and then has the `sha256` that the data must match.
  * @throws {InvalidArgumentError} If a field is invalid or unknown.
  */
 export function copyMeta(meta: SnapshotMeta): SnapshotMeta & { readonly sha256?: string | undefined } {
   checkMeta(meta)
-  const { index, term, membership, control } = meta
+  const { index, term, membership, control, sha256 } = meta as Partial<SnapshotInfo> & SnapshotMeta
+  if (sha256 !== undefined) checkSha256('sha256', sha256)
   return {
-    ...meta,
     index,
     term,
     membership: membership && new Uint8Array(membership),
     control: control && new Uint8Array(control),
+    sha256,
   }
 }
 

@@ -62,8 +62,8 @@ export interface SnapshotStoreOptions extends FileSystemOptions {
 export interface WriteSnapshotOptions {
   /**
    * The SHA-256 that the data must have, as 64 lowercase hexadecimal digits. Pass it for all data from a peer, because
-   * the connection of a peer that dies can end like a complete transfer. Default: that of `meta` if it is a
-   * `SnapshotInfo`, and otherwise none.
+   * the connection of a peer that dies can end like a complete transfer. Default: the `sha256` of `meta`, if it
+   * has one.
    */
   readonly sha256?: string | undefined
   /** Cancels the call until the snapshot is published. The call then rejects with its reason. Default: none. */
@@ -333,6 +333,8 @@ export class SnapshotStore {
       const copy = copyMeta(meta)
       const { sha256 = copy.sha256 } = options
       if (sha256 !== undefined) checkSha256('sha256', sha256)
+      if (sha256 !== (copy.sha256 ?? sha256))
+        throw invalidArgument('sha256', 'the same as `meta.sha256`', sha256)
       return { ...copy, sha256 }
     })
     const { operation = 'create' } = options

@@ -23,7 +23,10 @@ test.each<[string, Call]>([
   ['directory', () => SnapshotStore.view('')],
   ['log.id', (store) => store.attachLog(invalid({ name: 'log' }), invalid({}))],
   ['members', (store) => store.write(invalid({ ...meta, members: Uint8Array.of(1) }), data)],
-  ['sha256', (store) => store.write(invalid({ ...meta, sha256: '0'.repeat(64) }), data)],
+  [
+    'sha256',
+    (store) => store.write(invalid({ ...meta, sha256: '0'.repeat(64) }), data, { sha256: '1'.repeat(64) }),
+  ],
   ['control', (store) => store.write({ ...meta, control: invalid('a') }, data)],
   ['sha', (store) => store.write(meta, data, invalid({ sha: '0'.repeat(64) }))],
   ['sha256', (store) => store.write(meta, data, { sha256: 'abc' })],

@@ -1,0 +1,435 @@
+/** Examples of the applier's rules. `test/storage/model/follower.model.slow.ts` crashes it. */
+import { buffer, json } from 'node:stream/consumers'
+import { describe, expect, onTestFinished, test } from 'vitest'
+import { FailpointRegistry } from '../../failpoints/index.ts'
+import { SimulatedDisk } from '../../src/base/disk/index.ts'
+import { ClosedError, CorruptionError, type FailureEvent, FormatVersionError } from '../../src/base/index.ts'
+import {
+  Applier,
+  type CommittedCommand,
+  type MachineOwner,
+  type MachineSnapshot,
+  type StateMachine,
+} from '../../src/state/index.ts'
+import { FileStateMachine, LmdbStateMachine } from '../../src/state/kv/index.ts'
+import { type RaftEntry, RaftStorage } from '../../src/storage/raft/index.ts'
+import type { SnapshotInfo } from '../../src/storage/snapshots/index.ts'
+import { run } from '../cli/command.ts'
+import { createSource, sha256Of } from '../support/byte-sources.ts'
+import { temporaryDirectory } from '../support/temporary-directory.ts'
+
+/** Remembers each command with its position. The result of a command is its revision. */
+class History implements StateMachine<string, number> {
+  seen: CommittedCommand<string>[] = []
+
+  get commands(): string[] {
+    return this.seen.map(({ command }) => command)
+  }
+
+  applyBatch(commands: readonly CommittedCommand<string>[]): number[] | Promise<number[]> {
+    this.seen.push(...commands)
+    return commands.map(({ revision }) => revision)
+  }
+
+  snapshot(): MachineSnapshot {
+    return { data: [Buffer.from(JSON.stringify(this.seen))] }
+  }
+
+  async restore(data: AsyncIterable<Uint8Array>): Promise<void> {
+    this.seen = (await json(data)) as CommittedCommand<string>[]
+  }
+}
+
+const at = (index: number, term = 1) => ({ index, term })
+const config = { kind: 'config', data: Buffer.from('1,2') } as const
+const members = (index: number) => ({ membership: { index, bytes: config.data } })
+
+function openStorage(disk = new SimulatedDisk()) {
+  const failpoints = new FailpointRegistry()
+  const failures: FailureEvent[] = []
+  const observer = { onFailure: (failure: FailureEvent) => void failures.push(failure) }
+  const storage = RaftStorage.open('/node', {
+    fileSystem: disk,
+    create: true,
+    segmentBytes: 65_536,
+    failpoints,
+    observer,
+  })
+  onTestFinished(() => storage.abort())
+  return { disk, failpoints, failures, storage }
+}
+
+async function start(machine = new History(), disk = new SimulatedDisk()) {
+  const opened = openStorage(disk)
+  const { storage } = opened
+  const { applier, recovery } = await Applier.open(storage, machine)
+  /** Saves entries after the last one. A string stands for a command. */
+  function append(...items: (string | Pick<RaftEntry, 'kind' | 'data'>)[]) {
+    const entries = items.map((item, offset) => ({
+      ...at(storage.log.lastIndex + 1 + offset),
+      ...(typeof item === 'string' ? { kind: 'command', data: applier.encode(item).data } : item),
+    }))
+    storage.saveSync({ hardState: { currentTerm: 1, votedFor: 1 }, entries: entries as RaftEntry[] })
+    return storage.log.lastLogId
+  }
+  return { ...opened, machine, applier, recovery, append }
+}
+
+/** Returns the arguments of `installSnapshot`, for a snapshot of the entries a, b and a change of the members. */
+async function leadersSnapshot(): Promise<[SnapshotInfo, Buffer]> {
+  const { applier, storage, append } = await start()
+  await applier.apply(append('a', 'b', config))
+  const info = (await applier.compact(members(3))) as SnapshotInfo
+  return [info, await buffer(storage.snapshots.open(info.id))]
+}
+
+describe('encode', () => {
+  test('refuses a command that the key-value store could not apply', async () => {
+    const { storage } = openStorage()
+    const { applier } = await Applier.open(storage, new FileStateMachine(storage, { segmentBytes: 65_536 }))
+    const put = { kind: 'put', key: Buffer.from('a'), value: Buffer.from('1'), ttlMs: '500' }
+    expect(() => applier.encode(put as never)).toThrow(/ttlMs must be a number/)
+    await applier.close()
+  })
+
+  test.each<[string, object]>([
+    ['cannot encode it', { encode: () => JSON.parse('') }],
+    ['cannot decode it', { decode: (bytes: Uint8Array) => JSON.parse(bytes.toString()) }],
+    ['returns a string', { encode: JSON.stringify }],
+    ['returns a promise', { decode: async () => 'a' }],
+    ['returns more than an entry can hold', { encode: () => Buffer.allocUnsafeSlow(256 * 2 ** 20 - 35) }],
+  ])('refuses a command if the codec %s', async (_, bug) => {
+    const codec = { encode: (text: string) => Buffer.from(JSON.stringify(text)), decode: () => 'a', ...bug }
+    const { applier } = await start(Object.assign(new History(), { codec }))
+    expect(() => applier.encode('a')).toThrow(expect.objectContaining({ code: 'HOLDFAST_INVALID_ARGUMENT' }))
+  })
+})
+
+describe('apply', () => {
+  test('gives commands a revision and a time that never decreases, and passes over all other entries', async () => {
+    const { applier, machine, append } = await start()
+    const command = (text: string, time: number) =>
+      ({ kind: 'command', data: applier.encode(text, { time }).data }) as const
+    const last = append(
+      command('a', 50),
+      { kind: 'noop' },
+      config,
+      { kind: 'command', data: Buffer.alloc(0) },
+      command('b', 40),
+      command('c', 60),
+    )
+    await applier.apply(last)
+    expect(machine.seen).toEqual([
+      { ...at(1), time: 50, revision: 1, version: 1, command: 'a' },
+      { ...at(5), time: 50, revision: 2, version: 1, command: 'b' },
+      { ...at(6), time: 60, revision: 3, version: 1, command: 'c' },
+    ])
+  })
+
+  test('applies each entry once and in order, in batches, whatever the order of the calls', async () => {
+    const { applier, machine, append } = await start()
+    const texts = Array.from({ length: 300 }, (_, number) => `${number}`.padEnd(3000))
+    append(...texts)
+    const results = await Promise.all([200, 100, 300, 300].map((index) => applier.apply(at(index))))
+    expect(results.map(({ length }) => length)).toEqual([200, 0, 100, 0])
+    expect(machine.commands).toEqual(texts)
+  })
+
+  test('returns a result only to the applier that has encoded the command, also after a restart', async () => {
+    const before = await start()
+    const old = before.applier.encode('before')
+    before.append({ kind: 'command', data: old.data })
+    const { applier, append } = await start(new History(), before.disk.crash())
+    const { id, data } = applier.encode('after')
+    expect(await applier.apply(append({ kind: 'command', data }))).toEqual([{ ...at(2), id, result: 2 }])
+    expect(new Set([old.id, id, applier.encode('after').id]).size).toBe(3)
+  })
+
+  test('refuses an entry that is conflicting or not saved, and stays usable', async () => {
+    const { applier, machine, storage, append } = await start()
+    append('first', 'stale')
+    for (const committed of [at(2, 2), at(3), 2])
+      await expect(applier.apply(committed as never)).rejects.toMatchObject({ argument: 'committed' })
+    const entry = { ...at(2, 2), kind: 'command', data: applier.encode('committed').data } as const
+    await Promise.all([
+      storage.save({ hardState: { currentTerm: 2, votedFor: 1 }, entries: [entry] }),
+      applier.apply(entry),
+    ])
+    expect(machine.commands).toEqual(['first', 'committed'])
+  })
+
+  test('stops if the engine replaces an entry that it has called committed', async () => {
+    const { applier, storage, append } = await start()
+    await applier.apply(append('stale'))
+    const entries = [1, 2].map((index) => ({ ...at(index, 2), kind: 'noop' }) as const)
+    await storage.save({ hardState: { currentTerm: 2, votedFor: 1 }, entries })
+    await expect(applier.apply(at(2, 2))).rejects.toMatchObject({ code: 'HOLDFAST_REPLICA_MISMATCH' })
+  })
+
+  test.each<[string, Partial<History>, RegExp]>([
+    ['throws', { applyBatch: () => JSON.parse('') }, /JSON/],
+    ['returns no results', { applyBatch: () => [] }, /an array of 1 results/],
+  ])('stops for good if the machine %s', async (_, bug, message) => {
+    const { applier, append } = await start(Object.assign(new History(), bug))
+    const error = await applier.apply(append('a')).catch((caught) => caught)
+    expect(error.message).toMatch(message)
+    await expect(applier.apply(at(1))).rejects.toBe(error)
+    await expect(applier.compact()).rejects.toBe(error)
+  })
+
+  test('stops at an entry that no applier has encoded, or that a newer release has', async () => {
+    const foreign = await start()
+    const data = Buffer.from(JSON.stringify('a command that is longer than the header'))
+    await expect(foreign.applier.apply(foreign.append({ kind: 'command', data }))).rejects.toThrow(
+      /encode\(\)/,
+    )
+    const { applier, append } = await start()
+    const newer = applier.encode('a').data.fill(2, 1, 2)
+    await expect(applier.apply(append({ kind: 'command', data: newer }))).rejects.toThrow(FormatVersionError)
+  })
+
+  test('points to the codec if that cannot decode an earlier command', async () => {
+    const before = await start()
+    before.append('a')
+    const codec = { encode: () => Buffer.alloc(0), decode: () => JSON.parse('') }
+    const { applier } = await start(Object.assign(new History(), { codec }), before.disk.crash())
+    await expect(applier.apply(at(1))).rejects.toThrow(/entry 1 .* Check the codec/)
+  })
+
+  test('restores an installed snapshot before the entries after it', async () => {
+    const { applier, machine, storage, append } = await start()
+    await storage.installSnapshot(...(await leadersSnapshot()))
+    expect(await applier.compact(members(0))).toBeUndefined()
+    expect(await applier.apply(append('c'))).toMatchObject([{ index: 4, result: 3 }])
+    expect(machine.commands).toEqual(['a', 'b', 'c'])
+  })
+
+  test("refuses a snapshot that was installed under the leader's term instead of its own", async () => {
+    const { applier, storage } = await start()
+    const [info, data] = await leadersSnapshot()
+    await storage.installSnapshot({ ...info, term: 2 }, data)
+    await expect(applier.apply(at(3, 2))).rejects.toMatchObject({ kind: 'mismatch' })
+  })
+
+  test.each<[string, History['restore']]>([
+    ['stops early', async () => undefined],
+    [
+      'swallows the error',
+      (data) =>
+        buffer(data).then(
+          () => undefined,
+          () => undefined,
+        ),
+    ],
+  ])('notices a corrupt snapshot although the machine %s', async (_, restore) => {
+    const leader = await start()
+    await leader.applier.apply(leader.append('x'.repeat(2_000_000)))
+    const info = (await leader.applier.compact()) as SnapshotInfo
+    const { applier, storage, disk } = await start(Object.assign(new History(), { restore }))
+    const installed = await storage.installSnapshot(info, leader.storage.snapshots.open(info.id))
+    disk.flipBit(`/node/snapshots/${installed?.id}/data`, 1000)
+    await expect(applier.apply(info)).rejects.toMatchObject({ kind: 'corrupt' })
+  })
+})
+
+describe('compact', () => {
+  test.each([false, true])(
+    'captures in call order, and lets entries pass unless blocksApply is %s',
+    async (blocksApply) => {
+      const machine = new History()
+      const snapshot = () => ({ ...History.prototype.snapshot.call(machine), blocksApply })
+      const { applier, append, failpoints, disk } = await start(Object.assign(machine, { snapshot }))
+      append('a', 'b')
+      failpoints.arm('snapshot.write', 'pause')
+      const calls = Promise.all([applier.apply(at(1)), applier.compact(), applier.apply(at(2))])
+      await failpoints.whenHeld('snapshot.write')
+      await disk.idle()
+      expect(machine.commands).toEqual(blocksApply ? ['a'] : ['a', 'b'])
+      failpoints.disarm('snapshot.write')
+      expect((await calls)[1]).toMatchObject(at(1))
+    },
+  )
+
+  test('accepts only the members that hold at the captured position', async () => {
+    const { applier, append } = await start()
+    append('a', config, 'b', 'c', config, 'd')
+    await applier.apply(at(3))
+    for (const options of [{}, members(1), members(5), members(6), { membership: config.data }])
+      await expect(applier.compact(options as never)).rejects.toMatchObject({ argument: 'membership' })
+    expect(await applier.compact(members(4))).toMatchObject({
+      index: 3,
+      membership: new Uint8Array(config.data),
+    })
+    await applier.apply(at(4))
+    expect(await applier.compact(members(2))).toMatchObject({ index: 4 })
+  })
+
+  test('knows of a change of the members that lies within a restored snapshot', async () => {
+    const { applier, storage, append } = await start()
+    await storage.installSnapshot(...(await leadersSnapshot()))
+    await applier.apply(append('c'))
+    await expect(applier.compact(members(2))).rejects.toThrow(/entry 3 changes the members/)
+  })
+
+  test('releases the image and closes its data however it ends, and reports a failure once', async () => {
+    const sources = [
+      createSource('an iterator', ['[]']),
+      createSource('an iterator', ['['], new Error('A bug')),
+      createSource('a Node stream', ['['], 'stalls'),
+    ]
+    let [taken, released] = [0, 0]
+    const snapshot = () => ({ data: sources[taken++]?.data as never, release: () => void released++ })
+    const { applier, append, failpoints, failures } = await start(Object.assign(new History(), { snapshot }))
+    await applier.apply(append('a'))
+    failpoints.arm('snapshot.create', '1*return(ENOSPC)')
+    await expect(applier.compact()).rejects.toMatchObject({ reason: 'no_space' })
+    await expect(applier.compact()).rejects.toThrow('A bug')
+    const stalled = applier.compact().catch((error) => error)
+    await sources[2]?.drained
+    await applier.close()
+    expect([released, sources.map(({ isClosed }) => isClosed())]).toEqual([3, [true, true, true]])
+    expect(await stalled).toMatchObject({ kind: 'closed' })
+    expect(failures.map(({ reason }) => reason)).toEqual(['no_space', 'other'])
+  })
+
+  test('is the only way to compact its storage', async () => {
+    const { storage } = await start()
+    const { data, isClosed } = createSource('a Web stream', ['state'])
+    await expect(storage.compact(at(0, 0), data)).rejects.toThrow(/compact\(\) of the Applier/)
+    expect(isClosed()).toBe(true)
+  })
+})
+
+describe('open', () => {
+  test('restores a snapshot whose installation was the last thing before a crash', async () => {
+    const { storage, disk } = await start()
+    await storage.installSnapshot(...(await leadersSnapshot()))
+    const { machine, applier, recovery } = await start(new History(), disk.crash())
+    expect([machine.commands, applier.applied.revision]).toEqual([['a', 'b'], 2])
+    expect(recovery).toMatchObject({ applied: at(3), membership: new Uint8Array(config.data) })
+  })
+
+  test('refuses a machine in memory that would apply its entries again', async () => {
+    const { applier, machine, disk, append } = await start()
+    await applier.apply(append('a'))
+    await expect(start(machine, disk.crash())).rejects.toMatchObject({ argument: 'machine' })
+  })
+
+  test('refuses a second owner of the storage, and leaves the first running', async () => {
+    const { storage, applier, append } = await start()
+    await expect(Applier.open(storage, new History())).rejects.toMatchObject({ argument: 'storage' })
+    expect(() => storage.attachStateMachine({ durableApplied: () => at(9) })).toThrow(/has an Applier/)
+    expect(await applier.apply(append('a'))).toHaveLength(1)
+
+    const attached = openStorage().storage
+    attached.attachStateMachine({ durableApplied: () => at(0, 0) })
+    await expect(Applier.open(attached, new History())).rejects.toMatchObject({ argument: 'storage' })
+  })
+
+  test.each<[string, object]>([
+    ['machine.restore', { restore: undefined }],
+    ['machine.codec', { codec: {} }],
+    ['machine.minVersion', { minVersion: 2 }],
+  ])('refuses an invalid %s', async (argument, fields) => {
+    await expect(start(Object.assign(new History(), fields))).rejects.toMatchObject({ argument })
+  })
+
+  test('closes both if the machine is ahead of the log', async () => {
+    const { storage, failures } = openStorage()
+    let closes = 0
+    const disk = { open: () => ({ ...at(1), time: 0 }), flush() {}, close: () => void closes++ }
+    await expect(Applier.open(storage, Object.assign(new History(), { disk }))).rejects.toMatchObject({
+      kind: 'ahead',
+    })
+    expect(() => storage.log.lastIndex).toThrow(ClosedError)
+    expect([closes, failures]).toMatchObject([1, [{ operation: 'open' }]])
+  })
+
+  test('stops once the machine has found corruption in a read', async () => {
+    let owner: MachineOwner | undefined
+    const disk = {
+      open(given: MachineOwner) {
+        owner = given
+        return { ...at(0, 0), time: 0 }
+      },
+      flush() {},
+      close() {},
+    }
+    const { applier, append } = await start(Object.assign(new History(), { disk }))
+    const error = new CorruptionError({ log: 'state' }, 'a row is damaged')
+    owner?.onCorrupt?.(error)
+    await expect(applier.apply(append('a'))).rejects.toBe(error)
+  })
+})
+
+test('close waits for the batch that is running, and rejects the calls behind it', async () => {
+  let finish = (_: number[]): void => undefined
+  const running = new Promise<number[]>((resolve) => {
+    finish = resolve
+  })
+  const applyBatch = () => {
+    closing = applier.close()
+    return running
+  }
+  const { applier, append } = await start(Object.assign(new History(), { applyBatch }))
+  let closing: Promise<void> | undefined
+  append('a', 'b')
+  const outcomes = Promise.allSettled([applier.apply(at(1)), applier.apply(at(2))])
+  finish([1])
+  expect(await outcomes).toMatchObject([{ value: [{ result: 1 }] }, { reason: { code: 'HOLDFAST_CLOSED' } }])
+  await Promise.all([closing, applier.close()])
+})
+
+describe.each([FileStateMachine, LmdbStateMachine])('$name on real files', (Machine) => {
+  async function startNode(directory: string) {
+    const storage = RaftStorage.open(directory, { create: true })
+    const machine = new Machine(storage)
+    const { applier, recovery } = await Applier.open(storage, machine)
+    onTestFinished(() => applier.close())
+    async function put(key: string, time: number, ttlMs?: number) {
+      const { data } = applier.encode(
+        { kind: 'put', key: Buffer.from(key), value: Buffer.from('v'), ttlMs },
+        { time },
+      )
+      const entry = { ...at(storage.log.lastIndex + 1), kind: 'command', data } as const
+      await storage.save({ hardState: { currentTerm: 1, votedFor: 1 }, entries: [entry] })
+      await applier.apply(entry)
+    }
+    const keys = () =>
+      machine.scan({ limit: 10 }).items.map(([key, { modRevision }]) => `${key}@${modRevision}`)
+    return { storage, machine, applier, recovery, put, keys }
+  }
+
+  test('resumes from its own position, is restored when it is behind, and is rebuilt when it is discarded', async () => {
+    const [leaders, followers] = [temporaryDirectory(), temporaryDirectory()]
+    const first = await startNode(leaders)
+    await first.put('a', 100)
+    await first.put('lease', 200, 50)
+    const info = (await first.applier.compact()) as SnapshotInfo
+    await first.put('b', 240)
+    await first.applier.close()
+
+    const leader = await startNode(leaders)
+    expect([leader.recovery.applied, leader.applier.applied]).toMatchObject([
+      at(2),
+      { ...at(3), time: 240, revision: 3 },
+    ])
+    await leader.put('c', 250)
+    expect(leader.keys()).toEqual(['a@1', 'b@3', 'c@4'])
+
+    const stopped = await startNode(followers)
+    const data = await buffer(leader.storage.snapshots.open(info.id))
+    await stopped.storage.installSnapshot({ ...at(2), sha256: sha256Of(data) }, data)
+    await stopped.applier.close()
+    const follower = await startNode(followers)
+    await follower.put('b', 240)
+    expect(follower.keys()).toEqual(['a@1', 'b@3', 'lease@2'])
+    await follower.applier.close()
+    expect(await run(['verify', followers])).toMatchObject({ code: 0 })
+
+    await follower.machine.disk.discard?.()
+    const rebuilt = await startNode(followers)
+    await rebuilt.applier.apply(at(3))
+    expect(rebuilt.keys()).toEqual(['a@1', 'b@3', 'lease@2'])
+  })
+})

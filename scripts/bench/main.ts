@@ -1,6 +1,7 @@
 // Runs the benchmarks of docs/benchmarks.md. They need Linux.
 // Usage: npm run bench -- --help
 import { parseArgs } from 'node:util'
+import { benchApply } from './apply.ts'
 import { benchFootprint } from './footprint.ts'
 import { benchGroupLife } from './group-life.ts'
 import { benchLargeValues } from './large-values.ts'
@@ -23,6 +24,7 @@ const parts: Record<string, Part> = {
   },
   removals: benchRemovals,
   values: benchLargeValues,
+  apply: benchApply,
   scrapes: benchScrapes,
 }
 

@@ -42,16 +42,18 @@ export const toStoredEntry = ({ index, term, data }: raftpb.Entry): RaftEntry =>
 const toEngineEntry = ({ index, term, data }: RaftEntry) =>
   new types.Entry({ index, term, data: data && toEngineData(data) })
 
+/** @param onNoSnapshot Called when the engine needs a snapshot, and the storage has none that is usable. */
 export function createEngine(
   id: number,
   ids: readonly number[],
   etcd: EtcdRaftStorage<Uint8Array, unknown>,
   applied: number,
+  onNoSnapshot: () => void,
 ) {
   const confState = new types.ConfState({ voters: ids.map(String) })
   const config = new core.RaftConfig({
     id: `${id}`,
-    storage: toEngineStorage(etcd, confState),
+    storage: toEngineStorage(etcd, confState, onNoSnapshot),
     applied,
     electionTick: 10,
     heartbeatTick: 1,
@@ -68,13 +70,14 @@ export function createEngine(
 function toEngineStorage(
   etcd: EtcdRaftStorage<Uint8Array, unknown>,
   confState: raftpb.ConfState,
+  onNoSnapshot: () => void,
 ): storage.Storage {
-  const attempt = <T>(empty: T, read: () => T, unavailable?: Error): [T, Error | null] => {
+  const attempt = <T>(empty: T, read: () => T): [T, Error | null] => {
     try {
       return [read(), null]
     } catch (error) {
       if (error instanceof CompactedError) return [empty, new ErrCompacted()]
-      if (error instanceof UnavailableError) return [empty, unavailable ?? new ErrUnavailable()]
+      if (error instanceof UnavailableError) return [empty, new ErrUnavailable()]
       throw error
     }
   }
@@ -83,8 +86,6 @@ function toEngineStorage(
     const { metadata, info } = etcd.snapshot()
     return new types.Snapshot({ data: info, metadata: { ...metadata, confState } })
   }
-  // The engine compares this error with `typeof`, so it recognizes the class but not an instance.
-  const noSnapshotYet = ErrSnapshotTemporarilyUnavailable as unknown as Error
   const { hardState } = etcd.initialState()
   const vote = `${hardState.vote || ''}`
   return {
@@ -93,6 +94,12 @@ function toEngineStorage(
     Term: (index) => attempt(0, () => etcd.term(index)),
     FirstIndex: () => [etcd.firstIndex(), null],
     LastIndex: () => [etcd.lastIndex(), null],
-    Snapshot: () => attempt(new types.Snapshot(), snapshot, noSnapshotYet),
+    Snapshot() {
+      const [found, error] = attempt(new types.Snapshot(), snapshot)
+      if (error === null) return [found, null]
+      onNoSnapshot()
+      // The engine compares this error with `typeof`, so it recognizes the class but not an instance.
+      return [found, ErrSnapshotTemporarilyUnavailable as unknown as Error]
+    },
   }
 }

@@ -8,7 +8,7 @@ import * as raft from './engine.ts'
 export class NotLeaderError extends Error {}
 
 /** A leader sends no heartbeat while it takes in a burst, and the engine copies its pending entries for each new one. */
-const maxPending = { bytes: 16 * 2 ** 20, count: 2_000 }
+const maxPending = { bytes: 4 * 2 ** 20, count: 1_000 }
 /** The log's table of terms grows with each election, and only a purge shortens it. */
 const snapshotAfterTerms = 100
 
@@ -43,11 +43,21 @@ export async function startNode<C, R>(options: NodeOptions<C, R>) {
   const { id, ids, storage, machine, send, onFailed, onWarning } = options
   const { snapshotAfterEntries = 10_000, limitSnapshots = (run) => run() } = options
   const { applier, recovery } = await Applier.open(storage, machine)
-  const engine = raft.createEngine(id, ids, asEtcdRaftStorage(storage, recovery), recovery.applied.index)
+  const engine = raft.createEngine(
+    id,
+    ids,
+    asEtcdRaftStorage(storage, recovery),
+    recovery.applied.index,
+    () => {
+      lacksSnapshot = true
+    },
+  )
   const requests = new Map<string, Request<R>>()
   let readCount = 0
   let pendingBytes = 0
   let lastCompaction = recovery.applied
+  /** A follower needs a snapshot, and none is intact. Without that follower, there may be no quorum to add entries. */
+  let lacksSnapshot = false
   let isCompacting = false
   let isBusy = false
   let isStopped = false
@@ -97,7 +107,9 @@ export async function startNode<C, R>(options: NodeOptions<C, R>) {
     const { index, term } = applier.applied
     if (isCompacting) return false
     return (
-      index - lastCompaction.index >= snapshotAfterEntries || term - lastCompaction.term >= snapshotAfterTerms
+      lacksSnapshot ||
+      index - lastCompaction.index >= snapshotAfterEntries ||
+      term - lastCompaction.term >= snapshotAfterTerms
     )
   }
 
@@ -106,6 +118,7 @@ export async function startNode<C, R>(options: NodeOptions<C, R>) {
     lastCompaction = applier.applied
     isCompacting = true
     await limitSnapshots(() => applier.compact()).catch(warn)
+    lacksSnapshot = false
     isCompacting = false
   }
 

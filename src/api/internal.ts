@@ -61,7 +61,7 @@ export {
   resolveProtocol,
   silentObserver,
 } from '../base/index.ts'
-export { minRevisionJump } from '../state/index.ts'
+export { minRevisionJump, restoreMachine } from '../state/index.ts'
 export { findLimitViolation } from '../state/kv/commands/apply.ts'
 export { toKeyValueEntry } from '../state/kv/store/watchers.ts'
 export { findJournal } from '../storage/journal/index.ts'

@@ -17,18 +17,28 @@ interface Chunks {
 
 const expected = 'a Uint8Array, or a stream or an iterable of Uint8Array chunks'
 
+/** The streams and iterators that a call has taken. Each can be read only once. */
+const taken = new WeakSet<object>()
+
 export class SourceReader implements AsyncIterable<Uint8Array> {
   readonly #chunks: Chunks
   readonly #released = new AbortController()
+  #mayBeUsedUp: boolean
   #failure: { readonly error: unknown } | undefined
   #rejectRead: ((reason: unknown) => void) | undefined
 
   /**
-   * Bytes are copied at once. Chunks are not, so copy each before you ask for the next.
-   * @throws {InvalidArgumentError} If `source` is not a {@link ByteSource}.
+   * Bytes, and an array of them, are copied at once. Other chunks are not, so copy each before you ask for the next.
+   * @throws {InvalidArgumentError} If `source` is not a {@link ByteSource}, or another call has taken it.
    */
   constructor(source: ByteSource) {
-    this.#chunks = chunksOf(isUint8Array(source) ? [new Uint8Array(source)] : source)
+    const chunks = isUint8Array(source) ? [source] : source
+    this.#mayBeUsedUp = !Array.isArray(chunks)
+    this.#chunks = chunksOf(
+      Array.isArray(chunks)
+        ? chunks.map((chunk) => (isUint8Array(chunk) ? new Uint8Array(chunk) : chunk))
+        : chunks,
+    )
   }
 
   /** Aborted by {@link release}. */
@@ -51,6 +61,18 @@ export class SourceReader implements AsyncIterable<Uint8Array> {
     return { next }
   }
 
+  /**
+   * Call it at the end of the data, unless a checksum shows whether that was complete.
+   * @throws {InvalidArgumentError} If a stream or an iterator has had no chunk. It would pass for an empty state.
+   */
+  assertNotUsedUp(): void {
+    if (!this.#mayBeUsedUp) return
+    const message =
+      'Invalid data: it has no chunks, like a stream or an iterator that has been read before. Pass a new source. ' +
+      'For an empty state, pass or yield an empty Uint8Array'
+    throw new InvalidArgumentError('data', message)
+  }
+
   /** Fails the current read and all later ones with `reason`, and closes the source without waiting for it. */
   release(reason?: unknown): void {
     if (this.signal.aborted) return
@@ -68,6 +90,7 @@ export class SourceReader implements AsyncIterable<Uint8Array> {
       if (!this.signal.aborted) this.#failure = { error }
       throw error
     }
+    this.#mayBeUsedUp &&= result.done === true
     if (result.done || isUint8Array(result.value)) return result as IteratorResult<Uint8Array>
     throw invalidArgument('data', expected, result.value)
   }
@@ -91,8 +114,16 @@ function chunksOf(source: Iterable<unknown> | AsyncIterable<unknown>): Chunks {
     stream[Symbol.asyncIterator]?.() ??
     stream[Symbol.iterator]?.()
   if (iterator === undefined) throw invalidArgument('data', expected, source)
-  // The iterator of a Node stream reports an earlier error too, but listens only from the first read on.
-  stream.on?.('error', () => undefined)
+  const once = stream.pipe ? stream : iterator
+  if (taken.has(once))
+    throw new InvalidArgumentError(
+      'data',
+      'Invalid data: an earlier call has read or closed it. Pass a new source',
+    )
+  taken.add(once)
+  // An iterator listens to its stream only from the first read on. Until then, an error must not end the process, and a
+  // listener for `data`, such as one that shows the progress, must not make the stream flow past us.
+  if (stream.pipe) stream.on?.('error', ignore).on('readable', ignore)
   return {
     next: () => iterator.next(),
     close() {
@@ -102,3 +133,5 @@ function chunksOf(source: Iterable<unknown> | AsyncIterable<unknown>): Chunks {
     },
   }
 }
+
+function ignore(): void {}

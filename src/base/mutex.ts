@@ -2,15 +2,18 @@
 export class Mutex {
   #last: Promise<unknown> = Promise.resolve()
 
-  /** Runs `task` after all earlier tasks have settled. */
-  run<T>(task: () => T | Promise<T>): Promise<T> {
+  /**
+   * Runs `task` after all earlier tasks have settled.
+   * @param signal If it aborts before that, the call rejects at once, and `task` never runs.
+   */
+  run<T>(task: () => T | Promise<T>, signal?: AbortSignal): Promise<T> {
+    if (signal !== undefined) return this.#runUnlessAborted(task, signal)
     const result = this.#last.then(task)
     this.#last = result.then(ignore, ignore)
     return result
   }
 
-  /** Like {@link run}, but rejects at once and drops `task` if `signal` aborts before its turn. */
-  runUnlessAborted<T>(signal: AbortSignal, task: () => T | Promise<T>): Promise<T> {
+  #runUnlessAborted<T>(task: () => T | Promise<T>, signal: AbortSignal): Promise<T> {
     return new Promise((resolve, reject) => {
       signal.throwIfAborted()
       const giveUp = () => reject(signal.reason)

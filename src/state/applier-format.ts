@@ -3,8 +3,8 @@
  *
  * ```text
  *   entry      u8 0xfc, u8 version, u64 time, 16 bytes ID of the proposal, the command
- *   snapshot   u8 0xfc, u8 version, u64 time, u64 revision, u64 index, u64 term, u64 index of the last config entry,
- *              the state
+ *   snapshot   u8 0xfc, u8 version, u64 time, u64 revision, u64 index, u64 term, u64 index of the last config
+ *              entry, u32 CRC-32 of the membership, the state
  * ```
  *
  * Neither UTF-8 nor CBOR can start with 0xfc, so a command that has bypassed the applier is refused. The position of a
@@ -12,15 +12,23 @@
  */
 import { randomBytes } from 'node:crypto'
 import { isUint8Array } from 'node:util/types'
-import { readU64, writeU64 } from '../base/codec/index.ts'
+import { crc32, readU32, readU64, writeU32, writeU64 } from '../base/codec/index.ts'
 import { FormatVersionError, InvalidArgumentError, type LogId, SnapshotError } from '../base/index.ts'
 import type { SnapshotInfo } from '../storage/snapshots/index.ts'
 
 const marker = 0xfc
 const formatVersion = 1
-const offsets = { time: 2, id: 10, revision: 10, index: 18, term: 26, configIndex: 34 } as const
+const offsets = {
+  time: 2,
+  id: 10,
+  revision: 10,
+  index: 18,
+  term: 26,
+  configIndex: 34,
+  membership: 42,
+} as const
 export const entryHeaderBytes = 26
-export const snapshotHeaderBytes = 42
+export const snapshotHeaderBytes = 46
 
 /** The part of an ID that is drawn at random. The other six bytes count the proposals. */
 const originBytes = 10
@@ -45,6 +53,12 @@ export class Proposals {
   }
 }
 
+/** Accepts every version, because a node can store an entry that it cannot apply yet. */
+export function checkIsEncoded(log: string, index: number, data: Uint8Array): void {
+  if (!isUint8Array(data) || data[0] !== marker)
+    throw unknownFormatError(log, `entry ${index}`, 'encode', data)
+}
+
 export function readEntryTime(log: string, index: number, data: Uint8Array): number {
   if (!hasHeader(data, entryHeaderBytes)) throw unknownFormatError(log, `entry ${index}`, 'encode', data)
   return readU64(data, offsets.time)
@@ -57,32 +71,31 @@ export interface SnapshotHeader extends LogId {
   readonly configIndex: number
 }
 
-export function encodeSnapshotHeader({
-  index,
-  term,
-  time,
-  revision,
-  configIndex,
-}: SnapshotHeader): Uint8Array {
+export function encodeSnapshotHeader(fields: SnapshotHeader, membership: Uint8Array | undefined): Uint8Array {
+  const { index, term, time, revision, configIndex } = fields
   const header = withHeader(time, snapshotHeaderBytes)
   writeU64(header, offsets.revision, revision)
   writeU64(header, offsets.index, index)
   writeU64(header, offsets.term, term)
   writeU64(header, offsets.configIndex, configIndex)
+  writeU32(header, offsets.membership, checksumOf(membership))
   return header
 }
 
-/** @throws {SnapshotError} With kind `mismatch` if the snapshot was installed under another position than its own. */
+/** @throws {SnapshotError} With kind `mismatch` if `info` is not the metadata with which the snapshot was taken. */
 export function decodeSnapshotHeader(log: string, info: SnapshotInfo, data: Uint8Array): SnapshotHeader {
-  if (!hasHeader(data, snapshotHeaderBytes))
-    throw unknownFormatError(log, `snapshot ${info.id}`, 'compact', data)
+  const subject = `the snapshot at index ${info.index} of term ${info.term}`
+  if (!hasHeader(data, snapshotHeaderBytes)) throw unknownFormatError(log, subject, 'compact', data)
+  const mismatch = (problem: string) =>
+    new SnapshotError(
+      { snapshot: info.id, kind: 'mismatch' },
+      `Cannot use ${subject} with log "${log}": ${problem}. Pass the leader's info to installSnapshot unchanged`,
+    )
   const [index, term] = [readU64(data, offsets.index), readU64(data, offsets.term)]
-  if (index !== info.index || term !== info.term) {
-    const message =
-      `Cannot restore snapshot ${info.id} of log "${log}": it was taken at index ${index} of term ${term}, but installed at ` +
-      `index ${info.index} of term ${info.term}. Pass the leader's info to installSnapshot unchanged, and rebuild this node`
-    throw new SnapshotError({ snapshot: info.id, kind: 'mismatch' }, message)
-  }
+  if (index !== info.index || term !== info.term)
+    throw mismatch(`it was taken at index ${index} of term ${term}`)
+  if (readU32(data, offsets.membership) !== checksumOf(info.membership))
+    throw mismatch('its membership is missing or altered')
   return {
     index,
     term,
@@ -90,6 +103,10 @@ export function decodeSnapshotHeader(log: string, info: SnapshotInfo, data: Uint
     revision: readU64(data, offsets.revision),
     configIndex: readU64(data, offsets.configIndex),
   }
+}
+
+function checksumOf(membership: Uint8Array | undefined): number {
+  return membership ? crc32(membership, 0) : 0
 }
 
 function withHeader(time: number, bytes: number): Buffer {
@@ -108,6 +125,6 @@ function hasHeader(data: Uint8Array, bytes: number): boolean {
 function unknownFormatError(log: string, subject: string, method: string, data: Uint8Array): Error {
   const version = isUint8Array(data) && data[0] === marker ? (data[1] ?? 0) : 0
   if (version > formatVersion) return new FormatVersionError(log, version, formatVersion, subject)
-  const message = `Cannot apply ${subject} of log "${log}": it does not come from ${method}() of an Applier. Use an Applier on every node, from the first entry on`
-  return new InvalidArgumentError('storage', message)
+  const message = `Cannot use ${subject} with the Applier of log "${log}": it does not come from ${method}() of an Applier. Call that method, on every node and from the first entry on`
+  return new InvalidArgumentError('data', message)
 }

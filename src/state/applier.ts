@@ -9,10 +9,8 @@ import { isUint8Array } from 'node:util/types'
 import { type Codec, createTransientCborCodec } from '../base/codec/index.ts'
 import {
   ClosedError,
-  checkFields,
-  checkFunction,
+  CorruptionError,
   checkIndex,
-  checkObject,
   checkOptions,
   checkSynchronous,
   HoldfastError,
@@ -22,21 +20,29 @@ import {
   Mutex,
   messageOf,
   ReplicaMismatchError,
+  reportFailure,
   reportOpenFailure,
   SourceReader,
   TimeSlice,
 } from '../base/index.ts'
-import { checkCodec } from '../storage/log/index.ts'
 import {
   type ApplierAccess,
-  type CompactOptions,
   checkLogId,
   maxEntryDataBytes,
+  type RaftEntry,
   type RaftRecovery,
   RaftStorage,
+  type Suffix,
 } from '../storage/raft/index.ts'
-import type { SnapshotInfo, SnapshotMeta } from '../storage/snapshots/index.ts'
+import type { SnapshotInfo } from '../storage/snapshots/index.ts'
 import {
+  type ApplierCompactOptions,
+  checkMachine,
+  checkResults,
+  copyCompactOptions,
+} from './applier-arguments.ts'
+import {
+  checkIsEncoded,
   decodeSnapshotHeader,
   encodeSnapshotHeader,
   entryHeaderBytes,
@@ -44,7 +50,14 @@ import {
   readEntryTime,
   snapshotHeaderBytes,
 } from './applier-format.ts'
-import type { CommittedCommand, MachineSnapshot, Position, StateMachine } from './state-machine.ts'
+import { restoreMachine } from './restore-machine.ts'
+import type {
+  CommittedCommand,
+  MachineDisk,
+  MachineSnapshot,
+  Position,
+  StateMachine,
+} from './state-machine.ts'
 
 /** Result of {@link Applier.open}. */
 export interface OpenedApplier<C, R> {
@@ -77,24 +90,15 @@ export interface AppliedCommand<R> extends LogId {
   readonly result: R
 }
 
-/** Options of {@link Applier.compact}. */
-export interface ApplierCompactOptions extends CompactOptions {
-  /**
-   * The members in the engine's encoding, and an index at which they hold, such as that of the last `config` entry that
-   * the engine has applied. Required once the log has had a `config` entry, or a snapshot records members.
-   */
-  readonly membership?: { readonly index: number; readonly bytes: Uint8Array } | undefined
-}
-
 /** The entries that are read, and passed to the machine, at a time. */
 const batchBytes = 256 * 1024
 
-/** The machines in memory that an applier has opened, and so may no longer be empty. */
-const usedMachines = new WeakSet<object>()
+/** The machines that an applier has taken. One in memory is no longer empty after that. */
+const machineStates = new WeakMap<object, 'open' | 'closed'>()
 
 /**
- * Applies the log of a `RaftStorage` to a {@link StateMachine}, and takes and restores its snapshots. Calls take effect
- * in the order in which they were made. `C` is the type of a command, and `R` that of its result.
+ * Applies the log of a `RaftStorage` to a {@link StateMachine}, and takes and restores its snapshots. It never overlaps two
+ * calls of the machine. `C` is the type of a command, and `R` that of its result.
  */
 export class Applier<C, R> {
   readonly #storage: RaftStorage
@@ -103,18 +107,22 @@ export class Applier<C, R> {
   readonly #codec: Codec<C>
   readonly #proposals = new Proposals()
   readonly #turns = new Mutex()
-  /** Idle once every image of the machine has been released. */
-  readonly #images = new Mutex()
   #at: Position = { index: 0, term: 0, time: 0, revision: 0, version: 1 }
   /** The index of the last `config` entry up to `#at`, or 0. */
   #configIndex = 0
+  /** The highest index that `apply` has accepted. */
+  #committedIndex = 0
   #isDiskOpen = false
+  #closing: Promise<void> | undefined
   /** The error with which all further calls fail. */
   #stopped: { readonly error: unknown } | undefined
 
   private constructor(storage: RaftStorage, machine: StateMachine<C, R>) {
     this.#storage = storage
-    this.#access = storage.attachApplier()
+    this.#access = storage.attachApplier({
+      checkSuffix: (suffix) => this.#checkSuffix(suffix as Suffix<Uint8Array>),
+      checkSnapshot: (info, head) => void decodeSnapshotHeader(storage.name, info, head),
+    })
     this.#machine = machine
     this.#codec = machine.codec ?? createTransientCborCodec()
   }
@@ -124,19 +132,25 @@ export class Applier<C, R> {
    * That snapshot is read and verified in either case. The applier takes ownership of both arguments, and closes them
    * if it fails to open.
    *
-   * @param storage Opened without a `codec`. From now on, it refuses `compact` and `attachStateMachine`.
+   * @param storage Opened without a `codec`. From now on, it refuses the commands and snapshots that no applier has made.
    * @param machine One in memory must be new. One on disk must not be open.
    * @throws {ReplicaMismatchError} If the machine has applied an entry that the log does not have.
-   * @throws {InvalidArgumentError} If an argument is invalid, or the storage already has an applier or a state machine.
-   *   Nothing is closed then.
+   * @throws {InvalidArgumentError} If an argument has the wrong type, or already has an owner. Nothing is closed then.
    * @throws Any error of `RaftStorage.recover`, or of the machine's `disk.open` or `restore`.
    */
   static async open<C, R>(storage: RaftStorage, machine: StateMachine<C, R>): Promise<OpenedApplier<C, R>> {
     if (!(storage instanceof RaftStorage)) throw invalidArgument('storage', 'a RaftStorage', storage)
     checkMachine(machine)
+    const earlierUse = machineStates.get(machine)
+    if (earlierUse === 'open')
+      throw new InvalidArgumentError(
+        'machine',
+        'Cannot open the machine: another Applier has it. Create a new one',
+      )
     const applier = new Applier(storage, machine)
+    machineStates.set(machine, 'open')
     try {
-      return { applier, recovery: await applier.#recover() }
+      return { applier, recovery: await applier.#recover(earlierUse === undefined) }
     } catch (error) {
       await applier.close().catch(() => undefined)
       throw error
@@ -159,6 +173,7 @@ export class Applier<C, R> {
     checkOptions(options, ['time'])
     const { time = Date.now() } = options
     checkIndex('time', time)
+    if (command === undefined) throw invalidArgument('command', 'a value', command)
     try {
       const bytes = checkSynchronous('codec.encode', this.#codec.encode(command))
       if (!isUint8Array(bytes)) throw invalidArgument('codec.encode()', 'a Uint8Array', bytes)
@@ -179,7 +194,7 @@ export class Applier<C, R> {
   /**
    * Brings the machine to a committed entry. It reads the entries from the log, once they are durable there. If
    * `installSnapshot` has replaced them, it restores that snapshot first. For an entry that the machine has reached, it
-   * does nothing. Entries of the kinds `noop` and `config`, and commands without data, only advance the position.
+   * does nothing. Calls take effect in call order. Entries of the kinds `noop` and `config`, and commands without data, only advance the position.
    *
    * @param committed The index and term of the entry. It must have been passed to `save`, or be covered by a snapshot.
    * @returns The results of the commands that this applier has encoded, in log order. A command that reaches the machine
@@ -193,17 +208,25 @@ export class Applier<C, R> {
     const { index, term } = committed
     return await this.#inTurn(async () => {
       this.#checkIsSaved({ index, term })
+      this.#committedIndex = Math.max(this.#committedIndex, index)
       try {
         return await this.#advanceTo(index)
       } catch (error) {
-        throw this.#stop(error)
+        const { logStore, name } = this.#storage
+        throw reportFailure(logStore.observer, {
+          log: name,
+          store: 'log',
+          operation: 'apply',
+          error: this.#stop(error),
+        })
       }
     })
   }
 
   /**
-   * Captures the machine after the calls of {@link apply} so far, and writes that snapshot with `RaftStorage.compact`.
-   * Later entries are applied meanwhile, unless the machine's snapshot has `blocksApply`.
+   * Captures the machine, and writes that snapshot as `RaftStorage.compact` does. It first waits for any other compaction or
+   * installation, so the snapshot includes at least the calls of {@link apply} so far. Later entries are applied while it is
+   * written, unless the machine's snapshot has `blocksApply`.
    *
    * @returns The new snapshot, or `undefined` if a snapshot has already reached that position.
    * @throws {InvalidArgumentError} If `membership` is missing, or if a `config` entry lies between its index and the
@@ -211,25 +234,20 @@ export class Applier<C, R> {
    * @throws Any error of `RaftStorage.compact`, or of the machine's `snapshot`. The applier stays usable.
    */
   async compact(options: ApplierCompactOptions = {}): Promise<SnapshotInfo | undefined> {
-    checkOptions(options, ['membership', 'keepPrevious', 'signal'])
-    const { keepPrevious, signal } = options
-    const membership = copyMembership(options.membership)
-    const { written } = await this.#inTurn(async () => {
-      const { index, term } = this.#at
-      // A leader's snapshot has been installed, and only awaits its restore.
-      if (index < this.#storage.log.purgeBoundary.index) return {}
-      const image = await this.#capture(membership)
-      const header = encodeSnapshotHeader({ ...this.#at, configIndex: this.#configIndex })
-      const written = this.#write({ index, term, membership: membership?.bytes }, header, image, {
-        keepPrevious,
-        signal,
-      })
-      const settled = written.catch(() => undefined)
-      void this.#images.run(() => settled)
-      if (image.blocksApply) await settled
-      return { written }
-    })
-    return await written
+    const { log, snapshots } = this.#storage
+    const copy = snapshots.checkWrite(() => copyCompactOptions(options))
+    // In this turn no installation can end, so the machine is never restored while an image of it is open.
+    return await this.#access.inSnapshotTurn(async (compact) => {
+      const { written } = await this.#inTurn(async () => {
+        // A leader's snapshot has been installed, and only awaits its restore.
+        if (this.#at.index < log.purgeBoundary.index) return {}
+        const image = await this.#capture(copy.membership)
+        const written = this.#write(compact, image, copy)
+        if (image.blocksApply) await written
+        return { written }
+      }, copy.signal)
+      return await written
+    }, copy.signal)
   }
 
   /**
@@ -239,18 +257,11 @@ export class Applier<C, R> {
    * @throws If the storage or the machine fails to flush. Both are closed all the same, and the log has every command
    *   that was applied.
    */
-  async close(): Promise<void> {
-    this.#stopped = { error: new ClosedError('store', this.#storage.name) }
-    try {
-      this.#storage.close()
-    } finally {
-      await this.#turns.run(async () => {
-        await this.#images.idle()
-        if (!this.#isDiskOpen) return
-        this.#isDiskOpen = false
-        await this.#machine.disk?.close()
-      })
-    }
+  close(): Promise<void> {
+    // As in a store, a second call does not repeat the error.
+    if (this.#closing !== undefined) return this.#closing.catch(() => undefined)
+    this.#closing = this.#close()
+    return this.#closing
   }
 
   /** Calls {@link close}. */
@@ -258,11 +269,26 @@ export class Applier<C, R> {
     return this.close()
   }
 
-  #inTurn<T>(task: () => Promise<T>): Promise<T> {
+  async #close(): Promise<void> {
+    this.#stopped = { error: new ClosedError('store', this.#storage.name) }
+    try {
+      this.#storage.close()
+    } finally {
+      // Wait until the last image is released, and the last batch is applied.
+      await this.#access.inSnapshotTurn(() => this.#turns.idle())
+      try {
+        if (this.#isDiskOpen) await this.#machine.disk?.close()
+      } finally {
+        machineStates.set(this.#machine, 'closed')
+      }
+    }
+  }
+
+  #inTurn<T>(task: () => Promise<T>, signal?: AbortSignal): Promise<T> {
     return this.#turns.run(() => {
       this.#assertRunning()
       return task()
-    })
+    }, signal)
   }
 
   #assertRunning(): void {
@@ -275,25 +301,46 @@ export class Applier<C, R> {
     return this.#stopped.error
   }
 
-  async #recover(): Promise<RaftRecovery> {
+  async #recover(isMachineNew: boolean): Promise<RaftRecovery> {
     const { logStore, name } = this.#storage
     const { disk } = this.#machine
-    const stored = await disk?.open({ storeId: logStore.id, onCorrupt: (error) => void this.#stop(error) })
-    this.#isDiskOpen = disk !== undefined
+    const stored = disk && (await this.#openDisk(disk))
     const recovery = await this.#storage.recover()
     const { snapshot } = recovery
     try {
-      if (stored === undefined) claimMachine(this.#machine, snapshot)
-      else this.#assertInLog(stored)
+      if (stored) this.#assertInLog(stored)
+      else if (!isMachineNew && snapshot === undefined)
+        throw new InvalidArgumentError(
+          'machine',
+          'Cannot open a machine in memory a second time: it would apply its entries again. Create a new one',
+        )
       if (snapshot) await this.#load(snapshot, stored === undefined || stored.index < snapshot.index)
-      for (const slice = new TimeSlice(); this.#at.index < (stored?.index ?? 0); ) {
-        this.#moveTo(this.#readBatch(stored?.index ?? 0))
+      this.#committedIndex = stored?.index ?? 0
+      for (const slice = new TimeSlice(); this.#at.index < this.#committedIndex; ) {
+        this.#moveTo(this.#readBatch(this.#committedIndex))
         if (slice.isOver) await slice.next()
       }
       return recovery
     } catch (error) {
       // The node cannot start, although its log has opened.
       throw reportOpenFailure(logStore.observer, { log: name, store: 'log' }, error)
+    }
+  }
+
+  async #openDisk(disk: MachineDisk): Promise<LogId> {
+    try {
+      const stored = await disk.open({
+        storeId: this.#storage.logStore.id,
+        onCorrupt: (error) => void this.#stop(error),
+      })
+      this.#isDiskOpen = true
+      checkLogId('machine.disk.open()', stored)
+      return stored
+    } catch (cause) {
+      if (!(cause instanceof CorruptionError) || disk.discard === undefined) throw cause
+      const advice =
+        'The snapshots and the log can rebuild the state. Await machine.disk.discard(), and open the node again'
+      throw new CorruptionError(cause, cause.detail, { cause }, advice)
     }
   }
 
@@ -312,17 +359,15 @@ export class Applier<C, R> {
   }
 
   async #applyBatch(maxIndex: number, results: AppliedCommand<R>[]): Promise<void> {
-    this.#assertInLog(this.#at)
     const batch = this.#readBatch(maxIndex)
     const ids = batch.commands.map(({ command }) => this.#proposals.idOf(command))
     const commands = batch.commands.map((entry) => ({ ...entry, command: this.#decode(entry) }))
     const returned = await this.#machine.applyBatch(commands, { ...batch.through })
-    if (!Array.isArray(returned) || returned.length !== ids.length)
-      throw invalidArgument('machine.applyBatch()', `an array of ${ids.length} results`, returned)
+    checkResults(returned, ids.length)
     this.#moveTo(batch)
     batch.commands.forEach(({ index, term }, at) => {
       const id = ids[at]
-      if (id !== undefined) results.push({ index, term, id, result: returned[at] })
+      if (id !== undefined) results.push({ index, term, id, result: returned[at] as R })
     })
   }
 
@@ -337,8 +382,7 @@ export class Applier<C, R> {
       index = entry.index
       term = entry.term
       if (entry.kind === 'config') configIndex = index
-      // etcd's raft begins a term with an empty entry of the ordinary kind.
-      if (entry.kind !== 'command' || entry.data?.length === 0) continue
+      if (!hasCommand(entry)) continue
       // The clock of a new leader may be behind that of the last.
       time = Math.max(time, readEntryTime(name, index, entry.data))
       revision += 1
@@ -364,8 +408,6 @@ export class Applier<C, R> {
   }
 
   async #restoreInstalled(): Promise<void> {
-    // A machine does not expect a restore while an image is open. Those that are left only wait to be skipped.
-    await this.#images.idle()
     const snapshot = this.#access.coveringSnapshot()
     if (snapshot !== undefined) return await this.#load(snapshot, true)
     const detail = `the state machine has applied index ${this.#at.index}, and no intact snapshot covers the purged entries. Fetch a snapshot from a peer`
@@ -384,14 +426,9 @@ export class Applier<C, R> {
       if (needsRestore) {
         // The installation may not be durable yet, and the state must not get ahead of the log.
         await this.#storage.flush()
-        const pending = [{ done: false, value: first.subarray(snapshotHeaderBytes) }]
-        // This iterator has no `return`, so a machine that stops early cannot close the reader before it has verified all.
-        const data = {
-          [Symbol.asyncIterator]: () => ({ next: async () => pending.pop() ?? (await chunks.next()) }),
-        }
-        await this.#machine.restore(data, { ...through })
-        for await (const _chunk of data);
-        if (reader.errored) throw reader.errored
+        const pending = [first.subarray(snapshotHeaderBytes)].filter(({ length }) => length > 0)
+        const next = async () => (pending.length > 0 ? { value: pending.pop() } : await chunks.next())
+        await restoreMachine(this.#machine, next, { ...through })
       }
       this.#moveTo({ through, configIndex })
     } finally {
@@ -403,7 +440,7 @@ export class Applier<C, R> {
     try {
       this.#checkMembership(membership)
       const image = await this.#machine.snapshot(this.applied)
-      checkObject('machine.snapshot()', image, '{ data }')
+      if (image?.data === undefined) throw invalidArgument('machine.snapshot()', '{ data }', image)
       return image
     } catch (error) {
       // The node goes on after a rejected compaction, so only a scrape shows that its log keeps growing.
@@ -412,20 +449,37 @@ export class Applier<C, R> {
     }
   }
 
+  /** Call it before the machine moves on from the position of `image`. */
   async #write(
-    meta: SnapshotMeta,
-    header: Uint8Array,
+    compact: RaftStorage['compact'],
     image: MachineSnapshot,
-    options: CompactOptions,
+    { membership, ...options }: ApplierCompactOptions,
   ): Promise<SnapshotInfo | undefined> {
+    const { snapshots } = this.#storage
+    const { index, term } = this.#at
+    const header = encodeSnapshotHeader({ ...this.#at, configIndex: this.#configIndex }, membership?.bytes)
     let state: SourceReader | undefined
     try {
-      state = this.#storage.snapshots.checkWrite(() => new SourceReader(image.data))
-      return await this.#access.compact(meta, prepend(header, state), options)
+      state = snapshots.checkWrite(() => new SourceReader(image.data))
+      return await compact({ index, term, membership: membership?.bytes }, prepend(header, state), options)
     } finally {
       state?.release()
-      await image.release?.()
+      try {
+        await image.release?.()
+      } catch (error) {
+        // The outcome of the snapshot stands.
+        snapshots.reportFailure(error, 'clean_up')
+      }
     }
+  }
+
+  #checkSuffix({ from, entries }: Suffix<Uint8Array>): void {
+    const { name } = this.#storage
+    if (from <= this.#committedIndex) {
+      const message = `Cannot replace entry ${from} of log "${name}": its Applier has been told that entry ${this.#committedIndex} is committed. Apply only committed entries`
+      throw new InvalidArgumentError('entries', message)
+    }
+    for (const entry of entries) if (hasCommand(entry)) checkIsEncoded(name, entry.index, entry.data)
   }
 
   #checkIsSaved({ index, term }: LogId): void {
@@ -433,7 +487,7 @@ export class Applier<C, R> {
     const { kind } = log.match({ index, term })
     if (kind === 'same' || kind === 'purged') return
     const found = kind === 'beyond' ? `ends at index ${log.lastIndex}` : `has term ${log.term(index)} there`
-    const message = `Cannot apply entry ${index} of term ${term}: log "${name}" ${found}. Nothing was applied. Save the entry first`
+    const message = `Cannot apply entry ${index} of term ${term}: log "${name}" ${found}. Nothing was applied. Pass it to save, or await installSnapshot, first`
     throw new InvalidArgumentError('committed', message)
   }
 
@@ -452,6 +506,9 @@ export class Applier<C, R> {
   #checkMembership(membership: ApplierCompactOptions['membership']): void {
     const { index } = this.#at
     const from = membership?.index ?? 0
+    const { lastIndex } = this.#storage.log
+    if (from > lastIndex)
+      throw invalidArgument('membership.index', `at most the last index, ${lastIndex}`, from)
     const change = from < this.#configIndex ? this.#configIndex : this.#findConfig(index + 1, from + 1)
     if (change === undefined) return
     const given = membership ? `the members of index ${from}` : 'no members'
@@ -477,39 +534,13 @@ interface Batch {
   readonly configIndex: number
 }
 
-function checkMachine<C, R>(machine: StateMachine<C, R>): void {
-  checkObject('machine', machine, 'a StateMachine')
-  for (const name of ['applyBatch', 'snapshot', 'restore'] as const)
-    checkFunction(`machine.${name}`, machine[name])
-  if (machine.codec !== undefined) checkCodec('machine.codec', machine.codec)
-  const { minVersion = 1 } = machine
-  if (minVersion !== 1)
-    throw invalidArgument('machine.minVersion', '1, which is the version that an Applier applies', minVersion)
+/** etcd's raft begins a term with an empty entry of the ordinary kind. */
+function hasCommand(entry: RaftEntry): entry is RaftEntry & { readonly data: Uint8Array } {
+  return entry.kind === 'command' && entry.data?.length !== 0
 }
 
-/** Without a snapshot to replace its state, a machine that is used again would apply its entries twice. */
-function claimMachine(machine: object, snapshot: SnapshotInfo | undefined): void {
-  if (snapshot === undefined && usedMachines.has(machine))
-    throw new InvalidArgumentError(
-      'machine',
-      'Cannot open a machine in memory a second time: it still has its state. Create a new one',
-    )
-  usedMachines.add(machine)
-}
-
-function copyMembership(
-  membership: ApplierCompactOptions['membership'],
-): ApplierCompactOptions['membership'] {
-  if (membership === undefined) return undefined
-  if (isUint8Array(membership)) throw invalidArgument('membership', '{ index, bytes }', membership)
-  checkFields('membership', membership, ['index', 'bytes'])
-  const { index, bytes } = membership
-  checkIndex('membership.index', index)
-  if (!isUint8Array(bytes)) throw invalidArgument('membership.bytes', 'a Uint8Array', bytes)
-  return { index, bytes: new Uint8Array(bytes) }
-}
-
-async function* prepend(header: Uint8Array, state: AsyncIterable<Uint8Array>): AsyncIterable<Uint8Array> {
+async function* prepend(header: Uint8Array, state: SourceReader): AsyncIterable<Uint8Array> {
   yield header
   yield* state
+  state.assertNotUsedUp()
 }

@@ -126,8 +126,8 @@ export interface StateMachine<C, R> extends MachineTraits<C> {
   /** Captures the state between two batches. */
   snapshot(at: Position): Awaitable<MachineSnapshot>
   /**
-   * Replaces the entire state. Chunk boundaries are arbitrary. An on-disk machine must read `data` to its end
-   * and then switch atomically and durably, storing `at` as its position.
+   * Replaces the entire state. Chunk boundaries are arbitrary. It must read `data` to its end before it returns. An
+   * on-disk machine must then switch atomically and durably, storing `at` as its position.
    */
   restore(data: AsyncIterable<Uint8Array>, at: Position): Awaitable<void>
   /** Absent for an in-memory machine, which is rebuilt from a snapshot and the log at each start. */

@@ -102,11 +102,11 @@ test('a group and its key-value store share a label, keep their own health, and 
   const observer = createMetrics({ registry })
   using journal = SharedJournal.open(fastDirectory(), { ...create, observer, failpoints })
   const storage = RaftStorage.openShared(journal, 'orders', create)
-  const machine = new FileStateMachine(storage, create)
+  const machine = new FileStateMachine(storage)
   const values = (...names: string[]) =>
     Promise.all(names.map((name) => valueIn(registry, `${name}{log="${storage.name}"}`)))
-  await machine.start()
-  await machine.execute([{ kind: 'noop' }])
+  await machine.disk.open({ storeId: storage.logStore.id })
+  await machine.applyBatch([], { index: 1, term: 1, time: 0, revision: 0 })
   expect(await values('state_applied_index', 'next_index')).toEqual([1, 0])
 
   // Closing one of the two leaves the series of the other.

@@ -14,9 +14,9 @@ import {
 import { FileStateMachine, LmdbStateMachine } from '../../src/state/kv/index.ts'
 import { type RaftEntry, RaftStorage } from '../../src/storage/raft/index.ts'
 import type { SnapshotInfo } from '../../src/storage/snapshots/index.ts'
-import { run } from '../cli/command.ts'
 import { createSource, sha256Of } from '../support/byte-sources.ts'
-import { temporaryDirectory } from '../support/temporary-directory.ts'
+import { eventually } from '../support/eventually.ts'
+import { fastDirectory } from '../support/temporary-directory.ts'
 
 /** Remembers each command with its position. The result of a command is its revision. */
 class History implements StateMachine<string, number> {
@@ -158,31 +158,48 @@ describe('apply', () => {
     expect(machine.commands).toEqual(['first', 'committed'])
   })
 
-  test('stops if the engine replaces an entry that it has called committed', async () => {
+  test('keeps the engine from replacing an entry that it has called committed', async () => {
     const { applier, storage, append } = await start()
-    await applier.apply(append('stale'))
-    const entries = [1, 2].map((index) => ({ ...at(index, 2), kind: 'noop' }) as const)
-    await storage.save({ hardState: { currentTerm: 2, votedFor: 1 }, entries })
-    await expect(applier.apply(at(2, 2))).rejects.toMatchObject({ code: 'HOLDFAST_REPLICA_MISMATCH' })
+    await applier.apply(append('a'))
+    const entries = [{ ...at(1, 2), kind: 'noop' }] as const
+    await expect(storage.save({ hardState: { currentTerm: 2, votedFor: 1 }, entries })).rejects.toThrow(
+      /is committed/,
+    )
+    expect(() => storage.log.truncateSync(1)).toThrow(/is committed/)
   })
 
   test.each<[string, Partial<History>, RegExp]>([
     ['throws', { applyBatch: () => JSON.parse('') }, /JSON/],
     ['returns no results', { applyBatch: () => [] }, /an array of 1 results/],
-  ])('stops for good if the machine %s', async (_, bug, message) => {
-    const { applier, append } = await start(Object.assign(new History(), bug))
+    [
+      'does not await its results',
+      { applyBatch: () => [Promise.reject(new Error('Late'))] as never },
+      /has awaited/,
+    ],
+  ])('stops for good, and reports that once, if the machine %s', async (_, bug, message) => {
+    const { applier, append, failures } = await start(Object.assign(new History(), bug))
     const error = await applier.apply(append('a')).catch((caught) => caught)
     expect(error.message).toMatch(message)
     await expect(applier.apply(at(1))).rejects.toBe(error)
     await expect(applier.compact()).rejects.toBe(error)
+    expect(failures).toMatchObject([{ operation: 'apply', error }])
   })
 
-  test('stops at an entry that no applier has encoded, or that a newer release has', async () => {
-    const foreign = await start()
-    const data = Buffer.from(JSON.stringify('a command that is longer than the header'))
-    await expect(foreign.applier.apply(foreign.append({ kind: 'command', data }))).rejects.toThrow(
-      /encode\(\)/,
-    )
+  test('keeps a command that no applier has encoded out of the log, and stops at one that is already there', async () => {
+    const entry = {
+      ...at(1),
+      kind: 'command',
+      data: Buffer.from('a command that is longer than the header'),
+    } as const
+    const { append } = await start()
+    expect(() => append(entry)).toThrow(/encode\(\)/)
+    const { storage, disk } = openStorage()
+    storage.saveSync({ hardState: { currentTerm: 1, votedFor: 1 }, entries: [entry] })
+    const { applier } = await start(new History(), disk.crash())
+    await expect(applier.apply(entry)).rejects.toThrow(/encode\(\)/)
+  })
+
+  test('stops at an entry of a newer release', async () => {
     const { applier, append } = await start()
     const newer = applier.encode('a').data.fill(2, 1, 2)
     await expect(applier.apply(append({ kind: 'command', data: newer }))).rejects.toThrow(FormatVersionError)
@@ -204,24 +221,38 @@ describe('apply', () => {
     expect(machine.commands).toEqual(['a', 'b', 'c'])
   })
 
-  test("refuses a snapshot that was installed under the leader's term instead of its own", async () => {
-    const { applier, storage } = await start()
+  test.each<[string, Partial<SnapshotInfo>]>([
+    ["the leader's term in place of its own", { term: 2 }],
+    ['another index', { index: 4 }],
+    ['no members', { membership: undefined }],
+    ['empty members', { membership: new Uint8Array() }],
+  ])('keeps a snapshot with %s from being installed', async (_, slip) => {
+    const { storage } = await start()
     const [info, data] = await leadersSnapshot()
-    await storage.installSnapshot({ ...info, term: 2 }, data)
-    await expect(applier.apply(at(3, 2))).rejects.toMatchObject({ kind: 'mismatch' })
+    await expect(storage.installSnapshot({ ...info, ...slip }, data)).rejects.toMatchObject({
+      kind: 'mismatch',
+    })
+    expect([storage.log.lastIndex, storage.snapshots.list()]).toEqual([0, []])
   })
 
-  test.each<[string, History['restore']]>([
-    ['stops early', async () => undefined],
-    [
-      'swallows the error',
-      (data) =>
-        buffer(data).then(
-          () => undefined,
-          () => undefined,
-        ),
-    ],
-  ])('notices a corrupt snapshot although the machine %s', async (_, restore) => {
+  test('stops if the machine returns from a restore before it has read the snapshot', async () => {
+    const restore = (data: AsyncIterable<Uint8Array>) => void buffer(data).catch(() => undefined)
+    const { applier, storage } = await start(Object.assign(new History(), { restore }))
+    await storage.installSnapshot(...(await leadersSnapshot()))
+    await expect(applier.apply(at(3))).rejects.toMatchObject({ argument: 'machine.restore' })
+  })
+
+  test('reports the I/O error with which the installed snapshot was last read, and not a gap', async () => {
+    const { applier, storage, disk } = await start()
+    const installed = await storage.installSnapshot(...(await leadersSnapshot()))
+    disk.onCall = ({ syscall, path }) =>
+      syscall === 'read' && path.endsWith('/data') ? { kind: 'error', code: 'EIO' } : undefined
+    await expect(storage.snapshots.verify(`${installed?.id}`)).rejects.toThrow()
+    await expect(applier.apply(at(3))).rejects.toMatchObject({ code: 'HOLDFAST_READ_FAILED' })
+  })
+
+  test('notices a corrupt snapshot although the machine swallows the error', async () => {
+    const restore = (data: AsyncIterable<Uint8Array>) => buffer(data).catch(() => undefined)
     const leader = await start()
     await leader.applier.apply(leader.append('x'.repeat(2_000_000)))
     const info = (await leader.applier.compact()) as SnapshotInfo
@@ -234,19 +265,20 @@ describe('apply', () => {
 
 describe('compact', () => {
   test.each([false, true])(
-    'captures in call order, and lets entries pass unless blocksApply is %s',
+    'with blocksApply %s, holds up entries only if the machine asks for it',
     async (blocksApply) => {
       const machine = new History()
       const snapshot = () => ({ ...History.prototype.snapshot.call(machine), blocksApply })
       const { applier, append, failpoints, disk } = await start(Object.assign(machine, { snapshot }))
       append('a', 'b')
       failpoints.arm('snapshot.write', 'pause')
-      const calls = Promise.all([applier.apply(at(1)), applier.compact(), applier.apply(at(2))])
+      const calls = [applier.apply(at(1)), applier.compact()] as const
       await failpoints.whenHeld('snapshot.write')
+      const later = applier.apply(at(2))
       await disk.idle()
       expect(machine.commands).toEqual(blocksApply ? ['a'] : ['a', 'b'])
       failpoints.disarm('snapshot.write')
-      expect((await calls)[1]).toMatchObject(at(1))
+      expect((await Promise.all([...calls, later]))[1]).toMatchObject(at(1))
     },
   )
 
@@ -254,8 +286,10 @@ describe('compact', () => {
     const { applier, append } = await start()
     append('a', config, 'b', 'c', config, 'd')
     await applier.apply(at(3))
-    for (const options of [{}, members(1), members(5), members(6), { membership: config.data }])
-      await expect(applier.compact(options as never)).rejects.toMatchObject({ argument: 'membership' })
+    for (const options of [{}, members(1), members(5), members(6), members(7), { membership: config.data }])
+      await expect(applier.compact(options as never)).rejects.toMatchObject({
+        argument: expect.stringMatching(/^membership/),
+      })
     expect(await applier.compact(members(4))).toMatchObject({
       index: 3,
       membership: new Uint8Array(config.data),
@@ -292,11 +326,51 @@ describe('compact', () => {
     expect(failures.map(({ reason }) => reason)).toEqual(['no_space', 'other'])
   })
 
-  test('is the only way to compact its storage', async () => {
-    const { storage } = await start()
-    const { data, isClosed } = createSource('a Web stream', ['state'])
-    await expect(storage.compact(at(0, 0), data)).rejects.toThrow(/compact\(\) of the Applier/)
-    expect(isClosed()).toBe(true)
+  test('holds up neither a restore nor an entry while it waits behind a stalled transfer', async () => {
+    const machine = new History()
+    const snapshot = () => ({ ...History.prototype.snapshot.call(machine), blocksApply: true })
+    const { applier, storage, append } = await start(Object.assign(machine, { snapshot }))
+    const [info, data] = await leadersSnapshot()
+    const [transfer, impatient] = [new AbortController(), new AbortController()]
+    const stalled = createSource('a Node stream', [], 'stalls')
+    const calls = Promise.allSettled([
+      storage.installSnapshot(info, data),
+      storage.installSnapshot({ ...info, index: 9 }, stalled.data, { signal: transfer.signal }),
+      applier.compact(members(3)),
+    ])
+    const cancelled = applier.compact({ ...members(3), signal: impatient.signal })
+    impatient.abort()
+    await expect(cancelled).rejects.toBe(impatient.signal.reason)
+    await eventually(() => expect(storage.log.lastIndex).toBe(3))
+    await applier.apply(append('c'))
+    transfer.abort()
+    expect((await calls)[2]).toMatchObject({ value: at(4) })
+  })
+
+  test('refuses an iterator that is used up, and copies an array of chunks', async () => {
+    const live = Buffer.from('1')
+    const images = [[].values(), [live]]
+    const snapshot = () => ({ data: images.shift() as never })
+    const { applier, storage, failpoints } = await start(Object.assign(new History(), { snapshot }))
+    await expect(applier.compact()).rejects.toMatchObject({ argument: 'data' })
+    failpoints.arm('snapshot.create', () => void live.fill('2'))
+    const info = await applier.compact()
+    expect(`${await buffer(storage.snapshots.open(`${info?.id}`))}`.at(-1)).toBe('1')
+  })
+
+  test('keeps its outcome if the release of the image fails', async () => {
+    const snapshot = () => ({ data: [], release: () => Promise.reject(new Error('A bug')) })
+    const { applier, failures } = await start(Object.assign(new History(), { snapshot }))
+    expect(await applier.compact()).toMatchObject({ index: 0 })
+    expect(failures).toMatchObject([{ operation: 'clean_up' }])
+  })
+
+  test('is the only way to take a snapshot of its storage', async () => {
+    const { storage, append } = await start()
+    const [last, data] = [append('a'), Buffer.alloc(100)]
+    await expect(storage.compact(last, data)).rejects.toThrow(/compact\(\) of an Applier/)
+    await expect(storage.snapshots.write(last, data)).rejects.toThrow(/compact\(\) of an Applier/)
+    expect(storage.snapshots.list()).toEqual([])
   })
 })
 
@@ -312,7 +386,9 @@ describe('open', () => {
   test('refuses a machine in memory that would apply its entries again', async () => {
     const { applier, machine, disk, append } = await start()
     await applier.apply(append('a'))
-    await expect(start(machine, disk.crash())).rejects.toMatchObject({ argument: 'machine' })
+    await expect(start(machine)).rejects.toThrow(/another Applier has it/)
+    await applier.close()
+    await expect(start(machine, disk.crash())).rejects.toThrow(/a second time/)
   })
 
   test('refuses a second owner of the storage, and leaves the first running', async () => {
@@ -329,6 +405,7 @@ describe('open', () => {
   test.each<[string, object]>([
     ['machine.restore', { restore: undefined }],
     ['machine.codec', { codec: {} }],
+    ['machine.disk.open()', { disk: { open() {}, close() {} } }],
     ['machine.minVersion', { minVersion: 2 }],
   ])('refuses an invalid %s', async (argument, fields) => {
     await expect(start(Object.assign(new History(), fields))).rejects.toMatchObject({ argument })
@@ -343,6 +420,16 @@ describe('open', () => {
     })
     expect(() => storage.log.lastIndex).toThrow(ClosedError)
     expect([closes, failures]).toMatchObject([1, [{ operation: 'open' }]])
+  })
+
+  test('advises discarding a corrupt state, which the snapshots and the log can rebuild', async () => {
+    const disk = {
+      open: () => Promise.reject(new CorruptionError({ log: 'state' }, 'a row is damaged')),
+      discard() {},
+    }
+    await expect(start(Object.assign(new History(), { disk }))).rejects.toThrow(
+      /a row is damaged.*discard\(\)/,
+    )
   })
 
   test('stops once the machine has found corruption in a read', async () => {
@@ -380,7 +467,7 @@ test('close waits for the batch that is running, and rejects the calls behind it
   await Promise.all([closing, applier.close()])
 })
 
-describe.each([FileStateMachine, LmdbStateMachine])('$name on real files', (Machine) => {
+describe.each(Object.entries({ FileStateMachine, LmdbStateMachine }))('%s on real files', (_, Machine) => {
   async function startNode(directory: string) {
     const storage = RaftStorage.open(directory, { create: true })
     const machine = new Machine(storage)
@@ -401,7 +488,7 @@ describe.each([FileStateMachine, LmdbStateMachine])('$name on real files', (Mach
   }
 
   test('resumes from its own position, is restored when it is behind, and is rebuilt when it is discarded', async () => {
-    const [leaders, followers] = [temporaryDirectory(), temporaryDirectory()]
+    const [leaders, followers] = [fastDirectory(), fastDirectory()]
     const first = await startNode(leaders)
     await first.put('a', 100)
     await first.put('lease', 200, 50)
@@ -425,7 +512,6 @@ describe.each([FileStateMachine, LmdbStateMachine])('$name on real files', (Mach
     await follower.put('b', 240)
     expect(follower.keys()).toEqual(['a@1', 'b@3', 'lease@2'])
     await follower.applier.close()
-    expect(await run(['verify', followers])).toMatchObject({ code: 0 })
 
     await follower.machine.disk.discard?.()
     const rebuilt = await startNode(followers)

@@ -6,6 +6,7 @@ import {
   checkIndex,
   findStorageFailure,
   planVerifiedRecovery,
+  restoreMachine,
   writeReserved,
 } from 'holdfast/internal'
 import type { LogTermView, SnapshotInfo, SnapshotStore } from 'holdfast/raft'
@@ -193,12 +194,8 @@ export async function restoreSnapshot(
   assertVersionSupported(settings, at)
   const reader = settings.snapshots.open(snapshot.id)
   const chunks = reader[Symbol.asyncIterator]()
-  // Omit `return`, so that a machine that stops early does not close the stream before it is verified.
-  const data = { [Symbol.asyncIterator]: () => ({ next: () => chunks.next() }) }
   try {
-    await settings.machine.restore(data, at)
-    for await (const _ of data);
-    if (reader.errored) throw reader.errored
+    await restoreMachine(settings.machine, () => chunks.next(), at)
     return new ControlState(settings, record)
   } catch (error) {
     throw reader.errored ?? toMachineFailure(snapshot.index, error)

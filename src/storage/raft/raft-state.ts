@@ -28,7 +28,7 @@ export interface RaftState {
 }
 
 /** Replacement for all entries at or above `from`. */
-interface Suffix<T> {
+export interface Suffix<T> {
   readonly from: number
   readonly entries: readonly RaftEntry<T>[]
 }

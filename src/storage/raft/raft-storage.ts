@@ -61,6 +61,7 @@ import {
   planInstall,
   type RaftChange,
   type RaftState,
+  type Suffix,
   withCommitIndex,
   withVote,
 } from './raft-state.ts'
@@ -129,9 +130,16 @@ export interface RaftSave<T> {
   readonly entries?: readonly RaftEntry<T>[] | undefined
 }
 
+/** Refuses the writes that an applier could not follow. Once stored, they would keep the node from starting. */
+export interface ApplierChecks {
+  checkSuffix(suffix: Suffix<unknown>): void
+  /** @param head The first bytes of the data. */
+  checkSnapshot(info: SnapshotInfo, head: Uint8Array): void
+}
+
 /** What only the applier of a storage may call. */
 export interface ApplierAccess {
-  readonly compact: RaftStorage['compact']
+  readonly inSnapshotTurn: SnapshotCalls<unknown>['inTurn']
   /** Returns the newest snapshot that covers the purged entries, without verifying it. */
   coveringSnapshot(): SnapshotInfo | undefined
 }
@@ -144,7 +152,7 @@ export class RaftStorage<T = Uint8Array> {
   readonly #snapshotCalls: SnapshotCalls<T>
   #home: Path | undefined
   #stateMachine: DurableState | undefined
-  #hasApplier = false
+  #applier: ApplierChecks | undefined
 
   /**
    * Takes ownership of an open log store and snapshot store, such as a `MemoryLog` and a
@@ -166,6 +174,7 @@ export class RaftStorage<T = Uint8Array> {
       isCompatible: (snapshot) => classifySnapshot(this.#core.state, snapshot) !== 'incompatible',
       needsSnapshot: () => this.#core.state.boundary.index > (this.#durableApplied()?.index ?? 0),
       purgedIndex: () => this.#core.state.boundary.index,
+      checkData: (info, head) => this.#applier?.checkSnapshot(info, head),
       flush: () => this.logStore.flush(),
     })
     this.#snapshotCalls = new SnapshotCalls({
@@ -297,25 +306,23 @@ export class RaftStorage<T = Uint8Array> {
     this.#stateMachine = stateMachine
   }
 
-  /**
-   * Reserves {@link compact} for an applier, which could not restore a snapshot that another caller has written.
-   * @internal
-   */
-  attachApplier(): ApplierAccess {
+  /** @internal */
+  attachApplier(checks: ApplierChecks): ApplierAccess {
     this.#assertNoApplier('open an Applier', 'Close it, and open the storage again')
     if (this.#stateMachine !== undefined) {
       const message = `Cannot open an Applier: log "${this.name}" has an attached state machine. Use only one of the two`
       throw new InvalidArgumentError('storage', message)
     }
-    this.#hasApplier = true
+    this.#applier = checks
+    this.#core.checkSuffix = checks.checkSuffix
     return {
-      compact: (meta, data, options) => this.#snapshotCalls.compact(meta, data, options),
+      inSnapshotTurn: (task, signal) => this.#snapshotCalls.inTurn(task, signal),
       coveringSnapshot: () => this.#coveringSnapshot(this.#core.state),
     }
   }
 
   #assertNoApplier(action: string, advice: string): void {
-    if (this.#hasApplier)
+    if (this.#applier !== undefined)
       throw new InvalidArgumentError(
         'storage',
         `Cannot ${action}: log "${this.name}" has an Applier. ${advice}`,
@@ -342,6 +349,8 @@ export class RaftStorage<T = Uint8Array> {
    *   term. Continue from {@link hardState}.
    * @throws {InvalidArgumentError} If the commit index is past the end of the log.
    * @throws {InvalidArgumentError} If `snapshot` has a term above the saved one, or conflicts with a committed entry.
+   * @throws {InvalidArgumentError} If the storage has an `Applier`, and the write replaces an entry that it has been told
+   *   to apply, or has a command that no applier has encoded.
    * @throws {CompactedError} If `snapshot` is below the purge boundary.
    * @throws {PurgeRefusedError} If nothing covers `snapshot`.
    * @throws The errors of `log.appendSync`.
@@ -452,16 +461,12 @@ export class RaftStorage<T = Uint8Array> {
    * @returns The new snapshot, or `undefined` if an intact snapshot or a purge has already reached `meta.index`.
    * @throws {SnapshotError} With kind `mismatch` if the log has a different term at that index, or `closed` after `close()`.
    * @throws {UnavailableError} If the index is past the end of the log.
-   * @throws {InvalidArgumentError} If `data` has no chunk, as when it has been read before, if `meta` has no
-   *   `membership` although a stored snapshot has one, or if the storage has an `Applier`.
+   * @throws {InvalidArgumentError} If a stream or an iterator has been used before or has no chunk, if `meta` has no
+   *   `membership` although a stored snapshot has one, or if the storage has an `Applier`. Call its `compact` then.
    * @throws {WriteFailedError | ReadFailedError} Unless it is in doubt, the storage remains usable. Try again later.
    */
   compact(meta: SnapshotMeta, data: ByteSource, options?: CompactOptions): Promise<SnapshotInfo | undefined> {
-    if (!this.#hasApplier) return this.#snapshotCalls.compact(meta, data, options)
-    const message = `Cannot compact log "${this.name}": its Applier could not restore that snapshot. Call compact() of the Applier`
-    const error = new InvalidArgumentError('storage', message)
-    this.snapshots.reportFailure(error)
-    return this.snapshots.withSource(data, {}, () => Promise.reject(error))
+    return this.#snapshotCalls.compact(meta, data, options)
   }
 
   /**
@@ -479,6 +484,7 @@ export class RaftStorage<T = Uint8Array> {
    * @returns The snapshot to load into the state. `undefined` if the log already has its last entry, or is purged past it:
    *   keep the state then, and apply the log. `data` has been read to its end in both cases.
    * @throws {SnapshotError} With kind `corrupt` if `data` does not match `info.sha256`, or `closed` after `close()`.
+   *   Under an `Applier`, with kind `mismatch` if the position or the membership in `info` is not that of the data.
    * @throws {InvalidArgumentError} If `info` has no `sha256`, conflicts with a committed entry, or has no `membership`
    *   although a stored snapshot has one. Nothing has changed.
    * @throws {WriteFailedError | ReadFailedError} Unless it is in doubt, the storage remains usable.
@@ -543,12 +549,13 @@ export class RaftStorage<T = Uint8Array> {
     let failure: ReadFailedError | undefined
     // Ignore snapshots that are not installed yet, because they may still conflict with the log.
     // `usable()` would judge them by the stored state, but a write may also save a snapshot's term.
-    for (const found of this.snapshots.inspectAll())
-      if (!('error' in found)) {
-        if (!this.snapshots.isKnownCorrupt(found.id) && classifySnapshot(state, found) === 'matching')
-          return found
-      } else if ((parseSnapshotId(found.id)?.index ?? 0) >= state.boundary.index)
-        failure ??= toReadFailure(this.name, found.error)
+    for (const found of this.snapshots.inspectAll()) {
+      const damage = 'error' in found ? found.error : this.snapshots.knownDamage(found.id)
+      if (!('error' in found) && damage === undefined && classifySnapshot(state, found) === 'matching')
+        return found
+      if ((parseSnapshotId(found.id)?.index ?? 0) >= state.boundary.index)
+        failure ??= toReadFailure(this.name, damage)
+    }
     if (failure !== undefined) throw failure
     return undefined
   }

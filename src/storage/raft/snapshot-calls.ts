@@ -84,6 +84,24 @@ export class SnapshotCalls<T> {
     data: ByteSource,
     options: CompactOptions = {},
   ): Promise<SnapshotInfo | undefined> {
+    return this.#compact(given, data, options, this.#turns)
+  }
+
+  /** Runs `task` in a turn of its own, for a caller that captures its state only once nothing can hold it up. */
+  inTurn<R>(task: (compact: SnapshotCalls<T>['compact']) => Promise<R>, signal?: AbortSignal): Promise<R> {
+    const turnsOfTask = new Mutex()
+    return this.#turns.run(
+      () => task((meta, data, options = {}) => this.#compact(meta, data, options, turnsOfTask)),
+      signal,
+    )
+  }
+
+  #compact(
+    given: SnapshotMeta,
+    data: ByteSource,
+    options: CompactOptions,
+    turns: Mutex,
+  ): Promise<SnapshotInfo | undefined> {
     const { snapshots, log } = this.#deps
     return snapshots.withSource(data, options, async (source) => {
       const { meta, keepPrevious } = snapshots.checkWrite(() => {
@@ -92,7 +110,7 @@ export class SnapshotCalls<T> {
         checkBoolean('keepPrevious', keepPrevious)
         return { meta: copyMeta(given), keepPrevious }
       })
-      return await this.#turns.runUnlessAborted(source.signal, async () => {
+      return await turns.run(async () => {
         // A leader's snapshot may have been installed while this call waited.
         if (meta.index < log.purgeBoundary.index) return undefined
         snapshots.checkWrite(() => this.#checkIsInLog(meta))
@@ -105,7 +123,7 @@ export class SnapshotCalls<T> {
         }
         if (!keepPrevious) await this.#keepOnly(written ?? previous, meta.index)
         return written
-      })
+      }, source.signal)
     })
   }
 
@@ -122,8 +140,10 @@ export class SnapshotCalls<T> {
         checkSha256('sha256', copy.sha256)
         return copy
       })
-      const received = await this.#turns.runUnlessAborted(source.signal, async () =>
-        isNeeded(core.state, meta) ? { installed: await this.#receive(meta, source) } : undefined,
+      const received = await this.#turns.run(
+        async () =>
+          isNeeded(core.state, meta) ? { installed: await this.#receive(meta, source) } : undefined,
+        source.signal,
       )
       if (received?.installed !== undefined) return received.installed
       // Closing an unread request would reset its connection, and the leader would never get the reply.

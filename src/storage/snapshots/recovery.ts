@@ -125,7 +125,7 @@ export function planRecovery(
   const index = state?.index ?? 0
   const problem =
     index < boundary
-      ? `the state machine has applied index ${index}, the log begins after ${boundary}`
+      ? `${state ? `the state machine has applied index ${index}, ` : ''}the log begins after ${boundary}`
       : `the state at index ${index} is older than the last control record`
   const reasons = unusable.map(({ id, error }) => `; snapshot ${id} cannot be used: ${error.message}`)
   const detail = `${problem}, and no local snapshot covers the gap${reasons.join('')}. Restore the missing state or snapshot, or rebuild this node`

@@ -103,9 +103,12 @@ export class SnapshotContext {
     }
   }
 
-  /** Reports a failure. If `error` shows that stored data is unreadable, the operation is `read`. */
-  reportFailure(error: unknown, otherwise: 'snapshot' | 'clean_up' = 'snapshot'): void {
-    const operation = isUnusableSnapshotError(error) || error instanceof ReadFailedError ? 'read' : otherwise
+  /** Reports a failure. By default, the operation is `read` if `error` shows that stored data is unreadable. */
+  reportFailure(error: unknown, operation: 'snapshot' | 'read' | 'clean_up' = operationOf(error)): void {
     reportFailure(this.#observer, { log: this.name, store: 'snapshots', operation, error })
   }
+}
+
+function operationOf(error: unknown): 'read' | 'snapshot' {
+  return isUnusableSnapshotError(error) || error instanceof ReadFailedError ? 'read' : 'snapshot'
 }

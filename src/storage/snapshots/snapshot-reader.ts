@@ -6,7 +6,7 @@ import { type OpenFile, readFully } from '../../base/files/index.ts'
 import { toReadError } from '../../base/index.ts'
 import type { SnapshotContext } from './snapshot-context.ts'
 import { isDataLoss, isUnusableSnapshotError, unusableSnapshotError } from './snapshot-errors.ts'
-import type { SnapshotInfo } from './snapshot-info.ts'
+import type { SnapshotInfo, UnusableSnapshot } from './snapshot-info.ts'
 
 const chunkBytes = 256 * 1024
 const maxBufferedBytes = 512 * 1024
@@ -19,8 +19,8 @@ interface SnapshotReaderDeps {
   readonly flush: () => Promise<void> | undefined
   /** Signal that destroys the stream with an `AbortError`. */
   readonly signal: AbortSignal | undefined
-  /** Called with the result of verification. */
-  readonly onVerified: (isIntact: boolean) => void
+  /** Called after verification, with its error unless the snapshot is intact. */
+  readonly onVerified: (damage?: UnusableSnapshot['error']) => void
 }
 
 /**
@@ -71,7 +71,7 @@ async function* readVerified(
       nextChunk = isAtEnd ? undefined : readChunk(deps, position)
       hash.update(chunk)
       if (isAtEnd) checkEnd(info, data.statSync().size, hash.digest('hex'))
-      if (isAtEnd) onVerified(true)
+      if (isAtEnd) onVerified()
       if (chunk.length > 0) yield chunk
     }
   } catch (error) {
@@ -79,7 +79,7 @@ async function* readVerified(
     const failure = isDataLoss(error)
       ? unusableSnapshotError(info.id, 'corrupt', 'its data cannot be read', error)
       : toReadError(context.name, error)
-    if (isUnusableSnapshotError(failure)) onVerified(false)
+    if (isUnusableSnapshotError(failure)) onVerified(failure)
     context.reportFailure(failure)
     throw failure
   } finally {

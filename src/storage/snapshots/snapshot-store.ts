@@ -21,6 +21,7 @@ import {
   InvalidArgumentError,
   invalidArgument,
   markReported,
+  ReadFailedError,
   reportOpenFailure,
   SourceReader,
   type StoreObserver,
@@ -99,6 +100,8 @@ export interface SnapshotLog {
   needsSnapshot(): boolean
   /** Returns the index of the last purged entry. A snapshot below it can never be used again. */
   purgedIndex(): number
+  /** Throws to refuse a snapshot before it is published. `head` is the first 64 bytes of its data, or all of them. */
+  checkData?(info: SnapshotInfo, head: Uint8Array): void
   /** Makes the state that the other methods report durable. */
   flush(): Promise<void>
 }
@@ -140,8 +143,8 @@ export class SnapshotStore {
   readonly #sources = new Set<SourceReader>()
   /** IDs of snapshots that are being removed, or whose publication is not known to be durable. */
   readonly #hiddenIds = new Set<string>()
-  /** IDs of snapshots that a read found to be unusable. */
-  readonly #corruptIds = new Set<string>()
+  /** The snapshots that a read found to be unusable, by their IDs, with the error of that read. */
+  readonly #damage = new Map<string, UnusableSnapshot['error']>()
   /** Minimum timestamp of the next ID, so that timestamps increase even if the clock moves backward. */
   #nextTimestamp: number
   #log = noLog
@@ -250,14 +253,15 @@ export class SnapshotStore {
 
   /**
    * Writes a snapshot and publishes it. It is durable and listed when the promise resolves, and a crash before that
-   * leaves either all of it or nothing. If the call fails, it publishes nothing. Several calls may run at once.
+   * leaves either all of it or nothing. A call that fails publishes nothing, unless `close()` interrupts its last
+   * flush: the complete snapshot can then appear at the next open. Several calls may run at once.
    *
    * It changes no log and deletes no snapshot. Under Raft, use `compact` or `installSnapshot` of the storage, except to
    * replace a corrupt snapshot with a peer's copy.
    *
    * @param data The call closes it. Each chunk is copied before the next is read.
    * @throws {SnapshotError} With kind `corrupt` if the data does not have the expected SHA-256.
-   * @throws {InvalidArgumentError} If `data` has neither a chunk nor a `sha256`, because it may have been read before.
+   * @throws {InvalidArgumentError} If a stream or an iterator has been used before, or has neither a chunk nor a `sha256`.
    * @throws {WriteFailedError} If a write or a flush fails. Unless it is in doubt, the store remains usable.
    * @throws Any error of `data`, such as that of a broken connection.
    */
@@ -288,6 +292,8 @@ export class SnapshotStore {
       this.#sources.add(source)
       return await use(source)
     } catch (error) {
+      // Nothing reports a failed listing, although here it keeps a snapshot from being written.
+      if (error instanceof ReadFailedError) this.reportFailure(error)
       // A stream wraps the reason for which it was ended.
       const { aborted, reason } = source.signal
       throw aborted && Object(error).cause === reason ? reason : error
@@ -316,11 +322,11 @@ export class SnapshotStore {
   }
 
   /**
-   * Tells the observer that a snapshot could not be written.
+   * Tells the observer that a snapshot could not be written. An error that was reported as another operation is ignored.
    * @internal
    */
-  reportFailure(error: unknown): void {
-    this.#context.reportFailure(error)
+  reportFailure(error: unknown, operation: 'snapshot' | 'clean_up' = 'snapshot'): void {
+    this.#context.reportFailure(error, operation)
   }
 
   /**
@@ -354,6 +360,7 @@ export class SnapshotStore {
         sha256,
         stage,
         flushParents,
+        checkData: (info: SnapshotInfo, head: Uint8Array) => this.#log.checkData?.(info, head),
         assertOpen: () => this.#assertWritable('finish a snapshot'),
         hiddenIds: this.#hiddenIds,
       }
@@ -417,7 +424,15 @@ export class SnapshotStore {
   /** Returns whether a read has found snapshot `id` to be corrupt since the store was opened. */
   isKnownCorrupt(id: string): boolean {
     checkId(id)
-    return this.#corruptIds.has(id)
+    return this.#damage.has(id)
+  }
+
+  /**
+   * Returns the error with which a read has found snapshot `id` to be corrupt, if any.
+   * @internal
+   */
+  knownDamage(id: string): UnusableSnapshot['error'] | undefined {
+    return this.#damage.get(id)
   }
 
   /**
@@ -434,9 +449,9 @@ export class SnapshotStore {
     const context = this.#context
     return this.#notingDamage(id, () => {
       const info = this.#inspectToRead(id)
-      const onVerified = (isIntact: boolean): void => {
-        if (isIntact) this.#corruptIds.delete(id)
-        else this.#corruptIds.add(id)
+      const onVerified = (damage?: UnusableSnapshot['error']): void => {
+        if (damage === undefined) this.#damage.delete(id)
+        else this.#damage.set(id, damage)
       }
       const flush = () => this.#backend.lazyFlush?.flushSnapshot(id)
       return this.#track(
@@ -450,7 +465,7 @@ export class SnapshotStore {
       return read()
     } catch (error) {
       if (isUnusableSnapshotError(error)) {
-        this.#corruptIds.add(id)
+        this.#damage.set(id, error)
         this.#context.reportFailure(error)
       }
       throw error
@@ -613,7 +628,7 @@ export class SnapshotStore {
   }
 
   #isUsable(snapshot: SnapshotInfo): boolean {
-    return !this.#corruptIds.has(snapshot.id) && this.#log.isCompatible(snapshot)
+    return !this.#damage.has(snapshot.id) && this.#log.isCompatible(snapshot)
   }
 
   #isPurged(id: string): boolean {

@@ -2,7 +2,7 @@
 import { once } from 'node:events'
 import { Writable } from 'node:stream'
 import { finished } from 'node:stream/promises'
-import { HoldfastError, InvalidArgumentError, type SourceReader } from '../../base/index.ts'
+import { HoldfastError, type SourceReader } from '../../base/index.ts'
 import type { SnapshotContext } from './snapshot-context.ts'
 import { checksumMismatch, snapshotAborted } from './snapshot-errors.ts'
 import type { SnapshotInfo } from './snapshot-info.ts'
@@ -22,6 +22,8 @@ interface SnapshotWriterDeps {
   readonly stage: () => StagedDirectory
   /** Makes the path of the store's directory durable. */
   readonly flushParents: () => Promise<void> | undefined
+  /** Throws if the log could not use this snapshot, whose data starts with `head`. */
+  readonly checkData: (info: SnapshotInfo, head: Uint8Array) => void
   /** Throws if the store or its log has been closed. */
   readonly assertOpen: () => void
   /** IDs that the store must hide because their publication is not known to be durable. */
@@ -88,15 +90,13 @@ export class SnapshotWriter extends Writable {
     // A failed write must not wait for a stalled source.
     this.once('close', () => source.release())
     try {
-      let hasChunks = false
       for await (const chunk of source) {
-        hasChunks = true
         // Copying and hashing a large chunk at once would block the event loop.
         for (let at = 0; at < chunk.length; at += maxBufferedBytes)
           if (!this.write(chunk.subarray(at, at + maxBufferedBytes)))
             await once(this, 'drain', { signal: this.#releaseHolds.signal })
       }
-      if (!hasChunks && this.#deps.sha256 === undefined) throw usedUpSourceError()
+      if (this.#deps.sha256 === undefined) source.assertNotUsedUp()
     } catch (error) {
       const failure = this.destroyed ? this.#asFailure(error) : error
       // A source that fails is no failure of this store.
@@ -214,6 +214,7 @@ export class SnapshotWriter extends Writable {
       this.destroy(error)
       throw error
     }
+    this.#deps.checkData(info, this.#staged.head)
     const publishHold = this.#holdAt('snapshot.finish.before_publish')
     if (publishHold !== undefined) await publishHold
     // Do not await between this check and the rename: once the store closes, the directory may have a new
@@ -274,13 +275,6 @@ export class SnapshotWriter extends Writable {
   get #action(): string {
     return `${this.#deps.operation} a snapshot`
   }
-}
-
-function usedUpSourceError(): InvalidArgumentError {
-  const message =
-    'Invalid data: it has no chunks, like a stream or an iterator that has been read before. Pass a new source. ' +
-    'For an empty state, pass or yield an empty Uint8Array'
-  return new InvalidArgumentError('data', message)
 }
 
 /** Copies bytes before the stream buffers them. Leaves strings, callbacks and invalid values to the stream. */

@@ -15,7 +15,11 @@ import { dataName, discard, metadataName, removedSuffix, stagingSuffix } from '.
 import type { SnapshotInfo, StagedSnapshotInfo } from './snapshot-info.ts'
 import { encodeSnapshotMetadata } from './snapshot-metadata.ts'
 
+const maxHeadBytes = 64
+
 export class StagedDirectory {
+  /** The first bytes of the data. */
+  head: Uint8Array = new Uint8Array()
   readonly #directory: Path
   readonly #metadata: StagedSnapshotInfo
   readonly #path: Path
@@ -40,7 +44,11 @@ export class StagedDirectory {
   async append(chunks: readonly Uint8Array[]): Promise<void> {
     const written = this.#data.append(chunks)
     // Hash the chunks while the thread pool writes them.
-    for (const chunk of chunks) this.#hash.update(chunk)
+    for (const chunk of chunks) {
+      this.#hash.update(chunk)
+      const missing = maxHeadBytes - this.head.length
+      if (missing > 0) this.head = Buffer.concat([this.head, chunk.subarray(0, missing)])
+    }
     await written
   }
 

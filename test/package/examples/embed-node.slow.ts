@@ -313,23 +313,21 @@ test('nodes whose snapshots are rejected keep committing, and compact once there
   await until(() => hosts.every(({ storage }) => storage.snapshots.list().length === 1))
 })
 
-test('a leader whose snapshots are corrupt goes on, and sends the next one that it takes', async () => {
-  const { leader, followers, commit, tick, until, warnings } = await startCluster(3, 10)
+test('a leader whose snapshots are corrupt takes another for the follower that needs one', async () => {
+  const { leader, followers, commit, until, warnings } = await startCluster(3, 10)
   const [follower] = followers as [Host]
   follower.isCutOff = true
   await commit(leader, 35)
   for (const id of leader.snapshotsOnDisk) leader.disk.flipBit(`/node/snapshots/${id}/data`, 100)
   follower.isCutOff = false
-  await tick(20)
+  await until(() => appliedBy(follower) === 35)
   expect(warnings.splice(0)).toMatchObject([{ kind: 'corrupt' }, { kind: 'corrupt' }])
-  await commit(leader, 10)
-  await until(() => appliedBy(follower) === 45)
 })
 
 test.for<[string, unknown, RegExp]>([
   ['a TTL that is a string', { ...put('key'), ttlMs: '500' }, /ttlMs must be a number/],
   ['a string in place of a command', 'put', /kind must be one of/],
-  ['a command that would block it', put('key', Buffer.alloc(17 * 2 ** 20)), /would exceed/],
+  ['a command that would block it', put('key', Buffer.alloc(5 * 2 ** 20)), /would exceed/],
 ])('a leader rejects %s, and keeps working', async ([, command, message]) => {
   const { leader, commit } = await startCluster(3, 10)
   const rejection = await leader.node.propose(command as Command).catch((error) => error)
@@ -357,7 +355,7 @@ test('a leader limits a burst, and gives each command that it accepts its own re
     ),
   )
   expect(outcomes).toEqual(
-    outcomes.map((_, at) => (at >= 2000 ? 'RangeError' : at % 2 === 0 ? 'OK' : 'CAS_MISMATCH')),
+    outcomes.map((_, at) => (at >= 1000 ? 'RangeError' : at % 2 === 0 ? 'OK' : 'CAS_MISMATCH')),
   )
   expect(await create(3000)).toMatchObject({ code: 'OK' })
 })

@@ -25,17 +25,24 @@ async function load(file: string) {
 test('the last chunk by RPC is answered once the snapshot is installed, and not if one is missing', async () => {
   const { storage, beginTransfer } = await load('chunks.ts')
   const incomplete = beginTransfer(storage, info, signal)
-  await incomplete(chunk, false)
-  await expect(incomplete(chunk, true)).rejects.toMatchObject({ kind: 'corrupt' })
+  await incomplete(0, chunk, false)
+  await expect(incomplete(2 * chunk.length, chunk, true)).rejects.toThrow('Expected the chunk at offset')
+  await expect(incomplete(chunk.length, chunk, true)).rejects.toMatchObject({ kind: 'corrupt' })
 
   const controller = new AbortController()
   const aborted = beginTransfer(storage, info, controller.signal)
-  await aborted(chunk, false)
+  await aborted(0, chunk, false)
   controller.abort()
-  await expect(aborted(chunk, false)).rejects.toBe(controller.signal.reason)
+  await expect(aborted(chunk.length, chunk, false)).rejects.toBe(controller.signal.reason)
 
+  // The second transfer is not needed. Each chunk comes twice, in a buffer that is then reused.
   for (const receive of [beginTransfer(storage, info, signal), beginTransfer(storage, info, signal)]) {
-    for (const isLast of [false, false, true]) await receive(chunk, isLast)
+    for (let offset = 0, size = 4000; offset < 3 * chunk.length; offset += size) {
+      const reused = Buffer.alloc(size, 1)
+      const isLast = offset + size === 3 * chunk.length
+      await Promise.all([receive(offset, reused, isLast), receive(offset, reused, isLast)])
+      reused.fill(0)
+    }
     expect(storage.durable).toEqual({ index: 9, term: 2 })
   }
 })

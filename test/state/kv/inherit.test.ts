@@ -12,6 +12,7 @@ import { oddValues } from '../../support/odd-values.ts'
 import { fastDirectory } from '../../support/temporary-directory.ts'
 
 const create = { create: true }
+const owner = { storeId: 'log' }
 const machines = Object.entries({ FileStateMachine, LmdbStateMachine })
 const storages = Object.entries({
   RaftStorage: (directory: string, options: object) => RaftStorage.open(directory, options),
@@ -35,10 +36,10 @@ describe.each(storages)('on a %s', (_, open) => {
   test.each(machines)('%s inherits the directory, name, observer and failpoints', async (_, Machine) => {
     const { events, options } = instruments('node')
     using storage = open(fastDirectory(), options)
-    await expect(new Machine(storage, create).start()).rejects.toThrow('injected at state.open')
+    await expect(new Machine(storage).disk.open(owner)).rejects.toThrow('injected at state.open')
     expect(events).toEqual(['node injected'])
-    await using machine = new Machine(storage, { ...create, name: undefined })
-    await machine.start()
+    await using machine = new Machine(storage, { name: undefined })
+    await machine.disk.open(owner)
     expect(machine.name).toBe('node')
     expect(readdirSync(storage.stateDirectory)).toContain('holdfast.lock')
   })
@@ -47,7 +48,9 @@ describe.each(storages)('on a %s', (_, open) => {
     const [inherited, own] = [instruments('node'), instruments('own')]
     inherited.options.failpoints = new FailpointRegistry()
     using storage = open(fastDirectory(), inherited.options)
-    await expect(new Machine(storage, own.options).start()).rejects.toThrow('injected at state.open')
+    await expect(
+      new Machine(storage, { ...own.options, create: undefined }).disk.open(owner),
+    ).rejects.toThrow('injected at state.open')
     expect([inherited.events, own.events]).toEqual([[], ['own injected']])
   })
 
@@ -60,17 +63,17 @@ describe.each(storages)('on a %s', (_, open) => {
     using storage = open(directory, { ...create, fileSystem })
     const hasState = () =>
       [fileSystem, own].map((disk) => disk.statSync(storage.stateDirectory) !== undefined)
-    await using first = new FileStateMachine(storage, { ...create, fileSystem: own })
-    await first.start()
+    await using first = new FileStateMachine(storage, { fileSystem: own })
+    await first.disk.open(owner)
     expect(hasState()).toEqual([false, true])
-    await using second = new FileStateMachine(storage, create)
-    await second.start()
+    await using second = new FileStateMachine(storage)
+    await second.disk.open(owner)
     expect([...hasState(), existsSync(directory)]).toEqual([true, true, false])
   })
 
   test('LmdbStateMachine refuses a simulated disk', () => {
     using storage = open(join(fastDirectory(), 'node'), { ...create, fileSystem: new SimulatedDisk() })
-    const construct = () => new LmdbStateMachine(storage, create)
+    const construct = () => new LmdbStateMachine(storage)
     expect(construct).toThrow(InvalidArgumentError)
     expect(construct).toThrow('Use a FileStateMachine')
   })
@@ -90,6 +93,7 @@ test.each(machines)('%s refuses an invalid home or options', (_, Machine) => {
     ...oddValues.filter((value) => value !== undefined),
     { name: null },
     { observer: 1 },
+    create,
   ])
     expect(() => new Machine(storage, options as never)).toThrow(InvalidArgumentError)
 })

@@ -2,7 +2,7 @@
 import { once } from 'node:events'
 import { createServer as createHttpServer, request } from 'node:http'
 import { type AddressInfo, connect, createServer, type Server } from 'node:net'
-import { PassThrough } from 'node:stream'
+import { PassThrough, Readable } from 'node:stream'
 import { text } from 'node:stream/consumers'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { FailpointRegistry } from '../../../failpoints/index.ts'
@@ -127,6 +127,30 @@ describe('compact', () => {
     await expect(storage.compact(at(1), createSource('an iterator', ['a'], error).data)).rejects.toBe(error)
     expect(layout().snapshots).toEqual([])
     expect(failures).toMatchObject([{ operation: 'snapshot', error }])
+  })
+
+  test('loses nothing of a stream that another listener makes flow', async () => {
+    const { storage } = createNode()
+    await storage.compact(at(1), state)
+    let progress = 0
+    const stream = Readable.from([state, state]).on('data', ({ length }) => (progress += length))
+    expect([await storage.compact(at(2), stream), progress]).toMatchObject([{ bytes: 10 }, 10])
+  })
+
+  test('reports one failure, whichever descriptor it lacks', async () => {
+    for (let failing = 0; ; failing++) {
+      const { storage, disk, failures } = createNode()
+      for (const index of [1, 2]) await storage.compact(at(index), state)
+      let count = 0
+      disk.onCall = ({ syscall, path }) =>
+        ['open', 'readdir'].includes(syscall) && path.includes('snapshots') && count++ === failing
+          ? { kind: 'error', code: 'EMFILE' }
+          : undefined
+      const [{ status }] = await Promise.allSettled([storage.compact(at(3), state)])
+      if (count <= failing) return expect(failing).toBeGreaterThan(10)
+      if (status === 'rejected')
+        expect(failures, `call ${failing}`).toMatchObject([{ reason: 'no_descriptors' }])
+    }
   })
 
   test('copies its bytes and its metadata before it waits for its turn', async () => {

@@ -79,21 +79,26 @@ test.each<[string, () => never]>([
       yield Buffer.from('a')
     } as never,
   ],
+  ['an iterator that cannot be closed', () => [Buffer.from('a'), Buffer.from('b')].values() as never],
   ['a Node stream', () => Readable.from([Buffer.from('a')]) as never],
   ['a Web stream', () => new Blob(['a']).stream() as never],
-])('a retry with %s that is used up is not taken for an empty state', async (_, create) => {
+])('a retry with %s is refused', async (_, create) => {
   const { store, failpoints, names } = createFixture()
   const data = create()
-  failpoints.arm('snapshot.finish.before_sync', '1*return(ENOSPC)')
+  failpoints.arm('snapshot.create', '1*return(ENOSPC)')
   await expect(store.write(first, data)).rejects.toMatchObject({ reason: 'no_space' })
   await expect(store.write(first, data)).rejects.toMatchObject({ argument: 'data' })
   expect(names()).toEqual([])
 })
 
+test('a source without chunks is not taken for an empty state', async () => {
+  await expect(createFixture().store.write(first, Readable.from([]))).rejects.toThrow(/no chunks/)
+})
+
 test('an empty state is stored if the caller says so', async () => {
   const { store } = createFixture()
   expect(await store.write(first, new Uint8Array())).toMatchObject({ bytes: 0 })
-  expect(await store.write(first, [], { sha256: sha256Of('') })).toMatchObject({ bytes: 0 })
+  expect(await store.write(first, [].values(), { sha256: sha256Of('') })).toMatchObject({ bytes: 0 })
 })
 
 test.each([

@@ -5,6 +5,7 @@ import {
   checkBoolean,
   checkDirectory,
   checkIndex,
+  InvalidArgumentError,
   invalidArgument,
   resolveFailpoints,
   type StoreObserver,
@@ -78,6 +79,12 @@ export function resolveHome<Options extends StateMachineOptions>(
   }
   if (!home?.logStore || typeof home.stateDirectory !== 'string')
     throw invalidArgument('home', 'a RaftStorage, a PaxosStorage or the path of a directory', home)
+  // With it, `start` would create a state that belongs to no log, and that this storage could then never use.
+  if (options.create === true)
+    throw new InvalidArgumentError(
+      'create',
+      'Invalid option "create": pass a machine with a storage to Applier.open, or call its disk.open. Both create the state',
+    )
   const { stateDirectory: directory, fileSystem, logStore: log } = home
   const { name = log.name, observer = log.observer, failpoints = log.failpoints } = options
   return { directory, fileSystem, options: { ...options, name, observer, failpoints } }

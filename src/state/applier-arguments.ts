@@ -1,0 +1,59 @@
+/** Validates what the application gives to an applier. */
+import { isUint8Array } from 'node:util/types'
+import {
+  checkBoolean,
+  checkFields,
+  checkFunction,
+  checkIndex,
+  checkObject,
+  checkOptions,
+  invalidArgument,
+  isThenable,
+} from '../base/index.ts'
+import { checkCodec } from '../storage/log/index.ts'
+import type { CompactOptions } from '../storage/raft/index.ts'
+import { readSignalOf } from '../storage/snapshots/index.ts'
+import type { StateMachine } from './state-machine.ts'
+
+/** Options of `Applier.compact`. */
+export interface ApplierCompactOptions extends CompactOptions {
+  /**
+   * The members in the engine's encoding, and an index at which they hold, such as that of the last `config` entry that
+   * the engine has applied. Required once the log has had a `config` entry, or a snapshot records members.
+   */
+  readonly membership?: { readonly index: number; readonly bytes: Uint8Array } | undefined
+}
+
+export function checkMachine<C, R>(machine: StateMachine<C, R>): void {
+  checkObject('machine', machine, 'a StateMachine')
+  for (const name of ['applyBatch', 'snapshot', 'restore'] as const)
+    checkFunction(`machine.${name}`, machine[name])
+  if (machine.codec !== undefined) checkCodec('machine.codec', machine.codec)
+  const { minVersion = 1 } = machine
+  if (minVersion !== 1)
+    throw invalidArgument('machine.minVersion', '1, which is the version that an Applier applies', minVersion)
+}
+
+export function checkResults(results: readonly unknown[], count: number): void {
+  if (!Array.isArray(results) || results.length !== count)
+    throw invalidArgument('machine.applyBatch()', `an array of ${count} results`, results)
+  // The work behind a promise could overlap the next batch, or be missing from a snapshot.
+  const pending = results.filter(isThenable)
+  if (pending.length === 0) return
+  void Promise.allSettled(pending)
+  throw invalidArgument('machine.applyBatch()', 'results that it has awaited', pending[0])
+}
+
+export function copyCompactOptions(options: ApplierCompactOptions): ApplierCompactOptions {
+  checkOptions(options, ['membership', 'keepPrevious', 'signal'])
+  const { membership, keepPrevious = true } = options
+  checkBoolean('keepPrevious', keepPrevious)
+  const signal = readSignalOf({ signal: options.signal })
+  if (membership === undefined) return { keepPrevious, signal }
+  if (isUint8Array(membership)) throw invalidArgument('membership', '{ index, bytes }', membership)
+  checkFields('membership', membership, ['index', 'bytes'])
+  const { index, bytes } = membership
+  checkIndex('membership.index', index)
+  if (!isUint8Array(bytes)) throw invalidArgument('membership.bytes', 'a Uint8Array', bytes)
+  return { keepPrevious, signal, membership: { index, bytes: new Uint8Array(bytes) } }
+}

@@ -11,6 +11,8 @@ export class NotLeaderError extends Error {}
 const maxPending = { bytes: 4 * 2 ** 20, count: 1_000 }
 /** The log's table of terms grows with each election, and only a purge shortens it. */
 const snapshotAfterTerms = 100
+/** A compaction may keep failing, so the lack of a snapshot does not start one on every heartbeat. */
+const retryAfterTicks = 50
 
 interface NodeOptions<C, R> {
   readonly id: number
@@ -58,6 +60,7 @@ export async function startNode<C, R>(options: NodeOptions<C, R>) {
   let lastCompaction = recovery.applied
   /** A follower needs a snapshot, and none is intact. Without that follower, there may be no quorum to add entries. */
   let lacksSnapshot = false
+  let ticksSinceCompaction = retryAfterTicks
   let isCompacting = false
   let isBusy = false
   let isStopped = false
@@ -107,7 +110,7 @@ export async function startNode<C, R>(options: NodeOptions<C, R>) {
     const { index, term } = applier.applied
     if (isCompacting) return false
     return (
-      lacksSnapshot ||
+      (lacksSnapshot && ticksSinceCompaction >= retryAfterTicks) ||
       index - lastCompaction.index >= snapshotAfterEntries ||
       term - lastCompaction.term >= snapshotAfterTerms
     )
@@ -119,6 +122,7 @@ export async function startNode<C, R>(options: NodeOptions<C, R>) {
     isCompacting = true
     await limitSnapshots(() => applier.compact()).catch(warn)
     lacksSnapshot = false
+    ticksSinceCompaction = 0
     isCompacting = false
   }
 
@@ -189,7 +193,10 @@ export async function startNode<C, R>(options: NodeOptions<C, R>) {
   return {
     propose,
     readBarrier,
-    tick: () => input(() => engine.tick()),
+    tick() {
+      ticksSinceCompaction += 1
+      return input(() => engine.tick())
+    },
     receive: (message: raft.Message) => input(() => engine.step(new raft.Message(message))),
     status: () => ({ isLeader: isLeader(), term: engine.raft.term }),
     close() {

@@ -23,6 +23,7 @@ const taken = new WeakSet<object>()
 export class SourceReader implements AsyncIterable<Uint8Array> {
   readonly #chunks: Chunks
   readonly #released = new AbortController()
+  readonly #hasLostData: boolean
   #mayBeUsedUp: boolean
   #failure: { readonly error: unknown } | undefined
   #rejectRead: ((reason: unknown) => void) | undefined
@@ -33,6 +34,8 @@ export class SourceReader implements AsyncIterable<Uint8Array> {
    */
   constructor(source: ByteSource) {
     const chunks = isUint8Array(source) ? [source] : source
+    const { readableFlowing, readableDidRead }: Partial<Readable> = Object(source)
+    this.#hasLostData = readableFlowing === true && readableDidRead === true
     this.#mayBeUsedUp = !Array.isArray(chunks)
     this.#chunks = chunksOf(
       Array.isArray(chunks)
@@ -63,9 +66,15 @@ export class SourceReader implements AsyncIterable<Uint8Array> {
 
   /**
    * Call it at the end of the data, unless a checksum shows whether that was complete.
-   * @throws {InvalidArgumentError} If a stream or an iterator has had no chunk. It would pass for an empty state.
+   * @throws {InvalidArgumentError} If a stream had begun to flow to another listener before we took it, or if a stream or
+   *   an iterator has had no chunk. The rest would pass for the whole state.
    */
   assertNotUsedUp(): void {
+    if (this.#hasLostData)
+      throw new InvalidArgumentError(
+        'data',
+        'Invalid data: its first chunks have gone to another listener. Pass a new stream',
+      )
     if (!this.#mayBeUsedUp) return
     const message =
       'Invalid data: it has no chunks, like a stream or an iterator that has been read before. Pass a new source. ' +

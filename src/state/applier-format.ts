@@ -117,13 +117,18 @@ function withHeader(time: number, bytes: number): Buffer {
   return data
 }
 
+/** Returns 0 for data that no applier has written. */
+function versionOf(data: Uint8Array): number {
+  return isUint8Array(data) && data[0] === marker ? (data[1] ?? 0) : 0
+}
+
 function hasHeader(data: Uint8Array, bytes: number): boolean {
-  return isUint8Array(data) && data.length >= bytes && data[0] === marker && data[1] === formatVersion
+  return versionOf(data) === formatVersion && data.length >= bytes
 }
 
 /** Skipping the data instead would make this replica diverge from one that can read it. */
 function unknownFormatError(log: string, subject: string, method: string, data: Uint8Array): Error {
-  const version = isUint8Array(data) && data[0] === marker ? (data[1] ?? 0) : 0
+  const version = versionOf(data)
   if (version > formatVersion) return new FormatVersionError(log, version, formatVersion, subject)
   const message = `Cannot use ${subject} with the Applier of log "${log}": it does not come from ${method}() of an Applier. Call that method, on every node and from the first entry on`
   return new InvalidArgumentError('data', message)

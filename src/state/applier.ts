@@ -29,10 +29,10 @@ import {
   type ApplierAccess,
   checkLogId,
   maxEntryDataBytes,
+  type RaftChange,
   type RaftEntry,
   type RaftRecovery,
   RaftStorage,
-  type Suffix,
 } from '../storage/raft/index.ts'
 import type { SnapshotInfo } from '../storage/snapshots/index.ts'
 import {
@@ -93,8 +93,9 @@ export interface AppliedCommand<R> extends LogId {
 /** The entries that are read, and passed to the machine, at a time. */
 const batchBytes = 256 * 1024
 
-/** The machines that an applier has taken. One in memory is no longer empty after that. */
-const machineStates = new WeakMap<object, 'open' | 'closed'>()
+const openMachines = new WeakSet<object>()
+/** The machines that an applier has changed. One in memory then no longer has the state before the first entry. */
+const usedMachines = new WeakSet<object>()
 
 /**
  * Applies the log of a `RaftStorage` to a {@link StateMachine}, and takes and restores its snapshots. It never overlaps two
@@ -120,7 +121,7 @@ export class Applier<C, R> {
   private constructor(storage: RaftStorage, machine: StateMachine<C, R>) {
     this.#storage = storage
     this.#access = storage.attachApplier({
-      checkSuffix: (suffix) => this.#checkSuffix(suffix as Suffix<Uint8Array>),
+      checkChange: (change) => this.#checkChange(change as RaftChange<Uint8Array>),
       checkSnapshot: (info, head) => void decodeSnapshotHeader(storage.name, info, head),
     })
     this.#machine = machine
@@ -141,16 +142,15 @@ export class Applier<C, R> {
   static async open<C, R>(storage: RaftStorage, machine: StateMachine<C, R>): Promise<OpenedApplier<C, R>> {
     if (!(storage instanceof RaftStorage)) throw invalidArgument('storage', 'a RaftStorage', storage)
     checkMachine(machine)
-    const earlierUse = machineStates.get(machine)
-    if (earlierUse === 'open')
+    if (openMachines.has(machine))
       throw new InvalidArgumentError(
         'machine',
         'Cannot open the machine: another Applier has it. Create a new one',
       )
     const applier = new Applier(storage, machine)
-    machineStates.set(machine, 'open')
+    openMachines.add(machine)
     try {
-      return { applier, recovery: await applier.#recover(earlierUse === undefined) }
+      return { applier, recovery: await applier.#recover() }
     } catch (error) {
       await applier.close().catch(() => undefined)
       throw error
@@ -212,13 +212,7 @@ export class Applier<C, R> {
       try {
         return await this.#advanceTo(index)
       } catch (error) {
-        const { logStore, name } = this.#storage
-        throw reportFailure(logStore.observer, {
-          log: name,
-          store: 'log',
-          operation: 'apply',
-          error: this.#stop(error),
-        })
+        throw this.#stop(error)
       }
     })
   }
@@ -236,7 +230,7 @@ export class Applier<C, R> {
   async compact(options: ApplierCompactOptions = {}): Promise<SnapshotInfo | undefined> {
     const { log, snapshots } = this.#storage
     const copy = snapshots.checkWrite(() => copyCompactOptions(options))
-    // In this turn no installation can end, so the machine is never restored while an image of it is open.
+    // `installSnapshot` cannot run in this turn, so it does not cause a restore while the image is open.
     return await this.#access.inSnapshotTurn(async (compact) => {
       const { written } = await this.#inTurn(async () => {
         // A leader's snapshot has been installed, and only awaits its restore.
@@ -260,6 +254,8 @@ export class Applier<C, R> {
   close(): Promise<void> {
     // As in a store, a second call does not repeat the error.
     if (this.#closing !== undefined) return this.#closing.catch(() => undefined)
+    // Set it before the storage closes, because its observer may call this method again.
+    this.#closing = Promise.resolve()
     this.#closing = this.#close()
     return this.#closing
   }
@@ -279,7 +275,7 @@ export class Applier<C, R> {
       try {
         if (this.#isDiskOpen) await this.#machine.disk?.close()
       } finally {
-        machineStates.set(this.#machine, 'closed')
+        openMachines.delete(this.#machine)
       }
     }
   }
@@ -297,11 +293,13 @@ export class Applier<C, R> {
 
   /** Returns the first error that has stopped the applier. Later ones are its consequences. */
   #stop(error: unknown): unknown {
-    this.#stopped ??= { error }
-    return this.#stopped.error
+    if (this.#stopped) return this.#stopped.error
+    this.#stopped = { error }
+    const { logStore, name } = this.#storage
+    return reportFailure(logStore.observer, { log: name, store: 'log', operation: 'apply', error })
   }
 
-  async #recover(isMachineNew: boolean): Promise<RaftRecovery> {
+  async #recover(): Promise<RaftRecovery> {
     const { logStore, name } = this.#storage
     const { disk } = this.#machine
     const stored = disk && (await this.#openDisk(disk))
@@ -309,7 +307,7 @@ export class Applier<C, R> {
     const { snapshot } = recovery
     try {
       if (stored) this.#assertInLog(stored)
-      else if (!isMachineNew && snapshot === undefined)
+      else if (usedMachines.has(this.#machine) && snapshot === undefined)
         throw new InvalidArgumentError(
           'machine',
           'Cannot open a machine in memory a second time: it would apply its entries again. Create a new one',
@@ -362,6 +360,7 @@ export class Applier<C, R> {
     const batch = this.#readBatch(maxIndex)
     const ids = batch.commands.map(({ command }) => this.#proposals.idOf(command))
     const commands = batch.commands.map((entry) => ({ ...entry, command: this.#decode(entry) }))
+    usedMachines.add(this.#machine)
     const returned = await this.#machine.applyBatch(commands, { ...batch.through })
     checkResults(returned, ids.length)
     this.#moveTo(batch)
@@ -428,6 +427,7 @@ export class Applier<C, R> {
         await this.#storage.flush()
         const pending = [first.subarray(snapshotHeaderBytes)].filter(({ length }) => length > 0)
         const next = async () => (pending.length > 0 ? { value: pending.pop() } : await chunks.next())
+        usedMachines.add(this.#machine)
         await restoreMachine(this.#machine, next, { ...through })
       }
       this.#moveTo({ through, configIndex })
@@ -473,13 +473,16 @@ export class Applier<C, R> {
     }
   }
 
-  #checkSuffix({ from, entries }: Suffix<Uint8Array>): void {
+  #checkChange({ state, suffix, discardsLog }: RaftChange<Uint8Array>): void {
     const { name } = this.#storage
-    if (from <= this.#committedIndex) {
+    // A snapshot that discards the log replaces the entry at its own index.
+    const from = discardsLog ? state.boundary.index : suffix?.from
+    if (from !== undefined && from <= this.#committedIndex) {
       const message = `Cannot replace entry ${from} of log "${name}": its Applier has been told that entry ${this.#committedIndex} is committed. Apply only committed entries`
       throw new InvalidArgumentError('entries', message)
     }
-    for (const entry of entries) if (hasCommand(entry)) checkIsEncoded(name, entry.index, entry.data)
+    for (const entry of suffix?.entries ?? [])
+      if (hasCommand(entry)) checkIsEncoded(name, entry.index, entry.data)
   }
 
   #checkIsSaved({ index, term }: LogId): void {

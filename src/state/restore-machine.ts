@@ -13,17 +13,16 @@ export async function restoreMachine(
   at: Position,
 ): Promise<void> {
   let failure: { readonly error: unknown } | undefined
-  let hasStarted = false
-  let hasEnded = false
+  let pendingReads = 0
   async function read(): Promise<IteratorResult<Uint8Array>> {
-    hasStarted = true
+    pendingReads += 1
     try {
-      const result = await next()
-      hasEnded = result.done === true
-      return result
+      return await next()
     } catch (error) {
       failure ??= { error }
       throw error
+    } finally {
+      pendingReads -= 1
     }
   }
 
@@ -33,8 +32,8 @@ export async function restoreMachine(
     failure ??= { error }
   }
   if (failure) throw failure.error
-  // A machine without a state has nothing to read.
-  if (hasEnded || (!hasStarted && (await next()).done)) return
+  // A machine that knows the length of its state need not have asked for the end.
+  if (pendingReads === 0 && (await next()).done) return
   // With a forgotten `await`, the machine would go on loading while the next commands are applied.
   throw new InvalidArgumentError(
     'machine.restore',

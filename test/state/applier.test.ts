@@ -166,6 +166,15 @@ describe('apply', () => {
       /is committed/,
     )
     expect(() => storage.log.truncateSync(1)).toThrow(/is committed/)
+
+    const leader = await start()
+    await leader.storage.save({ hardState: { currentTerm: 2, votedFor: 1 }, entries })
+    await leader.applier.apply(at(1, 2))
+    const info = (await leader.applier.compact()) as SnapshotInfo
+    await expect(storage.installSnapshot(info, leader.storage.snapshots.open(info.id))).rejects.toThrow(
+      /is committed/,
+    )
+    expect(storage.snapshots.list()).toEqual([])
   })
 
   test.each<[string, Partial<History>, RegExp]>([
@@ -192,7 +201,8 @@ describe('apply', () => {
       data: Buffer.from('a command that is longer than the header'),
     } as const
     const { append } = await start()
-    expect(() => append(entry)).toThrow(/encode\(\)/)
+    for (const data of [entry.data, Uint8Array.of(0xfc, 1, 2)])
+      expect(() => append({ ...entry, data })).toThrow(/encode\(\)/)
     const { storage, disk } = openStorage()
     storage.saveSync({ hardState: { currentTerm: 1, votedFor: 1 }, entries: [entry] })
     const { applier } = await start(new History(), disk.crash())
@@ -240,6 +250,14 @@ describe('apply', () => {
     const { applier, storage } = await start(Object.assign(new History(), { restore }))
     await storage.installSnapshot(...(await leadersSnapshot()))
     await expect(applier.apply(at(3))).rejects.toMatchObject({ argument: 'machine.restore' })
+  })
+
+  test('accepts a restore that stops after the last byte, without asking for the end', async () => {
+    const restore = async (data: AsyncIterable<Uint8Array>) =>
+      void (await data[Symbol.asyncIterator]().next())
+    const { applier, storage } = await start(Object.assign(new History(), { restore }))
+    await storage.installSnapshot(...(await leadersSnapshot()))
+    expect(await applier.apply(at(3))).toEqual([])
   })
 
   test('reports the I/O error with which the installed snapshot was last read, and not a gap', async () => {
@@ -391,6 +409,13 @@ describe('open', () => {
     await expect(start(machine, disk.crash())).rejects.toThrow(/a second time/)
   })
 
+  test('can be repeated with a machine that a failed open has not changed', async () => {
+    const [machine, { storage }] = [new History(), openStorage()]
+    storage.close()
+    await expect(Applier.open(storage, machine)).rejects.toThrow(ClosedError)
+    expect((await start(machine)).applier.applied).toMatchObject(at(0, 0))
+  })
+
   test('refuses a second owner of the storage, and leaves the first running', async () => {
     const { storage, applier, append } = await start()
     await expect(Applier.open(storage, new History())).rejects.toMatchObject({ argument: 'storage' })
@@ -442,10 +467,11 @@ describe('open', () => {
       flush() {},
       close() {},
     }
-    const { applier, append } = await start(Object.assign(new History(), { disk }))
+    const { applier, append, failures } = await start(Object.assign(new History(), { disk }))
     const error = new CorruptionError({ log: 'state' }, 'a row is damaged')
     owner?.onCorrupt?.(error)
     await expect(applier.apply(append('a'))).rejects.toBe(error)
+    expect(failures).toMatchObject([{ error }])
   })
 })
 

@@ -125,7 +125,7 @@ describe.each(Object.entries(assemblers))('%s storage', (_, assemble) => {
       storage instanceof RaftStorage ? storage.saveSync({}) : storage.setPromise(ballot),
     ).toThrow('injected')
     const { snapshots } = assemble(open(), new MemorySnapshotStore({ name: 'own', observer: {} }))
-    expect(() => publish(snapshots)).toThrow('"own"')
+    await expect(publish(snapshots)).rejects.toThrow('"own"')
     expect(failures).toEqual(['a snapshots', 'a log'])
   })
 })

@@ -14,7 +14,7 @@ import {
   isBareNoop,
   type RaftEntry,
 } from './entry.ts'
-import { committedIndex, type RaftChange, type RaftState, type Suffix, termAt } from './raft-state.ts'
+import { committedIndex, type RaftChange, type RaftState, termAt } from './raft-state.ts'
 import {
   decodeNumber,
   decodeRaftLogMetadata,
@@ -39,8 +39,8 @@ export interface RaftStorageOptions<T> {
 
 export class RaftCore<T> {
   readonly log: LabeledLog
-  /** Throws to refuse the entries of a write, or their position. */
-  checkSuffix: ((suffix: Suffix<unknown>) => void) | undefined
+  /** Throws to refuse a write. */
+  checkChange: ((change: RaftChange<unknown>) => void) | undefined
   readonly #engineLog: EngineLog
   readonly #codec: StoredCodec<T>
   readonly #coveredIndex: (state: RaftState) => number
@@ -109,7 +109,7 @@ export class RaftCore<T> {
     try {
       const before = this.state
       changed = change(before)
-      if (changed.suffix !== undefined) this.checkSuffix?.(changed.suffix)
+      this.checkChange?.(changed)
       ops = this.#translate(before, changed, arena)
       if (changed.state.boundary !== before.boundary) {
         // If the snapshot replaces the whole log, only the committed entries of the old log are certain to

@@ -20,7 +20,7 @@ export {
   type RaftEntry,
 } from './entry.ts'
 export type { LogMatch, RaftLog, ReadEntriesOptions } from './raft-log.ts'
-export { committedIndex, type RaftState, type Suffix } from './raft-state.ts'
+export { committedIndex, type RaftChange, type RaftState } from './raft-state.ts'
 export {
   type ApplierAccess,
   type DurableState,

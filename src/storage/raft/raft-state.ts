@@ -28,7 +28,7 @@ export interface RaftState {
 }
 
 /** Replacement for all entries at or above `from`. */
-export interface Suffix<T> {
+interface Suffix<T> {
   readonly from: number
   readonly entries: readonly RaftEntry<T>[]
 }

@@ -61,7 +61,6 @@ import {
   planInstall,
   type RaftChange,
   type RaftState,
-  type Suffix,
   withCommitIndex,
   withVote,
 } from './raft-state.ts'
@@ -132,7 +131,7 @@ export interface RaftSave<T> {
 
 /** Refuses the writes that an applier could not follow. Once stored, they would keep the node from starting. */
 export interface ApplierChecks {
-  checkSuffix(suffix: Suffix<unknown>): void
+  checkChange(change: RaftChange<unknown>): void
   /** @param head The first bytes of the data. */
   checkSnapshot(info: SnapshotInfo, head: Uint8Array): void
 }
@@ -314,7 +313,7 @@ export class RaftStorage<T = Uint8Array> {
       throw new InvalidArgumentError('storage', message)
     }
     this.#applier = checks
-    this.#core.checkSuffix = checks.checkSuffix
+    this.#core.checkChange = checks.checkChange
     return {
       inSnapshotTurn: (task, signal) => this.#snapshotCalls.inTurn(task, signal),
       coveringSnapshot: () => this.#coveringSnapshot(this.#core.state),
@@ -453,7 +452,7 @@ export class RaftStorage<T = Uint8Array> {
    * disk thus holds at most two. It never purges beyond `meta.index`. Everything is durable when the promise resolves.
    *
    * Calls of this method and of {@link installSnapshot} run one at a time. **`data` is read when the turn of this call has
-   * come**, so a stream or an iterator must not read a state that still changes. Bytes are copied at once. Do not await
+   * come**, so a stream or an iterator must not read a state that still changes. Bytes, and an array of them, are copied at once. Do not await
    * the call in the loop that sends heartbeats.
    *
    * @param meta Index and term of the last entry that `data` reflects, and the members at that entry if they can change.

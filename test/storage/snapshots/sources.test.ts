@@ -1,6 +1,6 @@
 /** `write` publishes a snapshot only with all the data of its source, and always closes that source. */
-import { getEventListeners } from 'node:events'
-import { Readable } from 'node:stream'
+import { getEventListeners, once } from 'node:events'
+import { PassThrough, Readable } from 'node:stream'
 import { describe, expect, test } from 'vitest'
 import { createSource, sha256Of, sourceKinds } from '../../support/byte-sources.ts'
 import { createFixture, createPattern, readAll } from './fixtures.ts'
@@ -93,6 +93,14 @@ test.each<[string, () => never]>([
 
 test('a source without chunks is not taken for an empty state', async () => {
   await expect(createFixture().store.write(first, Readable.from([]))).rejects.toThrow(/no chunks/)
+})
+
+test('a stream that has begun to flow to another listener is refused', async () => {
+  const stream = new PassThrough().on('data', () => undefined)
+  await Promise.all([once(stream, 'data'), stream.write('a')])
+  const writing = createFixture().store.write(first, stream)
+  stream.end('b')
+  await expect(writing).rejects.toThrow(/another listener/)
 })
 
 test('an empty state is stored if the caller says so', async () => {

@@ -154,9 +154,12 @@ export async function planVerifiedRecovery(
   state: LogId | undefined,
   options?: ReadSnapshotOptions,
 ): Promise<{ readonly plan: RecoveryPlan; readonly unusable: readonly UnusableSnapshot[] }> {
-  const unusable = [...store.reportUnusable()]
+  // One reading yields both lists. With two, a snapshot that only one fails to read could be in neither.
+  const inspected = store.inspectAll()
+  const unusable = inspected.filter((found) => 'error' in found)
+  for (const { error } of unusable) store.reportFailure(error)
   // Verification makes the one snapshot durable that the plan relies on.
-  let candidates = store.listWithoutFlush()
+  let candidates = inspected.filter((found): found is SnapshotInfo => !('error' in found))
   for (;;) {
     const plan = planRecovery(log, { candidates, unusable }, state)
     const { snapshot } = plan

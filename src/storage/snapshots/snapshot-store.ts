@@ -411,16 +411,6 @@ export class SnapshotStore {
     return this.inspectAll().flatMap((found) => ('error' in found ? [found] : []))
   }
 
-  /**
-   * Like {@link unusable}, and reports each to the observer.
-   * @internal
-   */
-  reportUnusable(): readonly UnusableSnapshot[] {
-    const unusable = this.unusable()
-    for (const { error } of unusable) this.#context.reportFailure(error)
-    return unusable
-  }
-
   /** Returns whether a read has found snapshot `id` to be corrupt since the store was opened. */
   isKnownCorrupt(id: string): boolean {
     checkId(id)

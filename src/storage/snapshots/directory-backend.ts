@@ -147,6 +147,14 @@ export class DirectoryBackend {
     assertOpen()
   }
 
+  /**
+   * Deletes the files that a failed write or removal has left behind.
+   * @param writingIds The snapshots that are being written now.
+   */
+  removeLeftovers(writingIds: readonly string[]): void {
+    cleanUp(this.#directory, writingIds)
+  }
+
   /** Pins the data, so that it stays readable if the snapshot is removed. */
   openData(id: string): OpenFile {
     try {
@@ -178,8 +186,10 @@ export class DirectoryBackend {
   }
 }
 
-function cleanUp(directory: Path): void {
-  const staged = listSnapshotDirectories(directory).filter((name) => name.endsWith(stagingSuffix))
+function cleanUp(directory: Path, writingIds: readonly string[] = []): void {
+  const staged = listSnapshotDirectories(directory).filter(
+    (name) => name.endsWith(stagingSuffix) && !writingIds.includes(stripStateSuffix(name)),
+  )
   const removals = listRemovals(directory)
   // A rename made just before a crash may not be durable. It must be, before a removed snapshot's files are deleted.
   if (staged.length + removals.length > 0) flushDirectorySync(directory)

@@ -577,7 +577,22 @@ export class SnapshotStore {
     const isCovered =
       (survivor && ids.includes(survivor.id) && this.#isUsable(survivor)) || !this.#log.needsSnapshot()
     const obsolete = ids.filter((id) => (isCovered ? id !== survivor?.id : this.#isPurged(id)))
+    this.#removeLeftovers()
     if (obsolete.length > 0) await this.#remove(obsolete)
+  }
+
+  /** Files that an error has left behind would take the room of the next snapshot. */
+  #removeLeftovers(): void {
+    const writing = [...this.#streams].flatMap((stream) =>
+      stream instanceof SnapshotWriter ? stream.id : [],
+    )
+    try {
+      this.#backend.removeLeftovers(writing)
+    } catch (error) {
+      const failure = this.#context.asWriteFailure('remove a snapshot', error)
+      this.#context.reportFailure(failure)
+      throw failure
+    }
   }
 
   /** Closes the store. Writes in progress fail and close their sources, and open readers fail. Idempotent. */

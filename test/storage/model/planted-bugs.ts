@@ -31,6 +31,9 @@ const shared = ['shared-journal', 'the logs of a shared journal'] as const
 const groups = ['groups', 'no group sees'] as const
 const oneFaultInLog = ['single-faults', 'the log survives'] as const
 const oneFaultInSnapshot = ['single-faults', 'the snapshot store survives'] as const
+const follower = (scenario: string) => ['follower', `every fault in ${scenario}`] as const
+const snapshotCalls = 'src/storage/raft/snapshot-calls.ts'
+const applier = 'src/state/applier.ts'
 
 export const plantedBugs: ModelBugs = {
   // Each of these reverts the fix of a real bug.
@@ -757,5 +760,83 @@ export const plantedBugs: ModelBugs = {
     'src/storage/log/shared-log/shared-writer.ts',
     'this.#rewriter.keepPace(0, call.durability)\n    })\n    this.flushSync(writer, call.operation)',
     '})',
+  ],
+  'follower: entries are applied before their flush': [
+    follower('overlapping calls'),
+    applier,
+    'index > this.#storage.durable.index',
+    'false',
+  ],
+  'follower: a start does not count the stored entries': [
+    follower('a later compaction'),
+    applier,
+    'this.#at.index < (stored?.index ?? 0)',
+    'false',
+  ],
+  'follower: the SHA-256 is not compared': [
+    follower('sources that fail'),
+    snapshotCalls,
+    "'install', sha256 }",
+    "'install' }",
+  ],
+  'follower: the term of a snapshot is not saved first': [
+    follower('an installation'),
+    snapshotCalls,
+    'state: withTermOf(state, meta)',
+    'state',
+  ],
+  'follower: a compaction makes no room': [
+    follower('a later compaction'),
+    snapshotCalls,
+    'await this.#keepOnly(previous, meta.index)',
+    '',
+  ],
+  'follower: a compaction purges through the new snapshot': [
+    follower('the first compaction'),
+    snapshotCalls,
+    'if (!keepPrevious) ',
+    '',
+  ],
+  'follower: snapshots are written at the same time': [
+    follower('a stalled transfer'),
+    snapshotCalls,
+    'readonly #turns = new Mutex()',
+    'get #turns() { return new Mutex() }',
+  ],
+  'follower: an installation is acknowledged before its flush': [
+    follower('a duplicate snapshot'),
+    snapshotCalls,
+    'await core.log.flush({ operation })',
+    '',
+  ],
+  'follower: a duplicate is acknowledged before its entries are durable': [
+    follower('a duplicate snapshot'),
+    snapshotCalls,
+    'await core.log.flush()\n      return',
+    'return',
+  ],
+  'follower: an overtaken snapshot stays': [
+    follower('entries that overtake'),
+    snapshotCalls,
+    'if (!isInstalled)',
+    'if (false)',
+  ],
+  'follower: an unreadable snapshot is reported as missing': [
+    follower('an installation'),
+    'src/storage/raft/raft-storage.ts',
+    'if (failure !== undefined) throw failure',
+    '',
+  ],
+  'follower: a recovery reads the snapshots twice': [
+    follower('a restore at the start'),
+    'src/storage/snapshots/recovery.ts',
+    'candidates = inspected',
+    'candidates = store.inspectAll()',
+  ],
+  'follower: the files that an error has left take the room of a snapshot': [
+    follower('a later compaction'),
+    'src/storage/snapshots/snapshot-store.ts',
+    'this.#removeLeftovers()',
+    '',
   ],
 }

@@ -55,7 +55,7 @@ export class Proposals {
 
 /** Accepts every version, because a node can store an entry that it cannot apply yet. */
 export function checkIsEncoded(log: string, index: number, data: Uint8Array): void {
-  if (!isUint8Array(data) || data[0] !== marker)
+  if (!hasHeader(data, entryHeaderBytes) && versionOf(data) <= formatVersion)
     throw unknownFormatError(log, `entry ${index}`, 'encode', data)
 }
 

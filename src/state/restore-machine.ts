@@ -13,27 +13,33 @@ export async function restoreMachine(
   at: Position,
 ): Promise<void> {
   let failure: { readonly error: unknown } | undefined
-  let pendingReads = 0
-  async function read(): Promise<IteratorResult<Uint8Array>> {
-    pendingReads += 1
-    try {
-      return await next()
-    } catch (error) {
-      failure ??= { error }
-      throw error
-    } finally {
-      pendingReads -= 1
-    }
+  let isReading = false
+  const chunks: AsyncIterator<Uint8Array> = {
+    async next() {
+      isReading = true
+      try {
+        const result = await next()
+        if (result.done) isReading = false
+        return result
+      } catch (error) {
+        failure ??= { error }
+        throw error
+      }
+    },
+    // A machine that knows the length of its state may leave its loop after the last byte.
+    async return() {
+      isReading = false
+      return { done: true, value: undefined }
+    },
   }
 
   try {
-    await machine.restore({ [Symbol.asyncIterator]: () => ({ next: read }) }, at)
+    await machine.restore({ [Symbol.asyncIterator]: () => chunks }, at)
   } catch (error) {
     failure ??= { error }
   }
   if (failure) throw failure.error
-  // A machine that knows the length of its state need not have asked for the end.
-  if (pendingReads === 0 && (await next()).done) return
+  if (!isReading && (await next()).done) return
   // With a forgotten `await`, the machine would go on loading while the next commands are applied.
   throw new InvalidArgumentError(
     'machine.restore',

@@ -253,8 +253,9 @@ describe('apply', () => {
   })
 
   test('accepts a restore that stops after the last byte, without asking for the end', async () => {
-    const restore = async (data: AsyncIterable<Uint8Array>) =>
-      void (await data[Symbol.asyncIterator]().next())
+    const restore = async (data: AsyncIterable<Uint8Array>) => {
+      for await (const _chunk of data) break
+    }
     const { applier, storage } = await start(Object.assign(new History(), { restore }))
     await storage.installSnapshot(...(await leadersSnapshot()))
     expect(await applier.apply(at(3))).toEqual([])
@@ -399,6 +400,22 @@ describe('open', () => {
     const { machine, applier, recovery } = await start(new History(), disk.crash())
     expect([machine.commands, applier.applied.revision]).toEqual([['a', 'b'], 2])
     expect(recovery).toMatchObject({ applied: at(3), membership: new Uint8Array(config.data) })
+  })
+
+  test('verifies the newest snapshot although the state on disk is past it, and falls back on the previous', async () => {
+    const before = await start()
+    for (const command of ['a', 'b']) {
+      await before.applier.apply(before.append(command))
+      await before.applier.compact()
+    }
+    before.append('c')
+    const [newest] = before.storage.snapshots.list()
+    const crashed = before.disk.crash()
+    crashed.flipBit(`/node/snapshots/${newest?.id}/data`, 100)
+    const disk = { open: () => ({ ...at(3), time: 0 }), flush() {}, close() {} }
+    const { applier, machine, recovery } = await start(Object.assign(new History(), { disk }), crashed)
+    expect(recovery).toMatchObject({ applied: at(1), unusable: [{ id: newest?.id }] })
+    expect([applier.applied.revision, machine.commands]).toEqual([3, []])
   })
 
   test('refuses a machine in memory that would apply its entries again', async () => {

@@ -157,7 +157,7 @@ export async function planVerifiedRecovery(
   // One reading yields both lists. With two, a snapshot that only one fails to read could be in neither.
   const inspected = store.inspectAll()
   const unusable = inspected.filter((found) => 'error' in found)
-  for (const { error } of unusable) store.reportFailure(error)
+  for (const { error } of unusable) store.reportFailure(error, 'read')
   // Verification makes the one snapshot durable that the plan relies on.
   let candidates = inspected.filter((found): found is SnapshotInfo => !('error' in found))
   for (;;) {

@@ -322,10 +322,10 @@ export class SnapshotStore {
   }
 
   /**
-   * Tells the observer that a snapshot could not be written. An error that was reported as another operation is ignored.
+   * Tells the observer of a failure. An error that was reported as another operation is ignored.
    * @internal
    */
-  reportFailure(error: unknown, operation: 'snapshot' | 'clean_up' = 'snapshot'): void {
+  reportFailure(error: unknown, operation: 'snapshot' | 'read' | 'clean_up' = 'snapshot'): void {
     this.#context.reportFailure(error, operation)
   }
 

@@ -122,7 +122,7 @@ export class SnapshotWriter extends Writable {
    */
   finish(): Promise<SnapshotInfo> {
     this.#finishing ??= this.#finish()
-    return this.#finishing.then((info) => structuredClone(info))
+    return this.#finishing
   }
 
   /**

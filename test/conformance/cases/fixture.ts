@@ -28,9 +28,11 @@ const exemptMembers: readonly string[] = [
   'abort',
   'crash',
   'attachStateMachine',
+  'attachApplier',
   // These validate their arguments before checking the store's state.
   'batch',
-  'createSnapshot',
+  'compact',
+  'installSnapshot',
   'match',
 ]
 
@@ -138,7 +140,7 @@ class ApiHandle {
 
   /** Lists a call for each non-exempt method and property, using sample arguments if the API has them. */
   members(): MethodCall[] {
-    const known = [...this.#api.writes, ...this.#api.reads]
+    const known: MethodCall[] = [...this.#api.writes, ...this.#api.reads, ['restore', []]]
     return [...new Set(this.#targets.flatMap(listMemberNames))]
       .filter((name) => !exemptMembers.includes(name))
       .map((name) => known.find((call) => call[0] === name) ?? [name])

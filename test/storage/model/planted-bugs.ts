@@ -488,7 +488,7 @@ export const plantedBugs: ModelBugs = {
   'snapshots below the purge boundary kept': [
     retention,
     'src/storage/snapshots/snapshot-store.ts',
-    'isPurged || ',
+    'this.#isPurged(found.id) || ',
     '',
   ],
   'retain trusts the newest snapshot': [
@@ -523,15 +523,9 @@ export const plantedBugs: ModelBugs = {
   ],
   'snapshot membership not copied': [
     snapshots,
-    'src/storage/snapshots/snapshot-store.ts',
+    'src/storage/snapshots/snapshot-info.ts',
     'new Uint8Array(membership)',
     'membership',
-  ],
-  'snapshot writer shares its metadata': [
-    snapshots,
-    'src/storage/snapshots/snapshot-writer.ts',
-    'structuredClone(info)',
-    'info',
   ],
   'snapshot reader shares its metadata': [
     snapshots,
@@ -770,14 +764,14 @@ export const plantedBugs: ModelBugs = {
   'follower: a start does not count the stored entries': [
     follower('a later compaction'),
     applier,
-    'this.#at.index < (stored?.index ?? 0)',
+    'this.#at.index < this.#committedIndex',
     'false',
   ],
   'follower: the SHA-256 is not compared': [
     follower('sources that fail'),
-    snapshotCalls,
-    "'install', sha256 }",
-    "'install' }",
+    'src/storage/snapshots/snapshot-writer.ts',
+    'info.sha256 !== sha256',
+    'false',
   ],
   'follower: the term of a snapshot is not saved first': [
     follower('an installation'),

@@ -263,6 +263,12 @@ test('discards an interrupted transfer after catching up from the log', async ()
   expect(directory.names()).toEqual([])
 })
 
+test('an install fails if restore returns before it has read the snapshot', async () => {
+  const [leader, follower] = [await populated(), await openTestReplica()]
+  follower.machine.restore = (data) => void buffer(data).catch(() => undefined)
+  await expect(follower.replica.install(await follower.receive(leader))).rejects.toThrow('before it had read')
+})
+
 test('closes the snapshot if restore throws before it reads', async () => {
   const [leader, follower] = [await populated(), await openTestReplica()]
   follower.machine.restore = () => Promise.reject(new Error('at once'))

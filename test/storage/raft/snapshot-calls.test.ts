@@ -6,10 +6,13 @@ import { PassThrough, Readable } from 'node:stream'
 import { text } from 'node:stream/consumers'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { FailpointRegistry } from '../../../failpoints/index.ts'
+import { openLmdbLog } from '../../../src/api/lmdb.ts'
 import { SimulatedDisk } from '../../../src/base/disk/index.ts'
 import { type FailureEvent, ReadFailedError, UnavailableError } from '../../../src/base/index.ts'
 import { RaftStorage } from '../../../src/storage/raft/index.ts'
+import { SnapshotStore } from '../../../src/storage/snapshots/index.ts'
 import { createSource, sha256Of } from '../../support/byte-sources.ts'
+import { fastDirectory } from '../../support/temporary-directory.ts'
 import { commands } from './fixtures.ts'
 
 const state = Buffer.from('state')
@@ -280,6 +283,25 @@ describe('installSnapshot', () => {
 })
 
 describe('both calls', () => {
+  test('work on a log in LMDB', async () => {
+    const [logs, snapshots] = [fastDirectory(), fastDirectory()]
+    const open = () =>
+      new RaftStorage({ log: openLmdbLog(logs, { create: true }), snapshots: SnapshotStore.open(snapshots) })
+    const storage = open()
+    await storage.save({
+      hardState: { currentTerm: 1, votedFor: 1, commit: 3 },
+      entries: commands(1, [1, 1, 1, 1, 1]),
+    })
+    await Promise.all([
+      storage.compact(at(1), state),
+      storage.compact(at(2), state),
+      storage.installSnapshot(leaders(4), state),
+    ])
+    storage.abort()
+    using reopened = open()
+    expect([reopened.log.lastLogId, reopened.snapshots.list()]).toMatchObject([at(4, 2), [at(4, 2), at(2)]])
+  })
+
   test('refuse to drop the membership', async () => {
     const { storage } = createNode()
     await storage.compact({ ...at(1), membership: Uint8Array.of(1) }, state)

@@ -265,7 +265,7 @@ test('discards an interrupted transfer after catching up from the log', async ()
 
 test('an install fails if restore returns before it has read the snapshot', async () => {
   const [leader, follower] = [await populated(), await openTestReplica()]
-  follower.machine.restore = (data) => void buffer(data).catch(() => undefined)
+  follower.machine.restore = async (data) => void buffer(data).catch(() => undefined)
   await expect(follower.replica.install(await follower.receive(leader))).rejects.toThrow('before it had read')
 })
 

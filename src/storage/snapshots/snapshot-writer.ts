@@ -34,7 +34,7 @@ interface SnapshotWriterDeps {
  * A writable stream for snapshot data. Write all the data, and then call {@link finish} to publish the snapshot. A crash
  * never leaves a partial snapshot visible. It is not public, because it cannot know whether its data is complete.
  *
- * Chunks are copied, so the caller may reuse its buffers at once. If a disk write fails, the stream fails with a
+ * `write` copies each chunk, so the caller may reuse its buffers at once. If a disk write fails, the stream fails with a
  * `WriteFailedError` and the snapshot is discarded; the store remains usable. An `error` listener is
  * optional, because `finish` rejects with the same error.
  */
@@ -73,11 +73,6 @@ export class SnapshotWriter extends Writable {
   /** @internal */
   override write(chunk: unknown, encoding?: BufferEncoding | WriteCallback, done?: WriteCallback): boolean {
     return super.write(copyChunk(chunk), encoding as BufferEncoding, done)
-  }
-
-  /** @hidden */
-  override end(chunk?: unknown, encoding?: BufferEncoding | (() => void), done?: () => void): this {
-    return super.end(copyChunk(chunk), encoding as BufferEncoding, done)
   }
 
   /**

@@ -515,12 +515,6 @@ export const plantedBugs: ModelBugs = {
     'super.write(copyChunk(chunk)',
     'super.write(chunk',
   ],
-  'last snapshot chunk not copied': [
-    snapshots,
-    'src/storage/snapshots/snapshot-writer.ts',
-    'super.end(copyChunk(chunk)',
-    'super.end(chunk',
-  ],
   'snapshot membership not copied': [
     snapshots,
     'src/storage/snapshots/snapshot-info.ts',

@@ -17,6 +17,7 @@ export {
   encodeFrameInPlace,
   formatFrameError,
   frameOverheadBytes,
+  privateSlab,
   readU32,
   readU64,
   writeU32,

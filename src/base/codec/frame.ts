@@ -4,8 +4,10 @@
  * The checksum covers the version, the storage key and the payload, so it detects bit flips, torn writes and
  * values stored under the wrong key. Random corruption goes undetected with probability 2^-32.
  */
+
 import { crc32 } from './checksum.ts'
 import { readU32, writeU32 } from './integers.ts'
+import { privateSlab } from './slab.ts'
 
 export const frameVersion = 1
 export const frameOverheadBytes = 5
@@ -27,8 +29,8 @@ type FrameResult =
  * @param salt A u32 that is XORed into the checksum, to tell apart stores that have the same keys.
  */
 export function encodeFrame(key: Uint8Array, payload: Uint8Array, salt = 0): Uint8Array {
-  // Use the Buffer pool, because frames are short-lived. Every byte is overwritten below.
-  const frame = Buffer.allocUnsafe(frameOverheadBytes + payload.length)
+  // A frame may wait for its transaction. Every byte is overwritten below.
+  const frame = privateSlab.allocate(frameOverheadBytes + payload.length)
   frame[0] = frameVersion
   frame.set(payload, frameOverheadBytes)
   // Checksum the copy, because another thread may be modifying `payload`.

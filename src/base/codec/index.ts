@@ -13,3 +13,4 @@ export {
 } from './frame.ts'
 export { GrowingBuffer } from './growing-buffer.ts'
 export { readU16, readU32, readU64, writeU16, writeU32, writeU64 } from './integers.ts'
+export { privateSlab, Slab } from './slab.ts'

@@ -26,7 +26,7 @@ export type StoreKind = keyof typeof storeKinds
 
 /** A segment header has an index into this list. `storage/journal/segment-header.ts` describes that header. */
 export const journalKinds = ['log', 'state machine', 'shared journal'] as const
-export const segmentMagic: Buffer = Buffer.from('HOLDFAST')
+export const segmentMagic: Buffer = Buffer.alloc(8, 'HOLDFAST')
 export const segmentHeaderBytes = 64
 
 /** The kinds of LMDB environment. */

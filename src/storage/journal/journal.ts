@@ -15,9 +15,11 @@
  * - A torn write changes no byte outside its range.
  * - A torn write does not damage a byte that already has the value being written.
  */
+
 import assert from 'node:assert/strict'
 import { scheduler } from 'node:timers/promises'
 import type { FailpointRegistry } from '../../../failpoints/index.ts'
+import { privateSlab } from '../../base/codec/index.ts'
 import { bestEffort, type Clock, type OwnerLock, type Path, writeFullySync } from '../../base/files/index.ts'
 import {
   type BackgroundOperation,
@@ -436,7 +438,7 @@ export class Journal {
     if (open === undefined || storedTo === to) return stored
     // The records that were added after an idle period may not be in the file yet.
     const recent = open.image.bytes.subarray(storedTo, Math.min(to, open.end))
-    return wrapSegment(Buffer.concat([stored.bytes, recent]), stored.seed, from)
+    return wrapSegment(privateSlab.concat([stored.bytes, recent]), stored.seed, from)
   }
 
   /** Returns the offset after the last commit of a live segment. */

@@ -48,7 +48,7 @@ export function encodeIdentity({ kind, journalId }: JournalIdentity): string {
 export function decodeIdentity(text = ''): JournalIdentity | undefined {
   const [name, id = ''] = text.split(':')
   const kind = journalKinds.find((known) => known === name)
-  return kind && { kind, journalId: Buffer.from(id, 'hex') }
+  return kind && { kind, journalId: Buffer.from(new Uint8Array(Buffer.from(id, 'hex')).buffer) }
 }
 
 export function segmentName(sequence: number): string {
@@ -91,7 +91,8 @@ export function decodeSegmentHeader(log: string, bytes: Buffer): SegmentHeader |
     throw new FormatVersionError(log, kindNumber, journalKinds.length - 1, 'the kind of a segment')
   return {
     kind,
-    journalId: Buffer.from(bytes.subarray(16, 32)),
+    // Not from Node's pool, which a byte stream of the application can detach.
+    journalId: Buffer.alloc(journalIdBytes, bytes.subarray(16, 32)),
     sequence: Number(bytes.readBigUInt64LE(32)),
     fileBytes: Number(bytes.readBigUInt64LE(40)),
     reserveBytes: Number(bytes.readBigUInt64LE(48)) || undefined,

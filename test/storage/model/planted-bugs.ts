@@ -199,7 +199,7 @@ export const plantedBugs: ModelBugs = {
   'entries are views of the read buffer': [
     reads,
     'src/storage/log/journaled/entry-copy.ts',
-    'Buffer.from(bytes.subarray(',
+    'slab.copy(bytes.subarray(',
     '(bytes.subarray(',
   ],
   'copied files keep their shared blocks': [

@@ -1,4 +1,5 @@
 /** Reads entries from segments, using a sparse index per range and a read cursor for sequential access. */
+import { Slab } from '../../../base/codec/index.ts'
 import {
   type ReadSegment,
   readRecordBody,
@@ -52,6 +53,7 @@ export class EntryReader {
   readonly #log: string
   readonly #readSegment: ReadSegment
   readonly #sparseIndexes = new WeakMap<Readonly<EntryRange>, SparseIndex>()
+  readonly #slab = new Slab()
   /** The position of the last entry read, so that sequential reads need no search. */
   #cursor: ReadCursor | undefined
 
@@ -89,6 +91,7 @@ export class EntryReader {
     }
     const position = this.#searchNearCursor(range, index) ?? this.#find(range, index, isSequential)
     const copy = new EntryCopy(
+      this.#slab,
       position.region.segment.bytes,
       position.at,
       isSequential ? position.end : undefined,

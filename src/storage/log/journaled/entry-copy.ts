@@ -1,6 +1,7 @@
 /** Hands out the entries of a verified record, with one allocation for all of them. */
 import assert from 'node:assert/strict'
 import { markAsUntransferable } from 'node:worker_threads'
+import type { Slab } from '../../../base/codec/index.ts'
 import { lengthBytes } from './entry-records.ts'
 
 /** From this size on, an entry owns its memory, as a `Buffer` does. */
@@ -17,21 +18,22 @@ export class EntryCopy {
   #length: number
 
   /**
+   * @param slab The reader's own, so that a caller who detaches an entry harms no other log.
    * @param at The offset of an entry's length prefix in `bytes`.
    * @param end The end of the last entry to copy. Default: only the first is copied.
    */
-  constructor(bytes: Buffer, at: number, end?: number) {
+  constructor(slab: Slab, bytes: Buffer, at: number, end?: number) {
     this.#length = bytes.readUInt32LE(at)
     const start = at + lengthBytes
-    // A small copy uses Node's buffer pool, since a separate allocation would dominate the cost of the read.
-    const { buffer, byteOffset, length } = Buffer.from(bytes.subarray(start, end ?? start + this.#length))
-    // Transferring one entry to a worker would empty the others. The pool is protected in the same way.
+    const { buffer, byteOffset, length } = slab.copy(bytes.subarray(start, end ?? start + this.#length))
+    // Transferring one entry to a worker would empty the others. A slab is protected in the same way.
     if (this.#length < length && buffer.byteLength === length) markAsUntransferable(buffer)
     this.#copy = new DataView(buffer, byteOffset, length)
   }
 
+  /** False too if the caller has detached an earlier entry, and the rest of the copy with it. */
   get hasNext(): boolean {
-    return this.#copy !== undefined
+    return this.#copy !== undefined && this.#copy.buffer.byteLength > 0
   }
 
   /** Returns a plain Uint8Array, because `Buffer#slice` unexpectedly shares memory. */

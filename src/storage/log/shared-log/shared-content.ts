@@ -6,7 +6,9 @@
  *     u48  the ID of the next log
  *          the state of each log: see `log-state.ts`
  */
+
 import assert from 'node:assert/strict'
+import { Slab } from '../../../base/codec/index.ts'
 import { type CorruptionError, FormatVersionError } from '../../../base/index.ts'
 import {
   commitsFrom,
@@ -63,6 +65,7 @@ export class SharedContent {
   readonly unmeasured: Set<LogState> = new Set()
   readonly #idPrefix: string
   readonly #deps: SharedContentDeps
+  readonly #slab = new Slab()
   readonly #byName = new Map<string, LogState>()
   readonly #byId = new Map<number, LogState>()
   #nextId: number
@@ -227,8 +230,9 @@ export class SharedContent {
     const { from, bytes } = this.#recordAt(log, range, index)
     // An engine often reads exactly one commit of a group, and then turns to the next group.
     const end = isSequential || index === from ? bytes.length : undefined
-    this.#cursor = { range, index, copy: new EntryCopy(bytes, skipEntries(bytes, 0, index - from), end) }
-    return this.#cursor.copy.takeNext()
+    const copy = new EntryCopy(this.#slab, bytes, skipEntries(bytes, 0, index - from), end)
+    this.#cursor = { range, index, copy }
+    return copy.takeNext()
   }
 
   #recordAt(log: LogState, range: Range, index: number): VerifiedRecord {

@@ -22,6 +22,7 @@ import {
   formatFrameError,
   frameVersion,
   GrowingBuffer,
+  privateSlab,
   readU32,
   readU64,
   writeU32,
@@ -47,7 +48,7 @@ export const entryKeyRange: LmdbKeyRange = {
 }
 
 export function entryKey(index: number): Uint8Array {
-  return writeEntryKey(Buffer.allocUnsafe(entryKeyBytes), index)
+  return writeEntryKey(privateSlab.allocate(entryKeyBytes), index)
 }
 
 /** Overwrites `key` with the key of entry `index`, so that a batch can reuse one buffer. */
@@ -66,7 +67,7 @@ export function keysOfEntries(from: number, to: number): LmdbKeyRange {
 }
 
 export function metaKey(name: string): Uint8Array {
-  return Buffer.concat([metaKeyRange.from, Buffer.from(name, 'utf8')])
+  return privateSlab.concat([metaKeyRange.from, Buffer.from(name, 'utf8')])
 }
 
 export function metaNameOf(key: Uint8Array): string {
@@ -91,7 +92,7 @@ export function isLaterChunk(key: Uint8Array): boolean {
 }
 
 function chunkKey(key: Uint8Array, number: number): Uint8Array {
-  const extended = Buffer.allocUnsafe(key.length + chunkSuffixBytes)
+  const extended = privateSlab.allocate(key.length + chunkSuffixBytes)
   extended.set(key)
   extended[key.length] = chunkTag
   writeU32(extended, key.length + 1, number)

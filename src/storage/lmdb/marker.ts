@@ -22,7 +22,7 @@ import { LmdbDatabase } from './database.ts'
 import type { NativeRoot } from './native.ts'
 
 /** The leading NUL avoids collisions with the other root keys, which are database names. */
-const markerKey = Buffer.from('\0holdfast')
+const markerKey = new TextEncoder().encode('\0holdfast')
 const environmentVersion = 3
 const idOffset = 13
 export const environmentIdBytes = 16

@@ -152,7 +152,9 @@ export function openNamed(root: NativeRoot, name: string, create = false): Nativ
 /** Returns the names of all databases, sorted. */
 export function listDatabaseNames(root: NativeRoot): string[] {
   // lmdb-js terminates names with NUL. The key that starts with NUL is the marker record.
-  const names = Array.from(root.getKeys(), (key) => Buffer.from(key).toString().replace(/\0$/, ''))
+  // The default start is a Buffer that lmdb-js keeps in Node's pool, where it can be detached.
+  const keys = root.getKeys({ start: Uint8Array.of(0) })
+  const names = Array.from(keys, (key) => Buffer.from(key).toString().replace(/\0$/, ''))
   return names.filter((name) => !name.startsWith('\0') && name !== catalogName).sort()
 }
 

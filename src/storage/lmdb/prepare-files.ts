@@ -12,6 +12,7 @@ import {
   type OwnerLock,
   Path,
   publishFile,
+  removeTree,
 } from '../../base/files/index.ts'
 import { CorruptionError, LogNotFoundError } from '../../base/index.ts'
 import { checkDataFile } from './data-file.ts'
@@ -40,7 +41,8 @@ export function prepareDirectory(directory: string, create: boolean): void {
  */
 export function prepareDataFile(directory: string, create: boolean, lock: OwnerLock): void {
   const staging = join(directory, 'holdfast.staging')
-  rmSync(staging, { recursive: true, force: true })
+  // A recursive `rmSync` needs a constant that Node keeps in its Buffer pool, where it can be detached.
+  removeTree(new Path(staging))
   if (!hasDataFile(directory)) {
     if (!create) throw notFound(directory)
     createDataFile(directory, staging)
@@ -88,7 +90,7 @@ function createDataFile(directory: string, staging: string): void {
     rmSync(dataFilePath(directory), { force: true })
     throw error
   }
-  rmSync(staging, { recursive: true })
+  removeTree(new Path(staging))
 }
 
 /**

@@ -7,7 +7,7 @@
  * PID, which is ambiguous across containers.
  */
 
-import { mkdtempSync, rmSync } from 'node:fs'
+import { mkdtempSync, readdirSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
@@ -146,7 +146,11 @@ export class LmdbView {
   }
 }
 
-const removeCopy = (copyDirectory: string): void => rmSync(copyDirectory, { recursive: true, maxRetries: 3 })
+function removeCopy(copyDirectory: string): void {
+  // To descend, `rmSync` needs a constant that Node keeps in its Buffer pool, where it can be detached.
+  const files = readdirSync(copyDirectory).map((name) => join(copyDirectory, name))
+  for (const path of [...files, copyDirectory]) rmSync(path, { recursive: true, maxRetries: 3 })
+}
 
 /** Opens a copy in the empty `copyDirectory`, or else removes that directory. */
 function openCopy(directory: string, copyDirectory: string): NativeRoot {

@@ -156,3 +156,12 @@ export function checkLogName(name: unknown): asserts name is string {
     `Invalid log name ${formatValue(name)}: expected 1 to 200 letters, digits or any of _ . : / -`,
   )
 }
+
+export function isDetached({ buffer }: Uint8Array): boolean {
+  try {
+    new Uint8Array(buffer, 0, 0)
+    return false
+  } catch {
+    return true
+  }
+}

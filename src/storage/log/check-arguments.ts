@@ -1,6 +1,6 @@
 /** Validates the arguments of the log's public methods, so that the layers below can trust them. */
 import { types } from 'node:util'
-import { checkFields, checkIndex, formatValue, InvalidArgumentError } from '../../base/index.ts'
+import { checkFields, checkIndex, formatValue, InvalidArgumentError, isDetached } from '../../base/index.ts'
 import type { LogOp } from './log-store.ts'
 import { checkNotReserved } from './reserved-keys.ts'
 
@@ -124,14 +124,5 @@ function checkValue(argument: string, value: unknown): void {
       argument,
       `Cannot store ${argument} of ${value.length} bytes: expected at most ${maxLogValueBytes} bytes`,
     )
-  }
-}
-
-function isDetached({ buffer }: Uint8Array): boolean {
-  try {
-    new Uint8Array(buffer, 0, 0)
-    return false
-  } catch {
-    return true
   }
 }

@@ -1,8 +1,10 @@
 /** Streaming snapshot writes with atomic publication. */
+
 import { once } from 'node:events'
 import { Writable } from 'node:stream'
 import { finished } from 'node:stream/promises'
-import { HoldfastError, type SourceReader } from '../../base/index.ts'
+import { privateSlab } from '../../base/codec/index.ts'
+import { HoldfastError, InvalidArgumentError, isDetached, type SourceReader } from '../../base/index.ts'
 import type { SnapshotContext } from './snapshot-context.ts'
 import { checksumMismatch, snapshotAborted } from './snapshot-errors.ts'
 import type { SnapshotInfo } from './snapshot-info.ts'
@@ -86,6 +88,12 @@ export class SnapshotWriter extends Writable {
     this.once('close', () => source.release())
     try {
       for await (const chunk of source) {
+        // Skipping it would publish a snapshot that lacks its bytes.
+        if (chunk.length === 0 && isDetached(chunk))
+          throw new InvalidArgumentError(
+            'data',
+            'Invalid data: the buffer of a chunk is detached. Yield chunks that have their own memory',
+          )
         // Copying and hashing a large chunk at once would block the event loop.
         for (let at = 0; at < chunk.length; at += maxBufferedBytes)
           if (!this.write(chunk.subarray(at, at + maxBufferedBytes)))
@@ -275,5 +283,5 @@ export class SnapshotWriter extends Writable {
 /** Copies bytes before the stream buffers them. Leaves strings, callbacks and invalid values to the stream. */
 function copyChunk(chunk: unknown): unknown {
   if (!ArrayBuffer.isView(chunk)) return chunk
-  return Buffer.from(new Uint8Array(chunk.buffer, chunk.byteOffset, chunk.byteLength))
+  return privateSlab.copy(new Uint8Array(chunk.buffer, chunk.byteOffset, chunk.byteLength))
 }

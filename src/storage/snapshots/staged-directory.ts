@@ -4,6 +4,7 @@
  */
 
 import { createHash } from 'node:crypto'
+import { privateSlab } from '../../base/codec/index.ts'
 import {
   flushDirectory,
   flushDirectorySync,
@@ -47,7 +48,7 @@ export class StagedDirectory {
     for (const chunk of chunks) {
       this.#hash.update(chunk)
       const missing = maxHeadBytes - this.head.length
-      if (missing > 0) this.head = Buffer.concat([this.head, chunk.subarray(0, missing)])
+      if (missing > 0) this.head = privateSlab.concat([this.head, chunk.subarray(0, missing)])
     }
     await written
   }

@@ -153,3 +153,11 @@ test.each([
   ])
   expect([outcome.status, names().length]).toEqual([count ? 'fulfilled' : 'rejected', count])
 })
+
+test('a chunk whose buffer is detached publishes nothing', async () => {
+  const { store, names } = createFixture()
+  const lost = Uint8Array.of(2)
+  structuredClone(lost, { transfer: [lost.buffer] })
+  await expect(store.write(first, [Uint8Array.of(1), lost].values())).rejects.toThrow('is detached')
+  expect(names()).toEqual([])
+})

@@ -6,7 +6,7 @@
  * snapshot again, and the machine does not have to store the members.
  */
 import { isUint8Array } from 'node:util/types'
-import { type Codec, createTransientCborCodec } from '../base/codec/index.ts'
+import { type Codec, createTransientCborCodec, Slab } from '../base/codec/index.ts'
 import {
   ClosedError,
   CorruptionError,
@@ -92,6 +92,8 @@ export interface AppliedCommand<R> extends LogId {
 
 /** The entries that are read, and passed to the machine, at a time. */
 const batchBytes = 256 * 1024
+/** Not the private slab, because the machines own their commands. */
+const commandSlab = new Slab()
 
 const openMachines = new WeakSet<object>()
 /** The machines that an applier has changed. One in memory then no longer has the state before the first entry. */
@@ -385,7 +387,7 @@ export class Applier<C, R> {
       // The clock of a new leader may be behind that of the last.
       time = Math.max(time, readEntryTime(name, index, entry.data))
       revision += 1
-      commands.push({ index, term, time, revision, version, command: entry.data })
+      commands.push({ index, term, time, revision, version, command: copyCommand(entry.data) })
     }
     return { commands, through: { index, term, time, revision, version }, configIndex }
   }
@@ -546,4 +548,13 @@ async function* prepend(header: Uint8Array, state: SourceReader): AsyncIterable<
   yield header
   yield* state
   state.assertNotUsedUp()
+}
+
+/**
+ * A small entry shares its memory with those that the application reads from the same log. The application
+ * may detach that memory while the machine holds the command.
+ */
+function copyCommand(data: Uint8Array): Uint8Array {
+  const { buffer, byteOffset, length } = commandSlab.copyIfSmall(data)
+  return new Uint8Array(buffer, byteOffset, length)
 }

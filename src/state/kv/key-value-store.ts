@@ -596,7 +596,8 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
   async *#handOut(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array, void, undefined> {
     try {
       // The encoder reuses its buffer, whereas a stream keeps each chunk after it has requested the next.
-      for await (const chunk of chunks) yield Buffer.from(chunk)
+      // Each copy has its own memory, because a Web byte stream detaches it.
+      for await (const chunk of chunks) yield Buffer.from(new Uint8Array(chunk).buffer)
     } catch (error) {
       this.#reportReadError(error)
       throw error

@@ -1,6 +1,6 @@
 /** Key-value commands and their encoding in the log. See `src/state/kv/README.md`. */
 import { isUint8Array } from 'node:util/types'
-import { type Codec, readU32, readU64, writeU32, writeU64 } from '../../../base/codec/index.ts'
+import { type Codec, privateSlab, readU32, readU64, writeU32, writeU64 } from '../../../base/codec/index.ts'
 import { checkIndex, findUnknownField, formatValue, InvalidArgumentError } from '../../../base/index.ts'
 
 /** An operation on the key-value store, as carried by the log. */
@@ -97,7 +97,7 @@ export function checkCommand(command: CommandFields): asserts command is Command
 export function copyCommand(command: Command): Command {
   checkCommand(command)
   const { kind, key, expected, value, ttlMs, quotaBytes }: CommandFields = command
-  const copy = (bytes: CommandFields['expected']) => bytes && Buffer.from(bytes)
+  const copy = (bytes: CommandFields['expected']) => bytes && privateSlab.copy(bytes)
   return { kind, key: copy(key), expected: copy(expected), value: copy(value), ttlMs, quotaBytes } as Command
 }
 

@@ -5,7 +5,7 @@
  * Layout: u8 result code, u8 kind, and a body. A put has a row, as in `row-codec.ts`. A delete or touch has
  * u64 expireAt (0 for a delete), u16 key length and the key. A quota has its u64 size.
  */
-import { readU16, readU64, writeU16, writeU64 } from '../../../base/codec/index.ts'
+import { privateSlab, readU16, readU64, writeU16, writeU64 } from '../../../base/codec/index.ts'
 import { decodeRow, rowBytes, writeRow } from './row-codec.ts'
 import type { Row } from './values.ts'
 
@@ -45,7 +45,7 @@ const offsets = { code: 0, kind: 1, body: 2, keyBytes: 10, key: 12 } as const
 const quotaRecordBytes = offsets.body + 8
 
 export function encodeEffect(code: ResultCode, effect: Effect): Uint8Array {
-  const bytes = Buffer.allocUnsafe(effectBytes(effect))
+  const bytes = privateSlab.allocate(effectBytes(effect))
   bytes[offsets.code] = resultCodes.indexOf(code)
   bytes[offsets.kind] = effectKinds.indexOf(effect.kind)
   if (effect.kind === 'put') writeRow(bytes, offsets.body, effect.row)

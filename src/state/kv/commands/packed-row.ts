@@ -6,7 +6,7 @@
  * Layout: u64 createRevision, u64 modRevision, u64 expireAt (0 for no TTL), value. The key is stored
  * separately.
  */
-import { readU64, writeU64 } from '../../../base/codec/index.ts'
+import { privateSlab, readU64, writeU64 } from '../../../base/codec/index.ts'
 import { type Row, stringToKey } from './values.ts'
 
 const offsets = { createRevision: 0, modRevision: 8, expireAt: 16, value: 24 } as const
@@ -62,7 +62,7 @@ export function viewPackedRow(packed: PackedRow, key: Uint8Array): Row {
 
 /** Returns the stored encoding, which may be a view into a shared buffer. */
 export function packedRowToBytes(packed: PackedRow): Uint8Array {
-  return typeof packed === 'string' ? Buffer.from(packed, 'latin1') : packed
+  return typeof packed === 'string' ? privateSlab.encode(packed, 'latin1') : packed
 }
 
 export function packedValueLength(packed: PackedRow): number {

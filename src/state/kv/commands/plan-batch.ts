@@ -4,7 +4,7 @@
  * boundaries.
  */
 
-import { crc32 } from '../../../base/codec/index.ts'
+import { crc32, privateSlab } from '../../../base/codec/index.ts'
 import { type ApplyState, type Decision, decide } from './apply.ts'
 import type { BatchCommand } from './check-batch.ts'
 import type { ResultCode } from './effects.ts'
@@ -157,7 +157,7 @@ class Planner implements ApplyState {
     } else if (effect.kind === 'touch') {
       const row = this.row(effect.key) as Row
       // Copy a stored value, because writing the batch may move its bytes.
-      const value = this.#rows.has(this.#keyToString(effect.key)) ? row.value : Buffer.from(row.value)
+      const value = this.#rows.has(this.#keyToString(effect.key)) ? row.value : privateSlab.copy(row.value)
       this.#change(effect.key, { ...row, value, expireAt: effect.expireAt })
     } else if (effect.kind === 'quota') this.#quotaBytes = effect.quotaBytes
   }

@@ -20,8 +20,8 @@ import {
 export const stateDatabaseNames = ['state.rows', 'state.expiries', 'state.meta'] as const
 
 export const stateMetaKeys: Readonly<Record<'applied' | 'format', Uint8Array>> = {
-  applied: Buffer.from('applied'),
-  format: Buffer.from('format'),
+  applied: new TextEncoder().encode('applied'),
+  format: new TextEncoder().encode('format'),
 }
 
 export const formatVersion = 4

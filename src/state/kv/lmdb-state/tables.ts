@@ -12,7 +12,7 @@
  * the correct sides. The latter also detects a damaged key in a branch page, which leads to the wrong leaf.
  */
 
-import { decodeFrameInPlace, formatFrameError, readU32 } from '../../../base/codec/index.ts'
+import { decodeFrameInPlace, formatFrameError, privateSlab, readU32 } from '../../../base/codec/index.ts'
 import { CorruptionError, FormatVersionError } from '../../../base/index.ts'
 import {
   type LmdbDatabase,
@@ -54,9 +54,9 @@ export class LmdbTables {
     return this.#readRow(key, (value) => new Uint8Array(value))
   }
 
-  /** Reads a row for batch planning, copying its value into a pooled buffer. */
+  /** Reads a row for batch planning, copying its value into a slab. */
   borrowRow(key: Uint8Array): Row | undefined {
-    return this.#readRow(key, copyToPooledBuffer)
+    return this.#readRow(key, (value) => privateSlab.copy(value))
   }
 
   rowsIn(range: RowRange, limit: RowLimit): Row[] {
@@ -246,13 +246,6 @@ export class LmdbTables {
   #corrupt(description: string): CorruptionError {
     return new CorruptionError({ log: this.#name }, description)
   }
-}
-
-/** Copies into Node's buffer pool, because a separate allocation would dominate the cost of a small read. */
-function copyToPooledBuffer(value: Uint8Array): Uint8Array {
-  const copy = Buffer.allocUnsafe(value.length)
-  copy.set(value)
-  return copy
 }
 
 /**

@@ -1,6 +1,6 @@
 /** Decodes and validates a canonical stream. See `format.ts` for the layout. */
 
-import { crc32, readU32 } from '../../../base/codec/index.ts'
+import { crc32, privateSlab, readU32 } from '../../../base/codec/index.ts'
 import { FormatVersionError, SnapshotError, TimeSlice } from '../../../base/index.ts'
 import type { StateBuilder } from '../backend.ts'
 import { maxKeyBytes } from '../commands/limits.ts'
@@ -134,7 +134,7 @@ class ChunkReader {
     while (this.#rest.length === 0) {
       const { value, done } = await this.#chunks.next()
       if (done === true) return true
-      this.#rest = value
+      this.#rest = privateSlab.copyIfSmall(value)
     }
     return false
   }

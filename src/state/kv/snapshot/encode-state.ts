@@ -1,6 +1,6 @@
 /** Encodes a state as a canonical stream. See `format.ts` for the layout. */
 
-import { crc32, GrowingBuffer, writeU32 } from '../../../base/codec/index.ts'
+import { crc32, GrowingBuffer, privateSlab, writeU32 } from '../../../base/codec/index.ts'
 import { CorruptionError, TimeSlice } from '../../../base/index.ts'
 import type { PinnedState, StateReader } from '../backend.ts'
 import { rowBytes, writeRow } from '../commands/row-codec.ts'
@@ -46,7 +46,8 @@ export async function* encodeState(
   state: PinnedState,
 ): AsyncGenerator<Uint8Array, void, undefined> {
   const applied = encodeApplied(state.applied)
-  yield Buffer.concat([Buffer.from(imageMagic), Uint8Array.of(imageVersion), applied, u32(crc32(applied, 0))])
+  const magic = Buffer.from(imageMagic)
+  yield privateSlab.concat([magic, Uint8Array.of(imageVersion), applied, u32(crc32(applied, 0))])
   yield* encodeBlocks(log, state)
 }
 

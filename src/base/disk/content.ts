@@ -1,4 +1,5 @@
 import { createHash } from 'node:crypto'
+import { privateSlab } from '../codec/index.ts'
 import { SortedMap } from './sorted-map.ts'
 
 /** The size of a file system block, and of a page of its cache. */
@@ -44,7 +45,7 @@ export class Content {
     const count = (earlier?.count ?? 0) + 1
     const isDeferred = bytes.length < blockBytes && count < maxDeferredWrites
     const written = this.#withSize(this.size)
-    written.#deferred = { offset, bytes: isDeferred ? Buffer.from(bytes) : bytes, earlier, count }
+    written.#deferred = { offset, bytes: isDeferred ? privateSlab.copy(bytes) : bytes, earlier, count }
     if (!isDeferred) written.#applyWrites()
     return written
   }
@@ -114,7 +115,7 @@ export class Content {
         if (copy === undefined) {
           const block = this.#blocks.get(start)?.bytes ?? zeros
           if (block.subarray(from, from + part.length).equals(part)) continue
-          copy = Buffer.from(block)
+          copy = privateSlab.copy(block)
           copies.set(start, copy)
         }
         copy.set(part, from)

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { isErrnoName } from '../../../failpoints/index.ts'
+import { privateSlab } from '../codec/index.ts'
 import type { FileStats, LockMode, OpenFile, OpenMode } from '../files/index.ts'
 import type { Content } from './content.ts'
 import type { DiskChange, Inode } from './disk-change.ts'
@@ -194,7 +195,8 @@ export class SimulatedFile implements OpenFile {
     )
       throw systemError('ENOSPC', 'write', this.#path)
     const firstChange = kernel.state.changeCount
-    kernel.state = kernel.state.write(this.inode, position, Buffer.concat(chunks, length), 'write')
+    const bytes = privateSlab.concat(chunks).subarray(0, length)
+    kernel.state = kernel.state.write(this.inode, position, bytes, 'write')
     const endChange = kernel.state.changeCount
     yield
     // O_DSYNC covers this write only.

@@ -4,7 +4,11 @@
  * It connects by the same rules as the TCP transport, so that configuration mistakes have the same effects: a
  * member receives messages only from the peers that it has dialed, and sends only to those that dial it.
  */
+import { Slab } from '../../base/codec/index.ts'
 import type { PeerAddress, Transport, TransportMember, TransportReceiver } from './transport.ts'
+
+/** Not the private slab, because a receiver owns its messages. */
+const messageSlab = new Slab()
 
 /** The network operations that a transport uses. */
 export interface Wires {
@@ -64,7 +68,7 @@ export class MemoryTransport implements Transport {
       this.#wires.carry(this.self.id, id, () => {
         if (peer.#isClosed || peer.#addresses.get(this.self.id)?.address !== this.self.address) return
         // Copy only now, as a congested socket would, so that a sender that changes its chunks is found out.
-        peer.#receiver.message(this.self.id, Buffer.concat(chunks))
+        peer.#receiver.message(this.self.id, messageSlab.concat(chunks))
       })
     }
   }
@@ -79,10 +83,10 @@ export class MemoryTransport implements Transport {
     if (peer === undefined || !this.#handshake(peer)) throw new Error(`Member ${to} is unreachable`)
     const transfer = async (): Promise<void> => {
       await this.#traverse(peer)
-      const incoming = await peer.#receiver.snapshot(this.self.id, Buffer.from(message), bytes)
+      const incoming = await peer.#receiver.snapshot(this.self.id, messageSlab.copy(message), bytes)
       for await (const chunk of read(incoming.offset)) {
         await this.#traverse(peer)
-        await incoming.write(Buffer.from(chunk))
+        await incoming.write(messageSlab.copy(chunk))
       }
       await incoming.finish()
       await peer.#traverse(this)

@@ -24,7 +24,7 @@ export interface Transport {
    *
    * @param chunks The message in parts, which {@link TransportReceiver.message} receives joined, in a buffer of its
    *   own. They never change, so the transport may keep them. They are shared with the log, so it must not change
-   *   them or hand them to a receiver.
+   *   them, detach them as a Web byte stream does, or hand them to a receiver.
    */
   send(to: readonly number[], chunks: readonly Uint8Array[]): void
   /**
@@ -62,7 +62,10 @@ export interface TransportMember {
   readonly listen?: string | undefined
 }
 
-/** Callbacks from a transport to its member. The member takes ownership of the buffers passed to them. */
+/**
+ * Callbacks from a transport to its member. The member takes ownership of the buffers passed to them. It keeps
+ * them, so they must not be in Node's shared Buffer pool, which a Web byte stream can detach.
+ */
 export interface TransportReceiver {
   /**
    * Called when a process that claims to be member `id` at `address` dials this member, before the transport

@@ -28,7 +28,7 @@ export interface Backup {
   readonly snapshot: SnapshotInfo
 }
 
-const magic = Buffer.from('holdfast backup\n')
+const magic = Buffer.alloc(16, 'holdfast backup\n')
 const version = 1
 const headerOffset = magic.length + 4
 /** More than the metadata of any snapshot needs. */

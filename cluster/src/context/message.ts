@@ -1,4 +1,5 @@
 /** The format of messages between members: a kind, the id of the sender's run, and a body. */
+import { privateSlab } from 'holdfast/internal'
 
 /** The body of an `engine` or `control` message is defined by the protocol's driver. */
 const messageKinds = ['engine', 'proposal', 'report', 'transfer', 'snapshot', 'control', 'repair'] as const
@@ -16,14 +17,14 @@ export interface ReceivedMessage {
 
 /** Returns the bytes that precede the body. */
 export function encodeMessageHeader(kind: MessageKind, runId: number): Uint8Array {
-  const header = Buffer.allocUnsafe(headerBytes)
+  const header = privateSlab.allocate(headerBytes)
   header[0] = messageKinds.indexOf(kind)
   header.writeUIntBE(runId, 1, runIdBytes)
   return header
 }
 
 export function encodeMessage(message: { kind: MessageKind; runId: number; body: Uint8Array }): Uint8Array {
-  return Buffer.concat([encodeMessageHeader(message.kind, message.runId), message.body])
+  return privateSlab.concat([encodeMessageHeader(message.kind, message.runId), message.body])
 }
 
 /** Returns `undefined` if the header is incomplete. The body is a view of `bytes`. */

@@ -5,6 +5,7 @@
  */
 
 import type { Protocol } from 'holdfast/internal'
+import { privateSlab } from 'holdfast/internal'
 import type { StateChecksum } from '../replica/index.ts'
 import type { Clock } from './member-tuning.ts'
 
@@ -86,7 +87,7 @@ const reportCounts = [
 const recordCounts = ['storageId', 'starts', 'runId', 'applied', 'ackedTerm', 'ackedIndex']
 
 export function encodePeerReport(report: PeerReport): Uint8Array {
-  return Buffer.from(JSON.stringify(report))
+  return privateSlab.encode(JSON.stringify(report))
 }
 
 /** Returns `undefined` if the report is malformed, or its sender has no protocol version in common. */

@@ -6,7 +6,7 @@
  * the entries that this encoding lists.
  */
 import assert from 'node:assert/strict'
-import { readU32, writeU32 } from 'holdfast/internal'
+import { privateSlab, readU32, writeU32 } from 'holdfast/internal'
 import type { PaxosStorage, StopSign } from 'holdfast/paxos'
 import { EngineFailedError } from './errors.ts'
 import { type CreateInstance, loadEngine } from './load-engine.ts'
@@ -107,13 +107,13 @@ function start(createInstance: CreateInstance, options: OmniPaxosOptions): OmniP
       return lastHandle
     },
     entryOf: (handle) => entries.get(handle) ?? assert.fail('the engine uses only the handles that it holds'),
-    copy: (address, length) => Buffer.from(view(address, length)),
+    copy: (address, length) => privateSlab.copy(view(address, length)),
     setInput: (bytes) => view(wasm.reserve(bytes.length), bytes.length).set(bytes),
   }
   const host = {
     ...storageImports(storage, configurationId, baseIndex, memory),
     send(pid: number, isHeartbeat: number, address: number, length: number) {
-      const head = Buffer.allocUnsafe(lengthBytes + length)
+      const head = privateSlab.allocate(lengthBytes + length)
       writeU32(head, 0, length)
       head.set(view(address, length), lengthBytes)
       send(nodes[pid - 1] ?? 0, [head, ...attached.splice(0)], isHeartbeat === 1)

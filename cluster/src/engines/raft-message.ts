@@ -11,7 +11,7 @@
  * The data comes last, so that neither side has to copy it.
  */
 
-import { readU32, readU64, writeU32, writeU64 } from 'holdfast/internal'
+import { privateSlab, readU32, readU64, writeU32, writeU64 } from 'holdfast/internal'
 import type { EngineEntry, EngineMembers } from './engine.ts'
 
 /** The types that peers exchange. The library's other types are local to a node. */
@@ -67,7 +67,7 @@ export function encodeRaftMessage(message: RaftMessage): Uint8Array[] {
   const { entries, members } = message
   const ids = members ? [...members.voters, ...members.learners] : []
   const count = entries.length + ids.length
-  const head = Buffer.allocUnsafe(headerBytes + count * itemBytes)
+  const head = privateSlab.allocate(headerBytes + count * itemBytes)
   head[0] = message.type
   head[1] = Number(message.isRejected)
   writeU64(head, offsets.term, message.term)

@@ -16,7 +16,7 @@ type StoredEntries = Pick<
 
 /** The limit for the entries that are stored but not applied yet. */
 const maxBytes = 16 * 1024 * 1024
-/** The data of a small entry can keep a slab of Node's buffer pool alive. */
+/** The data of a small entry can keep a whole slab alive. */
 const entryOverheadBytes = 8 * 1024
 
 export class RecentEntries {

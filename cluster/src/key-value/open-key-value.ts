@@ -10,6 +10,7 @@ import {
   checkOptions,
   findLimitViolation,
   formatValue,
+  privateSlab,
   toKeyValueEntry,
 } from 'holdfast/internal'
 import {
@@ -299,7 +300,8 @@ function conditionFields(key: KeyValueData, options: ConditionOptions) {
 /** Copies `data`, because the caller may reuse its buffer while a read waits for a quorum. */
 function toBytes(argument: string, data: KeyValueData): Buffer {
   // UTF-8 replaces every lone surrogate with U+FFFD, so different strings would become the same key.
-  if (typeof data === 'string' ? data.isWellFormed() : isUint8Array(data)) return Buffer.from(data)
+  if (typeof data === 'string' && data.isWellFormed()) return privateSlab.encode(data)
+  if (isUint8Array(data)) return privateSlab.copy(data)
   throw new InvalidArgumentError(
     argument,
     `Invalid ${argument}: expected a well-formed string or a Uint8Array, got ${formatValue(data)}`,

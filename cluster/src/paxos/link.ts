@@ -7,6 +7,7 @@
  *
  * @see Ng, Haridi and Carbone 2023, "Omni-Paxos", which assumes session-based FIFO perfect links
  */
+import { privateSlab } from 'holdfast/internal'
 import type { Packet, PacketInit } from './packet.ts'
 
 const fragmentBytes = 32 * 1024
@@ -162,7 +163,7 @@ export class SessionLink {
       // Acknowledge a long transfer before its window is exhausted.
       if (session.received % (windowPackets / 4) === 0) this.transmit({ kind: 'status' })
       fragments.push(next.payload)
-      if (next.kind !== 'fragment') this.#deps.deliver(next.kind, Buffer.concat(fragments.splice(0)))
+      if (next.kind !== 'fragment') this.#deps.deliver(next.kind, privateSlab.concat(fragments.splice(0)))
     }
   }
 }

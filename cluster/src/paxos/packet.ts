@@ -1,5 +1,5 @@
 /** The format of the packets between two Paxos engines: a kind, u64 fields, and a payload. */
-import { readU64, writeU64 } from 'holdfast/internal'
+import { privateSlab, readU64, writeU64 } from 'holdfast/internal'
 
 /**
  * The first two kinds are unordered. A `fragment` is continued by the next packet of its session. `behind`
@@ -22,7 +22,7 @@ export interface PacketInit extends Pick<Packet, 'kind'>, Partial<Omit<Packet, '
 
 /** Returns the header, followed by the chunks of the payload, which are not copied. */
 export function encodePacket(packet: PacketInit): Uint8Array[] {
-  const header = Buffer.allocUnsafe(headerBytes)
+  const header = privateSlab.allocate(headerBytes)
   header[0] = kinds.indexOf(packet.kind)
   for (const [position, field] of fields.entries()) writeU64(header, 1 + 8 * position, packet[field] ?? 0)
   return [header, ...(packet.chunks ?? [])]

@@ -4,7 +4,9 @@
  * Messages that acknowledge a write are sent once it is durable. All others are sent immediately, so that the
  * followers write in parallel with the leader.
  */
+
 import assert from 'node:assert/strict'
+import { privateSlab } from 'holdfast/internal'
 import type { IncomingSnapshot } from 'holdfast/internal/simulation'
 import type { LogId } from 'holdfast/raft'
 import type { Backlog, Driver } from '../context/driver.ts'
@@ -211,7 +213,7 @@ export class ReadyLoop implements Driver {
   #send(messages: readonly EngineMessage[]): void {
     for (const { to, snapshot, chunks } of messages) {
       if (snapshot === 0) this.#deps.peers.multicast(to, 'engine', chunks)
-      else for (const peer of to) void this.#sendSnapshot(peer, snapshot, Buffer.concat(chunks))
+      else for (const peer of to) void this.#sendSnapshot(peer, snapshot, privateSlab.concat(chunks))
     }
   }
 

@@ -6,7 +6,7 @@ import { markAsUntransferable } from 'node:worker_threads'
 
 /**
  * Small commands are copied into shared slabs, because allocating a buffer costs more than decoding a small
- * command. Node's buffer pool is unsuitable, because its slabs also hold log entries. Slabs are kept small,
+ * command. The private slab is unsuitable, because it also holds the log's entries. Slabs are kept small,
  * because a single command that the machine retains keeps its whole slab in memory.
  */
 const slabBytes = 4096

@@ -8,7 +8,7 @@
 import assert from 'node:assert/strict'
 import { isUint8Array } from 'node:util/types'
 import { createCborCodec, FormatVersionError } from 'holdfast'
-import { checkSynchronous, invalidArgument, minRevisionJump } from 'holdfast/internal'
+import { checkSynchronous, invalidArgument, minRevisionJump, privateSlab } from 'holdfast/internal'
 import type { Position } from 'holdfast/state-machine'
 import { decodeEnvelope, type Envelope } from './envelope.ts'
 import { KeyWindow } from './idempotency.ts'
@@ -154,7 +154,7 @@ export class ControlState {
       logBytes,
       ...(dataVersion !== position.version && { dataVersion }),
     }
-    return Buffer.concat([Uint8Array.of(recordVersion), recordCodec.encode(record)])
+    return privateSlab.concat([Uint8Array.of(recordVersion), recordCodec.encode(record)])
   }
 
   #changeMembership(change: Uint8Array, index: number): ReplicaMembership | undefined {

@@ -110,7 +110,7 @@ export class PinnedSnapshot {
         // Copy the bytes, because the machine may reuse its buffer while the transport holds them.
         for (let from = 0; from < chunk.length; from += maxChunkBytes) {
           this.#assertPinned()
-          yield Buffer.from(chunk.subarray(from, from + maxChunkBytes))
+          yield new Uint8Array(chunk.subarray(from, from + maxChunkBytes))
         }
       }
       if (hash.digest('hex') !== expected.sha256) throw differs()

@@ -10,7 +10,15 @@ import {
   SnapshotError,
   UnavailableError,
 } from 'holdfast'
-import { checkIndex, checkOptions, checkSynchronous, formatValue, messageOf, notify } from 'holdfast/internal'
+import {
+  checkIndex,
+  checkOptions,
+  checkSynchronous,
+  formatValue,
+  messageOf,
+  notify,
+  privateSlab,
+} from 'holdfast/internal'
 import type { IncomingSnapshot } from 'holdfast/internal/simulation'
 import type { LogId, SnapshotInfo } from 'holdfast/raft'
 import type { Position } from 'holdfast/state-machine'
@@ -443,7 +451,7 @@ export class Replica<C, R> {
       if (payload.length > maxCommandBytes)
         throw new RangeError(`it has ${payload.length} bytes, but the limit is ${maxCommandBytes}`)
       // A codec may return the caller's buffer or reuse its own.
-      return Buffer.from(payload)
+      return privateSlab.copy(payload)
     } catch (cause) {
       throw new InvalidArgumentError('command', `Cannot propose this command: ${messageOf(cause)}`, { cause })
     }

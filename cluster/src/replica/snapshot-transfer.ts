@@ -8,6 +8,7 @@ import {
   createSnapshotWriter,
   decodeSnapshotMetadata,
   encodeSnapshotMetadata,
+  privateSlab,
   type SnapshotWriter,
 } from 'holdfast/internal'
 import type { IncomingSnapshot } from 'holdfast/internal/simulation'
@@ -28,7 +29,11 @@ export interface OutgoingSnapshot {
 export function offerSnapshot(info: SnapshotInfo, open: () => AsyncIterable<Uint8Array>): OutgoingSnapshot {
   return {
     info,
-    offer: Buffer.concat([Uint8Array.of(info.id.length), Buffer.from(info.id), encodeSnapshotMetadata(info)]),
+    offer: privateSlab.concat([
+      Uint8Array.of(info.id.length),
+      Buffer.from(info.id),
+      encodeSnapshotMetadata(info),
+    ]),
     async *read(offset) {
       // Read from the start even when resuming, so that the sender detects corruption of its own copy.
       let position = 0

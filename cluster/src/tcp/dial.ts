@@ -1,8 +1,10 @@
 /** Outbound connections to peers. */
+
 import { once } from 'node:events'
 import { connect, type OnReadOpts, type Socket } from 'node:net'
 import { addAbortSignal } from 'node:stream'
 import { connect as connectTls } from 'node:tls'
+import { privateSlab } from 'holdfast/internal'
 import { parseAddress } from './address.ts'
 import { FrameParser, maxMessageBytes, readFrames } from './frames.ts'
 import { type HandshakeReply, readReply } from './handshake.ts'
@@ -86,7 +88,7 @@ function connectTo(
   )
   // With TLS, send nothing until the peer's certificate has been verified.
   socket.once(tls === undefined ? 'connect' : 'secureConnect', () =>
-    socket.write(Buffer.concat(initialFrames)),
+    socket.write(privateSlab.concat(initialFrames)),
   )
   return socket
 }

@@ -5,6 +5,7 @@ import {
   encodeFrameInPlace,
   formatFrameError,
   frameOverheadBytes,
+  privateSlab,
   readU32,
   writeU32,
 } from 'holdfast/internal'
@@ -23,7 +24,7 @@ export const keepaliveFrame: Uint8Array = toFrame(noKey)
 
 /** Frames `payload` for a socket. The bytes are copied. */
 export function toFrame(payload: Uint8Array): Uint8Array {
-  return Buffer.concat(toSharedFrame([payload]).chunks)
+  return privateSlab.concat(toSharedFrame([payload]).chunks)
 }
 
 /** A frame that any number of sockets can send. */
@@ -43,11 +44,11 @@ export function toSharedFrame(parts: readonly Uint8Array[]): SharedFrame {
       small.push(part)
       continue
     }
-    if (small.length > 0) chunks.push(Buffer.concat(small))
+    if (small.length > 0) chunks.push(privateSlab.concat(small))
     chunks.push(part)
     small = []
   }
-  if (small.length > 0) chunks.push(Buffer.concat(small))
+  if (small.length > 0) chunks.push(privateSlab.concat(small))
   const first = chunks[0] as Uint8Array
   writeU32(first, 0, frameOverheadBytes + payloadBytes)
   encodeFrameInPlace(noKey, first, lengthBytes, first.length, chunks.slice(1))
@@ -63,7 +64,7 @@ export class FrameParser {
   readonly #limit: { readonly maxPayloadBytes: number }
   readonly #length = Buffer.alloc(lengthBytes)
   /** The buffer that is being filled: the length, and then the frame. */
-  #target = this.#length
+  #target: Buffer = this.#length
   #filledBytes = 0
   #input: Buffer = Buffer.alloc(0)
   #inputAt = 0
@@ -99,7 +100,7 @@ export class FrameParser {
       if (this.#filledBytes < target.length) break
       this.#filledBytes = 0
       if (target === this.#length) {
-        this.#target = Buffer.allocUnsafe(checkLength(readU32(target, 0), this.#limit.maxPayloadBytes))
+        this.#target = privateSlab.allocate(checkLength(readU32(target, 0), this.#limit.maxPayloadBytes))
         continue
       }
       this.#target = this.#length
@@ -124,7 +125,8 @@ export async function* readFrames(
   socket.on('error', () => {})
   const parser = new FrameParser(limit)
   for await (const chunk of socket as AsyncIterable<Buffer>) {
-    parser.add(chunk)
+    // A stream joins small chunks in Node's pool, and the parser holds its input across each yield.
+    parser.add(privateSlab.copyIfSmall(chunk))
     for (let payload = parser.next(); payload !== undefined; payload = parser.next()) yield payload
   }
   if (parser.hasPartialFrame) throw new Error('connection closed in the middle of a frame')

@@ -309,7 +309,8 @@ export class Journal {
 
   /**
    * Takes over the files for which the records wait, and blocks until they are allocated and durable. A blocking
-   * flush then has only the records left to write.
+   * flush then has only the records left to write. Call it before any blocking allocation too, which could
+   * otherwise take the disk space of these files.
    *
    * The commits that need these files may already be visible, and cannot be rejected then. So a failure poisons
    * the journal. The exception is a lack of file descriptors, after which the work remains pending.
@@ -318,7 +319,10 @@ export class Journal {
    */
   prepareFlushSync(): void {
     this.#takeOver(() => this.#options.files?.flushSync())
-    this.#allocatePendingSync()
+    // The segments come last, because they keep their descriptors until they are written. That write waits for the
+    // referenced files, which would then wait for the same descriptors.
+    for (const segment of this.#open)
+      if (segment.file === undefined) this.#takeOver(() => this.#fileOf(segment))
   }
 
   /**
@@ -516,12 +520,6 @@ export class Journal {
     report(operation, hasPoisoned ? toInDoubtError({ log, operation }, cause) : cause)
   }
 
-  /** Call it before any blocking allocation, which could otherwise take the disk space of these segments. */
-  #allocatePendingSync(): void {
-    for (const segment of this.#open)
-      if (segment.file === undefined) this.#takeOver(() => this.#fileOf(segment))
-  }
-
   #takeOver(work: () => void): void {
     try {
       work()
@@ -533,7 +531,7 @@ export class Journal {
 
   /** Blocks even an asynchronous commit, because that must be rejected if the reserve cannot grow. */
   #growReserve(minBytes: number): void {
-    this.#allocatePendingSync()
+    this.prepareFlushSync()
     this.#allocator.reclaim()
     this.#allocator.reserve.replenish(minBytes)
   }
@@ -551,7 +549,7 @@ export class Journal {
     const isSafe = request.priority !== 'essential' || allocator.isLikelyAvailable(fileBytes)
     const mayWait = durability === 'background' && isSafe && this.canAllocateLater(fileBytes)
     if (mayWait && (!isNext || allocator.prepareExactly(fileBytes))) return { file: undefined, fileBytes }
-    this.#allocatePendingSync()
+    this.prepareFlushSync()
     return allocator.take(request)
   }
 
@@ -572,7 +570,7 @@ export class Journal {
     // If the disk is probably still full, find out before encoding the summary. That can take many
     // milliseconds, which every rejected commit would waste.
     if (priority === 'normal' && this.#allocator.hasFailedToAllocate) {
-      this.#allocatePendingSync()
+      this.prepareFlushSync()
       this.#allocator.prepareSync()
     }
     const previous = { end: this.#tail.end, fileBytes: this.#tail.fileBytes }

@@ -150,3 +150,22 @@ test('a burst of large values needs no more descriptors than the docs say, and t
     for (const at of writes.keys()) expect(recovered.getMeta(`${at}`)).toHaveLength(value.length)
   }
 })
+
+test.each([15, 16, 31, 32])(
+  'a takeover that exhausts %i descriptors blocks no earlier write',
+  async (limit) => {
+    const disk = new SimulatedDisk()
+    using log = openLog('/log', { fileSystem: disk, segmentBytes: 16_384, create: true })
+    await disk.idle()
+    disk.onCall = ({ syscall }) =>
+      syscall === 'open' && disk.openFiles >= limit ? { kind: 'error', code: 'EMFILE' } : undefined
+    const earlier = [log.write(opsOf({ content: 'value', bytes: 5000 }, 0))]
+    for (let at = 1; at <= 20; at++)
+      earlier.push(log.write([{ kind: 'append', entries: [Buffer.alloc(10_000)] }]))
+    // This enlarges the reserve, so it first opens the 20 pending segments.
+    const takeover = log.write(opsOf({ content: 'keys', bytes: 4000 }, 21))
+    await expect(takeover).rejects.toMatchObject({ reason: 'no_descriptors', inDoubt: false })
+    await Promise.all(earlier)
+    await log.write([{ kind: 'setMeta', key: 'vote', value: Uint8Array.of(1) }])
+  },
+)

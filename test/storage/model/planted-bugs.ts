@@ -150,7 +150,7 @@ export const plantedBugs: ModelBugs = {
   'promised space spent': [
     ['asynchronous-writes', 'overlapping writes'],
     'src/storage/journal/journal.ts',
-    'this.#allocatePendingSync()\n    return allocator.take(request)',
+    'this.prepareFlushSync()\n    return allocator.take(request)',
     'return allocator.take(request)',
   ],
   'segment filled on the event loop': [
@@ -158,12 +158,6 @@ export const plantedBugs: ModelBugs = {
     'src/storage/journal/journal.ts',
     'isSafe && this.canAllocateLater(fileBytes)',
     'false',
-  ],
-  'the reserve flushes the value files on the event loop': [
-    eventLoop,
-    'src/storage/journal/journal.ts',
-    'this.#allocator.reserve.replenish(minBytes)',
-    'this.#allocator.reserve.replenish(minBytes), this.prepareFlushSync()',
   ],
   'value flushed on the event loop': [
     eventLoop,

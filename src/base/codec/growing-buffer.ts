@@ -31,8 +31,9 @@ export class GrowingBuffer {
    */
   reserve(count: number): number {
     const from = this.#length
+    // Grow first, so that a failed allocation changes nothing.
+    if (from + count > this.#buffer.length) this.#grow(from + count)
     this.#length += count
-    if (this.#length > this.#buffer.length) this.#grow(from)
     return from
   }
 
@@ -45,9 +46,9 @@ export class GrowingBuffer {
     this.#length = 0
   }
 
-  #grow(usedBytes: number): void {
-    const buffer = Buffer.allocUnsafeSlow(Math.max(this.#length, 2 * this.#buffer.length))
-    buffer.set(this.#buffer.subarray(0, usedBytes))
+  #grow(minBytes: number): void {
+    const buffer = Buffer.allocUnsafeSlow(Math.max(minBytes, 2 * this.#buffer.length))
+    buffer.set(this.bytes)
     this.#buffer = buffer
   }
 }

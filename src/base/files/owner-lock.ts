@@ -163,8 +163,11 @@ export class OwnerLock {
   release(): void {
     if (this.#isReleased) return
     this.#isReleased = true
-    // A killed owner leaves its name too, so `findOwner` does not rely on it.
-    bestEffort(() => this.#update({ owner: undefined }))
+    try {
+      this.#update({ owner: undefined })
+    } catch {
+      // No error may keep the lock. A killed owner leaves its name too, so `findOwner` does not rely on it.
+    }
     for (const file of this.#written) file.closeSync()
     this.#file.closeSync()
   }

@@ -816,11 +816,12 @@ export class LmdbEnvironment {
 
   #end(): void {
     this.#isClosed = true
-    if (!this.isPoisoned)
-      bestEffort(
-        () => this.#lock.recordDurableEndSync([this.#lastTransactionId, 0]),
-        (error) => this.#report('record_durable_end', error),
-      )
+    try {
+      if (!this.isPoisoned) this.#lock.recordDurableEndSync([this.#lastTransactionId, 0])
+    } catch (error) {
+      // Every commit is durable without this record, and no error may keep the lock.
+      this.#report('record_durable_end', error)
+    }
     if (this.#pins === 0) this.#releaseResources()
     const { directory: log, isPoisoned: hasFailed } = this
     const readFreeBytes = freeBytesReader(log)

@@ -7,6 +7,8 @@
  * - No record is written before the files that it refers to are durable.
  * - A segment is deleted or recycled only after the commit that made it obsolete is durable.
  * - After a failed flush, nothing more is written or acknowledged.
+ * - An exception of any type either leaves a commit without effect, or poisons the journal. A store must call
+ *   `fail` if it throws after its first change.
  * - If no file descriptor is available, a new commit that needs one is rejected. A commit that is already
  *   visible waits for a descriptor instead, at most until the journal is closed.
  *
@@ -281,11 +283,15 @@ export class Journal {
   /**
    * Ensures that a commit fits into the tail, rotating if necessary.
    * @throws {InvalidArgumentError} If recovery could not read the resulting segment.
-   * @throws A system error. The journal is unchanged, unless {@link failure} is set.
+   * @throws A system error, or a lack of memory. The journal is unchanged, unless {@link failure} is set.
    */
   reserveSpace(request: SpaceRequest): void {
     const { bytes, priority, reserveBytes = 0, durability = 'blocking', startsSegment = false } = request
     checkCommitSize(this.#options.log, bytes, reserveBytes)
+    // An idle journal has no image. Allocate it while a lack of memory can still reject the commit, and let the
+    // timer free it again if the commit is rejected later.
+    writableImage(this.#tail)
+    this.#idleTimer.schedule()
     // The flush of a blocking commit has to complete the pending files anyway. Do that now, while a failure
     // can still reject this commit.
     if (durability === 'blocking') this.prepareFlushSync()
@@ -366,12 +372,12 @@ export class Journal {
         if (segment === this.#tail) this.failpoints.hitSync('flush')
         this.#markDurable(segment, end)
       }
+      this.#inFlight?.succeed()
+      this.#acknowledge(this.#takeWaiting())
     } catch (cause) {
       this.fail(cause)
       throw cause
     }
-    this.#inFlight?.succeed()
-    this.#acknowledge(this.#takeWaiting())
   }
 
   /** Resolves when all records added so far are durable. Concurrent callers share one write. */
@@ -581,26 +587,33 @@ export class Journal {
     const preferredBytes = Math.max(minBytes, 2 * this.#summaryBytes)
     this.#rotatingCommitBytes = bytes
     const { file, fileBytes } = this.#nextFile({ minBytes, preferredBytes, priority }, durability)
-    assert(fileBytes >= minBytes, 'the new segment holds the summary and the commit')
-    this.#largestCommitBytes = Math.max(this.#largestCommitBytes, bytes)
-    const header = {
-      kind: this.#options.kind,
-      journalId: this.#journalId,
-      sequence: this.sequence + 1,
-      reserveBytes: this.reserveBytes,
-      fileBytes,
+    try {
+      assert(fileBytes >= minBytes, 'the new segment holds the summary and the commit')
+      this.#largestCommitBytes = Math.max(this.#largestCommitBytes, bytes)
+      const header = {
+        kind: this.#options.kind,
+        journalId: this.#journalId,
+        sequence: this.sequence + 1,
+        reserveBytes: this.reserveBytes,
+        fileBytes,
+      }
+      const buffer =
+        this.#spareBuffer?.length === fileBytes ? this.#spareBuffer : Buffer.allocUnsafeSlow(fileBytes)
+      this.#spareBuffer = undefined
+      encodeSegmentHeader(buffer, header)
+      this.#sealed.set(this.sequence, previous)
+      const image = wrapSegment(buffer, segmentSeed(header))
+      const { sequence } = header
+      this.#tail = { sequence, file, fileBytes, image, imageFrom: 0, end: segmentHeaderBytes, durableEnd: 0 }
+      this.#open.push(this.#tail)
+      this.add(segmentSummary.length, 'last', (_, at) => buffer.set(segmentSummary, at))
+      if (file !== undefined) this.#allocator.prepare()
+    } catch (cause) {
+      // The allocator has moved on, so another attempt would get the file of the following segment.
+      this.fail(cause)
+      if (file !== this.#tail.file) file?.close()
+      throw cause
     }
-    const buffer =
-      this.#spareBuffer?.length === fileBytes ? this.#spareBuffer : Buffer.allocUnsafeSlow(fileBytes)
-    this.#spareBuffer = undefined
-    encodeSegmentHeader(buffer, header)
-    this.#sealed.set(this.sequence, previous)
-    const image = wrapSegment(buffer, segmentSeed(header))
-    const { sequence } = header
-    this.#tail = { sequence, file, fileBytes, image, imageFrom: 0, end: segmentHeaderBytes, durableEnd: 0 }
-    this.#open.push(this.#tail)
-    this.add(segmentSummary.length, 'last', (_, at) => buffer.set(segmentSummary, at))
-    if (file !== undefined) this.#allocator.prepare()
   }
 
   async #writeGroups(): Promise<void> {

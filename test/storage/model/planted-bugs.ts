@@ -740,8 +740,8 @@ export const plantedBugs: ModelBugs = {
   'shared journal: a removal is not flushed': [
     shared,
     'src/storage/log/shared-log/shared-writer.ts',
-    'this.#rewriter.keepPace(0, call.durability)\n    })\n    this.flushSync(writer, call.operation)',
-    '})',
+    'this.flushSync(writer, call.operation)\n  }',
+    '}',
   ],
   'follower: entries are applied before their flush': [
     follower('overlapping calls'),

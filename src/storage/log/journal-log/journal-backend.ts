@@ -54,26 +54,32 @@ export class JournalBackend extends ContentBackend {
     const change = content.onlyAppends(writes)
       ? undefined
       : this.#writer.prepareChange(writes, operation, durability)
-    const encoded = change && encodeChange(change)
-    const parts = splitIntoRecords(writes.runs, encoded?.length ?? 0)
+    let encoded: Uint8Array | undefined
+    let parts: readonly RecordPart[]
     try {
+      encoded = change && encodeChange(change)
+      parts = splitIntoRecords(writes.runs, encoded?.length ?? 0)
       this.#reserveSpace(parts, writes, change, operation, durability)
     } catch (error) {
       this.#writer.removeValueFiles(change?.meta)
       throw error
     }
-    journal.trackIndex(firstChangedIndex(content.bounds, writes))
-    if (change === undefined) content.moveTo(writes.bounds)
-    else this.#free(content.change(change))
-    for (let position = 0; position < parts.length; position++) {
-      const part = parts[position] as RecordPart
-      const role = position === parts.length - 1 ? 'last' : 'part'
-      const offset = journal.add(part.bodyBytes, role, (image, at) =>
-        writePart(image, at, part, position === 0 ? encoded : undefined),
-      )
-      content.addEntries(journal.sequence, offset, part.bodyBytes, part.from, part.end - part.start)
+    try {
+      journal.trackIndex(firstChangedIndex(content.bounds, writes))
+      if (change === undefined) content.moveTo(writes.bounds)
+      else this.#free(content.change(change))
+      for (let position = 0; position < parts.length; position++) {
+        const part = parts[position] as RecordPart
+        const role = position === parts.length - 1 ? 'last' : 'part'
+        const offset = journal.add(part.bodyBytes, role, (image, at) =>
+          writePart(image, at, part, position === 0 ? encoded : undefined),
+        )
+        content.addEntries(journal.sequence, offset, part.bodyBytes, part.from, part.end - part.start)
+      }
+      assert((content.entries.ranges.at(-1)?.to ?? 0) <= writes.bounds.end, 'no entry lies beyond the end')
+    } catch (cause) {
+      throw this.#writer.poison(cause, operation)
     }
-    assert((content.entries.ranges.at(-1)?.to ?? 0) <= writes.bounds.end, 'no entry lies beyond the end')
   }
 
   override flushSync(operation: string): void {

@@ -145,6 +145,11 @@ export class CommitWriter {
 
   failInDoubt(cause: unknown, operation: string): unknown {
     if (classifyWriteFailure(cause) === undefined && !this.#isPoisoned) return cause
+    return this.poison(cause, operation)
+  }
+
+  /** Call it for any exception after a commit's first change, because memory and journal then disagree. */
+  poison(cause: unknown, operation: string): WriteFailedError {
     this.#deps.journal.fail(cause)
     return toInDoubtError({ log: this.#deps.name, operation }, cause)
   }

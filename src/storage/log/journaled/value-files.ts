@@ -68,6 +68,7 @@ export class ValueFiles implements ReferencedFiles {
    */
   add(value: Uint8Array, flush: 'blocking' | 'background'): ValueFile {
     assertSpace(this.#directory, value.length)
+    const unflushed = flush === 'blocking' ? undefined : new Uint8Array(value)
     const number = ++this.#last
     try {
       this.#pathOf(number).withFile('create', (file) => {
@@ -78,7 +79,7 @@ export class ValueFiles implements ReferencedFiles {
       this.remove({ number })
       throw error
     }
-    this.#undurable.set(number, { unflushed: flush === 'blocking' ? undefined : new Uint8Array(value) })
+    this.#undurable.set(number, { unflushed })
     return { number, bytes: value.length, checksum: crc32(value) }
   }
 

@@ -205,7 +205,7 @@ export class Rewriter {
 
   /** Copies about `maxBytes` of each victim, in one commit. `reserveSpace` must make that fit into the tail. */
   #copy(victims: readonly Segment[], maxBytes: number, reserveSpace: (bytes: number) => void): void {
-    const { content, records } = this.#deps
+    const { journal, content, records } = this.#deps
     // Try with an estimate first, or each commit that a full disk rejects would read the victims in vain.
     reserveSpace(victims.reduce((sum, { liveBytes }) => sum + Math.min(liveBytes, maxBytes), 0))
     const found = victims.map((victim) => ({
@@ -215,27 +215,33 @@ export class Rewriter {
     const copies = found.flatMap(({ copies }) => copies)
     reserveSpace(totalBytesOf(copies.map(({ part }) => part)))
     const { segments } = content
-    for (const [at, { log, generation, row, record, part }] of copies.entries()) {
-      const offset = records.add(
-        { kind: 'copy', logId: log.id, generation },
-        part,
-        undefined,
-        at === copies.length - 1,
-      )
-      const bytes = bytesOf(part)
-      const copy = {
-        from: record.from,
-        to: record.to,
-        sequence: segments.tail.sequence,
-        offset,
-        bytes,
-        liveBytes: bytes,
+    try {
+      for (const [at, { log, generation, row, record, part }] of copies.entries()) {
+        const offset = records.add(
+          { kind: 'copy', logId: log.id, generation },
+          part,
+          undefined,
+          at === copies.length - 1,
+        )
+        const bytes = bytesOf(part)
+        const copy = {
+          from: record.from,
+          to: record.to,
+          sequence: segments.tail.sequence,
+          offset,
+          bytes,
+          liveBytes: bytes,
+        }
+        log.records.set(row, copy)
+        segments.add(copy)
+        segments.remove(record)
       }
-      log.records.set(row, copy)
-      segments.add(copy)
-      segments.remove(record)
+      for (const { victim, end } of found) victim.rewrittenTo = end
+    } catch (cause) {
+      // The records of the next commit would complete this one, whose originals may already be freed.
+      journal.fail(cause)
+      throw cause
     }
-    for (const { victim, end } of found) victim.rewrittenTo = end
   }
 
   /** Replaces the estimated sizes of the log's partly trimmed or truncated records with the real ones. */
@@ -263,7 +269,8 @@ export class Rewriter {
     try {
       return read()
     } catch (error) {
-      segment.isDamaged ||= !isOutOfDescriptors(error)
+      // A `RangeError` is a lack of memory, which passes like a lack of descriptors.
+      segment.isDamaged ||= !isOutOfDescriptors(error) && !(error instanceof RangeError)
       throw toReadError(this.#deps.name, error)
     }
   }

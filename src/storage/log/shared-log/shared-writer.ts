@@ -1,6 +1,6 @@
 /** The write path of a shared journal: the commits that create, change and remove its logs. */
 import type { FailpointRegistry } from '../../../../failpoints/index.ts'
-import { type BackgroundReporter, type Durability, HoldfastError, WriteGuard } from '../../../base/index.ts'
+import { type BackgroundReporter, type Durability, WriteGuard } from '../../../base/index.ts'
 import type { Journal, SpaceRequest } from '../../journal/index.ts'
 import { firstChangedIndex, isDiskFull, type LogWrites } from '../backend.ts'
 import { encodeChange, isFile, type LogChange, valueBytes } from '../journaled/change.ts'
@@ -74,11 +74,14 @@ export class SharedWriter {
     const { writer, operation, durability } = call
     this.#commit(call, log, () => {
       const change = writer.prepareChange(writes, operation, durability)
-      const encoded = encodeChange(change)
-      const parts = splitIntoRecords(writes.runs, encoded.length)
-      const bytes = totalBytesOf(parts)
+      let encoded: Uint8Array
+      let parts: readonly RecordPart[]
+      let bytes: number
       const priority = writes.runs.some(({ entries }) => entries.length > 0) ? 'normal' : 'essential'
       try {
+        encoded = encodeChange(change)
+        parts = splitIntoRecords(writes.runs, encoded.length)
+        bytes = totalBytesOf(parts)
         const reserveBytes = this.#requiredReserveBytes(log, change.meta, writes.runs.length)
         this.#reserveSpace({ bytes, priority, reserveBytes, durability }, call)
       } catch (error) {
@@ -86,18 +89,27 @@ export class SharedWriter {
         throw error
       }
 
-      this.forgetDeferred(log)
-      const { liveBytes } = content.segments
-      journal.whenDurable(log.trackCommit(firstChangedIndex(log.bounds, writes)))
-      writer.removeWhenDurable(content.change(log, change))
-      const label = { kind: 'write', logId: log.id, generation: log.generation } as const
-      for (const [at, part] of parts.entries()) {
-        const offset = this.#records.add(label, part, at === 0 ? encoded : undefined, at === parts.length - 1)
-        this.#addEntries(log, part, offset)
+      try {
+        this.forgetDeferred(log)
+        const { liveBytes } = content.segments
+        journal.whenDurable(log.trackCommit(firstChangedIndex(log.bounds, writes)))
+        writer.removeWhenDurable(content.change(log, change))
+        const label = { kind: 'write', logId: log.id, generation: log.generation } as const
+        for (const [at, part] of parts.entries()) {
+          const offset = this.#records.add(
+            label,
+            part,
+            at === 0 ? encoded : undefined,
+            at === parts.length - 1,
+          )
+          this.#addEntries(log, part, offset)
+        }
+        if (priority === 'normal' || content.segments.liveBytes < liveBytes)
+          this.#rewriter.keepPace(bytes, durability)
+        else this.#rewriter.noteWritten(bytes)
+      } catch (cause) {
+        throw writer.poison(cause, operation)
       }
-      if (priority === 'normal' || content.segments.liveBytes < liveBytes)
-        this.#rewriter.keepPace(bytes, durability)
-      else this.#rewriter.noteWritten(bytes)
     })
   }
 
@@ -121,8 +133,12 @@ export class SharedWriter {
     this.#commit(call, log, () => {
       const reserveBytes = this.#reserveBytesToGrow(content.summaryBudget + log.budget, 1 / 2)
       this.#reserveSpace({ bytes: bytesOf(part), priority: 'normal', reserveBytes }, call)
-      content.add(log)
-      this.#records.add({ kind: 'create', logId: log.id, generation: 0 }, part, encoded, true)
+      try {
+        content.add(log)
+        this.#records.add({ kind: 'create', logId: log.id, generation: 0 }, part, encoded, true)
+      } catch (cause) {
+        throw writer.poison(cause, call.operation)
+      }
     })
     this.flushSync(writer, call.operation)
     return log
@@ -134,9 +150,13 @@ export class SharedWriter {
     const [part] = splitIntoRecords([], 0) as [RecordPart]
     this.#commit(call, log, () => {
       this.#reserveSpace({ bytes: bytesOf(part), priority: 'essential' }, call)
-      writer.removeWhenDurable(this.#deps.content.remove(log))
-      this.#records.add({ kind: 'remove', logId: log.id, generation: 0 }, part, undefined, true)
-      this.#rewriter.keepPace(0, call.durability)
+      try {
+        writer.removeWhenDurable(this.#deps.content.remove(log))
+        this.#records.add({ kind: 'remove', logId: log.id, generation: 0 }, part, undefined, true)
+        this.#rewriter.keepPace(0, call.durability)
+      } catch (cause) {
+        throw writer.poison(cause, call.operation)
+      }
     })
     this.flushSync(writer, call.operation)
   }
@@ -180,9 +200,8 @@ export class SharedWriter {
     for (const stage of stages)
       try {
         stage()
-      } catch (error) {
+      } catch {
         // That log has reported the failure, and keeps the operations for its next write.
-        if (!(error instanceof HoldfastError)) throw error
       }
   }
 

@@ -670,8 +670,10 @@ export class LmdbEnvironment {
       collection?.release()
     }
     // LMDB writes its meta page through an `O_DSYNC` descriptor, and flushes nothing after it.
-    this.#afterCommit(() => this.#fileToFlush?.flushSync())
-    this.#recordCommit()
+    this.#afterCommit(() => {
+      this.#fileToFlush?.flushSync()
+      this.#recordCommit()
+    })
   }
 
   /** A transaction that is visible cannot be rejected any more, so every failure of `action` is in doubt. */
@@ -694,6 +696,15 @@ export class LmdbEnvironment {
       () => this.#lock.noteDurableEnd([this.#lastTransactionId, 0]),
       (error) => this.#report('record_durable_end', error),
     )
+  }
+
+  /**
+   * Call it for any exception that leaves a store's memory with only a part of a commit.
+   * @internal
+   */
+  poison(transaction: Transaction, cause: unknown): unknown {
+    this.#poison ??= { cause }
+    return this.#toWriteError(transaction, cause)
   }
 
   /** Poisons the environment if the outcome is in doubt. */

@@ -301,9 +301,13 @@ export class LmdbBackend implements LogBackend {
       if (
         environment.stage({ ...transaction, estimate: () => this.#estimate(staged.batch, writes) }, staged)
       ) {
-        staged.batch.add(writes)
         this.#staged = staged
-        charge(environment, writes)
+        try {
+          staged.batch.add(writes)
+          charge(environment, writes)
+        } catch (cause) {
+          throw environment.poison(transaction, cause)
+        }
         return
       }
     }
@@ -319,7 +323,11 @@ export class LmdbBackend implements LogBackend {
     environment.writeSync({ ...transaction, estimate }, () => {
       written = this.#write(environment, batch)
     })
-    this.#committed(written)
+    try {
+      this.#committed(written)
+    } catch (cause) {
+      throw environment.poison(transaction, cause)
+    }
   }
 
   /** Describes the transaction that removes the log. */

@@ -383,7 +383,7 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
   /** Flushes, and writes a full checkpoint if the backend uses them. New batches wait until it completes. */
   checkpoint(): Promise<AppliedState> {
     return this.#exclusive('checkpoint', undefined, async () => {
-      await this.#writer.guard(() => this.#backend.checkpoint())
+      await this.#writer.guard('checkpoint', () => this.#backend.checkpoint())
       return this.#backend.durable
     })
   }
@@ -620,7 +620,7 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
 
   #whenDurable<T>(operation: string, body: () => T): Promise<T> {
     return this.#exclusive(operation, undefined, async () => {
-      await this.#writer.guard(() => this.#backend.flush())
+      await this.#writer.guard('flush', () => this.#backend.flush())
       // A pin taken after the store was closed would never be released.
       this.#lifecycle.assertOpen(operation)
       return body()

@@ -5,7 +5,13 @@
  */
 
 import type { Path } from '../../../base/files/index.ts'
-import { ClosedError, CorruptionError, WriteFailedError } from '../../../base/index.ts'
+import {
+  ClosedError,
+  CorruptionError,
+  HoldfastError,
+  toInDoubtError,
+  WriteFailedError,
+} from '../../../base/index.ts'
 import type {
   BackendRecovery,
   ExpiryRange,
@@ -60,7 +66,7 @@ export class BufferedBackend implements StateBackend {
   /** The flush in progress, if any. */
   #inFlight: Promise<void> | undefined
   #timer: NodeJS.Timeout | undefined
-  /** Error from a flush that left the on-disk state in doubt. */
+  /** The error that left the on-disk state in doubt, or the buffer with a part of a batch. */
   #failure: unknown
   #onFailure: RecoverOptions['onFailure']
   #isClosed = false
@@ -114,7 +120,14 @@ export class BufferedBackend implements StateBackend {
   async stage({ rows, after, collected }: Omit<StateWrites, 'encoded'>): Promise<void> {
     if (this.#failure !== undefined) throw this.#failure
     if (this.#reachesThreshold(backpressureFactor)) await this.#flush()
-    this.#change([...rows, ...this.#toDeletions(collected)], after)
+    const changes = [...rows, ...this.#toDeletions(collected)]
+    try {
+      this.#change(changes, after)
+    } catch (cause) {
+      // The timer or `close` would otherwise flush a part of the batch.
+      this.#failure = toInDoubtError({ log: this.name, operation: 'apply' }, cause)
+      throw this.#failure
+    }
     if (this.#reachesThreshold(1)) this.#flushInBackground()
     else this.#scheduleFlush()
   }
@@ -255,7 +268,9 @@ export class BufferedBackend implements StateBackend {
         counts: this.#counts,
         rows: this.#changes.beginFlush(),
       })
-    } catch (error) {
+    } catch (cause) {
+      const context = { log: this.name, operation: 'flush' }
+      const error = cause instanceof HoldfastError ? cause : toInDoubtError(context, cause)
       this.#changes.abortFlush()
       if (!(error instanceof WriteFailedError) || error.inDoubt) this.#failure = error
       this.#onFailure?.('state_flush', error)

@@ -2,10 +2,12 @@
 import assert from 'node:assert/strict'
 import {
   CorruptionError,
+  HoldfastError,
   hitNeverInDoubt,
   markReported,
   reasonOf,
   reportFailure,
+  toInDoubtError,
   WriteFailedError,
 } from '../../../base/index.ts'
 import type { StateBackend, StateBuilder } from '../backend.ts'
@@ -64,7 +66,7 @@ export class StateWriter {
   async collect(limit: number): Promise<Buffer[]> {
     this.hitNeverInDoubt('state.collect', 'collect')
     const expired = findExpired(this.#backend, limit)
-    await this.guard(() => this.#backend.collect(expired))
+    await this.guard('collect', () => this.#backend.collect(expired))
     return expired.map(({ key }) => asBuffer(key))
   }
 
@@ -73,7 +75,7 @@ export class StateWriter {
     try {
       this.#lifecycle.assertOpen(operation)
       this.hitNeverInDoubt(`state.${operation}.publish`, operation)
-      await this.guard(() => builder.publish())
+      await this.guard(operation, () => builder.publish())
       this.#deadline = undefined
       this.#watchers.invalidate()
     } finally {
@@ -82,10 +84,12 @@ export class StateWriter {
   }
 
   /** Runs a backend write. An error fails the store unless it guarantees that nothing was written. */
-  async guard(write: () => void | Promise<void>): Promise<void> {
+  async guard(operation: string, write: () => void | Promise<void>): Promise<void> {
     try {
       await write()
-    } catch (error) {
+    } catch (cause) {
+      const log = this.#backend.name
+      const error = cause instanceof HoldfastError ? cause : toInDoubtError({ log, operation }, cause)
       if (!(error instanceof WriteFailedError) || error.inDoubt) this.#fail(error)
       throw error
     }
@@ -116,13 +120,13 @@ export class StateWriter {
   async #write(plan: BatchPlan): Promise<void> {
     const collected = this.#findCollectable(plan)
     this.hitNeverInDoubt('state.apply.before', 'apply')
-    await this.guard(async () => {
+    await this.guard('apply', async () => {
       await this.#backend.stage({ ...plan, collected })
       assert(this.#backend.applied === plan.after, 'the backend must adopt the written position')
       this.#hitAfterWrite()
+      this.#deadline &&= deadlineAfter(plan, this.#deadline)
+      this.#watchers.publish(plan)
     })
-    this.#deadline &&= deadlineAfter(plan, this.#deadline)
-    this.#watchers.publish(plan)
   }
 
   /** The limit grows with the batch, so that collection keeps up with any rate of expiring writes. */

@@ -821,4 +821,22 @@ export const plantedBugs: ModelBugs = {
     'this.#removeLeftovers()',
     '',
   ],
+  'a rotation that runs out of memory leaves the journal usable': [
+    ['allocations', 'a log survives'],
+    'src/storage/journal/journal.ts',
+    'this.fail(cause)\n      if (file !== this.#tail.file)',
+    'if (file !== this.#tail.file)',
+  ],
+  'a key-value store flushes half of a batch': [
+    ['allocations', 'a key-value store in LMDB survives'],
+    'src/state/kv/lmdb-state/buffered-backend.ts',
+    "this.#failure = toInDoubtError({ log: this.name, operation: 'apply' }, cause)",
+    'throw cause',
+  ],
+  'half of a staged commit stays in the LMDB batch': [
+    ['allocations', 'an LMDB log survives'],
+    'src/storage/log/lmdb-log/lmdb-backend.ts',
+    '          throw environment.poison(transaction, cause)',
+    'throw cause',
+  ],
 }

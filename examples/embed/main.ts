@@ -1,5 +1,5 @@
-// Runs the key-value store on three nodes with real files. One of them fails a write, reopens its store, and catches up
-// from a snapshot.
+// Runs the key-value store on three nodes with real files. One of them fails a write, reopens its store, and
+// catches up from a snapshot.
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'

@@ -1,4 +1,5 @@
-// Runs the engine and any state machine on a RaftStorage. docs/production.md lists the rules that this node follows.
+// Runs the engine and any state machine on a RaftStorage. docs/production.md lists the rules that this node
+// follows.
 import { buffer } from 'node:stream/consumers'
 import { asEtcdRaftStorage, type RaftStorage, type SnapshotInfo } from 'holdfast/raft'
 import { Applier, type StateMachine } from 'holdfast/state-machine'
@@ -7,7 +8,10 @@ import * as raft from './engine.ts'
 /** The request may succeed on the next leader. Do not retry at once after any other error. */
 export class NotLeaderError extends Error {}
 
-/** A leader sends no heartbeat while it takes in a burst, and the engine copies its pending entries for each new one. */
+/**
+ * A leader sends no heartbeat while it takes in a burst, and the engine copies its pending entries for each
+ * new one.
+ */
 const maxPending = { bytes: 4 * 2 ** 20, count: 1_000 }
 /** The log's table of terms grows with each election, and only a purge shortens it. */
 const snapshotAfterTerms = 100
@@ -22,10 +26,15 @@ interface NodeOptions<C, R> {
   readonly machine: StateMachine<C, R>
   readonly send: (to: number, message: raft.Message) => void
   readonly onFailed: (error: Error) => void
-  /** Receives the error of a snapshot that could not be taken or sent. The node goes on, and tries again later. */
+  /**
+   * Receives the error of a snapshot that could not be taken or sent. The node goes on, and tries again
+   * later.
+   */
   readonly onWarning: (error: Error) => void
   readonly snapshotAfterEntries?: number
-  /** Runs the writing or reading of a snapshot. With many groups, pass one that limits how many run at once. */
+  /**
+   * Runs the writing or reading of a snapshot. With many groups, pass one that limits how many run at once.
+   */
   readonly limitSnapshots?: <T>(run: () => Promise<T>) => Promise<T>
 }
 
@@ -38,8 +47,8 @@ interface Request<R> {
 }
 
 /**
- * Starts a node from what `storage` holds. After an error, it sends nothing more and calls `onFailed`. The caller must
- * then close the node, which closes the storage and the machine, and start a new one.
+ * Starts a node from what `storage` holds. After an error, it sends nothing more and calls `onFailed`. The
+ * caller must then close the node, which closes the storage and the machine, and start a new one.
  */
 export async function startNode<C, R>(options: NodeOptions<C, R>) {
   const { id, ids, storage, machine, send, onFailed, onWarning } = options
@@ -58,7 +67,10 @@ export async function startNode<C, R>(options: NodeOptions<C, R>) {
   let readCount = 0
   let pendingBytes = 0
   let lastCompaction = recovery.applied
-  /** A follower needs a snapshot, and none is intact. Without that follower, there may be no quorum to add entries. */
+  /**
+   * A follower needs a snapshot, and none is intact. Without that follower, there may be no quorum to add
+   * entries.
+   */
   let lacksSnapshot = false
   let ticksSinceCompaction = retryAfterTicks
   let isCompacting = false
@@ -116,7 +128,9 @@ export async function startNode<C, R>(options: NodeOptions<C, R>) {
     )
   }
 
-  /** All nodes compact at the same entry, so if a rejection stopped this one, it would probably stop them all. */
+  /**
+   * All nodes compact at the same entry, so if a rejection stopped this one, it would probably stop them all.
+   */
   async function compact() {
     lastCompaction = applier.applied
     isCompacting = true
@@ -146,13 +160,19 @@ export async function startNode<C, R>(options: NodeOptions<C, R>) {
     await input(() => engine.reportSnapshot(message.to, raft.SnapshotStatus.SnapshotFinish))
   }
 
-  /** Resolves to the result once the command is committed and applied. After a `NotLeaderError`, it may still be. */
+  /**
+   * Resolves to the result once the command is committed and applied. After a `NotLeaderError`, it may still
+   * be.
+   */
   async function propose(command: C) {
     const { id, data } = applier.encode(command)
     return (await request(id, data.length, () => engine.propose(raft.toEngineData(data)))) as R
   }
 
-  /** Resolves once the machine has all that was committed before the call, so that a read is linearizable (ReadIndex). */
+  /**
+   * Resolves once the machine has all that was committed before the call, so that a read is linearizable
+   * (ReadIndex).
+   */
   async function readBarrier() {
     const key = `read ${++readCount}`
     await request(key, 0, () => engine.readIndex(key))

@@ -1,6 +1,6 @@
 /**
- * The interface between a consensus engine and its state machine, {@link StateMachine}, and the {@link Applier} that
- * runs one on a Raft log.
+ * The interface between a consensus engine and its state machine, {@link StateMachine}, and the
+ * {@link Applier} that runs one on a Raft log.
  * @module holdfast/state-machine
  */
 export {

@@ -5,8 +5,8 @@ import { invalidArgument } from './arguments.ts'
 import { InvalidArgumentError } from './errors.ts'
 
 /**
- * Bytes, or a Node stream, a Web stream or an iterable whose chunks are bytes. The call that takes a source also
- * closes it. A duplex stream that has been read to its end, such as a socket, stays open for a reply.
+ * Bytes, or a Node stream, a Web stream or an iterable whose chunks are bytes. The call that takes a source
+ * also closes it. A duplex stream that has been read to its end, such as a socket, stays open for a reply.
  */
 export type ByteSource = Uint8Array | Iterable<Uint8Array> | AsyncIterable<Uint8Array>
 
@@ -29,7 +29,8 @@ export class SourceReader implements AsyncIterable<Uint8Array> {
   #rejectRead: ((reason: unknown) => void) | undefined
 
   /**
-   * Bytes, and an array of them, are copied at once. Other chunks are not, so copy each before you ask for the next.
+   * Bytes, and an array of them, are copied at once. Other chunks are not, so copy each before you ask for
+   * the next.
    * @throws {InvalidArgumentError} If `source` is not a {@link ByteSource}, or another call has taken it.
    */
   constructor(source: ByteSource) {
@@ -49,7 +50,9 @@ export class SourceReader implements AsyncIterable<Uint8Array> {
     return this.#released.signal
   }
 
-  /** What the source itself has thrown, if anything. A broken connection must not be taken for a failed write. */
+  /**
+   * What the source itself has thrown, if anything. A broken connection must not be taken for a failed write.
+   */
   get failure(): { readonly error: unknown } | undefined {
     return this.#failure
   }
@@ -66,8 +69,8 @@ export class SourceReader implements AsyncIterable<Uint8Array> {
 
   /**
    * Call it at the end of the data, unless a checksum shows whether that was complete.
-   * @throws {InvalidArgumentError} If a stream had begun to flow to another listener before we took it, or if a stream or
-   *   an iterator has had no chunk. The rest would pass for the whole state.
+   * @throws {InvalidArgumentError} If a stream had begun to flow to another listener before we took it, or if
+   *   a stream or an iterator has had no chunk. The rest would pass for the whole state.
    */
   assertNotUsedUp(): void {
     if (this.#hasLostData)
@@ -82,7 +85,9 @@ export class SourceReader implements AsyncIterable<Uint8Array> {
     throw new InvalidArgumentError('data', message)
   }
 
-  /** Fails the current read and all later ones with `reason`, and closes the source without waiting for it. */
+  /**
+   * Fails the current read and all later ones with `reason`, and closes the source without waiting for it.
+   */
   release(reason?: unknown): void {
     if (this.signal.aborted) return
     this.#released.abort(reason)
@@ -117,7 +122,8 @@ function chunksOf(source: Iterable<unknown> | AsyncIterable<unknown>): Chunks {
     return { next: () => reader.read(), close: () => reader.cancel() }
   }
   const stream: Partial<Readable & Iterable<unknown>> = typeof source === 'object' ? Object(source) : {}
-  // The default iterator of a Node stream would also destroy the writable side of a socket, at the end of the data.
+  // The default iterator of a Node stream would also destroy the writable side of a socket, at the end of the
+  // data.
   const iterator =
     (stream.pipe && stream.iterator?.({ destroyOnReturn: false })) ??
     stream[Symbol.asyncIterator]?.() ??
@@ -130,8 +136,9 @@ function chunksOf(source: Iterable<unknown> | AsyncIterable<unknown>): Chunks {
       'Invalid data: an earlier call has read or closed it. Pass a new source',
     )
   taken.add(once)
-  // An iterator listens to its stream only from the first read on. Until then, an error must not end the process, and a
-  // listener for `data`, such as one that shows the progress, must not make the stream flow past us.
+  // An iterator listens to its stream only from the first read on. Until then, an error must not end the
+  // process, and a listener for `data`, such as one that shows the progress, must not make the stream flow
+  // past us.
   if (stream.pipe) stream.on?.('error', ignore).on('readable', ignore)
   return {
     next: () => iterator.next(),

@@ -18,8 +18,9 @@ import type { StateMachine } from './state-machine.ts'
 /** Options of `Applier.compact`. */
 export interface ApplierCompactOptions extends CompactOptions {
   /**
-   * The members in the engine's encoding, and an index at which they hold, such as that of the last `config` entry that
-   * the engine has applied. Required once the log has had a `config` entry, or a snapshot records members.
+   * The members in the engine's encoding, and an index at which they hold, such as that of the last `config`
+   * entry that the engine has applied. Required once the log has had a `config` entry, or a snapshot records
+   * members.
    */
   readonly membership?: { readonly index: number; readonly bytes: Uint8Array } | undefined
 }

@@ -7,8 +7,9 @@
  *              entry, u32 CRC-32 of the membership, the state
  * ```
  *
- * Neither UTF-8 nor CBOR can start with 0xfc, so a command that has bypassed the applier is refused. The position of a
- * snapshot is part of its data, so the checksum covers it and no transport can leave it out or alter it.
+ * Neither UTF-8 nor CBOR can start with 0xfc, so a command that has bypassed the applier is refused. The
+ * position of a snapshot is part of its data, so the checksum covers it and no transport can leave it out or
+ * alter it.
  */
 import { randomBytes } from 'node:crypto'
 import { isUint8Array } from 'node:util/types'
@@ -82,7 +83,10 @@ export function encodeSnapshotHeader(fields: SnapshotHeader, membership: Uint8Ar
   return header
 }
 
-/** @throws {SnapshotError} With kind `mismatch` if `info` is not the metadata with which the snapshot was taken. */
+/**
+ * @throws {SnapshotError} With kind `mismatch` if `info` is not the metadata with which the snapshot was
+ * taken.
+ */
 export function decodeSnapshotHeader(log: string, info: SnapshotInfo, data: Uint8Array): SnapshotHeader {
   const subject = `the snapshot at index ${info.index} of term ${info.term}`
   if (!hasHeader(data, snapshotHeaderBytes)) throw unknownFormatError(log, subject, 'compact', data)

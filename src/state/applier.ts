@@ -1,9 +1,9 @@
 /**
  * Keeps a state machine at a position of a Raft log. It has no files, timers or policy of its own.
  *
- * Every start continues from the newest snapshot, as if the state were in memory. The entries that a machine on disk
- * already contains are only counted, for their time and revision. So the engine sees each `config` entry after the
- * snapshot again, and the machine does not have to store the members.
+ * Every start continues from the newest snapshot, as if the state were in memory. The entries that a machine
+ * on disk already contains are only counted, for their time and revision. So the engine sees each `config`
+ * entry after the snapshot again, and the machine does not have to store the members.
  */
 import { isUint8Array } from 'node:util/types'
 import { type Codec, createTransientCborCodec, Slab } from '../base/codec/index.ts'
@@ -63,8 +63,8 @@ import type {
 export interface OpenedApplier<C, R> {
   readonly applier: Applier<C, R>
   /**
-   * What the engine starts from. Its `snapshot` is already restored. Its `applied` and `membership` are those of that
-   * snapshot, so the engine goes through the `config` entries after it again.
+   * What the engine starts from. Its `snapshot` is already restored. Its `applied` and `membership` are those
+   * of that snapshot, so the engine goes through the `config` entries after it again.
    */
   readonly recovery: RaftRecovery
 }
@@ -96,12 +96,15 @@ const batchBytes = 256 * 1024
 const commandSlab = new Slab()
 
 const openMachines = new WeakSet<object>()
-/** The machines that an applier has changed. One in memory then no longer has the state before the first entry. */
+/**
+ * The machines that an applier has changed. One in memory then no longer has the state before the first
+ * entry.
+ */
 const usedMachines = new WeakSet<object>()
 
 /**
- * Applies the log of a `RaftStorage` to a {@link StateMachine}, and takes and restores its snapshots. It never overlaps two
- * calls of the machine. `C` is the type of a command, and `R` that of its result.
+ * Applies the log of a `RaftStorage` to a {@link StateMachine}, and takes and restores its snapshots. It
+ * never overlaps two calls of the machine. `C` is the type of a command, and `R` that of its result.
  */
 export class Applier<C, R> {
   readonly #storage: RaftStorage
@@ -131,14 +134,16 @@ export class Applier<C, R> {
   }
 
   /**
-   * Opens `machine`, recovers `storage`, and restores the newest intact snapshot unless the machine already contains it.
-   * That snapshot is read and verified in either case. The applier takes ownership of both arguments, and closes them
-   * if it fails to open.
+   * Opens `machine`, recovers `storage`, and restores the newest intact snapshot unless the machine already
+   * contains it. That snapshot is read and verified in either case. The applier takes ownership of both
+   * arguments, and closes them if it fails to open.
    *
-   * @param storage Opened without a `codec`. From now on, it refuses the commands and snapshots that no applier has made.
+   * @param storage Opened without a `codec`. From now on, it refuses the commands and snapshots that no
+   *   applier has made.
    * @param machine One in memory must be new. One on disk must not be open.
    * @throws {ReplicaMismatchError} If the machine has applied an entry that the log does not have.
-   * @throws {InvalidArgumentError} If an argument has the wrong type, or already has an owner. Nothing is closed then.
+   * @throws {InvalidArgumentError} If an argument has the wrong type, or already has an owner. Nothing is
+   *   closed then.
    * @throws Any error of `RaftStorage.recover`, or of the machine's `disk.open` or `restore`.
    */
   static async open<C, R>(storage: RaftStorage, machine: StateMachine<C, R>): Promise<OpenedApplier<C, R>> {
@@ -165,11 +170,12 @@ export class Applier<C, R> {
   }
 
   /**
-   * Turns a command into the data of an entry, with the current time and a new ID. Nothing is deduplicated: data that the
-   * engine commits twice is applied twice.
+   * Turns a command into the data of an entry, with the current time and a new ID. Nothing is deduplicated:
+   * data that the engine commits twice is applied twice.
    *
-   * @throws {InvalidArgumentError} If the machine's codec cannot encode the command and decode it again, or if it is too
-   *   large for an entry. Reject the proposal then. Once committed, such a command would stop every replica.
+   * @throws {InvalidArgumentError} If the machine's codec cannot encode the command and decode it again, or
+   *   if it is too large for an entry. Reject the proposal then. Once committed, such a command would stop
+   *   every replica.
    */
   encode(command: C, options: EncodeOptions = {}): EncodedCommand {
     checkOptions(options, ['time'])
@@ -194,16 +200,19 @@ export class Applier<C, R> {
   }
 
   /**
-   * Brings the machine to a committed entry. It reads the entries from the log, once they are durable there. If
-   * `installSnapshot` has replaced them, it restores that snapshot first. For an entry that the machine has reached, it
-   * does nothing. Calls take effect in call order. Entries of the kinds `noop` and `config`, and commands without data, only advance the position.
+   * Brings the machine to a committed entry. It reads the entries from the log, once they are durable there.
+   * If `installSnapshot` has replaced them, it restores that snapshot first. For an entry that the machine
+   * has reached, it does nothing. Calls take effect in call order. Entries of the kinds `noop` and `config`,
+   * and commands without data, only advance the position.
    *
-   * @param committed The index and term of the entry. It must have been passed to `save`, or be covered by a snapshot.
-   * @returns The results of the commands that this applier has encoded, in log order. A command that reaches the machine
-   *   within a snapshot has no result.
-   * @throws {InvalidArgumentError} If the log does not have `committed`. Nothing is applied, and the applier stays usable.
-   * @throws Any error of the log, the codec or the machine. All further calls then fail with it. Close the applier, and
-   *   open the node again.
+   * @param committed The index and term of the entry. It must have been passed to `save`, or be covered by a
+   *   snapshot.
+   * @returns The results of the commands that this applier has encoded, in log order. A command that reaches
+   *   the machine within a snapshot has no result.
+   * @throws {InvalidArgumentError} If the log does not have `committed`. Nothing is applied, and the applier
+   *   stays usable.
+   * @throws Any error of the log, the codec or the machine. All further calls then fail with it. Close the
+   *   applier, and open the node again.
    */
   async apply(committed: LogId): Promise<AppliedCommand<R>[]> {
     checkLogId('committed', committed)
@@ -220,13 +229,13 @@ export class Applier<C, R> {
   }
 
   /**
-   * Captures the machine, and writes that snapshot as `RaftStorage.compact` does. It first waits for any other compaction or
-   * installation, so the snapshot includes at least the calls of {@link apply} so far. Later entries are applied while it is
-   * written, unless the machine's snapshot has `blocksApply`.
+   * Captures the machine, and writes that snapshot as `RaftStorage.compact` does. It first waits for any
+   * other compaction or installation, so the snapshot includes at least the calls of {@link apply} so far.
+   * Later entries are applied while it is written, unless the machine's snapshot has `blocksApply`.
    *
    * @returns The new snapshot, or `undefined` if a snapshot has already reached that position.
-   * @throws {InvalidArgumentError} If `membership` is missing, or if a `config` entry lies between its index and the
-   *   captured position.
+   * @throws {InvalidArgumentError} If `membership` is missing, or if a `config` entry lies between its index
+   *   and the captured position.
    * @throws Any error of `RaftStorage.compact`, or of the machine's `snapshot`. The applier stays usable.
    */
   async compact(options: ApplierCompactOptions = {}): Promise<SnapshotInfo | undefined> {
@@ -247,11 +256,11 @@ export class Applier<C, R> {
   }
 
   /**
-   * Closes the storage, which ends any compaction or installation, and then the machine. Calls that are waiting reject
-   * with `ClosedError`. Idempotent.
+   * Closes the storage, which ends any compaction or installation, and then the machine. Calls that are
+   * waiting reject with `ClosedError`. Idempotent.
    *
-   * @throws If the storage or the machine fails to flush. Both are closed all the same, and the log has every command
-   *   that was applied.
+   * @throws If the storage or the machine fails to flush. Both are closed all the same, and the log has every
+   *   command that was applied.
    */
   close(): Promise<void> {
     // As in a store, a second call does not repeat the error.
@@ -507,7 +516,10 @@ export class Applier<C, R> {
     throw new ReplicaMismatchError(kind === 'beyond' ? 'ahead' : 'term', name, index, detail)
   }
 
-  /** A node that recovered from a snapshot with other members than those at its index would use a wrong quorum. */
+  /**
+   * A node that recovered from a snapshot with other members than those at its index would use a wrong
+   * quorum.
+   */
   #checkMembership(membership: ApplierCompactOptions['membership']): void {
     const { index } = this.#at
     const from = membership?.index ?? 0

@@ -2,7 +2,8 @@ import { InvalidArgumentError } from '../base/index.ts'
 import type { Position, StateMachine } from './state-machine.ts'
 
 /**
- * Passes the chunks of a snapshot to `machine.restore`, and makes sure that the machine has received them all.
+ * Passes the chunks of a snapshot to `machine.restore`, and makes sure that the machine has received them
+ * all.
  *
  * @param next Returns the next chunk. It fails instead of returning the last one if the snapshot is corrupt.
  * @throws The error of `next`, even if the machine has swallowed it.

@@ -32,8 +32,8 @@ export interface CommittedCommand<C> extends Position {
 /** A point-in-time image of a machine's state. */
 export interface MachineSnapshot {
   /**
-   * The encoded state. Each chunk is copied before the next is requested. It is read while later batches are applied,
-   * so it must not read live state, unless `blocksApply` is set.
+   * The encoded state. Each chunk is copied before the next is requested. It is read while later batches are
+   * applied, so it must not read live state, unless `blocksApply` is set.
    */
   readonly data: Iterable<Uint8Array> | AsyncIterable<Uint8Array>
   /** Whether to pause applying until `data` is consumed, so that it can read live state. Default: false. */
@@ -126,8 +126,8 @@ export interface StateMachine<C, R> extends MachineTraits<C> {
   /** Captures the state between two batches. */
   snapshot(at: Position): Awaitable<MachineSnapshot>
   /**
-   * Replaces the entire state. Chunk boundaries are arbitrary. It must read `data` to its end before it returns. An
-   * on-disk machine must then switch atomically and durably, storing `at` as its position.
+   * Replaces the entire state. Chunk boundaries are arbitrary. It must read `data` to its end before it
+   * returns. An on-disk machine must then switch atomically and durably, storing `at` as its position.
    */
   restore(data: AsyncIterable<Uint8Array>, at: Position): Awaitable<void>
   /** Absent for an in-memory machine, which is rebuilt from a snapshot and the log at each start. */

@@ -75,7 +75,9 @@ async function start(machine = new History(), disk = new SimulatedDisk()) {
   return { ...opened, machine, applier, recovery, append }
 }
 
-/** Returns the arguments of `installSnapshot`, for a snapshot of the entries a, b and a change of the members. */
+/**
+ * Returns the arguments of `installSnapshot`, for a snapshot of the entries a, b and a change of the members.
+ */
 async function leadersSnapshot(): Promise<[SnapshotInfo, Buffer]> {
   const { applier, storage, append } = await start()
   await applier.apply(append('a', 'b', config))

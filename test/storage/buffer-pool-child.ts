@@ -1,4 +1,7 @@
-/** The life of two nodes, for `test/support/detach-pool.ts`. Arguments are pooled wherever a store copies them. */
+/**
+ * The life of two nodes, for `test/support/detach-pool.ts`. Arguments are pooled wherever a store copies
+ * them.
+ */
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { type LogStore, openLog, openSharedLog, SharedJournal } from 'holdfast'

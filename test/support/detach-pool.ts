@@ -1,7 +1,8 @@
 /**
  * A program that runs a scenario as the worst neighbor in Node's Buffer pool. Before every callback and every
- * continuation of a promise, it destroys each slab that has been used, including those of the modules' constants.
- * Where Node.js refuses to detach the pool, it overwrites the slab instead, which exposes the same buffers.
+ * continuation of a promise, it destroys each slab that has been used, including those of the modules'
+ * constants. Where Node.js refuses to detach the pool, it overwrites the slab instead, which exposes the same
+ * buffers.
  *
  * Its arguments are the scenario's module, and then those of that module's `run`.
  */

@@ -1,17 +1,20 @@
 /**
  * Memory for small buffers that outlive the call that made them.
  *
- * `Buffer.from`, `Buffer.concat` and `Buffer.allocUnsafe` cut a small buffer from a pool that the whole process
- * shares. On Node.js 20 and 22, a Web byte stream detaches the `ArrayBuffer` of each chunk that it is given, which
- * silently empties the chunk's neighbors in that pool. So use those functions only for what is dropped before
- * the next `await` or `yield`. Give a constant its own memory with `Buffer.alloc`, and cut the rest from a slab.
+ * `Buffer.from`, `Buffer.concat` and `Buffer.allocUnsafe` cut a small buffer from a pool that the whole
+ * process shares. On Node.js 20 and 22, a Web byte stream detaches the `ArrayBuffer` of each chunk that it is
+ * given, which silently empties the chunk's neighbors in that pool. So use those functions only for what is
+ * dropped before the next `await` or `yield`. Give a constant its own memory with `Buffer.alloc`, and cut the
+ * rest from a slab.
  */
 import { markAsUntransferable } from 'node:worker_threads'
 
 const slabBytes = 8192
 const minUnsharedBytes = slabBytes / 2
 
-/** Like Node's pool, but with fewer users. A separate allocation would dominate the cost of a small buffer. */
+/**
+ * Like Node's pool, but with fewer users. A separate allocation would dominate the cost of a small buffer.
+ */
 export class Slab {
   #memory = Buffer.alloc(0)
   #usedBytes = 0
@@ -61,5 +64,7 @@ export class Slab {
   }
 }
 
-/** For what the stores keep. Never give the application a buffer from here, because it may detach them all. */
+/**
+ * For what the stores keep. Never give the application a buffer from here, because it may detach them all.
+ */
 export const privateSlab: Slab = new Slab()

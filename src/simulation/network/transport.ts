@@ -63,8 +63,8 @@ export interface TransportMember {
 }
 
 /**
- * Callbacks from a transport to its member. The member takes ownership of the buffers passed to them. It keeps
- * them, so they must not be in Node's shared Buffer pool, which a Web byte stream can detach.
+ * Callbacks from a transport to its member. The member takes ownership of the buffers passed to them. It
+ * keeps them, so they must not be in Node's shared Buffer pool, which a Web byte stream can detach.
  */
 export interface TransportReceiver {
   /**

@@ -288,8 +288,8 @@ export class Journal {
   reserveSpace(request: SpaceRequest): void {
     const { bytes, priority, reserveBytes = 0, durability = 'blocking', startsSegment = false } = request
     checkCommitSize(this.#options.log, bytes, reserveBytes)
-    // An idle journal has no image. Allocate it while a lack of memory can still reject the commit, and let the
-    // timer free it again if the commit is rejected later.
+    // An idle journal has no image. Allocate it while a lack of memory can still reject the commit, and let
+    // the timer free it again if the commit is rejected later.
     writableImage(this.#tail)
     this.#idleTimer.schedule()
     // The flush of a blocking commit has to complete the pending files anyway. Do that now, while a failure
@@ -325,8 +325,8 @@ export class Journal {
    */
   prepareFlushSync(): void {
     this.#takeOver(() => this.#options.files?.flushSync())
-    // The segments come last, because they keep their descriptors until they are written. That write waits for the
-    // referenced files, which would then wait for the same descriptors.
+    // The segments come last, because they keep their descriptors until they are written. That write waits
+    // for the referenced files, which would then wait for the same descriptors.
     for (const segment of this.#open)
       if (segment.file === undefined) this.#takeOver(() => this.#fileOf(segment))
   }

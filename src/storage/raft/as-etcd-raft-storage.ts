@@ -29,7 +29,9 @@ export interface EtcdInitialState<C> {
 /** A snapshot in the shape that etcd's raft library expects. */
 export interface EtcdSnapshot<C> {
   readonly metadata: { readonly index: number; readonly term: number; readonly confState: C }
-  /** Send it with the data, for the follower to pass to `installSnapshot`. `undefined` if no snapshot exists. */
+  /**
+   * Send it with the data, for the follower to pass to `installSnapshot`. `undefined` if no snapshot exists.
+   */
   readonly info?: SnapshotInfo | undefined
   /** Opens the snapshot data. `undefined` if no snapshot exists. */
   readonly open: (() => SnapshotReader) | undefined

@@ -120,8 +120,8 @@ export interface RaftRecovery {
 export interface RaftSave<T> {
   readonly hardState?: HardStateInput | undefined
   /**
-   * Moves the purge boundary to this entry, which a published snapshot or the attached state machine must cover. Later
-   * entries are kept if the log contains it, and are otherwise removed. This is the last step of
+   * Moves the purge boundary to this entry, which a published snapshot or the attached state machine must
+   * cover. Later entries are kept if the log contains it, and are otherwise removed. This is the last step of
    * {@link RaftStorage.installSnapshot}, for an engine that transfers its state by other means.
    */
   readonly snapshot?: LogId | undefined
@@ -129,7 +129,9 @@ export interface RaftSave<T> {
   readonly entries?: readonly RaftEntry<T>[] | undefined
 }
 
-/** Refuses the writes that an applier could not follow. Once stored, they would keep the node from starting. */
+/**
+ * Refuses the writes that an applier could not follow. Once stored, they would keep the node from starting.
+ */
 export interface ApplierChecks {
   checkChange(change: RaftChange<unknown>): void
   /** @param head The first bytes of the data. */
@@ -347,9 +349,10 @@ export class RaftStorage<T = Uint8Array> {
    * @throws {HardStateRegressionError} If the term decreases, or a vote is changed or withdrawn within a
    *   term. Continue from {@link hardState}.
    * @throws {InvalidArgumentError} If the commit index is past the end of the log.
-   * @throws {InvalidArgumentError} If `snapshot` has a term above the saved one, or conflicts with a committed entry.
-   * @throws {InvalidArgumentError} If the storage has an `Applier`, and the write replaces an entry that it has been told
-   *   to apply, or has a command that no applier has encoded.
+   * @throws {InvalidArgumentError} If `snapshot` has a term above the saved one, or conflicts with a
+   *   committed entry.
+   * @throws {InvalidArgumentError} If the storage has an `Applier`, and the write replaces an entry that it
+   *   has been told to apply, or has a command that no applier has encoded.
    * @throws {CompactedError} If `snapshot` is below the purge boundary.
    * @throws {PurgeRefusedError} If nothing covers `snapshot`.
    * @throws The errors of `log.appendSync`.
@@ -448,44 +451,53 @@ export class RaftStorage<T = Uint8Array> {
   }
 
   /**
-   * Purges the log through the previous snapshot, deletes all others, and then writes a snapshot of the local state. The
-   * disk thus holds at most two. It never purges beyond `meta.index`. Everything is durable when the promise resolves.
+   * Purges the log through the previous snapshot, deletes all others, and then writes a snapshot of the local
+   * state. The disk thus holds at most two. It never purges beyond `meta.index`. Everything is durable when
+   * the promise resolves.
    *
-   * Calls of this method and of {@link installSnapshot} run one at a time. **`data` is read when the turn of this call has
-   * come**, so a stream or an iterator must not read a state that still changes. Bytes, and an array of them, are copied at once. Do not await
-   * the call in the loop that sends heartbeats.
+   * Calls of this method and of {@link installSnapshot} run one at a time. **`data` is read when the turn of
+   * this call has come**, so a stream or an iterator must not read a state that still changes. Bytes, and an
+   * array of them, are copied at once. Do not await the call in the loop that sends heartbeats.
    *
-   * @param meta Index and term of the last entry that `data` reflects, and the members at that entry if they can change.
+   * @param meta Index and term of the last entry that `data` reflects, and the members at that entry if they
+   *   can change.
    * @param data The call closes it. If it fails, its error is thrown and nothing is published.
-   * @returns The new snapshot, or `undefined` if an intact snapshot or a purge has already reached `meta.index`.
-   * @throws {SnapshotError} With kind `mismatch` if the log has a different term at that index, or `closed` after `close()`.
+   * @returns The new snapshot, or `undefined` if an intact snapshot or a purge has already reached
+   *   `meta.index`.
+   * @throws {SnapshotError} With kind `mismatch` if the log has a different term at that index, or `closed`
+   *   after `close()`.
    * @throws {UnavailableError} If the index is past the end of the log.
-   * @throws {InvalidArgumentError} If a stream or an iterator has been used before or has no chunk, if `meta` has no
-   *   `membership` although a stored snapshot has one, or if the storage has an `Applier`. Call its `compact` then.
-   * @throws {WriteFailedError | ReadFailedError} Unless it is in doubt, the storage remains usable. Try again later.
+   * @throws {InvalidArgumentError} If a stream or an iterator has been used before or has no chunk, if `meta`
+   *   has no `membership` although a stored snapshot has one, or if the storage has an `Applier`. Call its
+   *   `compact` then.
+   * @throws {WriteFailedError | ReadFailedError} Unless it is in doubt, the storage remains usable. Try again
+   *   later.
    */
   compact(meta: SnapshotMeta, data: ByteSource, options?: CompactOptions): Promise<SnapshotInfo | undefined> {
     return this.#snapshotCalls.compact(meta, data, options)
   }
 
   /**
-   * Receives a leader's snapshot, and replaces the log with it. It first raises the saved term to that of the snapshot,
-   * and makes room as {@link compact} does. The engine must still save the leader's term, which may be higher.
+   * Receives a leader's snapshot, and replaces the log with it. It first raises the saved term to that of the
+   * snapshot, and makes room as {@link compact} does. The engine must still save the leader's term, which may
+   * be higher.
    *
-   * Everything is durable when the promise resolves, so the node may then reply. After a crash, {@link recover} finds the
-   * old log or the complete snapshot. If the call rejects, do not acknowledge the snapshot: the log is not replaced, unless
-   * the storage is poisoned or closed.
+   * Everything is durable when the promise resolves, so the node may then reply. After a crash,
+   * {@link recover} finds the old log or the complete snapshot. If the call rejects, do not acknowledge the
+   * snapshot: the log is not replaced, unless the storage is poisoned or closed.
    *
-   * Calls of this method and of `compact` run one at a time, so abort a stalled transfer through `options.signal`.
+   * Calls of this method and of `compact` run one at a time, so abort a stalled transfer through
+   * `options.signal`.
    *
    * @param info The metadata of the snapshot on the leader.
    * @param data The call closes it. If it fails, its error is thrown and nothing is published.
-   * @returns The snapshot to load into the state. `undefined` if the log already has its last entry, or is purged past it:
-   *   keep the state then, and apply the log. `data` has been read to its end in both cases.
-   * @throws {SnapshotError} With kind `corrupt` if `data` does not match `info.sha256`, or `closed` after `close()`.
-   *   Under an `Applier`, with kind `mismatch` if the position or the membership in `info` is not that of the data.
-   * @throws {InvalidArgumentError} If `info` has no `sha256`, conflicts with a committed entry, or has no `membership`
-   *   although a stored snapshot has one. Nothing has changed.
+   * @returns The snapshot to load into the state. `undefined` if the log already has its last entry, or is
+   *   purged past it: keep the state then, and apply the log. `data` has been read to its end in both cases.
+   * @throws {SnapshotError} With kind `corrupt` if `data` does not match `info.sha256`, or `closed` after
+   *   `close()`. Under an `Applier`, with kind `mismatch` if the position or the membership in `info` is not
+   *   that of the data.
+   * @throws {InvalidArgumentError} If `info` has no `sha256`, conflicts with a committed entry, or has no
+   *   `membership` although a stored snapshot has one. Nothing has changed.
    * @throws {WriteFailedError | ReadFailedError} Unless it is in doubt, the storage remains usable.
    * @see Ongaro 2014, section 5.1
    */

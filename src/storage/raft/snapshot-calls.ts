@@ -1,6 +1,6 @@
 /**
- * The steps of `RaftStorage.compact` and `RaftStorage.installSnapshot`. Both make room before they write, so that
- * the disk holds at most two snapshots, and a node that has room for two never needs more:
+ * The steps of `RaftStorage.compact` and `RaftStorage.installSnapshot`. Both make room before they write, so
+ * that the disk holds at most two snapshots, and a node that has room for two never needs more:
  *
  * ```text
  *                  snapshots            log
@@ -37,8 +37,8 @@ import { classifySnapshot } from './recovery.ts'
 /** Options of `RaftStorage.installSnapshot`. */
 export interface InstallSnapshotOptions {
   /**
-   * Cancels the call, also while it waits for its turn or for its data. The call then rejects with the reason of the
-   * signal. It has no effect once the snapshot is published. Default: none.
+   * Cancels the call, also while it waits for its turn or for its data. The call then rejects with the reason
+   * of the signal. It has no effect once the snapshot is published. Default: none.
    */
   readonly signal?: AbortSignal | undefined
 }
@@ -46,9 +46,9 @@ export interface InstallSnapshotOptions {
 /** Options of `RaftStorage.compact`. */
 export interface CompactOptions extends InstallSnapshotOptions {
   /**
-   * Whether to keep the previous snapshot and the entries after it. Recovery falls back on them if the new snapshot is
-   * corrupt, and a follower that is a little behind catches up from them. On a full disk, pass `false` to purge through
-   * the new snapshot and delete the previous one. Default: true.
+   * Whether to keep the previous snapshot and the entries after it. Recovery falls back on them if the new
+   * snapshot is corrupt, and a follower that is a little behind catches up from them. On a full disk, pass
+   * `false` to purge through the new snapshot and delete the previous one. Default: true.
    */
   readonly keepPrevious?: boolean | undefined
 }
@@ -56,8 +56,8 @@ export interface CompactOptions extends InstallSnapshotOptions {
 /** The metadata that a leader sends with its snapshot. Its `SnapshotInfo` can be passed as it is. */
 export interface LeaderSnapshot extends SnapshotMeta {
   /**
-   * The SHA-256 that the leader has stored, as 64 lowercase hexadecimal digits. Do not compute it from what you have
-   * received: the connection of a leader that dies can end like a complete transfer.
+   * The SHA-256 that the leader has stored, as 64 lowercase hexadecimal digits. Do not compute it from what
+   * you have received: the connection of a leader that dies can end like a complete transfer.
    */
   readonly sha256: string
 }
@@ -87,7 +87,9 @@ export class SnapshotCalls<T> {
     return this.#compact(given, data, options, this.#turns)
   }
 
-  /** Runs `task` in a turn of its own, for a caller that captures its state only once nothing can hold it up. */
+  /**
+   * Runs `task` in a turn of its own, for a caller that captures its state only once nothing can hold it up.
+   */
   inTurn<R>(task: (compact: SnapshotCalls<T>['compact']) => Promise<R>, signal?: AbortSignal): Promise<R> {
     const turnsOfTask = new Mutex()
     return this.#turns.run(
@@ -159,7 +161,8 @@ export class SnapshotCalls<T> {
     try {
       return await snapshots.writeFrom(source, meta, { operation: 'create' })
     } catch (error) {
-      // Unlike a peer's connection, this source is part of the node, and the log grows for as long as it fails.
+      // Unlike a peer's connection, this source is part of the node, and the log grows for as long as it
+      // fails.
       if (source.failure !== undefined) snapshots.reportFailure(error)
       throw error
     }
@@ -174,7 +177,8 @@ export class SnapshotCalls<T> {
     // With its term saved, a snapshot that a crash leaves behind is installed by the next recovery.
     await this.#save('save_hard_state', (state) => ({ state: withTermOf(state, meta) }))
     const previous = await this.#verifyPrevious(source)
-    // If the transfer fails, a state on disk that has resumed from before that snapshot still needs its entries.
+    // If the transfer fails, a state on disk that has resumed from before that snapshot still needs its
+    // entries.
     await this.#keepOnly(previous, durableApplied()?.index ?? meta.index)
     const received = await snapshots.writeFrom(source, meta, { operation: 'install' })
     let isInstalled = false
@@ -184,8 +188,8 @@ export class SnapshotCalls<T> {
       isInstalled = true
       return received
     } finally {
-      // The caller keeps its state, so no later call may purge through this snapshot. The store refuses to remove one
-      // that the log may depend on, and reports a failure itself.
+      // The caller keeps its state, so no later call may purge through this snapshot. The store refuses to
+      // remove one that the log may depend on, and reports a failure itself.
       if (!isInstalled) await snapshots.remove(received.id).catch(() => undefined)
     }
   }
@@ -199,7 +203,9 @@ export class SnapshotCalls<T> {
     await core.log.flush({ operation })
   }
 
-  /** Returns the newest intact snapshot of this log. One that was received but never installed does not count. */
+  /**
+   * Returns the newest intact snapshot of this log. One that was received but never installed does not count.
+   */
   async #verifyPrevious({ signal }: SourceReader): Promise<SnapshotInfo | undefined> {
     const { core, snapshots } = this.#deps
     const matches = (snapshot: LogId) => classifySnapshot(core.state, snapshot) === 'matching'

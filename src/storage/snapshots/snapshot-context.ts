@@ -103,7 +103,9 @@ export class SnapshotContext {
     }
   }
 
-  /** Reports a failure. By default, the operation is `read` if `error` shows that stored data is unreadable. */
+  /**
+   * Reports a failure. By default, the operation is `read` if `error` shows that stored data is unreadable.
+   */
   reportFailure(error: unknown, operation: 'snapshot' | 'read' | 'clean_up' = operationOf(error)): void {
     reportFailure(this.#observer, { log: this.name, store: 'snapshots', operation, error })
   }

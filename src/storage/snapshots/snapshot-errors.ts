@@ -71,7 +71,9 @@ export function mayBeIntact(error: UnusableSnapshot['error']): boolean {
   return error instanceof FormatVersionError || isDataLoss(error.cause)
 }
 
-/** If `error` only says that the disk failed to read a snapshot, returns that failure, which a retry may cure. */
+/**
+ * If `error` only says that the disk failed to read a snapshot, returns that failure, which a retry may cure.
+ */
 export function toReadFailure(log: string, error: unknown): ReadFailedError | undefined {
   if (!isUnusableSnapshotError(error) || !isDataLoss(error.cause)) return undefined
   return new ReadFailedError({ log, reason: 'io', cause: error.cause })

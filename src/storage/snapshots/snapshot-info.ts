@@ -51,7 +51,8 @@ const metaFields = ['index', 'term', 'membership', 'control', 'sha256']
 const computedFields = ['id', 'bytes', 'createdAt']
 
 /**
- * Returns a copy of `meta`. It may describe a peer's snapshot, and then has the `sha256` that the data must match.
+ * Returns a copy of `meta`. It may describe a peer's snapshot, and then has the `sha256` that the data must
+ * match.
  * @throws {InvalidArgumentError} If a field is invalid or unknown.
  */
 export function copyMeta(meta: SnapshotMeta): SnapshotMeta & { readonly sha256?: string | undefined } {

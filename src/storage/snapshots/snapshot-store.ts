@@ -62,12 +62,14 @@ export interface SnapshotStoreOptions extends FileSystemOptions {
 /** Options of {@link SnapshotStore.write}. */
 export interface WriteSnapshotOptions {
   /**
-   * The SHA-256 that the data must have, as 64 lowercase hexadecimal digits. Pass it for all data from a peer, because
-   * the connection of a peer that dies can end like a complete transfer. Default: the `sha256` of `meta`, if it
-   * has one.
+   * The SHA-256 that the data must have, as 64 lowercase hexadecimal digits. Pass it for all data from a
+   * peer, because the connection of a peer that dies can end like a complete transfer. Default: the `sha256`
+   * of `meta`, if it has one.
    */
   readonly sha256?: string | undefined
-  /** Cancels the call until the snapshot is published. The call then rejects with its reason. Default: none. */
+  /**
+   * Cancels the call until the snapshot is published. The call then rejects with its reason. Default: none.
+   */
   readonly signal?: AbortSignal | undefined
 }
 
@@ -100,7 +102,10 @@ export interface SnapshotLog {
   needsSnapshot(): boolean
   /** Returns the index of the last purged entry. A snapshot below it can never be used again. */
   purgedIndex(): number
-  /** Throws to refuse a snapshot before it is published. `head` is the first 64 bytes of its data, or all of them. */
+  /**
+   * Throws to refuse a snapshot before it is published. `head` is the first 64 bytes of its data, or all of
+   * them.
+   */
   checkData?(info: SnapshotInfo, head: Uint8Array): void
   /** Makes the state that the other methods report durable. */
   flush(): Promise<void>
@@ -252,16 +257,18 @@ export class SnapshotStore {
   }
 
   /**
-   * Writes a snapshot and publishes it. It is durable and listed when the promise resolves, and a crash before that
-   * leaves either all of it or nothing. A call that fails publishes nothing, unless `close()` interrupts its last
-   * flush: the complete snapshot can then appear at the next open. Several calls may run at once.
+   * Writes a snapshot and publishes it. It is durable and listed when the promise resolves, and a crash
+   * before that leaves either all of it or nothing. A call that fails publishes nothing, unless `close()`
+   * interrupts its last flush: the complete snapshot can then appear at the next open. Several calls may run
+   * at once.
    *
-   * It changes no log and deletes no snapshot. Under Raft, use `compact` or `installSnapshot` of the storage, except to
-   * replace a corrupt snapshot with a peer's copy.
+   * It changes no log and deletes no snapshot. Under Raft, use `compact` or `installSnapshot` of the storage,
+   * except to replace a corrupt snapshot with a peer's copy.
    *
    * @param data The call closes it. Each chunk is copied before the next is read.
    * @throws {SnapshotError} With kind `corrupt` if the data does not have the expected SHA-256.
-   * @throws {InvalidArgumentError} If a stream or an iterator has been used before, or has neither a chunk nor a `sha256`.
+   * @throws {InvalidArgumentError} If a stream or an iterator has been used before, or has neither a chunk
+   *   nor a `sha256`.
    * @throws {WriteFailedError} If a write or a flush fails. Unless it is in doubt, the store remains usable.
    * @throws Any error of `data`, such as that of a broken connection.
    */
@@ -567,8 +574,9 @@ export class SnapshotStore {
   }
 
   /**
-   * Removes all snapshots except `survivor`, which the caller has verified. If the log depends on a snapshot and there
-   * is no such survivor, it removes only those that the log is purged past, because any other may become readable again.
+   * Removes all snapshots except `survivor`, which the caller has verified. If the log depends on a snapshot
+   * and there is no such survivor, it removes only those that the log is purged past, because any other may
+   * become readable again.
    * @internal
    */
   async removeAllExcept(survivor: SnapshotInfo | undefined): Promise<void> {

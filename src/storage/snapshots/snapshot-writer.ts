@@ -33,12 +33,13 @@ interface SnapshotWriterDeps {
 }
 
 /**
- * A writable stream for snapshot data. Write all the data, and then call {@link finish} to publish the snapshot. A crash
- * never leaves a partial snapshot visible. It is not public, because it cannot know whether its data is complete.
+ * A writable stream for snapshot data. Write all the data, and then call {@link finish} to publish the
+ * snapshot. A crash never leaves a partial snapshot visible. It is not public, because it cannot know whether
+ * its data is complete.
  *
- * `write` copies each chunk, so the caller may reuse its buffers at once. If a disk write fails, the stream fails with a
- * `WriteFailedError` and the snapshot is discarded; the store remains usable. An `error` listener is
- * optional, because `finish` rejects with the same error.
+ * `write` copies each chunk, so the caller may reuse its buffers at once. If a disk write fails, the stream
+ * fails with a `WriteFailedError` and the snapshot is discarded; the store remains usable. An `error`
+ * listener is optional, because `finish` rejects with the same error.
  */
 export class SnapshotWriter extends Writable {
   readonly #deps: SnapshotWriterDeps
@@ -78,7 +79,8 @@ export class SnapshotWriter extends Writable {
   }
 
   /**
-   * Writes all of `source`, and publishes the snapshot. Releasing the source aborts the snapshot, until it is published.
+   * Writes all of `source`, and publishes the snapshot. Releasing the source aborts the snapshot, until it is
+   * published.
    * @internal
    */
   async consume(source: SourceReader): Promise<SnapshotInfo> {
@@ -120,8 +122,9 @@ export class SnapshotWriter extends Writable {
    *
    * @throws {WriteFailedError} If a write or flush fails. Free space or replace the disk, then create a new
    *   snapshot.
-   * @throws {SnapshotError} With kind `corrupt` if the data does not have the expected SHA-256. With kind `closed` if
-   *   the snapshot was aborted, the store was closed, or data was written between its end and its publication.
+   * @throws {SnapshotError} With kind `corrupt` if the data does not have the expected SHA-256. With kind
+   *   `closed` if the snapshot was aborted, the store was closed, or data was written between its end and its
+   *   publication.
    */
   finish(): Promise<SnapshotInfo> {
     this.#finishing ??= this.#finish()

@@ -45,7 +45,10 @@ class Host {
 
 const put = (key: string, value = Buffer.alloc(0)): Command => ({ kind: 'put', key: Buffer.from(key), value })
 
-/** A cluster whose clock is driven by the test. A node that stops or warns fails the test, unless the test takes the error. */
+/**
+ * A cluster whose clock is driven by the test. A node that stops or warns fails the test, unless the test
+ * takes the error.
+ */
 async function startCluster(size: number, snapshotAfterEntries: number) {
   const ids = Array.from({ length: size }, (_, at) => at + 1)
   const hosts = ids.map((id) => new Host(id))

@@ -1,6 +1,6 @@
 /**
- * Fails each memory allocation of a script in turn, and carries on as docs/errors.md says. The call must have no
- * effect or poison the store, and every acknowledged write must survive a crash and a close.
+ * Fails each memory allocation of a script in turn, and carries on as docs/errors.md says. The call must have
+ * no effect or poison the store, and every acknowledged write must survive a crash and a close.
  */
 import { cpSync } from 'node:fs'
 import { join } from 'node:path'

@@ -31,7 +31,10 @@ export async function run(directory: string, protocol: 'raft' | 'paxos', port: s
   async function check(nodes: readonly KeyValue[]): Promise<void> {
     for (const node of nodes) {
       const rows = await Promise.all(Array.from({ length: count }, (_, index) => node.get(`key ${index}`)))
-      for (const [index, row] of rows.entries()) assert.equal(row?.value.toString(), textOf(index))
+      for (const [index, row] of rows.entries()) {
+        assert.equal(row?.value.toString(), textOf(index))
+        assert.equal(row.key.buffer.byteLength, row.key.length, 'the caller could detach what a store keeps')
+      }
     }
   }
 

@@ -20,6 +20,7 @@ export {
   privateSlab,
   readU32,
   readU64,
+  Slab,
   writeU32,
   writeU64,
 } from '../base/codec/index.ts'

@@ -92,8 +92,6 @@ export interface AppliedCommand<R> extends LogId {
 
 /** The entries that are read, and passed to the machine, at a time. */
 const batchBytes = 256 * 1024
-/** Not the private slab, because the machines own their commands. */
-const commandSlab = new Slab()
 
 const openMachines = new WeakSet<object>()
 /**
@@ -112,6 +110,8 @@ export class Applier<C, R> {
   readonly #machine: StateMachine<C, R>
   readonly #codec: Codec<C>
   readonly #proposals = new Proposals()
+  /** The machine owns its commands, so one that it detaches must not take those of another machine along. */
+  readonly #commandSlab = new Slab()
   readonly #turns = new Mutex()
   #at: Position = { index: 0, term: 0, time: 0, revision: 0, version: 1 }
   /** The index of the last `config` entry up to `#at`, or 0. */
@@ -396,7 +396,14 @@ export class Applier<C, R> {
       // The clock of a new leader may be behind that of the last.
       time = Math.max(time, readEntryTime(name, index, entry.data))
       revision += 1
-      commands.push({ index, term, time, revision, version, command: copyCommand(entry.data) })
+      commands.push({
+        index,
+        term,
+        time,
+        revision,
+        version,
+        command: copyCommand(this.#commandSlab, entry.data),
+      })
     }
     return { commands, through: { index, term, time, revision, version }, configIndex }
   }
@@ -566,7 +573,7 @@ async function* prepend(header: Uint8Array, state: SourceReader): AsyncIterable<
  * A small entry shares its memory with those that the application reads from the same log. The application
  * may detach that memory while the machine holds the command.
  */
-function copyCommand(data: Uint8Array): Uint8Array {
-  const { buffer, byteOffset, length } = commandSlab.copyIfSmall(data)
+function copyCommand(slab: Slab, data: Uint8Array): Uint8Array {
+  const { buffer, byteOffset, length } = slab.copyIfSmall(data)
   return new Uint8Array(buffer, byteOffset, length)
 }

@@ -147,6 +147,22 @@ describe('apply', () => {
     expect(new Set([old.id, id, applier.encode('after').id]).size).toBe(3)
   })
 
+  test('gives a machine no memory that it shares with another machine', async () => {
+    const buffers = new Set<ArrayBufferLike>()
+    const codec = {
+      encode: () => Buffer.alloc(1),
+      decode: ({ buffer }: Uint8Array) => `${buffers.add(buffer).size}`,
+    }
+    const nodes = [
+      await start(Object.assign(new History(), { codec })),
+      await start(Object.assign(new History(), { codec })),
+    ]
+    for (const { append } of nodes) append('a')
+    buffers.clear()
+    for (const { applier } of nodes) await applier.apply(at(1))
+    expect(buffers.size).toBe(2)
+  })
+
   test('refuses an entry that is conflicting or not saved, and stays usable', async () => {
     const { applier, machine, storage, append } = await start()
     append('first', 'stale')

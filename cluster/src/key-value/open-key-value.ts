@@ -218,7 +218,8 @@ class ReplicatedKeyValue implements KeyValue {
   async get(key: KeyValueData, options?: CallOptions) {
     const bytes = toBytes('key', key)
     const found = await this.member.read(() => this.store.get(bytes), options)
-    return found && toKeyValueEntry(bytes, found)
+    // The caller owns the key, so it cannot stay in the private slab.
+    return found && toKeyValueEntry(new Uint8Array(bytes), found)
   }
 
   async scan(options: KeyValueScanOptions = {}) {

@@ -7,6 +7,7 @@ import {
   frameOverheadBytes,
   privateSlab,
   readU32,
+  Slab,
   writeU32,
 } from 'holdfast/internal'
 
@@ -63,6 +64,8 @@ export function toSharedFrame(parts: readonly Uint8Array[]): SharedFrame {
 export class FrameParser {
   readonly #limit: { readonly maxPayloadBytes: number }
   readonly #length = Buffer.alloc(lengthBytes)
+  /** Not the private slab, because a transport's receiver owns the payloads. */
+  readonly #slab = new Slab()
   /** The buffer that is being filled: the length, and then the frame. */
   #target: Buffer = this.#length
   #filledBytes = 0
@@ -100,7 +103,7 @@ export class FrameParser {
       if (this.#filledBytes < target.length) break
       this.#filledBytes = 0
       if (target === this.#length) {
-        this.#target = privateSlab.allocate(checkLength(readU32(target, 0), this.#limit.maxPayloadBytes))
+        this.#target = this.#slab.allocate(checkLength(readU32(target, 0), this.#limit.maxPayloadBytes))
         continue
       }
       this.#target = this.#length

@@ -55,7 +55,10 @@ export interface OpenFile {
   read(buffer: Uint8Array, position: number): Promise<number>
   /** Blocking form of {@link read}. */
   readSync(buffer: Uint8Array, position: number): number
-  /** Returns the number of bytes written, which may be short. The chunks must not change meanwhile. */
+  /**
+   * Returns the number of bytes written, which may be short. The chunks must not change meanwhile. They share
+   * their memory with other data, so an implementation must not detach them.
+   */
   write(chunks: readonly Uint8Array[], position: number): Promise<number>
   /** Blocking form of {@link write}. */
   writeSync(bytes: Uint8Array, position: number): number

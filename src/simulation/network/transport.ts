@@ -30,7 +30,7 @@ export interface Transport {
   /**
    * Transfers a snapshot. Resolves when the receiver has all of it, and rejects if the transfer fails.
    *
-   * @param message Opaque message to pass to {@link TransportReceiver.snapshot}.
+   * @param message Opaque message to pass to {@link TransportReceiver.snapshot}. Do not change or detach it.
    * @param bytes Total size of the snapshot.
    * @param read Streams the snapshot from a byte offset, so that an interrupted transfer can resume.
    */

@@ -1,6 +1,6 @@
 /** Validates and prepares the files of an environment before LMDB opens them. */
 
-import { mkdirSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import { lstatSync, mkdirSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import {
   claimBlocks,
@@ -42,7 +42,9 @@ export function prepareDirectory(directory: string, create: boolean): void {
 export function prepareDataFile(directory: string, create: boolean, lock: OwnerLock): void {
   const staging = join(directory, 'holdfast.staging')
   // A recursive `rmSync` needs a constant that Node keeps in its Buffer pool, where it can be detached.
-  removeTree(new Path(staging))
+  // `removeTree` would follow a symbolic link at its root.
+  if (lstatSync(staging, { throwIfNoEntry: false })?.isDirectory()) removeTree(new Path(staging))
+  else rmSync(staging, { force: true })
   if (!hasDataFile(directory)) {
     if (!create) throw notFound(directory)
     createDataFile(directory, staging)

@@ -1,5 +1,5 @@
 /** Corruption of an LMDB log must raise a specific error and must never be returned as data. */
-import { linkSync, mkdirSync, readFileSync, truncateSync, writeFileSync } from 'node:fs'
+import { linkSync, mkdirSync, readFileSync, symlinkSync, truncateSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { crc32 } from 'node:zlib'
 import { open, type RootDatabase } from 'lmdb'
@@ -23,6 +23,7 @@ import {
   openLmdbLogIn,
   removeLmdbLog,
 } from '../../../src/storage/log/lmdb-log/index.ts'
+import { needs } from '../../support/needs.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
 import { errorOf } from '../../support/thrown-by.ts'
 import { pageSizeOf } from './page-size.ts'
@@ -515,6 +516,14 @@ test('removes the staging directory left by a crash during creation', () => {
   expect(errorOf(() => readFileSync(join(directory, 'holdfast.staging', 'data.mdb')))).toMatchObject({
     code: 'ENOENT',
   })
+})
+
+test('deletes nothing through a symbolic link in place of the staging directory', () => {
+  needs('POSIX symbolic links')
+  const directory = createLog()
+  symlinkSync(directory, join(directory, 'holdfast.staging'))
+  using log = openLmdbLog(directory)
+  expect(log.nextIndex).toBe(3)
 })
 
 test('keeps a data file that a power failure has also left in the staging directory', () => {

@@ -548,7 +548,9 @@ export class Journal {
     const fileBytes = allocator.plannedBytes(request.preferredBytes)
     // Otherwise the allocator's next file belongs to an earlier segment, which is still waiting for it.
     const isNext = this.#tail.file !== undefined
-    if (durability === 'background' && isNext && allocator.isReady(fileBytes)) return allocator.take(request)
+    // The flush must begin with the referenced files, so the segment may not take the descriptors that they need.
+    const mayOpen = durability === 'background' && isNext && !this.#options.files?.undurable().length
+    if (mayOpen && allocator.isReady(fileBytes)) return allocator.take(request)
     // If an allocation fails in the background, it is too late to use a reserve file instead. So a vote
     // leaves its allocation to the background only if one has recently succeeded. statfs alone would miss a
     // quota.
@@ -586,6 +588,8 @@ export class Journal {
     const minBytes = this.#summaryBytes + bytes + trailerBytes
     const preferredBytes = Math.max(minBytes, 2 * this.#summaryBytes)
     this.#rotatingCommitBytes = bytes
+    // The image is the largest allocation, so make it while a lack of memory can still reject the commit.
+    this.#imageBuffer(this.#allocator.plannedBytes(preferredBytes))
     const { file, fileBytes } = this.#nextFile({ minBytes, preferredBytes, priority }, durability)
     try {
       assert(fileBytes >= minBytes, 'the new segment holds the summary and the commit')
@@ -597,8 +601,7 @@ export class Journal {
         reserveBytes: this.reserveBytes,
         fileBytes,
       }
-      const buffer =
-        this.#spareBuffer?.length === fileBytes ? this.#spareBuffer : Buffer.allocUnsafeSlow(fileBytes)
+      const buffer = this.#imageBuffer(fileBytes)
       this.#spareBuffer = undefined
       encodeSegmentHeader(buffer, header)
       this.#sealed.set(this.sequence, previous)
@@ -614,6 +617,11 @@ export class Journal {
       if (file !== this.#tail.file) file?.close()
       throw cause
     }
+  }
+
+  #imageBuffer(bytes: number): Buffer {
+    if (this.#spareBuffer?.length !== bytes) this.#spareBuffer = Buffer.allocUnsafeSlow(bytes)
+    return this.#spareBuffer
   }
 
   async #writeGroups(): Promise<void> {

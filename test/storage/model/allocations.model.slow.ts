@@ -6,8 +6,8 @@ import { cpSync } from 'node:fs'
 import { join } from 'node:path'
 import { crc32 } from 'node:zlib'
 import fc from 'fast-check'
-import { expect, test } from 'vitest'
-import type { SimulatedDisk } from '../../../src/api/disk.ts'
+import { expect, test, vi } from 'vitest'
+import { SimulatedDisk } from '../../../src/api/disk.ts'
 import {
   type LogOp,
   type LogStore,
@@ -337,4 +337,20 @@ testScript('a key-value store in LMDB', {
   ...keyValueScript,
   isOnRealDisk: true,
   open: ({ directory }) => start(new LmdbStateMachine(directory, { create: true })),
+})
+
+test('a lack of memory for the next segment rejects only the commit that needs it', async () => {
+  using log = openLog('/log', { fileSystem: new SimulatedDisk(), segmentBytes: 16_384, create: true })
+  const append = (bytes: number) => log.write([{ kind: 'append', entries: [Buffer.alloc(bytes)] }])
+  const earlier = append(10)
+  const { allocUnsafeSlow } = Buffer
+  const spy = vi.spyOn(Buffer, 'allocUnsafeSlow').mockImplementation((bytes) => {
+    if (bytes > 100_000) throw new RangeError('Array buffer allocation failed')
+    return allocUnsafeSlow(bytes)
+  })
+  const large = append(100_000)
+  spy.mockRestore()
+  await expect(large).rejects.toThrow(RangeError)
+  await Promise.all([earlier, append(10)])
+  expect(log.nextIndex).toBe(2)
 })

@@ -169,3 +169,21 @@ test.each([15, 16, 31, 32])(
     await log.write([{ kind: 'setMeta', key: 'vote', value: Uint8Array.of(1) }])
   },
 )
+
+test('a segment that is ready does not take the descriptors that a pending value needs', async () => {
+  const disk = new SimulatedDisk()
+  using log = openLog('/log', { fileSystem: disk, segmentBytes: 16_384, create: true })
+  const append = { kind: 'append', entries: [Buffer.alloc(10_000)] } as const
+  for (let count = 0; count < 2; count++) {
+    await log.write([append])
+    await disk.idle()
+  }
+  const limit = disk.openFiles + 2
+  let refusals = 0
+  disk.onCall = ({ syscall }) => {
+    if (syscall !== 'open' || disk.openFiles < limit) return undefined
+    // A flush that waits for its own descriptors would retry forever.
+    return { kind: 'error', code: ++refusals < 10 ? 'EMFILE' : 'EIO' }
+  }
+  await log.write([...opsOf({ content: 'value', bytes: 5000 }, 0), append])
+})

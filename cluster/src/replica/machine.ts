@@ -23,7 +23,10 @@ export interface SimpleMachine<C, R> extends MachineTraits<C> {
    * other iterable pauses applying until it ends, so it may read the live state.
    */
   save(at: Position): Awaitable<MachineSnapshot['data']>
-  /** Replaces the entire state with the output of `save`. Chunk boundaries are arbitrary. */
+  /**
+   * Replaces the entire state with the output of `save`. Chunk boundaries are arbitrary. It must read `data` to
+   * its end before it returns.
+   */
   load(data: AsyncIterable<Uint8Array>, at: Position): Awaitable<void>
 }
 

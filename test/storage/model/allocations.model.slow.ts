@@ -204,7 +204,11 @@ testScript('an LMDB log', {
       log.stage([append(100, 2)])
       return 'deferred'
     },
-    (log) => log.write([{ kind: 'replaceSuffix', from: 1, entries: [Buffer.of(3), Buffer.of(4)] }]),
+    // Smaller entries come from a slab, and so allocate nothing.
+    (log) =>
+      log.write([
+        { kind: 'replaceSuffix', from: 1, entries: [3, 4].map((byte) => Buffer.alloc(5000, byte)) },
+      ]),
   ],
 })
 

@@ -564,7 +564,7 @@ export const plantedBugs: ModelBugs = {
     'throw error',
   ],
   'a closed journal waits for descriptors': [
-    shortOverlaps,
+    overlaps,
     'src/storage/journal/journal.ts',
     'if (!this.#isWritable) return\n      // Unlike',
     '// Unlike',

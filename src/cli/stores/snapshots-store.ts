@@ -1,7 +1,7 @@
 import type { Path } from '../../base/files/index.ts'
 import { hasCode, SnapshotError } from '../../base/index.ts'
 import {
-  listSnapshotDirectories,
+  listSnapshotNames,
   type SnapshotInfo,
   type SnapshotReader,
   SnapshotStore,
@@ -74,7 +74,7 @@ function pinSnapshots(
   // If a snapshot vanishes before it is pinned, list again to find the one that superseded it.
   for (let isOutdated = true; isOutdated; ) {
     isOutdated = false
-    for (const id of listSnapshotDirectories(directory).filter(
+    for (const id of listSnapshotNames(directory).directories.filter(
       (name) => stripStateSuffix(name) === name && !tried.has(name),
     )) {
       tried.add(id)
@@ -83,7 +83,7 @@ function pinSnapshots(
       } catch (error) {
         if (
           (error instanceof SnapshotError || hasCode(error, 'ENOENT')) &&
-          !listSnapshotDirectories(directory).includes(id)
+          !listSnapshotNames(directory).directories.includes(id)
         )
           isOutdated = true
         else if (isIntegrityError(error)) openErrors.push(error)

@@ -1,6 +1,7 @@
 /** File system operations on a snapshot store's directory. */
 
 import {
+  type DirectoryEntry,
   type FileStats,
   flushDirectory,
   flushDirectorySync,
@@ -17,9 +18,9 @@ import {
   dataName,
   discard,
   finishRemoval,
-  listRemovals,
-  listSnapshotDirectories,
+  listSnapshotNames,
   metadataName,
+  type SnapshotListing,
   stagingSuffix,
   stripStateSuffix,
 } from './directory-names.ts'
@@ -50,6 +51,8 @@ export type DirectoryAccess = 'create' | 'create later' | 'view'
 export class DirectoryBackend {
   /** Absent in a view, and if the open has created the directory. */
   readonly lazyFlush: LazyFlush | undefined
+  /** The highest timestamp in the ID of any snapshot that the open has found, or 0. A view does not need it. */
+  readonly lastTimestamp: number = 0
   #directory: Path
   readonly #context: SnapshotContext
   #isMissing = false
@@ -64,11 +67,16 @@ export class DirectoryBackend {
       this.#create()
       return
     }
+    let names: readonly string[] = []
     if (!this.#isMissing) {
       this.#directory = guardDirectory(directory)
-      cleanUp(this.#directory)
+      // A node opens thousands of these stores, so one listing serves all purposes.
+      const listing = listSnapshotNames(this.#directory)
+      cleanUp(this.#directory, listing)
+      names = listing.directories
     }
-    this.lazyFlush = new LazyFlush(directory, context, this.ids())
+    this.lastTimestamp = names.reduce((last, name) => Math.max(last, timestampOf(name)), 0)
+    this.lazyFlush = new LazyFlush(directory, context, names.filter(isPublished))
   }
 
   get directory(): Path {
@@ -82,15 +90,11 @@ export class DirectoryBackend {
   }
 
   ids(): string[] {
-    return this.#names()
-      .filter((name) => stripStateSuffix(name) === name)
-      .sort()
-      .reverse()
-  }
-
-  lastTimestamp(): number {
-    const timestamps = this.#names().map((name) => parseSnapshotId(stripStateSuffix(name))?.timestamp ?? 0)
-    return timestamps.reduce((left, right) => Math.max(left, right), 0)
+    try {
+      return listSnapshotNames(this.#directory).directories.filter(isPublished).sort().reverse()
+    } catch (error) {
+      throw toReadError(this.#context.name, error)
+    }
   }
 
   /**
@@ -107,8 +111,9 @@ export class DirectoryBackend {
   readMetadata(id: string, operation: string): SnapshotMetadata {
     const path = this.#resolve(id, operation)
     try {
-      const metadata = decodeSnapshotMetadata(this.#context.name, id, readMetadataFile(path, id))
-      checkDataSize(path, metadata.info)
+      const entries = path.entries()
+      const metadata = decodeSnapshotMetadata(this.#context.name, id, readMetadataFile(path, entries, id))
+      checkDataSize(path, entries, metadata.info)
       return metadata
     } catch (error) {
       // Another process removed it during the call.
@@ -131,7 +136,7 @@ export class DirectoryBackend {
   async remove(ids: readonly string[], assertOpen: () => void): Promise<void> {
     const directory = this.#directory
     assertOpen()
-    const leftovers = listRemovals(directory)
+    const leftovers = listSnapshotNames(directory).removals
     for (const id of ids) {
       this.#context.hitNeverInDoubt('snapshot.remove', 'remove a snapshot')
       const name = beginRemoval(directory, id)
@@ -152,7 +157,7 @@ export class DirectoryBackend {
    * @param writingIds The snapshots that are being written now.
    */
   removeLeftovers(writingIds: readonly string[]): void {
-    cleanUp(this.#directory, writingIds)
+    cleanUp(this.#directory, listSnapshotNames(this.#directory), writingIds)
   }
 
   /** Pins the data, so that it stays readable if the snapshot is removed. */
@@ -172,41 +177,39 @@ export class DirectoryBackend {
     return hasCode(error, 'ENOENT') || (hasCode(error, 'EPERM') && !this.ids().includes(id))
   }
 
-  #names(): string[] {
-    try {
-      return listSnapshotDirectories(this.#directory)
-    } catch (error) {
-      throw toReadError(this.#context.name, error)
-    }
-  }
-
   #resolve(id: string, operation: string): Path {
     if (this.ids().includes(id)) return this.#directory.join(id)
     throw snapshotNotFound(id, operation)
   }
 }
 
-function cleanUp(directory: Path, writingIds: readonly string[] = []): void {
-  const staged = listSnapshotDirectories(directory).filter(
+const isPublished = (name: string): boolean => stripStateSuffix(name) === name
+const timestampOf = (name: string): number => parseSnapshotId(stripStateSuffix(name))?.timestamp ?? 0
+
+function cleanUp(
+  directory: Path,
+  { directories, removals }: SnapshotListing,
+  writingIds: readonly string[] = [],
+): void {
+  const staged = directories.filter(
     (name) => name.endsWith(stagingSuffix) && !writingIds.includes(stripStateSuffix(name)),
   )
-  const removals = listRemovals(directory)
   // A rename made just before a crash may not be durable. It must be, before a removed snapshot's files are deleted.
   if (staged.length + removals.length > 0) flushDirectorySync(directory)
   for (const name of staged) void discard(directory.join(name))
   for (const name of removals) void finishRemoval(directory, name)
 }
 
-function checkDataSize(path: Path, { id, bytes }: SnapshotInfo): void {
-  const { size } = statRegularFile(path, id, dataName)
+function checkDataSize(path: Path, entries: readonly DirectoryEntry[], { id, bytes }: SnapshotInfo): void {
+  const { size } = statRegularFile(path, entries, id, dataName)
   if (size < bytes)
     throw unusableSnapshotError(id, 'incomplete', `its data file has only ${size} bytes, expected ${bytes}`)
   if (size > bytes)
     throw unusableSnapshotError(id, 'corrupt', `its data file has ${size} bytes, expected ${bytes}`)
 }
 
-function readMetadataFile(path: Path, id: string): Uint8Array {
-  const { size } = statRegularFile(path, id, metadataName)
+function readMetadataFile(path: Path, entries: readonly DirectoryEntry[], id: string): Uint8Array {
+  const { size } = statRegularFile(path, entries, id, metadataName)
   if (size > maxSnapshotMetadataBytes)
     throw unusableSnapshotError(
       id,
@@ -222,8 +225,13 @@ function readMetadataFile(path: Path, id: string): Uint8Array {
 }
 
 /** Stats a snapshot file and rejects non-regular files, because opening a FIFO would block. */
-function statRegularFile(path: Path, id: string, name: string): FileStats {
-  const entry = path.entries().find((found) => found.name === name)
+function statRegularFile(
+  path: Path,
+  entries: readonly DirectoryEntry[],
+  id: string,
+  name: string,
+): FileStats {
+  const entry = entries.find((found) => found.name === name)
   if (entry !== undefined && entry.kind !== 'file')
     throw unusableSnapshotError(id, 'corrupt', `its ${name} file is not a regular file`)
   const stats = path.join(name).stat()

@@ -23,18 +23,14 @@ export const stagingSuffix = '.staging'
 export const removedSuffix = '.removed'
 const markerSuffix = '.removing'
 
-/** Lists the names of all published, staging and removed snapshot directories, apart from hidden ones. */
-export function listSnapshotDirectories(directory: Path): string[] {
-  return listNames(directory).directories
+export interface SnapshotListing {
+  /** The names of all published, staging and removed snapshot directories, apart from hidden ones. */
+  readonly directories: readonly string[]
+  /** The removed snapshot directories and the markers, which {@link finishRemoval} takes. */
+  readonly removals: readonly string[]
 }
 
-/** Lists the removed snapshot directories and the markers, which {@link finishRemoval} takes. */
-export function listRemovals(directory: Path): string[] {
-  const { directories, markers } = listNames(directory)
-  return [...directories.filter((name) => name.endsWith(removedSuffix)), ...markers]
-}
-
-function listNames(directory: Path): { directories: string[]; markers: string[] } {
+export function listSnapshotNames(directory: Path): SnapshotListing {
   const entries = directory.entries()
   const markers = entries.flatMap(({ name, kind }) => (kind === 'file' && markedId(name) ? name : []))
   const directories = entries.flatMap(({ name, kind }) =>
@@ -42,7 +38,10 @@ function listNames(directory: Path): { directories: string[]; markers: string[] 
       ? name
       : [],
   )
-  return { directories, markers }
+  return {
+    directories,
+    removals: [...directories.filter((name) => name.endsWith(removedSuffix)), ...markers],
+  }
 }
 
 function markedId(name: string): string | undefined {

@@ -1,5 +1,5 @@
 /** Snapshot storage with atomic publication and checksummed reads. See `docs/raft.md`. */
-export { listSnapshotDirectories, stripStateSuffix } from './directory-names.ts'
+export { listSnapshotNames, stripStateSuffix } from './directory-names.ts'
 export {
   canReplay,
   describeTermlessLog,

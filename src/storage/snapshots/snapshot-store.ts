@@ -169,7 +169,7 @@ export class SnapshotStore {
     this.#isView = mode === 'view'
     try {
       this.#backend = new DirectoryBackend(directory, this.#context, mode)
-      this.#nextTimestamp = this.#backend.lastTimestamp() + 1
+      this.#nextTimestamp = this.#backend.lastTimestamp + 1
     } catch (error) {
       throw this.#context.asWriteFailure('open snapshots', error)
     }

@@ -16,7 +16,7 @@ import {
 } from '../../../src/base/index.ts'
 import { RaftStorage } from '../../../src/storage/raft/index.ts'
 import {
-  listSnapshotDirectories,
+  listSnapshotNames,
   parseSnapshotId,
   type SnapshotReader,
 } from '../../../src/storage/snapshots/index.ts'
@@ -41,7 +41,7 @@ test('removal spares what recovery needs, and nothing obsolete', async () => {
   const property = fc.asyncProperty(fc.nat(), fc.boolean(), history, async (seed, isOnDisk, steps) => {
     const disk = modelDisk({ seed })
     const directory = new Path('/node/snapshots', disk)
-    const ids = () => listSnapshotDirectories(directory).filter(parseSnapshotId).sort()
+    const ids = () => listSnapshotNames(directory).directories.filter(parseSnapshotId).sort()
     const indexOf = (id: string) => parseSnapshotId(id)?.index ?? 0
     let applied: LogId = { index: 0, term: 0 }
     const open = (fileSystem: SimulatedDisk, durable: () => LogId) => {

@@ -19,7 +19,7 @@ export function auditLog(backend: LogBackend, durable: LogBounds): AuditFinding[
     }
     if (index >= durable.denseFrom) expected = index + 1
     if (index >= durable.end) findings.push({ kind: 'beyondTail', index })
-    const detail = describeReadError(() => backend.entry(index))
+    const detail = describeReadError(() => backend.entriesFrom(index, index + 1))
     if (detail !== undefined) findings.push({ kind: 'corrupt', index, detail: detail })
   }
   for (; expected < durable.end && findings.length < maxFindings; expected++) {

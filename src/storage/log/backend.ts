@@ -62,8 +62,12 @@ export interface LogBackend {
   /** @throws {CorruptionError} If the stored bounds are corrupt. */
   loadBounds(): LogBounds
 
-  /** Returns a checksum-verified copy of the entry at `index`, if any. */
-  entry(index: number): Uint8Array | undefined
+  /**
+   * Returns a checksum-verified copy of the entry at `index`, or an empty array if there is none. Copies of the next
+   * entries below `to` follow, as far as they are stored together with it.
+   * @throws {CorruptionError} If the entry is corrupt.
+   */
+  entriesFrom(index: number, to: number): Uint8Array[]
 
   /**
    * Returns the first `limit` indexes in `[from, to)` that have an entry, in ascending order.

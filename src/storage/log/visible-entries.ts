@@ -27,7 +27,7 @@ export class VisibleEntries {
   get(index: number): Uint8Array | undefined {
     const { first, denseFrom, end } = this.#bounds()
     if (index < first || index >= end) return undefined
-    return this.#runRead(index, () => this.#readStored(index, denseFrom))
+    return this.#runRead(index, () => this.#readStored(index, index + 1, denseFrom)[0])
   }
 
   /**
@@ -40,12 +40,14 @@ export class VisibleEntries {
     return this.#runRead(from, () => {
       const values: Uint8Array[] = []
       let bytes = 0
-      for (let index = from; index < to && bytes <= maxBytes; index++) {
-        const value = this.#readStored(index, denseFrom)
-        assert(value !== undefined, 'an index without a hole has an entry')
-        bytes += value.length
-        if (bytes > maxBytes && values.length > 0) break
-        values.push(value)
+      while (from + values.length < to) {
+        const stored = this.#readStored(from + values.length, to, denseFrom)
+        assert(stored.length > 0, 'an index without a hole has an entry')
+        for (const value of stored) {
+          bytes += value.length
+          if (bytes <= maxBytes || values.length === 0) values.push(value)
+          if (bytes > maxBytes) return values
+        }
       }
       return values
     })
@@ -67,9 +69,9 @@ export class VisibleEntries {
     return end - denseFrom + sparse.length
   }
 
-  #readStored(index: number, denseFrom: number): Uint8Array | undefined {
-    const value = this.#backend.entry(index)
-    if (value !== undefined || index < denseFrom) return value
+  #readStored(index: number, to: number, denseFrom: number): Uint8Array[] {
+    const values = this.#backend.entriesFrom(index, to)
+    if (values.length > 0 || index < denseFrom) return values
     const detail = `entry ${index} is missing between ${denseFrom} and ${this.#bounds().end}`
     throw new CorruptionError({ log: this.#backend.name, index }, detail)
   }

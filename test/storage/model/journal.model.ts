@@ -143,6 +143,8 @@ test('corruption in an old segment loses only the entries of its record, and bri
         disk.flipBit(...flip)
         // The owner indexed the segment before the corruption, and a new reader does so afterwards.
         using reopened = openLog('/log', { fileSystem: disk.kill(), segmentBytes: 4096 })
+        // An idle log forgets the record that it has read last.
+        disk.advanceTime(10_000)
         for (const reader of [log, reopened])
           expect(model.map((_, index) => readIfIntact(reader, index))).toEqual(expected)
         disk.flipBit(...flip)

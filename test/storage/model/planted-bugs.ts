@@ -186,14 +186,14 @@ export const plantedBugs: ModelBugs = {
   ],
   'stale read cursor': [
     reads,
-    'src/storage/log/journal-log/entry-reader.ts',
-    'cursor.position.region.range === range && ',
-    '',
+    'src/storage/log/journaled/entry-copy.ts',
+    'record?.range !== range',
+    'record === undefined',
   ],
   'entries are views of the read buffer': [
     reads,
     'src/storage/log/journaled/entry-copy.ts',
-    'slab.copy(bytes.subarray(',
+    'this.#slab.copy(bytes.subarray(',
     '(bytes.subarray(',
   ],
   'copied files keep their shared blocks': [

@@ -1,8 +1,7 @@
 /** Reads entries from segments, using a sparse index per range and a read cursor for sequential access. */
-import { Slab } from '../../../base/codec/index.ts'
 import {
+  hasIntactBody,
   type ReadSegment,
-  readRecordBody,
   readRecordHeader,
   recordBytes,
   recordHeaderBytes,
@@ -11,8 +10,8 @@ import {
   segmentCorruption,
   uncheckedBodyBytes,
 } from '../../journal/index.ts'
-import { EntryCopy } from '../journaled/entry-copy.ts'
-import { maxEntryBytesPerRecord, skipEntries, uncheckedPart } from '../journaled/entry-records.ts'
+import { EntryCopier, type VerifiedRecord } from '../journaled/entry-copy.ts'
+import { uncheckedPart } from '../journaled/entry-records.ts'
 import { type EntryRange, LostEntriesError, lostSequence, SparseIndex } from './entry-index.ts'
 
 /** Consecutive records of one range. */
@@ -23,27 +22,10 @@ interface Region {
   readonly toOffset: number | undefined
 }
 
-/** The position of an entry in a record that has just been verified. */
-interface Position {
+/** A record that has just been verified. Its region's buffer may be overwritten at any time after that. */
+interface Position extends VerifiedRecord {
   readonly region: Region
   readonly recordOffset: number
-  /** The offset of the entry's length prefix in the region's buffer. */
-  readonly at: number
-  /** The end of the record's last entry in that buffer. */
-  readonly end: number
-}
-
-/**
- * The last entry read. A region's buffer may be overwritten at any time, so entries come from `copy`, or from a
- * record that is verified again.
- */
-interface ReadCursor {
-  readonly position: Position
-  index: number
-  /** In a sequential read, it includes the later entries of the same record. */
-  readonly copy: EntryCopy
-  /** Whether the entry has a record to itself because of its size. */
-  readonly isLarge: boolean
 }
 
 /** How much a sequential read fetches at once. A random read fetches only the records around its entry. */
@@ -53,9 +35,9 @@ export class EntryReader {
   readonly #log: string
   readonly #readSegment: ReadSegment
   readonly #sparseIndexes = new WeakMap<Readonly<EntryRange>, SparseIndex>()
-  readonly #slab = new Slab()
-  /** The position of the last entry read, so that sequential reads need no search. */
-  #cursor: ReadCursor | undefined
+  readonly #copier = new EntryCopier()
+  /** The last record read, so that sequential reads need no search. */
+  #cursor: Position | undefined
 
   constructor(log: string, readSegment: ReadSegment) {
     this.#log = log
@@ -76,39 +58,28 @@ export class EntryReader {
   /** Invalidates the read cursor. Required before a segment's buffer is reused. */
   resetReadCursor(): void {
     this.#cursor = undefined
+    this.#copier.clear()
   }
 
   /**
-   * Returns a copy of entry `index`, which must lie in `range`.
-   * @throws {CorruptionError} If its record is corrupt or missing.
+   * Returns copies of entry `index`, which must lie in `range`, and of the entries below `to` that follow it in its record.
+   * @throws {CorruptionError} If that record is corrupt or missing.
    */
-  read(range: Readonly<EntryRange>, index: number): Uint8Array {
-    const cursor = this.#cursor
-    const isSequential = cursor?.index === index - 1
-    if (isSequential && cursor.position.region.range === range && cursor.copy.hasNext) {
-      cursor.index = index
-      return cursor.copy.takeNext()
-    }
-    const position = this.#searchNearCursor(range, index) ?? this.#find(range, index, isSequential)
-    const copy = new EntryCopy(
-      this.#slab,
-      position.region.segment.bytes,
-      position.at,
-      isSequential ? position.end : undefined,
-    )
-    const entry = copy.takeNext()
-    this.#cursor = { position, index, copy, isLarge: entry.length > maxEntryBytesPerRecord }
-    return entry
+  read(range: Readonly<EntryRange>, index: number, to: number): Uint8Array[] {
+    return this.#copier.read(range, index, to, () => {
+      this.#cursor =
+        this.#searchNearCursor(range, index) ?? this.#find(range, index, index === this.#cursor?.to)
+      return this.#cursor
+    })
   }
 
-  /** Searches the region that was read last, if entry `index` is the last entry read or the one after it. */
+  /** Searches the region that was read last, if entry `index` is in the last record read or follows it. */
   #searchNearCursor(range: Readonly<EntryRange>, index: number): Position | undefined {
     const cursor = this.#cursor
-    if (cursor === undefined || cursor.position.region.range !== range) return undefined
     // A read that stops at `maxBytes` has already fetched the entry that did not fit, and the next read
     // starts with that same entry. If the entry is large, reuse its region instead of fetching it again.
-    const isNear = index === cursor.index + 1 || (index === cursor.index && cursor.isLarge)
-    return isNear ? search(cursor.position.region, cursor.position.recordOffset, index) : undefined
+    const isNear = cursor?.region.range === range && index >= cursor.from && index <= cursor.to
+    return isNear ? search(cursor.region, cursor.recordOffset, index) : undefined
   }
 
   #find(range: Readonly<EntryRange>, index: number, isSequential: boolean): Position {
@@ -137,7 +108,7 @@ export class EntryReader {
       if (part === undefined || part.count === 0) continue
       // `part.from` is not verified yet. Trust it if it continues the previous record, and otherwise verify
       // the checksum of the body.
-      if (part.from !== next && readRecordBody(segment, header) === undefined) continue
+      if (part.from !== next && !hasIntactBody(segment, header)) continue
       sparseIndex.add(part.from, header.offset)
       next = part.from + part.count
     }
@@ -169,16 +140,16 @@ function searchPastCorruption(region: Region, from: number, index: number): Posi
   return undefined
 }
 
-/** Returns the position of entry `index`, if the record at `offset` holds it and is intact. */
+/** Returns the record at `offset`, if it holds entry `index` and is intact. */
 function locate(region: Region, offset: number, bodyBytes: number, index: number): Position | undefined {
   const { segment } = region
   const part = partAt(segment, offset, bodyBytes)
   if (part === undefined || index < part.from || index >= part.from + part.count) return undefined
   const header = readRecordHeader(segment, offset)
-  if (header === undefined || readRecordBody(segment, header) === undefined) return undefined
+  if (header === undefined || !hasIntactBody(segment, header)) return undefined
   const body = offset - segment.base + recordHeaderBytes
-  const at = skipEntries(segment.bytes, body + part.entriesAt, index - part.from)
-  return { region, recordOffset: offset, at, end: body + header.bodyBytes }
+  const bytes = segment.bytes.subarray(body + part.entriesAt, body + header.bodyBytes)
+  return { from: part.from, to: part.from + part.count, bytes, region, recordOffset: offset }
 }
 
 function partAt(

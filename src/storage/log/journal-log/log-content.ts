@@ -146,13 +146,10 @@ export class LogContent {
     this.#reader.addRecord(range, offset, from)
   }
 
-  /**
-   * Returns a copy of entry `index`, if any.
-   * @throws {CorruptionError} If its record is corrupt.
-   */
-  entry(index: number): Uint8Array | undefined {
+  /** See `LogBackend.entriesFrom`. */
+  entriesFrom(index: number, to: number): Uint8Array[] {
     const range = this.#entries.rangeOf(index)
-    return range && this.#reader.read(range, index)
+    return range === undefined ? [] : this.#reader.read(range, index, to)
   }
 }
 

@@ -15,7 +15,8 @@ export interface ReadableContent {
   readonly meta: ReadonlyMap<string, MetaValue>
   /** The indexes `[from, to)` that have an entry, in ascending order. */
   readonly ranges: readonly { readonly from: number; readonly to: number }[]
-  entry(index: number): Uint8Array | undefined
+  /** See `LogBackend.entriesFrom`. */
+  entriesFrom(index: number, to: number): Uint8Array[]
 }
 
 export interface ContentBackendDeps {
@@ -66,8 +67,8 @@ export class ContentBackend implements LogBackend {
     return this.#deps.content.bounds
   }
 
-  entry(index: number): Uint8Array | undefined {
-    return this.#deps.content.entry(index)
+  entriesFrom(index: number, to: number): Uint8Array[] {
+    return this.#deps.content.entriesFrom(index, to)
   }
 
   storedIndexes(from: number, to: number, limit: number): number[] {

@@ -228,10 +228,11 @@ export class LmdbBackend implements LogBackend {
     throw new CorruptionError({ log: this.name }, 'the bounds are invalid')
   }
 
-  entry(index: number): Uint8Array | undefined {
+  entriesFrom(index: number): Uint8Array[] {
     const staged = this.#staged?.batch.entries.get(index)
-    if (staged === undefined && this.#isStale(index)) return undefined
-    return this.#load(entryKey(index), index, `entry ${index}`, staged)
+    if (staged === undefined && this.#isStale(index)) return []
+    const entry = this.#load(entryKey(index), index, `entry ${index}`, staged)
+    return entry === undefined ? [] : [entry]
   }
 
   meta(key: string): Uint8Array | undefined {

@@ -8,7 +8,6 @@
  */
 
 import assert from 'node:assert/strict'
-import { Slab } from '../../../base/codec/index.ts'
 import { type CorruptionError, FormatVersionError } from '../../../base/index.ts'
 import {
   commitsFrom,
@@ -22,8 +21,8 @@ import {
 import { emptyBounds } from '../bounds.ts'
 import { decodeChange, isFile, type LogChange, type ValueFile } from '../journaled/change.ts'
 import type { ReadableContent } from '../journaled/content-backend.ts'
-import { EntryCopy } from '../journaled/entry-copy.ts'
-import { lengthBytes, maxEntryBytesPerRecord, readPart, skipEntries } from '../journaled/entry-records.ts'
+import { EntryCopier, type VerifiedRecord } from '../journaled/entry-copy.ts'
+import { lengthBytes, readPart, skipEntries } from '../journaled/entry-records.ts'
 import { rangeBudget } from '../journaled/summary-budget.ts'
 import { corruptEntriesError } from './corrupt-entries.ts'
 import { LogState, type Range } from './log-state.ts'
@@ -56,30 +55,18 @@ interface SharedContentDeps {
   readonly free: (sequence: number) => void
 }
 
-/** The live entries `[from, to)` of a record. `bytes` starts with the length prefix of the first. */
-type VerifiedRecord = { readonly from: number; readonly to: number; readonly bytes: Buffer }
-
 export class SharedContent {
   readonly segments: Segments
   /** The logs whose ranges may start or end within a record, whose `liveBytes` is then an estimate. */
   readonly unmeasured: Set<LogState> = new Set()
   readonly #idPrefix: string
   readonly #deps: SharedContentDeps
-  readonly #slab = new Slab()
+  readonly #copier = new EntryCopier()
   readonly #byName = new Map<string, LogState>()
   readonly #byId = new Map<number, LogState>()
   #nextId: number
   #logsBudget = 0
   #overflowBytes = 0
-  /**
-   * The record that was read last, so that it is verified once. A range has one log and one generation, so the
-   * record stays valid for as long as that range includes its entries.
-   */
-  #lastRecord: (VerifiedRecord & { readonly range: Range }) | undefined
-  /** Holds {@link #lastRecord}, out of every caller's reach. */
-  readonly #lastRecordBuffer = Buffer.allocUnsafeSlow(maxEntryBytesPerRecord)
-  /** The last entry read, and in a sequential read the rest of its record. */
-  #cursor: { readonly range: Range; index: number; readonly copy: EntryCopy } | undefined
 
   /**
    * Replays the tail on top of its summary. No entry can be read until `locateEntries` has run.
@@ -213,41 +200,22 @@ export class SharedContent {
         return log.ranges
       },
       meta: log.meta,
-      entry: (index) => this.#entry(log, index),
+      entriesFrom: (index, to) => this.#entriesFrom(log, index, to),
     }
   }
 
   /** @throws {CorruptionError} If the entry exists, but its record is corrupt or lost. */
-  #entry(log: LogState, index: number): Uint8Array | undefined {
+  #entriesFrom(log: LogState, index: number, to: number): Uint8Array[] {
     const range = log.rangeFrom(index)
-    if (range === undefined || index < range.from) return undefined
-    const cursor = this.#cursor
-    const isSequential = cursor?.range === range && cursor.index === index - 1
-    if (isSequential && cursor.copy.hasNext) {
-      cursor.index = index
-      return cursor.copy.takeNext()
-    }
-    const { from, bytes } = this.#recordAt(log, range, index)
-    // An engine often reads exactly one commit of a group, and then turns to the next group.
-    const end = isSequential || index === from ? bytes.length : undefined
-    const copy = new EntryCopy(this.#slab, bytes, skipEntries(bytes, 0, index - from), end)
-    this.#cursor = { range, index, copy }
-    return copy.takeNext()
+    if (range === undefined || index < range.from) return []
+    return this.#copier.read(range, index, to, () => this.#recordAt(log, index))
   }
 
-  #recordAt(log: LogState, range: Range, index: number): VerifiedRecord {
-    const last = this.#lastRecord
-    if (last?.range === range && index >= last.from && index < last.to) return last
+  #recordAt(log: LogState, index: number): VerifiedRecord {
     const row = log.records.find(index)
     if (row === undefined) throw this.lostEntryError(log, index)
     const record = log.records.get(row)
-    const { from, to } = record
-    const bytes = this.#verify(log, record, index)
-    // A longer record holds one large entry.
-    if (bytes.length > maxEntryBytesPerRecord) return { from, to, bytes }
-    const kept = this.#lastRecordBuffer.subarray(0, bytes.copy(this.#lastRecordBuffer))
-    this.#lastRecord = { range, from, to, bytes: kept }
-    return this.#lastRecord
+    return { from: record.from, to: record.to, bytes: this.#verify(log, record, index) }
   }
 
   lostEntryError({ name }: LogState, index: number): CorruptionError {

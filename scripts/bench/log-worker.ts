@@ -84,6 +84,9 @@ const commands = {
   open() {
     log = { ...stores[kind](), last: 0, term: 1, purgeIndex: 0, unpurgedBytes: 0 }
   },
+  reopen() {
+    log = { ...log, ...stores[kind]() }
+  },
   close: () => log.close(),
   save({ entries, data, purgeBytes }) {
     if (purgeBytes > 0 && log.unpurgedBytes >= purgeBytes) {
@@ -143,6 +146,11 @@ const groupCommands: Record<string, Command> = {
     await yieldToEventLoop()
     await Promise.all(groupLogs.map((log) => log.save(groupLast, entries, data, 1)))
     groupLast += entries
+  },
+  scan({ entries }) {
+    for (const log of groupLogs)
+      for (let after = 0; after < groupLast; after += entries)
+        assert(log.read?.(after, entries).length === entries)
   },
   async steady({ entries, data }) {
     await yieldToEventLoop()

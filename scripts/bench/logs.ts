@@ -10,6 +10,8 @@
 // 0, and otherwise checks that each has that many entries. One call of `save` saves to all of them
 // concurrently. `steady` is like it, but every tenth group is quiet: it saves in one call out of 20, and never purges. In one
 // call out of 10, each of the others first purges all but its last 100 entries. A Node worker adds `stallMs` to its reply, the longest stall of its event loop.
+//
+// Only a Node worker has `reopen`, which opens a closed log again, and a `scan` that reads all entries of all groups.
 
 import { execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -23,9 +25,9 @@ import type { Program } from './run-parts.ts'
 import { formatFigure, quantileOf } from './statistics.ts'
 import { writtenBytes } from './written-bytes.ts'
 
-type StoreName = keyof typeof stores
+export type StoreName = keyof typeof stores
 type Workload = 'growing' | 'purged' | 'writers' | 'reads' | 'replace'
-type Command = 'open' | 'close' | 'save' | 'steady' | 'replace' | 'scan' | 'get'
+type Command = 'open' | 'reopen' | 'close' | 'save' | 'steady' | 'replace' | 'scan' | 'get'
 type Request = {
   [Field in 'ms' | 'calls' | 'entries' | 'bytes' | 'writers' | 'purgeBytes' | 'groups']?: number
 }
@@ -146,7 +148,7 @@ export const workloads: Record<Workload, Run[]> = {
   ],
 }
 
-class Worker {
+export class Worker {
   readonly name: StoreName
   readonly directory: string
   readonly #child
@@ -174,6 +176,16 @@ class Worker {
     return groups > 0 ? { ...reply, memoryMebibytes: this.#anonymousMebibytes() } : reply
   }
 
+  /** Like {@link run}, and also returns what the process has read with system calls, from the disk or from its cache. */
+  async runCountingReads(command: Command, request?: Request): Promise<Reply & { readBytes: number }> {
+    const count = () =>
+      Number(readFileSync(`/proc/${this.#child.pid}/io`, 'utf8').match(/^rchar: (\d+)/m)?.[1])
+    // Wait until the process has loaded its own code.
+    await this.run(command, { ...request, calls: 0 })
+    const before = count()
+    return { ...(await this.run(command, request)), readBytes: count() - before }
+  }
+
   /** Resident memory without the pages of mapped files, which only Linux reports. */
   #anonymousMebibytes() {
     if (process.platform !== 'linux') return undefined
@@ -183,6 +195,11 @@ class Worker {
 
   async end() {
     this.#child.stdin.end()
+    await once(this.#child, 'exit')
+  }
+
+  async kill() {
+    this.#child.kill('SIGKILL')
     await once(this.#child, 'exit')
   }
 }

@@ -7,6 +7,7 @@ import { benchGroupLife } from './group-life.ts'
 import { benchLargeValues } from './large-values.ts'
 import { benchGroups, benchLogs, groupStores, stores, workloads } from './logs.ts'
 import { benchRemovals } from './removals.ts'
+import { benchRestarts } from './restarts.ts'
 import { commonOptions, type Part, runParts, select } from './run-parts.ts'
 import { benchScrapes } from './scrapes.ts'
 import { benchSmallCommits } from './small-commits.ts'
@@ -22,6 +23,7 @@ const parts: Record<string, Part> = {
     benchSmallCommits(root, print)
     await benchGroupLife(root, print)
   },
+  restarts: (root, print) => benchRestarts(root, print, storeNames),
   removals: benchRemovals,
   values: benchLargeValues,
   apply: benchApply,
@@ -43,7 +45,7 @@ if (options.help) {
   --directory DIR      a directory on the disk to measure (default: the temporary directory)
   --part NAME          ${Object.keys(parts).join(', ')}; repeatable (default: all)
   --store NAME         logs: ${Object.keys(stores).join(', ')}; repeatable
-                       groups: ${Object.keys(groupStores).join(', ')}
+                       groups and restarts: ${Object.keys(groupStores).join(', ')}
   --workload NAME      logs: ${Object.keys(workloads).join(', ')}; repeatable
   --turn N             logs: seconds for each turn of a store (default 0.7)
   --saves N            groups: saves of all groups together in each round (default 5,000)

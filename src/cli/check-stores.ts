@@ -93,9 +93,15 @@ async function checkStores(
   { log, hasExternalState }: VerifyOptions,
 ): Promise<StoreCheck[]> {
   const checks = new Map<StoreLocation, StoreCheck>()
+  const directoriesWithWrongIndex = new Set<string>()
   for (const { location, store } of stores) {
     progress.begin(`Verifying ${location.directory}`, store.workUnits)
     const errors = [...store.openErrors]
+    // The logs of a shared journal have the same indexes, which are reported once.
+    const warnings = directoriesWithWrongIndex.has(location.relativePath)
+      ? []
+      : [...(store.checkIndexes?.() ?? [])]
+    if (warnings.length > 0) directoriesWithWrongIndex.add(location.relativePath)
     let items = 0
     for await (const item of store.items(progress)) {
       if (!isIntegrityError(item)) items += 1
@@ -105,6 +111,8 @@ async function checkStores(
     const discardedTail =
       store.discardedTail && !findOwner(location.directory) ? store.discardedTail : undefined
     const missing = layout.orphans.get(location)
+    if (missing === 'state')
+      warnings.push('its storeId is not the ID of any log here, so it was not compared with one')
     checks.set(location, {
       directory: location.relativePath,
       log: location.log,
@@ -113,10 +121,7 @@ async function checkStores(
       items,
       errors,
       discardedTail,
-      warnings:
-        missing === 'state'
-          ? ['its storeId is not the ID of any log here, so it was not compared with one']
-          : [],
+      warnings,
       missing: missing === 'state' && hasExternalState ? undefined : missing,
     })
   }

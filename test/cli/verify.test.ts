@@ -4,6 +4,8 @@ import { expect, test } from 'vitest'
 import { openLog, openSharedLog, removeSharedLog, SharedJournal } from '../../src/api/holdfast.ts'
 import { PaxosStorage } from '../../src/api/paxos.ts'
 import { RaftStorage } from '../../src/api/raft.ts'
+import { Path } from '../../src/base/files/index.ts'
+import { sealsOf } from '../support/seals.ts'
 import { temporaryDirectory } from '../support/temporary-directory.ts'
 import { run } from './command.ts'
 
@@ -22,6 +24,33 @@ test('verify lists each corruption in a store, and gives its advice once', async
   expect(stdout.match(/segment-\d+/g), stdout).toHaveLength(3)
   expect(stdout.match(/rebuild/g), stdout).toHaveLength(1)
 })
+
+test.for(['log', 'shared journal'] as const)(
+  'verify warns once of a wrong index in a %s, and not of a lost one',
+  async (kind) => {
+    const directory = temporaryDirectory()
+    const options = { create: true, segmentBytes: 16_384 }
+    const owner = kind === 'log' ? openLog(directory, options) : SharedJournal.open(directory, options)
+    const logs =
+      owner instanceof SharedJournal
+        ? ['a', 'b'].map((name) => openSharedLog(owner, name, { create: true }))
+        : [owner]
+    for (let count = 0; count < 12; count++)
+      logs[count % logs.length]?.writeSync([{ kind: 'append', entries: [Buffer.alloc(5000)] }])
+    owner.close()
+    const [lost, wrong] = sealsOf(new Path(directory), kind)
+    lost?.erase()
+    expect((await run(['verify', directory])).stdout).not.toContain('index')
+    wrong?.rows[0]?.writeDoubleLE(1000)
+    wrong?.write(wrong.rows)
+    const { code, stdout } = await run(['verify', directory])
+    expect(code).toBe(0)
+    expect(stdout.match(/warning: the index in \S+ disagrees/g), stdout).toEqual([
+      'warning: the index in segment-0000000002 disagrees',
+    ])
+    expect(stdout).toContain(`${12 / logs.length} entries, no corruption`)
+  },
+)
 
 test('the error and verify give the same advice for corrupt entries in a shared journal, and it works', async () => {
   const directory = temporaryDirectory()

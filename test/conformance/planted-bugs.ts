@@ -56,8 +56,8 @@ const log: Bugs = {
   ],
   'maxBytes excludes an entry that fits exactly': [
     'src/storage/log/visible-entries.ts',
-    'bytes > maxBytes &&',
-    'bytes >= maxBytes &&',
+    'bytes <= maxBytes',
+    'bytes < maxBytes',
   ],
   'a read skips over a gap': [
     'src/storage/log/visible-entries.ts',

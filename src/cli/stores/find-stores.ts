@@ -210,7 +210,10 @@ function sharedLogsIn(
     role: 'log',
     log,
     groupPath: join(at.relativePath, groupsDirectoryName, id),
-    open: (current) => new LogOnDisk(current.ofSharedJournal(directory).openLog(log), 'journal', extension),
+    open(current) {
+      const { openLog, wrongIndexes } = current.ofSharedJournal(directory)
+      return new LogOnDisk(openLog(log), 'journal', extension, { checkIndexes: () => wrongIndexes })
+    },
   }))
 }
 

@@ -3,7 +3,12 @@
 import type { Path } from '../../base/files/index.ts'
 import { CorruptionError } from '../../base/index.ts'
 import type { LmdbView } from '../../storage/lmdb/index.ts'
-import { type LogView, openCorruptLog, openLogView, reservedPrefix } from '../../storage/log/index.ts'
+import {
+  type LogView,
+  openCheckableLogView,
+  openCorruptLog,
+  reservedPrefix,
+} from '../../storage/log/index.ts'
 import { openLmdbLogView } from '../../storage/log/lmdb-log/index.ts'
 import { paxosMetaKeys } from '../../storage/paxos/index.ts'
 import type { EngineRecords, ToolExtension } from '../extension.ts'
@@ -31,18 +36,20 @@ export class LogOnDisk implements Store {
   /** What the extension has found in the log. */
   readonly records: EngineRecords | undefined
   readonly openErrors: readonly IntegrityError[]
+  readonly checkIndexes: () => readonly string[]
   readonly #backend: 'journal' | 'lmdb'
 
   constructor(
     view: LogView,
     backend: 'journal' | 'lmdb',
     extension: ToolExtension | undefined,
-    openErrors: readonly IntegrityError[] = [],
+    { openErrors = [], checkIndexes = () => [] }: Partial<Pick<Store, 'openErrors' | 'checkIndexes'>> = {},
   ) {
     this.view = view
     this.records = extension?.readLog(view)
     this.engine = openEngine(view, openErrors.length > 0, this.records)
     this.openErrors = openErrors
+    this.checkIndexes = checkIndexes
     this.#backend = backend
   }
 
@@ -119,15 +126,12 @@ export class LogOnDisk implements Store {
  */
 export function openFileLog(directory: Path, extension?: ToolExtension): LogOnDisk {
   try {
-    return new LogOnDisk(
-      openLogView(directory.absolute, { fileSystem: directory.fileSystem }),
-      'journal',
-      extension,
-    )
+    const { view, checkIndexes } = openCheckableLogView(directory)
+    return new LogOnDisk(view, 'journal', extension, { checkIndexes })
   } catch (error) {
     if (!(error instanceof CorruptionError)) throw error
     const { view, lostCommits } = openCorruptLog(directory)
-    return new LogOnDisk(view, 'journal', extension, [error, ...lostCommits])
+    return new LogOnDisk(view, 'journal', extension, { openErrors: [error, ...lostCommits] })
   }
 }
 

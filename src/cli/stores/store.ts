@@ -36,6 +36,8 @@ export interface Store {
     progress: Progress,
     range?: IndexRange,
   ): AsyncIterable<Item | IntegrityError> | Iterable<Item | IntegrityError>
+  /** Describes the indexes that disagree with their segments. `items` then locates the entries by scanning. */
+  checkIndexes?(): readonly string[]
   /** Returns the readable metadata that belongs to the application. `items` reports the rest. */
   metadata?(): Iterable<Item>
   close(): void

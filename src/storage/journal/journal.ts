@@ -21,7 +21,7 @@
 import assert from 'node:assert/strict'
 import { scheduler } from 'node:timers/promises'
 import type { FailpointRegistry } from '../../../failpoints/index.ts'
-import { privateSlab } from '../../base/codec/index.ts'
+import { type GrowingBuffer, privateSlab } from '../../base/codec/index.ts'
 import { bestEffort, type Clock, type OwnerLock, type Path, writeFullySync } from '../../base/files/index.ts'
 import {
   type BackgroundOperation,
@@ -37,7 +37,7 @@ import { DurableEndRecorder } from './durable-end.ts'
 import { encodeSegmentSummary, type FoundJournal, type SealedSegment } from './find-journal.ts'
 import { IdleTimer } from './idle-timer.ts'
 import { JournalFailpoints, type JournalSites } from './journal-failpoints.ts'
-import { freeBuffer, freeImage, type OpenSegment, writableImage } from './open-segment.ts'
+import { freeBuffer, freeImage, type OpenSegment, placeIndex, writableImage } from './open-segment.ts'
 import {
   type RecordRole,
   recordBytes,
@@ -79,6 +79,11 @@ interface JournalOptions {
   readonly hasUniformFiles?: boolean
   /** Returns the store's summary of all earlier records, for the start of a new segment. */
   readonly segmentSummary: () => Uint8Array
+  /**
+   * The index of the tail, to which the store appends a record's row after it has added the record. The journal moves
+   * the rows into the seal when it starts the next segment. See `segment-index.ts`.
+   */
+  readonly tailIndex?: GrowingBuffer
   /** Called before an idle journal frees its buffers. The store must let go of the results of `read`. */
   readonly onIdle?: () => void
   readonly files?: ReferencedFiles
@@ -108,6 +113,8 @@ export interface ReferencedFiles {
 export interface SpaceRequest {
   /** The total size of the commit's records. See {@link recordBytes}. */
   readonly bytes: number
+  /** The most that the commit adds to the index of the tail, in bytes. Default: 0. */
+  readonly indexBytes?: number
   readonly priority: WritePriority
   /** The minimum {@link Journal.reserveBytes} required after this commit. Default: 0. */
   readonly reserveBytes?: number
@@ -297,8 +304,7 @@ export class Journal {
     if (durability === 'blocking') this.prepareFlushSync()
     const { reserve } = this.#allocator
     if (!reserve.admits(priority) || reserve.fileBytes < reserveBytes) this.#growReserve(reserveBytes)
-    if (startsSegment || this.#tail.fileBytes - this.#tail.end < bytes + trailerBytes)
-      this.#rotate(bytes, priority, durability)
+    if (startsSegment || !this.#fitsTail(request)) this.#rotate(request, durability)
     if (this.#failure !== undefined) throw this.#failure.cause
   }
 
@@ -535,6 +541,16 @@ export class Journal {
     }
   }
 
+  /**
+   * On a full disk, commits may take the room of the index, which is then left out. So an index never uses up the
+   * reserve, or the space that a rewrite has gained.
+   */
+  #fitsTail({ bytes, indexBytes = 0 }: SpaceRequest): boolean {
+    const freeBytes = this.#tail.fileBytes - this.#tail.end - bytes - trailerBytes
+    const neededBytes = (this.#options.tailIndex?.length ?? 0) + indexBytes
+    return freeBytes >= neededBytes || (freeBytes >= 0 && this.#allocator.isShortOfSpace)
+  }
+
   /** Blocks even an asynchronous commit, because that must be rejected if the reserve cannot grow. */
   #growReserve(minBytes: number): void {
     this.prepareFlushSync()
@@ -566,7 +582,7 @@ export class Journal {
     return segment.file
   }
 
-  #rotate(bytes: number, priority: WritePriority, durability: Durability): void {
+  #rotate({ bytes, indexBytes = 0, priority }: SpaceRequest, durability: Durability): void {
     hitLikeSystemCall(this.#options.failpoints, this.#options.sites.nextSegment)
     // This rotation may take the last reserve file. Recovery then learns the size of the reserve files from
     // the header of the tail, so that header must be durable first.
@@ -586,7 +602,7 @@ export class Journal {
     const segmentSummary = encodeSegmentSummary({ sealed, body: this.#options.segmentSummary() })
     this.#summaryBytes = segmentHeaderBytes + recordBytes(segmentSummary.length)
     const minBytes = this.#summaryBytes + bytes + trailerBytes
-    const preferredBytes = Math.max(minBytes, 2 * this.#summaryBytes)
+    const preferredBytes = Math.max(minBytes + indexBytes, 2 * this.#summaryBytes)
     this.#rotatingCommitBytes = bytes
     // The image is the largest allocation, so make it while a lack of memory can still reject the commit.
     this.#imageBuffer(this.#allocator.plannedBytes(preferredBytes))
@@ -605,6 +621,9 @@ export class Journal {
       this.#spareBuffer = undefined
       encodeSegmentHeader(buffer, header)
       this.#sealed.set(this.sequence, previous)
+      const { tailIndex } = this.#options
+      if (tailIndex !== undefined) placeIndex(this.#tail, tailIndex.bytes)
+      tailIndex?.clear()
       const image = wrapSegment(buffer, segmentSeed(header))
       const { sequence } = header
       this.#tail = { sequence, file, fileBytes, image, imageFrom: 0, end: segmentHeaderBytes, durableEnd: 0 }
@@ -794,15 +813,16 @@ export class Journal {
   }
 
   /**
-   * Records that a durable successor exists, so that recovery notices its loss. The seal need not be durable.
+   * Records that a durable successor exists, so that recovery notices its loss, and stores the segment's index. The
+   * seal need not be durable.
    */
   #seal(segment: OpenSegment): void {
-    const { file, end: offset, durableEnd } = segment
+    const { file, end: offset, durableEnd, indexBytes = 0 } = segment
     const image = writableImage(segment)
     assert(file !== undefined && durableEnd === offset, 'a segment is durable before it is sealed')
     const end = writeRecordHeader(image, {
       offset,
-      bodyBytes: 0,
+      bodyBytes: indexBytes,
       durableBefore: offset,
       role: 'seal',
       startsCommit: false,

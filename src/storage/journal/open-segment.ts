@@ -1,5 +1,5 @@
 import { MessageChannel, type MessagePort } from 'node:worker_threads'
-import { type SegmentBytes, wrapSegment } from './record.ts'
+import { recordBytes, recordHeaderBytes, type SegmentBytes, wrapSegment } from './record.ts'
 import type { SegmentFile } from './segment-file.ts'
 
 /** The tail, or an earlier segment that is not sealed yet. */
@@ -13,6 +13,8 @@ export interface OpenSegment {
   imageFrom: number
   end: number
   durableEnd: number
+  /** The size of the seal's body, which is in the image once the next segment has started. */
+  indexBytes?: number
   isObsolete?: true
 }
 
@@ -21,6 +23,13 @@ export function writableImage(segment: OpenSegment): SegmentBytes {
   const { image, fileBytes } = segment
   if (image.bytes.length === 0) segment.image = wrapSegment(Buffer.allocUnsafeSlow(fileBytes), image.seed)
   return segment.image
+}
+
+/** Makes `rows` the body of the future seal of a segment that gets no more records, unless they do not fit. */
+export function placeIndex(segment: OpenSegment, rows: Uint8Array): void {
+  if (segment.end + recordBytes(rows.length) > segment.fileBytes) return
+  writableImage(segment).bytes.set(rows, segment.end + recordHeaderBytes)
+  segment.indexBytes = rows.length
 }
 
 /** Frees the image of a segment that is durable. Its records are then read from the file. */

@@ -21,7 +21,7 @@ const unit = 8
 /**
  * - `last`: completes a commit.
  * - `part`: is followed by more records of the same commit.
- * - `seal`: has no body, and indicates that the journal continues in the next segment.
+ * - `seal`: indicates that the journal continues in the next segment. Its body, if any, is the segment's index.
  */
 const recordRoles = ['last', 'part', 'seal'] as const
 export type RecordRole = (typeof recordRoles)[number]

@@ -110,6 +110,14 @@ export class SegmentAllocator {
     return this.#lastAllocation === 'failed'
   }
 
+  /**
+   * Whether an allocation has failed or the reserve is incomplete. Unlike `statfs`, this also reveals a
+   * quota.
+   */
+  get isShortOfSpace(): boolean {
+    return this.#lastAllocation === 'failed' || !this.reserve.admits('normal')
+  }
+
   get hasSpares(): boolean {
     return this.#spares.length > 0
   }
@@ -140,7 +148,7 @@ export class SegmentAllocator {
   /** Returns whether the disk has room for `count` spares. */
   canAffordSpares(count: number = this.#spares.length): boolean {
     if (count === 0) return true
-    if (this.#isShortOfSpace) return false
+    if (this.isShortOfSpace) return false
     const { directory, fileBytes } = this.#options
     return (
       this.tryTo('clean_up', () => count * fileBytes() <= maxSpareShare * directory.space().freeBytes) ??
@@ -176,7 +184,7 @@ export class SegmentAllocator {
 
   /** Returns whether `bytes` can be allocated with room to spare, and the reserve is complete. */
   hasAmpleSpace(bytes: number): boolean {
-    if (this.#isShortOfSpace) return false
+    if (this.isShortOfSpace) return false
     const { directory, fileBytes } = this.#options
     return directory.space().freeBytes >= 2 * (bytes + fileBytes())
   }
@@ -338,14 +346,6 @@ export class SegmentAllocator {
     if (directory.space().freeBytes > ampleSegments * fileBytes()) removeFile(path)
     else path.unlink()
     return true
-  }
-
-  /**
-   * Whether an allocation has failed or the reserve is incomplete. Unlike `statfs`, this also reveals a
-   * quota.
-   */
-  get #isShortOfSpace(): boolean {
-    return this.#lastAllocation === 'failed' || !this.reserve.admits('normal')
   }
 
   get #nextPath(): Path {

@@ -2,7 +2,7 @@ export { maxLogValueBytes } from './check-arguments.ts'
 export { buildOnLog, checkAssembly, EngineLog, stateDirectoryIn } from './engine-log.ts'
 export { openCorruptLog } from './journal-log/corrupt-log.ts'
 export { LostEntriesError } from './journal-log/entry-index.ts'
-export { type LogViewOptions, openLogView } from './journal-log/log-view.ts'
+export { type LogViewOptions, openCheckableLogView, openLogView } from './journal-log/log-view.ts'
 export { type OpenLogOptions, openLog, openLogOptionNames } from './journal-log/open-log.ts'
 export { journalLogSites } from './journaled/commit-writer.ts'
 export type {

@@ -45,8 +45,9 @@ export class VisibleEntries {
         assert(stored.length > 0, 'an index without a hole has an entry')
         for (const value of stored) {
           bytes += value.length
-          if (bytes <= maxBytes || values.length === 0) values.push(value)
-          if (bytes > maxBytes) return values
+          const fits = bytes <= maxBytes
+          if (fits || values.length === 0) values.push(value)
+          if (!fits) return values
         }
       }
       return values

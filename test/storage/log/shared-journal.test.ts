@@ -263,8 +263,8 @@ describe('a corrupt record', () => {
     disk.flipBit(...find('replacement'))
     const onFailure = vi.fn()
     const reopened = openSharedLog(open({ observer: { onFailure } }), 'a')
-    expect(onFailure.mock.calls).toMatchObject([[{ operation: 'read', reason: 'corrupt' }]])
     expect(() => reopened.get(1)).toThrow(CorruptionError)
+    expect(onFailure.mock.calls).toMatchObject([[{ operation: 'read', reason: 'corrupt' }]])
     expect([reopened.nextIndex, textAt(reopened, 0)]).toEqual([2, 'kept'])
   })
 

@@ -3,7 +3,7 @@
 import { setImmediate } from 'node:timers/promises'
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { seeded } from '../../../conformance/src/core/draw.ts'
+import { Draw, seeded } from '../../../conformance/src/core/draw.ts'
 import {
   CorruptionError,
   type LogOp,
@@ -25,6 +25,7 @@ import type { SetMetaOp } from '../../../src/storage/log/index.ts'
 import { openCorruptLog } from '../../../src/storage/log/index.ts'
 import { modelDisk } from '../../support/model-disk.ts'
 import { assertReaching, propertyParameters } from '../../support/property-parameters.ts'
+import { tamperWithSeals } from '../../support/seals.ts'
 import { thrownBy } from '../../support/thrown-by.ts'
 
 const setMeta = (key: string, bytes: number): SetMetaOp => ({
@@ -105,8 +106,10 @@ test('a read returns the latest write as a copy, regardless of earlier reads', (
       log.get(log.firstIndex)
       for (const { values, expected } of returned)
         expect(values.map((value) => textOf([value]))).toEqual(expected)
-      // After a restart or a salvage, segments have no index. Reading backwards makes each read a search.
-      using reopened = openLog('/log', { fileSystem: disk.kill(), segmentBytes })
+      // After a restart or a salvage, no index is in memory. Reading backwards makes each read a search.
+      const restarted = disk.kill()
+      tamperWithSeals(new Path('/log', restarted), 'log', new Draw(seeded(history.length)))
+      using reopened = openLog('/log', { fileSystem: restarted, segmentBytes })
       using salvaged = openCorruptLog(new Path('/log', disk.kill())).view
       for (const cold of [reopened, salvaged])
         for (let index = model.length - 1; index >= log.firstIndex; index--)
@@ -142,7 +145,9 @@ test('corruption in an old segment loses only the entries of its record, and bri
         const flip = [`/log/${segmentName(1)}`, offset + field, random(8)] as const
         disk.flipBit(...flip)
         // The owner indexed the segment before the corruption, and a new reader does so afterwards.
-        using reopened = openLog('/log', { fileSystem: disk.kill(), segmentBytes: 4096 })
+        const restarted = disk.kill()
+        tamperWithSeals(new Path('/log', restarted), 'log', new Draw(random))
+        using reopened = openLog('/log', { fileSystem: restarted, segmentBytes: 4096 })
         // An idle log forgets the record that it has read last.
         disk.advanceTime(10_000)
         for (const reader of [log, reopened])

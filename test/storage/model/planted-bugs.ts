@@ -28,6 +28,10 @@ const recycled = ['journal', 'a recycled segment'] as const
 const failures = ['failures', 'a failure is reported once'] as const
 const descriptors = ['descriptors', 'a lack of descriptors'] as const
 const shared = ['shared-journal', 'the logs of a shared journal'] as const
+const logIndex = ['segment-index', 'no index costs a log'] as const
+const sharedIndex = ['segment-index', 'no index costs a shared journal'] as const
+const copies = ['segment-index', 'an original is given up'] as const
+const locateEntries = 'src/storage/log/shared-log/locate-entries.ts'
 const groups = ['groups', 'no group sees'] as const
 const oneFaultInLog = ['single-faults', 'the log survives'] as const
 const oneFaultInSnapshot = ['single-faults', 'the snapshot store survives'] as const
@@ -619,13 +623,13 @@ export const plantedBugs: ModelBugs = {
   ],
   'shared journal: a damaged segment is deleted': [
     shared,
-    'src/storage/log/shared-log/locate-entries.ts',
+    locateEntries,
     'if (segment.isDamaged) segment.liveRecords += 1',
     '',
   ],
   'shared journal: an unverified record is located': [
     shared,
-    'src/storage/log/shared-log/locate-entries.ts',
+    'src/storage/log/shared-log/index-rows.ts',
     'if (!hasIntactBody(stored, header)) continue',
     '',
   ],
@@ -637,9 +641,9 @@ export const plantedBugs: ModelBugs = {
   ],
   'shared journal: recovery does not sort the copies': [
     shared,
-    'src/storage/log/shared-log/locate-entries.ts',
-    'records.keepNewestCopies()',
-    '',
+    locateEntries,
+    'index.keepNewestCopies()',
+    '[]',
   ],
   'shared journal: the index keeps the location of an original': [
     shared,
@@ -655,8 +659,8 @@ export const plantedBugs: ModelBugs = {
   ],
   'shared journal: a copy begins with trimmed entries': [
     shared,
-    'src/storage/log/shared-log/shared-content.ts',
-    'liveFrom - from',
+    'src/storage/log/shared-log/records.ts',
+    'from - written.from',
     '0',
   ],
   'shared journal: a segment is freed with one live record': [
@@ -700,6 +704,61 @@ export const plantedBugs: ModelBugs = {
     'src/storage/log/shared-log/shared-content.ts',
     'this.#byId.delete(log.id)',
     'this.#byId.delete(log.id)\n    if (this.#nextId === log.id + 1) this.#nextId = log.id',
+  ],
+  'index: a log trusts a wrong one': [
+    logIndex,
+    'src/storage/log/journal-log/entry-reader.ts',
+    'if (sparseIndex.isHint)',
+    'if (false)',
+  ],
+  'index: a log uses the rows of replaced entries': [
+    logIndex,
+    'src/storage/log/journal-log/entry-index.ts',
+    'offset >= startOffset && offset < endOffset',
+    'offset < endOffset',
+  ],
+  'index: it proves that an entry is absent': [
+    sharedIndex,
+    locateEntries,
+    'incomplete !== undefined || all.some',
+    'all.some',
+  ],
+  'index: rows may overlap': [sharedIndex, locateEntries, 'hasOverlap ||= from < end', ''],
+  'index: a copy is not verified': [
+    copies,
+    locateEntries,
+    'segments.get(record.sequence)?.isFromIndex',
+    'false',
+  ],
+  'index: a read does not verify the log in the label': [
+    sharedIndex,
+    'src/storage/log/shared-log/records.ts',
+    'written.logId !== logId || written.generation !== generation',
+    'false',
+  ],
+  'index: a read does not verify the entries in the label': [
+    sharedIndex,
+    'src/storage/log/shared-log/records.ts',
+    'written.from > from || written.to < to',
+    'false',
+  ],
+  'index: a read trusts a wrong one': [
+    sharedIndex,
+    'src/storage/log/shared-log/shared-content.ts',
+    'this.#deps.discardIndexesIfWrong?.(this.segments.of(record))',
+    'false',
+  ],
+  'index: a rewrite trusts a wrong one': [
+    sharedIndex,
+    'src/storage/log/shared-log/rewriter.ts',
+    'discardIndexesIfWrong(content, journal, segment)',
+    'false',
+  ],
+  'index: recovery forgets the rows of the tail': [
+    sharedIndex,
+    locateEntries,
+    'content.segments.tailIndex.append(tail.rows)',
+    '',
   ],
   'groups: the files are deleted before the log': [
     groups,

@@ -27,6 +27,7 @@ import { Path, readFileSync } from '../../../src/base/files/index.ts'
 import { findJournal, segmentName } from '../../../src/storage/journal/index.ts'
 import { openSharedJournalView } from '../../../src/storage/log/index.ts'
 import { assertReaching, propertyParameters } from '../../support/property-parameters.ts'
+import { tamperWithSeals } from '../../support/seals.ts'
 
 const directory = '/journal'
 const segmentBytes = 32_768
@@ -114,6 +115,8 @@ class Run {
   readonly #crashPoints: CrashPoint[] = []
   /** The corruption that rewrites have reported, although only copies of the disk are ever damaged. */
   readonly #falseAlarms: unknown[] = []
+  /** The segments that may have a wrong index. */
+  readonly #forged = new Set<number>()
   #versions = new Map<string, Versions>()
   #disk: SimulatedDisk
   #journal: SharedJournal
@@ -411,6 +414,8 @@ class Run {
     this.#logs.clear()
     this.#versions = new Map(versions)
     this.#isFaulted = false
+    this.#disk.onCall = undefined
+    tamperWithSeals(new Path(directory, this.#disk), 'shared journal', this.#draw, this.#forged)
     this.#disk.onCall = (call) => this.#onCall(call)
     this.#journal = this.#open(this.#disk)
     this.#versions = recovered(this.#journal, versions)
@@ -441,6 +446,7 @@ class Run {
     for (const name of view.namesById.values())
       assert(holds(view.openLog(name), this.#visible(name)), `"${name}" differs in a view`)
     view.close()
+    if (this.#forged.size === 0) assert.deepEqual(view.wrongIndexes, [])
     for (const [name, log] of this.#logs) assert(holds(log, this.#visible(name)), `"${name}" differs`)
 
     const sizeOf = (path: string): number => this.#disk.statSync(path)?.size ?? 0
@@ -472,6 +478,7 @@ class Run {
   #checkCorruption(path: string, offset: number, isTail: boolean): void {
     const disk = this.#disk.kill()
     const inode = disk.statSync(path)?.inode
+    tamperWithSeals(new Path(directory, disk), 'shared journal', this.#draw, new Set(this.#forged))
     disk.flipBit(path, offset)
     let isDetected = false
     try {

@@ -4,6 +4,8 @@
  */
 
 import assert from 'node:assert/strict'
+import { isDeepStrictEqual } from 'node:util'
+import type { GrowingBuffer } from '../../../base/codec/index.ts'
 import { CorruptionError, partitionPoint } from '../../../base/index.ts'
 
 /**
@@ -110,17 +112,56 @@ interface SparseIndexEntry {
   readonly offset: number
 }
 
-/** The sampling interval. It is below the 16 KiB of a full record, so that every full record is sampled. */
+/**
+ * The sampling interval. It is below the 16 KiB of a full record, so that every full record is sampled. It is a part
+ * of the format, because `verify` compares the stored samples with those of a scan.
+ */
 const intervalBytes = 12 * 1024
+
+/**
+ * The index of a segment has a row for each sample of its ranges: the f64 index of a record's first entry, and the u32
+ * offset of that record, both little-endian.
+ */
+export const indexRowBytes = 12
+
+export function appendIndexRow(rows: GrowingBuffer, index: number, offset: number): void {
+  const at = rows.reserve(indexRowBytes)
+  rows.buffer.writeUInt32LE(offset, rows.buffer.writeDoubleLE(index, at))
+}
 
 /** Maps entry indexes to record offsets in one range. To save memory, it samples one record per 12 KiB. */
 export class SparseIndex {
+  /** Whether the samples come from the index of the segment, so that they may be wrong. */
+  readonly isHint: boolean
   readonly #entries: SparseIndexEntry[] = []
 
-  /** Adds the record at `offset`, whose first entry is `index`. Records must be added in order. */
-  add(index: number, offset: number): void {
+  constructor(isHint = false) {
+    this.isHint = isHint
+  }
+
+  /** Takes the samples of a range from the index of its segment. */
+  static fromRows(rows: Buffer, { startOffset, endOffset }: Readonly<EntryRange>): SparseIndex {
+    const sparseIndex = new SparseIndex(true)
+    for (let at = 0; at + indexRowBytes <= rows.length; at += indexRowBytes) {
+      const offset = rows.readUInt32LE(at + 8)
+      if (offset >= startOffset && offset < endOffset) sparseIndex.add(rows.readDoubleLE(at), offset)
+    }
+    return sparseIndex
+  }
+
+  /**
+   * Adds the record at `offset`, whose first entry is `index`. Records must be added in order. Returns whether the
+   * record was sampled.
+   */
+  add(index: number, offset: number): boolean {
     const last = this.#entries.at(-1)
-    if (last === undefined || offset - last.offset >= intervalBytes) this.#entries.push({ index, offset })
+    const isSampled = last === undefined || offset - last.offset >= intervalBytes
+    if (isSampled) this.#entries.push({ index, offset })
+    return isSampled
+  }
+
+  equals(other: SparseIndex): boolean {
+    return isDeepStrictEqual(this.#entries, other.#entries)
   }
 
   /**

@@ -3,9 +3,11 @@ import {
   hasIntactBody,
   type ReadSegment,
   readRecordHeader,
+  readSegmentIndex,
   recordBytes,
   recordHeaderBytes,
   recordHeadersIn,
+  type SealedSegment,
   type SegmentBytes,
   segmentCorruption,
   uncheckedBodyBytes,
@@ -34,25 +36,41 @@ const readAheadBytes = 96 * 1024
 export class EntryReader {
   readonly #log: string
   readonly #readSegment: ReadSegment
+  readonly #sealed: ReadonlyMap<number, SealedSegment>
   readonly #sparseIndexes = new WeakMap<Readonly<EntryRange>, SparseIndex>()
   readonly #copier = new EntryCopier()
   /** The last record read, so that sequential reads need no search. */
   #cursor: Position | undefined
 
-  constructor(log: string, readSegment: ReadSegment) {
+  /** @param sealed The segments whose index may be used. */
+  constructor(log: string, readSegment: ReadSegment, sealed: ReadonlyMap<number, SealedSegment>) {
     this.#log = log
     this.#readSegment = readSegment
+    this.#sealed = sealed
   }
 
   /**
    * Indexes the record at `offset`, whose first entry is `from`. A range's records must be added in order,
-   * beginning with the first.
+   * beginning with the first. Returns whether the record needs a row in the index of its segment.
    */
-  addRecord(range: Readonly<EntryRange>, offset: number, from: number): void {
+  addRecord(range: Readonly<EntryRange>, offset: number, from: number): boolean {
     const cached = this.#sparseIndexes.get(range)
     const sparseIndex = cached ?? new SparseIndex()
     if (cached === undefined) this.#sparseIndexes.set(range, sparseIndex)
-    sparseIndex.add(from, offset)
+    return sparseIndex.add(from, offset)
+  }
+
+  /** Scans `range`, so that its reads use no stored index. Returns whether that index is wrong. */
+  hasWrongIndex(range: Readonly<EntryRange>): boolean {
+    const stored = this.#readIndex(range)
+    if (stored === undefined || stored.equals(this.#scan(range))) return false
+    // A scan omits corrupt records, which the index rightly lists.
+    const { sequence, startOffset, endOffset } = range
+    const segment = this.#readSegment(sequence, startOffset, endOffset)
+    let intactBytes = 0
+    for (const header of recordHeadersIn(segment, startOffset, endOffset))
+      if (hasIntactBody(segment, header)) intactBytes += header.end - header.offset
+    return intactBytes === endOffset - startOffset
   }
 
   /** Invalidates the read cursor. Required before a segment's buffer is reused. */
@@ -85,20 +103,33 @@ export class EntryReader {
   #find(range: Readonly<EntryRange>, index: number, isSequential: boolean): Position {
     const { sequence, startOffset, endOffset } = range
     if (sequence === lostSequence) throw new LostEntriesError(this.#log, { from: index, to: range.to })
-    const [before, after] = this.#loadSparseIndex(range).around(index, isSequential ? readAheadBytes : 0)
+    const sparseIndex = this.#sparseIndexes.get(range) ?? this.#readIndex(range) ?? this.#scan(range)
+    const [before, after] = sparseIndex.around(index, isSequential ? readAheadBytes : 0)
     const from = before?.offset ?? startOffset
     const segment = this.#readSegment(sequence, from, after?.offset ?? endOffset)
     const region = { range, segment, toOffset: after?.offset }
     const position = search(region, from, index) ?? searchPastCorruption(region, from, index)
     if (position !== undefined) return position
+    // Only a scan proves that the entry has no intact record.
+    if (sparseIndex.isHint) {
+      this.#scan(range)
+      return this.#find(range, index, isSequential)
+    }
     const problem = `is corrupt at or after offset ${from}: entry ${index} cannot be read`
     throw segmentCorruption(this.#log, sequence, problem, from, index)
   }
 
-  /** Returns a range's sparse index. In a sealed segment, the first call builds it with a full scan. */
-  #loadSparseIndex(range: Readonly<EntryRange>): SparseIndex {
-    const cached = this.#sparseIndexes.get(range)
-    if (cached !== undefined) return cached
+  /** Gives a range the sparse index in its segment's seal, if there is one. */
+  #readIndex(range: Readonly<EntryRange>): SparseIndex | undefined {
+    const sealed = this.#sealed.get(range.sequence)
+    const rows = sealed && readSegmentIndex(this.#readSegment, range.sequence, sealed.end)
+    const sparseIndex = rows && SparseIndex.fromRows(rows, range)
+    if (sparseIndex !== undefined) this.#sparseIndexes.set(range, sparseIndex)
+    return sparseIndex
+  }
+
+  /** Gives a range a sparse index of the records that it really has. */
+  #scan(range: Readonly<EntryRange>): SparseIndex {
     const { sequence, startOffset, endOffset } = range
     const segment = this.#readSegment(sequence, startOffset, endOffset)
     const sparseIndex = new SparseIndex()

@@ -10,6 +10,7 @@ import { CommitWriter } from '../journaled/commit-writer.ts'
 import { ContentBackend, type ContentBackendDeps } from '../journaled/content-backend.ts'
 import { type RecordPart, splitIntoRecords, writePart } from '../journaled/entry-records.ts'
 import { requiredReserveBytes } from '../journaled/summary-budget.ts'
+import { indexRowBytes } from './entry-index.ts'
 import type { LogContent, ObsoleteFiles } from './log-content.ts'
 
 interface JournalBackendDeps extends Omit<ContentBackendDeps, 'sizes'> {
@@ -129,7 +130,8 @@ export class JournalBackend extends ContentBackend {
     const previousTail = journal.sequence
     try {
       const reserveBytes = requiredReserveBytes(content, change?.meta, runs.length, priority)
-      journal.reserveSpace({ bytes, priority, reserveBytes, durability })
+      const indexBytes = added === 0 ? 0 : parts.length * indexRowBytes
+      journal.reserveSpace({ bytes, indexBytes, priority, reserveBytes, durability })
     } catch (cause) {
       throw this.#writer.toWriteError(cause, operation)
     }

@@ -3,12 +3,14 @@
  * tail segment on open, and updated by each commit.
  */
 
+import { GrowingBuffer } from '../../../base/codec/index.ts'
 import {
   type Commit,
   commitsFrom,
   type FoundJournal,
   type ReadSegment,
   recordBytes,
+  type SealedSegment,
 } from '../../journal/index.ts'
 import type { LogWrites } from '../backend.ts'
 import { afterAppend, boundsEqual, emptyBounds, type LogBounds } from '../bounds.ts'
@@ -23,7 +25,7 @@ import {
 import { readIndex, readPart, writeIndex } from '../journaled/entry-records.ts'
 import { LogMeta } from '../journaled/log-meta.ts'
 import { rangeBudget } from '../journaled/summary-budget.ts'
-import { EntryIndex, type EntryRange } from './entry-index.ts'
+import { appendIndexRow, EntryIndex, type EntryRange } from './entry-index.ts'
 import { EntryReader } from './entry-reader.ts'
 
 const rangeBytes = 40
@@ -38,13 +40,23 @@ export interface ObsoleteFiles {
 }
 
 export class LogContent {
+  /** The rows for the seal of the tail. The journal takes them when it starts a segment. */
+  readonly tailIndex: GrowingBuffer = new GrowingBuffer(0)
   readonly #entries: EntryIndex
   readonly #reader: EntryReader
   readonly #meta = new LogMeta()
   #bounds: LogBounds
 
-  /** @param body The body of the segment summary to start from. */
-  constructor(log: string, readSegment: ReadSegment, body: Uint8Array) {
+  /**
+   * @param body The body of the segment summary to start from.
+   * @param sealed The earlier segments that the summary lists. Without them, reads use no stored index.
+   */
+  constructor(
+    log: string,
+    readSegment: ReadSegment,
+    body: Uint8Array,
+    sealed: ReadonlyMap<number, SealedSegment> = new Map(),
+  ) {
     const bytes = Buffer.from(body.buffer, body.byteOffset, body.length)
     const { bounds, meta, end } = decodeChange(bytes)
     const ranges: EntryRange[] = []
@@ -59,7 +71,7 @@ export class LogContent {
     this.#bounds = bounds
     this.#meta.apply(meta)
     this.#entries = new EntryIndex(ranges)
-    this.#reader = new EntryReader(log, readSegment)
+    this.#reader = new EntryReader(log, readSegment, sealed)
   }
 
   get bounds(): LogBounds {
@@ -143,7 +155,13 @@ export class LogContent {
       startOffset: offset,
       endOffset: offset + recordBytes(bodyBytes),
     })
-    this.#reader.addRecord(range, offset, from)
+    if (this.#reader.addRecord(range, offset, from)) appendIndexRow(this.tailIndex, from, offset)
+  }
+
+  /** Scans the sealed segments, so that reads no longer use their indexes. Returns those whose index is wrong. */
+  findWrongIndexes(): number[] {
+    const ranges = this.ranges.filter((range) => this.#reader.hasWrongIndex(range))
+    return [...new Set(ranges.map(({ sequence }) => sequence))]
   }
 
   /** See `LogBackend.entriesFrom`. */
@@ -155,9 +173,9 @@ export class LogContent {
 
 /** Rebuilds the content by replaying the tail segment's commits on top of its summary. */
 export function recoverLogContent(log: string, readSegment: ReadSegment, found: FoundJournal): LogContent {
-  const content = new LogContent(log, readSegment, found.segmentSummary.body)
-  for (const commit of commitsFrom(found.segment, found.segmentSummary.end))
-    content.replay(found.sequence, commit)
+  const { body, sealed, end } = found.segmentSummary
+  const content = new LogContent(log, readSegment, body, sealed)
+  for (const commit of commitsFrom(found.segment, end)) content.replay(found.sequence, commit)
   return content
 }
 

@@ -2,6 +2,7 @@ import { type FileSystemOptions, Path, type PinnedFiles } from '../../../base/fi
 import { checkDirectory, checkStoreOptions } from '../../../base/index.ts'
 import {
   assertJournalExists,
+  describeWrongIndex,
   findJournal,
   type ReadSegment,
   readConsistentView,
@@ -38,12 +39,21 @@ export interface LogViewOptions extends FileSystemOptions {
 export function openLogView(directory: string, options: LogViewOptions = {}): LogView {
   checkStoreOptions(options, ['name', 'fileSystem'])
   checkDirectory(directory)
-  const path = new Path(directory, options.fileSystem)
-  const { name = path.absolute } = options
-  return new StoredLog(readConsistentView(path, (pins) => pinLog(pins, name)))
+  return openCheckableLogView(new Path(directory, options.fileSystem), options.name).view
 }
 
-function pinLog(pins: PinnedFiles, log: string): ContentBackend {
+export interface CheckableLogView {
+  readonly view: LogView
+  /** Makes the view locate its entries by scanning, and describes the indexes that disagree with that scan. */
+  checkIndexes(): string[]
+}
+
+/** Like {@link openLogView}, for `verify`. */
+export function openCheckableLogView(directory: Path, name: string = directory.absolute): CheckableLogView {
+  return readConsistentView(directory, (pins) => pinLog(pins, name))
+}
+
+function pinLog(pins: PinnedFiles, log: string): CheckableLogView {
   const { directory } = pins
   assertJournalExists(directory, { log, kind: 'log' })
   const found = findJournal(directory, { log, kind: 'log' })
@@ -61,7 +71,7 @@ function pinLog(pins: PinnedFiles, log: string): ContentBackend {
   for (const sequence of needed)
     if (!pins.pin(segmentName(sequence))) throw segmentCorruption(log, sequence, 'is missing')
   const sizes = sizesOf(found, needed)
-  return new ContentBackend({
+  const backend = new ContentBackend({
     name: log,
     id: journalId.toString('hex'),
     directory,
@@ -74,4 +84,8 @@ function pinLog(pins: PinnedFiles, log: string): ContentBackend {
       pins.release()
     },
   })
+  return {
+    view: new StoredLog(backend),
+    checkIndexes: () => content.findWrongIndexes().map(describeWrongIndex),
+  }
 }

@@ -107,6 +107,7 @@ function recover(directory: Path, options: BackendOptions): JournalBackend {
       allowMissingSegments: options.allowMissingSegments,
       segmentBytes,
       segmentSummary: () => content.encodeSummary(),
+      tailIndex: content.tailIndex,
       onIdle: () => content.resetReadCursor(),
       files: values,
       failpoints,

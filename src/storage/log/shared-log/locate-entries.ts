@@ -1,17 +1,23 @@
-/** The second half of recovery: reads all live segments, to find the entries that the state of each log lists. */
+/**
+ * The second half of recovery: finds the entries that the state of each log lists.
+ *
+ * The index of a segment saves reading it, but is only a hint. It is used as long as it is consistent with all else
+ * that is known. Otherwise all indexes are discarded, and the segments are scanned.
+ */
 import assert from 'node:assert/strict'
+import { GrowingBuffer } from '../../../base/codec/index.ts'
 import type { CorruptionError } from '../../../base/index.ts'
 import {
   type FoundJournal,
-  hasIntactBody,
-  recordHeadersIn,
-  type SegmentBytes,
+  type Journal,
+  type ReadSegment,
+  readSegmentIndex,
   type SegmentReader,
-  segmentHeaderBytes,
 } from '../../journal/index.ts'
+import { fitsSegment, indexRowBytes, isWrongIndex, readIndexRow, scanSegment } from './index-rows.ts'
 import type { LogState } from './log-state.ts'
-import { cutRecord } from './record-index.ts'
-import { peekEntries } from './records.ts'
+import { cutRecord, type EntryRecord, RecordIndex } from './record-index.ts'
+import { verifiedEntries } from './records.ts'
 import { createSegment, type Segment } from './segments.ts'
 import type { SharedContent } from './shared-content.ts'
 
@@ -25,81 +31,214 @@ export interface Loss {
   readonly firstSuspect: number | undefined
 }
 
+interface StoredSegment {
+  readonly sequence: number
+  readonly fileBytes: number
+  /** The end offset of its last commit. */
+  readonly end: number
+  readonly isMissing: boolean
+}
+
+/** What is known of the records in a segment. */
+interface Rows {
+  readonly rows: Buffer
+  readonly isDamaged?: boolean
+  readonly isFromIndex?: boolean
+}
+
+/** The result of a search. It has no effect until it is applied. */
+interface Locations {
+  readonly records: ReadonlyMap<LogState, RecordIndex>
+  /** In order, and ending with the tail. */
+  readonly segments: ReadonlyMap<number, Segment>
+  /** The records that were preferred to an older one with the same entries. */
+  readonly copies: readonly { readonly log: LogState; readonly record: EntryRecord }[]
+  /** A log whose records do not cover each of its entries exactly once. */
+  readonly incomplete: LogState | undefined
+}
+
 /**
  * Gives each log of `content` its records, and `content.segments` the segments that must be kept.
  *
  * The summary lists the segments that were live when the tail began. Commits in the tail may have emptied some, so a
  * file that is missing or damaged does not matter by itself. It matters only if an entry is found nowhere.
+ *
+ * @param onWrongIndex If given, all segments are scanned, and it receives those whose index disagrees.
  */
 export function locateEntries(
   content: SharedContent,
   found: FoundJournal,
   reader: SegmentReader,
+  onWrongIndex?: (sequence: number) => void,
 ): Loss | undefined {
-  const { segments } = content
   const present = new Set(found.older)
-  let buffer = Buffer.alloc(0)
-  const listed = Array.from(found.segmentSummary.sealed, ([sequence, { end, fileBytes }]) => {
-    const segment = createSegment(sequence, fileBytes)
-    if (!present.has(sequence)) return segment
-    if (buffer.length < end) buffer = Buffer.allocUnsafeSlow(fileBytes)
-    segment.isDamaged = !scan(content, segment, reader.read(sequence, 0, end, buffer), end)
-    reader.closeFile(sequence)
-    return segment
+  const stored = Array.from(found.segmentSummary.sealed, ([sequence, { end, fileBytes }]) => ({
+    sequence,
+    fileBytes,
+    end,
+    isMissing: !present.has(sequence),
+  }))
+  stored.push({
+    sequence: found.sequence,
+    fileBytes: found.segment.bytes.length,
+    end: found.end,
+    isMissing: false,
   })
-  scan(content, segments.tail, found.segment, found.end)
+  const tail = scanSegment(found.segment, found.end)
+  content.segments.tailIndex.append(tail.rows)
 
-  let error: CorruptionError | undefined
-  const scanned = new Map([...listed, segments.tail].map((segment) => [segment.sequence, segment]))
-  for (const log of content.logs.values()) {
-    const { records } = log
-    records.keepNewestCopies()
-    let entries = 0
-    for (let row = records.firstRow; row < records.endRow; row++) {
-      const record = records.get(row)
-      const segment = scanned.get(record.sequence) as Segment
-      segment.deadBytes -= record.bytes
-      segments.add(record, segment)
-      entries += record.to - record.from
-    }
-    const isComplete = entries === log.ranges.reduce((sum, { from, to }) => sum + (to - from), 0)
-    if (!isComplete) error ??= content.lostEntryError(log, findGap(log))
+  const scratch = new GrowingBuffer(0)
+  const read: ReadSegment = (sequence, from, to) => {
+    scratch.clear()
+    scratch.reserve(to - from)
+    return reader.read(sequence, from, to, scratch.buffer)
   }
+  const scan = ({ sequence, end }: StoredSegment): Rows => {
+    if (sequence === found.sequence) return tail
+    const scanned = scanSegment(read(sequence, 0, end), end)
+    const rows = onWrongIndex && readSegmentIndex(read, sequence, end)
+    if (rows !== undefined && isWrongIndex(rows, scanned)) onWrongIndex?.(sequence)
+    return scanned
+  }
+  const readIndexOrScan = (segment: StoredSegment): Rows => {
+    const { sequence, end } = segment
+    const rows = sequence === found.sequence ? undefined : readSegmentIndex(read, sequence, end)
+    return rows !== undefined && fitsSegment(rows, end) ? { rows, isFromIndex: true } : scan(segment)
+  }
+  try {
+    const first = search(content, stored, onWrongIndex ? scan : readIndexOrScan)
+    return apply(content, stored, isReliable(first, read) ? first : search(content, stored, scan))
+  } finally {
+    reader.release()
+  }
+}
 
-  const suspects = listed.filter(({ sequence, isDamaged }) => isDamaged || !present.has(sequence))
+/**
+ * Call it if a record of an open journal is not where `segment` should have it. If the index of that segment is to
+ * blame, it locates all entries again by scanning, and returns true. That replaces every `Segment` and `RecordIndex`.
+ */
+export function discardIndexesIfWrong(content: SharedContent, journal: Journal, segment: Segment): boolean {
+  if (!segment.isFromIndex) return false
+  const scan = ({ sequence }: { readonly sequence: number }) =>
+    scanSegment(journal.read(sequence, 0, journal.endOf(sequence)), journal.endOf(sequence))
+  const scanned = scan(segment)
+  const { sequence } = segment
+  const rows = readSegmentIndex((...range) => journal.read(...range), sequence, journal.endOf(sequence))
+  if (rows !== undefined && !isWrongIndex(rows, scanned)) {
+    segment.isFromIndex = false
+    return false
+  }
+  const { segments } = content
+  const stored = [...segments.sealed.values(), segments.tail].map(({ sequence, fileBytes }) => ({
+    sequence,
+    fileBytes,
+    end: journal.endOf(sequence),
+    isMissing: false,
+  }))
+  apply(content, stored, search(content, stored, scan))
+  for (const { sequence } of stored) if (!segments.sealed.has(sequence)) journal.free(sequence)
+  return true
+}
+
+function search(
+  content: SharedContent,
+  stored: readonly StoredSegment[],
+  rowsOf: (segment: StoredSegment) => Rows,
+): Locations {
+  const records = new Map(Array.from(content.logs.values(), (log) => [log, new RecordIndex()]))
+  const segments = new Map<number, Segment>()
+  for (const each of stored) {
+    const segment = createSegment(each.sequence, each.fileBytes)
+    segments.set(each.sequence, segment)
+    if (!each.isMissing) addRecords(content, records, segment, rowsOf(each))
+  }
+  const copies: Locations['copies'][number][] = []
+  let incomplete: LogState | undefined
+  for (const [log, index] of records) {
+    for (const record of index.keepNewestCopies()) copies.push({ log, record })
+    let [entries, end, hasOverlap] = [0, 0, false]
+    for (let row = index.firstRow; row < index.endRow; row++) {
+      const { from, to, sequence, liveBytes } = index.get(row)
+      const segment = segments.get(sequence) as Segment
+      segment.liveRecords += 1
+      segment.liveBytes += liveBytes
+      segment.deadBytes -= liveBytes + indexRowBytes
+      hasOverlap ||= from < end
+      entries += to - from
+      end = to
+    }
+    if (hasOverlap || entries !== log.ranges.reduce((sum, { from, to }) => sum + (to - from), 0))
+      incomplete ??= log
+  }
+  return { records, segments, copies, incomplete }
+}
+
+/** Adds the records with live entries to their logs. All records count as dead, until the duplicates are known. */
+function addRecords(
+  content: SharedContent,
+  records: Locations['records'],
+  segment: Segment,
+  { rows, isDamaged = false, isFromIndex = false }: Rows,
+): void {
+  segment.isDamaged = isDamaged
+  segment.isFromIndex = isFromIndex
+  const { sequence } = segment
+  const view = new DataView(rows.buffer, rows.byteOffset, rows.length)
+  for (let at = 0; at < rows.length; at += indexRowBytes) {
+    const { logId, generation, from, to, offset, bytes } = readIndexRow(view, at)
+    segment.deadBytes += bytes + indexRowBytes
+    const log = content.logWithId(logId)
+    const range = log?.rangeFrom(from)
+    if (log === undefined || range?.generation !== generation) continue
+    const record = cutRecord({ from, to, sequence, offset, bytes, liveBytes: bytes }, range.from, range.to)
+    if (record !== undefined) records.get(log)?.push(record)
+  }
+}
+
+/**
+ * Returns whether `locations` may be applied. An index never proves that an entry is absent, or that a damaged
+ * segment is not needed. It also lists damaged records, so an original is given up only for a verified copy.
+ */
+function isReliable({ segments, copies, incomplete }: Locations, read: ReadSegment): boolean {
+  const all = [...segments.values()]
+  if (!all.some(({ isFromIndex }) => isFromIndex)) return true
+  if (incomplete !== undefined || all.some(({ isDamaged }) => isDamaged)) return false
+  return copies
+    .filter(({ record }) => segments.get(record.sequence)?.isFromIndex)
+    .sort((a, b) => a.record.sequence - b.record.sequence || a.record.offset - b.record.offset)
+    .every(({ log, record }) => {
+      const { sequence, offset, bytes } = record
+      return (
+        verifiedEntries(read(sequence, offset, offset + bytes), log.ownerOf(record), record) !== undefined
+      )
+    })
+}
+
+function apply(
+  content: SharedContent,
+  stored: readonly StoredSegment[],
+  { records, segments, incomplete }: Locations,
+): Loss | undefined {
+  const suspects = stored.flatMap(({ sequence, isMissing }) => {
+    const segment = segments.get(sequence) as Segment
+    return isMissing || segment.isDamaged ? [segment] : []
+  })
   const isFileMissing = !suspects.some(({ isDamaged }) => isDamaged)
   // If entries are lost, keep every damaged or missing segment, because any of them may hold those entries.
   // The disk may recover, or an operator may restore a file. The extra count in `liveRecords` keeps the
   // segment from being freed.
   for (const segment of suspects) {
-    segment.isDamaged = error !== undefined
+    segment.isDamaged = incomplete !== undefined
     if (segment.isDamaged) segment.liveRecords += 1
   }
-  for (const segment of listed) if (segment.liveRecords > 0) segments.addSealed(segment)
-  return error && { error, isFileMissing, firstSuspect: suspects[0]?.sequence }
-}
-
-/** Adds the records with live entries to their logs. Returns whether all records before `end` are intact. */
-function scan(content: SharedContent, segment: Segment, stored: SegmentBytes, end: number): boolean {
-  let intactBytes = segmentHeaderBytes
-  for (const header of recordHeadersIn(stored, segmentHeaderBytes, end)) {
-    const { offset } = header
-    if (!hasIntactBody(stored, header)) continue
-    const bytes = header.end - offset
-    intactBytes += bytes
-    // The first record is the segment's summary, and an empty one marks a close.
-    const written = offset === segmentHeaderBytes ? undefined : peekEntries(stored, header)
-    if (written === undefined || written.from === written.to) continue
-    segment.deadBytes += bytes
-    const { logId, generation, from, to } = written
-    const log = content.logWithId(logId)
-    const range = log?.rangeFrom(from)
-    if (log === undefined || range?.generation !== generation) continue
-    const { sequence } = segment
-    const record = cutRecord({ from, to, sequence, offset, bytes, liveBytes: bytes }, range.from, range.to)
-    if (record !== undefined) log.records.push(record)
+  content.segments.replace([...segments.values()])
+  for (const [log, index] of records) {
+    log.records = index
+    content.unmeasured.add(log)
   }
-  return intactBytes === end
+  if (incomplete === undefined) return undefined
+  const error = content.lostEntryError(incomplete, findGap(incomplete))
+  return { error, isFileMissing, firstSuspect: suspects[0]?.sequence }
 }
 
 /** Returns the first index that has no record. */

@@ -23,8 +23,8 @@ import {
 import { readIndex, writeIndex } from '../journaled/entry-records.ts'
 import { LogMeta } from '../journaled/log-meta.ts'
 import { rangeBudget } from '../journaled/summary-budget.ts'
-import { cutRecord, RecordIndex } from './record-index.ts'
-import { counterBytes } from './records.ts'
+import { cutRecord, type EntryRecord, RecordIndex } from './record-index.ts'
+import { counterBytes, type Owner } from './records.ts'
 import type { Segments } from './segments.ts'
 
 /** The entries `[from, to)` exist, and were written in one generation. */
@@ -43,7 +43,7 @@ export class LogState {
   readonly id: number
   readonly name: string
   /** Where the entries of all ranges are. An entry without a row is lost. */
-  readonly records: RecordIndex = new RecordIndex()
+  records: RecordIndex = new RecordIndex()
   readonly #meta = new LogMeta()
   /**
    * For each commit that is not durable yet, the lowest index that it changes, oldest first. A commit is
@@ -165,6 +165,11 @@ export class LogState {
   /** Returns the first range that ends above `index`, if any. */
   rangeFrom(index: number): Range | undefined {
     return this.#ranges[partitionPoint(this.#ranges, ({ to }) => to <= index)]
+  }
+
+  /** Returns the label that one of the {@link records} must have. */
+  ownerOf({ from }: EntryRecord): Owner {
+    return { logId: this.id, generation: (this.rangeFrom(from) as Range).generation }
   }
 
   /** Removes the entries outside of `[from, to)`. */

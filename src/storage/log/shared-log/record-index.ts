@@ -105,21 +105,26 @@ export class RecordIndex {
   /**
    * Sorts rows that recovery has added in journal order, and keeps only the newest copy of each record. A copy has
    * the same live entries as its original, so rows with the same `from` are duplicates.
+   * @returns The records that were kept in place of a duplicate.
    */
-  keepNewestCopies(): void {
+  keepNewestCopies(): EntryRecord[] {
     const [first, end] = [this.#firstRow, this.#endRow]
     let sortedEnd = first + 1
     while (sortedEnd < end && this.#fromOf(sortedEnd - 1) < this.#fromOf(sortedEnd)) sortedEnd++
-    if (sortedEnd >= end) return
+    if (sortedEnd >= end) return []
     const rows = Array.from({ length: end - first }, (_, at) => first + at)
     rows.sort((a, b) => this.#fromOf(a) - this.#fromOf(b) || b - a)
-    let previous: number | undefined
+    const copies = new Set<EntryRecord>()
+    let newest: EntryRecord | undefined
     for (const row of rows) {
-      const record = this.get(row)
-      if (record.from !== previous) this.push(record)
-      previous = record.from
+      if (this.#fromOf(row) === newest?.from) copies.add(newest)
+      else {
+        newest = this.get(row)
+        this.push(newest)
+      }
     }
     this.removeBefore(end)
+    return [...copies]
   }
 
   #block(row: number): DataView {

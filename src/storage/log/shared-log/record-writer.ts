@@ -1,6 +1,7 @@
 /** Adds labeled records to the journal, for the commits of the logs and for rewrites. */
 import { type Journal, recordBytes, type SpaceRequest } from '../../journal/index.ts'
 import { type RecordPart, writePart } from '../journaled/entry-records.ts'
+import { appendIndexRow, indexRowBytes } from './index-rows.ts'
 import { type Label, labelBytes, writeLabel } from './records.ts'
 import type { Segments } from './segments.ts'
 
@@ -9,8 +10,16 @@ export function bytesOf({ bodyBytes }: RecordPart): number {
   return recordBytes(labelBytes + bodyBytes)
 }
 
-export function totalBytesOf(parts: readonly RecordPart[]): number {
-  return parts.reduce((sum, part) => sum + bytesOf(part), 0)
+/** The space for the records of a commit, and for their rows in the index of the tail. */
+export type Space = Required<Pick<SpaceRequest, 'bytes' | 'indexBytes'>>
+
+export function spaceFor(parts: readonly RecordPart[]): Space {
+  let [bytes, indexBytes] = [0, 0]
+  for (const part of parts) {
+    bytes += bytesOf(part)
+    if (part.start < part.end) indexBytes += indexRowBytes
+  }
+  return { bytes, indexBytes }
 }
 
 export class RecordWriter {
@@ -33,9 +42,25 @@ export class RecordWriter {
 
   /** Returns the record's offset in the tail. */
   add(label: Label, part: RecordPart, change: Uint8Array | undefined, endsCommit: boolean): number {
-    return this.#journal.add(labelBytes + part.bodyBytes, endsCommit ? 'last' : 'part', (image, at) => {
-      writeLabel(image, at, label)
-      writePart(image, at + labelBytes, part, change)
-    })
+    const offset = this.#journal.add(
+      labelBytes + part.bodyBytes,
+      endsCommit ? 'last' : 'part',
+      (image, at) => {
+        writeLabel(image, at, label)
+        writePart(image, at + labelBytes, part, change)
+      },
+    )
+    const { logId, generation } = label
+    const { from, start, end } = part
+    if (start < end)
+      appendIndexRow(this.#segments.tailIndex, {
+        logId,
+        generation,
+        from,
+        to: from + end - start,
+        offset,
+        bytes: bytesOf(part),
+      })
+    return offset
   }
 }

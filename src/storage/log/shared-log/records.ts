@@ -6,8 +6,15 @@
  *     u48  log ID
  *     u48  generation of the entries
  */
-import { type RecordHeader, recordHeaderBytes, type SegmentBytes } from '../../journal/index.ts'
-import { lengthBytes } from '../journaled/entry-records.ts'
+import {
+  type RecordHeader,
+  readRecordBody,
+  readRecordHeader,
+  recordHeaderBytes,
+  type SegmentBytes,
+} from '../../journal/index.ts'
+import { lengthBytes, readPart, skipEntries } from '../journaled/entry-records.ts'
+import type { EntryRecord } from './record-index.ts'
 
 export const labelBytes = 16
 export const counterBytes = 6
@@ -65,7 +72,26 @@ export function peekEntries(
   }
 }
 
-function readCounter(view: DataView, at: number): number {
+/**
+ * Returns a view of the live entries of `record`, which starts with the length prefix of the first. Returns `undefined`
+ * if the record is corrupt. Its location may come from an index, so its label must name those entries too.
+ */
+export function verifiedEntries(
+  stored: SegmentBytes,
+  { logId, generation }: Owner,
+  { offset, from, to }: EntryRecord,
+): Buffer | undefined {
+  const header = readRecordHeader(stored, offset)
+  const body = header && readRecordBody(stored, header)
+  const written = header && peekEntries(stored, header)
+  if (body === undefined || written === undefined) return undefined
+  if (written.logId !== logId || written.generation !== generation) return undefined
+  if (written.from > from || written.to < to) return undefined
+  const { entriesAt } = readPart(body.subarray(labelBytes))
+  return body.subarray(skipEntries(body, labelBytes + entriesAt, from - written.from))
+}
+
+export function readCounter(view: DataView, at: number): number {
   return view.getUint32(at, true) + view.getUint16(at + 4, true) * 2 ** 32
 }
 

@@ -2,6 +2,7 @@
 import type { FailpointRegistry } from '../../../../failpoints/index.ts'
 import {
   type BackgroundReporter,
+  CorruptionError,
   classifyWriteFailure,
   type Durability,
   hitNeverInDoubt,
@@ -13,9 +14,10 @@ import {
 } from '../../../base/index.ts'
 import type { Journal } from '../../journal/index.ts'
 import type { CommitWriter } from '../journaled/commit-writer.ts'
+import { discardIndexesIfWrong } from './locate-entries.ts'
 import type { LogState } from './log-state.ts'
 import { readCopies, toCopy } from './read-copies.ts'
-import { bytesOf, type RecordWriter, totalBytesOf } from './record-writer.ts'
+import { bytesOf, type RecordWriter, type Space, spaceFor } from './record-writer.ts'
 import type { Segment } from './segments.ts'
 import type { SharedContent } from './shared-content.ts'
 
@@ -152,8 +154,8 @@ export class Rewriter {
     const hasCopied = this.#attempt(() => {
       hitNeverInDoubt(failpoints, 'log.shared.rewrite', { log: name, operation })
       try {
-        this.#copy([victim], this.#stepBytes, (bytes) =>
-          records.reserveSpace({ bytes, priority: 'normal', durability }),
+        this.#copy([victim], this.#stepBytes, (space) =>
+          records.reserveSpace({ ...space, priority: 'normal', durability }),
         )
       } catch (error) {
         if (classifyWriteFailure(error)?.reason !== 'no_space' || error instanceof InjectedFailure)
@@ -180,7 +182,7 @@ export class Rewriter {
       this.#batchForReserve(victims.filter((victim) => !isSmall(victim))) ??
       this.#batchForReserve(victims.filter(isSmall))
     if (batch === undefined) return false
-    this.#copy(batch, Number.POSITIVE_INFINITY, (bytes) => {
+    this.#copy(batch, Number.POSITIVE_INFINITY, ({ bytes }) => {
       // A tail with only votes may be a reserve file. It returns to the reserve once its successor is durable, and only
       // then is it known whether two files remain for votes.
       records.reserveSpace({ bytes, priority: 'essential' })
@@ -204,16 +206,19 @@ export class Rewriter {
   }
 
   /** Copies about `maxBytes` of each victim, in one commit. `reserveSpace` must make that fit into the tail. */
-  #copy(victims: readonly Segment[], maxBytes: number, reserveSpace: (bytes: number) => void): void {
+  #copy(victims: readonly Segment[], maxBytes: number, reserveSpace: (space: Space) => void): void {
     const { journal, content, records } = this.#deps
     // Try with an estimate first, or each commit that a full disk rejects would read the victims in vain.
-    reserveSpace(victims.reduce((sum, { liveBytes }) => sum + Math.min(liveBytes, maxBytes), 0))
-    const found = victims.map((victim) => ({
-      victim,
-      ...this.#read(victim, () => readCopies(this.#deps, victim, maxBytes)),
-    }))
+    const estimate = victims.reduce((sum, { liveBytes }) => sum + Math.min(liveBytes, maxBytes), 0)
+    reserveSpace({ bytes: estimate, indexBytes: 0 })
+    const found = []
+    for (const victim of victims) {
+      const read = this.#read(victim, () => readCopies(this.#deps, victim, maxBytes))
+      if (read === undefined) return
+      found.push({ victim, ...read })
+    }
     const copies = found.flatMap(({ copies }) => copies)
-    reserveSpace(totalBytesOf(copies.map(({ part }) => part)))
+    reserveSpace(spaceFor(copies.map(({ part }) => part)))
     const { segments } = content
     try {
       for (const [at, { log, generation, row, record, part }] of copies.entries()) {
@@ -253,21 +258,31 @@ export class Rewriter {
       const record = log.records.get(row)
       const segment = content.segments.of(record)
       if (record.liveBytes === record.bytes || segment.isDamaged) continue
-      const liveBytes = bytesOf(
-        toCopy(
-          record,
-          this.#read(segment, () => content.readEntries(log, record)),
-        ),
-      )
+      const entries = this.#read(segment, () => content.readEntries(log, record))
+      if (entries === undefined) {
+        this.#measure(log)
+        return
+      }
+      const liveBytes = bytesOf(toCopy(record, entries))
       content.segments.resize(record, liveBytes)
       log.records.set(row, { ...record, liveBytes })
     }
   }
 
-  /** Runs `read`. If the segment turns out to be unreadable, it is not tried again. */
-  #read<T>(segment: Segment, read: () => T): T {
+  /**
+   * Runs `read`. If the segment turns out to be unreadable, it is not tried again. If its index turns out to be
+   * wrong, the result is `undefined`, and the caller must start over, because all entries have been located again.
+   */
+  #read<T>(segment: Segment, read: () => T): T | undefined {
+    const { content, journal } = this.#deps
     try {
-      return read()
+      try {
+        return read()
+      } catch (error) {
+        if (error instanceof CorruptionError && discardIndexesIfWrong(content, journal, segment))
+          return undefined
+        throw error
+      }
     } catch (error) {
       // A `RangeError` is a lack of memory, which passes like a lack of descriptors.
       segment.isDamaged ||= !isOutOfDescriptors(error) && !(error instanceof RangeError)

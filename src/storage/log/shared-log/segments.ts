@@ -1,6 +1,8 @@
 /** Counts the live records of each segment. None of this is stored: every open derives it again. */
 import assert from 'node:assert/strict'
+import { GrowingBuffer } from '../../../base/codec/index.ts'
 import { segmentHeaderBytes } from '../../journal/index.ts'
+import { indexRowBytes } from './index-rows.ts'
 import type { EntryRecord } from './record-index.ts'
 
 export interface Segment {
@@ -11,10 +13,15 @@ export interface Segment {
   liveRecords: number
   /** The sum of the `liveBytes` of its records. */
   liveBytes: number
-  /** The space taken by entries that are no longer live here: trimmed, truncated or copied elsewhere. */
+  /**
+   * The space taken by entries that are no longer live here: trimmed, truncated or copied elsewhere. It includes the
+   * rows of their records in the index, which a rewrite frees too.
+   */
   deadBytes: number
   /** Whether a record in it could not be read. It is then not rewritten. */
   isDamaged: boolean
+  /** Whether its records were located by its index, which no scan has confirmed. */
+  isFromIndex: boolean
 }
 
 export function createSegment(sequence: number, fileBytes: number): Segment {
@@ -26,10 +33,13 @@ export function createSegment(sequence: number, fileBytes: number): Segment {
     liveBytes: 0,
     deadBytes: 0,
     isDamaged: false,
+    isFromIndex: false,
   }
 }
 
 export class Segments {
+  /** The rows for the seal of the tail. The journal takes them when it starts a segment. */
+  readonly tailIndex: GrowingBuffer = new GrowingBuffer(0)
   readonly #sealed = new Map<number, Segment>()
   readonly #free: (sequence: number) => void
   #tail: Segment
@@ -67,9 +77,14 @@ export class Segments {
     return segment
   }
 
-  addSealed(segment: Segment): void {
-    this.#sealed.set(segment.sequence, segment)
-    this.#sealedBytes += segment.fileBytes
+  /** Takes over `segments`, which end with the tail. It omits the sealed ones without live records, but frees none. */
+  replace(segments: readonly Segment[]): void {
+    this.#sealed.clear()
+    this.#sealedBytes = 0
+    this.#liveBytes = segments.reduce((sum, { liveBytes }) => sum + liveBytes, 0)
+    this.#tail = segments.at(-1) as Segment
+    for (const segment of segments)
+      if (segment !== this.#tail && segment.liveRecords > 0) this.#addSealed(segment)
   }
 
   /** Seals the tail, if the journal has moved on to another segment. */
@@ -77,12 +92,12 @@ export class Segments {
     const previous = this.#tail
     if (sequence === previous.sequence) return
     this.#tail = createSegment(sequence, fileBytes)
-    this.addSealed(previous)
+    this.#addSealed(previous)
     this.#freeIfEmpty(previous)
   }
 
-  /** @param segment Needed during recovery, before the sealed segments are known. */
-  add(record: EntryRecord, segment: Segment = this.of(record)): void {
+  add(record: EntryRecord): void {
+    const segment = this.of(record)
     segment.liveRecords += 1
     segment.deadBytes += record.bytes
     this.#addLiveBytes(segment, record.liveBytes)
@@ -97,8 +112,14 @@ export class Segments {
   remove(record: EntryRecord): void {
     const segment = this.of(record)
     this.#addLiveBytes(segment, -record.liveBytes)
+    segment.deadBytes += indexRowBytes
     segment.liveRecords -= 1
     this.#freeIfEmpty(segment)
+  }
+
+  #addSealed(segment: Segment): void {
+    this.#sealed.set(segment.sequence, segment)
+    this.#sealedBytes += segment.fileBytes
   }
 
   #addLiveBytes(segment: Segment, bytes: number): void {

@@ -13,8 +13,6 @@ import {
   commitsFrom,
   type FoundJournal,
   type ReadSegment,
-  readRecordBody,
-  readRecordHeader,
   type SegmentBytes,
   segmentName,
 } from '../../journal/index.ts'
@@ -27,8 +25,8 @@ import { rangeBudget } from '../journaled/summary-budget.ts'
 import { corruptEntriesError } from './corrupt-entries.ts'
 import { LogState, type Range } from './log-state.ts'
 import type { EntryRecord } from './record-index.ts'
-import { counterBytes, labelBytes, readLabel } from './records.ts'
-import { createSegment, Segments } from './segments.ts'
+import { counterBytes, labelBytes, readLabel, verifiedEntries } from './records.ts'
+import { createSegment, type Segment, Segments } from './segments.ts'
 
 const version = 1
 const headerBytes = 4 + counterBytes
@@ -53,6 +51,8 @@ interface SharedContentDeps {
   readonly readSegment: ReadSegment
   /** Called for a sealed segment that has lost its last live entry. */
   readonly free: (sequence: number) => void
+  /** See `discardIndexesIfWrong`. A view uses no index, and does not need it. */
+  readonly discardIndexesIfWrong?: (segment: Segment) => boolean
 }
 
 export class SharedContent {
@@ -215,7 +215,10 @@ export class SharedContent {
     const row = log.records.find(index)
     if (row === undefined) throw this.lostEntryError(log, index)
     const record = log.records.get(row)
-    return { from: record.from, to: record.to, bytes: this.#verify(log, record, index) }
+    const bytes = this.#verify(log, record)
+    if (bytes !== undefined) return { from: record.from, to: record.to, bytes }
+    if (this.#deps.discardIndexesIfWrong?.(this.segments.of(record))) return this.#recordAt(log, index)
+    throw this.#corruptRecordError(log, record, index)
   }
 
   lostEntryError({ name }: LogState, index: number): CorruptionError {
@@ -229,7 +232,8 @@ export class SharedContent {
    * @throws {CorruptionError} If the record is corrupt.
    */
   readEntries(log: LogState, record: EntryRecord, stored?: SegmentBytes): Uint8Array[] {
-    const bytes = this.#verify(log, record, record.from, stored)
+    const bytes = this.#verify(log, record, stored)
+    if (bytes === undefined) throw this.#corruptRecordError(log, record, record.from)
     const copy = new Uint8Array(bytes)
     const entries: Uint8Array[] = []
     for (let at = 0; entries.length < record.to - record.from; ) {
@@ -240,25 +244,18 @@ export class SharedContent {
     return entries
   }
 
-  /**
-   * Returns the bytes of a {@link VerifiedRecord}, which the next read may overwrite.
-   * @param index The entry to name in an error.
-   */
+  /** Returns the live entries of an intact record. The next read may overwrite them. */
   #verify(
     log: LogState,
-    { sequence, offset, bytes, from: liveFrom }: EntryRecord,
-    index: number,
-    stored = this.#deps.readSegment(sequence, offset, offset + bytes),
-  ): Buffer {
-    const header = readRecordHeader(stored, offset)
-    const body = header && readRecordBody(stored, header)
-    if (body === undefined) {
-      const file = segmentName(sequence)
-      const detail = `${file} is corrupt at offset ${offset}: entry ${index} cannot be read`
-      throw corruptEntriesError({ log: this.nameOf(log.name), file, offset, index }, detail)
-    }
-    // A record is valid only at its original position, so this is the one that was located there.
-    const { from, entriesAt } = readPart(body.subarray(labelBytes))
-    return body.subarray(skipEntries(body, labelBytes + entriesAt, liveFrom - from))
+    record: EntryRecord,
+    stored = this.#deps.readSegment(record.sequence, record.offset, record.offset + record.bytes),
+  ): Buffer | undefined {
+    return verifiedEntries(stored, log.ownerOf(record), record)
+  }
+
+  #corruptRecordError({ name }: LogState, { sequence, offset }: EntryRecord, index: number): CorruptionError {
+    const file = segmentName(sequence)
+    const detail = `${file} is corrupt at offset ${offset}: entry ${index} cannot be read`
+    return corruptEntriesError({ log: this.nameOf(name), file, offset, index }, detail)
   }
 }

@@ -34,7 +34,7 @@ import type { LogStore } from '../log-store.ts'
 import { StoredLog, type StoredLogOptions } from '../stored-log.ts'
 import { corruptEntriesError } from './corrupt-entries.ts'
 import { GroupDirectories } from './group-directories.ts'
-import { locateEntries } from './locate-entries.ts'
+import { discardIndexesIfWrong, locateEntries } from './locate-entries.ts'
 import { assertNotPoisoned, SharedBackend } from './shared-backend.ts'
 import { encodeSummary, SharedContent } from './shared-content.ts'
 import { SharedWriter, type SharedWriterDeps } from './shared-writer.ts'
@@ -108,7 +108,8 @@ export class SharedJournal {
 
   /**
    * Opens and recovers the journal in `directory`, and locks it until it is closed. Each log contains every acknowledged
-   * commit, and all of its content is durable. This reads all segments, so it takes time in proportion to their size.
+   * commit, and all of its content is durable. This reads the last segment and the index of each other one, so
+   * damage in an older segment is found by a read, and not here.
    *
    * @throws {LogNotFoundError} If there is no shared journal and `create` is not set. Check that the volume is mounted.
    * @throws {IdentityMismatchError} If the directory holds another kind of store.
@@ -323,10 +324,11 @@ function recover(directory: Path, options: SharedJournalOptions): Recovered {
   try {
     const path = guardDirectory(directory)
     const found = findJournal(path, { log: name, kind })
-    const content = new SharedContent(found, {
+    const content: SharedContent = new SharedContent(found, {
       name,
       readSegment: (...range) => journal.read(...range),
       free: (sequence) => journal.free(sequence),
+      discardIndexesIfWrong: (segment) => discardIndexesIfWrong(content, journal, segment),
     })
     const loss = locateEntries(content, found, new SegmentReader(path, found.journalId))
     if (loss?.isFileMissing && !options.allowMissingSegments) {
@@ -344,6 +346,7 @@ function recover(directory: Path, options: SharedJournalOptions): Recovered {
       allowMissingSegments: true,
       hasUniformFiles: true,
       segmentSummary: () => encodeSummary(content.nextId, content.logs.values()),
+      tailIndex: content.segments.tailIndex,
       files: values,
       failpoints,
       sites: journalLogSites,

@@ -3,6 +3,7 @@ import type { Path, PinnedFiles } from '../../../base/files/index.ts'
 import { CorruptionError, hasCode, LogNotFoundError } from '../../../base/index.ts'
 import {
   assertJournalExists,
+  describeWrongIndex,
   findJournal,
   readConsistentView,
   repeatsToConfirm,
@@ -19,6 +20,8 @@ import { type IdStatus, SharedContent } from './shared-content.ts'
 export interface SharedJournalView {
   /** The name of each log, by its `LogStore.id`. */
   readonly namesById: ReadonlyMap<string, string>
+  /** Describes the indexes that disagree with their segments. A view locates the entries by scanning. */
+  readonly wrongIndexes: readonly string[]
   statusOf(id: string): IdStatus
   /** @throws {LogNotFoundError} If the log does not exist. */
   openLog(name: string): LogView
@@ -89,7 +92,10 @@ function pinJournal(pins: PinnedFiles, onLoss: (description: string) => void): S
   })
   const losses: string[] = []
   const values = pinValues(pins, identity.log, content.valueFiles, ({ detail }) => losses.push(detail))
-  const loss = locateEntries(content, { ...found, older }, reader)
+  const wrongIndexes: string[] = []
+  const loss = locateEntries(content, { ...found, older }, reader, (sequence) =>
+    wrongIndexes.push(describeWrongIndex(sequence)),
+  )
   if (loss !== undefined) losses.push(`${loss.error.message}, in or after segment ${loss.firstSuspect}`)
   if (losses.length > 0) onLoss(losses.join())
   // The entries may be intact in a file that this process is not allowed to read.
@@ -97,6 +103,7 @@ function pinJournal(pins: PinnedFiles, onLoss: (description: string) => void): S
   const sizes = sizesOf(found, [...content.segments.sealed.keys()])
   return {
     namesById: new Map(Array.from(content.logs, ([name, log]) => [content.publicIdOf(log), name])),
+    wrongIndexes,
     statusOf: (id) => content.statusOf(id),
     openLog(logName) {
       const [name, log] = [content.nameOf(logName), content.logs.get(logName)]

@@ -11,7 +11,7 @@ import { type Budgeted, rangeBudget, smallValueBytes } from '../journaled/summar
 import type { ValueFiles } from '../journaled/value-files.ts'
 import { LogState } from './log-state.ts'
 import { cutRecord, type EntryRecord } from './record-index.ts'
-import { bytesOf, RecordWriter, totalBytesOf } from './record-writer.ts'
+import { bytesOf, RecordWriter, type Space, spaceFor } from './record-writer.ts'
 import { Rewriter } from './rewriter.ts'
 import type { SharedContent } from './shared-content.ts'
 
@@ -76,14 +76,17 @@ export class SharedWriter {
       const change = writer.prepareChange(writes, operation, durability)
       let encoded: Uint8Array
       let parts: readonly RecordPart[]
-      let bytes: number
+      let space: Space
       const priority = writes.runs.some(({ entries }) => entries.length > 0) ? 'normal' : 'essential'
       try {
         encoded = encodeChange(change)
         parts = splitIntoRecords(writes.runs, encoded.length)
-        bytes = totalBytesOf(parts)
+        space = spaceFor(parts)
         const reserveBytes = this.#requiredReserveBytes(log, change.meta, writes.runs.length)
-        this.#reserveSpace({ bytes, priority, reserveBytes, durability }, call)
+        this.#reserveSpace(
+          { bytes: space.bytes, indexBytes: space.indexBytes, priority, reserveBytes, durability },
+          call,
+        )
       } catch (error) {
         writer.removeValueFiles(change.meta)
         throw error
@@ -105,8 +108,8 @@ export class SharedWriter {
           this.#addEntries(log, part, offset)
         }
         if (priority === 'normal' || content.segments.liveBytes < liveBytes)
-          this.#rewriter.keepPace(bytes, durability)
-        else this.#rewriter.noteWritten(bytes)
+          this.#rewriter.keepPace(space.bytes, durability)
+        else this.#rewriter.noteWritten(space.bytes)
       } catch (cause) {
         throw writer.poison(cause, operation)
       }

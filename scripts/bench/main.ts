@@ -9,6 +9,7 @@ import { benchGroups, benchLogs, groupStores, stores, workloads } from './logs.t
 import { benchRemovals } from './removals.ts'
 import { benchRestarts } from './restarts.ts'
 import { commonOptions, type Part, runParts, select } from './run-parts.ts'
+import { benchSaves } from './saves.ts'
 import { benchScrapes } from './scrapes.ts'
 import { benchSmallCommits } from './small-commits.ts'
 
@@ -23,6 +24,7 @@ const parts: Record<string, Part> = {
     benchSmallCommits(root, print)
     await benchGroupLife(root, print)
   },
+  saves: (root, print) => benchSaves(root, print, options.baseline),
   restarts: (root, print) => benchRestarts(root, print, storeNames),
   removals: benchRemovals,
   values: benchLargeValues,
@@ -38,6 +40,7 @@ const { values: options } = parseArgs({
     workload: { type: 'string', multiple: true, default: Object.keys(workloads) },
     turn: { type: 'string', default: '0.7' },
     saves: { type: 'string', default: '5000' },
+    baseline: { type: 'string' },
   },
 })
 if (options.help) {
@@ -49,6 +52,7 @@ if (options.help) {
   --workload NAME      logs: ${Object.keys(workloads).join(', ')}; repeatable
   --turn N             logs: seconds for each turn of a store (default 0.7)
   --saves N            groups: saves of all groups together in each round (default 5,000)
+  --baseline DIR       saves: another checkout to compare with, which has been built
   --write              put the results in docs/benchmarks.md, and draw the logs in docs/benchmarks.svg
 `)
   process.exit()

@@ -18,7 +18,7 @@ import { fitsSegment, indexRowBytes, isWrongIndex, readIndexRow, scanSegment } f
 import type { LogState } from './log-state.ts'
 import { cutRecord, type EntryRecord, RecordIndex } from './record-index.ts'
 import { verifiedEntries } from './records.ts'
-import { createSegment, type Segment } from './segments.ts'
+import { countRecord, createSegment, type Segment } from './segments.ts'
 import type { SharedContent } from './shared-content.ts'
 
 /** Some entries have no intact record. */
@@ -158,9 +158,9 @@ function search(
     for (const record of index.keepNewestCopies()) copies.push({ log, record })
     let [entries, end, hasOverlap] = [0, 0, false]
     for (let row = index.firstRow; row < index.endRow; row++) {
-      const { from, to, sequence, liveBytes } = index.get(row)
+      const { from, to, sequence, offset, liveBytes } = index.get(row)
       const segment = segments.get(sequence) as Segment
-      segment.liveRecords += 1
+      countRecord(segment, offset, 1)
       segment.liveBytes += liveBytes
       segment.deadBytes -= liveBytes + indexRowBytes
       hasOverlap ||= from < end

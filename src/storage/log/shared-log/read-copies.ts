@@ -1,9 +1,10 @@
 /**
  * Finds and reads the live records of a sealed segment, for a rewrite.
  *
- * Nothing in memory lists the records of a segment. So the segment is read from front to back in large pieces, and
- * each record is looked up in the index of the log that its label names. That label is not verified. But a wrong one
- * can only hide a record, and a segment is freed only once the index has moved every live record out of it.
+ * Nothing in memory lists the records of a segment. So the stripes in which live records start are read from
+ * front to back, and each record is looked up in the index of the log that its label names. That label is not
+ * verified. But a wrong one can only hide a record, and a segment is freed only once the index has moved every live
+ * record out of it.
  */
 import assert from 'node:assert/strict'
 import { type Journal, recordHeadersIn, segmentHeaderBytes, segmentName } from '../../journal/index.ts'
@@ -13,7 +14,7 @@ import type { LogState } from './log-state.ts'
 import type { EntryRecord } from './record-index.ts'
 import { bytesOf } from './record-writer.ts'
 import { peekEntries, type WrittenEntries } from './records.ts'
-import type { Segment } from './segments.ts'
+import { nextLiveOffsets, type Segment } from './segments.ts'
 import type { SharedContent } from './shared-content.ts'
 
 interface Source {
@@ -58,7 +59,10 @@ export function readCopies(
   const copies: Copy[] = []
   let [at, copiedBytes] = [segment.rewrittenTo, 0]
   while (at < searchEnd) {
-    const pieceEnd = Math.min(searchEnd, at + maxPieceBytes)
+    const { from, to } = nextLiveOffsets(segment, at)
+    at = from
+    if (at >= searchEnd) break
+    const pieceEnd = Math.min(searchEnd, to, at + maxPieceBytes)
     const readEnd = Math.min(segmentEnd, pieceEnd + overlapBytes)
     const piece = journal.read(sequence, at, readEnd)
     for (const header of recordHeadersIn(piece, at, pieceEnd)) {

@@ -5,12 +5,19 @@ import { segmentHeaderBytes } from '../../journal/index.ts'
 import { indexRowBytes } from './index-rows.ts'
 import type { EntryRecord } from './record-index.ts'
 
+const stripeBytes = 16 * 1024
+
 export interface Segment {
   readonly sequence: number
   readonly fileBytes: number
   /** The offset before which a rewrite has copied all live records that it could find. */
   rewrittenTo: number
   liveRecords: number
+  /**
+   * For each stripe of the file, the number of live records that start in it. These counts only steer the search of
+   * a rewrite. A wrong one could fail that search, but never frees a segment.
+   */
+  readonly stripes: Uint16Array
   /** The sum of the `liveBytes` of its records. */
   liveBytes: number
   /**
@@ -30,11 +37,31 @@ export function createSegment(sequence: number, fileBytes: number): Segment {
     fileBytes,
     rewrittenTo: segmentHeaderBytes,
     liveRecords: 0,
+    stripes: new Uint16Array(Math.ceil(fileBytes / stripeBytes)),
     liveBytes: 0,
     deadBytes: 0,
     isDamaged: false,
     isFromIndex: false,
   }
+}
+
+/** Counts the live record at `offset` in, or out again. */
+export function countRecord(segment: Segment, offset: number, change: 1 | -1): void {
+  const stripe = Math.floor(offset / stripeBytes)
+  segment.stripes[stripe] = (segment.stripes[stripe] ?? 0) + change
+  segment.liveRecords += change
+}
+
+/** Returns the next offsets from `at` on at which live records may start. Without any, `from` is beyond the file. */
+export function nextLiveOffsets(
+  { stripes }: Segment,
+  at: number,
+): { readonly from: number; readonly to: number } {
+  let first = Math.floor(at / stripeBytes)
+  while (stripes[first] === 0) first++
+  let end = first
+  while ((stripes[end] ?? 0) > 0) end++
+  return { from: Math.max(at, first * stripeBytes), to: end * stripeBytes }
 }
 
 export class Segments {
@@ -98,7 +125,7 @@ export class Segments {
 
   add(record: EntryRecord): void {
     const segment = this.of(record)
-    segment.liveRecords += 1
+    countRecord(segment, record.offset, 1)
     segment.deadBytes += record.bytes
     this.#addLiveBytes(segment, record.liveBytes)
   }
@@ -113,7 +140,7 @@ export class Segments {
     const segment = this.of(record)
     this.#addLiveBytes(segment, -record.liveBytes)
     segment.deadBytes += indexRowBytes
-    segment.liveRecords -= 1
+    countRecord(segment, record.offset, -1)
     this.#freeIfEmpty(segment)
   }
 

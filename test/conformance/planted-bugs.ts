@@ -36,13 +36,13 @@ const log: Bugs = {
   ],
   'truncation misses entries appended in the same batch': [
     'src/storage/log/plan.ts',
-    'runs = cutRuns(runs, op.from)',
+    'runs = cutRuns(runs, from)',
     '',
   ],
   'metadata is not deleted': [
     'src/storage/log/plan.ts',
-    'setMeta(op.key, undefined)',
-    'changedMeta?.delete(op.key)',
+    'changedMeta.set(op.key,',
+    "op.kind === 'deleteMeta' ? changedMeta.delete(op.key) : changedMeta.set(op.key,",
   ],
   "deferred metadata aliases the caller's buffer": [
     'src/storage/log/stored-log.ts',

@@ -2,6 +2,7 @@
 import { type DiscardedTail, type Durability, InjectedFailure, WriteFailedError } from '../../base/index.ts'
 import { type LogBounds, nextIndex } from './bounds.ts'
 import type { AuditFinding, LogStats } from './log-store.ts'
+import type { PackedEntries } from './packed-entries.ts'
 
 /** One atomic commit, with the bounds that result from it. */
 export interface LogWrites {
@@ -28,9 +29,7 @@ export function isDiskFull(error: unknown): boolean {
 /** Consecutive entries starting at index `from`. */
 export interface EntryRun {
   readonly from: number
-  readonly entries: readonly Uint8Array[]
-  /** Total size of the entries. */
-  readonly bytes: number
+  readonly entries: PackedEntries
 }
 
 /** Backend statistics. Backends without asynchronous flushes omit `longestWaitMs`. */

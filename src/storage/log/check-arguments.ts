@@ -2,10 +2,9 @@
 import { types } from 'node:util'
 import { checkFields, checkIndex, formatValue, InvalidArgumentError, isDetached } from '../../base/index.ts'
 import type { LogOp } from './log-store.ts'
+import { maxLogValueBytes, PackedEntries, tooLargeError } from './packed-entries.ts'
 import { checkNotReserved } from './reserved-keys.ts'
 
-/** Largest entry or metadata value, in bytes. */
-export const maxLogValueBytes: number = 256 * 1024 * 1024
 /** Longest metadata key, in bytes of UTF-8. */
 const maxMetaKeyBytes = 255
 
@@ -86,6 +85,8 @@ function checkOp(op: LogOp): void {
 }
 
 function checkEntries(entries: unknown): void {
+  // Only Raft and Paxos storage can pack entries, and they have validated them.
+  if (entries instanceof PackedEntries) return
   if (!Array.isArray(entries)) {
     throw new InvalidArgumentError(
       'entries',
@@ -119,10 +120,5 @@ function checkValue(argument: string, value: unknown): void {
       `Cannot store ${argument}: its buffer is detached. Copy the bytes before transferring the buffer`,
     )
   }
-  if (value.length > maxLogValueBytes) {
-    throw new InvalidArgumentError(
-      argument,
-      `Cannot store ${argument} of ${value.length} bytes: expected at most ${maxLogValueBytes} bytes`,
-    )
-  }
+  if (value.length > maxLogValueBytes) throw tooLargeError(argument, value.length)
 }

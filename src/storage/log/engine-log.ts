@@ -20,7 +20,9 @@ import {
   resolveFailpoints,
 } from '../../base/index.ts'
 import type { DeferrableOp, LabeledLog, LogOp, LogStore } from './log-store.ts'
+import { type PackedOp, unpackOp } from './packed-entries.ts'
 import { readKind, recordKind } from './reserved-keys.ts'
+import { StoredLog } from './stored-log.ts'
 
 /** Error context for a value that cannot be decoded. */
 interface DecodeContext {
@@ -53,7 +55,12 @@ export class EngineLog {
    * Evaluates the write failpoints, and passes `ops` to the log.
    * @param parts The distinct operations that `operation` combines, if any. Each has its own failpoint.
    */
-  write(operation: string, durability: Durability, ops: readonly LogOp[], parts?: readonly string[]): void {
+  write(
+    operation: string,
+    durability: Durability,
+    ops: readonly PackedOp[],
+    parts?: readonly string[],
+  ): void {
     const context = { log: this.log.name, operation }
     try {
       hitNeverInDoubt(this.#failpoints, this.#sites.siteFor(operation), context)
@@ -64,7 +71,8 @@ export class EngineLog {
     }
     const label = { operation, parts }
     const kind = ops.length > 0 ? this.#unrecordedKind : undefined
-    const all = kind === undefined ? ops : [recordKind(kind), ...ops]
+    const given = StoredLog.takesPackedEntries(this.log) ? (ops as readonly LogOp[]) : ops.map(unpackOp)
+    const all = kind === undefined ? given : [recordKind(kind), ...given]
     if (durability === 'blocking') this.log.writeSync(all, label)
     else if (durability === 'background') this.log.stage(all, label)
     else this.log.defer(all as readonly DeferrableOp[], label)

@@ -1,4 +1,3 @@
-export { maxLogValueBytes } from './check-arguments.ts'
 export { buildOnLog, checkAssembly, EngineLog, stateDirectoryIn } from './engine-log.ts'
 export { openCorruptLog } from './journal-log/corrupt-log.ts'
 export { LostEntriesError } from './journal-log/entry-index.ts'
@@ -23,6 +22,7 @@ export type {
   TrimOp,
 } from './log-store.ts'
 export { MemoryLog, type MemoryLogOptions } from './memory-log.ts'
+export { EntryPacker, maxLogValueBytes, type PackedEntries, type PackedOp } from './packed-entries.ts'
 export { kindKey, recordKind, reservedPrefix, writeReserved } from './reserved-keys.ts'
 export { groupsDirectoryName, outdatedJournalError } from './shared-log/group-directories.ts'
 export {

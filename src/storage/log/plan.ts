@@ -6,7 +6,7 @@
 import type { EntryRun } from './backend.ts'
 import type { LogBounds } from './bounds.ts'
 import * as logBounds from './bounds.ts'
-import type { LogOp } from './log-store.ts'
+import type { PackedOp } from './packed-entries.ts'
 
 /** The net effect of the deferred operations, which is visible but not yet durable. */
 export interface PendingChanges {
@@ -34,60 +34,41 @@ export interface PlanCounts {
  * @throws {CompactedError} If a `replaceSuffix` starts at a trimmed or compacted index.
  * @throws {LogGapError} If a `replaceSuffix` would leave a gap.
  */
-export function planOps(pending: PendingChanges, ops: readonly LogOp[]): Plan {
+export function planOps(pending: PendingChanges, ops: readonly PackedOp[]): Plan {
   let bounds = pending.bounds
   let runs: EntryRun[] = []
   let truncateFrom = Number.MAX_SAFE_INTEGER
   let changedMeta: Map<string, Uint8Array | undefined> | undefined
   const counts = { appendedEntries: 0, appendedBytes: 0, truncatedEntries: 0, trimmedEntries: 0 }
-
-  const addRun = (from: number, entries: readonly Uint8Array[]): void => {
-    if (entries.length === 0) return
-    // Copy the array, because a failpoint callback could modify it before it is written.
-    const run = createRun(from, entries.slice())
-    runs.push(run)
-    counts.appendedEntries += entries.length
-    counts.appendedBytes += run.bytes
-  }
-
-  const setMeta = (key: string, value: Uint8Array | undefined): void => {
-    changedMeta ??= new Map(pending.meta)
-    changedMeta.set(key, value)
-  }
-
   for (const op of ops) {
+    const before = bounds
     switch (op.kind) {
-      case 'append': {
-        const from = logBounds.nextIndex(bounds)
-        bounds = logBounds.afterAppend(bounds, op.entries.length)
-        addRun(from, op.entries)
-        break
-      }
+      case 'append':
       case 'replaceSuffix': {
-        const before = bounds
-        bounds = logBounds.afterReplaceSuffix(before, op.from, op.entries.length)
-        if (op.from < before.end) {
-          truncateFrom = Math.min(truncateFrom, op.from)
-          runs = cutRuns(runs, op.from)
-          counts.truncatedEntries += before.end - op.from
+        const { entries } = op
+        const from = op.kind === 'append' ? logBounds.nextIndex(before) : op.from
+        bounds = logBounds.afterReplaceSuffix(before, from, entries.length)
+        if (from < before.end) {
+          truncateFrom = Math.min(truncateFrom, from)
+          runs = cutRuns(runs, from)
+          counts.truncatedEntries += before.end - from
         }
-        addRun(op.from, op.entries)
+        if (entries.length > 0) runs.push({ from, entries })
+        counts.appendedEntries += entries.length
+        counts.appendedBytes += entries.bytes
         break
       }
-      case 'trim': {
-        const before = bounds
+      case 'trim':
         bounds = logBounds.afterTrim(before, op.upTo)
         counts.trimmedEntries += bounds.first - before.first
         break
-      }
       case 'setCompactedIndex':
-        bounds = logBounds.afterSetCompactedIndex(bounds, op.index)
+        bounds = logBounds.afterSetCompactedIndex(before, op.index)
         break
       case 'setMeta':
-        setMeta(op.key, op.value)
-        break
       case 'deleteMeta':
-        setMeta(op.key, undefined)
+        changedMeta ??= new Map(pending.meta)
+        changedMeta.set(op.key, op.kind === 'setMeta' ? op.value : undefined)
         break
       default:
         op satisfies never
@@ -99,12 +80,6 @@ export function planOps(pending: PendingChanges, ops: readonly LogOp[]): Plan {
 /** Returns `runs` without the entries at or above `end`. */
 function cutRuns(runs: readonly EntryRun[], end: number): EntryRun[] {
   return runs
-    .filter((run) => run.from < end)
-    .map((run) => createRun(run.from, run.entries.slice(0, end - run.from)))
-}
-
-function createRun(from: number, entries: readonly Uint8Array[]): EntryRun {
-  let bytes = 0
-  for (const entry of entries) bytes += entry.length
-  return { from, entries, bytes }
+    .filter(({ from }) => from < end)
+    .map(({ from, entries }) => ({ from, entries: entries.prefix(end - from) }))
 }

@@ -2,7 +2,7 @@
  * A codec whose name is stored with the first value that it encodes. Another codec would misread those
  * values, or report a healthy log as corrupt.
  */
-import { types } from 'node:util'
+import { isUint8Array } from 'node:util/types'
 import type { Codec } from '../../base/codec/index.ts'
 import {
   checkObject,
@@ -10,9 +10,10 @@ import {
   formatValue,
   InvalidArgumentError,
   invalidArgument,
+  isDetached,
   messageOf,
 } from '../../base/index.ts'
-import type { LogOp, LogStore } from './log-store.ts'
+import type { DeferrableOp, LogStore } from './log-store.ts'
 import { type ReservedKey, writeReserved } from './reserved-keys.ts'
 
 const defaultName = 'custom'
@@ -47,24 +48,29 @@ export class StoredCodec<T> {
   }
 
   /** Returns the operations that must accompany encoded values: none once the name is stored. */
-  recordingOps(): LogOp[] {
+  recordingOps(): DeferrableOp[] {
     this.#isRecorded ||= readCodecName(this.#log, this.#key) !== undefined
     return this.#isRecorded ? [] : [writeReserved(this.#key, Buffer.from(this.#name))]
   }
 
   /**
    * Encodes `value`. The result is valid only until the next call, because a codec may reuse its buffer.
+   * @param nameAt Returns the name of the argument at `position`, for an error.
    * @throws {InvalidArgumentError} If `value` is `undefined`, or the codec throws or does not return bytes.
    */
-  encode(value: T, argumentName: () => string): Uint8Array {
+  encode(value: T, nameAt: (position: number) => string, position = 0): Uint8Array {
     // CBOR would store it, and so turn a missing argument, a misspelled property or a hole into an entry.
-    if (value === undefined) throw invalidArgument(argumentName(), 'a value to store', value)
+    if (value === undefined) throw invalidArgument(nameAt(position), 'a value to store', value)
     try {
-      const bytes = checkSynchronous('codec.encode', this.#codec.encode(value))
-      if (types.isUint8Array(bytes)) return bytes
+      const bytes = this.#codec.encode(value)
+      if (isUint8Array(bytes)) {
+        if (bytes.length > 0 || !isDetached(bytes)) return bytes
+        throw new TypeError('its buffer is detached')
+      }
+      checkSynchronous('codec.encode', bytes)
       throw new TypeError(`it returned ${formatValue(bytes)} instead of a Uint8Array`)
     } catch (cause) {
-      const argument = argumentName()
+      const argument = nameAt(position)
       throw new InvalidArgumentError(
         argument,
         `Cannot store ${argument}: the codec failed to encode ${formatValue(value)} (${messageOf(cause)}); nothing was written`,

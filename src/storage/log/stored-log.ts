@@ -1,6 +1,7 @@
 /**
- * The {@link LogStore} implementation shared by all backends. Every write passes through `#write`, which
- * validates it, merges it with the deferred operations, stages it in the backend and notifies the observer.
+ * The {@link LogStore} implementation shared by all backends. Every commit passes through `#write`, which
+ * validates it, copies its entries, merges it with the deferred operations, stages it in the backend and notifies
+ * the observer.
  */
 import assert from 'node:assert/strict'
 import type { FailpointRegistry } from '../../../failpoints/index.ts'
@@ -35,6 +36,7 @@ import type {
   ReadLimit,
   WriteLabel,
 } from './log-store.ts'
+import { EntryPacker, type PackedOp } from './packed-entries.ts'
 import { type PendingChanges, type PlanCounts, planOps } from './plan.ts'
 import { VisibleEntries } from './visible-entries.ts'
 
@@ -101,6 +103,15 @@ export class StoredLog implements LogStore {
       (index, body) => this.#runRead(index, body),
     )
     this.#reporter.opened(startedAt, this.discardedTail, () => this.stats())
+  }
+
+  /**
+   * Returns whether the writes of `log` go straight to this class, so that they may have packed entries. That is not
+   * so for a proxy, or if the application has replaced one of the methods, as a subclass of `MemoryLog` may.
+   * @internal
+   */
+  static takesPackedEntries(log: LogStore): boolean {
+    return #backend in log && log.stage === ownMethods.stage && log.writeSync === ownMethods.writeSync
   }
 
   get name(): string {
@@ -176,7 +187,15 @@ export class StoredLog implements LogStore {
   /** @internal */
   defer(ops: readonly DeferrableOp[], label: WriteLabel): void
   defer(ops: readonly DeferrableOp[], label = labelOf('defer', ops)): void {
-    this.#write(ops, 'deferred', label, 'log.defer')
+    const write = this.#start(label, 'deferred')
+    const counts = this.#attempt(write, ops, 'log.defer', () => this.#deferIfPossible(ops))
+    if (counts !== undefined) {
+      this.#reporter.deferred(write, counts)
+      return
+    }
+    this.#write(ops, 'background', label)
+    // A failed flush is reported to the observer, and poisons the log, so the next call throws.
+    this.flush(label).catch(() => undefined)
   }
 
   flush(): Promise<void>
@@ -204,27 +223,53 @@ export class StoredLog implements LogStore {
   }
 
   /** @param site A failpoint to hit once the arguments have been validated. */
-  #write(ops: readonly LogOp[], durability: Durability, label: WriteLabel, site?: string): void {
-    const { operation, parts } = label
+  #write(
+    ops: readonly LogOp[],
+    durability: 'blocking' | 'background',
+    label: WriteLabel,
+    site?: string,
+  ): void {
+    const { operation } = label
+    const write = this.#start(label, durability)
+    const counts = this.#attempt(write, ops, site, (packed) => {
+      const staged = this.#stage(packed, operation, durability)
+      if (durability === 'blocking') {
+        if (!this.#isDurable) this.#backend.flushSync(operation)
+        assert(this.#isDurable, 'a blocking write is durable when it returns')
+      }
+      return staged
+    })
+    this.#reporter.staged(write, counts)
+    const { stagedCount } = this.#reporter
+    if (!this.#isDurable) this.#backend.whenDurable?.(() => this.#noteDurable(stagedCount))
+    this.#reportIfDurable()
+  }
+
+  #start({ operation, parts }: WriteLabel, durability: Durability): StartedWrite {
     this.#assertOpen(operation)
-    const write: StartedWrite = { operation, parts, durability, startedAt: performance.now() }
-    let staged: PlanCounts | undefined
-    let deferred: PlanCounts | 'needs space' | undefined
+    return { operation, parts, durability, startedAt: performance.now() }
+  }
+
+  /** Validates `ops`, and passes them to `apply` while no other write can start. Reports any failure. */
+  #attempt<T>(
+    write: StartedWrite,
+    ops: readonly LogOp[],
+    site: string | undefined,
+    apply: (ops: readonly PackedOp[]) => T,
+  ): T {
+    const { operation } = write
     try {
+      const packer = EntryPacker.acquire()
       this.#guard.enter(operation)
       try {
         this.#backend.assertUsable(operation)
         checkOps(ops)
         if (site !== undefined) hitNeverInDoubt(this.#failpoints, site, { log: this.name, operation })
-        if (durability === 'deferred') deferred = this.#defer(ops)
-        else staged = this.#stage(ops, operation, durability)
-        if (durability === 'blocking') {
-          if (!this.#isDurable) this.#backend.flushSync(operation)
-          assert(this.#isDurable, 'a blocking write is durable when it returns')
-        }
+        return apply(packer.packOps(ops))
       } finally {
         // Leave before the outcome is reported, because observers may write.
         this.#guard.leave()
+        packer.release()
       }
     } catch (error) {
       this.#reportIfDurable()
@@ -232,24 +277,13 @@ export class StoredLog implements LogStore {
       else this.#reporter.rejected(write, error, this.#deferredOps > 0)
       throw error
     }
-    if (deferred === 'needs space') {
-      this.#write(ops, 'background', label)
-      // A failed flush is reported to the observer, and poisons the log, so the next call throws.
-      this.flush(label).catch(() => undefined)
-    } else if (deferred !== undefined) this.#reporter.deferred(write, deferred)
-    else {
-      this.#reporter.staged(write, staged)
-      const { stagedCount } = this.#reporter
-      if (!this.#isDurable) this.#backend.whenDurable?.(() => this.#noteDurable(stagedCount))
-      this.#reportIfDurable()
-    }
   }
 
-  /** Makes `ops` visible in memory, unless they need new disk space. They must then be staged instead. */
-  #defer(ops: readonly LogOp[]): PlanCounts | 'needs space' {
+  /** Makes `ops` visible in memory. Returns `undefined` if they need new disk space, and so must be staged. */
+  #deferIfPossible(ops: readonly DeferrableOp[]): PlanCounts | undefined {
     checkDeferrable(ops)
     const { bounds, meta, counts } = planOps(this.#visible, ops.map(copyOp))
-    if (!this.#backend.canDefer(meta)) return 'needs space'
+    if (!this.#backend.canDefer(meta)) return undefined
     this.#backend.reserveDeferred?.(meta)
     this.#visible = { bounds, meta }
     this.#deferredOps += ops.length
@@ -261,7 +295,7 @@ export class StoredLog implements LogStore {
    * Passes the deferred operations and then `ops` to the backend, as one commit. The cached state moves only
    * once the backend has accepted it, so a rejected write loses nothing. Returns `undefined` for a no-op.
    */
-  #stage(ops: readonly LogOp[], operation: string, durability: Durability): PlanCounts | undefined {
+  #stage(ops: readonly PackedOp[], operation: string, durability: Durability): PlanCounts | undefined {
     const plan = planOps(this.#visible, ops)
     const { bounds, runs, meta } = plan
     assert(logBounds.isValidBounds(bounds), 'the bounds of the log are ordered')
@@ -436,13 +470,15 @@ export class StoredLog implements LogStore {
   }
 }
 
+const ownMethods = { stage: StoredLog.prototype.stage, writeSync: StoredLog.prototype.writeSync }
+
 /** The log and its caller never share a buffer. */
 function copyOptionalBytes(bytes: Uint8Array | undefined): Uint8Array | undefined {
   return bytes && new Uint8Array(bytes)
 }
 
 /** Copies the operation's value, because the caller may reuse its buffer while the operation is deferred. */
-function copyOp(op: LogOp): LogOp {
+function copyOp(op: DeferrableOp): DeferrableOp {
   return op.kind === 'setMeta' ? { ...op, value: new Uint8Array(op.value) } : op
 }
 

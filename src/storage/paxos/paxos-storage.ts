@@ -23,12 +23,13 @@ import {
   paxosEngineSites,
   WriteFailedError,
 } from '../../base/index.ts'
-import type { LabeledLog, LogOp, LogStore, OpenLogOptions } from '../log/index.ts'
+import type { LabeledLog, LogStore, OpenLogOptions, PackedEntries, PackedOp } from '../log/index.ts'
 import {
   buildOnLog,
   checkAssembly,
   checkCodec,
   EngineLog,
+  EntryPacker,
   openGroupLog,
   openLog,
   openLogOptionNames,
@@ -497,8 +498,9 @@ export class PaxosStorage<T, S = unknown> {
       throw failure.error
     }
     const durability = ops.every(isDeferred) ? 'deferred' : batch === undefined ? 'blocking' : 'background'
+    const packer = EntryPacker.acquire()
     try {
-      const logOps = this.#prepare(operation, ops)
+      const logOps = this.#prepare(operation, ops, packer)
       const parts =
         operation === paxosAtomicWriteName
           ? [...new Set(ops.map(({ kind }) => paxosOperationNames[kind]))]
@@ -510,6 +512,8 @@ export class PaxosStorage<T, S = unknown> {
       if (batch?.hasWritten && error instanceof WriteFailedError && !error.inDoubt)
         error.message += '. The earlier writes of this batch are kept'
       throw this.#failBatch(error)
+    } finally {
+      packer.release()
     }
   }
 
@@ -522,9 +526,9 @@ export class PaxosStorage<T, S = unknown> {
     return error
   }
 
-  #prepare(operation: string, ops: readonly PaxosOp<T, S>[]): LogOp[] {
+  #prepare(operation: string, ops: readonly PaxosOp<T, S>[], packer: EntryPacker): PackedOp[] {
     try {
-      const logOps = ops.flatMap((op) => this.#translate(op))
+      const logOps = ops.flatMap((op) => this.#translate(op, packer))
       for (const op of ops) checkFields('ops', op, opFields[op.kind])
       if (this.#isStrict) checkOperations(this.#stored(), ops)
       return logOps
@@ -548,19 +552,19 @@ export class PaxosStorage<T, S = unknown> {
     }
   }
 
-  #translate(op: PaxosOp<T, S>): LogOp[] {
+  #translate(op: PaxosOp<T, S>, packer: EntryPacker): PackedOp[] {
     switch (op?.kind) {
       case 'appendEntry':
         return [
-          { kind: 'append', entries: [this.#encodeEntry(op.entry, 0)] },
+          { kind: 'append', entries: this.#pack([op.entry], packer) },
           ...this.#entryCodec.recordingOps(),
         ]
       case 'appendEntries':
-        return [{ kind: 'append', entries: this.#encodeEntries(op.entries) }, ...this.#recordEntryCodec(op)]
+        return [{ kind: 'append', entries: this.#pack(op.entries, packer) }, ...this.#recordEntryCodec(op)]
       case 'appendOnPrefix':
         checkIndex('from', op.from)
         return [
-          { kind: 'replaceSuffix', from: op.from, entries: this.#encodeEntries(op.entries) },
+          { kind: 'replaceSuffix', from: op.from, entries: this.#pack(op.entries, packer) },
           ...this.#recordEntryCodec(op),
         ]
       case 'setPromise':
@@ -596,21 +600,17 @@ export class PaxosStorage<T, S = unknown> {
     }
   }
 
-  #recordEntryCodec({ entries }: { readonly entries: readonly T[] }): LogOp[] {
+  #recordEntryCodec({ entries }: { readonly entries: readonly T[] }): PackedOp[] {
     return entries.length === 0 ? [] : this.#entryCodec.recordingOps()
   }
 
-  #encodeEntries(entries: readonly T[]): Uint8Array[] {
+  #pack(entries: readonly T[], packer: EntryPacker): PackedEntries {
     if (!Array.isArray(entries)) {
       throw new InvalidArgumentError('entries', `Invalid entries ${formatValue(entries)}: expected an array`)
     }
-    return Array.from(entries, (entry, position) => this.#encodeEntry(entry, position))
-  }
-
-  #encodeEntry(entry: T, position: number): Uint8Array {
-    const bytes = this.#entryCodec.encode(entry, () => `entries[${position}]`)
-    // A codec may reuse its buffer for the next entry. The entry's own bytes last until the log has copied them.
-    return bytes === entry ? bytes : Buffer.from(bytes)
+    for (let position = 0; position < entries.length; position++)
+      packer.add(this.#entryCodec.encode(entries[position] as T, nameOfEntry, position))
+    return packer.finish()
   }
 
   #encodeSnapshot(snapshot: S): Uint8Array {
@@ -665,3 +665,5 @@ function decodeIndex(bytes: Uint8Array): number | undefined {
   const index = bytes.length === 8 ? readU64(bytes, 0) : undefined
   return Number.isSafeInteger(index) ? index : undefined
 }
+
+const nameOfEntry = (position: number): string => `entries[${position}]`

@@ -2,16 +2,15 @@
 import { bytesCodec, type Codec } from '../../base/codec/index.ts'
 import type { Durability, LogId, RaftOperation } from '../../base/index.ts'
 import { checkSynchronous, FormatVersionError, PurgeRefusedError, raftEngineSites } from '../../base/index.ts'
-import type { LabeledLog, LogOp, LogStore } from '../log/index.ts'
-import { EngineLog, StoredCodec, writeReserved } from '../log/index.ts'
-import { Arena } from './arena.ts'
+import type { LabeledLog, LogStore, PackedEntries, PackedOp } from '../log/index.ts'
+import { EngineLog, EntryPacker, StoredCodec, writeReserved } from '../log/index.ts'
 import {
   decodeEntryHeader,
   type EntryHeader,
-  encodeEntry,
   entryData,
   entryFormatVersion,
   isBareNoop,
+  packEntry,
   type RaftEntry,
 } from './entry.ts'
 import { committedIndex, type RaftChange, type RaftState, termAt } from './raft-state.ts'
@@ -102,15 +101,15 @@ export class RaftCore<T> {
     change: (state: RaftState) => RaftChange<T>,
     durability: Durability = 'blocking',
   ): void {
-    const arena = Arena.acquire()
+    const packer = EntryPacker.acquire()
     let changed: RaftChange<T>
-    let ops: LogOp[]
+    let ops: PackedOp[]
     let parts: RaftOperation[] | undefined
     try {
       const before = this.state
       changed = change(before)
       this.checkChange?.(changed)
-      ops = this.#translate(before, changed, arena)
+      ops = this.#translate(before, changed, packer)
       if (changed.state.boundary !== before.boundary) {
         // If the snapshot replaces the whole log, only the committed entries of the old log are certain to
         // agree with the snapshot. Only those may still be reported as durable.
@@ -119,6 +118,7 @@ export class RaftCore<T> {
       }
       if (operation === 'save') parts = partsOfSave(before, changed)
     } catch (error) {
+      packer.release()
       throw this.#engineLog.reportRejection(operation, error)
     }
     const number = ++this.#startedWrites
@@ -128,7 +128,7 @@ export class RaftCore<T> {
       this.#engineLog.write(operation, durability, ops, parts)
     } finally {
       this.#runningWrites -= 1
-      arena.release()
+      packer.release()
     }
     if (number === this.#startedWrites && this.#runningWrites === 0) this.#state = changed.state
   }
@@ -173,10 +173,14 @@ export class RaftCore<T> {
   }
 
   /** Converts a state change to log operations. */
-  #translate(before: RaftState, { state, suffix, discardsLog }: RaftChange<T>, arena: Arena): LogOp[] {
+  #translate(
+    before: RaftState,
+    { state, suffix, discardsLog }: RaftChange<T>,
+    packer: EntryPacker,
+  ): PackedOp[] {
     const { hardState, boundary, terms } = state
     if (boundary.index > before.boundary.index) this.#assertCovered(state)
-    const ops: LogOp[] = []
+    const ops: PackedOp[] = []
     if (hardState && !isSameVote(before.hardState, hardState))
       ops.push(writeReserved(raftMetaKeys.vote, encodeVote(hardState)))
     if (hardState?.commit !== undefined && hardState.commit !== before.hardState?.commit)
@@ -184,13 +188,14 @@ export class RaftCore<T> {
     if (boundary !== before.boundary || terms !== before.terms)
       ops.push(writeReserved(raftMetaKeys.logMetadata, encodeRaftLogMetadata(state)))
     // Removing the entry at the boundary too keeps the log's `durableIndex` below it until this write is durable.
-    if (discardsLog) ops.push({ kind: 'replaceSuffix', from: boundary.index, entries: [] })
+    if (discardsLog)
+      ops.push({ kind: 'replaceSuffix', from: boundary.index, entries: this.#pack([], packer) })
     const begin = boundary.index + 1
     // A new log store starts at index 0 but a Raft log starts at 1, so the first write also trims.
     if (this.log.compactedIndex !== begin && (ops.length > 0 || suffix !== undefined))
       ops.push({ kind: 'trim', upTo: begin }, { kind: 'setCompactedIndex', index: begin })
     if (suffix !== undefined) {
-      const entries = suffix.entries.map((entry, position) => this.#encode(entry, position, arena))
+      const entries = this.#pack(suffix.entries, packer)
       ops.push({ kind: 'replaceSuffix', from: suffix.from, entries })
       if (entries.length > 0) ops.push(...this.#codec.recordingOps())
     }
@@ -203,13 +208,14 @@ export class RaftCore<T> {
     if (index > covered) throw new PurgeRefusedError(this.log.name, index, covered)
   }
 
-  #encode(entry: RaftEntry<T>, position: number, arena: Arena): Uint8Array {
-    if (entry.kind === 'noop' && entry.data === undefined) return encodeEntry(entry, undefined, arena)
-    return encodeEntry(
-      entry,
-      this.#codec.encode(entry.data as T, () => `entries[${position}].data`),
-      arena,
-    )
+  #pack(entries: readonly RaftEntry<T>[], packer: EntryPacker): PackedEntries {
+    for (let position = 0; position < entries.length; position++) {
+      const entry = entries[position] as RaftEntry<T>
+      const { data } = entry
+      const isBare = data === undefined && entry.kind === 'noop'
+      packEntry(packer, entry, isBare ? undefined : this.#codec.encode(data as T, nameOfData, position))
+    }
+    return packer.finish()
   }
 
   #readHardState(): HardState | undefined {
@@ -245,6 +251,8 @@ export class RaftCore<T> {
       throw this.#engineLog.reportCorruption({ index }, `the term index does not cover entry ${index}`)
   }
 }
+
+const nameOfData = (position: number): string => `entries[${position}].data`
 
 /** Returns the operations that a `save` combines. */
 function partsOfSave(before: RaftState, { state, suffix }: RaftChange<unknown>): RaftOperation[] {

@@ -2,8 +2,7 @@
 
 import { readU32, writeU64 } from '../../base/codec/index.ts'
 import type { LogId } from '../../base/index.ts'
-import { maxLogValueBytes } from '../log/index.ts'
-import { Arena } from './arena.ts'
+import { type EntryPacker, maxLogValueBytes } from '../log/index.ts'
 
 /** All kinds of Raft entry. */
 export const entryKinds = ['command', 'noop', 'config'] as const
@@ -40,22 +39,26 @@ export const entryFormatVersion = 1
 /** Header layout: u8 format version, u8 kind, u8 tag, u56 term. The log store adds the checksum. */
 const offsets = { kind: 1, term: 2, tag: 2, data: entryOverheadBytes } as const
 
-/** The kind byte of a `noop` without data. The others count `entryKinds` from 1. */
+/** The kind byte counts `entryKinds` from 1. */
+const kindBytes: Readonly<Record<EntryKind, number>> = { command: 1, noop: 2, config: 3 }
+/** The kind byte of a `noop` without data. */
 const bareNoop = 4
 
-export function encodeEntry(
+const noData = new Uint8Array(0)
+
+/** Encodes an entry, and adds it to `packer`. */
+export function packEntry(
+  packer: EntryPacker,
   { term, kind, tag = 0 }: EntryHeader,
   data: Uint8Array | undefined,
-  arena: Arena = new Arena(),
-): Uint8Array {
-  const bytes = arena.allocate(offsets.data + (data?.length ?? 0))
-  bytes[0] = entryFormatVersion
-  bytes[offsets.kind] = data === undefined ? bareNoop : entryKinds.indexOf(kind) + 1
+): void {
+  const at = packer.add(data ?? noData, entryOverheadBytes)
+  const { block } = packer
+  block[at] = entryFormatVersion
+  block[at + offsets.kind] = data === undefined ? bareNoop : kindBytes[kind]
   // Terms are below 2^53, so the tag can occupy the high byte of the u64.
-  writeU64(bytes, offsets.term, term)
-  bytes[offsets.tag] = tag
-  if (data !== undefined) bytes.set(data, offsets.data)
-  return bytes
+  writeU64(block, at + offsets.term, term)
+  block[at + offsets.tag] = tag
 }
 
 /** Returns `undefined` if `bytes` does not start with a valid entry header. */

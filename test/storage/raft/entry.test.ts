@@ -1,16 +1,12 @@
 import { describe, expect, test } from 'vitest'
-import {
-  decodeEntryHeader,
-  encodeEntry,
-  entryData,
-  entryOverheadBytes,
-} from '../../../src/storage/raft/entry.ts'
+import { decodeEntryHeader, entryData, entryOverheadBytes } from '../../../src/storage/raft/entry.ts'
 import {
   decodeRaftLogMetadata,
   decodeVote,
   encodeRaftLogMetadata,
   encodeVote,
 } from '../../../src/storage/raft/records.ts'
+import { encodeEntry } from './fixtures.ts'
 
 const data = new TextEncoder().encode('abc')
 

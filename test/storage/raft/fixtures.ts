@@ -1,5 +1,6 @@
 /** Fixtures for the Raft storage tests. */
-import { MemoryLog } from '../../../src/storage/log/index.ts'
+import { EntryPacker, MemoryLog } from '../../../src/storage/log/index.ts'
+import { type EntryHeader, entryOverheadBytes, packEntry } from '../../../src/storage/raft/entry.ts'
 import { type RaftEntry, RaftStorage, type RaftStorageOptions } from '../../../src/storage/raft/index.ts'
 import {
   MemorySnapshotStore,
@@ -33,6 +34,12 @@ export function nodeWith(terms: readonly number[], commit?: number): MemoryNode 
   const hardState = { currentTerm: terms.at(-1) ?? 0, votedFor: 1, ...(commit !== undefined && { commit }) }
   node.saveSync({ hardState, entries: commands(1, terms) })
   return node
+}
+
+export function encodeEntry(header: EntryHeader, data: Uint8Array): Uint8Array {
+  const packer = new EntryPacker()
+  packEntry(packer, header, data)
+  return packer.finish().chunks[0]?.bytes.slice(-entryOverheadBytes - data.length) ?? new Uint8Array()
 }
 
 export function commands(from: number, terms: readonly number[]): RaftEntry[] {

@@ -9,9 +9,8 @@ import {
   UnavailableError,
 } from '../../../src/base/index.ts'
 import { MemoryLog, recordKind } from '../../../src/storage/log/index.ts'
-import { encodeEntry } from '../../../src/storage/raft/entry.ts'
 import type { HardState, RaftLog, RaftStorage } from '../../../src/storage/raft/index.ts'
-import { commands, MemoryNode, nodeWith, publish } from './fixtures.ts'
+import { commands, encodeEntry, MemoryNode, nodeWith, publish } from './fixtures.ts'
 
 const readTerms = ({ log }: RaftStorage): number[] =>
   log.entries(log.firstIndex, log.lastIndex + 1).map(({ term }) => term)

@@ -75,7 +75,7 @@ export class JournalBackend extends ContentBackend {
         const offset = journal.add(part.bodyBytes, role, (image, at) =>
           writePart(image, at, part, position === 0 ? encoded : undefined),
         )
-        content.addEntries(journal.sequence, offset, part.bodyBytes, part.from, part.end - part.start)
+        content.addEntries(journal.sequence, offset, part.bodyBytes, part.from, part.count)
       }
       assert((content.entries.ranges.at(-1)?.to ?? 0) <= writes.bounds.end, 'no entry lies beyond the end')
     } catch (cause) {

@@ -1,7 +1,7 @@
 /** Hands out the entries of verified records, for a single log and for a shared journal. */
 import { markAsUntransferable } from 'node:worker_threads'
 import { Slab } from '../../../base/codec/index.ts'
-import { lengthBytes, maxEntryBytesPerRecord, skipEntries } from './entry-records.ts'
+import { lengthBytes, maxChunkBytes, readLength, skipEntries } from '../packed-entries.ts'
 
 /** From this size on, an entry owns its memory, as a `Buffer` does. */
 const minUnsharedBytes = 4096
@@ -38,8 +38,7 @@ export class EntryCopier {
     if (record?.range !== range || from < record.from || from >= record.to) {
       const fetched = fetch()
       // A longer record holds one large entry.
-      if (fetched.bytes.length > maxEntryBytesPerRecord)
-        return this.#copy(fetched.bytes, 0, fetched.bytes.length, 1)
+      if (fetched.bytes.length > maxChunkBytes) return this.#copy(fetched.bytes, 0, fetched.bytes.length, 1)
       record = this.#keep(range, fetched)
     }
     const { bytes } = record
@@ -57,7 +56,7 @@ export class EntryCopier {
   }
 
   #keep(range: Range, { from, to, bytes }: VerifiedRecord): VerifiedRecord & { readonly range: Range } {
-    this.#buffer ??= Buffer.allocUnsafeSlow(maxEntryBytesPerRecord)
+    this.#buffer ??= Buffer.allocUnsafeSlow(maxChunkBytes)
     this.#buffer.set(bytes)
     this.#last = { range, from, to, bytes: this.#buffer }
     this.#nextIndex = from
@@ -80,7 +79,7 @@ export class EntryCopier {
     if (count > 1 && byteLength === copyBytes) markAsUntransferable(buffer)
     const entries: Uint8Array[] = []
     for (let at = 0; entries.length < count; ) {
-      const length = bytes.readUInt32LE(start + at)
+      const length = readLength(bytes, start + at)
       const entry = new Uint8Array(buffer, byteOffset + at, length)
       entries.push(length >= minUnsharedBytes && length < byteLength ? entry.slice() : entry)
       at += lengthBytes + length

@@ -13,44 +13,35 @@
  */
 import type { SegmentBytes } from '../../journal/index.ts'
 import type { EntryRun } from '../backend.ts'
+import { type Chunk, lengthBytes } from '../packed-entries.ts'
 
-export const maxEntryBytesPerRecord: number = 16 * 1024
-export const lengthBytes = 4
 const fixedBytes = 16
 
-/** The consecutive entries that share a record: positions `[start, end)` of `entries`. */
-export interface RecordPart {
-  /** The log index of `entries[start]`. */
+/** The consecutive entries that share a record. */
+export interface RecordPart extends Chunk {
+  /** The log index of the first entry. */
   readonly from: number
-  readonly entries: readonly Uint8Array[]
-  readonly start: number
-  readonly end: number
   /** Length of the record's body. */
   readonly bodyBytes: number
 }
 
-const noEntries: readonly Uint8Array[] = []
+const noEntries: Chunk = { count: 0, bytes: new Uint8Array(0) }
+
+export function toPart(from: number, { count, bytes }: Chunk, changeBytes: number): RecordPart {
+  return { from, count, bytes, bodyBytes: fixedBytes + changeBytes + bytes.length }
+}
 
 /** Splits a commit into records. A commit without entries still gets one, to carry its change. */
-export function splitIntoRecords(
-  runs: readonly Omit<EntryRun, 'bytes'>[],
-  changeBytes: number,
-): RecordPart[] {
+export function splitIntoRecords(runs: readonly EntryRun[], changeBytes: number): RecordPart[] {
+  if (runs.length === 0) return [toPart(0, noEntries, changeBytes)]
   const parts: RecordPart[] = []
-  for (const { from, entries } of runs) {
-    for (let start = 0, end = 0; start < entries.length; start = end) {
-      let bytes = 0
-      for (; end < entries.length; end++) {
-        const length = lengthBytes + (entries[end] as Uint8Array).length
-        if (end > start && bytes + length > maxEntryBytesPerRecord) break
-        bytes += length
-      }
-      const bodyBytes = fixedBytes + bytes + (parts.length === 0 ? changeBytes : 0)
-      parts.push({ from: from + start, entries, start, end, bodyBytes })
+  for (const run of runs) {
+    let { from } = run
+    for (const chunk of run.entries.chunks) {
+      parts.push(toPart(from, chunk, parts.length === 0 ? changeBytes : 0))
+      from += chunk.count
     }
   }
-  if (parts.length === 0)
-    parts.push({ from: 0, entries: noEntries, start: 0, end: 0, bodyBytes: fixedBytes + changeBytes })
   return parts
 }
 
@@ -58,7 +49,7 @@ export function splitIntoRecords(
 export function writePart(
   { bytes, view }: SegmentBytes,
   offset: number,
-  { from, entries, start, end }: RecordPart,
+  part: RecordPart,
   change: Uint8Array | undefined,
 ): void {
   let at = offset + lengthBytes
@@ -67,17 +58,9 @@ export function writePart(
     bytes.set(change, at)
     at += change.length
   }
-  // setUint32 keeps the low 32 bits.
-  view.setUint32(at, from, true)
-  view.setUint32(at + 4, from / 2 ** 32, true)
-  view.setUint32(at + 8, end - start, true)
-  at += 12
-  for (let position = start; position < end; position++) {
-    const entry = entries[position] as Uint8Array
-    view.setUint32(at, entry.length, true)
-    bytes.set(entry, at + lengthBytes)
-    at += lengthBytes + entry.length
-  }
+  at = writeIndex(bytes, part.from, at)
+  view.setUint32(at, part.count, true)
+  bytes.set(part.bytes, at + 4)
 }
 
 /** A decoded record body. */
@@ -108,16 +91,18 @@ export function uncheckedPart(body: Buffer): DecodedPart | undefined {
     : undefined
 }
 
-/** Returns the offset of the length prefix that lies `count` entries after the one at `offset`. */
-export function skipEntries(bytes: Buffer, offset: number, count: number): number {
-  let at = offset
-  for (let skipped = 0; skipped < count; skipped++) at += lengthBytes + bytes.readUInt32LE(at)
-  return at
+/** Writes a u32, and returns the offset after it. `Buffer`'s own method spends most of its time on validation. */
+export function writeWord(bytes: Uint8Array, value: number, at: number): number {
+  bytes[at] = value
+  bytes[at + 1] = value >>> 8
+  bytes[at + 2] = value >>> 16
+  bytes[at + 3] = value >>> 24
+  return at + 4
 }
 
-export function writeIndex(bytes: Buffer, index: number, at: number): number {
-  bytes.writeUInt32LE(index >>> 0, at)
-  return bytes.writeUInt32LE(Math.floor(index / 2 ** 32), at + 4)
+/** Writes a u64, and returns the offset after it. */
+export function writeIndex(bytes: Uint8Array, index: number, at: number): number {
+  return writeWord(bytes, Math.floor(index / 2 ** 32), writeWord(bytes, index >>> 0, at))
 }
 
 export function readIndex(bytes: Buffer, at: number): number {

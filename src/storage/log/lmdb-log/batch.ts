@@ -39,9 +39,16 @@ export class Batch {
     if (truncateFrom < this.bounds.end)
       for (const index of this.entries.keys()) if (index >= truncateFrom) this.entries.delete(index)
     const key = entryKey(0)
-    for (const { from, entries } of runs)
-      for (const [offset, entry] of entries.entries())
-        this.entries.set(from + offset, encodeFrame(writeEntryKey(key, from + offset), entry, this.#salt))
+    for (const { from, entries } of runs) {
+      let index = from
+      entries.forEach((bytes, start, end) => {
+        this.entries.set(
+          index,
+          encodeFrame(writeEntryKey(key, index), bytes.subarray(start, end), this.#salt),
+        )
+        index += 1
+      })
+    }
     for (const [name, value] of meta)
       this.meta.set(name, value && encodeFrame(metaKey(name), value, this.#salt))
     this.keptEnd = Math.min(this.keptEnd, truncateFrom)
@@ -54,7 +61,9 @@ export class Batch {
   bytesToAdd({ runs, meta }: LogWrites): number {
     let bytes = this.undurableFrom === Number.POSITIVE_INFINITY ? bytesPerRange : 0
     for (const { entries } of runs)
-      for (const { length } of entries) bytes += bytesToInsert(length * chunkOverhead)
+      entries.forEach((_, start, end) => {
+        bytes += bytesToInsert((end - start) * chunkOverhead)
+      })
     for (const value of meta.values()) bytes += bytesToWrite((value?.length ?? 0) * chunkOverhead)
     return bytes
   }

@@ -589,7 +589,7 @@ function createLog(environment: LmdbEnvironment, name: string): LmdbDatabase {
 
 /** Makes the next transaction delete garbage in proportion to `writes`. */
 function charge({ collector }: LmdbEnvironment, { runs, meta }: LogWrites): void {
-  for (const { entries, bytes } of runs) collector.charge(entries.length, bytes)
+  for (const { entries } of runs) collector.charge(entries.length, entries.bytes)
   for (const value of meta.values()) collector.charge(1, value?.length ?? 0)
 }
 

@@ -6,9 +6,8 @@
  * verified. But a wrong one can only hide a record, and a segment is freed only once the index has moved every live
  * record out of it.
  */
-import assert from 'node:assert/strict'
 import { type Journal, recordHeadersIn, segmentHeaderBytes, segmentName } from '../../journal/index.ts'
-import { type RecordPart, splitIntoRecords } from '../journaled/entry-records.ts'
+import type { RecordPart } from '../journaled/entry-records.ts'
 import { corruptEntriesError } from './corrupt-entries.ts'
 import type { LogState } from './log-state.ts'
 import type { EntryRecord } from './record-index.ts'
@@ -75,7 +74,7 @@ export function readCopies(
       const written = peekEntries(piece, header) ?? peekEntries(readWhole(), header)
       const live = written && findLiveRecord(content, written)
       if (live?.record.sequence !== sequence || live.record.offset !== offset) continue
-      const part = toCopy(live.record, content.readEntries(live.log, live.record, readWhole()))
+      const part = content.readCopy(live.log, live.record, readWhole())
       copies.push({ ...live, part })
       copiedBytes += bytesOf(part)
       if (copies.length === liveRecords || (copiedBytes >= maxBytes && at < segmentEnd))
@@ -100,11 +99,4 @@ function findLiveRecord(content: SharedContent, { logId, from, to }: WrittenEntr
   return row === undefined
     ? undefined
     : { log, generation: range.generation, row, record: log.records.get(row) }
-}
-
-/** @param entries The live entries of the record. */
-export function toCopy({ from }: EntryRecord, entries: readonly Uint8Array[]): RecordPart {
-  const [part, another] = splitIntoRecords([{ from, entries }], 0)
-  assert(part !== undefined && another === undefined, 'a copy is one record, like its original')
-  return part
 }

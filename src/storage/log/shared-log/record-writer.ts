@@ -17,7 +17,7 @@ export function spaceFor(parts: readonly RecordPart[]): Space {
   let [bytes, indexBytes] = [0, 0]
   for (const part of parts) {
     bytes += bytesOf(part)
-    if (part.start < part.end) indexBytes += indexRowBytes
+    if (part.count > 0) indexBytes += indexRowBytes
   }
   return { bytes, indexBytes }
 }
@@ -51,13 +51,13 @@ export class RecordWriter {
       },
     )
     const { logId, generation } = label
-    const { from, start, end } = part
-    if (start < end)
+    const { from, count } = part
+    if (count > 0)
       appendIndexRow(this.#segments.tailIndex, {
         logId,
         generation,
         from,
-        to: from + end - start,
+        to: from + count,
         offset,
         bytes: bytesOf(part),
       })

@@ -16,7 +16,7 @@ import type { Journal } from '../../journal/index.ts'
 import type { CommitWriter } from '../journaled/commit-writer.ts'
 import { discardIndexesIfWrong } from './locate-entries.ts'
 import type { LogState } from './log-state.ts'
-import { readCopies, toCopy } from './read-copies.ts'
+import { readCopies } from './read-copies.ts'
 import { bytesOf, type RecordWriter, type Space, spaceFor } from './record-writer.ts'
 import type { Segment } from './segments.ts'
 import type { SharedContent } from './shared-content.ts'
@@ -258,12 +258,12 @@ export class Rewriter {
       const record = log.records.get(row)
       const segment = content.segments.of(record)
       if (record.liveBytes === record.bytes || segment.isDamaged) continue
-      const entries = this.#read(segment, () => content.readEntries(log, record))
-      if (entries === undefined) {
+      const copy = this.#read(segment, () => content.readCopy(log, record))
+      if (copy === undefined) {
         this.#measure(log)
         return
       }
-      const liveBytes = bytesOf(toCopy(record, entries))
+      const liveBytes = bytesOf(copy)
       content.segments.resize(record, liveBytes)
       log.records.set(row, { ...record, liveBytes })
     }

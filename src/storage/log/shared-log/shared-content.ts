@@ -20,8 +20,9 @@ import { emptyBounds } from '../bounds.ts'
 import { decodeChange, isFile, type LogChange, type ValueFile } from '../journaled/change.ts'
 import type { ReadableContent } from '../journaled/content-backend.ts'
 import { EntryCopier, type VerifiedRecord } from '../journaled/entry-copy.ts'
-import { lengthBytes, readPart, skipEntries } from '../journaled/entry-records.ts'
+import { type RecordPart, readPart, toPart } from '../journaled/entry-records.ts'
 import { rangeBudget } from '../journaled/summary-budget.ts'
+import { skipEntries } from '../packed-entries.ts'
 import { corruptEntriesError } from './corrupt-entries.ts'
 import { LogState, type Range } from './log-state.ts'
 import type { EntryRecord } from './record-index.ts'
@@ -227,21 +228,19 @@ export class SharedContent {
   }
 
   /**
-   * Returns the live entries of `record`, in memory of their own.
+   * Returns the content for a copy of `record`: its live entries, in memory of their own.
    * @param stored Holds the record, if it has been read already.
    * @throws {CorruptionError} If the record is corrupt.
    */
-  readEntries(log: LogState, record: EntryRecord, stored?: SegmentBytes): Uint8Array[] {
+  readCopy(log: LogState, record: EntryRecord, stored?: SegmentBytes): RecordPart {
     const bytes = this.#verify(log, record, stored)
     if (bytes === undefined) throw this.#corruptRecordError(log, record, record.from)
-    const copy = new Uint8Array(bytes)
-    const entries: Uint8Array[] = []
-    for (let at = 0; entries.length < record.to - record.from; ) {
-      const end = skipEntries(bytes, at, 1)
-      entries.push(copy.subarray(at + lengthBytes, end))
-      at = end
-    }
-    return entries
+    const count = record.to - record.from
+    return toPart(
+      record.from,
+      { count, bytes: new Uint8Array(bytes.subarray(0, skipEntries(bytes, 0, count))) },
+      0,
+    )
   }
 
   /** Returns the live entries of an intact record. The next read may overwrite them. */

@@ -242,7 +242,7 @@ export class SharedWriter {
 
   #addEntries(log: LogState, part: RecordPart, offset: number): void {
     const { content } = this.#deps
-    const to = part.from + part.end - part.start
+    const to = part.from + part.count
     const range = content.addEntries(log, part.from, to)
     if (range === undefined) return
     const bytes = bytesOf(part)

@@ -2,8 +2,7 @@
 export class CommitGroup {
   /** Callbacks to run once the group is durable. */
   readonly onDurable: (() => void)[] = []
-  /** See `Journal.trackIndex`. */
-  lowestPendingIndex: number = Number.POSITIVE_INFINITY
+  isDurable = false
   /** The time of the first call to {@link wait}, until the group is durable. */
   awaitedSinceMs: number | undefined
   #written: Promise<void> | undefined
@@ -23,12 +22,39 @@ export class CommitGroup {
   /** Idempotent. */
   succeed(): void {
     this.awaitedSinceMs = undefined
-    this.lowestPendingIndex = Number.POSITIVE_INFINITY
+    this.isDurable = true
     this.#resolve?.()
     if (this.onDurable.length > 0) for (const callback of this.onDurable.splice(0)) callback()
   }
 
   fail(cause: unknown): void {
     this.#reject?.(cause)
+  }
+}
+
+/** The commits of one log that are not durable yet. They are in two groups at most: one waits while one is written. */
+export class PendingCommits {
+  #older: CommitGroup | undefined
+  #olderIndex = 0
+  #newer: CommitGroup | undefined
+  #newerIndex = 0
+
+  /** The lowest index that a crash could remove or change, or `Infinity` if all commits are durable. */
+  get lowestIndex(): number {
+    if (this.#newer === undefined || this.#newer.isDurable) return Number.POSITIVE_INFINITY
+    return this.#older?.isDurable === false ? Math.min(this.#olderIndex, this.#newerIndex) : this.#newerIndex
+  }
+
+  /** Notes a commit of `group` that changes the indexes from `index` on. */
+  add(group: CommitGroup, index: number): void {
+    if (group === this.#newer) {
+      this.#newerIndex = Math.min(this.#newerIndex, index)
+      return
+    }
+    // Groups become durable in order. So even a third group would only count as pending for longer than it is.
+    this.#olderIndex = this.lowestIndex
+    this.#older = this.#newer
+    this.#newerIndex = index
+    this.#newer = group
   }
 }

@@ -3,6 +3,7 @@ export {
   assertJournalExists,
   claimJournal,
 } from './claim-journal.ts'
+export { PendingCommits } from './commit-group.ts'
 export { type Commit, commitsFrom, type JournalRecord } from './commits.ts'
 export { commitsSince, type JournalPosition } from './commits-since.ts'
 export { readConsistentView, repeatsToConfirm } from './consistent-view.ts'

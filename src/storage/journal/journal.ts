@@ -390,10 +390,11 @@ export class Journal {
   flush(): Promise<void> {
     if (this.isDurable) return Promise.resolve()
     if (this.#failure !== undefined) return Promise.reject(this.#failure.cause)
-    const written = this.#waiting.wait(this.#clock.now())
+    const nowMs = this.#clock.now()
+    const written = this.#waiting.wait(nowMs)
     if (this.#inFlight !== undefined) return written
     // Collect the commits of this tick, unless that takes longer than a write.
-    if (this.longestWaitMs > this.#lastWriteMs) void this.#writeGroups()
+    if (nowMs - (this.#waiting.awaitedSinceMs ?? nowMs) > this.#lastWriteMs) void this.#writeGroups()
     else if (!this.#isScheduled) {
       this.#isScheduled = true
       void nextTurn().then(() => {
@@ -422,17 +423,9 @@ export class Journal {
     return awaitedSinceMs === undefined ? 0 : this.#clock.now() - awaitedSinceMs
   }
 
-  /** Associates a log index with the current commit until it is durable. */
-  trackIndex(index: number): void {
-    if (index < this.#waiting.lowestPendingIndex) this.#waiting.lowestPendingIndex = index
-  }
-
-  /** The lowest tracked index among the commits that are not durable yet, or `Infinity`. */
-  get lowestPendingIndex(): number {
-    return Math.min(
-      this.#waiting.lowestPendingIndex,
-      this.#inFlight?.lowestPendingIndex ?? Number.POSITIVE_INFINITY,
-    )
+  /** The group of the current commit. */
+  get group(): CommitGroup {
+    return this.#waiting
   }
 
   whenDurable(callback: () => void): void {
@@ -679,11 +672,11 @@ export class Journal {
       }
       this.#inFlight = undefined
       this.#lastWriteMs = this.#clock.now() - startedAtMs
-      if (this.#isWritable) this.#acknowledge(group)
+      if (this.#isWritable) this.#acknowledgeInBackground(group)
     }
     if (this.#isEnded) this.#closeFiles()
     // If no records were added during the last write, that write also satisfies the waiting flushes.
-    else if (this.isDurable && this.#isWritable) this.#acknowledge(this.#takeWaiting())
+    else if (this.isDurable && this.#isWritable) this.#acknowledgeInBackground(this.#takeWaiting())
   }
 
   /**
@@ -752,6 +745,16 @@ export class Journal {
     assert(this.#failure === undefined, 'nothing is acknowledged after a failed flush')
     group.succeed()
     this.#cleanUp()
+  }
+
+  /** Nobody could catch an exception, such as a failed allocation. The group is durable all the same. */
+  #acknowledgeInBackground(group: CommitGroup): void {
+    try {
+      this.#acknowledge(group)
+    } catch (cause) {
+      this.fail(cause)
+      this.#report('clean_up', cause)
+    }
   }
 
   /** Seals finished segments and disposes of obsolete ones. */

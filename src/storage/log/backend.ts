@@ -39,6 +39,10 @@ export type BackendStats = Pick<
 > &
   Partial<Pick<LogStats, 'longestWaitMs'>>
 
+export interface FlushFailure {
+  readonly cause: unknown
+}
+
 export interface LogBackend {
   /** The log's name, for errors. */
   readonly name: string
@@ -97,8 +101,18 @@ export interface LogBackend {
    */
   flushSync(operation: string): void
 
-  /** Flushes like {@link flushSync}, but concurrent callers share one flush (group commit). */
+  /**
+   * Flushes like {@link flushSync}, but concurrent callers share one flush (group commit). They may also share its
+   * promise, so each must call {@link finishFlush} when that has settled.
+   */
   flush(operation: string): Promise<void>
+
+  /**
+   * Turns the outcome of a shared {@link flush} into that of one call.
+   * @param failure What the promise was rejected with, if it was.
+   * @throws {WriteFailedError} If the flush has failed.
+   */
+  finishFlush(operation: string, failure?: FlushFailure): void
 
   /**
    * Calls `callback` once the commits staged so far are durable, which another log's flush can cause. It runs in

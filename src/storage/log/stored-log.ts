@@ -21,7 +21,7 @@ import {
   withOpenErrors,
 } from '../../base/index.ts'
 import { auditLog } from './audit.ts'
-import { isDiskFull, type LogBackend } from './backend.ts'
+import { type FlushFailure, isDiskFull, type LogBackend } from './backend.ts'
 import type { LogBounds } from './bounds.ts'
 import * as logBounds from './bounds.ts'
 import { checkDeferrable, checkMaxBytes, checkMetaKey, checkOps } from './check-arguments.ts'
@@ -69,6 +69,8 @@ export class StoredLog implements LogStore {
   #oldestDeferredAt: number | undefined
   /** How many of the staged writes the backend has announced as durable. */
   #durableWrites = 0
+  /** How many of them the last `flush` waits for. That call reports them itself. */
+  #awaitedWrites = 0
   #isReportScheduled = false
   #isClosed = false
 
@@ -201,21 +203,36 @@ export class StoredLog implements LogStore {
   flush(): Promise<void>
   /** @internal */
   flush(label: WriteLabel): Promise<void>
-  async flush({ operation } = flushLabel): Promise<void> {
-    this.#assertOpen(operation)
-    this.#guard.assertOutside(operation)
-    const label = { operation, parts: [] }
-    if (this.#deferredOps > 0 || this.#backend.isPoisoned) this.#write([], 'background', label, 'log.flush')
-    this.#reportIfDurable()
-    if (this.#isDurable) return
-    const { stagedCount } = this.#reporter
+  flush({ operation } = flushLabel): Promise<void> {
+    // Every save ends here, so it is not an async function, which would cost further promises.
     try {
-      await this.#backend.flush(operation)
+      this.#assertOpen(operation)
+      this.#guard.assertOutside(operation)
+      if (this.#deferredOps > 0 || this.#backend.isPoisoned)
+        this.#write([], 'background', { operation, parts: [] }, 'log.flush')
+      this.#reportIfDurable()
+      if (this.#isDurable) return Promise.resolve()
+      const writes = this.#reporter.stagedCount
+      this.#awaitedWrites = writes
+      return this.#backend.flush(operation).then(
+        () => this.#finishFlush(operation, writes),
+        (cause) => this.#finishFlush(operation, writes, { cause }),
+      )
     } catch (error) {
-      this.#reporter.poisoned({ ...label, durability: 'background', startedAt: performance.now() }, error)
+      return Promise.reject(error)
+    }
+  }
+
+  /** Reports the outcome of a flush that has waited for the first `writes` writes. */
+  #finishFlush(operation: string, writes: number, failure?: FlushFailure): void {
+    try {
+      this.#backend.finishFlush(operation, failure)
+    } catch (error) {
+      const startedAt = performance.now()
+      this.#reporter.poisoned({ operation, parts: [], durability: 'background', startedAt }, error)
       throw error
     }
-    this.#reporter.flushed(stagedCount)
+    this.#reporter.flushed(writes)
   }
 
   flushSync(): void {
@@ -452,7 +469,7 @@ export class StoredLog implements LogStore {
   /** Reports in a microtask, because the observer may write, and the backend is in the middle of a flush. */
   #noteDurable(writes: number): void {
     this.#durableWrites = writes
-    if (this.#isReportScheduled) return
+    if (this.#isReportScheduled || writes === this.#awaitedWrites) return
     this.#isReportScheduled = true
     void Promise.resolve().then(() => {
       this.#isReportScheduled = false

@@ -357,9 +357,14 @@ export class RaftStorage<T = Uint8Array> {
    * @throws {PurgeRefusedError} If nothing covers `snapshot`.
    * @throws The errors of `log.appendSync`.
    */
-  async save(changes: RaftSave<T>): Promise<void> {
-    this.#core.write('save', (state) => planSave(state, changes), 'background')
-    await this.#core.log.flush({ operation: 'save' })
+  save(changes: RaftSave<T>): Promise<void> {
+    // An async function would cost another promise, and keep the entries alive until the flush.
+    try {
+      this.#core.write('save', (state) => planSave(state, changes), 'background')
+      return this.#core.log.flush(saveLabel)
+    } catch (error) {
+      return Promise.reject(error)
+    }
   }
 
   /** Saves like {@link save}, but blocks until the changes are durable. */
@@ -572,6 +577,7 @@ export class RaftStorage<T = Uint8Array> {
   }
 }
 
+const saveLabel = { operation: 'save' }
 const saveFields: readonly (keyof RaftSave<unknown>)[] = ['hardState', 'snapshot', 'entries']
 
 function checkSave(changes: unknown): asserts changes is RaftSave<unknown> {

@@ -3,8 +3,8 @@
 import assert from 'node:assert/strict'
 import type { FailpointRegistry } from '../../../../failpoints/index.ts'
 import { type Durability, PoisonedError } from '../../../base/index.ts'
-import { type Journal, recordBytes } from '../../journal/index.ts'
-import { type BackendStats, firstChangedIndex, type LogWrites } from '../backend.ts'
+import { type Journal, PendingCommits, recordBytes } from '../../journal/index.ts'
+import { type BackendStats, type FlushFailure, firstChangedIndex, type LogWrites } from '../backend.ts'
 import { encodeChange, type LogChange } from '../journaled/change.ts'
 import { CommitWriter } from '../journaled/commit-writer.ts'
 import { ContentBackend, type ContentBackendDeps } from '../journaled/content-backend.ts'
@@ -22,6 +22,7 @@ interface JournalBackendDeps extends Omit<ContentBackendDeps, 'sizes'> {
 export class JournalBackend extends ContentBackend {
   readonly #deps: JournalBackendDeps
   readonly #writer: CommitWriter
+  readonly #pending = new PendingCommits()
   /** Number of truncated entries not yet replaced. Their replacements may use the reserve on a full disk. */
   #truncated = 0
 
@@ -36,7 +37,7 @@ export class JournalBackend extends ContentBackend {
   }
 
   override get undurableFrom(): number {
-    return this.#deps.journal.lowestPendingIndex
+    return this.#pending.lowestIndex
   }
 
   override assertUsable(operation: string): void {
@@ -66,7 +67,7 @@ export class JournalBackend extends ContentBackend {
       throw error
     }
     try {
-      journal.trackIndex(firstChangedIndex(content.bounds, writes))
+      this.#pending.add(journal.group, firstChangedIndex(content.bounds, writes))
       if (change === undefined) content.moveTo(writes.bounds)
       else this.#free(content.change(change))
       for (let position = 0; position < parts.length; position++) {
@@ -87,8 +88,12 @@ export class JournalBackend extends ContentBackend {
     this.#writer.flushSync(operation)
   }
 
-  override flush(operation: string): Promise<void> {
-    return this.#writer.flush(operation)
+  override flush(): Promise<void> {
+    return this.#deps.journal.flush()
+  }
+
+  override finishFlush(operation: string, failure?: FlushFailure): void {
+    this.#writer.finishFlush(operation, failure)
   }
 
   releaseHolds(): void {

@@ -12,7 +12,7 @@ import {
   WriteFailedError,
 } from '../../../base/index.ts'
 import type { Journal } from '../../journal/index.ts'
-import type { LogWrites } from '../backend.ts'
+import type { FlushFailure, LogWrites } from '../backend.ts'
 import { isFile, type LogChange, type MetaValue, type ValueFile, valueBytes } from './change.ts'
 import { type Budgeted, fitsReserve } from './summary-budget.ts'
 import { maxInlineBytes, type ValueFiles } from './value-files.ts'
@@ -124,13 +124,10 @@ export class CommitWriter {
     }
   }
 
-  async flush(operation: string): Promise<void> {
-    try {
-      await this.#deps.journal.flush()
-    } catch (cause) {
-      // The journal is poisoned, or has been aborted.
-      throw toInDoubtError({ log: this.#deps.name, operation }, cause)
-    }
+  /** See `LogBackend.finishFlush`. */
+  finishFlush(operation: string, failure?: FlushFailure): void {
+    // The journal is poisoned, or has been aborted.
+    if (failure !== undefined) throw toInDoubtError({ log: this.#deps.name, operation }, failure.cause)
     try {
       hitLikeSystemCall(this.#deps.failpoints, 'log.commit.after')
     } catch (cause) {

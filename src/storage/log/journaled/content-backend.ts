@@ -3,7 +3,7 @@
 import { knownFreeBytes, type Path } from '../../../base/files/index.ts'
 import type { DiscardedTail, Durability } from '../../../base/index.ts'
 import { ClosedError, partitionPoint, WriteFailedError } from '../../../base/index.ts'
-import type { BackendStats, LogBackend, LogWrites } from '../backend.ts'
+import type { BackendStats, FlushFailure, LogBackend, LogWrites } from '../backend.ts'
 import type { LogBounds } from '../bounds.ts'
 import type { AuditFinding } from '../log-store.ts'
 import type { MetaValue } from './change.ts'
@@ -105,7 +105,9 @@ export class ContentBackend implements LogBackend {
 
   flushSync(_operation: string): void {}
 
-  async flush(_operation: string): Promise<void> {}
+  async flush(): Promise<void> {}
+
+  finishFlush(_operation: string, _failure?: FlushFailure): void {}
 
   auditKeys(): AuditFinding[] {
     return []

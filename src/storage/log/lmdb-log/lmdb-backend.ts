@@ -50,7 +50,7 @@ import {
   writeEntryKey,
 } from '../../lmdb/index.ts'
 import { describeReadError } from '../audit.ts'
-import type { BackendStats, LogBackend, LogWrites } from '../backend.ts'
+import type { BackendStats, FlushFailure, LogBackend, LogWrites } from '../backend.ts'
 import { emptyBounds, isValidBounds, type LogBounds } from '../bounds.ts'
 import type { AuditFinding } from '../log-store.ts'
 import { Batch } from './batch.ts'
@@ -384,6 +384,10 @@ export class LmdbBackend implements LogBackend {
     if (!this.#isReleased) return this.flushSync(operation)
     const cause = new Error('the log was closed without a flush')
     throw new WriteFailedError({ log: this.name, operation, cause, reason: 'other', inDoubt: true })
+  }
+
+  finishFlush(_operation: string, failure?: FlushFailure): void {
+    if (failure !== undefined) throw failure.cause
   }
 
   whenDurable(callback: () => void): void {

@@ -11,6 +11,7 @@
  */
 
 import { partitionPoint } from '../../../base/index.ts'
+import { PendingCommits } from '../../journal/index.ts'
 import { emptyBounds, type LogBounds } from '../bounds.ts'
 import {
   decodeChange,
@@ -44,13 +45,8 @@ export class LogState {
   readonly name: string
   /** Where the entries of all ranges are. An entry without a row is lost. */
   records: RecordIndex = new RecordIndex()
+  readonly pending: PendingCommits = new PendingCommits()
   readonly #meta = new LogMeta()
-  /**
-   * For each commit that is not durable yet, the lowest index that it changes, oldest first. A commit is
-   * dropped from the list when a later one changes the same or a lower index. The list is therefore
-   * ascending, and its first element is the minimum.
-   */
-  readonly #pending: { readonly from: number }[] = []
   readonly #ranges: Range[] = []
   #bounds = emptyBounds
   #generation = 0
@@ -125,19 +121,6 @@ export class LogState {
   /** Raises the {@link budget} now, so that a later commit of `changes` does not. */
   prepay(changes: LogChange['meta']): void {
     this.#prepaidBudget = Math.max(this.#prepaidBudget, this.#meta.budgetAfter(changes))
-  }
-
-  /** The lowest index that a crash could remove or change, or `Infinity` if all commits are durable. */
-  get undurableFrom(): number {
-    return this.#pending[0]?.from ?? Number.POSITIVE_INFINITY
-  }
-
-  /** Notes a commit that changes the indexes from `from` on. Call the result when it is durable, in order. */
-  trackCommit(from: number): () => void {
-    const commit = { from }
-    while ((this.#pending.at(-1)?.from ?? -1) >= from) this.#pending.pop()
-    this.#pending.push(commit)
-    return () => void (this.#pending[0] === commit && this.#pending.shift())
   }
 
   /** Applies the change of a commit, before its entries are added. Returns the value files that it has replaced. */

@@ -115,7 +115,7 @@ export class Rewriter {
   }
 
   async #shrinkInBackground(): Promise<void> {
-    const { writer, guard, report } = this.#deps
+    const { journal, writer, guard, report } = this.#deps
     this.#isRunning = true
     try {
       for (await nextTurn(); !this.#isStopped; await nextTurn()) {
@@ -123,7 +123,10 @@ export class Rewriter {
         const hasStepped = this.#shrink(this.#lastSequence, 'background')
         guard.leave()
         if (!hasStepped) break
-        await writer.flush(operation)
+        await journal.flush().then(
+          () => writer.finishFlush(operation),
+          (cause) => writer.finishFlush(operation, { cause }),
+        )
       }
     } catch (error) {
       if (!this.#isStopped) report(operation, error)

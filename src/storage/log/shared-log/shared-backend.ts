@@ -1,7 +1,7 @@
 /** The backend of one open log in a shared journal. */
 import { type Durability, PoisonedError } from '../../../base/index.ts'
 import type { Journal } from '../../journal/index.ts'
-import type { BackendStats, LogWrites } from '../backend.ts'
+import type { BackendStats, FlushFailure, LogWrites } from '../backend.ts'
 import type { CommitWriter } from '../journaled/commit-writer.ts'
 import { ContentBackend, type ContentBackendDeps } from '../journaled/content-backend.ts'
 import type { LogState } from './log-state.ts'
@@ -37,7 +37,7 @@ export class SharedBackend extends ContentBackend {
   }
 
   override get undurableFrom(): number {
-    return this.#deps.log.undurableFrom
+    return this.#deps.log.pending.lowestIndex
   }
 
   override assertUsable(operation: string): void {
@@ -63,8 +63,12 @@ export class SharedBackend extends ContentBackend {
     this.#deps.shared.flushSync(this.#deps.writer, operation)
   }
 
-  override flush(operation: string): Promise<void> {
-    return this.#deps.writer.flush(operation)
+  override flush(): Promise<void> {
+    return this.#deps.journal.flush()
+  }
+
+  override finishFlush(operation: string, failure?: FlushFailure): void {
+    this.#deps.writer.finishFlush(operation, failure)
   }
 
   whenDurable(callback: () => void): void {
@@ -73,7 +77,7 @@ export class SharedBackend extends ContentBackend {
 
   override stats(): BackendStats {
     const { log, journal } = this.#deps
-    const isWaiting = log.undurableFrom < Number.POSITIVE_INFINITY
+    const isWaiting = log.pending.lowestIndex < Number.POSITIVE_INFINITY
     return { ...super.stats(), longestWaitMs: isWaiting ? journal.longestWaitMs : 0 }
   }
 

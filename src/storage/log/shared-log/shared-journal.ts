@@ -178,7 +178,7 @@ export class SharedJournal {
           : this.#notFound(name))
       const writer = shared.writerFor(context.log, log, failpoints)
       // An aborted log may have left staged commits. Like any log, this one must open with durable content only.
-      if (log.undurableFrom < Number.POSITIVE_INFINITY) shared.flushSync(writer, 'open')
+      if (log.pending.lowestIndex < Number.POSITIVE_INFINITY) shared.flushSync(writer, 'open')
       const backend = new SharedBackend({
         name: context.log,
         id: content.publicIdOf(log),

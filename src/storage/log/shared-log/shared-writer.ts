@@ -95,7 +95,7 @@ export class SharedWriter {
       try {
         this.forgetDeferred(log)
         const { liveBytes } = content.segments
-        journal.whenDurable(log.trackCommit(firstChangedIndex(log.bounds, writes)))
+        log.pending.add(journal.group, firstChangedIndex(log.bounds, writes))
         writer.removeWhenDurable(content.change(log, change))
         const label = { kind: 'write', logId: log.id, generation: log.generation } as const
         for (const [at, part] of parts.entries()) {

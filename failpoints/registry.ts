@@ -169,6 +169,14 @@ export class FailpointRegistry {
     return this.#armed.size
   }
 
+  /**
+   * Whether a hit has no effect at all, so that a caller can skip building the name of its site.
+   * @internal
+   */
+  get isIdle(): boolean {
+    return this.#armed.size === 0 && !this.#isCounting && this.#environment === undefined
+  }
+
   /** Returns the built-in and declared sites, and any others that have been armed or counted, sorted by name. */
   sites(): readonly FailpointSite[] {
     this.readEnvironment()
@@ -327,7 +335,9 @@ export class FailpointRegistry {
 
   /** Counts a hit and returns the action to perform, if any. */
   #select(site: string): FailpointAction | undefined {
-    const arming = this.armedCount > 0 ? this.#armed.get(site) : undefined
+    if (this.isIdle) return undefined
+    this.readEnvironment()
+    const arming = this.#armed.get(site)
     if (arming !== undefined || this.#isCounting) this.#stateOf(site).hits += 1
     if (arming === undefined) return undefined
     // Update the counters first, because a callback may hit, arm or disarm this same site.

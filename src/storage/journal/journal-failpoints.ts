@@ -28,7 +28,7 @@ export class JournalFailpoints {
    */
   assertCanBlock(): void {
     const registry = this.#registry
-    if (registry === undefined || registry.armedCount === 0 || this.#closing.signal.aborted) return
+    if (registry === undefined || registry.isIdle || this.#closing.signal.aborted) return
     for (const site of [this.#sites.write, this.#sites.flush])
       if (registry.mayPerform(site, 'pause')) throw cannotHoldError(site, 'call')
   }

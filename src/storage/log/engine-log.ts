@@ -61,14 +61,7 @@ export class EngineLog {
     ops: readonly PackedOp[],
     parts?: readonly string[],
   ): void {
-    const context = { log: this.log.name, operation }
-    try {
-      hitNeverInDoubt(this.#failpoints, this.#sites.siteFor(operation), context)
-      for (const part of parts ?? []) hitNeverInDoubt(this.#failpoints, this.#sites.siteFor(part), context)
-      if (durability === 'deferred') hitNeverInDoubt(this.#failpoints, this.#sites.deferredWrite, context)
-    } catch (error) {
-      throw this.reportRejection(operation, error, parts)
-    }
+    if (!this.#failpoints.isIdle) this.#hitWriteSites(operation, durability, parts)
     const label = { operation, parts }
     const kind = ops.length > 0 ? this.#unrecordedKind : undefined
     const given = StoredLog.takesPackedEntries(this.log) ? (ops as readonly LogOp[]) : ops.map(unpackOp)
@@ -77,6 +70,17 @@ export class EngineLog {
     else if (durability === 'background') this.log.stage(all, label)
     else this.log.defer(all as readonly DeferrableOp[], label)
     if (kind !== undefined) this.#unrecordedKind = undefined
+  }
+
+  #hitWriteSites(operation: string, durability: Durability, parts: readonly string[] | undefined): void {
+    const context = { log: this.log.name, operation }
+    try {
+      hitNeverInDoubt(this.#failpoints, this.#sites.siteFor(operation), context)
+      for (const part of parts ?? []) hitNeverInDoubt(this.#failpoints, this.#sites.siteFor(part), context)
+      if (durability === 'deferred') hitNeverInDoubt(this.#failpoints, this.#sites.deferredWrite, context)
+    } catch (error) {
+      throw this.reportRejection(operation, error, parts)
+    }
   }
 
   /** Reports a write that failed before it reached the log, and returns `error` for the caller to throw. */

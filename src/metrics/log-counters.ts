@@ -23,22 +23,25 @@ const periodMs = 5 * 60_000
 class RecentMaximum {
   #period = 0
   /** The maximums of the current and previous periods. */
-  #longest: [current: number, previous: number] = [0, 0]
+  #current = 0
+  #previous = 0
 
   observe(seconds: number): void {
-    const [current, previous] = this.#recent()
-    this.#longest = [Math.max(current, seconds), previous]
+    this.#advance()
+    this.#current = Math.max(this.#current, seconds)
   }
 
   get seconds(): number {
-    return Math.max(...this.#recent())
+    this.#advance()
+    return Math.max(this.#current, this.#previous)
   }
 
-  #recent(): [number, number] {
+  #advance(): void {
     const period = Math.floor(performance.now() / periodMs)
-    if (period !== this.#period) this.#longest = [0, period === this.#period + 1 ? this.#longest[0] : 0]
+    if (period === this.#period) return
+    this.#previous = period === this.#period + 1 ? this.#current : 0
+    this.#current = 0
     this.#period = period
-    return this.#longest
   }
 }
 

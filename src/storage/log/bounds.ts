@@ -18,11 +18,14 @@ export interface LogBounds {
   readonly floor: number
 }
 
-export const emptyBounds: LogBounds = Object.freeze({ first: 0, denseFrom: 0, end: 0, floor: 0 })
+export const emptyBounds: LogBounds = { first: 0, denseFrom: 0, end: 0, floor: 0 }
 
 export function isValidBounds({ first, denseFrom, end, floor }: LogBounds): boolean {
   return (
-    [first, denseFrom, end, floor].every(Number.isSafeInteger) &&
+    Number.isSafeInteger(first) &&
+    Number.isSafeInteger(denseFrom) &&
+    Number.isSafeInteger(end) &&
+    Number.isSafeInteger(floor) &&
     0 <= first &&
     first <= denseFrom &&
     denseFrom <= end &&
@@ -91,11 +94,11 @@ export function afterReplaceSuffix(bounds: LogBounds, from: number, count: numbe
 /** Removes the entries below `upTo`. Never moves `nextIndex`. */
 export function afterTrim(bounds: LogBounds, upTo: number): LogBounds {
   const first = Math.max(bounds.first, Math.min(upTo, bounds.end))
-  return { ...bounds, first, denseFrom: Math.max(bounds.denseFrom, first) }
+  return { first, denseFrom: Math.max(bounds.denseFrom, first), end: bounds.end, floor: bounds.floor }
 }
 
 /** Raises or lowers the compaction floor. */
-export function afterSetCompactedIndex(bounds: LogBounds, index: number): LogBounds {
+export function afterSetCompactedIndex({ first, denseFrom, end }: LogBounds, index: number): LogBounds {
   // Normalize -0, which passes validation but prints differently from 0.
-  return { ...bounds, floor: Math.max(0, index) }
+  return { first, denseFrom, end, floor: Math.max(0, index) }
 }

@@ -3,7 +3,6 @@ import {
   checkFields,
   checkIndex,
   checkObject,
-  findUnknownField,
   formatValue,
   HardStateRegressionError,
   InvalidArgumentError,
@@ -62,7 +61,7 @@ export function checkEntries(entries: readonly RaftEntry<unknown>[]): void {
   }
 }
 
-/** Recognizes the common case: a valid, untagged successor of `previous`. Others need the full check. */
+/** Recognizes the common case: a valid, untagged command that is the successor of `previous`. Others need the full check. */
 function passesFastCheck(entry: RaftEntry<unknown> | null | undefined, previous: LogId | undefined): boolean {
   if (typeof entry !== 'object' || entry === null) return false
   const { index, term, kind, tag } = entry
@@ -73,9 +72,16 @@ function passesFastCheck(entry: RaftEntry<unknown> | null | undefined, previous:
     term >= (previous?.term ?? 0) &&
     (previous === undefined || index === previous.index + 1) &&
     tag === undefined &&
-    entryKinds.includes(kind) &&
-    findUnknownField(entry, entryFields) === undefined
+    kind === 'command' &&
+    hasOnlyCommonFields(entry)
   )
+}
+
+/** The names are spelled out, because a search in {@link entryFields} would take most of the time of the check. */
+function hasOnlyCommonFields(entry: object): boolean {
+  for (const name in entry)
+    if (name !== 'index' && name !== 'term' && name !== 'kind' && name !== 'data') return false
+  return true
 }
 
 function checkEntry(name: string, entry: RaftEntry<unknown> | undefined, previous: LogId | undefined): void {

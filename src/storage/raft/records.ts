@@ -23,7 +23,9 @@ export const noLogId: LogId = Object.freeze({ index: 0, term: 0 })
 
 /** Encodes (index, term) pairs: the boundary, followed by the first entry of each term. */
 export function encodeRaftLogMetadata({ boundary, terms }: RaftLogMetadata): Uint8Array {
-  return encodeNumbers([boundary, ...terms].flatMap(({ index, term }) => [index, term]))
+  const numbers = [boundary.index, boundary.term]
+  for (const { index, term } of terms) numbers.push(index, term)
+  return encodeNumbers(numbers)
 }
 
 /** Returns `undefined` if the record is malformed. */

@@ -11,7 +11,7 @@
  *                the inline value, or the u64 file number and u32 CRC-32
  */
 import type { LogBounds } from '../bounds.ts'
-import { readIndex, writeIndex } from './entry-records.ts'
+import { readIndex, writeIndex, writeWord } from './entry-records.ts'
 
 /** A metadata value, either inline or in a file. Files avoid rewriting large values in every segment. */
 export type MetaValue = Uint8Array | ValueFile
@@ -37,34 +37,46 @@ const keyHeaderBytes = 8
 const fileBytes = 12
 const forms = { deleted: 0, inline: 1, file: 2 } as const
 
-export function encodeChange({ bounds, truncateFrom, meta }: LogChange): Buffer {
-  const keys = [...meta.keys()].map((key) => Buffer.from(key))
-  let size = boundsBytes + 4
-  for (const key of keys) size += keyHeaderBytes + key.length
-  for (const value of meta.values()) size += isFile(value) ? fileBytes : (value?.length ?? 0)
-  const bytes = Buffer.allocUnsafe(size)
-  let at = 0
-  for (const index of [bounds.first, bounds.denseFrom, bounds.end, bounds.floor, truncateFrom])
-    at = writeIndex(bytes, index, at)
-  at = bytes.writeUInt32LE(meta.size, at)
-  let position = 0
-  for (const value of meta.values()) {
-    const key = keys[position++] as Buffer
-    at = bytes.writeUInt16LE(key.length, at)
-    at = bytes.writeUInt16LE(
-      value === undefined ? forms.deleted : isFile(value) ? forms.file : forms.inline,
-      at,
-    )
-    at = bytes.writeUInt32LE(valueBytes(value), at)
-    at += key.copy(bytes, at)
-    if (isFile(value)) {
-      at = bytes.writeUInt32LE(value.checksum, writeIndex(bytes, value.number, at))
-    } else if (value !== undefined) {
+export function encodeChange(change: LogChange): Buffer {
+  const bytes = Buffer.allocUnsafe(changeBytes(change.meta))
+  writeChange(bytes, 0, change)
+  return bytes
+}
+
+/** Returns the encoded size of a change with `meta`. */
+export function changeBytes(meta: LogChange['meta']): number {
+  let bytes = boundsBytes + 4
+  if (meta.size === 0) return bytes
+  meta.forEach((value, key) => {
+    bytes += keyHeaderBytes + Buffer.byteLength(key) + (isFile(value) ? fileBytes : (value?.length ?? 0))
+  })
+  return bytes
+}
+
+/** Encodes a change at `offset`, and returns the offset after it. */
+export function writeChange(
+  bytes: Buffer,
+  offset: number,
+  { bounds, truncateFrom, meta }: LogChange,
+): number {
+  let at = writeIndex(bytes, bounds.first, offset)
+  at = writeIndex(bytes, bounds.denseFrom, at)
+  at = writeIndex(bytes, bounds.end, at)
+  at = writeIndex(bytes, bounds.floor, at)
+  at = writeIndex(bytes, truncateFrom, at)
+  at = writeWord(bytes, meta.size, at)
+  if (meta.size === 0) return at
+  for (const [key, value] of meta) {
+    const keyBytes = bytes.write(key, at + keyHeaderBytes)
+    const form = value === undefined ? forms.deleted : isFile(value) ? forms.file : forms.inline
+    at = writeWord(bytes, valueBytes(value), writeWord(bytes, keyBytes | (form << 16), at)) + keyBytes
+    if (isFile(value)) at = writeWord(bytes, value.checksum, writeIndex(bytes, value.number, at))
+    else if (value !== undefined) {
       bytes.set(value, at)
       at += value.length
     }
   }
-  return bytes
+  return at
 }
 
 /** Decodes the change at the start of `bytes`, copying its values. `end` is the offset after it. */
@@ -97,7 +109,7 @@ export function decodeChange(bytes: Buffer): LogChange & { readonly end: number 
 }
 
 export function isFile(value: MetaValue | undefined): value is ValueFile {
-  return value !== undefined && 'checksum' in value
+  return value !== undefined && !ArrayBuffer.isView(value)
 }
 
 /** Returns the length of a value, wherever it is stored. A missing value has length 0. */

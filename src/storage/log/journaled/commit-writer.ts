@@ -67,6 +67,7 @@ export class CommitWriter {
     operation: string,
     durability: Durability,
   ): LogChange {
+    if (meta.size === 0) return { bounds, truncateFrom, meta }
     const stored = new Map<string, MetaValue | undefined>()
     try {
       for (const [key, value] of meta) stored.set(key, value && this.#storeValue(key, value, durability))

@@ -7,6 +7,8 @@ export function overflowBytesOf(value: MetaValue | undefined): number {
   return value === undefined || isFile(value) || value.length <= maxInlineBytes ? 0 : value.length
 }
 
+const noFiles: readonly ValueFile[] = []
+
 /** The metadata of one log, in its own journal or in a shared one. */
 export class LogMeta {
   readonly #values = new Map<string, MetaValue>()
@@ -35,7 +37,8 @@ export class LogMeta {
   }
 
   /** Applies `changes`. Returns the value files that they have replaced. */
-  apply(changes: LogChange['meta']): ValueFile[] {
+  apply(changes: LogChange['meta']): readonly ValueFile[] {
+    if (changes.size === 0) return noFiles
     const files: ValueFile[] = []
     for (const [key, value] of changes) {
       const before = this.#values.get(key)

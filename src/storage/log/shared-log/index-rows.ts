@@ -17,7 +17,8 @@ import {
   type SegmentBytes,
   segmentHeaderBytes,
 } from '../../journal/index.ts'
-import { counterBytes, peekEntries, readCounter, type WrittenEntries } from './records.ts'
+import { writeWord } from '../journaled/entry-records.ts'
+import { peekEntries, readCounter, type WrittenEntries, writeCounter } from './records.ts'
 
 /** A record with entries, and its place in its segment. */
 export interface IndexRow extends WrittenEntries {
@@ -34,11 +35,11 @@ export function appendIndexRow(
   const at = rows.reserve(indexRowBytes)
   const { buffer } = rows
   buffer.writeDoubleLE(from, at)
-  buffer.writeUInt32LE(to - from, at + 8)
-  buffer.writeUInt32LE(offset, at + 12)
-  buffer.writeUInt32LE(bytes, at + 16)
-  buffer.writeUIntLE(logId, at + 20, counterBytes)
-  buffer.writeUIntLE(generation, at + 26, counterBytes)
+  writeWord(buffer, to - from, at + 8)
+  writeWord(buffer, offset, at + 12)
+  writeWord(buffer, bytes, at + 16)
+  writeCounter(buffer, logId, at + 20)
+  writeCounter(buffer, generation, at + 26)
 }
 
 export function readIndexRow(rows: DataView, at: number): IndexRow {

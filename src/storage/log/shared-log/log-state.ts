@@ -14,18 +14,19 @@ import { partitionPoint } from '../../../base/index.ts'
 import { PendingCommits } from '../../journal/index.ts'
 import { emptyBounds, type LogBounds } from '../bounds.ts'
 import {
+  changeBytes,
   decodeChange,
-  encodeChange,
   type LogChange,
   type MetaValue,
   nothingTruncated,
   type ValueFile,
+  writeChange,
 } from '../journaled/change.ts'
-import { readIndex, writeIndex } from '../journaled/entry-records.ts'
+import { readIndex, writeIndex, writeWord } from '../journaled/entry-records.ts'
 import { LogMeta } from '../journaled/log-meta.ts'
 import { rangeBudget } from '../journaled/summary-budget.ts'
 import { cutRecord, type EntryRecord, RecordIndex } from './record-index.ts'
-import { counterBytes, type Owner } from './records.ts'
+import { counterBytes, type Owner, writeCounter } from './records.ts'
 import type { Segments } from './segments.ts'
 
 /** The entries `[from, to)` exist, and were written in one generation. */
@@ -73,15 +74,18 @@ export class LogState {
     return { log, end: at + change.end }
   }
 
-  encode(): Buffer[] {
-    const bytes = Buffer.allocUnsafe(headerBytes + this.name.length + this.#ranges.length * rangeBytes)
-    let at = bytes.writeUIntLE(this.id, 0, counterBytes)
-    at = bytes.writeUIntLE(this.#generation, at, counterBytes)
-    at = bytes.writeUInt8(this.name.length, bytes.writeUInt32LE(this.#ranges.length, at))
+  get encodedBytes(): number {
+    return headerBytes + this.name.length + this.#ranges.length * rangeBytes + changeBytes(this.meta)
+  }
+
+  /** Encodes the state at `offset`, and returns the offset after it. */
+  write(bytes: Buffer, offset: number): number {
+    let at = writeCounter(bytes, this.#generation, writeCounter(bytes, this.id, offset))
+    at = bytes.writeUInt8(this.name.length, writeWord(bytes, this.#ranges.length, at))
     at += bytes.write(this.name, at, 'latin1')
     for (const { generation, from, to } of this.#ranges)
-      at = writeIndex(bytes, to, writeIndex(bytes, from, bytes.writeUIntLE(generation, at, counterBytes)))
-    return [bytes, encodeChange({ bounds: this.#bounds, truncateFrom: nothingTruncated, meta: this.meta })]
+      at = writeIndex(bytes, to, writeIndex(bytes, from, writeCounter(bytes, generation, at)))
+    return writeChange(bytes, at, { bounds: this.#bounds, truncateFrom: nothingTruncated, meta: this.meta })
   }
 
   get bounds(): LogBounds {
@@ -100,7 +104,7 @@ export class LogState {
     return this.#generation
   }
 
-  /** An upper bound on the size of {@link encode}. */
+  /** An upper bound on {@link encodedBytes}. */
   get budget(): number {
     return (
       this.name.length +
@@ -115,6 +119,7 @@ export class LogState {
 
   /** Returns by how much `changes` would raise the {@link budget}. */
   budgetGrowth(changes: LogChange['meta']): number {
+    if (changes.size === 0) return 0
     return Math.max(0, this.#meta.budgetAfter(changes) - Math.max(this.#prepaidBudget, this.#meta.budget))
   }
 
@@ -124,7 +129,7 @@ export class LogState {
   }
 
   /** Applies the change of a commit, before its entries are added. Returns the value files that it has replaced. */
-  change({ bounds, truncateFrom, meta }: LogChange, segments: Segments): ValueFile[] {
+  change({ bounds, truncateFrom, meta }: LogChange, segments: Segments): readonly ValueFile[] {
     const files = this.#meta.apply(meta)
     // A commit includes all deferred changes.
     this.#prepaidBudget = minMetaBudget

@@ -13,7 +13,7 @@ import {
   recordHeaderBytes,
   type SegmentBytes,
 } from '../../journal/index.ts'
-import { readPart } from '../journaled/entry-records.ts'
+import { readPart, writeWord } from '../journaled/entry-records.ts'
 import { lengthBytes, skipEntries } from '../packed-entries.ts'
 import type { EntryRecord } from './record-index.ts'
 
@@ -39,9 +39,7 @@ export interface Label extends Owner {
 }
 
 export function writeLabel({ bytes }: SegmentBytes, at: number, { kind, logId, generation }: Label): void {
-  bytes.writeUInt32LE(recordKinds.indexOf(kind), at)
-  bytes.writeUIntLE(logId, at + 4, counterBytes)
-  bytes.writeUIntLE(generation, at + 4 + counterBytes, counterBytes)
+  writeCounter(bytes, generation, writeCounter(bytes, logId, writeWord(bytes, recordKinds.indexOf(kind), at)))
 }
 
 /** The entries `[from, to)` that a record was written with. */
@@ -90,6 +88,15 @@ export function verifiedEntries(
   if (written.from > from || written.to < to) return undefined
   const { entriesAt } = readPart(body.subarray(labelBytes))
   return body.subarray(skipEntries(body, labelBytes + entriesAt, from - written.from))
+}
+
+/** Writes a u48, and returns the offset after it. */
+export function writeCounter(bytes: Uint8Array, counter: number, at: number): number {
+  const high = Math.floor(counter / 2 ** 32)
+  writeWord(bytes, counter >>> 0, at)
+  bytes[at + 4] = high
+  bytes[at + 5] = high >>> 8
+  return at + counterBytes
 }
 
 export function readCounter(view: DataView, at: number): number {

@@ -32,12 +32,12 @@ import { createSegment, type Segment, Segments } from './segments.ts'
 const version = 1
 const headerBytes = 4 + counterBytes
 
-export function encodeSummary(nextId: number, logs: Iterable<LogState>): Buffer {
-  const header = Buffer.alloc(headerBytes)
-  header.writeUIntLE(nextId, header.writeUInt32LE(version), counterBytes)
-  const chunks: Buffer[] = [header]
-  for (const log of logs) chunks.push(...log.encode())
-  return Buffer.concat(chunks)
+export function encodeSummary(nextId: number, logs: readonly LogState[]): Buffer {
+  const bytes = Buffer.alloc(logs.reduce((sum, log) => sum + log.encodedBytes, headerBytes))
+  let at = bytes.writeUIntLE(nextId, bytes.writeUInt32LE(version), counterBytes)
+  for (const log of logs) at = log.write(bytes, at)
+  assert(at === bytes.length, 'the summary has the size that was measured')
+  return bytes
 }
 
 /**
@@ -152,43 +152,46 @@ export class SharedContent {
     this.#byId.set(log.id, log)
     this.unmeasured.add(log)
     this.#nextId = Math.max(this.#nextId, log.id + 1)
-    this.#logsBudget += log.budget
-    this.#overflowBytes += log.overflowBytes
+    this.#countBudget(log, 1)
   }
 
   /** Returns the value files that are obsolete now, as {@link change} does. */
-  remove(log: LogState): ValueFile[] {
+  remove(log: LogState): readonly ValueFile[] {
     const meta = new Map(Array.from(log.meta.keys(), (key) => [key, undefined]))
     const files = this.change(log, { bounds: emptyBounds, truncateFrom: 0, meta })
     this.#byName.delete(log.name)
     this.unmeasured.delete(log)
     this.#byId.delete(log.id)
-    this.#logsBudget -= log.budget
+    this.#countBudget(log, -1)
     return files
   }
 
-  change(log: LogState, change: LogChange): ValueFile[] {
+  change(log: LogState, change: LogChange): readonly ValueFile[] {
     if (change.bounds.first > log.bounds.first || change.truncateFrom < log.bounds.end)
       this.unmeasured.add(log)
-    return this.#update(log, () => log.change(change, this.segments))
+    this.#countBudget(log, -1)
+    const files = log.change(change, this.segments)
+    this.#countBudget(log, 1)
+    return files
   }
 
   addEntries(log: LogState, from: number, to: number): Range | undefined {
-    return this.#update(log, () => log.addEntries(from, to))
+    this.#countBudget(log, -1)
+    const range = log.addEntries(from, to)
+    this.#countBudget(log, 1)
+    return range
   }
 
   prepay(log: LogState, changes: LogChange['meta']): void {
-    this.#update(log, () => log.prepay(changes))
+    this.#countBudget(log, -1)
+    log.prepay(changes)
+    this.#countBudget(log, 1)
   }
 
-  /** Keeps the sum of the budgets up to date. */
-  #update<T>(log: LogState, work: () => T): T {
-    this.#logsBudget -= log.budget
-    this.#overflowBytes -= log.overflowBytes
-    const result = work()
-    this.#overflowBytes += log.overflowBytes
-    this.#logsBudget += log.budget
-    return result
+  /** Adds the budget of `log` to the sums, or takes it out while it changes. */
+  #countBudget(log: LogState, sign: 1 | -1): void {
+    this.#logsBudget += sign * log.budget
+    this.#overflowBytes += sign * log.overflowBytes
   }
 
   /** Returns `log` in the form that a backend reads. */

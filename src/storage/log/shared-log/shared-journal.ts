@@ -345,7 +345,7 @@ function recover(directory: Path, options: SharedJournalOptions): Recovered {
       needed: new Set(content.segments.sealed.keys()),
       allowMissingSegments: true,
       hasUniformFiles: true,
-      segmentSummary: () => encodeSummary(content.nextId, content.logs.values()),
+      segmentSummary: () => encodeSummary(content.nextId, [...content.logs.values()]),
       tailIndex: content.segments.tailIndex,
       files: values,
       failpoints,

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest'
 import { InvalidArgumentError, MemoryLog, openLog } from '../../src/api/holdfast.ts'
 import { SimulatedDisk } from '../../src/base/disk/index.ts'
-import { maxLogValueBytes } from '../../src/storage/log/check-arguments.ts'
+import { maxLogValueBytes } from '../../src/storage/log/packed-entries.ts'
 import { MemoryNode } from '../storage/raft/fixtures.ts'
 
 const data = Buffer.from('data')

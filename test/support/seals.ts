@@ -62,7 +62,12 @@ export function sealsOf(directory: Path, kind: LogKind): Seal[] {
 function forgeRows(seal: Seal, seals: readonly Seal[], kind: LogKind, draw: Draw): Buffer[] {
   const rows: Buffer[] = seal.rows.map((row) => Buffer.from(row))
   const pick = <T>(items: readonly T[]): T => items[draw.below(items.length)] as T
-  const [row, other] = [pick(rows), pick(rows)]
+  const row = pick(rows)
+  // The closer the other row is in its indexes or its log, the less an exchange stands out.
+  const agreeingIn = (from: number, to: number) =>
+    rows.filter((each) => each !== row && each.subarray(from, to).equals(row.subarray(from, to)))
+  const [sameIndexes, sameLog] = [agreeingIn(0, 12), agreeingIn(20, 32)]
+  const other = pick(pick([rows, sameIndexes, sameLog].filter(({ length }) => length > 0)))
   const foreign = pick(pick(seals.filter(({ rows }) => rows.length > 0)).rows)
   const field = pick(layouts[kind].integers)
   const shift = (of: Buffer, by: number) => of.writeDoubleLE(of.readDoubleLE() + by)
@@ -70,6 +75,20 @@ function forgeRows(seal: Seal, seals: readonly Seal[], kind: LogKind, draw: Draw
   const relabel = (target: Buffer, source: Buffer): void => {
     source.copy(target, 0, 0, kind === 'log' ? 8 : 12)
     if (kind === 'shared journal') source.copy(target, 20, 20)
+  }
+  const exchange = (): void => {
+    const original = Buffer.from(row)
+    relabel(row, other)
+    relabel(other, original)
+  }
+  /** Gives the last entry of a record to the next record of its log. */
+  const moveBoundary = (): void => {
+    const next = sameLog.find((each) => rows.indexOf(each) > rows.indexOf(row))
+    if (next === undefined) return
+    shift(next, -1)
+    if (kind === 'log') return
+    row.writeUInt32LE((row.readUInt32LE(8) - 1) >>> 0, 8)
+    next.writeUInt32LE((next.readUInt32LE(8) + 1) >>> 0, 8)
   }
   const forgeries = [
     () => rows.splice(rows.indexOf(row), 1),
@@ -81,11 +100,11 @@ function forgeRows(seal: Seal, seals: readonly Seal[], kind: LogKind, draw: Draw
     () => row.writeUInt32LE((row.readUInt32LE(field) + draw.pick([-8, -1, 1, 8, 2 ** 31])) >>> 0, field),
     () => row.writeUInt32LE(draw.pick([0, other.readUInt32LE(field)]), field),
     () => relabel(row, foreign),
-    () => {
-      const original = Buffer.from(row)
-      relabel(row, other)
-      relabel(other, original)
-    },
+    exchange,
+    exchange,
+    exchange,
+    moveBoundary,
+    moveBoundary,
     () => {
       const by = draw.pick([-1, 1])
       for (const each of rows) shift(each, by)

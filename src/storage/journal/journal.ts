@@ -26,8 +26,10 @@ import { bestEffort, type Clock, type OwnerLock, type Path, writeFullySync } fro
 import {
   type BackgroundOperation,
   type BackgroundReporter,
+  classifyWriteFailure,
   type Durability,
   hitLikeSystemCall,
+  InjectedFailure,
   isOutOfDescriptors,
   nextTurn,
   toInDoubtError,
@@ -293,7 +295,14 @@ export class Journal {
    * @throws A system error, or a lack of memory. The journal is unchanged, unless {@link failure} is set.
    */
   reserveSpace(request: SpaceRequest): void {
-    const { bytes, priority, reserveBytes = 0, durability = 'blocking', startsSegment = false } = request
+    const {
+      bytes,
+      indexBytes = 0,
+      priority,
+      reserveBytes = 0,
+      durability = 'blocking',
+      startsSegment = false,
+    } = request
     checkCommitSize(this.#options.log, bytes, reserveBytes)
     // An idle journal has no image. Allocate it while a lack of memory can still reject the commit, and let
     // the timer free it again if the commit is rejected later.
@@ -304,7 +313,10 @@ export class Journal {
     if (durability === 'blocking') this.prepareFlushSync()
     const { reserve } = this.#allocator
     if (!reserve.admits(priority) || reserve.fileBytes < reserveBytes) this.#growReserve(reserveBytes)
-    if (startsSegment || !this.#fitsTail(request)) this.#rotate(request, durability)
+    const freeBytes = this.#tail.fileBytes - this.#tail.end - bytes - trailerBytes
+    if (startsSegment || freeBytes < 0) this.#rotate(request, durability, false)
+    else if (freeBytes < (this.#options.tailIndex?.length ?? 0) + indexBytes)
+      this.#rotateForIndex(request, durability)
     if (this.#failure !== undefined) throw this.#failure.cause
   }
 
@@ -535,13 +547,19 @@ export class Journal {
   }
 
   /**
-   * On a full disk, commits may take the room of the index, which is then left out. So an index never uses up the
-   * reserve, or the space that a rewrite has gained.
+   * Rotates for a commit that would fit into the tail, but only in the room of its index. On a full disk, the commit
+   * takes that room, and the index is left out. So an index never uses up the reserve, or what a rewrite has gained.
    */
-  #fitsTail({ bytes, indexBytes = 0 }: SpaceRequest): boolean {
-    const freeBytes = this.#tail.fileBytes - this.#tail.end - bytes - trailerBytes
-    const neededBytes = (this.#options.tailIndex?.length ?? 0) + indexBytes
-    return freeBytes >= neededBytes || (freeBytes >= 0 && this.#allocator.isShortOfSpace)
+  #rotateForIndex(request: SpaceRequest, durability: Durability): void {
+    if (this.#allocator.isShortOfSpace) return
+    try {
+      this.#rotate(request, durability, true)
+    } catch (error) {
+      const isDiskFull =
+        classifyWriteFailure(error)?.reason === 'no_space' && !(error instanceof InjectedFailure)
+      if (!isDiskFull || this.#failure !== undefined) throw error
+      this.#report('allocate', error)
+    }
   }
 
   /** Blocks even an asynchronous commit, because that must be rejected if the reserve cannot grow. */
@@ -575,7 +593,11 @@ export class Journal {
     return segment.file
   }
 
-  #rotate({ bytes, indexBytes = 0, priority }: SpaceRequest, durability: Durability): void {
+  #rotate(
+    { bytes, indexBytes = 0, priority }: SpaceRequest,
+    durability: Durability,
+    isOptional: boolean,
+  ): void {
     hitLikeSystemCall(this.#options.failpoints, this.#options.sites.nextSegment)
     // This rotation may take the last reserve file. Recovery then learns the size of the reserve files from
     // the header of the tail, so that header must be durable first.
@@ -599,7 +621,7 @@ export class Journal {
     this.#rotatingCommitBytes = bytes
     // The image is the largest allocation, so make it while a lack of memory can still reject the commit.
     this.#imageBuffer(this.#allocator.plannedBytes(preferredBytes))
-    const { file, fileBytes } = this.#nextFile({ minBytes, preferredBytes, priority }, durability)
+    const { file, fileBytes } = this.#nextFile({ minBytes, preferredBytes, priority, isOptional }, durability)
     try {
       assert(fileBytes >= minBytes, 'the new segment holds the summary and the commit')
       this.#largestCommitBytes = Math.max(this.#largestCommitBytes, bytes)

@@ -50,6 +50,8 @@ export interface SegmentRequest {
   /** At least `minBytes`. A smaller file is used only if no other can be allocated. */
   readonly preferredBytes: number
   readonly priority: WritePriority
+  /** Whether the commit can do without a new segment, so that it must not take one from the reserve. */
+  readonly isOptional: boolean
 }
 
 interface SpareSegment {
@@ -236,12 +238,15 @@ export class SegmentAllocator {
   }
 
   /** Opens the file for the next segment. Its name and size are durable. */
-  take({ minBytes, preferredBytes, priority }: SegmentRequest): { file: SegmentFile; fileBytes: number } {
+  take({ minBytes, preferredBytes, priority, isOptional }: SegmentRequest): {
+    file: SegmentFile
+    fileBytes: number
+  } {
     try {
       this.prepareSync(preferredBytes)
     } catch (error) {
       if (this.#nextBytes() < minBytes) {
-        if (!this.reserve.admits(priority, 1) || this.reserve.fileBytes < minBytes) throw error
+        if (isOptional || !this.reserve.admits(priority, 1) || this.reserve.fileBytes < minBytes) throw error
         this.reserve.moveTo(this.#nextPath)
         this.#next = undefined
       }

@@ -1,5 +1,6 @@
 /** What the index in a seal saves and costs. `test/storage/model/segment-index.model.slow.ts` attacks its content. */
 import { describe, expect, test } from 'vitest'
+import { FailpointRegistry } from '../../../failpoints/index.ts'
 import {
   type LogStore,
   openLog,
@@ -8,7 +9,7 @@ import {
   type SharedJournalOptions,
 } from '../../../src/api/holdfast.ts'
 import { SimulatedDisk } from '../../../src/base/disk/index.ts'
-import { Path } from '../../../src/base/files/index.ts'
+import { decorate, Path } from '../../../src/base/files/index.ts'
 import { sealsOf } from '../../support/seals.ts'
 
 const kibibyte = 1024
@@ -109,6 +110,101 @@ test.for([1, 10, 250])(
     }
   },
 )
+
+describe('a rewrite loses nothing', () => {
+  const segmentBytes = 64 * kibibyte
+  const entriesOf = (log: LogStore, count: number, bytes: number) =>
+    Array.from({ length: count }, (_, at) => Buffer.alloc(bytes, `<${log.nextIndex + at}>`))
+
+  /** Returns a store in which a quiet log keeps many segments alive, and the rows of that log in one of them. */
+  function setUp(padding: number) {
+    const options = {
+      fileSystem: new SimulatedDisk(),
+      create: true,
+      segmentBytes,
+      failpoints: new FailpointRegistry(),
+    }
+    const reopen = () => {
+      const journal = SharedJournal.open(directory, options)
+      const [quiet, busy] = ['quiet', 'busy'].map((name) => openSharedLog(journal, name, { create: true }))
+      return { journal, quiet: quiet as LogStore, busy: busy as LogStore }
+    }
+    const { journal, quiet, busy } = reopen()
+    for (let round = 0; round < 16; round++) {
+      quiet.writeSync([{ kind: 'append', entries: entriesOf(quiet, 2, 3000) }])
+      busy.writeSync(append(5, 4900))
+    }
+    busy.writeSync(append(1, padding))
+    const contentOf = (log: LogStore) => Buffer.concat(log.read(1, log.nextIndex))
+    const expected = contentOf(quiet)
+    journal.close()
+    const seals = sealsOf(new Path(directory, options.fileSystem), 'shared journal')
+    const quietRowsOf = (rows: Buffer[]) =>
+      rows.filter((row) => row.readUInt32LE(20) === 0) as [Buffer, Buffer]
+    /** Makes the busy log cause rewrites, and checks the quiet one before and after a restart. */
+    const rewrite = (prepare?: (quiet: LogStore) => void): void => {
+      const { journal, quiet, busy } = reopen()
+      prepare?.(quiet)
+      quiet.writeSync([{ kind: 'trim', upTo: 1 }])
+      for (let round = 0; round < 100; round++)
+        busy.writeSync([...append(1, 1000), { kind: 'trim', upTo: busy.nextIndex }])
+      expect(contentOf(quiet).equals(expected)).toBe(true)
+      journal.close()
+      const reopened = reopen()
+      expect(contentOf(reopened.quiet).equals(expected)).toBe(true)
+      reopened.journal.close()
+    }
+    return { seals, quietRowsOf, rewrite, failpoints: options.failpoints }
+  }
+
+  test('if an index gives an entry to the next record of its log', () => {
+    const { seals, quietRowsOf, rewrite } = setUp(1)
+    for (const { rows, write } of seals.slice(1, 2)) {
+      const [first, second] = quietRowsOf(rows)
+      first.writeUInt32LE(1, 8)
+      second.writeUInt32LE(3, 8)
+      second.writeDoubleLE(second.readDoubleLE() - 1)
+      write(rows)
+    }
+    rewrite()
+  })
+
+  test('if a callback finds a wrong index while the copies wait for a new segment', () => {
+    for (let padding = 1; padding < segmentBytes; padding += 6000) {
+      const { seals, quietRowsOf, rewrite, failpoints } = setUp(padding)
+      const { rows, write } =
+        seals.findLast(({ rows }) => quietRowsOf(rows).length > 1) ?? expect.unreachable()
+      const [first, second] = quietRowsOf(rows)
+      const index = first.readDoubleLE()
+      first.writeDoubleLE(second.readDoubleLE())
+      second.writeDoubleLE(index)
+      write(rows)
+      rewrite((quiet) => failpoints.arm('log.segment.next', () => void quiet.get(index)))
+    }
+  })
+})
+
+test('under a quota, the room of the index costs neither an append nor a reserve file', () => {
+  const disk = new SimulatedDisk({ capacityBytes: 7 * 64 * kibibyte + 8192 })
+  const fileSystem = decorate(disk, {
+    statfsSync: (path) => ({ ...disk.statfsSync(path), freeBytes: 2 ** 40 }),
+  })
+  const options = { fileSystem, create: true, segmentBytes: 64 * kibibyte }
+  const reserveFiles = () => new Path(directory, disk).names().filter((name) => name.startsWith('reserve'))
+  // Each open has forgotten that the last allocation failed.
+  for (let isFull = false; !isFull; ) {
+    using journal = SharedJournal.open(directory, options)
+    const log = openSharedLog(journal, 'a', { create: true })
+    log.writeSync([{ kind: 'setMeta', key: 'vote', value: Buffer.of(1) }])
+    expect(reserveFiles()).toHaveLength(3)
+    try {
+      for (let count = 0; count < 53; count++) log.writeSync(append(1, 20))
+    } catch {
+      isFull = true
+      expect(() => log.writeSync(append(1, 20))).toThrow(expect.objectContaining({ reason: 'no_space' }))
+    }
+  }
+})
 
 describe('on a full disk, tiny commits resume after a trim', () => {
   function fill(logs: readonly LogStore[]): number {

@@ -148,8 +148,8 @@ export const plantedBugs: ModelBugs = {
   'repeated flush does not wait': [
     ['asynchronous-writes', 'a plain log acknowledges'],
     'src/storage/log/stored-log.ts',
-    'if (this.#isDurable) return\n',
-    'if (this.flushedCount === this.#reporter.stagedCount) return\nthis.flushedCount = this.#reporter.stagedCount\n',
+    'if (this.#isDurable) return Promise.resolve()\n',
+    'if (this.flushedCount === this.#reporter.stagedCount) return Promise.resolve()\nthis.flushedCount = this.#reporter.stagedCount\n',
   ],
   'promised space spent': [
     ['asynchronous-writes', 'overlapping writes'],
@@ -306,8 +306,8 @@ export const plantedBugs: ModelBugs = {
   'segments ignore the summary size': [
     usage,
     'src/storage/journal/journal.ts',
-    'this.#nextFile({ minBytes, preferredBytes, priority }, durability)',
-    '((this.#summaryBytes = 0), this.#nextFile({ minBytes, preferredBytes: minBytes, priority }, durability))',
+    'this.#nextFile({ minBytes, preferredBytes, priority, isOptional }, durability)',
+    '((this.#summaryBytes = 0), this.#nextFile({ minBytes, preferredBytes: minBytes, priority, isOptional }, durability))',
   ],
 
   'LMDB flush commits nothing': [
@@ -689,9 +689,9 @@ export const plantedBugs: ModelBugs = {
   ],
   'shared journal: a pending truncation does not lower the durable index': [
     shared,
-    'src/storage/log/shared-log/log-state.ts',
-    'while ((this.#pending.at(-1)?.from ?? -1) >= from) this.#pending.pop()',
-    '',
+    'src/storage/journal/commit-group.ts',
+    'Math.min(this.#newerIndex, index)',
+    'this.#newerIndex',
   ],
   'shared journal: an aborted log reopens with staged commits': [
     shared,
@@ -733,13 +733,13 @@ export const plantedBugs: ModelBugs = {
   'index: a read does not verify the log in the label': [
     sharedIndex,
     'src/storage/log/shared-log/records.ts',
-    'written.logId !== logId || written.generation !== generation',
+    'written.logId !== live.logId || written.generation !== live.generation',
     'false',
   ],
   'index: a read does not verify the entries in the label': [
     sharedIndex,
     'src/storage/log/shared-log/records.ts',
-    'written.from > from || written.to < to',
+    'from !== record.from || to !== record.to',
     'false',
   ],
   'index: a read trusts a wrong one': [

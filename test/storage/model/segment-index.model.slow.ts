@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import { test } from 'vitest'
 import { Draw, seeded } from '../../../conformance/src/core/draw.ts'
+import { FailpointRegistry } from '../../../failpoints/index.ts'
 import {
   type FailureEvent,
   type LogStore,
@@ -32,11 +33,13 @@ class Store {
   readonly #logs: LogStore[]
   readonly #owner: { close(): void; abort(): void }
   readonly #failures: FailureEvent[] = []
+  readonly #failpoints = new FailpointRegistry()
+  #writing: LogStore | undefined
   static #values = 0
 
   constructor(kind: LogKind, disk: SimulatedDisk, contents?: readonly Content[]) {
     const observer = { onFailure: (event: FailureEvent) => void this.#failures.push(event) }
-    const options = { fileSystem: disk, create: true, observer }
+    const options = { fileSystem: disk, create: true, observer, failpoints: this.#failpoints }
     this.disk = disk
     if (kind === 'log') {
       const log = openLog(directory, { ...options, segmentBytes: 65_536 })
@@ -61,7 +64,8 @@ class Store {
     const from = content.first + kept.length
     content.first += Math.min(trimmed, kept.length + entries.length)
     content.entries = [...kept, ...entries].slice(trimmed)
-    this.#logs[at]?.writeSync([
+    this.#writing = this.#logs[at]
+    this.#writing?.writeSync([
       { kind: 'replaceSuffix', from, entries },
       { kind: 'trim', upTo: content.first },
     ])
@@ -80,6 +84,16 @@ class Store {
       this.write(at, sizes, { replaced: draw.pick([0, 0, 0, 0, 0, 1, 2]), trimmed })
       if (draw.below(40) === 0) this.disk.advanceTime(5000)
     }
+  }
+
+  /** Makes the callback of `site` read the quiet logs, in the middle of another log's commit or of a rewrite. */
+  readAt(site: string, skippedHits: number): void {
+    let hits = 0
+    this.#failpoints.arm(site, () => {
+      if (hits++ < skippedHits) return
+      for (const log of this.#logs.slice(1))
+        if (log !== this.#writing) log.read(log.firstIndex, log.nextIndex)
+    })
   }
 
   /** Reads backwards, so that each read needs a search. */
@@ -116,6 +130,9 @@ function wrongIndexesIn(kind: LogKind, disk: SimulatedDisk): readonly string[] {
 /** Builds a store in several lives, so that recovery has rebuilt the rows of some tails. */
 function build(kind: LogKind, draw: Draw): Store {
   let store = new Store(kind, new SimulatedDisk())
+  // Logs in step have records that differ only in their labels.
+  for (let count = draw.pick([0, 20]); count > 0 && kind !== 'log'; count--)
+    for (const at of [0, 1, 2]) store.write(at, at === 0 ? [1000] : [200, 200])
   for (let lives = draw.between(1, 3); ; lives--) {
     store.work(draw, draw.between(10, kind === 'log' ? 25 : 80))
     store.end(draw.pick(['close', 'abort']))
@@ -132,7 +149,7 @@ test.for(['log', 'shared journal'] as const)('no index costs a %s an entry', asy
     const draw = new Draw(seeded(runSeed))
     const { disk, contents } = build(kind, draw)
     assert.deepEqual(wrongIndexesIn(kind, disk), [])
-    for (let round = 0; round < 25; round++) {
+    for (let round = 0; round < (kind === 'log' ? 20 : 40); round++) {
       const [copy, forged] = [disk.kill(), new Set<number>()]
       tamperWithSeals(new Path(directory, copy), kind, draw, forged)
       for (const description of wrongIndexesIn(kind, copy)) {
@@ -141,7 +158,15 @@ test.for(['log', 'shared journal'] as const)('no index costs a %s an entry', asy
       }
       // A trim or a rewrite may meet the index before any read does.
       const store = new Store(kind, copy, contents)
-      store.work(draw, draw.pick([0, 0, kind === 'log' ? 3 : 60]))
+      const site = draw.pick([
+        undefined,
+        undefined,
+        'log.segment.next',
+        'log.segment.remove',
+        'log.commit.inside',
+      ])
+      if (site !== undefined) store.readAt(site, draw.below(4))
+      store.work(draw, draw.pick([0, kind === 'log' ? 3 : 60]))
       store.check()
       store.end('close')
       const reopened = new Store(kind, copy, store.contents)

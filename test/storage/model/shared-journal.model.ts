@@ -325,6 +325,7 @@ class Run {
   #endLog(): void {
     const name = this.#draw.pick(this.#names)
     const log = this.#log(name)
+    if (this.#draw.below(2) === 0) this.#write(name, 'stage', [this.#vote()])
     const versions = this.#versions.get(name) as Versions
     this.#logs.delete(name)
     try {
@@ -336,6 +337,7 @@ class Run {
         using reopened = openSharedLog(this.#journal, name)
         const at = versions.findLastIndex((content) => holds(reopened, content))
         assert(at >= 0, `log "${name}" has other content after it was closed`)
+        assert(!reopened.hasPendingWrites, `log "${name}" opens with content that is not durable`)
         this.#versions.set(name, [versions[at]])
       }
     }

@@ -1,5 +1,5 @@
 import { type FileSystemOptions, Path, type PinnedFiles } from '../../../base/files/index.ts'
-import { checkDirectory, checkStoreOptions } from '../../../base/index.ts'
+import { checkDirectory, checkStoreOptions, toReadError } from '../../../base/index.ts'
 import {
   assertJournalExists,
   describeWrongIndex,
@@ -84,8 +84,12 @@ function pinLog(pins: PinnedFiles, log: string): CheckableLogView {
       pins.release()
     },
   })
-  return {
-    view: new StoredLog(backend),
-    checkIndexes: () => content.findWrongIndexes().map(describeWrongIndex),
+  const checkIndexes = (): string[] => {
+    try {
+      return content.findWrongIndexes().map(describeWrongIndex)
+    } catch (error) {
+      throw toReadError(log, error)
+    }
   }
+  return { view: new StoredLog(backend), checkIndexes }
 }

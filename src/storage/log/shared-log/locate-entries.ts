@@ -135,8 +135,11 @@ export function discardIndexesIfWrong(content: SharedContent, journal: Journal, 
     end: journal.endOf(sequence),
     isMissing: false,
   }))
-  apply(content, stored, search(content, stored, scan))
-  for (const { sequence } of stored) if (!segments.sealed.has(sequence)) journal.free(sequence)
+  // The journal may already have started the next tail, and would then no longer refuse to free this one.
+  const sealed = [...segments.sealed.keys()]
+  const loss = apply(content, stored, search(content, stored, scan))
+  // The reads of lost entries report them.
+  if (loss === undefined) for (const number of sealed) if (!segments.sealed.has(number)) journal.free(number)
   return true
 }
 
@@ -209,7 +212,7 @@ function isReliable({ segments, copies, incomplete }: Locations, read: ReadSegme
     .every(({ log, record }) => {
       const { sequence, offset, bytes } = record
       return (
-        verifiedEntries(read(sequence, offset, offset + bytes), log.ownerOf(record), record) !== undefined
+        verifiedEntries(read(sequence, offset, offset + bytes), log.rangeOf(record), record) !== undefined
       )
     })
 }

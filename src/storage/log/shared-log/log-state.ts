@@ -26,7 +26,7 @@ import { readIndex, writeIndex, writeWord } from '../journaled/entry-records.ts'
 import { LogMeta } from '../journaled/log-meta.ts'
 import { rangeBudget } from '../journaled/summary-budget.ts'
 import { cutRecord, type EntryRecord, RecordIndex } from './record-index.ts'
-import { counterBytes, type Owner, writeCounter } from './records.ts'
+import { counterBytes, type WrittenEntries, writeCounter } from './records.ts'
 import type { Segments } from './segments.ts'
 
 /** The entries `[from, to)` exist, and were written in one generation. */
@@ -155,9 +155,10 @@ export class LogState {
     return this.#ranges[partitionPoint(this.#ranges, ({ to }) => to <= index)]
   }
 
-  /** Returns the label that one of the {@link records} must have. */
-  ownerOf({ from }: EntryRecord): Owner {
-    return { logId: this.id, generation: (this.rangeFrom(from) as Range).generation }
+  /** Returns the range that one of the {@link records} belongs to, with the label of its entries. */
+  rangeOf(record: EntryRecord): WrittenEntries {
+    const { generation, from, to } = this.rangeFrom(record.from) as Range
+    return { logId: this.id, generation, from, to }
   }
 
   /** Removes the entries outside of `[from, to)`. */

@@ -29,7 +29,7 @@ export const counterBytes = 6
 const recordKinds = ['write', 'copy', 'create', 'remove'] as const
 
 /** Says whose entries a record holds. Together with an index, it identifies one value forever. */
-export interface Owner {
+interface Owner {
   readonly logId: number
   readonly generation: number
 }
@@ -73,19 +73,23 @@ export function peekEntries(
 
 /**
  * Returns a view of the live entries of `record`, which starts with the length prefix of the first. Returns `undefined`
- * if the record is corrupt. Its location may come from an index, so its label must name those entries too.
+ * if the record is corrupt. Its location may come from an index, so its label must name exactly those entries too.
+ * Otherwise a copy could have fewer than its original, which it replaces.
+ *
+ * @param live The log and the range that `record` belongs to.
  */
 export function verifiedEntries(
   stored: SegmentBytes,
-  { logId, generation }: Owner,
-  { offset, from, to }: EntryRecord,
+  live: WrittenEntries,
+  record: EntryRecord,
 ): Buffer | undefined {
-  const header = readRecordHeader(stored, offset)
+  const header = readRecordHeader(stored, record.offset)
   const body = header && readRecordBody(stored, header)
   const written = header && peekEntries(stored, header)
   if (body === undefined || written === undefined) return undefined
-  if (written.logId !== logId || written.generation !== generation) return undefined
-  if (written.from > from || written.to < to) return undefined
+  if (written.logId !== live.logId || written.generation !== live.generation) return undefined
+  const [from, to] = [Math.max(written.from, live.from), Math.min(written.to, live.to)]
+  if (from !== record.from || to !== record.to) return undefined
   const { entriesAt } = readPart(body.subarray(labelBytes))
   return body.subarray(skipEntries(body, labelBytes + entriesAt, from - written.from))
 }

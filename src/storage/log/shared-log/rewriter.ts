@@ -148,7 +148,8 @@ export class Rewriter {
 
   /**
    * Copies some live records of the first victim (a segment chosen for rewriting) to the tail. Returns
-   * whether there was progress: either a part of the victim is done, or a victim turned out to be damaged.
+   * whether there was progress: a part of the victim is done, a victim turned out to be damaged, or a wrong
+   * index has been discarded.
    */
   #step(victims: readonly Segment[], durability: Durability): boolean {
     const { name, records, failpoints } = this.#deps
@@ -214,6 +215,7 @@ export class Rewriter {
     // Try with an estimate first, or each commit that a full disk rejects would read the victims in vain.
     const estimate = victims.reduce((sum, { liveBytes }) => sum + Math.min(liveBytes, maxBytes), 0)
     reserveSpace({ bytes: estimate, indexBytes: 0 })
+    if (!this.#areCurrent(victims)) return
     const found = []
     for (const victim of victims) {
       const read = this.#read(victim, () => readCopies(this.#deps, victim, maxBytes))
@@ -222,6 +224,7 @@ export class Rewriter {
     }
     const copies = found.flatMap(({ copies }) => copies)
     reserveSpace(spaceFor(copies.map(({ part }) => part)))
+    if (!this.#areCurrent(victims)) return
     const { segments } = content
     try {
       for (const [at, { log, generation, row, record, part }] of copies.entries()) {
@@ -250,6 +253,15 @@ export class Rewriter {
       journal.fail(cause)
       throw cause
     }
+  }
+
+  /**
+   * An observer or a failpoint's callback may read while space is reserved. If that read meets a wrong index, all
+   * segments and rows are replaced, and the step must start over.
+   */
+  #areCurrent(victims: readonly Segment[]): boolean {
+    const { sealed } = this.#deps.content.segments
+    return victims.every((victim) => sealed.get(victim.sequence) === victim)
   }
 
   /** Replaces the estimated sizes of the log's partly trimmed or truncated records with the real ones. */

@@ -252,7 +252,7 @@ export class SharedContent {
     record: EntryRecord,
     stored = this.#deps.readSegment(record.sequence, record.offset, record.offset + record.bytes),
   ): Buffer | undefined {
-    return verifiedEntries(stored, log.ownerOf(record), record)
+    return verifiedEntries(stored, log.rangeOf(record), record)
   }
 
   #corruptRecordError({ name }: LogState, { sequence, offset }: EntryRecord, index: number): CorruptionError {

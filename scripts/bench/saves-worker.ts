@@ -1,7 +1,9 @@
 // Runs one workload of saves.ts on the checkout in the first argument, and prints the cost of one save as JSON.
+// Each line of its input starts another round.
 import { randomBytes } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { createInterface } from 'node:readline'
 import { setImmediate as yieldToEventLoop } from 'node:timers/promises'
 import { pathToFileURL } from 'node:url'
 import { GCProfiler, getHeapStatistics } from 'node:v8'
@@ -13,7 +15,7 @@ export interface SaveWorkload {
   readonly groups: number
   readonly entries: number
   readonly bytes: number
-  /** In each turn, all groups save at the same time. */
+  /** The turns of a round. In each, all groups save at the same time. */
   readonly turns: number
   /** Whether every tenth group is quiet, and the others purge in every tenth turn. */
   readonly purges?: boolean
@@ -81,14 +83,16 @@ async function run(): Promise<number> {
 /** The time for which the main thread has run, in user space or in the kernel. */
 const cpuMicroseconds = () => Number(readFileSync('/proc/thread-self/schedstat', 'utf8').split(' ')[0]) / 1000
 
-await run()
-const profiler = new GCProfiler()
-profiler.start()
-const [startedAt, heapBefore] = [cpuMicroseconds(), getHeapStatistics().used_heap_size]
-const saves = await run()
-const microseconds = cpuMicroseconds() - startedAt
-let heapBytes = getHeapStatistics().used_heap_size - heapBefore
-for (const { beforeGC, afterGC } of profiler.stop().statistics)
-  heapBytes += beforeGC.heapStatistics.usedHeapSize - afterGC.heapStatistics.usedHeapSize
-process.stdout.write(JSON.stringify({ microseconds: microseconds / saves, heapBytes: heapBytes / saves }))
-process.exit()
+for await (const _ of createInterface({ input: process.stdin })) {
+  const profiler = new GCProfiler()
+  profiler.start()
+  const [startedAt, heapBefore] = [cpuMicroseconds(), getHeapStatistics().used_heap_size]
+  const saves = await run()
+  const microseconds = cpuMicroseconds() - startedAt
+  let heapBytes = getHeapStatistics().used_heap_size - heapBefore
+  for (const { beforeGC, afterGC } of profiler.stop().statistics)
+    heapBytes += beforeGC.heapStatistics.usedHeapSize - afterGC.heapStatistics.usedHeapSize
+  process.stdout.write(
+    `${JSON.stringify({ microseconds: microseconds / saves, heapBytes: heapBytes / saves })}\n`,
+  )
+}

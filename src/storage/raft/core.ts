@@ -104,7 +104,7 @@ export class RaftCore<T> {
     const packer = EntryPacker.acquire()
     let changed: RaftChange<T>
     let ops: PackedOp[]
-    let parts: RaftOperation[] | undefined
+    let parts: readonly RaftOperation[] | undefined
     try {
       const before = this.state
       changed = change(before)
@@ -197,7 +197,7 @@ export class RaftCore<T> {
     if (suffix !== undefined) {
       const entries = this.#pack(suffix.entries, packer)
       ops.push({ kind: 'replaceSuffix', from: suffix.from, entries })
-      if (entries.length > 0) ops.push(...this.#codec.recordingOps())
+      if (entries.length > 0) for (const op of this.#codec.recordingOps()) ops.push(op)
     }
     return ops
   }
@@ -254,8 +254,16 @@ export class RaftCore<T> {
 
 const nameOfData = (position: number): string => `entries[${position}].data`
 
+const onlyAppend: readonly RaftOperation[] = ['append']
+
 /** Returns the operations that a `save` combines. */
-function partsOfSave(before: RaftState, { state, suffix }: RaftChange<unknown>): RaftOperation[] {
+function partsOfSave(before: RaftState, { state, suffix }: RaftChange<unknown>): readonly RaftOperation[] {
+  if (
+    state.hardState === before.hardState &&
+    state.boundary === before.boundary &&
+    suffix?.from === before.lastIndex + 1
+  )
+    return onlyAppend
   const parts: RaftOperation[] = []
   if (!isSameVote(before.hardState, state.hardState) || before.hardState?.commit !== state.hardState?.commit)
     parts.push('save_hard_state')

@@ -92,9 +92,7 @@ export function planAppend<T>(state: RaftState, batch: readonly RaftEntry<T>[]):
   const [first] = entries
   if (first === undefined) return { state }
   assertContinues(state, first)
-  const position = entries.findIndex(
-    ({ index, term }) => index > state.lastIndex || termAt(state, index) !== term,
-  )
+  const position = first.index > state.lastIndex ? 0 : findFirstNew(state, entries)
   const from = entries[position]?.index
   return from === undefined ? { state } : planReplaceSuffix(state, { from, entries: entries.slice(position) })
 }
@@ -171,6 +169,10 @@ function skipPurged<T>(state: RaftState, entries: readonly RaftEntry<T>[]): read
   // The remaining entries continue this log only if the batch agrees with it at the boundary.
   if (count < entries.length) assertSameTerm(state, entries[count - 1] as LogId)
   return entries.slice(count)
+}
+
+function findFirstNew(state: RaftState, entries: readonly LogId[]): number {
+  return entries.findIndex(({ index, term }) => index > state.lastIndex || termAt(state, index) !== term)
 }
 
 function findTermStart(terms: readonly LogId[], index: number): LogId {

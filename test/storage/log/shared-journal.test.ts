@@ -246,6 +246,25 @@ describe('rewriting', () => {
   )
 })
 
+test('a rewrite reads only the stripes with live records, although they start in the middle of a dead one', () => {
+  const { disk, log } = setUp({ segmentBytes: 2 ** 20 })
+  const [busy, quiet] = [log('busy'), log('quiet')]
+  for (let count = 0; count < 24; count++) {
+    for (let each = 0; each < 10; each++) busy.writeSync(append('b', 25_000))
+    quiet.writeSync(append(`quiet ${count}.`))
+  }
+  let bytesRead = 0
+  disk.onCall = ({ syscall, range }) => {
+    if (syscall === 'read' && range !== undefined) bytesRead += range.to - range.from
+    return undefined
+  }
+  for (let count = 0; count < 100; count++)
+    busy.writeSync([...append('b', 25_000), { kind: 'trim', upTo: busy.nextIndex }])
+  expect(quiet.stats().usedBytes).toBeLessThan(3.1 * 2 ** 20)
+  expect(bytesRead).toSatisfy((bytes) => bytes > 0 && bytes < 24 * 24 * 1024)
+  for (let index = 0; index < 24; index++) expect(textAt(quiet, index)).toBe(`quiet ${index}.`)
+})
+
 describe('a corrupt record', () => {
   /** Seals the tail, and closes the journal. */
   function seal(journal: SharedJournal): void {

@@ -705,6 +705,18 @@ export const plantedBugs: ModelBugs = {
     'this.#byId.delete(log.id)',
     'this.#byId.delete(log.id)\n    if (this.#nextId === log.id + 1) this.#nextId = log.id',
   ],
+  'shared journal: a rewrite skips a stripe with one live record': [
+    shared,
+    'src/storage/log/shared-log/segments.ts',
+    'stripes[first] === 0',
+    'stripes[first] <= 1',
+  ],
+  'shared journal: the group in flight counts as durable': [
+    shared,
+    'src/storage/journal/commit-group.ts',
+    'this.#older?.isDurable === false',
+    'false',
+  ],
   'index: a log trusts a wrong one': [
     logIndex,
     'src/storage/log/journal-log/entry-reader.ts',

@@ -18,14 +18,20 @@ function resolveInstalled(specifier: string): string {
   }
 }
 
-/** Resolving a name takes 0.1 ms, and a journal needs the lock addon for each segment that it opens or recycles. */
-const loaded = new Map<string, unknown>()
+/**
+ * Kept, because it remembers what it has resolved. That takes 0.1 ms, and a journal needs the lock addon for each
+ * segment that it opens or recycles.
+ */
+let load: ((specifier: string) => unknown) | undefined
 
 /** Loads a CommonJS module. See {@link resolveInstalled}. */
 export function requireInstalled(specifier: string): unknown {
-  if (!loaded.has(specifier)) {
+  try {
+    load ??= createRequire(import.meta.url)
+    return load(specifier)
+  } catch (error) {
+    // Tell a module that is missing from one that fails to load.
     resolveInstalled(specifier)
-    loaded.set(specifier, createRequire(import.meta.url)(specifier))
+    throw error
   }
-  return loaded.get(specifier)
 }

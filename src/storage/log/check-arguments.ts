@@ -2,7 +2,7 @@
 import { types } from 'node:util'
 import { checkFields, checkIndex, formatValue, InvalidArgumentError, isDetached } from '../../base/index.ts'
 import type { LogOp } from './log-store.ts'
-import { maxLogValueBytes, PackedEntries, tooLargeError } from './packed-entries.ts'
+import { detachedError, maxLogValueBytes, PackedEntries, tooLargeError } from './packed-entries.ts'
 import { checkNotReserved } from './reserved-keys.ts'
 
 /** Longest metadata key, in bytes of UTF-8. */
@@ -114,11 +114,6 @@ function checkValue(argument: string, value: unknown): void {
       `Invalid ${argument} ${formatValue(value)}: expected a Uint8Array`,
     )
   }
-  if (value.length === 0 && isDetached(value)) {
-    throw new InvalidArgumentError(
-      argument,
-      `Cannot store ${argument}: its buffer is detached. Copy the bytes before transferring the buffer`,
-    )
-  }
+  if (value.length === 0 && isDetached(value)) throw detachedError(argument)
   if (value.length > maxLogValueBytes) throw tooLargeError(argument, value.length)
 }

@@ -95,11 +95,11 @@ export class EntryPacker {
   /**
    * Adds an entry that consists of a header and a copy of `data`.
    * @returns The offset of the header in {@link block}. The caller must write all of its `headerBytes`.
-   * @throws {InvalidArgumentError} If the entry is too large.
+   * @throws {InvalidArgumentError} If the entry is too large, or `data` is detached.
    */
   add(data: Uint8Array, headerBytes = 0): number {
     const length = headerBytes + data.length
-    if (length > maxLogValueBytes) throw tooLargeError(`entries[${this.#position + this.#count}]`, length)
+    if (length > maxLogValueBytes) throw tooLargeError(this.#nextName, length)
     const bytes = lengthBytes + length
     if (this.#end - this.#start + bytes > maxChunkBytes) this.#endChunk()
     if (this.#end + bytes > this.#block.length) this.#grow(bytes)
@@ -109,7 +109,12 @@ export class EntryPacker {
     block[at + 1] = length >>> 8
     block[at + 2] = length >>> 16
     block[at + 3] = length >>> 24
-    block.set(data, at + lengthBytes + headerBytes)
+    try {
+      block.set(data, at + lengthBytes + headerBytes)
+    } catch {
+      // No earlier check can replace this one. In Node.js 20, optimized code may see the old length of a detached array.
+      throw detachedError(this.#nextName)
+    }
     this.#end = at + bytes
     this.#count += 1
     return at + lengthBytes
@@ -144,6 +149,10 @@ export class EntryPacker {
     this.#count = 0
     this.#position = 0
     EntryPacker.#idle.push(this)
+  }
+
+  get #nextName(): string {
+    return `entries[${this.#position + this.#count}]`
   }
 
   #endChunk(): void {
@@ -184,6 +193,11 @@ export function unpackOp(op: PackedOp): LogOp {
 
 export function tooLargeError(argument: string, bytes: number): InvalidArgumentError {
   const message = `Cannot store ${argument} of ${bytes} bytes: expected at most ${maxLogValueBytes} bytes`
+  return new InvalidArgumentError(argument, message)
+}
+
+export function detachedError(argument: string): InvalidArgumentError {
+  const message = `Cannot store ${argument}: its buffer is detached. Copy the bytes before transferring the buffer`
   return new InvalidArgumentError(argument, message)
 }
 

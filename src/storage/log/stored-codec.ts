@@ -10,7 +10,6 @@ import {
   formatValue,
   InvalidArgumentError,
   invalidArgument,
-  isDetached,
   messageOf,
 } from '../../base/index.ts'
 import type { DeferrableOp, LogStore } from './log-store.ts'
@@ -63,10 +62,7 @@ export class StoredCodec<T> {
     if (value === undefined) throw invalidArgument(nameAt(position), 'a value to store', value)
     try {
       const bytes = this.#codec.encode(value)
-      if (isUint8Array(bytes)) {
-        if (bytes.length > 0 || !isDetached(bytes)) return bytes
-        throw new TypeError('its buffer is detached')
-      }
+      if (isUint8Array(bytes)) return bytes
       checkSynchronous('codec.encode', bytes)
       throw new TypeError(`it returned ${formatValue(bytes)} instead of a Uint8Array`)
     } catch (cause) {

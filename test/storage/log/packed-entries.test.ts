@@ -31,7 +31,7 @@ const textsOf = (entries: readonly (Uint8Array | undefined)[]) =>
 const engines = {
   Raft(log: LogStore, codec: Codec<Uint8Array> = bytesCodec): Writer {
     const raft = new RaftStorage({ log, snapshots: new MemorySnapshotStore() }, { codec })
-    raft.saveSync({ hardState: { currentTerm: 1 } })
+    raft.saveSync({ hardState: { currentTerm: 1, votedFor: 1 } })
     return {
       append: (entries) =>
         raft.save({

@@ -1,54 +1,67 @@
 import { formatFigure } from './statistics.ts'
 
-export interface ChartRow {
+export interface Bar {
   readonly label: string
-  /** Microseconds by store name. */
-  readonly means: Record<string, number>
+  readonly kind: keyof typeof kinds
+  readonly microseconds: number
 }
 
-const [margin, labelWidth, columnWidth, barWidth, rowHeight, headerHeight] = [16, 170, 136, 72, 21, 80]
-const title = 'Mean microseconds per call (shorter is better)'
-const legend =
-  'Durable saves (entries × size) to a growing or regularly purged log. Each row has its own scale; the best is bold.'
+export interface Panel {
+  readonly title: string
+  readonly bars: readonly Bar[]
+}
 
-const columnX = (column: number) => margin + labelWidth + column * columnWidth
+const kinds = {
+  holdfast: { name: 'Holdfast', color: '#0b62d6' },
+  node: { name: 'Databases for Node.js', color: '#e08a1e' },
+  native: { name: 'The fastest Raft logs in Go and Rust', color: '#9aa4b1' },
+}
+const [margin, headerHeight, panelWidth, labelWidth, barWidth, rowHeight] = [16, 84, 410, 130, 205, 19]
+const columns = 2
+const title = 'Mean microseconds per call (shorter is better)'
+
 const text = (x: number, y: number, content: string, isBold = false) =>
   `<text x="${x}" y="${y}"${isBold ? ' font-weight="bold"' : ''}>${content}</text>`
+const box = (x: number, y: number, width: number, color: string) =>
+  `<rect x="${x}" y="${y - 11}" width="${width}" height="13" fill="${color}"/>`
 
-function drawRow(names: string[], { label, means }: ChartRow, y: number) {
-  const measured = names.flatMap((name) => means[name] ?? [])
-  const cells = names.flatMap((name, column) => {
-    const [x, mean] = [columnX(column), means[name]]
-    if (mean === undefined) return text(x, y, 'n/a')
-    const width = Math.ceil((mean / Math.max(...measured)) * barWidth)
-    const color = name === 'save' ? '#0b62d6' : '#9aa4b1'
-    return [
-      `<rect x="${x}" y="${y - 11}" width="${width}" height="13" fill="${color}"/>`,
-      text(x + width + 5, y, formatFigure(mean), mean === Math.min(...measured)),
-    ]
-  })
-  return [text(margin, y, label), ...cells].join('')
+/** Sorts the bars, so that the place of a store shows at once. Each panel has its own scale. */
+function drawPanel({ title, bars }: Panel, x: number, top: number): string {
+  const longest = Math.max(...bars.map(({ microseconds }) => microseconds))
+  const rows = bars
+    .toSorted((a, b) => a.microseconds - b.microseconds)
+    .map(({ label, kind, microseconds }, row) => {
+      const [y, width] = [top + (row + 1) * rowHeight + 2, Math.ceil((microseconds / longest) * barWidth)]
+      const isOurs = kind === 'holdfast'
+      const figure = text(x + labelWidth + width + 5, y, formatFigure(microseconds), isOurs)
+      return text(x, y, label, isOurs) + box(x + labelWidth, y, width, kinds[kind].color) + figure
+    })
+  return [`<g font-size="14">${text(x, top, title, true)}</g>`, ...rows].join('\n')
 }
 
-/**
- * Returns an SVG image with a column of bars for each store. Its background is opaque, because an image cannot
- * see the theme of its page.
- *
- * @param headings The heading of each column, by store name.
- */
-export function drawChart(headings: Record<string, string>, rows: ChartRow[], caption: string) {
-  const names = Object.keys(headings)
-  const rowY = (row: number) => headerHeight + (row + 1) * rowHeight
-  const [width, height] = [columnX(names.length) + margin, rowY(rows.length + 1) + margin]
-  const header = Object.values(headings).map((heading, at) => text(columnX(at), headerHeight, heading, true))
+/** Returns an SVG image. Its background is opaque, because an image cannot see the theme of its page. */
+export function drawChart(panels: readonly Panel[], caption: string): string {
+  const panelHeight = (Math.max(...panels.map(({ bars }) => bars.length)) + 2) * rowHeight
+  const width = 2 * margin + columns * panelWidth
+  const height = headerHeight + Math.ceil(panels.length / columns) * panelHeight + margin
+  const legend = Object.values(kinds).map(({ name, color }, at) => {
+    const x = margin + ([0, 100, 280][at] ?? 0)
+    return box(x, 52, 13, color) + text(x + 18, 52, name)
+  })
+  const drawn = panels.map((panel, at) =>
+    drawPanel(
+      panel,
+      margin + (at % columns) * panelWidth,
+      headerHeight + Math.floor(at / columns) * panelHeight,
+    ),
+  )
   return `<svg xmlns="http://www.w3.org/2000/svg" width="${width}" height="${height}" viewBox="0 0 ${width} ${height}"
  font-family="Helvetica, Arial, sans-serif" font-size="13" fill="#1f2328">
 <title>${title}</title>
 <rect width="100%" height="100%" rx="6" fill="#fff"/>
 <g font-size="16">${text(margin, 28, title, true)}</g>
-${text(margin, 48, legend)}
-${header.join('')}
-${rows.map((row, at) => drawRow(names, row, rowY(at))).join('\n')}
+${legend.join('')}
+${drawn.join('\n')}
 <g fill="#59636e">${text(margin, height - margin, caption)}</g>
 </svg>
 `

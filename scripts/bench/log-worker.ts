@@ -1,4 +1,4 @@
-// The worker for Holdfast's stores and for the floor. See logs.ts for its commands.
+// The worker for Holdfast's stores, the other databases for Node.js, and the floor. See logs.ts for its commands.
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { join } from 'node:path'
@@ -9,17 +9,18 @@ import { LmdbEnvironment, openLmdbLog, openLmdbLogIn } from 'holdfast/lmdb'
 import { PaxosStorage } from 'holdfast/paxos'
 import { type RaftEntry, RaftStorage, SnapshotStore } from 'holdfast/raft'
 import { openFloor } from './floor.ts'
+import { isNodePeer, openNodePeer } from './node-peers.ts'
 
 interface Store {
   save(after: number, count: number, data: Buffer, term: number): unknown
   purge(index: number): void
-  read?(after: number, count: number): readonly unknown[]
-  close(): void
+  read?(after: number, count: number): readonly unknown[] | Promise<readonly unknown[]>
+  close(): unknown
 }
 type Request = Record<'ms' | 'calls' | 'entries' | 'purgeBytes' | 'groups', number> & { data: Buffer }
 type Command = (request: Request) => unknown
 
-const [kind, directory] = process.argv.slice(2) as [keyof typeof stores, string]
+const [kind, directory] = process.argv.slice(2) as [string, string]
 const payload = randomBytes(4 * 2 ** 20)
 
 function onRaft(storage: RaftStorage, method: 'save' | 'saveSync'): Store {
@@ -77,15 +78,28 @@ const stores = {
   },
 }
 
+async function openStore(): Promise<Store> {
+  if (!isNodePeer(kind)) return stores[kind as keyof typeof stores]()
+  const { openLog, close } = await openNodePeer(kind, directory)
+  return { ...(await openLog(0)), close }
+}
+
+/** Returns a promise only if the store's read does. */
+function read(store: Store, after: number, count: number): unknown {
+  const check = (entries: readonly unknown[] | undefined) => assert(entries?.length === count)
+  const entries = store.read?.(after, count)
+  return entries instanceof Promise ? entries.then(check) : check(entries)
+}
+
 let log: Store & { last: number; term: number; purgeIndex: number; unpurgedBytes: number }
 let [random, position] = [1, 0]
 
 const commands = {
-  open() {
-    log = { ...stores[kind](), last: 0, term: 1, purgeIndex: 0, unpurgedBytes: 0 }
+  async open() {
+    log = { ...(await openStore()), last: 0, term: 1, purgeIndex: 0, unpurgedBytes: 0 }
   },
-  reopen() {
-    log = { ...log, ...stores[kind]() }
+  async reopen() {
+    log = { ...log, ...(await openStore()) }
   },
   close: () => log.close(),
   save({ entries, data, purgeBytes }) {
@@ -105,15 +119,16 @@ const commands = {
   },
   scan({ entries }) {
     position = (position + entries) % log.last
-    assert(log.read?.(position, entries).length === entries)
+    return read(log, position, entries)
   },
   get() {
     random = (random * 48271) % 2147483647
-    assert(log.read?.(random % log.last, 1).length === 1)
+    return read(log, random % log.last, 1)
   },
 } satisfies Record<string, Command>
 
 let container: LmdbEnvironment | SharedJournal | undefined
+let peer: Awaited<ReturnType<typeof openNodePeer>> | undefined
 let groupLogs: Store[]
 let groupLast: number
 let steadyTurns = 0
@@ -126,7 +141,16 @@ function openGroup(name: string, create: boolean) {
 }
 
 const groupCommands: Record<string, Command> = {
-  open({ groups, entries }) {
+  async open({ groups, entries }) {
+    groupLast = entries
+    if (isNodePeer(kind)) {
+      peer = await openNodePeer(kind, directory)
+      const { openLog } = peer
+      const logs = await Promise.all(Array.from({ length: groups }, (_, group) => openLog(group)))
+      for (const { lastIndex } of logs) assert.equal(lastIndex, entries)
+      groupLogs = logs
+      return
+    }
     const create = entries === 0
     if (kind === 'LMDB') container = LmdbEnvironment.open(join(directory, 'logs'), { create })
     if (kind === 'shared') container = SharedJournal.open(join(directory, 'logs'), { create })
@@ -135,11 +159,11 @@ const groupCommands: Record<string, Command> = {
       assert.equal(storage.durable.index, entries)
       return onRaft(storage, 'save')
     })
-    groupLast = entries
   },
   close() {
     for (const log of groupLogs) log.close()
     container?.close()
+    return peer?.close()
   },
   async save({ entries, data }) {
     // Otherwise the end of one turn and the start of the next would count as one stall.
@@ -147,10 +171,9 @@ const groupCommands: Record<string, Command> = {
     await Promise.all(groupLogs.map((log) => log.save(groupLast, entries, data, 1)))
     groupLast += entries
   },
-  scan({ entries }) {
+  async scan({ entries }) {
     for (const log of groupLogs)
-      for (let after = 0; after < groupLast; after += entries)
-        assert(log.read?.(after, entries).length === entries)
+      for (let after = 0; after < groupLast; after += entries) await read(log, after, entries)
   },
   async steady({ entries, data }) {
     await yieldToEventLoop()

@@ -1,4 +1,4 @@
-// Compares Holdfast's logs with those of Go and Rust libraries. Each store runs in a worker process, which reads
+// Compares Holdfast's logs with databases for Node.js, and with Go and Rust libraries. Each store runs in a worker process, which reads
 // one request per line:
 //
 //     open|close|save|steady|replace|scan|get MS CALLS ENTRIES BYTES WRITERS PURGE_BYTES GROUPS
@@ -19,7 +19,7 @@ import { mkdirSync, readFileSync, rmSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { createInterface } from 'node:readline'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { type ChartRow, drawChart } from './chart.ts'
+import { type Bar, drawChart, type Panel } from './chart.ts'
 import type { Print } from './publish.ts'
 import type { Program } from './run-parts.ts'
 import { formatFigure, quantileOf } from './statistics.ts'
@@ -39,6 +39,8 @@ const cache = resolve('node_modules/.cache/log-peers')
 const mebibyte = 2 ** 20
 const unlimited = 1e9
 const rounds = 3
+/** V8 optimizes in the background, and the p99 of a save is steady only after about 6,000 calls. */
+const warmUpCalls = 10_000
 
 function build(language: string, tool: string, args: string[], program: string): Program {
   try {
@@ -50,6 +52,11 @@ function build(language: string, tool: string, args: string[], program: string):
 }
 
 const node = (): Program => [process.execPath, join(import.meta.dirname, 'log-worker.js')]
+function nodeWithPeers(): Program {
+  const args = ['install', '--no-package-lock', '--no-audit', '--no-fund', '--loglevel=error']
+  execFileSync('npm', args, { cwd: 'scripts/bench/log-peers/node', stdio: ['ignore', 'ignore', 'inherit'] })
+  return node()
+}
 const go = () => build('go', 'go', ['build', '-buildvcs=false', '-o', join(cache, 'go'), '.'], 'go')
 const rust = () =>
   build(
@@ -68,6 +75,9 @@ export const stores = {
   LMDB: { program: node, lacks: [] },
   // Its writes are measured with many groups, which is what it is for.
   shared: { program: node, lacks: ['growing', 'purged', 'writers', 'replace'] },
+  'better-sqlite3': { program: nodeWithPeers, lacks: [] },
+  'classic-level': { program: nodeWithPeers, lacks: [] },
+  'lmdb-js': { program: node, lacks: [] },
   'raft-wal': { program: go, lacks: [] },
   'etcd-wal': { program: go, lacks: ['reads'] },
   'raft-boltdb': { program: go, lacks: [] },
@@ -79,6 +89,9 @@ export const groupStores: Partial<Record<StoreName, string>> = {
   shared: 'Holdfast, one shared journal',
   LMDB: 'Holdfast, one LMDB environment',
   save: 'Holdfast, a journal per group',
+  'better-sqlite3': 'better-sqlite3, one database',
+  'classic-level': 'classic-level, one database',
+  'lmdb-js': 'lmdb-js, one database',
   'raft-engine': 'raft-engine, one engine',
   'raft-boltdb': 'raft-boltdb, a file per group',
   'raft-wal': 'raft-wal, a directory per group',
@@ -88,13 +101,29 @@ const fillGroups = { calls: 10, entries: 100 }
 /** A journal needs the most. It keeps six open, and opens others briefly. */
 const descriptorsPerGroup = 8
 
-const chartHeadings = {
-  save: 'Holdfast (async)',
-  'raft-wal': 'raft-wal (Go)',
-  'etcd-wal': 'etcd WAL (Go)',
-  'raft-boltdb': 'raft-boltdb (Go)',
-  'raft-engine': 'raft-engine (Rust)',
+/** The rows that the chart shows, with their titles. They include each kind of call in which Holdfast is slower. */
+const chartTitles: Record<string, string> = {
+  'Purged, 1 × 256 B': 'Save one entry of 256 B',
+  '64 writers, 1 × 256 B': 'The same, with 64 concurrent writers',
+  'Purged, 100 × 256 B': 'Save 100 entries of 256 B',
+  'Growing, 4 × 1 MiB': 'Save 4 entries of 1 MiB',
+  'Read 1,000 in order': 'Read 1,000 entries in order',
+  'Read 1 at random': 'Read one entry at random',
 }
+
+/** The bars of a panel. Each shows the fastest of its stores. */
+const chartBars: readonly {
+  names: readonly StoreName[]
+  kind: Bar['kind']
+  label: (name: string) => string
+}[] = [
+  { names: ['save'], kind: 'holdfast', label: () => 'Holdfast' },
+  { names: ['better-sqlite3'], kind: 'node', label: String },
+  { names: ['classic-level'], kind: 'node', label: String },
+  { names: ['lmdb-js'], kind: 'node', label: String },
+  { names: ['raft-wal', 'etcd-wal', 'raft-boltdb'], kind: 'native', label: (name) => `${name} (Go)` },
+  { names: ['raft-engine'], kind: 'native', label: (name) => `${name} (Rust)` },
+]
 
 const shapes = {
   '1 × 256 B': { entries: 1, bytes: 256 },
@@ -243,14 +272,23 @@ function formatCell(turns: Reply[] | undefined) {
   return `${formatFigure(meanMicroseconds(turns))} (${formatFigure(1000 * quantileOf(times, 0.99))})`
 }
 
-/** Prints a Markdown table, and returns a chart. It has every row, so that no selection can favor a store. */
+function barsOf(turns: ReadonlyMap<StoreName, Reply[]>): Bar[] {
+  return chartBars.flatMap(({ names, kind, label }) =>
+    [...turns]
+      .filter(([name]) => names.includes(name))
+      .map(([name, replies]) => ({ label: label(name), kind, microseconds: meanMicroseconds(replies) }))
+      .sort((a, b) => a.microseconds - b.microseconds)
+      .slice(0, 1),
+  )
+}
+
+/** Prints a Markdown table, and returns a chart of some of its rows. */
 export async function benchLogs(root: string, print: Print, options: LogOptions) {
   const { storeNames, workloadNames, turnSeconds, setup } = options
-  const chartRows: ChartRow[] = []
+  const bars = new Map<string, Bar[]>()
   const all = storeNames.map((name) => new Worker(name, join(root, `log-${name}`)))
   const printRow = (cells: string[]) => print(`| ${cells.join(' | ')} |`)
-  // V8 needs several thousand calls to fully optimize a function.
-  await withNewLogs(all, { ms: 3000 * turnSeconds, calls: 10_000, entries: 2 })
+  await withNewLogs(all, { calls: warmUpCalls, entries: 2 })
   printRow(['Mean µs per call (p99)', ...storeNames])
   printRow(Array(storeNames.length + 1).fill('---'))
   for (const workload of workloadNames) {
@@ -264,14 +302,18 @@ export async function benchLogs(root: string, print: Print, options: LogOptions)
             ...request,
           })
           printRow([label, ...storeNames.map((name) => formatCell(turns.get(name)))])
-          const means = Array.from(turns, ([name, replies]) => [name, meanMicroseconds(replies)])
-          chartRows.push({ label, means: Object.fromEntries(means) })
+          bars.set(label, barsOf(turns))
         }
       })
   }
   for (const worker of all) await worker.end()
-  print(`\nEach store had a turn to warm up, and then ${rounds} turns of up to ${turnSeconds} s.`)
-  return drawChart(chartHeadings, chartRows, setup)
+  print(
+    `\nEach store first made ${formatFigure(warmUpCalls)} saves. For each row, it had a turn to warm up, and then ${rounds} turns of up to ${turnSeconds} s.`,
+  )
+  const panels = Object.entries(chartTitles).flatMap(([label, title]): Panel[] =>
+    bars.has(label) ? [{ title, bars: bars.get(label) ?? [] }] : [],
+  )
+  return drawChart(panels, `Every save is durable. ${setup}`)
 }
 
 /** Node and Go raise their soft limit to the hard limit. */
@@ -342,6 +384,8 @@ export async function benchGroups(root: string, print: Print, storeNames: StoreN
     for (const name of (Object.keys(groupStores) as StoreName[]).filter((name) => storeNames.includes(name)))
       opened.push(await openFilledGroups(name, join(root, `groups-${name}`), groups))
     const workers = opened.map(({ worker }) => worker)
+    for (const worker of workers)
+      await worker.run('save', { groups, entries: 10, calls: warmUpCalls / groups })
     const turns = await measure(workers, 'save', { groups, entries: 10, calls: Math.ceil(saves / groups) })
     for (const { worker, openMs } of opened) {
       const replies = turns.get(worker.name) ?? []
@@ -359,7 +403,9 @@ export async function benchGroups(root: string, print: Print, storeNames: StoreN
       rmSync(worker.directory, { recursive: true, maxRetries: 5 })
     }
   }
-  print(`\nEach store had a round to warm up, and then ${rounds} rounds of ${formatFigure(saves)} saves.`)
+  print(
+    `\nEach store had ${formatFigure(warmUpCalls)} saves and a round to warm up, and then ${rounds} rounds of ${formatFigure(saves)} saves.`,
+  )
   print(
     `The steady state then had two rounds of about ${formatFigure(20 * saves)} saves, of which the second counts.`,
   )

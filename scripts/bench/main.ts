@@ -48,7 +48,7 @@ if (options.help) {
   --directory DIR      a directory on the disk to measure (default: the temporary directory)
   --part NAME          ${Object.keys(parts).join(', ')}; repeatable (default: all)
   --store NAME         logs: ${Object.keys(stores).join(', ')}; repeatable
-                       groups and restarts: ${Object.keys(groupStores).join(', ')}
+                       groups: ${Object.keys(groupStores).join(', ')}
   --workload NAME      logs: ${Object.keys(workloads).join(', ')}; repeatable
   --turn N             logs: seconds for each turn of a store (default 0.7)
   --saves N            groups: saves of all groups together in each round (default 5,000)

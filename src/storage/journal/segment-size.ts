@@ -8,7 +8,7 @@ import { InvalidArgumentError } from '../../base/index.ts'
  * one summary, which fits into a reserve file, and one commit.
  */
 export const maxSegmentBytes: number = 2 ** 30
-const maxCommitBytes = 2 ** 30
+export const maxCommitBytes: number = 2 ** 30
 const maxReserveBytes = 2 ** 28
 
 const maxFileBytes = 4 * 1024 * 1024

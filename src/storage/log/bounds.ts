@@ -18,6 +18,7 @@ export interface LogBounds {
   readonly floor: number
 }
 
+/** Not frozen, which would give it another shape in V8 than all other bounds. */
 export const emptyBounds: LogBounds = { first: 0, denseFrom: 0, end: 0, floor: 0 }
 
 export function isValidBounds({ first, denseFrom, end, floor }: LogBounds): boolean {

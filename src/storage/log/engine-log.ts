@@ -85,7 +85,7 @@ export class EngineLog {
 
   /** Reports a write that failed before it reached the log, and returns `error` for the caller to throw. */
   reportRejection(operation: string, error: unknown, parts?: readonly string[]): unknown {
-    const batch = parts?.length ? parts : [operation]
+    const batch = parts?.length ? [...parts] : [operation]
     return reportFailure(this.log.observer, { log: this.log.name, store: 'log', operation, batch, error })
   }
 

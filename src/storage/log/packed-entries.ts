@@ -2,7 +2,7 @@
  * The form in which entries pass from a caller to a backend.
  *
  * Each entry is copied once, as soon as it has been validated or encoded. A failpoint's callback, an observer or a
- * codec therefore cannot change what a write stores. The copies already have the layout of a journal's records, in
+ * codec therefore cannot change the entries of a write. The copies already have the layout of a journal's records, in
  * which each entry follows its length as a little-endian u32. So the layers below need no work for each entry.
  */
 import { InvalidArgumentError } from '../../base/index.ts'
@@ -14,6 +14,10 @@ export const maxLogValueBytes: number = 256 * 1024 * 1024
 export const maxChunkBytes: number = 16 * 1024
 export const lengthBytes = 4
 const maxRetainedBytes = 8 * 1024 * 1024
+
+/** The length that `set` copies, even if a subclass claims another. Old bytes of the memory would fill the difference. */
+const lengthOf = Object.getOwnPropertyDescriptor(Object.getPrototypeOf(Uint8Array.prototype), 'length')
+  ?.get as (this: Uint8Array) => number
 
 export interface Chunk {
   readonly count: number
@@ -98,7 +102,7 @@ export class EntryPacker {
    * @throws {InvalidArgumentError} If the entry is too large, or `data` is detached.
    */
   add(data: Uint8Array, headerBytes = 0): number {
-    const length = headerBytes + data.length
+    const length = headerBytes + lengthOf.call(data)
     if (length > maxLogValueBytes) throw tooLargeError(this.#nextName, length)
     const bytes = lengthBytes + length
     if (this.#end - this.#start + bytes > maxChunkBytes) this.#endChunk()
@@ -134,7 +138,8 @@ export class EntryPacker {
     if (ops.every(isPacked)) return ops
     return ops.map((op) => {
       if (isPacked(op)) return op
-      for (const entry of op.entries) this.add(entry)
+      for (let position = 0; position < op.entries.length; position++)
+        this.add(op.entries[position] as Uint8Array)
       const entries = this.finish()
       return op.kind === 'append' ? { kind: op.kind, entries } : { kind: op.kind, from: op.from, entries }
     })

@@ -228,6 +228,7 @@ export class StoredLog implements LogStore {
     try {
       this.#backend.finishFlush(operation, failure)
     } catch (error) {
+      this.#reportIfDurable()
       const startedAt = performance.now()
       this.#reporter.poisoned({ operation, parts: [], durability: 'background', startedAt }, error)
       throw error
@@ -275,8 +276,8 @@ export class StoredLog implements LogStore {
     apply: (ops: readonly PackedOp[]) => T,
   ): T {
     const { operation } = write
+    const packer = EntryPacker.acquire()
     try {
-      const packer = EntryPacker.acquire()
       this.#guard.enter(operation)
       try {
         this.#backend.assertUsable(operation)
@@ -286,13 +287,14 @@ export class StoredLog implements LogStore {
       } finally {
         // Leave before the outcome is reported, because observers may write.
         this.#guard.leave()
-        packer.release()
       }
     } catch (error) {
       this.#reportIfDurable()
       if (this.#backend.isPoisoned) this.#reporter.poisoned(write, error)
       else this.#reporter.rejected(write, error, this.#deferredOps > 0)
       throw error
+    } finally {
+      packer.release()
     }
   }
 
@@ -438,6 +440,8 @@ export class StoredLog implements LogStore {
   #end(mode: 'close' | 'abort'): void {
     this.#isClosed = true
     try {
+      // Another log's flush may have made writes durable, whose own `flush` has not reported them yet.
+      this.#reportIfDurable()
       this.#backend.end(mode)
     } catch (error) {
       this.#reporter.poisoned(

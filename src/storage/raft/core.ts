@@ -1,7 +1,13 @@
 /** Cached state and write path shared by a node's `RaftLog` and `RaftStorage`. */
 import { bytesCodec, type Codec } from '../../base/codec/index.ts'
 import type { Durability, LogId, RaftOperation } from '../../base/index.ts'
-import { checkSynchronous, FormatVersionError, PurgeRefusedError, raftEngineSites } from '../../base/index.ts'
+import {
+  checkSynchronous,
+  FormatVersionError,
+  InvalidArgumentError,
+  PurgeRefusedError,
+  raftEngineSites,
+} from '../../base/index.ts'
 import type { LabeledLog, LogStore, PackedEntries, PackedOp } from '../log/index.ts'
 import { EngineLog, EntryPacker, StoredCodec, writeReserved } from '../log/index.ts'
 import {
@@ -106,10 +112,17 @@ export class RaftCore<T> {
     let ops: PackedOp[]
     let parts: readonly RaftOperation[] | undefined
     try {
+      const startedWrites = this.#startedWrites
       const before = this.state
       changed = change(before)
       this.checkChange?.(changed)
       ops = this.#translate(before, changed, packer)
+      // The change was planned for an earlier state, and could undo a vote that has been acknowledged since.
+      if (this.#startedWrites !== startedWrites)
+        throw new InvalidArgumentError(
+          'entries',
+          `Cannot write to log "${before.log}": a codec or a getter of this write has itself written to it. Make that write before or after the call`,
+        )
       if (changed.state.boundary !== before.boundary) {
         // If the snapshot replaces the whole log, only the committed entries of the old log are certain to
         // agree with the snapshot. Only those may still be reported as durable.

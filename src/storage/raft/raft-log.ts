@@ -115,7 +115,8 @@ export class RaftLog<T = Uint8Array> {
           `Invalid entries[0].index ${first.index}: expected ${from}, the start of the replaced suffix`,
         )
       }
-      return planReplaceSuffix(state, { from, entries })
+      // Copy the array, because a codec could change it before it is written.
+      return planReplaceSuffix(state, { from, entries: entries.slice() })
     })
   }
 

@@ -361,7 +361,7 @@ export class RaftStorage<T = Uint8Array> {
     // An async function would cost another promise, and keep the entries alive until the flush.
     try {
       this.#core.write('save', (state) => planSave(state, changes), 'background')
-      return this.#core.log.flush(saveLabel)
+      return Promise.resolve(this.#core.log.flush(saveLabel))
     } catch (error) {
       return Promise.reject(error)
     }

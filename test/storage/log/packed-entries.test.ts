@@ -143,6 +143,14 @@ describe.for(Object.entries(engines))('%s storage', ([, create]) => {
     expect(writer.readAll()).toEqual(['kept'])
   })
 
+  test('stores no old bytes for an array that claims another length', async () => {
+    using log = new MemoryLog()
+    const writer = create(log)
+    await writer.append([Buffer.from('a secret')])
+    await writer.append([Object.defineProperty(Uint8Array.of(65), 'length', { value: 8 })])
+    expect(writer.readAll()).toEqual(['a secret', 'A'])
+  })
+
   const wrappers: Record<string, (onOps: (ops: readonly LogOp[]) => void) => LogStore> = {
     'a subclass of MemoryLog': (onOps) =>
       new (class extends MemoryLog {
@@ -172,6 +180,49 @@ describe.for(Object.entries(engines))('%s storage', ([, create]) => {
     expect(kept).toEqual(log.read(log.firstIndex, log.nextIndex))
     expect(writer.readAll()).toEqual(batches.flat())
   })
+})
+
+test('a codec cannot change the array of a replaced suffix', () => {
+  using log = new MemoryLog()
+  const entries = [1, 2].map((index) => ({
+    index,
+    term: 0,
+    kind: 'command' as const,
+    data: Buffer.of(index),
+  }))
+  const encode = (bytes: Uint8Array): Uint8Array => {
+    entries.pop()
+    return bytes
+  }
+  const raft = new RaftStorage(
+    { log, snapshots: new MemorySnapshotStore() },
+    { codec: { ...bytesCodec, encode } },
+  )
+  raft.log.replaceSuffixSync(1, entries)
+  expect(raft.log.entries(1, 3)).toHaveLength(2)
+})
+
+test('a save does not undo a vote that its codec has saved', async () => {
+  using log = new MemoryLog()
+  const vote = { currentTerm: 2, votedFor: 2 }
+  const encode = (bytes: Uint8Array): Uint8Array => {
+    raft.saveSync({ hardState: vote })
+    return bytes
+  }
+  const raft: RaftStorage = new RaftStorage(
+    { log, snapshots: new MemorySnapshotStore() },
+    { codec: { ...bytesCodec, encode } },
+  )
+  const entries = [{ index: 1, term: 1, kind: 'command', data: Buffer.of(1) }] as const
+  const saved = raft.save({ hardState: { currentTerm: 1, votedFor: 1 }, entries })
+  await expect(saved).rejects.toMatchObject({ reason: 'invalid' })
+  expect(raft.hardState).toEqual(vote)
+})
+
+test('a commit that is far too large is rejected before it is copied', () => {
+  using log = new MemoryLog()
+  const entries = new Array(100_000).fill(new Uint8Array(2 ** 24))
+  expect(() => log.writeSync([{ kind: 'append', entries }])).toThrow('Split the commit')
 })
 
 test('packed entries keep their bytes while the memory grows, and fill their chunks', () => {

@@ -246,6 +246,17 @@ describe('rewriting', () => {
   )
 })
 
+test("a write that another log's flush has made durable is reported, even if its log is then aborted", async () => {
+  const onOperation = vi.fn()
+  const { journal, log } = setUp()
+  const [a, b] = [openSharedLog(journal, 'a', { ...create, observer: { onOperation } }), log('b')]
+  const written = a.write(append('a'))
+  b.writeSync(append('b'))
+  a.abort()
+  await written
+  expect(onOperation).toHaveBeenCalledOnce()
+})
+
 test('a rewrite reads only the stripes with live records, although they start in the middle of a dead one', () => {
   const { disk, log } = setUp({ segmentBytes: 2 ** 20 })
   const [busy, quiet] = [log('busy'), log('quiet')]

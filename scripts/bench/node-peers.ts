@@ -62,6 +62,7 @@ const decode = (value: Buffer) => ({ term: value.readDoubleBE(), data: value.sub
 const databases = {
   'better-sqlite3'(directory: string): Database {
     const database = new (load('better-sqlite3') as typeof Sqlite)(join(directory, 'log.db'))
+    database.pragma('locking_mode = EXCLUSIVE')
     database.pragma('journal_mode = WAL')
     database.pragma('synchronous = FULL')
     database.exec('CREATE TABLE IF NOT EXISTS entries (id INTEGER PRIMARY KEY, term INTEGER, data BLOB)')

@@ -1,9 +1,8 @@
 /** Validates the arguments of the log's public methods, so that the layers below can trust them. */
 import { types } from 'node:util'
 import { checkFields, checkIndex, formatValue, InvalidArgumentError, isDetached } from '../../base/index.ts'
-import { maxCommitBytes } from '../journal/index.ts'
 import type { LogOp } from './log-store.ts'
-import { detachedError, maxLogValueBytes, PackedEntries, tooLargeError } from './packed-entries.ts'
+import { detachedError, lengthOf, maxLogValueBytes, PackedEntries, tooLargeError } from './packed-entries.ts'
 import { checkNotReserved } from './reserved-keys.ts'
 
 /** Longest metadata key, in bytes of UTF-8. */
@@ -32,15 +31,8 @@ export function checkOps(ops: readonly LogOp[]): void {
   if (!Array.isArray(ops)) {
     throw new InvalidArgumentError('ops', `Invalid ops ${formatValue(ops)}: expected an array of operations`)
   }
-  let bytes = 0
   // Avoid forEach, because it skips the holes of a sparse array.
-  for (let position = 0; position < ops.length; position++) bytes += checkOp(ops[position] as LogOp)
-  // A journal would refuse it too, but only after all of it has been copied.
-  if (bytes > maxCommitBytes)
-    throw new InvalidArgumentError(
-      'ops',
-      `Cannot write ${bytes} bytes in one commit: expected at most ${maxCommitBytes}. Split the commit`,
-    )
+  for (let position = 0; position < ops.length; position++) checkOp(ops[position] as LogOp)
 }
 
 export function checkDeferrable(ops: readonly LogOp[]): void {
@@ -59,16 +51,14 @@ export function checkMaxBytes(maxBytes: unknown): void {
   throw new InvalidArgumentError('maxBytes', `Invalid maxBytes ${String(maxBytes)}: expected a number >= 0`)
 }
 
-/** Returns the size of the entries that are yet to be copied. */
-function checkOp(op: LogOp): number {
-  let bytes = 0
+function checkOp(op: LogOp): void {
   switch (op?.kind) {
     case 'append':
-      bytes = checkEntries(op.entries)
+      checkEntries(op.entries)
       break
     case 'replaceSuffix':
       checkIndex('from', op.from)
-      bytes = checkEntries(op.entries)
+      checkEntries(op.entries)
       break
     case 'trim':
       checkIndex('upTo', op.upTo)
@@ -92,27 +82,23 @@ function checkOp(op: LogOp): number {
       )
   }
   checkFields('ops', op, opFields[op.kind])
-  return bytes
 }
 
-function checkEntries(entries: unknown): number {
+function checkEntries(entries: unknown): void {
   // Only Raft and Paxos storage can pack entries, and they have validated them.
-  if (entries instanceof PackedEntries) return 0
+  if (entries instanceof PackedEntries) return
   if (!Array.isArray(entries)) {
     throw new InvalidArgumentError(
       'entries',
       `Invalid entries ${formatValue(entries)}: expected an array of Uint8Arrays`,
     )
   }
-  let bytes = 0
   // Avoid forEach, because it skips the holes of a sparse array.
   for (let position = 0; position < entries.length; position++) {
     const entry = entries[position]
     // Format the argument name only on the slow path, because that costs more than the check.
     if (!passesFastCheck(entry)) checkValue(`entries[${position}]`, entry)
-    bytes += entry.length
   }
-  return bytes
 }
 
 /** Accepts common values quickly. Others may still be valid, and need {@link checkValue}. */
@@ -128,6 +114,11 @@ function checkValue(argument: string, value: unknown): void {
       `Invalid ${argument} ${formatValue(value)}: expected a Uint8Array`,
     )
   }
+  if (value.length !== lengthOf.call(value))
+    throw new InvalidArgumentError(
+      argument,
+      `Invalid ${argument}: its length is overridden. Pass a plain Uint8Array`,
+    )
   if (value.length === 0 && isDetached(value)) throw detachedError(argument)
   if (value.length > maxLogValueBytes) throw tooLargeError(argument, value.length)
 }

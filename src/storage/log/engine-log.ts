@@ -18,6 +18,7 @@ import {
   reportFailure,
   reportOpenFailure,
   resolveFailpoints,
+  WriteGuard,
 } from '../../base/index.ts'
 import type { DeferrableOp, LabeledLog, LogOp, LogStore } from './log-store.ts'
 import { type PackedOp, unpackOp } from './packed-entries.ts'
@@ -39,6 +40,8 @@ export class EngineLog {
   readonly log: LabeledLog
   readonly #failpoints: FailpointRegistry
   readonly #sites: EngineSites
+  /** The failpoints follow the checks of a write. So a write from their callbacks could be undone by the outer one. */
+  readonly #guard: WriteGuard
   /** The kind that the first write must record. Opening writes nothing, so that it also works on a view. */
   #unrecordedKind: Protocol | undefined
 
@@ -47,6 +50,7 @@ export class EngineLog {
     this.log = log
     this.#failpoints = resolveFailpoints(log.failpoints)
     this.#sites = sites
+    this.#guard = new WriteGuard({ location: `on log "${log.name}"`, activity: 'writes' })
     assertEngineKind(log, kind)
     this.#unrecordedKind = readKind(log) === undefined ? kind : undefined
   }
@@ -61,7 +65,7 @@ export class EngineLog {
     ops: readonly PackedOp[],
     parts?: readonly string[],
   ): void {
-    if (!this.#failpoints.isIdle) this.#hitWriteSites(operation, durability, parts)
+    if (!this.#failpoints.isIdle || this.#guard.isInside) this.#hitWriteSites(operation, durability, parts)
     const label = { operation, parts }
     const kind = ops.length > 0 ? this.#unrecordedKind : undefined
     const given = StoredLog.takesPackedEntries(this.log) ? (ops as readonly LogOp[]) : ops.map(unpackOp)
@@ -75,9 +79,14 @@ export class EngineLog {
   #hitWriteSites(operation: string, durability: Durability, parts: readonly string[] | undefined): void {
     const context = { log: this.log.name, operation }
     try {
-      hitNeverInDoubt(this.#failpoints, this.#sites.siteFor(operation), context)
-      for (const part of parts ?? []) hitNeverInDoubt(this.#failpoints, this.#sites.siteFor(part), context)
-      if (durability === 'deferred') hitNeverInDoubt(this.#failpoints, this.#sites.deferredWrite, context)
+      this.#guard.enter(operation)
+      try {
+        hitNeverInDoubt(this.#failpoints, this.#sites.siteFor(operation), context)
+        for (const part of parts ?? []) hitNeverInDoubt(this.#failpoints, this.#sites.siteFor(part), context)
+        if (durability === 'deferred') hitNeverInDoubt(this.#failpoints, this.#sites.deferredWrite, context)
+      } finally {
+        this.#guard.leave()
+      }
     } catch (error) {
       throw this.reportRejection(operation, error, parts)
     }

@@ -2,10 +2,11 @@
  * The form in which entries pass from a caller to a backend.
  *
  * Each entry is copied once, as soon as it has been validated or encoded. A failpoint's callback, an observer or a
- * codec therefore cannot change the entries of a write. The copies already have the layout of a journal's records, in
+ * codec therefore cannot change the data that a write stores in its entries. The copies already have the layout of a journal's records, in
  * which each entry follows its length as a little-endian u32. So the layers below need no work for each entry.
  */
 import { InvalidArgumentError } from '../../base/index.ts'
+import { maxCommitBytes } from '../journal/index.ts'
 import type { AppendOp, DeferrableOp, LogOp, ReplaceSuffixOp } from './log-store.ts'
 
 /** Largest entry or metadata value, in bytes. */
@@ -16,8 +17,10 @@ export const lengthBytes = 4
 const maxRetainedBytes = 8 * 1024 * 1024
 
 /** The length that `set` copies, even if a subclass claims another. Old bytes of the memory would fill the difference. */
-const lengthOf = Object.getOwnPropertyDescriptor(Object.getPrototypeOf(Uint8Array.prototype), 'length')
-  ?.get as (this: Uint8Array) => number
+export const lengthOf: (this: Uint8Array) => number = Object.getOwnPropertyDescriptor(
+  Object.getPrototypeOf(Uint8Array.prototype),
+  'length',
+)?.get as (this: Uint8Array) => number
 
 export interface Chunk {
   readonly count: number
@@ -85,6 +88,8 @@ export class EntryPacker {
   /** The earlier chunks since the last {@link finish}, and their number of entries. */
   #chunks: Chunk[] = []
   #position = 0
+  /** The size of all entries of the write. */
+  #totalBytes = 0
 
   /** Call {@link release} when the write has returned or thrown. */
   static acquire(): EntryPacker {
@@ -99,11 +104,18 @@ export class EntryPacker {
   /**
    * Adds an entry that consists of a header and a copy of `data`.
    * @returns The offset of the header in {@link block}. The caller must write all of its `headerBytes`.
-   * @throws {InvalidArgumentError} If the entry is too large, or `data` is detached.
+   * @throws {InvalidArgumentError} If the entry or the write is too large, or `data` is detached.
    */
   add(data: Uint8Array, headerBytes = 0): number {
     const length = headerBytes + lengthOf.call(data)
     if (length > maxLogValueBytes) throw tooLargeError(this.#nextName, length)
+    this.#totalBytes += length
+    // A journal would refuse the commit too, but by then its copy could have exhausted the memory.
+    if (this.#totalBytes > maxCommitBytes)
+      throw new InvalidArgumentError(
+        'ops',
+        `Cannot write more than ${maxCommitBytes} bytes in one commit. Split the commit`,
+      )
     const bytes = lengthBytes + length
     if (this.#end - this.#start + bytes > maxChunkBytes) this.#endChunk()
     if (this.#end + bytes > this.#block.length) this.#grow(bytes)
@@ -153,6 +165,7 @@ export class EntryPacker {
     this.#end = 0
     this.#count = 0
     this.#position = 0
+    this.#totalBytes = 0
     EntryPacker.#idle.push(this)
   }
 

@@ -219,10 +219,28 @@ test('a save does not undo a vote that its codec has saved', async () => {
   expect(raft.hardState).toEqual(vote)
 })
 
-test('a commit that is far too large is rejected before it is copied', () => {
+test.for(['Raft', 'Paxos'] as const)(
+  "a write from the callback of %s's own failpoint is refused",
+  async (engine) => {
+    const failpoints = new FailpointRegistry()
+    using log = new MemoryLog({ failpoints })
+    const writer = engines[engine](log)
+    let nested: Promise<unknown> | undefined
+    const site = engine === 'Raft' ? 'raft.append' : 'paxos.append_entries'
+    failpoints.arm(site, () => {
+      failpoints.disarm(site)
+      nested = writer.append([Buffer.from('nested')]).catch((error) => error)
+    })
+    await writer.append([Buffer.from('outer')]).catch(() => undefined)
+    expect(await nested).toMatchObject({ reason: 'invalid', message: expect.stringContaining('from inside') })
+    expect(writer.readAll()).toEqual(['outer'])
+  },
+)
+
+test('a metadata value that claims another length is rejected', () => {
   using log = new MemoryLog()
-  const entries = new Array(100_000).fill(new Uint8Array(2 ** 24))
-  expect(() => log.writeSync([{ kind: 'append', entries }])).toThrow('Split the commit')
+  const value = Object.defineProperty(new Uint8Array(10), 'length', { value: 100_000 })
+  expect(() => log.writeSync([{ kind: 'setMeta', key: 'a', value }])).toThrow('its length is overridden')
 })
 
 test('packed entries keep their bytes while the memory grows, and fill their chunks', () => {

@@ -766,6 +766,12 @@ export const plantedBugs: ModelBugs = {
     'discardIndexesIfWrong(content, journal, segment)',
     'false',
   ],
+  'index: a copy may have fewer entries than its original': [
+    sharedIndex,
+    'src/storage/log/shared-log/records.ts',
+    'from !== record.from || to !== record.to',
+    'from !== record.from || to < record.to',
+  ],
   'index: recovery forgets the rows of the tail': [
     sharedIndex,
     locateEntries,

@@ -72,7 +72,7 @@ class Store {
   }
 
   /** In a shared journal, the busy log trims what it writes, so that the entries of the others are rewritten. */
-  work(draw: Draw, commits: number): void {
+  work(draw: Draw, commits: number, trimsBusyLog = true): void {
     const isShared = this.#logs.length > 1
     for (let left = commits; left > 0; left--) {
       const at = draw.below(this.#logs.length)
@@ -80,7 +80,7 @@ class Store {
       const sizes = draw.list(3, () =>
         draw.pick(isBusy ? [3000] : isShared ? [20, 20, 300] : [20, 3000, 20_000]),
       )
-      const trimmed = isBusy ? draw.pick([0, 0, 0, 100]) : Number(draw.below(8) === 0)
+      const trimmed = isBusy ? (trimsBusyLog ? draw.pick([0, 0, 0, 1000]) : 0) : Number(draw.below(8) === 0)
       this.write(at, sizes, { replaced: draw.pick([0, 0, 0, 0, 0, 1, 2]), trimmed })
       if (draw.below(40) === 0) this.disk.advanceTime(5000)
     }
@@ -133,8 +133,10 @@ function build(kind: LogKind, draw: Draw): Store {
   // Logs in step have records that differ only in their labels.
   for (let count = draw.pick([0, 20]); count > 0 && kind !== 'log'; count--)
     for (const at of [0, 1, 2]) store.write(at, at === 0 ? [1000] : [200, 200])
+  // Without trims, all rewrites are left until the seals have been tampered with.
+  const trimsBusyLog = draw.below(3) === 0
   for (let lives = draw.between(1, 3); ; lives--) {
-    store.work(draw, draw.between(10, kind === 'log' ? 25 : 80))
+    store.work(draw, draw.between(10, kind === 'log' ? 25 : 60), trimsBusyLog)
     store.end(draw.pick(['close', 'abort']))
     if (lives === 1) return store
     store = new Store(kind, store.disk, store.contents)
@@ -166,7 +168,7 @@ test.for(['log', 'shared journal'] as const)('no index costs a %s an entry', asy
         'log.commit.inside',
       ])
       if (site !== undefined) store.readAt(site, draw.below(4))
-      store.work(draw, draw.pick([0, kind === 'log' ? 3 : 60]))
+      store.work(draw, draw.pick(kind === 'log' ? [0, 3] : [0, 80, 80]))
       store.check()
       store.end('close')
       const reopened = new Store(kind, copy, store.contents)
@@ -174,7 +176,7 @@ test.for(['log', 'shared journal'] as const)('no index costs a %s an entry', asy
       reopened.end('abort')
     }
   })
-  await assertReaching(property, propertyParameters(6), () => [...unreached])
+  await assertReaching(property, propertyParameters(kind === 'log' ? 6 : 12), () => [...unreached])
 })
 
 test('an original is given up only for an intact copy', async () => {

@@ -148,6 +148,7 @@ class Run {
     const steps = {
       write: () => this.#randomWrite(),
       burst: () => this.#burst(),
+      replacePending: () => this.#replacePending(),
       tick: () => setImmediate(),
       endLog: () => this.#endLog(),
       reuseName: () => this.#reuseName(),
@@ -159,6 +160,7 @@ class Run {
     const weights = {
       write: 16,
       burst: 4,
+      replacePending: 2,
       tick: 6,
       endLog: 3,
       reuseName: 1,
@@ -319,6 +321,15 @@ class Run {
         this.#write(draw.pick(this.#names), method, [this.#append(200, draw.between(1, 6))])
     }
     this.#write(busy, method, [{ kind: 'trim', upTo: endOf(this.#visible(busy)) - draw.below(3) }])
+  }
+
+  /** A second commit before the flush replaces a durable entry, and so reaches further back than the first. */
+  #replacePending(): void {
+    const name = this.#draw.pick(this.#names)
+    this.#write(name, 'writeSync', [this.#append(8, 2)])
+    this.#write(name, 'stage', [this.#append(8)])
+    const from = endOf(this.#visible(name)) - 2
+    this.#write(name, 'stage', [{ kind: 'replaceSuffix', from, entries: [this.#value(8)] }])
   }
 
   /** Closes or aborts one log, and may remove it. */

@@ -30,6 +30,7 @@ const descriptors = ['descriptors', 'a lack of descriptors'] as const
 const shared = ['shared-journal', 'the logs of a shared journal'] as const
 const logIndex = ['segment-index', 'no index costs a log'] as const
 const sharedIndex = ['segment-index', 'no index costs a shared journal'] as const
+const rewrittenIndex = ['segment-index', 'a rewrite loses nothing'] as const
 const copies = ['segment-index', 'an original is given up'] as const
 const locateEntries = 'src/storage/log/shared-log/locate-entries.ts'
 const groups = ['groups', 'no group sees'] as const
@@ -761,16 +762,22 @@ export const plantedBugs: ModelBugs = {
     'false',
   ],
   'index: a rewrite trusts a wrong one': [
-    sharedIndex,
+    rewrittenIndex,
     'src/storage/log/shared-log/rewriter.ts',
     'discardIndexesIfWrong(content, journal, segment)',
     'false',
   ],
   'index: a copy may have fewer entries than its original': [
-    sharedIndex,
+    rewrittenIndex,
     'src/storage/log/shared-log/records.ts',
     'from !== record.from || to !== record.to',
     'from !== record.from || to < record.to',
+  ],
+  'index: a rewrite goes on with the rows that a read has replaced': [
+    rewrittenIndex,
+    'src/storage/log/shared-log/rewriter.ts',
+    'sealed.get(victim.sequence) === victim',
+    'true',
   ],
   'index: recovery forgets the rows of the tail': [
     sharedIndex,

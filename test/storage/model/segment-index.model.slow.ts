@@ -176,7 +176,35 @@ test.for(['log', 'shared journal'] as const)('no index costs a %s an entry', asy
       reopened.end('abort')
     }
   })
-  await assertReaching(property, propertyParameters(kind === 'log' ? 6 : 12), () => [...unreached])
+  await assertReaching(property, propertyParameters(kind === 'log' ? 6 : 10), () => [...unreached])
+})
+
+test('a rewrite loses nothing to a wrong index', async () => {
+  const kind = 'shared journal'
+  const property = fc.asyncProperty(seed, async (runSeed) => {
+    const draw = new Draw(seeded(runSeed))
+    const built = new Store(kind, new SimulatedDisk())
+    // Each segment has a few large records of one quiet log, so its rewrite takes several steps.
+    for (let count = 0; count < 16; count++) {
+      built.write(1, [300, ...draw.list(2, () => 300), 500])
+      built.write(0, [draw.pick([5000, 7000])])
+    }
+    built.end('close')
+    for (let round = 0; round < 20; round++) {
+      const copy = built.disk.kill()
+      tamperWithSeals(new Path(directory, copy), kind, draw)
+      const store = new Store(kind, copy, built.contents)
+      if (draw.below(3) === 0) store.readAt('log.segment.next', draw.below(3))
+      store.write(1, [], { trimmed: draw.below(3) })
+      for (let count = 0; count < 40; count++) store.write(0, [draw.pick([500, 2000])], { trimmed: 1000 })
+      store.check()
+      store.end('close')
+      const reopened = new Store(kind, copy, store.contents)
+      reopened.check()
+      reopened.end('abort')
+    }
+  })
+  await fc.assert(property, propertyParameters(20))
 })
 
 test('an original is given up only for an intact copy', async () => {

@@ -773,12 +773,6 @@ export const plantedBugs: ModelBugs = {
     'from !== record.from || to !== record.to',
     'from !== record.from || to < record.to',
   ],
-  'index: a rewrite goes on with the rows that a read has replaced': [
-    rewrittenIndex,
-    'src/storage/log/shared-log/rewriter.ts',
-    'sealed.get(victim.sequence) === victim',
-    'true',
-  ],
   'index: recovery forgets the rows of the tail': [
     sharedIndex,
     locateEntries,

@@ -107,11 +107,13 @@ class Store {
           `entry ${first + position} of log ${at}`,
         )
     }
-    assert.deepEqual(this.#failures, [])
   }
 
-  end(how: 'close' | 'abort'): void {
+  async end(how: 'close' | 'abort'): Promise<void> {
+    this.#failpoints.disarmAll()
     this.#owner[how]()
+    // The failure of a rewrite is reported in a microtask.
+    await Promise.resolve()
     assert.deepEqual(this.#failures, [])
   }
 }
@@ -128,7 +130,7 @@ function wrongIndexesIn(kind: LogKind, disk: SimulatedDisk): readonly string[] {
 }
 
 /** Builds a store in several lives, so that recovery has rebuilt the rows of some tails. */
-function build(kind: LogKind, draw: Draw): Store {
+async function build(kind: LogKind, draw: Draw): Promise<Store> {
   let store = new Store(kind, new SimulatedDisk())
   // Logs in step have records that differ only in their labels.
   for (let count = draw.pick([0, 20]); count > 0 && kind !== 'log'; count--)
@@ -137,7 +139,7 @@ function build(kind: LogKind, draw: Draw): Store {
   const trimsBusyLog = draw.below(3) === 0
   for (let lives = draw.between(1, 3); ; lives--) {
     store.work(draw, draw.between(10, kind === 'log' ? 25 : 60), trimsBusyLog)
-    store.end(draw.pick(['close', 'abort']))
+    await store.end(draw.pick(['close', 'abort']))
     if (lives === 1) return store
     store = new Store(kind, store.disk, store.contents)
   }
@@ -149,7 +151,7 @@ test.for(['log', 'shared journal'] as const)('no index costs a %s an entry', asy
   const unreached = new Set(['a wrong index'])
   const property = fc.asyncProperty(seed, async (runSeed) => {
     const draw = new Draw(seeded(runSeed))
-    const { disk, contents } = build(kind, draw)
+    const { disk, contents } = await build(kind, draw)
     assert.deepEqual(wrongIndexesIn(kind, disk), [])
     for (let round = 0; round < (kind === 'log' ? 20 : 40); round++) {
       const [copy, forged] = [disk.kill(), new Set<number>()]
@@ -170,10 +172,10 @@ test.for(['log', 'shared journal'] as const)('no index costs a %s an entry', asy
       if (site !== undefined) store.readAt(site, draw.below(4))
       store.work(draw, draw.pick(kind === 'log' ? [0, 3] : [0, 80, 80]))
       store.check()
-      store.end('close')
+      await store.end('close')
       const reopened = new Store(kind, copy, store.contents)
       reopened.check()
-      reopened.end('abort')
+      await reopened.end('abort')
     }
   })
   await assertReaching(property, propertyParameters(kind === 'log' ? 6 : 10), () => [...unreached])
@@ -189,19 +191,19 @@ test('a rewrite loses nothing to a wrong index', async () => {
       built.write(1, [300, ...draw.list(2, () => 300), 500])
       built.write(0, [draw.pick([5000, 7000])])
     }
-    built.end('close')
+    await built.end('close')
     for (let round = 0; round < 20; round++) {
       const copy = built.disk.kill()
       tamperWithSeals(new Path(directory, copy), kind, draw)
       const store = new Store(kind, copy, built.contents)
-      if (draw.below(3) === 0) store.readAt('log.segment.next', draw.below(3))
+      if (draw.below(2) === 0) store.readAt('log.segment.next', draw.below(4))
       store.write(1, [], { trimmed: draw.below(3) })
       for (let count = 0; count < 40; count++) store.write(0, [draw.pick([500, 2000])], { trimmed: 1000 })
       store.check()
-      store.end('close')
+      await store.end('close')
       const reopened = new Store(kind, copy, store.contents)
       reopened.check()
-      reopened.end('abort')
+      await reopened.end('abort')
     }
   })
   await fc.assert(property, propertyParameters(20))
@@ -233,10 +235,10 @@ test('an original is given up only for an intact copy', async () => {
         copy.flipBit(path, at)
         const reopened = new Store(kind, copy, store.contents)
         reopened.check()
-        reopened.end('abort')
+        await reopened.end('abort')
       }
     }
-    store.end('abort')
+    await store.end('abort')
   })
   await assertReaching(property, propertyParameters(4), () => [...unreached])
 })

@@ -2,8 +2,9 @@
  * The form in which entries pass from a caller to a backend.
  *
  * Each entry is copied once, as soon as it has been validated or encoded. A failpoint's callback, an observer or a
- * codec therefore cannot change the data that a write stores in its entries. The copies already have the layout of a journal's records, in
- * which each entry follows its length as a little-endian u32. So the layers below need no work for each entry.
+ * codec therefore cannot change the data that a write stores in its entries. The copies already have the layout of
+ * a journal's records, in which each entry follows its length as a little-endian u32. So a journal needs no work
+ * for each entry.
  */
 import { InvalidArgumentError } from '../../base/index.ts'
 import { maxCommitBytes } from '../journal/index.ts'
@@ -121,10 +122,7 @@ export class EntryPacker {
     if (this.#end + bytes > this.#block.length) this.#grow(bytes)
     const block = this.#block
     const at = this.#end
-    block[at] = length
-    block[at + 1] = length >>> 8
-    block[at + 2] = length >>> 16
-    block[at + 3] = length >>> 24
+    writeWord(block, length, at)
     try {
       block.set(data, at + lengthBytes + headerBytes)
     } catch {
@@ -217,6 +215,18 @@ export function tooLargeError(argument: string, bytes: number): InvalidArgumentE
 export function detachedError(argument: string): InvalidArgumentError {
   const message = `Cannot store ${argument}: its buffer is detached. Copy the bytes before transferring the buffer`
   return new InvalidArgumentError(argument, message)
+}
+
+/**
+ * Writes a little-endian u32, and returns the offset after it. `Buffer`'s own method spends most of its time
+ * on validation.
+ */
+export function writeWord(bytes: Uint8Array, value: number, at: number): number {
+  bytes[at] = value
+  bytes[at + 1] = value >>> 8
+  bytes[at + 2] = value >>> 16
+  bytes[at + 3] = value >>> 24
+  return at + 4
 }
 
 /** Returns the length that precedes an entry. */

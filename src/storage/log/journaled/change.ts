@@ -11,7 +11,8 @@
  *                the inline value, or the u64 file number and u32 CRC-32
  */
 import type { LogBounds } from '../bounds.ts'
-import { readIndex, writeIndex, writeWord } from './entry-records.ts'
+import { writeWord } from '../packed-entries.ts'
+import { readIndex, writeIndex } from './entry-records.ts'
 
 /** A metadata value, either inline or in a file. Files avoid rewriting large values in every segment. */
 export type MetaValue = Uint8Array | ValueFile

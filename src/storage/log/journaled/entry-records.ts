@@ -13,7 +13,7 @@
  */
 import type { SegmentBytes } from '../../journal/index.ts'
 import type { EntryRun } from '../backend.ts'
-import { type Chunk, lengthBytes } from '../packed-entries.ts'
+import { type Chunk, lengthBytes, writeWord } from '../packed-entries.ts'
 
 const fixedBytes = 16
 
@@ -89,15 +89,6 @@ export function uncheckedPart(body: Buffer): DecodedPart | undefined {
   return body.length >= fixedBytes && body.readUInt32LE(0) <= body.length - fixedBytes
     ? readPart(body)
     : undefined
-}
-
-/** Writes a u32, and returns the offset after it. `Buffer`'s own method spends most of its time on validation. */
-export function writeWord(bytes: Uint8Array, value: number, at: number): number {
-  bytes[at] = value
-  bytes[at + 1] = value >>> 8
-  bytes[at + 2] = value >>> 16
-  bytes[at + 3] = value >>> 24
-  return at + 4
 }
 
 /** Writes a u64, and returns the offset after it. */

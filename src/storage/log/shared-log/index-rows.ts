@@ -17,7 +17,7 @@ import {
   type SegmentBytes,
   segmentHeaderBytes,
 } from '../../journal/index.ts'
-import { writeWord } from '../journaled/entry-records.ts'
+import { writeWord } from '../packed-entries.ts'
 import { peekEntries, readCounter, type WrittenEntries, writeCounter } from './records.ts'
 
 /** A record with entries, and its place in its segment. */

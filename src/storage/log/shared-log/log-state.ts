@@ -22,9 +22,10 @@ import {
   type ValueFile,
   writeChange,
 } from '../journaled/change.ts'
-import { readIndex, writeIndex, writeWord } from '../journaled/entry-records.ts'
+import { readIndex, writeIndex } from '../journaled/entry-records.ts'
 import { LogMeta } from '../journaled/log-meta.ts'
 import { rangeBudget } from '../journaled/summary-budget.ts'
+import { writeWord } from '../packed-entries.ts'
 import { cutRecord, type EntryRecord, RecordIndex } from './record-index.ts'
 import { counterBytes, type WrittenEntries, writeCounter } from './records.ts'
 import type { Segments } from './segments.ts'

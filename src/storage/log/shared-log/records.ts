@@ -13,8 +13,8 @@ import {
   recordHeaderBytes,
   type SegmentBytes,
 } from '../../journal/index.ts'
-import { readPart, writeWord } from '../journaled/entry-records.ts'
-import { lengthBytes, skipEntries } from '../packed-entries.ts'
+import { readPart } from '../journaled/entry-records.ts'
+import { lengthBytes, skipEntries, writeWord } from '../packed-entries.ts'
 import type { EntryRecord } from './record-index.ts'
 
 export const labelBytes = 16

@@ -121,6 +121,11 @@ export function classifyWriteFailure(error: unknown): WriteFailure | undefined {
   return code === undefined ? undefined : (failures.get(code) ?? { reason: 'other', inDoubt: true })
 }
 
+/** Returns whether the disk is full. Excludes an injected `ENOSPC`, which a fallback would hide from its test. */
+export function isOutOfSpace(error: unknown): boolean {
+  return classifyWriteFailure(error)?.reason === 'no_space' && !(error instanceof InjectedFailure)
+}
+
 /** Returns whether a file could not be opened for lack of a descriptor. Unlike a failed flush, that can be retried. */
 export function isOutOfDescriptors(error: unknown): boolean {
   return classifyWriteFailure(error)?.reason === 'no_descriptors'

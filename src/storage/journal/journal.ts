@@ -26,11 +26,10 @@ import { bestEffort, type Clock, type OwnerLock, type Path, writeFullySync } fro
 import {
   type BackgroundOperation,
   type BackgroundReporter,
-  classifyWriteFailure,
   type Durability,
   hitLikeSystemCall,
-  InjectedFailure,
   isOutOfDescriptors,
+  isOutOfSpace,
   nextTurn,
   toInDoubtError,
 } from '../../base/index.ts'
@@ -555,9 +554,7 @@ export class Journal {
     try {
       this.#rotate(request, durability, true)
     } catch (error) {
-      const isDiskFull =
-        classifyWriteFailure(error)?.reason === 'no_space' && !(error instanceof InjectedFailure)
-      if (!isDiskFull || this.#failure !== undefined) throw error
+      if (!isOutOfSpace(error) || this.#failure !== undefined) throw error
       this.#report('allocate', error)
     }
   }

@@ -3,11 +3,10 @@ import type { FailpointRegistry } from '../../../../failpoints/index.ts'
 import {
   type BackgroundReporter,
   CorruptionError,
-  classifyWriteFailure,
   type Durability,
   hitNeverInDoubt,
-  InjectedFailure,
   isOutOfDescriptors,
+  isOutOfSpace,
   nextTurn,
   toReadError,
   type WriteGuard,
@@ -162,8 +161,7 @@ export class Rewriter {
           records.reserveSpace({ ...space, priority: 'normal', durability }),
         )
       } catch (error) {
-        if (classifyWriteFailure(error)?.reason !== 'no_space' || error instanceof InjectedFailure)
-          throw error
+        if (!isOutOfSpace(error)) throw error
         if (!this.#rewriteIntoReserve(victims)) throw error
       }
     })

@@ -101,7 +101,7 @@ const fillGroups = { calls: 10, entries: 100 }
 /** A journal needs the most. It keeps six open, and opens others briefly. */
 const descriptorsPerGroup = 8
 
-/** The rows that the chart shows, with their titles. They include each kind of call in which Holdfast is slower. */
+/** The rows that the chart shows, with their titles. They show where Holdfast is slower, as well as faster. */
 const chartTitles: Record<string, string> = {
   'Purged, 1 × 256 B': 'Save one entry of 256 B',
   '64 writers, 1 × 256 B': 'The same, with 64 concurrent writers',

@@ -54,6 +54,11 @@ export interface BaseDefinition<H> extends Guarantees, ValueOptions {
   readonly anyFirstIndex?: boolean
   /** Whether a truncation may remove every entry of a `log` or `raft` store. Default: `true`. */
   readonly canBeEmptied?: boolean
+  /**
+   * Whether `trim` only permits the store to remove entries. Trimmed entries may then remain, or return after a
+   * restart, provided that they are unchanged and leave no gap in the log. Default: `false`.
+   */
+  readonly trimIsHint?: boolean
 }
 
 /** A store's kind, guarantees and methods. `H` is the handle returned by `open`. */
@@ -70,6 +75,7 @@ const optionTypes: Readonly<Record<string, string>> = {
   isAtomic: 'boolean',
   anyFirstIndex: 'boolean',
   canBeEmptied: 'boolean',
+  trimIsHint: 'boolean',
   syncsOnOpen: 'boolean',
   detectsCorruption: 'boolean',
   volatileFiles: 'array',
@@ -93,14 +99,26 @@ const segmentBytes = 8192
  * @throws {AdapterError} If the kind or a property is unknown, or a required method is missing.
  */
 export function defineAdapter<H>(definition: Definition<H>): Adapter {
-  const { name, kind, isAtomic = false, anyFirstIndex = false, canBeEmptied = true } = definition
+  const {
+    name,
+    kind,
+    isAtomic = false,
+    anyFirstIndex = false,
+    canBeEmptied = true,
+    trimIsHint = false,
+  } = definition
   const { syncsOnOpen, detectsCorruption, ignoresReadErrors, volatileFiles } = definition
   checkNames(methodsOf(definition), findKind(kind).calls)
   const has = (method: string): boolean => methodsOf(definition)[method] !== undefined
+  if (trimIsHint && !has('trim'))
+    throw new AdapterError(
+      `Adapter "${name}" sets trimIsHint, but has no trim: add that call, or remove the option`,
+    )
   const model = findKind(kind).model({
     isAtomic,
     anyFirstIndex,
     canBeEmptied,
+    trimIsHint,
     has,
     drawValue: (draw, stepId, at = 0, bulkBytes = bulkEntryBytes(stepId)) =>
       drawValue(draw, `v${stepId}.${at}`, definition, bulkBytes),

@@ -1,6 +1,6 @@
 /** Interface for the storage kinds that third-party adapters implement, and code shared by their models. */
 import { bulkSteps, type Draw, finalTrimAt } from '../core/draw.ts'
-import type { Model, Transition } from '../core/subject.ts'
+import type { Model, ObservedState, Transition } from '../core/subject.ts'
 import type { CallTable, Invocations } from './calls.ts'
 
 export interface Capabilities {
@@ -10,6 +10,7 @@ export interface Capabilities {
   readonly isAtomic: boolean
   readonly anyFirstIndex: boolean
   readonly canBeEmptied: boolean
+  readonly trimIsHint: boolean
   /** Draws the name of value number `at` of a step. `bulkBytes` is its size in a bulk step. */
   drawValue(draw: Draw, stepId: number, at?: number, bulkBytes?: number): string
 }
@@ -69,6 +70,45 @@ export const durableWrite = <S>(state: S): Transition<S> => ({
   result: { returned: undefined },
   isDurable: true,
 })
+
+/** Returns the transition for a trim. A hint may be ignored, so it makes no earlier write durable either. */
+export const trimWrite = <S>(state: S, trimIsHint: boolean): Transition<S> => ({
+  ...durableWrite(state),
+  isDurable: !trimIsHint,
+})
+
+/** Returns the last of the `trimmed` entries, which end before index `first`, for as far as `observed` has them. */
+export function listReturned<T>(trimmed: readonly T[], first: number, observed: ObservedState): T[] {
+  let count = 0
+  while (count < trimmed.length && `entry ${first - count - 1}` in observed) count += 1
+  return trimmed.slice(trimmed.length - count)
+}
+
+/** A log whose entries get their indexes from their positions. */
+export interface Sequence {
+  readonly first: number
+  readonly entries: readonly string[]
+  /** The entries that trims have removed, up to index `first`. */
+  readonly trimmed: readonly string[]
+}
+
+export function trimSequence<S extends Sequence>(state: S, upTo: number): S {
+  const { first, entries, trimmed } = state
+  if (upTo <= first) return state
+  const count = upTo - first
+  return {
+    ...state,
+    first: upTo,
+    entries: entries.slice(count),
+    trimmed: trimmed.concat(entries.slice(0, count)),
+  }
+}
+
+/** Implements {@link Model.untrim}. */
+export function untrimSequence<S extends Sequence>(state: S, observed: ObservedState): S {
+  const returned = listReturned(state.trimmed, state.first, observed)
+  return { ...state, first: state.first - returned.length, entries: returned.concat(state.entries) }
+}
 
 /** Lists the non-empty proper prefixes of `entries`, which an interrupted append may leave. */
 export const properPrefixes = <T>(entries: readonly T[]): T[][] =>

@@ -13,7 +13,11 @@ import {
   properPrefixes,
   type RangeRead,
   readOnly,
+  type Sequence,
   type StorageKind,
+  trimSequence,
+  trimWrite,
+  untrimSequence,
 } from './kind.ts'
 
 export const logCalls = {
@@ -45,11 +49,6 @@ export const logCalls = {
   },
 } as const satisfies CallTable
 
-interface State {
-  readonly first: number
-  readonly entries: readonly string[]
-}
-
 type Call =
   | RangeRead
   | {
@@ -79,17 +78,23 @@ function partialAppends(call: Append, isAtomic: boolean, durableParts: readonly 
   return [secondBatch, firstBatch, ...prefixes]
 }
 
-const endIndex = ({ first, entries }: State): number => first + entries.length
+const withAppended = (state: Sequence, { firstIndex }: Append, added: readonly string[]): Sequence => ({
+  ...(firstIndex === undefined ? state : { first: firstIndex, trimmed: [] }),
+  entries: [...state.entries, ...added],
+})
+
+const endIndex = ({ first, entries }: Sequence): number => first + entries.length
 
 /** A log that can start anywhere need not remember its position while it is empty. */
-const bounds = ({ first, entries }: State, anyFirstIndex: boolean): ObservedState =>
+const bounds = ({ first, entries }: Sequence, anyFirstIndex: boolean): ObservedState =>
   anyFirstIndex && entries.length === 0 ? {} : { firstIndex: first, nextIndex: first + entries.length }
 
-export const logKind: StorageKind<State, Call> = {
+export const logKind: StorageKind<Sequence, Call> = {
   calls: logCalls,
-  model: ({ has, isAtomic, anyFirstIndex, canBeEmptied, drawValue }) => ({
-    initial: { first: 0, entries: [] },
-    next({ first, entries }, draw, stepId) {
+  model: ({ has, isAtomic, anyFirstIndex, canBeEmptied, trimIsHint, drawValue }) => ({
+    initial: { first: 0, entries: [], trimmed: [] },
+    next(state, draw, stepId) {
+      const { first, entries } = state
       const trimmed = finalTrimCount(draw, stepId, entries.length)
       if (trimmed > 0 && has('trim')) return { kind: 'trim', upTo: first + trimmed }
       const kind = draw.weighted({
@@ -111,23 +116,20 @@ export const logKind: StorageKind<State, Call> = {
       }
       const end = first + entries.length
       if (kind === 'readRange') return drawRangeRead(draw, first, end)
+      // A store that still has trimmed entries is not empty, so it could not start again at another index.
+      const keepsOne = !canBeEmptied || (anyFirstIndex && trimIsHint && state.trimmed.length > 0)
       return kind === 'truncate'
-        ? { kind, from: draw.backFrom(end, maxRemoved(draw, entries.length - (canBeEmptied ? 0 : 1))) }
+        ? { kind, from: draw.backFrom(end, maxRemoved(draw, entries.length - (keepsOne ? 1 : 0))) }
         : { kind, upTo: draw.between(first, first + maxRemoved(draw, entries.length - 1)) }
     },
     apply(state, call) {
       const { first, entries } = state
       if (call.kind === 'readRange')
         return readOnly(state, { entries: entries.slice(call.from - first, call.to - first) })
-      if (call.kind === 'append')
-        return durableWrite({
-          first: call.firstIndex ?? first,
-          entries: [...entries, ...appendBatches(call).flat()],
-        })
+      if (call.kind === 'append') return durableWrite(withAppended(state, call, appendBatches(call).flat()))
       if (call.kind === 'truncate')
-        return durableWrite({ first, entries: entries.slice(0, Math.max(0, call.from - first)) })
-      const upTo = Math.max(first, call.upTo)
-      return durableWrite({ first: upTo, entries: entries.slice(upTo - first) })
+        return durableWrite({ ...state, entries: entries.slice(0, Math.max(0, call.from - first)) })
+      return trimWrite(trimSequence(state, call.upTo), trimIsHint)
     },
     misplaces(call, visible, onDisk) {
       if (call.kind !== 'append') return false
@@ -136,26 +138,28 @@ export const logKind: StorageKind<State, Call> = {
         : onDisk.entries.length > 0
     },
     observe: (state) => ({
-      // List entries first: only the first mismatch is reported, and a wrong entry is the most informative.
       ...Object.fromEntries(state.entries.map((name, at) => [`entry ${state.first + at}`, name])),
       ...bounds(state, anyFirstIndex),
     }),
     summarize: (state) => bounds(state, anyFirstIndex),
-    partialStates({ first, entries }, call, durableParts = []) {
+    bounds: ['firstIndex', 'nextIndex'],
+    untrim: untrimSequence,
+    trimIsHint,
+    partialStates(state, call, durableParts = []) {
+      const { first, entries } = state
       if (call.kind === 'readRange' || (call.kind !== 'append' && isAtomic)) return []
       if (call.kind === 'truncate')
         return partialTruncations(entries, Math.max(0, call.from - first)).map((partial) => ({
-          first,
+          ...state,
           entries: partial,
         }))
-      if (call.kind === 'trim')
-        return entries
-          .slice(1, Math.max(0, call.upTo - first))
-          .map((_, at) => ({ first: first + at + 1, entries: entries.slice(at + 1) }))
-      return partialAppends(call, isAtomic, durableParts).map((added) => ({
-        first: call.firstIndex ?? first,
-        entries: [...entries, ...added],
-      }))
+      if (call.kind === 'append')
+        return partialAppends(call, isAtomic, durableParts).map((added) => withAppended(state, call, added))
+      // A hint allows these states even after it has returned.
+      if (trimIsHint) return []
+      return entries
+        .slice(1, Math.max(0, call.upTo - first))
+        .map((_, at) => trimSequence(state, first + at + 1))
     },
   }),
   toInvocations(call) {
@@ -171,5 +175,6 @@ export const logKind: StorageKind<State, Call> = {
   toState: ({ entries, firstIndex = 0 }: FieldValues<typeof logCalls.read.returns>) => ({
     first: firstIndex,
     entries,
+    trimmed: [],
   }),
 }

@@ -8,7 +8,11 @@ import {
   maxRemoved,
   partialTruncations,
   properPrefixes,
+  type Sequence,
   type StorageKind,
+  trimSequence,
+  trimWrite,
+  untrimSequence,
 } from './kind.ts'
 
 export const paxosCalls = {
@@ -46,12 +50,10 @@ export const paxosCalls = {
 
 type Ballot = FieldValues<typeof paxosCalls.setPromise.params>['ballot']
 
-interface State {
+interface State extends Sequence {
   readonly promise: Ballot
   readonly acceptedRound: Ballot
   readonly decidedIdx: number
-  readonly first: number
-  readonly entries: readonly string[]
 }
 
 type Call =
@@ -71,8 +73,8 @@ const withSuffix = (state: State, from: number, added: readonly string[]): State
 
 export const paxosKind: StorageKind<State, Call> = {
   calls: paxosCalls,
-  model: ({ has, isAtomic, drawValue }) => ({
-    initial: { promise: null, acceptedRound: null, decidedIdx: 0, first: 0, entries: [] },
+  model: ({ has, isAtomic, trimIsHint, drawValue }) => ({
+    initial: { promise: null, acceptedRound: null, decidedIdx: 0, first: 0, entries: [], trimmed: [] },
     next(state, draw, stepId) {
       const { first, entries, decidedIdx } = state
       const trimmed = finalTrimCount(draw, stepId, entries.length)
@@ -115,12 +117,7 @@ export const paxosKind: StorageKind<State, Call> = {
         case 'setDecidedIdx':
           return { ...durableWrite({ ...state, decidedIdx: call.index }), isDurable: false }
         case 'trim':
-          if (call.upTo < state.first) return durableWrite(state)
-          return durableWrite({
-            ...state,
-            first: call.upTo,
-            entries: state.entries.slice(call.upTo - state.first),
-          })
+          return trimWrite(trimSequence(state, call.upTo), trimIsHint)
         default:
           return call satisfies never
       }
@@ -138,6 +135,9 @@ export const paxosKind: StorageKind<State, Call> = {
       nextIndex: endIndex(state),
     }),
     summarize: (state) => ({ nextIndex: endIndex(state) }),
+    bounds: ['firstIndex', 'nextIndex'],
+    untrim: untrimSequence,
+    trimIsHint,
     partialStates(state, call) {
       if (isAtomic || !('entries' in call)) return []
       const from = call.kind === 'appendOnPrefix' ? call.from : endIndex(state)
@@ -149,7 +149,7 @@ export const paxosKind: StorageKind<State, Call> = {
   }),
   toInvocations: ({ kind, ...args }) => [[kind, args]],
   toState({ entries, firstIndex = 0, ...others }: FieldValues<typeof paxosCalls.read.returns>) {
-    return { ...others, first: firstIndex, entries }
+    return { ...others, first: firstIndex, entries, trimmed: [] }
   },
 }
 

@@ -6,6 +6,7 @@ import {
   drawRangeRead,
   durableWrite,
   finalTrimCount,
+  listReturned,
   manyEntries,
   maxRemoved,
   partialTruncations,
@@ -13,6 +14,7 @@ import {
   type RangeRead,
   readOnly,
   type StorageKind,
+  trimWrite,
 } from './kind.ts'
 
 export const raftCalls = {
@@ -74,6 +76,8 @@ interface State {
   readonly purged: EntryId
   /** Entries whose `data` is a value name rather than the value itself. */
   readonly entries: readonly AdapterRaftEntry[]
+  /** The entries that trims have removed, up to the first of `entries`. */
+  readonly trimmed: readonly AdapterRaftEntry[]
 }
 
 type EntryId = Pick<AdapterRaftEntry, 'index' | 'term'>
@@ -94,13 +98,21 @@ const lastEntryId = ({ entries, purged }: State): EntryId => entries.at(-1) ?? p
 function withSuffix(state: State, added: readonly AdapterRaftEntry[]): State {
   const [first] = added
   if (first === undefined) return state
-  return { ...state, entries: [...state.entries.filter(({ index }) => index < first.index), ...added] }
+  const entries = [...state.entries.filter(({ index }) => index < first.index), ...added]
+  // An empty log may start again at any index.
+  return { ...state, entries, trimmed: state.entries.length > 0 ? state.trimmed : [] }
 }
+
+const withTrim = (state: State, upTo: number): State => ({
+  ...state,
+  entries: state.entries.filter(({ index }) => index >= upTo),
+  trimmed: state.trimmed.concat(state.entries.filter(({ index }) => index < upTo)),
+})
 
 export const raftKind: StorageKind<State, Call> = {
   calls: raftCalls,
-  model: ({ has, isAtomic, anyFirstIndex, canBeEmptied, drawValue }) => ({
-    initial: { currentTerm: 0, votedFor: null, purged: { index: 0, term: 0 }, entries: [] },
+  model: ({ has, isAtomic, anyFirstIndex, canBeEmptied, trimIsHint, drawValue }) => ({
+    initial: { currentTerm: 0, votedFor: null, purged: { index: 0, term: 0 }, entries: [], trimmed: [] },
     next(state, draw, stepId) {
       const { currentTerm, votedFor, entries } = state
       const last = lastEntryId(state).index
@@ -116,8 +128,10 @@ export const raftKind: StorageKind<State, Call> = {
         trim: has('trim') ? 2 : 0,
         readRange: has('readRange') ? 2 : 0,
       })
-      // After a trim, only the first entry records where the log starts.
-      const knowsStart = anyFirstIndex || entries[0]?.index === state.purged.index + 1
+      // After a trim, only the first entry records where the log starts. A store that still has trimmed entries
+      // could not start again at another index either.
+      const canStartAnywhere = anyFirstIndex && !(trimIsHint && state.trimmed.length > 0)
+      const knowsStart = canStartAnywhere || entries[0]?.index === state.purged.index + 1
       const removable = entries.slice(canBeEmptied && knowsStart ? 0 : 1)
       const newEntries = (term: number) => {
         // Append at the end, or overwrite entries from an earlier term.
@@ -163,15 +177,17 @@ export const raftKind: StorageKind<State, Call> = {
         return readOnly(state, {
           entries: state.entries.filter(({ index }) => index >= call.from && index < call.to),
         })
-      if (call.kind === 'trim')
-        return durableWrite({ ...state, entries: state.entries.filter(({ index }) => index >= call.upTo) })
+      if (call.kind === 'trim') return trimWrite(withTrim(state, call.upTo), trimIsHint)
       if (call.kind === 'append') return durableWrite(withSuffix(state, call.entries))
       if (call.kind === 'truncate')
         return durableWrite({ ...state, entries: state.entries.filter(({ index }) => index < call.from) })
       if (call.kind === 'purge') {
         const { index, term } = call.index > state.purged.index ? call : state.purged
         const entries = state.entries.filter((entry) => entry.index > index)
-        return { ...durableWrite({ ...state, purged: { index, term }, entries }), isDurable: false }
+        return {
+          ...durableWrite({ ...state, purged: { index, term }, entries, trimmed: [] }),
+          isDurable: false,
+        }
       }
       const { currentTerm, votedFor } = call
       return durableWrite({
@@ -196,13 +212,20 @@ export const raftKind: StorageKind<State, Call> = {
       'entry count': entries.length,
     }),
     summarize: ({ entries }) => ({ 'entry count': entries.length }),
+    bounds: ['purged', 'entry count'],
+    untrim(state, observed) {
+      const first = (state.trimmed.at(-1)?.index ?? 0) + 1
+      return { ...state, entries: listReturned(state.trimmed, first, observed).concat(state.entries) }
+    },
+    trimIsHint,
     partialStates(state, call) {
       if (isAtomic) return []
       if (call.kind === 'save') return [{ ...state, currentTerm: call.currentTerm, votedFor: null }]
-      if (call.kind === 'trim')
+      // A hint allows these states even after it has returned.
+      if (call.kind === 'trim' && !trimIsHint)
         return state.entries
           .filter(({ index }) => index < call.upTo)
-          .map((_, at) => ({ ...state, entries: state.entries.slice(at) }))
+          .map(({ index }) => withTrim(state, index))
       if (call.kind !== 'append' && call.kind !== 'truncate') return []
       const from = call.kind === 'truncate' ? call.from : (call.entries[0]?.index ?? 0)
       const kept = state.entries.filter(({ index }) => index < from)
@@ -230,5 +253,6 @@ export const raftKind: StorageKind<State, Call> = {
     votedFor,
     purged: { index: purgedIndex, term: purgedTerm },
     entries,
+    trimmed: [],
   }),
 }

@@ -10,6 +10,7 @@ import { isDeepStrictEqual } from 'node:util'
 import type { StepChoices } from './draw.ts'
 import type { ErrorFacts } from './error-facts.ts'
 import { type PastCall, statesAfterFailedWrites } from './failed-writes.ts'
+import { describeMismatch, type Mismatch, matches } from './mismatch.ts'
 import type { AnySubject, CallResult, ObservedState, Transition } from './subject.ts'
 
 /** What reported an error. A `write` is the promise of an earlier call. */
@@ -20,13 +21,11 @@ export interface ReadError {
   readonly facts?: ErrorFacts | undefined
 }
 
-export interface Violation extends ErrorFacts {
-  readonly rule: 'lost' | 'resurrected' | 'phantom-write' | 'partial' | 'wrong-result' | 'unusable'
+export interface Violation extends ErrorFacts, Pick<Mismatch, 'item' | 'excess'> {
+  readonly rule: Mismatch['rule'] | 'wrong-result' | 'unusable'
   /** A one-sentence description of the mismatch. */
   readonly text: string
   readonly source?: ErrorSource | undefined
-  /** The part of the state that is wrong, such as `entry 4`. */
-  readonly item?: string | undefined
   /** The exit status with which a program's checker rejected the state, such as `code 1`. */
   readonly checkerStatus?: string | undefined
 }
@@ -191,8 +190,8 @@ export class Oracle {
   }
 
   #fits(state: unknown, observed: ObservedState): boolean {
-    const { summarize, observe } = this.#subject
-    return isSubset(summarize?.(state) ?? {}, observed) && isSame(observe(state), observed)
+    const { trimIsHint, untrim } = this.#subject
+    return matches(this.#subject, trimIsHint && untrim ? untrim(state, observed) : state, observed)
   }
 
   record(event: Event): void {
@@ -400,37 +399,12 @@ export class Oracle {
   }
 
   #reportMismatch(candidates: readonly Candidate[], found: ObservedState): void {
-    // A large batch has thousands of partial states. Those at both ends suffice to describe a mismatch.
-    const expected = candidates
-      .toSpliced(20, Math.max(0, candidates.length - 40))
-      .map(({ state }) => this.#subject.observe(state))
-    for (const name of new Set([...expected, found].flatMap(Object.keys))) {
-      const values = new Set(expected.map((observed) => observed[name]))
-      const actual = found[name]
-      if (values.has(actual)) continue
-      // When a log loses entries from its middle, the later ones move up.
-      const hasMovedUp =
-        typeof actual === 'string' &&
-        expected.some((observed) => Object.values(observed).includes(actual)) &&
-        Object.keys(found).length < Math.min(...expected.map((observed) => Object.keys(observed).length))
-      const expectedText = [...values].map(formatObserved).join(' or ')
-      this.#report(
-        actual === undefined || hasMovedUp
-          ? 'lost'
-          : this.#mayHaveExisted(name, actual)
-            ? 'resurrected'
-            : 'phantom-write',
-        `${name} is ${formatObserved(actual)}, expected ${expectedText}`,
-        { item: name },
-      )
-      return
-    }
-    this.#report('partial', 'each value is valid on its own, but they never existed together')
-  }
-
-  #mayHaveExisted(name: string, value: string | number): boolean {
-    if (this.#seen.length === maxSeenStates) return !`${value}`.includes('unrecognized')
-    return this.#seen.some((state) => this.#subject.observe(state)[name] === value)
+    const isComplete = this.#seen.length < maxSeenStates
+    const seen = isComplete ? this.#seen.map((state) => this.#subject.observe(state)) : undefined
+    const mayHaveExisted = (name: string, value: string | number): boolean =>
+      seen?.some((observed) => observed[name] === value) ?? !`${value}`.includes('unrecognized')
+    const states = candidates.map(({ state }) => state)
+    this.violation ??= describeMismatch(this.#subject, states, found, mayHaveExisted)
   }
 
   #reportWrongResult(source: ErrorSource, label: string, result: CallResult, expected: CallResult): void {
@@ -454,14 +428,6 @@ export class Oracle {
 
 const asDurable = (past: PastCall): PastCall =>
   past.outcome === 'deferred' ? { ...past, outcome: 'durable' } : past
-
-const formatObserved = (value: string | number | undefined): string => `${value ?? 'missing'}` || 'empty'
-
-const isSubset = (part: ObservedState, superset: ObservedState): boolean =>
-  Object.keys(part).every((name) => part[name] === superset[name])
-
-const isSame = (a: ObservedState, b: ObservedState): boolean =>
-  Object.keys(a).length === Object.keys(b).length && isSubset(a, b)
 
 function isSameResult(expected: CallResult, actual: CallResult): boolean {
   if ('threw' in expected)

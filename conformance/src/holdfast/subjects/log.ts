@@ -154,6 +154,7 @@ function logModel(): Model<ModelLog, LogCall> {
     },
     misplaces: (call, visible, onDisk) => 'ops' in call && movesAppend(call.ops, visible, onDisk),
     observe: observeModelLog,
+    bounds: ['firstIndex', 'nextIndex'],
     canRecoverTo: hasDurableEntries,
   }
 }

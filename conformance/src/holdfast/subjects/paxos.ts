@@ -232,6 +232,7 @@ export const paxosModel: Model<ModelLog, Call> = {
   },
   misplaces: (call, visible, onDisk) => 'ops' in call && movesAppend(call.ops.map(toLogOp), visible, onDisk),
   observe: observeModelLog,
+  bounds: ['firstIndex', 'nextIndex'],
   partialStates(log, call) {
     if (call.kind !== 'batch') return []
     const states = call.ops.map((_, at) => applyOps(log, call.ops.slice(0, at).map(toLogOp)))

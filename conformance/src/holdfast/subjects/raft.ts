@@ -261,6 +261,7 @@ export const raftModel: Model<RaftState, Call> = {
   next: nextCall,
   apply,
   observe: observeRaftState,
+  bounds: ['boundary', 'last'],
 }
 
 export function raftSubject(openLog: OpenLog): Subject<RaftState, Call> {

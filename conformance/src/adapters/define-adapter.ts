@@ -41,8 +41,9 @@ export interface BaseDefinition<H> extends Guarantees, ValueOptions {
   /** Closes the store. It should stop all timers, or else each history needs a new process. */
   close?(storage: H): Awaitable<unknown>
   /**
-   * Releases the store's locks without writing anything more, as SIGKILL would. If omitted, in-process
-   * crashes call `close` instead. Real kills and power failures are not affected.
+   * Releases the store's locks without writing anything more, as SIGKILL would. It lets a history restart
+   * the store in the same process without a `close`. If omitted, those restarts call `close`, and reports say so.
+   * Kills and power failures do not need it.
    */
   simulateCrash?(storage: H): Awaitable<unknown>
   /**
@@ -125,6 +126,7 @@ export function defineAdapter<H>(definition: Definition<H>): Adapter {
   })
   const subject: AnySubject = {
     ...model,
+    lacks: (['close', 'simulateCrash'] as const).filter((method) => !has(method)),
     async open(directory) {
       if (!existsSync(directory)) mkdirSync(directory)
       const storage = await invoke('open', () => definition.open(directory, { segmentBytes }))
@@ -187,7 +189,7 @@ function createDriver<H>(
     },
     observe: async () => observe(toState((await call('read')) as never)),
     close: () => call('close'),
-    simulateCrash: () => call(definition.simulateCrash === undefined ? 'close' : 'simulateCrash'),
+    simulateCrash: () => call('simulateCrash'),
   }
 }
 

@@ -17,6 +17,8 @@ export function formatModelCall(call: unknown): string {
   return kind === undefined ? `{ ${args.join(', ')} }` : `${kind}(${args.join(', ')})`
 }
 
+const stops = { close: 'close', crash: 'crash', abandon: 'abandon the store' } as const
+
 /** Returns one line per step, including its outcome. */
 export function formatEvents(events: readonly Event[]): string[] {
   const lines: string[] = []
@@ -33,15 +35,29 @@ export function formatEvents(events: readonly Event[]): string[] {
     durableParts = []
     lines.push(...queued.splice(0))
   }
+  /** Whether the last line is the step in progress. If not, the store is being opened, or is idle. */
+  let hasLine = false
   for (const event of events) {
     if (event.kind === 'started') {
-      const { kind, call } = event.action
-      if (kind === 'wait' || kind === 'tick') continue
-      calls.set(event.at, formatModelCall(call))
-      lines.push(kind === 'call' ? formatModelCall(call) : kind === 'reopen' ? 'close and reopen' : 'crash')
-      isInFlight = kind === 'call'
+      // A restart is shown by the events that say how it was done.
+      hasLine = event.action.kind === 'call'
+      if (!hasLine) continue
+      calls.set(event.at, formatModelCall(event.action.call))
+      lines.push(formatModelCall(event.action.call))
+      isInFlight = true
+    } else if (event.kind === 'stopping') {
+      end(' was interrupted')
+      lines.push(stops[event.how])
+      hasLine = true
+    } else if (event.kind === 'reopening') {
+      const isPlainStop = Object.values<string | undefined>(stops).includes(lines.at(-1))
+      lines.push(isPlainStop ? `${lines.pop()} and reopen` : 'reopen')
+    } else if (event.kind === 'excused') {
+      end(' was in flight')
+      lines.push(event.text)
     } else if (event.kind === 'faulted') {
-      lines.push(`${lines.pop() ?? 'open'} (${event.text})`)
+      lines.push(`${hasLine ? lines.pop() : lines.length === 0 ? 'open' : 'wait'} (${event.text})`)
+      hasLine = true
     } else if (event.kind === 'settled') {
       const outcome = 'threw' in event.result ? `threw ${event.result.threw}` : 'was acknowledged as durable'
       ;(isInFlight ? queued : lines).push(`${calls.get(event.at)} ${outcome}`)
@@ -50,17 +66,11 @@ export function formatEvents(events: readonly Event[]): string[] {
     } else if (event.kind === 'ended') {
       if (!('threw' in event.result)) durableParts = []
       end('threw' in event.result ? ` threw ${event.result.threw}` : ' returned')
-      if (event.readError !== undefined) {
-        lines.push(`read threw ${event.readError.name}`)
-        // A run that goes on after a failed read first restarts the store.
-        if (event !== events.at(-1)) lines.push(`${event.closesNext ? 'close' : 'crash'} and reopen`)
-      }
+      if (event.readError !== undefined) lines.push(`read threw ${event.readError.name}`)
     } else if (event.kind === 'crashed') {
       end(' was in flight')
-      if (lines.at(-1) === 'crash' && events[events.indexOf(event) - 1]?.kind === 'started') lines.pop()
       lines.push(...(lines.length === 0 ? ['open a new store'] : []), event.text, 'restart')
-    } else if (event.kind === 'opened') {
-      end(' was interrupted by a crash')
+      hasLine = true
     }
   }
   end(' was in flight')

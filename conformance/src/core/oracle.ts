@@ -56,8 +56,6 @@ export type Event =
       /** The store was deliberately not read, so that its caches stay as the call left them. */
       readonly isUnobserved?: boolean
       readonly readError?: ReadError
-      /** Whether the restart that follows a failed read begins with a close. Default: with a crash. */
-      readonly closesNext?: boolean
     } & Partial<Observation>)
   /** The asynchronous write of step `at` settled. On success, it and all earlier writes are durable. */
   | {
@@ -68,7 +66,13 @@ export type Event =
     }
   /** One of the overlapping writes of step `at` was acknowledged before the step ended. */
   | { readonly kind: 'part-durable'; readonly at: number; readonly part: number }
+  /** The run is about to stop the store. It can only `abandon` a store that has no method for that. */
+  | { readonly kind: 'stopping'; readonly how: 'close' | 'crash' | 'abandon' }
   | { readonly kind: 'closed' }
+  /** The run is about to open the store again, in the same process. */
+  | { readonly kind: 'reopening' }
+  /** A failure outside a call that an injected fault excuses, such as `close failed: EIO`. */
+  | { readonly kind: 'excused'; readonly text: string }
   /** The store was opened and read. With `isUnsynced`, what it recovered need not be durable. */
   | ({ readonly kind: 'opened'; readonly isUnsynced?: boolean } & Observation)
   | {
@@ -81,6 +85,20 @@ export type Event =
   | { readonly kind: 'crashed'; readonly text: string; readonly isPowerFailure?: boolean }
   /** A failpoint or the tracer injected a fault, for example `log.commit.before fails`. */
   | { readonly kind: 'faulted'; readonly text: string }
+
+export const isClose = (event: { readonly kind: string; readonly how?: string }): boolean =>
+  event.kind === 'stopping' && event.how === 'close'
+
+/** Checks whether an event reports that the store did not answer in time. */
+export function isHang(event: Event): boolean {
+  const thrown = 'result' in event && 'threw' in event.result ? event.result : undefined
+  const failures = [
+    thrown,
+    'readError' in event ? event.readError : undefined,
+    'facts' in event ? event : undefined,
+  ]
+  return failures.some((failure) => failure?.facts?.isHang)
+}
 
 export interface Observation {
   readonly observed: ObservedState
@@ -195,6 +213,8 @@ export class Oracle {
   }
 
   record(event: Event): void {
+    // The close that cleans up after a violation has no part in it.
+    if (event.kind === 'stopping' && this.violation !== undefined) return
     if (this.#events.length > this.eventCount) this.#events = this.#events.slice(0, this.eventCount)
     this.eventCount = this.#events.push(event)
     switch (event.kind) {
@@ -223,6 +243,9 @@ export class Oracle {
       case 'crashed':
         this.#hasLostPower ||= event.isPowerFailure === true
         break
+      case 'stopping':
+      case 'reopening':
+      case 'excused':
       case 'faulted':
         break
       default:

@@ -21,6 +21,7 @@ import {
   type Awaitable,
   type CallResult,
   PendingResult,
+  type StopMethod,
   type StoreDriver,
 } from './subject.ts'
 import { callTimeoutSeconds, startWatchdog } from './watchdog.ts'
@@ -173,8 +174,10 @@ export class Run {
     const [steps, hits]: [StepChoices[], number[]] = [[], []]
     await this.#open()
     for (let at = this.#options.from ?? 0; this.#oracle.violation === undefined; at++) {
-      const action = await script(this.#oracle.state, at)
-      if (action === undefined) break
+      const drawn = await script(this.#oracle.state, at)
+      if (drawn === undefined) break
+      const mustClose = drawn.kind === 'crash' && !this.#options.kill && !this.#has('simulateCrash')
+      const action: Action = mustClose ? { ...drawn, kind: 'reopen' } : drawn
       steps.push(action.choices)
       this.#emit({ kind: 'started', at, action })
       this.#fault = action.choices[0] ?? 0
@@ -184,7 +187,7 @@ export class Run {
       hits.push(this.#hits)
     }
     this.#hits = undefined
-    await this.#release('close')
+    await this.#stop(this.#detach(), 'close')
     await this.#waitForIo()
     const { violation, events, acknowledged } = this.#oracle
     return { violation, steps, trace: formatEvents(events), hits, acknowledged }
@@ -227,55 +230,47 @@ export class Run {
     if (this.#options.readsRarely && !('threw' in result) && !this.#hasFailedWrite)
       return this.#emit({ kind: 'ended', result, isFaulted: this.#isFaulted, isUnobserved: true })
     const observation = this.#hasCrashed ? undefined : await this.#observe()
-    const closesNext = this.#closesAfterError && !this.#hasCrashed
     if (!this.#hasCrashed)
       this.#emit({
         kind: 'ended',
         result,
         isFaulted: this.#isFaulted,
-        ...(observation ?? { readError: this.#readError, closesNext }),
+        ...(observation ?? { readError: this.#readError }),
       })
     // An error that the model predicts is not the fault's.
     const hasSurfaced = this.#oracle.unexpectedResults > this.#unexpectedBeforeFault
     this.#hasLatentFault = this.#isFaulted && !hasSurfaced && observation !== undefined
     if (observation !== undefined || this.#oracle.violation !== undefined) return
-    await (closesNext ? this.#reopenAfterError() : this.#crash())
+    const closes = (this.#closesAfterError && !this.#hasCrashed) || !this.#has('simulateCrash')
+    await (closes ? this.#reopen({ isPoisoned: true }) : this.#crash())
   }
 
-  /** This close may fail, and need not make anything durable. But it must end, and must do no harm. */
-  async #reopenAfterError(): Promise<void> {
-    const result = await attempt(() => this.#storage?.close())
-    if ('returned' in result) {
-      this.#storage = undefined
-      this.#pending.clear()
-    } else if (result.facts?.isHang) {
-      const { threw, facts } = result
-      return this.#emit({ kind: 'unusable', source: 'close', text: `close failed: ${threw}`, facts })
-    }
-    await this.#crash()
-  }
-
-  async #reopen(): Promise<void> {
-    const result = await attempt(() => this.#storage?.close())
+  /**
+   * A close that succeeds must have made all data durable, unless the store is poisoned, which an external fault
+   * may do unnoticed. After a fault, the close may also fail. But it must end, and must do no harm.
+   */
+  async #reopen({ isPoisoned = this.#options.hasExternalFaults === true } = {}): Promise<void> {
+    const result = await this.#stop(this.#storage, 'close')
     if (this.#hasCrashed) return await this.#crash()
-    // A fault may fail the close, but a close that succeeds must have made all data durable. An external fault is
-    // exempt, because it may have poisoned the store unnoticed.
-    if ('returned' in result) {
-      if (!this.#options.hasExternalFaults) this.#emit({ kind: 'closed' })
-    } else if (!this.#isFaulted)
-      this.#emit({
-        kind: 'unusable',
-        source: 'close',
-        text: `close failed: ${result.threw}`,
-        facts: result.facts,
-      })
-    if ('threw' in result) await this.#release('simulateCrash')
+    if ('threw' in result) {
+      const { threw, facts } = result
+      const text = `close failed: ${threw}`
+      if (this.#isFaulted && !facts?.isHang) this.#emit({ kind: 'excused', text })
+      else this.#emit({ kind: 'unusable', source: 'close', text, facts })
+      return await this.#crash()
+    }
+    if (isPoisoned) this.#detach()
+    else this.#emit({ kind: 'closed' })
+    this.#emit({ kind: 'reopening' })
     await this.#open()
   }
 
   async #crash(kill?: () => never): Promise<void> {
     kill?.()
-    await this.#release('simulateCrash')
+    // After a failed close, a second one is the only way left to release the store's locks.
+    await this.#stop(this.#detach(), this.#has('simulateCrash') ? 'simulateCrash' : 'close')
+    if (this.#oracle.violation !== undefined) return
+    this.#emit({ kind: 'reopening' })
     await this.#open()
   }
 
@@ -288,11 +283,16 @@ export class Run {
       })
     let result = await open()
     // Retry once if an injected fault may have caused the failure.
-    if ('threw' in result && (this.#isFaulted !== wasFaulted || this.#options.hasExternalFaults === true))
+    const mayBeInjected = this.#isFaulted !== wasFaulted || this.#options.hasExternalFaults === true
+    if ('threw' in result && mayBeInjected && !result.facts?.isHang) {
+      this.#emit({ kind: 'excused', text: `open failed: ${result.threw}` })
+      this.#emit({ kind: 'reopening' })
       result = await open()
+    }
     this.#hasCrashed = false
     this.#hasLatentFault = false
     if ('threw' in result) {
+      this.#detach()
       this.#emit({
         kind: 'unusable',
         source: 'open',
@@ -343,12 +343,22 @@ export class Run {
     }
   }
 
-  /** Closes or crashes the store, ignoring errors and the results of its pending writes. */
-  async #release(method: 'close' | 'simulateCrash'): Promise<void> {
+  #has(method: StopMethod): boolean {
+    return !this.#subject.lacks?.includes(method)
+  }
+
+  /** Returns the open store, and ignores the results of its pending writes from now on. */
+  #detach(): StoreDriver<unknown> | undefined {
     const storage = this.#storage
     this.#storage = undefined
     this.#pending.clear()
-    await attempt(() => storage?.[method]())
+    return storage
+  }
+
+  #stop(storage: StoreDriver<unknown> | undefined, method: StopMethod): ReturnType<typeof attempt> {
+    const how = method === 'close' ? 'close' : 'crash'
+    if (storage !== undefined) this.#emit({ kind: 'stopping', how: this.#has(method) ? how : 'abandon' })
+    return attempt(() => storage?.[method]())
   }
 
   /** A closed or crashed store keeps its lock until its writes finish. */

@@ -8,7 +8,7 @@ import { dirname } from 'node:path'
 import { createInterface } from 'node:readline'
 import { type Kind, loadSubject } from '../core/adapter.ts'
 import { recorded, type StepChoices } from '../core/draw.ts'
-import type { Event } from '../core/oracle.ts'
+import { type Event, isClose, isHang } from '../core/oracle.ts'
 import { runningCommands } from '../core/processes.ts'
 import { drawScript, Run, type RunOptions } from '../core/run.ts'
 import type { AnySubject } from '../core/subject.ts'
@@ -27,6 +27,8 @@ export interface RunRequest extends Omit<RunOptions, 'onEvent' | 'kill' | 'isBus
   readonly killsOnCrash?: boolean
   /** Crashes instead of starting this step, unless a call has thrown. */
   readonly crashAt?: number | undefined
+  /** Kills the process just before or just after one close of the store. `nth` counts the closes from 1. */
+  readonly killsAtClose?: { readonly nth: number; readonly when: 'before' | 'after' } | undefined
   /**
    * After every so many steps, the child reads a line with a JSON boolean. `true` makes it skip to the last
    * step.
@@ -74,6 +76,8 @@ const faultedCloseMs = 1000
 const realPid = process.pid
 let request: RunRequest
 let hasThrown = false
+let hasHung = false
+let closes = 0
 let unseenActivity: string | undefined
 
 // A store may write its PID to a lock file, and a copy of its files may be recovered while this process is
@@ -111,7 +115,10 @@ function sendCall({ data, ...call }: TracedCall): void {
 }
 
 function onEvent(event: Event): void {
-  const { sizeLimit } = request
+  const { sizeLimit, killsAtClose } = request
+  hasHung ||= isHang(event)
+  if (isClose(event)) closes += 1
+  if (closes === killsAtClose?.nth && (killsAtClose.when === 'before' || event.kind === 'reopening')) kill()
   if (event.kind === 'started' && event.at === sizeLimit?.at) limitFileSize(sizeLimit.bytes)
   if (event.kind === 'started' && event.at - 1 === sizeLimit?.at) limitFileSize('unlimited')
   send(
@@ -184,6 +191,7 @@ const lines = createInterface({ input: process.stdin })[Symbol.asyncIterator]()
 for await (const line of lines) {
   request = JSON.parse(line) as RunRequest
   hasThrown = false
+  closes = 0
   const { directory, from = 0, killsOnCrash, crashAt, fault, stepsPerPause } = request
   let { steps } = request
   if (unseenActivity !== undefined) send({ kind: 'unseen', activity: unseenActivity })
@@ -211,7 +219,7 @@ for await (const line of lines) {
     return script(state, at)
   })
   clearTimeout(closeTimer)
-  const leftover = await leftovers.endHistory()
+  const leftover = hasHung ? 'a call that hangs' : await leftovers.endHistory()
   recording?.stop()
   const outsidePaths = writtenPaths?.listOutside(dirname(directory)) ?? []
   send({ kind: 'finished', hits, leftover, outsidePaths })

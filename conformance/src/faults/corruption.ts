@@ -85,7 +85,7 @@ async function checkCorruption(
   const { violation, trace, error, recheckReused } = await checkRecovery(target, corrupted, before, callSeed)
   const isDetected = error !== undefined && !programmingError.test(error.name) && !violation?.isHang
   if (violation === undefined || isDetected) return trial
-  const history = [...formatEvents(oracle.events), 'close']
+  const history = formatEvents(oracle.events)
   const control = violation.isHang ? undefined : await checkRecovery(target, disk, before, callSeed)
   if (control?.violation !== undefined)
     return { ...trial, violation: control.violation, disk, trace: [...history, 'restart', ...control.trace] }

@@ -9,6 +9,7 @@ import { correctModel } from '../trace/disk-image.ts'
 import { copyFailedWrites } from '../trace/mapped-writes.ts'
 import { queryCalls } from '../trace/strace.ts'
 import type { CallAddress } from '../trace/traced-call.ts'
+import type { RunRequest } from './child.ts'
 import { decodeSamples, encodeSample, shuffle } from './crash-states.ts'
 import { placeOf } from './diagnose.ts'
 import { hasLargeValue } from './draw-steps.ts'
@@ -114,12 +115,11 @@ export function decodeAttempt(baseline: Recording, faultParams: readonly number[
 export const lastStepOf = ({ injection: { call }, runsOn }: Attempt): number =>
   call.at + stepsAfterFault + (runsOn ? Math.max(0, call.at) : 0)
 
-/** @param mayClose If false, a store that the fault has left unreadable is crashed, whatever the seed says. */
-export function tamperingFor(attempt: Attempt, mayClose: boolean): Tampering {
+export function tamperingFor(attempt: Attempt, killsAtClose: RunRequest['killsAtClose']): Tampering {
   const { injection, seed, scope, runsOn } = attempt
   const { fault, call, baseline } = injection
   const { tracer, scenario } = baseline
-  const faulted = { hasExternalFaults: true, closesAfterError: mayClose && seed % 2 === 1 }
+  const faulted = { hasExternalFaults: true, closesAfterError: seed % 2 === 1, killsAtClose }
   const steps = scenario.steps.slice(0, lastStepOf(attempt) - scenario.from + 1)
   if (tracer.kind === 'node') {
     const aimed = { fault, address: tracer.addresses.get(call) as CallAddress, paths: [...tracer.paths] }

@@ -11,7 +11,7 @@ import { syncBuiltinESMExports } from 'node:module'
 import { afterEachCall } from '../intercept/after-each-call.ts'
 
 /** Why a process must not run another history. */
-export type Leftover = 'a timer' | 'many open files'
+export type Leftover = 'a timer' | 'many open files' | 'a call that hangs'
 
 /** Replacing the process for each open file would be slow. */
 const maxDescriptors = 200

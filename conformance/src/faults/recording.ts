@@ -6,7 +6,7 @@ import { type Adapter, loadAdapter, loadSubject } from '../core/adapter.ts'
 import type { StepChoices } from '../core/draw.ts'
 import { formatModelCall } from '../core/format-events.ts'
 import { IncompleteError, NeedsStraceError, TooLargeError } from '../core/incomplete-error.ts'
-import { type Event, Oracle } from '../core/oracle.ts'
+import { type Event, isHang, Oracle } from '../core/oracle.ts'
 import { withScratchDirectory } from '../core/scratch.ts'
 import { recordedRoot } from '../intercept/system-calls.ts'
 import { loadDisk, saveDisk, storeName } from '../trace/disk-image.ts'
@@ -258,15 +258,11 @@ export class Recording {
   #onMessage(message: ChildMessage): void {
     if (this.faults.length > 0 && ['threw', 'ended', 'opened'].includes(message.kind))
       this.hasIgnoredFault ??= message.kind !== 'threw'
-    if (message.kind === 'opening' || message.kind === 'closing') this.#hasNewData = false
     if (message.kind === 'opening') {
       this.#stage = 'running'
       this.recorder.endClose()
     } else if (message.kind === 'closing') {
       this.#stage = 'closing'
-      this.recorder.startClose()
-      this.recorder.phase = 'reopen'
-      this.recorder.mark('call', 'close')
     } else if (message.kind === 'finished') {
       this.leftover = message.leftover
       for (const path of message.outsidePaths) this.outside.addData(path)
@@ -313,10 +309,14 @@ export class Recording {
   #onEvent(event: Event): void {
     const { oracle, recorder } = this
     const isFaulted = this.faults.length > 0
+    if (oracle.violation) return
+    const hasHung = isHang(event)
     // After an I/O error, a store may exit or refuse to work until it is restarted. It must not hang.
-    if (oracle.violation || (isFaulted && event.kind === 'unusable' && !event.facts?.isHang)) return
+    if (isFaulted && event.kind === 'unusable' && !hasHung) {
+      oracle.record({ kind: 'excused', text: event.text })
+      return
+    }
     const { acknowledged } = oracle
-    const hasHung = 'result' in event && 'threw' in event.result && event.result.facts?.isHang
     // The child cannot see injected errors and marks every call as faulted. Use the trace instead.
     if ('isFaulted' in event) oracle.record({ ...event, isFaulted: isFaulted && !hasHung })
     else oracle.record(event.kind === 'opened' ? { ...event, isUnsynced: this.#mayLoseRecovery() } : event)
@@ -326,13 +326,11 @@ export class Recording {
       // The crash that ends a faulted run is not a step of its history.
       if (kind === 'crash' && this.#tampering?.request) return
       this.#at = event.at
-      if (kind === 'wait' || kind === 'tick') return
-      // An adapter without `simulateCrash` closes its store instead.
-      if (kind !== 'call') recorder.startClose()
-      this.#hasNewData &&= kind === 'call'
-      this.#describer.startStep()
-      recorder.phase = (call as { kind?: string } | undefined)?.kind ?? (kind === 'crash' ? 'recovery' : kind)
-      recorder.mark('call', formatModelCall(call ?? kind).slice(0, 200))
+      if (kind === 'call') this.#startPhase((call as { kind?: string }).kind ?? kind, formatModelCall(call))
+    } else if (event.kind === 'stopping') {
+      recorder.startClose()
+      this.#hasNewData = false
+      this.#startPhase(event.how === 'crash' ? 'recovery' : 'reopen', event.how)
     } else if (event.kind === 'opened') {
       recorder.addPoint('opened', true)
     } else if (event.kind === 'part-durable') {
@@ -342,5 +340,11 @@ export class Recording {
       recorder.mark('acknowledgement', event.kind === 'closed' ? 'closed' : 'acknowledged')
       recorder.addPoint('acknowledged', true)
     }
+  }
+
+  #startPhase(phase: string, text: string): void {
+    this.#describer.startStep()
+    this.recorder.phase = phase
+    this.recorder.mark('call', text.slice(0, 200))
   }
 }

@@ -3,6 +3,7 @@
  * a little later, and by then the program may have made more system calls. In the order of the trace, a sync
  * that follows the reply would seem timely, and the crash points of a seed would depend on the scheduler.
  */
+import { isClose } from '../core/oracle.ts'
 import { parseDescriptorPath, parseTracedBytes, type TracedCall } from '../trace/traced-call.ts'
 import type { ChildMessage } from './child.ts'
 
@@ -42,7 +43,7 @@ export class ReplyOrder {
     handle()
     this.flush()
     if (message.kind === 'opened') this.#channels = message.replyChannels
-    if (message.kind === 'started' && ['call', 'reopen'].includes(message.action.kind)) {
+    if ((message.kind === 'started' && message.action.kind === 'call') || isClose(message)) {
       this.#replies = 0
       this.#reported = 0
     }

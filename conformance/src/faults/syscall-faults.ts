@@ -7,8 +7,10 @@ import { loadSubject } from '../core/adapter.ts'
 import { type Source, seeded } from '../core/draw.ts'
 import { groupBy } from '../core/group-by.ts'
 import { IncompleteError } from '../core/incomplete-error.ts'
+import { isClose, type Violation } from '../core/oracle.ts'
 import { inParallel } from '../core/parallel.ts'
 import { choicesForAction } from '../core/run.ts'
+import type { RunRequest } from './child.ts'
 import { CoverageSampler } from './coverage-sampler.ts'
 import { type Sample, sampleLength, seedFor, shuffle, type Variant, variantOf } from './crash-states.ts'
 import { blameClose, blameError, blameTear, type IoError, isOpening } from './diagnose.ts'
@@ -189,9 +191,9 @@ interface InjectionTrial extends Trial {
 }
 
 /** Counts a fault only for the site that it has tested, if any. A violation is reported in any case. */
-async function inject(attempt: Attempt, mayClose = true): Promise<InjectionTrial> {
+async function inject(attempt: Attempt, killsAtClose?: RunRequest['killsAtClose']): Promise<InjectionTrial> {
   const { baseline } = attempt.injection
-  const run = await Recording.of(baseline.scenario, tamperingFor(attempt, mayClose))
+  const run = await Recording.of(baseline.scenario, tamperingFor(attempt, killsAtClose))
   const [hit] = run.faults
   // With overlapping calls, a size limit can tear two files, and either could be to blame.
   const tornFiles = new Set(run.faults.flatMap(({ path, written }) => (written ? [path] : [])))
@@ -214,12 +216,9 @@ async function inject(attempt: Attempt, mayClose = true): Promise<InjectionTrial
     [`at ${hit.name}`]: 1,
   }
   const hitCall = `${hit.site} in step ${hit.at}`
-  const hasClosed = run.events.some((event) => event.kind === 'ended' && event.closesNext)
-  if (hasClosed && last.violation !== undefined && last.needsIoError) {
-    const crashed = await inject(attempt, false)
-    if (crashed.hitCall === hitCall && crashed.violation === undefined)
-      last = { ...last, ...blameClose(last.violation) }
-  }
+  const { violation, needsIoError } = last
+  if (violation && needsIoError && !killsAtClose && (await isCloseToBlame(attempt, run, hitCall, violation)))
+    last = { ...last, ...blameClose(violation) }
   return {
     ...last,
     ...locateFault(baseline.scenario, lastStepOf(attempt), encodeAttempt(attempt)),
@@ -229,6 +228,27 @@ async function inject(attempt: Attempt, mayClose = true): Promise<InjectionTrial
     // If strace misses the call, the rerun says nothing about the store.
     rerun: () => inject(attempt).then((again) => (again.hitCall === hitCall ? again : undefined)),
   }
+}
+
+/**
+ * Checks whether the first close after the error causes the violation. It does if the store fails when it is killed
+ * just after that close, and passes when it is killed just before.
+ */
+async function isCloseToBlame(
+  attempt: Attempt,
+  { events, scenario }: Recording,
+  hitCall: string,
+  violation: Violation,
+): Promise<boolean> {
+  // Each rerun of a hang would wait for the timeout again.
+  if (violation.isHang) return violation.source === 'close'
+  const faultAt = events.findIndex(({ kind }) => kind === 'faulted')
+  if (!events.slice(faultAt).some(isClose)) return false
+  const nth = events.slice(scenario.oracle.eventCount, faultAt).filter(isClose).length + 1
+  const before = await inject(attempt, { nth, when: 'before' })
+  if (before.hitCall !== hitCall || before.violation !== undefined) return false
+  const after = await inject(attempt, { nth, when: 'after' })
+  return after.hitCall === hitCall && isAlike(after.violation, violation)
 }
 
 /** A history that grows too large is not a miss, so its site needs no further attempt. */

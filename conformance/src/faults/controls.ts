@@ -2,10 +2,11 @@
  * A control is a rerun of a failing history with its faults removed. If the control fails in the same way,
  * the faults did not cause the failure.
  */
+import { loadSubject } from '../core/adapter.ts'
 import type { StepChoices } from '../core/draw.ts'
 import type { Event, Violation } from '../core/oracle.ts'
 import { choicesForAction } from '../core/run.ts'
-import { toSteps } from './draw-steps.ts'
+import { type FaultFreeStep, listFaultFreeSteps } from './fault-free-steps.ts'
 import type { Target, Trial } from './fault-mode.ts'
 import { inProcessMode } from './in-process.ts'
 import { noCrash, powerLossMode } from './power-loss.ts'
@@ -23,17 +24,20 @@ export async function findFailingControl(target: Target, trial: Trial): Promise<
   const { events } = trial
   const violation = trial.violation as Violation
   if (events === undefined) return undefined
+  const steps = listFaultFreeSteps(await loadSubject(target.kind, target.adapterUrl), events)
+  // A recovery that loses one key is not explained by a control that loses another. But once the store has recovered
+  // correctly, only a control that passes can tie a later failure to the fault.
   const isSame = (result: Trial): boolean =>
-    describeMismatch(result.violation) === describeMismatch(violation)
-  for (const control of listControls(events)) {
+    isAlike(result.violation, violation) && (hasRecovered(events) || result.violation.item === violation.item)
+  for (const control of listControls(steps)) {
     const result = await replay(target, control)
     if (isSame(result)) return result
   }
-  const erratic = await findErraticFailure(target, withReopens(events), violation)
+  const erratic = await findErraticFailure(target, withReopens(steps), violation)
   if (erratic !== undefined) return { ...erratic, isErratic: true }
   if (target.recorder === undefined) return undefined
   // A recorder slows the syncs down, so overlapping calls may reach an order there that is rare without it.
-  const recorded = await powerLossMode.replay(target, withReopens(events)[0], noCrash)
+  const recorded = await powerLossMode.replay(target, withReopens(steps)[0], noCrash)
   return isSame(recorded) ? { ...recorded, mode: powerLossMode } : undefined
 }
 
@@ -48,7 +52,7 @@ async function findErraticFailure(
 ): Promise<Trial | undefined> {
   const results: Trial[] = []
   while (results.length < repeats) results.push(await replay(target, control))
-  const outcomes = new Set(results.map((result) => describeMismatch(result.violation)))
+  const outcomes = new Set(results.map(({ violation }) => violation && `${describeSymptom(violation)} ${violation.item}`))
   return outcomes.size > 1 ? results.find((result) => isAlike(result.violation, violation)) : undefined
 }
 
@@ -59,23 +63,24 @@ const replay = async (target: Target, [steps, readsRarely]: Control): Promise<Tr
   mode: inProcessMode,
 })
 
-const withReopens = (events: readonly Event[]): Control => [
-  [...toSteps(events, 'reopen'), choicesForAction('reopen')],
+const reopen = choicesForAction('reopen')
+
+const withReopens = (steps: readonly FaultFreeStep[]): Control => [
+  [...steps.map((step) => (step.kind === 'step' ? step.choices : reopen)), reopen],
   true,
 ]
 
-function* listControls(events: readonly Event[]): Generator<Control> {
-  if (toSteps(events).length <= maxObservedSteps) yield [toSteps(events), false]
-  yield withReopens(events)
-  // The crash may have undone the call that it interrupted.
-  const steady = events.filter(({ kind }) => kind !== 'part-durable')
-  const completed = steady.filter(({ kind }, at) => kind !== 'started' || steady[at + 1]?.kind !== 'crashed')
-  if (completed.length < steady.length) yield withReopens(completed)
+function* listControls(steps: readonly FaultFreeStep[]): Generator<Control> {
+  const withoutRestarts = steps.flatMap((step) => (step.kind === 'step' ? [step.choices] : []))
+  yield [withoutRestarts, steps.length > maxObservedSteps]
+  yield withReopens(steps)
+  // The fault may have undone the call that it interrupted.
+  const certain = steps.filter((step) => step.kind === 'restart' || !step.isInDoubt)
+  if (certain.length < steps.length) yield withReopens(certain)
 }
 
-/**
- * Includes the key or entry that is wrong. Otherwise, a control that loses one key without any fault would be
- * taken to explain the loss of a different key after a fault.
- */
-const describeMismatch = (violation: Violation | undefined): string | undefined =>
-  violation && `${describeSymptom(violation)} ${violation.item}`
+/** Checks whether the store has opened correctly since its last fault. The last event is the one that fails. */
+function hasRecovered(events: readonly Event[]): boolean {
+  const faultAt = events.findLastIndex(({ kind }) => kind === 'crashed' || kind === 'faulted')
+  return events.slice(faultAt + 1, -1).some(({ kind }) => kind === 'opened')
+}

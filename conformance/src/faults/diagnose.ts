@@ -16,7 +16,7 @@ import type { CrashPoint, TimelineMark } from '../trace/recorder.ts'
 import { withChanges } from './crash-states.ts'
 import { callOf, describeFate } from './fate.ts'
 import type { Diagnosis, Verdict } from './fault-mode.ts'
-import { describeEffect, describeSymptom, identifySymptom, isAlike, isError } from './symptoms.ts'
+import { describeEffect, describeSymptom, harmOf, identifySymptom, isAlike, isError } from './symptoms.ts'
 
 /** An injected I/O error. */
 export interface IoError {
@@ -120,6 +120,8 @@ class FailingState {
     if (this.verdict.violation?.isHang) return
     const verdict = await checkState(this.crash, survivors)
     if (verdict.violation === undefined || !accepts(verdict.violation)) return
+    // A harmless habit of the store, which shows in every state, must not take the place of a loss.
+    if (harmOf(verdict.violation) < harmOf(this.verdict.violation as Violation)) return
     this.survivors = survivors
     this.verdict = verdict
     this.model = model
@@ -364,7 +366,17 @@ export const blameTear = (violation: Violation, { file, phase }: IoError): Diagn
   bug: `interrupted write to ${file} ${placeOf(phase)}`,
 })
 
-/** Attributes a violation to the store's handling of an I/O error. */
+/** Names what an I/O error has led to. Tolerating a write that is lost must not hide a value that is garbled. */
+function identifyOutcome(violation: Violation): string {
+  // The message of a timeout names whichever method came next.
+  if (violation.isHang) return describeEffect(violation)
+  return violation.rule === 'phantom-write' ? describeSymptom(violation) : identifySymptom(violation)
+}
+
+/**
+ * Attributes a violation to the store's handling of an I/O error. One error handler serves many system calls, so
+ * the outcome identifies the bug, and only the cause names the call.
+ */
 export function blameError(
   violation: Violation,
   { operation, file, phase, isIgnored }: IoError,
@@ -374,21 +386,20 @@ export function blameError(
     isIgnored && !isOpening(phase)
       ? placesOf(phase, isRoutine(file, false)).map((place) => `ignored ${place}`)
       : [placeOf(phase)]
-  const effect = violation.isHang ? 'a hang' : describeEffect(violation)
+  const bugs = places.map((place) => `${identifyOutcome(violation)} after an I/O error ${place}`)
   return {
-    cause: `${effect} after a ${operation} of ${file} during ${phase}`,
-    bug: `${operation} of ${file} ${places[0]}`,
-    explainedBy: places.map((place) => `${operation.replace('short', 'failed')} of ${file} ${place}`),
+    cause: `${describeEffect(violation)} after a ${operation} of ${file} during ${phase}`,
+    bug: bugs[0],
+    explainedBy: bugs,
     needsIoError: true,
   }
 }
 
 /** Diagnoses a violation that goes away if the store is crashed after its I/O error, instead of closed. */
 export function blameClose(violation: Violation): Diagnosis {
-  const effect = violation.isHang ? 'a hang' : describeEffect(violation)
   return {
-    cause: `${effect} after a close that follows an I/O error`,
-    bug: `${effect} from a close after an I/O error`,
+    cause: `${describeEffect(violation)} after a close that follows an I/O error`,
+    bug: `${identifyOutcome(violation)} from a close after an I/O error`,
     explainedBy: [],
   }
 }

@@ -6,9 +6,16 @@ import { generalizeMessage } from './error-message.ts'
 export const isError = ({ rule, source, checkerStatus }: Violation): boolean =>
   checkerStatus === undefined && (rule === 'unusable' || source !== undefined)
 
+const excessSymptoms = {
+  trimmed: 'trimmed entries in excess',
+  removed: 'removed data in excess',
+  unwritten: 'unwritten data in excess',
+}
+
 /** Omits the paths, numbers and data that vary. An error message is returned in quotes. */
 export function describeSymptom(violation: Violation): string {
-  const { rule, text, checkerStatus } = violation
+  const { rule, text, checkerStatus, excess } = violation
+  if (excess !== undefined) return excessSymptoms[excess]
   // A checker's message usually quotes the data.
   if (checkerStatus !== undefined) return `a rejected state (${checkerStatus})`
   if (!isError(violation))
@@ -17,8 +24,17 @@ export function describeSymptom(violation: Violation): string {
 }
 
 /** Like {@link describeSymptom}, but for comparisons. One lost write can leave a key missing or stale. */
-export const identifySymptom = (violation: Violation): string =>
-  describeSymptom(violation.rule === 'lost' ? { ...violation, rule: 'resurrected' } : violation)
+export function identifySymptom(violation: Violation): string {
+  const { rule, excess } = violation
+  const isLoss = excess === undefined && rule !== 'wrong-result' && rule !== 'unusable'
+  return isLoss ? 'missing or wrong data' : describeSymptom(violation)
+}
+
+/** Data that only returns does less harm than any other violation. */
+export const harms = { trimmed: 0, removed: 1, other: 2 } as const
+
+export const harmOf = ({ excess }: Violation): number =>
+  excess === 'trimmed' || excess === 'removed' ? harms[excess] : harms.other
 
 export const isAlike = (one: Violation | undefined, other: Violation): one is Violation =>
   one !== undefined && identifySymptom(one) === identifySymptom(other)
@@ -27,6 +43,7 @@ export const isAlike = (one: Violation | undefined, other: Violation): one is Vi
  * Like {@link describeSymptom}, but omits the error, because one torn write can cause many different ones.
  */
 export function describeEffect(violation: Violation): string {
+  if (violation.isHang) return 'a hang'
   if (isUnreadable(violation)) return 'an unreadable store'
   return violation.source === 'call' ? 'a failed call' : describeSymptom(violation)
 }

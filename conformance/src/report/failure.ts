@@ -22,8 +22,10 @@ const failureHeadlines: Readonly<Record<NonNullable<Finding['violation']['failur
   check: 'the checker rejected a crash state',
 }
 
-export const headlineOf = ({ violation: { rule, failure } }: Finding): string =>
-  failure === undefined ? headlines[rule] : failureHeadlines[failure]
+export function headlineOf({ violation: { rule, failure, excess } }: Finding): string {
+  if (excess === 'trimmed') return 'trimmed entries are still there'
+  return failure === undefined ? headlines[rule] : failureHeadlines[failure]
+}
 
 /** Formats everything that keeps a test from passing. */
 export function formatProblems(result: TestResult): string {

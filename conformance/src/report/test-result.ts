@@ -36,15 +36,16 @@ export interface Finding extends Pick<Trial, 'trace' | 'timeline'> {
   /** A hash of the storage kind and the bug, whatever the seed and the fault mode, or a known pattern. */
   readonly id: string
   readonly cause: string
-  readonly violation: Pick<NonNullable<Trial['violation']>, 'rule' | 'text' | 'stack'> & {
+  readonly violation: Pick<NonNullable<Trial['violation']>, 'rule' | 'text' | 'excess' | 'stack'> & {
     /** What failed, unless the store merely had or returned the wrong data. */
     readonly failure?: 'hang' | 'open' | 'read' | 'exit' | 'call' | 'check' | undefined
   }
   readonly occurrences: number
   /**
-   * From 0 to 15, where higher is worse. It is the sum of 8 if the store had acknowledged data, 4 if ext4
-   * allows the failure, 2 if the failure needs no I/O error or corruption, and 1 if the store reports no
-   * error.
+   * From 0 to 19, where higher is worse. The harm gives 16 if acknowledged data is lost or wrong without an error,
+   * 12 for any other failure of a store that has such data, 8 for a failure before there is any, 4 if removed data
+   * only returns, and 0 if trimmed entries do. Add 2 if ext4 allows the failure, and 1 if it needs no I/O error or
+   * corruption.
    */
   readonly severity: number
   /** The file system models that allow it. */

@@ -39,9 +39,10 @@ export class Blame {
 
   /** Returns `trial`, or the trial to report in its place. */
   async check(trial: Trial): Promise<Trial> {
-    const key = `${bugOf(trial)} ${severityOf(trial)}`
     // Each rerun of a hang would wait for the timeout again.
-    if (trial.violation === undefined || trial.violation.isHang || this.#confirmed.has(key)) return trial
+    if (trial.violation === undefined || trial.violation.isHang) return trial
+    const key = `${bugOf(trial)} ${severityOf(trial)}`
+    if (this.#confirmed.has(key)) return trial
     if (this.#erratic.has(key)) return this.#asErratic(trial)
     // A finding that the user has listed must keep its ID, even in a run in which it does not repeat.
     const isKnown = isKnownBug(this.#known, this.#target, bugOf(matchKnown(trial, this.#known)) as string)

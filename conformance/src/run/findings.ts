@@ -1,13 +1,16 @@
 /** Merges the failing trials of a test into one group for each bug, and ranks the groups. */
 import { createHash } from 'node:crypto'
+import type { Violation } from '../core/oracle.ts'
 import type { Target, Trial } from '../faults/fault-mode.ts'
-import { describeSymptom, identifySymptom, isError } from '../faults/symptoms.ts'
+import { describeSymptom, harmOf, harms, identifySymptom, isError } from '../faults/symptoms.ts'
 
 /** The trials that show one bug. */
 export interface Failure {
-  /** The worst of them, and among those the one with the fewest faults and steps. */
+  /** The gravest of them, and among those the one with the fewest faults and steps. */
   readonly trial: Trial
   readonly occurrences: number
+  /** The highest of their severities. */
+  readonly severity: number
   /** Their distinct causes. */
   readonly causes: ReadonlySet<string>
 }
@@ -16,44 +19,59 @@ export const causeOf = ({ cause, violation }: Trial): string | undefined =>
   violation && (cause ?? describeSymptom(violation))
 
 /**
- * A bug that occurs before the store has acknowledged any data gets a separate ID. Tolerating it then cannot
- * hide a bug that fails in the same way but loses data.
+ * Lists the names of `bug` in a trial, from the most general to the trial's own. A bug gets a separate name if it
+ * occurs before the store has acknowledged any data, or only leaves data in excess. Tolerating it then cannot hide a
+ * bug that has the same cause but loses data.
  */
-const atCreation = (bug: string): string => `${bug} at creation`
+function namesOf(bug: string, { violation, isBeforeData, needsReuse }: Trial): string[] {
+  const names = isBeforeData ? [bug, `${bug} at creation`] : [bug]
+  // Listing the reuse tolerates nothing: the test starts again with fresh processes.
+  if (violation?.excess === undefined || needsReuse) return names
+  const symptom = identifySymptom(violation)
+  // One option allows trimmed entries, whatever brings them back.
+  return violation.excess === 'trimmed' ? [...names, symptom] : [...names, ...names.map((name) => `${name}: ${symptom}`)]
+}
 
 const plainBugOf = ({ violation, bug, cause }: Trial): string | undefined =>
   violation && (bug ?? cause ?? identifySymptom(violation))
 
 export function bugOf(trial: Trial): string | undefined {
-  if (trial.knownAs !== undefined) return trial.knownAs
   const bug = plainBugOf(trial)
-  return bug && trial.isBeforeData ? atCreation(bug) : bug
+  return trial.knownAs ?? (bug && namesOf(bug, trial).at(-1))
 }
 
 /** Lists the other bugs of which the violation may be a consequence. */
 export function explanationsOf(trial: Trial): readonly string[] {
-  const { isBeforeData, explainedBy = [] } = trial
   if (trial.knownAs !== undefined) return []
-  if (!isBeforeData) return explainedBy
-  return [plainBugOf(trial) as string, ...explainedBy, ...explainedBy.map(atCreation)]
+  const bugs = [plainBugOf(trial) as string, ...(trial.explainedBy ?? [])]
+  return bugs.flatMap((bug) => namesOf(bug, trial)).filter((bug) => bug !== bugOf(trial))
 }
 
 export const findingId = ({ kind }: Target, bug: string): string =>
   createHash('sha1').update(`${kind} ${bug}`).digest('hex').slice(0, 8)
 
-/** Returns a number from 0 to 15. Each criterion outweighs all those after it. */
+const isDataAtStake = ({ violation, isBeforeData }: Trial): boolean =>
+  !isBeforeData && harmOf(violation as Violation) === harms.other
+
+/** Returns a number from 0 to 15: first what is at stake, and then how ordinary a fault is enough. */
+export function gravityOf(trial: Trial): number {
+  const { violation, isStrictPosix, needsIoError } = trial
+  const stakes = harmOf(violation as Violation) + Number(isDataAtStake(trial))
+  return 4 * stakes + (isStrictPosix ? 0 : 2) + (needsIoError ? 0 : 1)
+}
+
+/** Like {@link gravityOf}, but puts a silent loss of acknowledged data above all else. See `Finding.severity`. */
 export function severityOf(trial: Trial): number {
-  const { violation, isBeforeData, isStrictPosix, needsIoError, isUnsynced } = trial
+  const violation = trial.violation as Violation
   // A store that reports an error may still be repaired, and it cannot mislead its caller.
-  const isSilent = violation && !isError(violation) && (violation.rule !== 'unusable' || isUnsynced)
-  const criteria = [!isBeforeData, !isStrictPosix, !needsIoError, isSilent]
-  return criteria.reduce<number>((severity, isMet) => 2 * severity + (isMet ? 1 : 0), 0)
+  const isSilent = !isError(violation) && (violation.rule !== 'unusable' || trial.isUnsynced)
+  return gravityOf(trial) + (isSilent && isDataAtStake(trial) ? 4 : 0)
 }
 
 /** Keeps trials with different explanations apart, because another bug may explain only some of them. */
 export function addFailure(failures: Map<string, Failure>, trial: Trial): void {
   const key = JSON.stringify([bugOf(trial), explanationsOf(trial)])
-  const added = { trial, occurrences: 1, causes: new Set([causeOf(trial) as string]) }
+  const added = { trial, occurrences: 1, severity: severityOf(trial), causes: new Set([causeOf(trial) as string]) }
   failures.set(key, combine(added, failures.get(key)))
 }
 
@@ -61,11 +79,13 @@ function combine(added: Failure, earlier: Failure | undefined): Failure {
   if (earlier === undefined) return added
   const [trial, best] = [added.trial, earlier.trial]
   const extraFaults = best.faultParams.length - trial.faultParams.length
+  const extraHarm = gravityOf(trial) - gravityOf(best) || severityOf(trial) - severityOf(best)
   const isBetter =
-    (severityOf(trial) - severityOf(best) || extraFaults || best.trace.length - trial.trace.length) > 0
+    (extraHarm || extraFaults || best.trace.length - trial.trace.length) > 0
   return {
     trial: isBetter ? trial : best,
     occurrences: earlier.occurrences + added.occurrences,
+    severity: Math.max(earlier.severity, added.severity),
     causes: new Set([...earlier.causes, ...added.causes]),
   }
 }
@@ -76,14 +96,12 @@ function combine(added: Failure, earlier: Failure | undefined): Failure {
  */
 export function mergeFailures(failures: ReadonlyMap<string, Failure>): Map<string, Failure> {
   const trials = Array.from(failures.values(), ({ trial }) => trial)
-  // Whether an error is reported depends on the state, not on the bug.
-  const gravity = (trial: Trial): number => severityOf(trial) >> 1
+  // Gravity counts and not severity, because whether an error is reported depends on the state, not on the bug.
   // A failure that depends on chance has no diagnosis, so it can neither outweigh another one nor explain it.
   const mayExplain = (other: Trial, trial: Trial): boolean =>
-    trial.isErratic || (!other.isErratic && gravity(other) >= gravity(trial))
+    trial.isErratic || (!other.isErratic && gravityOf(other) >= gravityOf(trial))
   const findRoot = (trial: Trial): Trial => {
     const [explanation] = explanationsOf(trial)
-      .filter((bug) => bug !== bugOf(trial))
       .flatMap((bug) => trials.filter((other) => bugOf(other) === bug && mayExplain(other, trial)))
     return explanation === undefined ? trial : findRoot(explanation)
   }

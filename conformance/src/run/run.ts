@@ -103,11 +103,12 @@ const tokenOf = ({ mode, kind }: Job, trial: Trial): string =>
 
 function summarize(job: Job, search: Search, options: JobOptions, startedAt: number): TestResult {
   const { counts, warnings, incomplete, needsStrace, failures } = search
-  const findings = [...failures.values()].flatMap(({ trial, occurrences, causes }) => {
+  const findings = [...failures.values()].flatMap(({ trial, occurrences, severity, causes }) => {
     const related = [...causes].filter((cause) => cause !== causeOf(trial)).sort()
     return toFindings(job, trial, tokenOf(job, trial), options).map((finding) => ({
       ...finding,
       occurrences,
+      severity,
       related,
     }))
   })
@@ -137,6 +138,7 @@ export function toFindings(target: Target, trial: Trial, token: string, options:
     violation: {
       rule: violation.rule,
       text: violation.text,
+      excess: violation.excess,
       stack: violation.stack,
       failure: failureOf(violation),
     },

@@ -6,7 +6,7 @@ import { IncompleteError, NeedsStraceError } from '../core/incomplete-error.ts'
 import { shrinkHistory } from '../core/shrink.ts'
 import type { FaultMode, Target, Trial } from '../faults/fault-mode.ts'
 import { Blame } from './blame.ts'
-import { addFailure, bugOf, type Failure, severityOf } from './findings.ts'
+import { addFailure, bugOf, type Failure, gravityOf, severityOf } from './findings.ts'
 import { type KnownFindings, matchKnown } from './known-findings.ts'
 
 export interface Search {
@@ -105,7 +105,8 @@ export async function shrinkTrial(
       const trial = await mode.replay(target, steps, shortest.faultParams).catch((error) => {
         if (!(error instanceof IncompleteError)) throw error
       })
-      if (!trial || bugOf(trial) !== bugOf(failing) || severityOf(trial) < severityOf(failing)) return false
+      if (!trial || bugOf(trial) !== bugOf(failing)) return false
+      if (gravityOf(trial) < gravityOf(failing) || severityOf(trial) < severityOf(failing)) return false
       if (matchKnown(trial, known).knownAs !== undefined) return false
       shortest = { ...trial, mode }
       return true

@@ -115,6 +115,8 @@ export interface FaultMode {
   readonly requiredCounts: readonly string[]
   /** The number of replays that a test may spend on shrinking. */
   readonly shrinkAttempts: number
+  /** The number of hangs after which a test stops, because each of them waits for the timeout. Default: 4. */
+  readonly maxHangs?: number
   /** Whether it records the store's calls. */
   readonly needsRecorder?: boolean
   /** Whether it discards unsynced data, without which a store that never syncs would pass. */

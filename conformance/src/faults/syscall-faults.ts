@@ -62,6 +62,8 @@ import { isAlike } from './symptoms.ts'
  */
 const budgets = { calls: 60, open: 15, longHistory: 0 }
 const attemptsPerSite = 5
+/** Each hang waits for the timeout. After so many, the rest of one of the {@link budgets} is given up. */
+const hangsPerBudget = 8
 /** The faults that can run at once. It is fixed, so that the number of cores does not change the choices. */
 const sitesPerBatch = 8
 
@@ -329,6 +331,8 @@ interface Site {
   /** The site with the lowest cost gets the next fault. */
   cost: number
   hits: number
+  /** Whether its fault has made the store hang. It then gets no further one. */
+  hasHung: boolean
   /** The attempts that hit another call, or none. */
   readonly misses: Attempt[]
 }
@@ -338,8 +342,14 @@ function listSites(injections: readonly Injection[], draw: Source): Site[] {
     .sort((a, b) => a.length - b.length)
     .map((members) => {
       const first = members[0] as Injection
-      return { members, effect: first.call.effect, cost: rank(first), hits: 0, misses: [] }
+      return { members, effect: first.call.effect, cost: rank(first), hits: 0, hasHung: false, misses: [] }
     })
+}
+
+/** Lets the sites with other kinds of system call go first, because they are less likely to hang too. */
+function noteHang(site: Site, sites: readonly Site[]): void {
+  site.hasHung = true
+  for (const other of sites) if (other.effect === site.effect) other.cost += 1
 }
 
 /** Returns which of `write` and `sync` the store does at some site, although no error has hit one. */
@@ -367,11 +377,14 @@ async function* injectAtSites(
       runsOn: hits % 4 === 3 || (misses[0] !== undefined && misses[0].injection.call.effect !== 'sync'),
     })
   let due = Math.ceil(budget * effort)
-  const isWanted = ({ hits, effect }: Site): boolean =>
-    due > 0 || (hits === 0 && (effort >= 1 || findUntestedEffects(sites).includes(effect)))
-  for (;;) {
+  const isWanted = ({ hits, effect, misses, hasHung }: Site): boolean =>
+    !hasHung &&
+    misses.length < attemptsPerSite + hits &&
+    (due > 0 || (hits === 0 && (effort >= 1 || findUntestedEffects(sites).includes(effect))))
+  let hangs = 0
+  while (hangs < hangsPerBudget) {
     const batch = sites
-      .filter((site) => site.misses.length < attemptsPerSite + site.hits && isWanted(site))
+      .filter(isWanted)
       .sort((a, b) => a.cost - b.cost)
       .slice(0, due > 0 ? Math.min(sitesPerBatch, due) : effort >= 1 ? sitesPerBatch : 1)
       .map((site) => ({ site, attempt: attemptAt(site) }))
@@ -392,8 +405,15 @@ async function* injectAtSites(
         due -= 1
       }
       yield trial
+      if (!trial.violation?.isHang) continue
+      noteHang(reached ?? site, sites)
+      hangs += 1
+      if (hangs === hangsPerBudget) break
     }
   }
+  const untried = sites.filter((site) => site.hits === 0 && isWanted(site)).length
+  if (untried > 0)
+    yield { ...emptyTrial, incomplete: `the store hung ${hangs} times, so ${untried} of its call sites got no error` }
   const counts = { 'sites found': sites.length, 'sites hit': sites.filter(({ hits }) => hits > 0).length }
   yield { ...emptyTrial, counts }
 }
@@ -418,6 +438,7 @@ export const ioErrorsMode: FaultMode = {
   name: 'io-errors',
   requiredCounts: ['acknowledged writes', restartsCounter],
   shrinkAttempts: 6,
+  maxHangs: hangsPerBudget * Object.keys(budgets).length,
   needsRecorder: true,
   cutsPower: true,
   skipReason: childProcessSkipReason,

@@ -51,12 +51,15 @@ export async function searchForViolations(
       yield* mode.trials(target, options.seed + round, options.effort)
   }
   const blame = new Blame(mode, target, options.known)
+  const { maxHangs = 4 } = mode
+  let hangs = 0
   try {
     for await (const found of trials()) {
       const trial = matchKnown(await blame.check(found), options.known)
       addTrial(search, trial)
       options.onProgress?.(search, trial)
-      if (trial.violation?.isHang) throw new IncompleteError('the test stopped because the store hung')
+      if (trial.violation?.isHang) hangs += 1
+      if (hangs === maxHangs) throw new IncompleteError(`the test stopped because the store hung ${hangs} times`)
       if (trial.needsReuse) throw new IncompleteError(reuseAdvice)
       if (options.stopsAfter?.(trial)) throw new IncompleteError('--bail stopped the test')
       // Yield to the event loop, because in-process histories could otherwise starve other tests.

@@ -52,7 +52,9 @@ async function findErraticFailure(
 ): Promise<Trial | undefined> {
   const results: Trial[] = []
   while (results.length < repeats) results.push(await replay(target, control))
-  const outcomes = new Set(results.map(({ violation }) => violation && `${describeSymptom(violation)} ${violation.item}`))
+  const outcomes = new Set(
+    results.map(({ violation }) => violation && `${describeSymptom(violation)} ${violation.item}`),
+  )
   return outcomes.size > 1 ? results.find((result) => isAlike(result.violation, violation)) : undefined
 }
 

@@ -198,10 +198,15 @@ function describeState({ crash, pending, lost, survivors, verdict }: FailingStat
     if (fate !== 'persisted') fates.set(markOf(marks, first), fate)
     details.push(`${fate}: ${callOf(first)}${remark ? ` (${remark})` : ''}`)
   }
+  const { stop, phase, disk } = crash.point
+  const text = lost.length > 0 ? 'power failure' : stop
   return {
     ...verdict,
     trace: [...verdict.trace, ...(lost.length > 0 ? details : [])],
-    timeline: marks.map((mark) => ({ ...mark, fate: fates.get(mark) })),
+    timeline: [
+      ...marks.map((mark) => ({ ...mark, fate: fates.get(mark) })),
+      { kind: 'crash', text, phase, firstChange: disk.changeCount },
+    ],
   }
 }
 

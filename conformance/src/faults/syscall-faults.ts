@@ -413,7 +413,10 @@ async function* injectAtSites(
   }
   const untried = sites.filter((site) => site.hits === 0 && isWanted(site)).length
   if (untried > 0)
-    yield { ...emptyTrial, incomplete: `the store hung ${hangs} times, so ${untried} of its call sites got no error` }
+    yield {
+      ...emptyTrial,
+      incomplete: `the store hung ${hangs} times, so ${untried} of its call sites got no error`,
+    }
   const counts = { 'sites found': sites.length, 'sites hit': sites.filter(({ hits }) => hits > 0).length }
   yield { ...emptyTrial, counts }
 }

@@ -36,7 +36,7 @@ pre { background: #8882; padding: 1rem; white-space: pre-wrap; font-size: 14px }
 .scroll { overflow-x: auto }
 .verdict { font-size: 1.15rem; margin-top: .25rem }
 .tag { border: 1px solid #8888; border-radius: .25rem; padding: 0 .35rem; font-size: 13px; white-space: nowrap }
-.failed, .incomplete, .lost, .torn, .fault { font-weight: bold; color: var(--bad) }
+.failed, .incomplete, .lost, .torn, .fault, .injected { font-weight: bold; color: var(--bad) }
 .passed, .sync, .acknowledgement { color: var(--good) }
 .known, .warning, .directory { color: var(--warning) }
 .cancelled, .skipped, .note, .recorder, small { color: var(--muted) }
@@ -44,7 +44,7 @@ figure { margin: 0; font-size: 14px }
 text { fill: currentColor; font: 12px monospace; dominant-baseline: central }
 .mark { font: 16px sans-serif; text-anchor: middle; cursor: default }
 path { stroke: #8885 }
-.crash { stroke: var(--bad); stroke-width: 2; stroke-dasharray: 4 }`
+.injected path { stroke: var(--bad); stroke-width: 2; stroke-dasharray: 4 }`
 
 interface Reported {
   readonly result: TestResult

@@ -29,7 +29,9 @@ function namesOf(bug: string, { violation, isBeforeData, needsReuse }: Trial): s
   if (violation?.excess === undefined || needsReuse) return names
   const symptom = identifySymptom(violation)
   // One option allows trimmed entries, whatever brings them back.
-  return violation.excess === 'trimmed' ? [...names, symptom] : [...names, ...names.map((name) => `${name}: ${symptom}`)]
+  return violation.excess === 'trimmed'
+    ? [...names, symptom]
+    : [...names, ...names.map((name) => `${name}: ${symptom}`)]
 }
 
 const plainBugOf = ({ violation, bug, cause }: Trial): string | undefined =>
@@ -71,7 +73,12 @@ export function severityOf(trial: Trial): number {
 /** Keeps trials with different explanations apart, because another bug may explain only some of them. */
 export function addFailure(failures: Map<string, Failure>, trial: Trial): void {
   const key = JSON.stringify([bugOf(trial), explanationsOf(trial)])
-  const added = { trial, occurrences: 1, severity: severityOf(trial), causes: new Set([causeOf(trial) as string]) }
+  const added = {
+    trial,
+    occurrences: 1,
+    severity: severityOf(trial),
+    causes: new Set([causeOf(trial) as string]),
+  }
   failures.set(key, combine(added, failures.get(key)))
 }
 
@@ -80,8 +87,7 @@ function combine(added: Failure, earlier: Failure | undefined): Failure {
   const [trial, best] = [added.trial, earlier.trial]
   const extraFaults = best.faultParams.length - trial.faultParams.length
   const extraHarm = gravityOf(trial) - gravityOf(best) || severityOf(trial) - severityOf(best)
-  const isBetter =
-    (extraHarm || extraFaults || best.trace.length - trial.trace.length) > 0
+  const isBetter = (extraHarm || extraFaults || best.trace.length - trial.trace.length) > 0
   return {
     trial: isBetter ? trial : best,
     occurrences: earlier.occurrences + added.occurrences,
@@ -101,8 +107,9 @@ export function mergeFailures(failures: ReadonlyMap<string, Failure>): Map<strin
   const mayExplain = (other: Trial, trial: Trial): boolean =>
     trial.isErratic || (!other.isErratic && gravityOf(other) >= gravityOf(trial))
   const findRoot = (trial: Trial): Trial => {
-    const [explanation] = explanationsOf(trial)
-      .flatMap((bug) => trials.filter((other) => bugOf(other) === bug && mayExplain(other, trial)))
+    const [explanation] = explanationsOf(trial).flatMap((bug) =>
+      trials.filter((other) => bugOf(other) === bug && mayExplain(other, trial)),
+    )
     return explanation === undefined ? trial : findRoot(explanation)
   }
   const merged = new Map<string, Failure>()

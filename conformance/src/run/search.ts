@@ -59,7 +59,8 @@ export async function searchForViolations(
       addTrial(search, trial)
       options.onProgress?.(search, trial)
       if (trial.violation?.isHang) hangs += 1
-      if (hangs === maxHangs) throw new IncompleteError(`the test stopped because the store hung ${hangs} times`)
+      if (hangs === maxHangs)
+        throw new IncompleteError(`the test stopped because the store hung ${hangs} times`)
       if (trial.needsReuse) throw new IncompleteError(reuseAdvice)
       if (options.stopsAfter?.(trial)) throw new IncompleteError('--bail stopped the test')
       // Yield to the event loop, because in-process histories could otherwise starve other tests.

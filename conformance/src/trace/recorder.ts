@@ -7,7 +7,8 @@ import { SyscallReplayer, type SyscallReplayerOptions, syscallEffects } from './
 import { parseDescriptorPath, type TracedCall } from './traced-call.ts'
 
 export interface TimelineMark {
-  readonly kind: 'call' | 'acknowledgement' | 'write' | 'sync' | 'directory' | 'fault'
+  /** A `fault` is an injected I/O error. */
+  readonly kind: 'call' | 'acknowledgement' | 'write' | 'sync' | 'directory' | 'fault' | 'crash'
   /** The file, or `undefined` for a call to the store. */
   readonly path?: string | undefined
   readonly text: string
@@ -74,7 +75,7 @@ export class Recorder<T> {
     if (origin === undefined) return
     this.#closes = origin.closes
     this.phase = 'recovery'
-    this.mark('fault', 'crash and restart')
+    this.mark('crash', 'crash')
   }
 
   /**

@@ -24,8 +24,10 @@ export class Blame {
   readonly #mode: FaultMode
   readonly #target: Target
   readonly #known: KnownFindings
-  /** The bugs that have passed the checks. Their further occurrences need none. */
+  /** The bugs that have passed the checks. Their further occurrences are not repeated. */
   readonly #confirmed = new Set<string>()
+  /** The causes that have passed their controls. A finding lists all of its causes, so each needs them. */
+  readonly #controlled = new Set<string>()
   /** The bugs that need no fault, and depend on chance. Further checks could not change their IDs. */
   readonly #erratic = new Set<string>()
   /** For the symptoms that depend on chance, whether a fresh process has shown them. */
@@ -42,7 +44,7 @@ export class Blame {
     // Each rerun of a hang would wait for the timeout again.
     if (trial.violation === undefined || trial.violation.isHang) return trial
     const key = `${bugOf(trial)} ${severityOf(trial)}`
-    if (this.#confirmed.has(key)) return trial
+    if (this.#confirmed.has(key)) return (await this.#blameControl(trial, key)) ?? trial
     if (this.#erratic.has(key)) return this.#asErratic(trial)
     // A finding that the user has listed must keep its ID, even in a run in which it does not repeat.
     const isKnown = isKnownBug(this.#known, this.#target, bugOf(matchKnown(trial, this.#known)) as string)
@@ -50,11 +52,8 @@ export class Blame {
     // Chance can play a part in the calls after a crash.
     if (!isKnown && recheck && !(await failsEachTime(trial, recheck, rechecks)))
       return await this.#blameChance(trial, recheck)
-    const control = await findFailingControl(this.#target, trial)
-    if (control !== undefined) {
-      const blamed = await (control.isErratic ? this.#blameChance(control) : this.check(control))
-      return { ...blamed, counts: trial.counts }
-    }
+    const control = await this.#blameControl(trial, key)
+    if (control !== undefined) return control
     // It can also play a part in the run that has left the files. These checks come last, because they cost
     // most.
     if (!isKnown && !needsNoRerun && !(await failsEachTime(trial, () => this.#rerun(trial), reruns))) {
@@ -71,6 +70,19 @@ export class Blame {
     }
     this.#confirmed.add(key)
     return trial
+  }
+
+  /** Returns the trial to report instead, if the store fails in the same way without a fault. */
+  async #blameControl(trial: Trial, key: string): Promise<Trial | undefined> {
+    const cause = `${key} ${trial.cause}`
+    if (this.#confirmed.has(key) && this.#controlled.has(cause)) return undefined
+    const control = await findFailingControl(this.#target, trial)
+    if (control === undefined) {
+      this.#controlled.add(cause)
+      return undefined
+    }
+    const blamed = await (control.isErratic ? this.#blameChance(control) : this.check(control))
+    return { ...blamed, counts: trial.counts }
   }
 
   /**

@@ -12,6 +12,7 @@ import { drawHistory, drawLongHistory } from '../../conformance/src/faults/draw-
 import { runInProcess } from '../../conformance/src/faults/in-process.ts'
 import { logAdapter } from '../../conformance/src/holdfast/subjects/index.ts'
 import { needs } from '../support/needs.ts'
+import { adapterSubject } from './adapter-subject.ts'
 
 const valid = { name: 'mine', kind: 'log', open: () => 0, append: () => 0, read: () => ({ entries: [] }) }
 
@@ -19,6 +20,7 @@ test.each([
   [{ kind: 'logs' }, 'Unknown kind "logs": expected one of log, key-value, raft, paxos'],
   [{ read: undefined }, 'Adapter "mine" of kind log is missing required methods: read'],
   [{ trim: null }, 'Invalid adapter property "trim": expected function'],
+  [{ trimIsHint: true }, 'Adapter "mine" sets trimIsHint, but has no trim'],
   [{ apend: () => 0 }, 'Adapter "mine" of kind log has unknown property "apend"'],
 ])('defineAdapter() rejects %o', (overrides, message) => {
   expect(() => defineAdapter({ ...valid, ...overrides } as never)).toThrow(message)
@@ -79,19 +81,8 @@ test('the histories of a default run reach the limits of a store', async () => {
 
 const kinds = Object.keys(storageKinds) as (keyof typeof storageKinds)[]
 
-function completeSubject(kind: (typeof kinds)[number]): AnySubject {
-  const methods = Object.keys(storageKinds[kind].calls).map((name) => [name, () => undefined])
-  const adapter = defineAdapter({
-    name: 'mine',
-    kind,
-    open: () => 0,
-    ...Object.fromEntries(methods),
-  } as never)
-  return adapter.subjects[kind] as AnySubject
-}
-
 test.each([
-  ...kinds.map((kind) => [`a ${kind} store`, completeSubject(kind)] as const),
+  ...kinds.map((kind) => [`a ${kind} store`, adapterSubject(kind)] as const),
   ...Object.entries(logAdapter('mine', () => expect.unreachable()).subjects),
 ])('the long history gives %s thousands of items and over 1 MiB, and removes many', (_, subject) => {
   const steps = drawLongHistory(seeded(1))
@@ -111,7 +102,7 @@ test.each([
 })
 
 test.each(kinds)('every seed gives a %s store exactly one value above 10 MiB', (kind) => {
-  const subject = completeSubject(kind)
+  const subject = adapterSubject(kind)
   for (let seed = 0; seed < 100; seed++) {
     const { steps } = drawHistory(subject, seeded(seed), 5)
     const script = replayScript(subject, steps)
@@ -133,7 +124,7 @@ test.each(kinds)('every seed gives a %s store exactly one value above 10 MiB', (
 
 test('entries that are missing from the middle of a log count as lost', () => {
   const subject = subjectOf({})
-  const oracle = new Oracle(subject, { first: 0, entries: ['a', 'b', 'c'] })
+  const oracle = new Oracle(subject, { first: 0, entries: ['a', 'b', 'c'], trimmed: [] })
   oracle.record({ kind: 'opened', observed: subject.observe({ first: 0, entries: ['a', 'c'] }) })
   expect(oracle.violation).toEqual({ rule: 'lost', text: 'entry 1 is c, expected b', item: 'entry 1' })
 })

@@ -66,7 +66,7 @@ test('a missing sync is one finding, although the store refuses calls after an e
 test('a race that strikes after recoveries is one finding, which blames no fault', () => {
   // Listed, so that it cannot cancel the run by striking in the first history.
   const known = join(temporaryDirectory(), 'known.json')
-  writeFileSync(known, JSON.stringify({ '03137220': 'wrong data without a fault' }))
+  writeFileSync(known, JSON.stringify({ '35e44cad': 'wrong data without a fault' }))
   const args = [
     json('with=no-queue&pauses=0.03'),
     '--fault=power-loss',

@@ -1,6 +1,6 @@
 /** Runs the `holdfast-conformance` command. */
 import { spawnSync } from 'node:child_process'
-import { readFileSync } from 'node:fs'
+import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import type { TestResult } from '../../conformance/src/report/index.ts'
@@ -15,6 +15,13 @@ export function crashTest(args: readonly string[], env = process.env) {
   if (status === 70) throw new Error(stderr)
   const results: TestResult[] = status === 2 ? [] : JSON.parse(readFileSync(report, 'utf8')).results
   return { status, output: stdout + stderr, results, findings: results.flatMap(({ findings }) => findings) }
+}
+
+/** Returns the option that tolerates these finding IDs and patterns. */
+export function known(...keys: string[]): string {
+  const file = join(temporaryDirectory(), 'known.json')
+  writeFileSync(file, JSON.stringify(Object.fromEntries(keys.map((key) => [key, 'a note']))))
+  return `--known=${file}`
 }
 
 /** Zombies do not count, because a container may have no process that reaps them. */

@@ -1,24 +1,18 @@
 /** Checks which states the oracle accepts at a restart that follows a failed write. */
 import { describe, expect, test } from 'vitest'
-import { defineAdapter, storageKinds } from '../../conformance/src/adapters/index.ts'
+import type { storageKinds } from '../../conformance/src/adapters/index.ts'
 import { formatEvents } from '../../conformance/src/core/format-events.ts'
 import { TooLargeError } from '../../conformance/src/core/incomplete-error.ts'
 import { Oracle } from '../../conformance/src/core/oracle.ts'
 import type { AnySubject } from '../../conformance/src/core/subject.ts'
 import { logSubject } from '../../conformance/src/holdfast/subjects/log.ts'
 import { stateMachineSubject } from '../../conformance/src/holdfast/subjects/state-machine.ts'
+import { adapterSubject } from './adapter-subject.ts'
 
 type Outcome = 'returns' | 'fails' | 'fails but is visible' | 'is rejected' | 'is in flight'
 type Step = readonly [call: object, outcome: Outcome]
 
 const unused = (): never => expect.unreachable()
-
-function adapterSubject(kind: keyof typeof storageKinds): AnySubject {
-  const methods = Object.fromEntries(Object.keys(storageKinds[kind].calls).map((name) => [name, unused]))
-  return defineAdapter({ name: 'model', kind, open: unused, ...methods } as never).subjects[
-    kind
-  ] as AnySubject
-}
 
 /** Returns a function that checks whether a restart may show the effect of exactly the given calls. */
 function restartAfter(subject: AnySubject, ...steps: Step[]): (...calls: object[]) => boolean {
@@ -254,7 +248,10 @@ test('a trace shows the restart that follows a failed read', () => {
   ] as const
   const lines = ['trim(1) threw EIO', 'read threw Poisoned']
   expect(formatEvents(events)).toEqual(lines)
-  expect(formatEvents([...events, { kind: 'opened', observed: {} }])).toEqual([...lines, 'crash and reopen'])
+  expect(formatEvents([...events, { kind: 'stopping', how: 'crash' }, { kind: 'reopening' }])).toEqual([
+    ...lines,
+    'crash and reopen',
+  ])
 })
 
 test('gives up on a restart if the failed writes have too many outcomes', () => {

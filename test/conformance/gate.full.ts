@@ -1,10 +1,7 @@
 /** Checks what a CI gate relies on: stable IDs, patterns, and exit codes for what was not tested. */
-import { writeFileSync } from 'node:fs'
-import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { testSeed } from '../support/property-parameters.ts'
-import { temporaryDirectory } from '../support/temporary-directory.ts'
-import { crashTest } from './command.ts'
+import { crashTest, known } from './command.ts'
 import { store } from './python.ts'
 
 const first = Math.abs(testSeed)
@@ -15,12 +12,6 @@ const journal = (bug: string): string => adapter(`journal.mjs?bug=${bug}`)
 const blobs = (bug: string): string => adapter(`blobs.mjs?bug=${bug}`)
 const powerLoss = (...args: string[]) => crashTest(['--fault=power-loss', '--effort=0.2', ...args])
 
-function known(...keys: string[]): string {
-  const file = join(temporaryDirectory(), 'known.json')
-  writeFileSync(file, JSON.stringify(Object.fromEntries(keys.map((key) => [key, 'a note']))))
-  return `--known=${file}`
-}
-
 test.each([
   ['needs no crash', journal('open-drops-key'), /^missing data$/],
   ['any call can trigger', journal('compact-without-directory-sync&interval=4'), /^no directory sync/],
@@ -30,7 +21,7 @@ test.each([
 ])('a bug that %s is one finding, with one ID on all seeds', (_, target, cause) => {
   const runs = seeds.map((seed) => powerLoss(target, seed))
   // A bug that strikes before there is any data has an ID of its own.
-  const withData = runs.map(({ findings }) => findings.filter(({ severity }) => severity >= 8))
+  const withData = runs.map(({ findings }) => findings.filter(({ severity }) => severity >= 12))
   const { id, replay = '' } = withData[0]?.[0] ?? {}
   for (const [at, findings] of withData.entries())
     expect(findings, runs[at]?.output).toMatchObject([{ id, cause: expect.stringMatching(cause) }])
@@ -74,21 +65,21 @@ test.each(['pauses=0.01', 'pauses=0.3', 'pauses=0.03&with=checksum'])(
       adapter(`json.mjs?with=no-queue&${query}`),
       '--effort=0.1',
       `${seeds[0]}`,
-      known('03137220'),
+      known('35e44cad'),
     ])
-    expect(idsOf(run), run.output).toEqual(['03137220'])
+    expect(idsOf(run), run.output).toEqual(['35e44cad'])
   },
 )
 
 test('a known race does not hide an error that depends on chance', () => {
   const store = adapter('json.mjs?with=no-queue&pauses=0.3&with=uncaught-bug&accidents=0.01')
-  const { status, output } = powerLoss(store, known('03137220'))
+  const { status, output } = powerLoss(store, known('35e44cad'))
   expect([status, output]).toEqual([1, expect.stringContaining('path.flush is not a function')])
 })
 
 test('a race that needs the order of the recorder is found without a fault', () => {
   const { findings, output } = powerLoss(adapter('json.mjs?with=no-queue&with=pauses-if-recorded'), '--bail')
-  expect(findings, output).toMatchObject([{ id: '03137220' }])
+  expect(findings, output).toMatchObject([{ id: '35e44cad' }])
 })
 
 test('the timeline shows the recovery, if the store fails only after it', () => {

@@ -32,7 +32,14 @@ test.each([
 test.each(recorders)(
   'reports a blocking retry as a hang, although it makes system calls (%s)',
   (recorder) => {
-    const { findings } = lifecycle('endless-retry', 'io-errors', '--recorder', recorder, '--timeout', '1')
+    const { findings } = lifecycle(
+      'endless-retry',
+      'io-errors',
+      '--recorder',
+      recorder,
+      '--timeout=1',
+      '--bail',
+    )
     expect(findings[0]?.violation.failure).toBe('hang')
   },
 )

@@ -27,6 +27,17 @@ function retry(path) {
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 50)
 }
 
+const hang = () => new Promise(() => undefined)
+
+function load(path) {
+  try {
+    return JSON.parse(fs.readFileSync(path, 'utf8'))
+  } catch (error) {
+    if (has('ignores-read-error')) return {}
+    throw error
+  }
+}
+
 function checkUsable({ hasFailed }) {
   if (hasFailed) throw new Error('an earlier write failed')
 }
@@ -39,7 +50,11 @@ export default defineAdapter({
     if (has('stale-lock')) fs.mkdirSync(join(directory, 'lock'))
     sync(directory)
     const path = join(directory, 'db')
-    const values = fs.readdirSync(directory).includes('db') ? JSON.parse(fs.readFileSync(path, 'utf8')) : {}
+    const names = fs.readdirSync(directory)
+    for (const mark of ['damaged', 'misnamed'])
+      if (names.includes(mark)) throw new Error(`the store is ${mark}`)
+    if (has('hanging-recovery') && names.includes('db.new')) return hang()
+    const values = names.includes('db') ? load(path) : {}
     if (has('sparse-after-crash') && fs.existsSync(`${path}.new`)) writeFarAway(path)
     return { directory, path, values }
   },
@@ -52,6 +67,10 @@ export default defineAdapter({
     } catch (error) {
       if (has('sparse-after-error') && error.syscall === 'fsync') writeFarAway(store.path)
       while (has('endless-retry')) retry(store.path)
+      const isRename = error.syscall === 'rename'
+      if (has('hanging-set') || (has('hanging-rename') && isRename)) return hang()
+      if (has('marks-failure'))
+        fs.mkdirSync(join(store.directory, has('marks-rename') && isRename ? 'misnamed' : 'damaged'))
       throw error
     }
     store.hasFailed = false
@@ -62,8 +81,8 @@ export default defineAdapter({
   },
   async close({ directory, path, hasFailed }) {
     if (hasFailed && has('erasing-close')) fs.writeFileSync(path, '{}')
-    if (hasFailed && has('hanging-close')) await new Promise(() => undefined)
+    if (hasFailed && has('hanging-close')) await hang()
     if (has('stale-lock')) fs.rmdirSync(join(directory, 'lock'))
   },
-  simulateCrash() {},
+  ...(!has('no-simulated-crash') && { simulateCrash() {} }),
 })

@@ -183,6 +183,18 @@ test('the timeline leads with the lost write, however long ago it was', () => {
   }
 })
 
+test.each([
+  [['write', 'crash'], 'crash'],
+  [['fault', 'write'], 'I/O error'],
+  [['crash', 'fault', ...Array(50).fill('write'), 'crash'], 'I/O error'],
+])('the prominent mark of timeline %# is the injected fault', (kinds, label) => {
+  const timeline = kinds.map((kind) => ({ kind, text: kind, phase: 'append', firstChange: 0 }))
+  const html = writers.html(reportOf({ ...failed, findings: [{ ...lost, timeline }] }))
+  const prominent = html.matchAll(/<g class="injected">.*?>([^<>]+)<\/text>/g)
+  expect(Array.from(prominent, ([, text]) => text)).toEqual([label])
+  expect(html.includes('>crash</text>')).toBe(kinds.includes('crash'))
+})
+
 test('the HTML report says what the modes that passed have shown', () => {
   const html = writers.html(reportOf(powerLoss, failed))
   expect(html).toContain('<b>power-loss</b>: acknowledged writes survived')

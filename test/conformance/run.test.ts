@@ -28,7 +28,7 @@ test('emits no event for a write that settles during the final close', async () 
   const events: Event['kind'][] = []
   const run = new Run(subject, '', { onEvent: ({ kind }) => events.push(kind) })
   await run.execute(replayScript(subject, [[]]))
-  expect(events).toEqual(['opened', 'started', 'ended'])
+  expect(events).toEqual(['opened', 'started', 'ended', 'stopping'])
 })
 
 describe('a fault in background work', () => {
@@ -131,5 +131,5 @@ test.each([
   }
   const script = replayScript(subject, [[choiceForFault(1, fault)]])
   const { violation, trace } = await new Run(subject, '').execute(script)
-  expect([violation, releases, trace.at(-1)]).toEqual([undefined, [method, 'close'], line])
+  expect([violation, releases, trace.slice(-2)]).toEqual([undefined, [method, 'close'], [line, 'close']])
 })

@@ -40,7 +40,10 @@ describe.each(casesToRun(['raft', 'log', 'paxos'], (kind) => kind !== 'raft'))('
 
   test('whose close loses an entry is blamed for no crash and no sync', () => {
     const { findings, output } = run('lossy-close', ...powerLoss)
-    expect(findings, output).toMatchObject([{ cause: 'missing data', related: [] }])
+    expect(
+      findings.flatMap(({ cause, related }) => [cause, ...related]),
+      output,
+    ).toEqual(['missing data'])
     expect(
       run('lossy-close no-directory-sync', ...powerLoss, '--bail', known(`${findings[0]?.id}`)).status,
     ).toBe(1)

@@ -6,7 +6,7 @@ import { loadSubject } from '../core/adapter.ts'
 import type { StepChoices } from '../core/draw.ts'
 import type { Event, Violation } from '../core/oracle.ts'
 import { choicesForAction } from '../core/run.ts'
-import { type FaultFreeStep, listFaultFreeSteps } from './fault-free-steps.ts'
+import { type FaultFreeStep, removeFaults } from './fault-free-steps.ts'
 import type { Target, Trial } from './fault-mode.ts'
 import { inProcessMode } from './in-process.ts'
 import { noCrash, powerLossMode } from './power-loss.ts'
@@ -24,7 +24,7 @@ export async function findFailingControl(target: Target, trial: Trial): Promise<
   const { events } = trial
   const violation = trial.violation as Violation
   if (events === undefined) return undefined
-  const steps = listFaultFreeSteps(await loadSubject(target.kind, target.adapterUrl), events)
+  const { steps } = removeFaults(await loadSubject(target.kind, target.adapterUrl), events)
   // A recovery that loses one key is not explained by a control that loses another. But once the store has recovered
   // correctly, only a control that passes can tie a later failure to the fault.
   const isSame = (result: Trial): boolean =>
@@ -39,6 +39,14 @@ export async function findFailingControl(target: Target, trial: Trial): Promise<
   // A recorder slows the syncs down, so overlapping calls may reach an order there that is rare without it.
   const recorded = await powerLossMode.replay(target, withReopens(steps)[0], noCrash)
   return isSame(recorded) ? { ...recorded, mode: powerLossMode } : undefined
+}
+
+/** Checks whether the controls reach the states of `trial`. If not, they prove nothing by passing. */
+export async function hasExactControls(
+  { kind, adapterUrl }: Target,
+  { events = [] }: Trial,
+): Promise<boolean> {
+  return events.length === 0 || removeFaults(await loadSubject(kind, adapterUrl), events).isExact
 }
 
 /**

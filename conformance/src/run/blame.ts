@@ -4,7 +4,7 @@
  */
 import { IncompleteError } from '../core/incomplete-error.ts'
 import type { Violation } from '../core/oracle.ts'
-import { findFailingControl } from '../faults/controls.ts'
+import { findFailingControl, hasExactControls } from '../faults/controls.ts'
 import { emptyTrial, type FaultMode, type Target, type Trial, type Verdict } from '../faults/fault-mode.ts'
 import { inFreshProcesses, usesFreshProcesses } from '../faults/storage-process.ts'
 import { describeEffect, describeSymptom, identifySymptom } from '../faults/symptoms.ts'
@@ -40,9 +40,11 @@ export class Blame {
   }
 
   /** Returns `trial`, or the trial to report in its place. */
-  async check(trial: Trial): Promise<Trial> {
+  async check(found: Trial): Promise<Trial> {
     // Each rerun of a hang would wait for the timeout again.
-    if (trial.violation === undefined || trial.violation.isHang) return trial
+    const { violation } = found
+    if (violation === undefined || violation.isHang) return found
+    const trial = { ...found, isUnproven: !(await hasExactControls(this.#target, found)) }
     const key = `${bugOf(trial)} ${severityOf(trial)}`
     if (this.#confirmed.has(key)) return (await this.#blameControl(trial, key)) ?? trial
     if (this.#erratic.has(key)) return this.#asErratic(trial)
@@ -64,7 +66,7 @@ export class Blame {
       if (await alwaysFails(() => this.#rerun(trial))) return asReuse(trial)
       // The reruns have failed and then passed, as when they move to a process with other state.
       if (!needsNoRerun) {
-        this.#occursFresh.set(identifySymptom(trial.violation), false)
+        this.#occursFresh.set(identifySymptom(violation), false)
         return this.#asErratic(trial)
       }
     }
@@ -74,7 +76,7 @@ export class Blame {
 
   /** Returns the trial to report instead, if the store fails in the same way without a fault. */
   async #blameControl(trial: Trial, key: string): Promise<Trial | undefined> {
-    const cause = `${key} ${trial.cause}`
+    const cause = `${key} ${trial.cause} ${trial.isUnproven}`
     if (this.#confirmed.has(key) && this.#controlled.has(cause)) return undefined
     const control = await findFailingControl(this.#target, trial)
     if (control === undefined) {

@@ -4,6 +4,7 @@ import { setImmediate } from 'node:timers/promises'
 import { AdapterError } from '../adapters/index.ts'
 import { IncompleteError, NeedsStraceError } from '../core/incomplete-error.ts'
 import { shrinkHistory } from '../core/shrink.ts'
+import { findFailingControl } from '../faults/controls.ts'
 import type { FaultMode, Target, Trial } from '../faults/fault-mode.ts'
 import { Blame } from './blame.ts'
 import { addFailure, bugOf, type Failure, gravityOf, severityOf } from './findings.ts'
@@ -116,5 +117,7 @@ export async function shrinkTrial(
       return true
     },
   )
+  // A shorter history may have slipped into another bug, which needs no fault.
+  if (shortest !== failing && (await findFailingControl(target, shortest))) shortest = failing
   return { ...shortest, ...(await shortest.shrinkLosses?.()) }
 }

@@ -39,7 +39,7 @@ import { canSyncDirectories, newScenario, Recording, type Scenario, type StorePo
 import { warnAbout } from './recording-warnings.ts'
 import { findRoutineFiles } from './routine-files.ts'
 import { childProcessSkipReason } from './storage-process.ts'
-import { describeSymptom, identifySymptom, isAlike, isError, isUnreadable } from './symptoms.ts'
+import { accountsFor, describeSymptom, identifySymptom, isError, isUnreadable } from './symptoms.ts'
 import { suggestVolatileFiles } from './volatile-files.ts'
 
 const work = { histories: 6, statesPerHistory: 100, restartsPerHistory: 6, statesPerRestart: 5 }
@@ -124,7 +124,7 @@ async function blameFirstCrash(scenario: Scenario, second: Verdict): Promise<Ver
   for (const events of second.needsLoss ? [withoutSecond] : [withoutSecond, since]) {
     const calls = toSteps(events, 'crash')
     const first = await checkCrash(target, origin, undefined, calls)
-    if (!isAlike(first.violation, second.violation)) continue
+    if (!accountsFor(first.violation, second.violation)) continue
     if (first.needsLoss) return first
     // Blame the first kill only if the same calls pass when the store is instead killed while it is idle, at
     // the preceding acknowledgement.

@@ -39,6 +39,10 @@ export const harmOf = ({ excess }: Violation): number =>
 export const isAlike = (one: Violation | undefined, other: Violation): one is Violation =>
   one !== undefined && identifySymptom(one) === identifySymptom(other)
 
+/** Like {@link isAlike}, but a loss also accounts for data in excess, because the write that is lost may be a delete. */
+export const accountsFor = (one: Violation | undefined, other: Violation): one is Violation =>
+  isAlike(one, other) || isAlike(one, { ...other, excess: undefined })
+
 /**
  * Like {@link describeSymptom}, but omits the error, because one torn write can cause many different ones.
  */

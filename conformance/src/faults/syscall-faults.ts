@@ -53,7 +53,7 @@ import { warnAbout } from './recording-warnings.ts'
 import { findRoutineFiles } from './routine-files.ts'
 import { childProcessSkipReason } from './storage-process.ts'
 import type { Effect, StoreSyscall } from './store-syscalls.ts'
-import { isAlike } from './symptoms.ts'
+import { accountsFor, isAlike } from './symptoms.ts'
 
 /**
  * The minimum number of faults to inject at an effort of 1. At that effort, every site is also tried, even if
@@ -176,7 +176,7 @@ async function recheckWithoutError(
     const calls = next < 0 ? undefined : toSteps(later.slice(next), 'crash')
     const sample = { point: control, seed: controlSeed }
     const other = await checkCrash(onExt4(baseline.scenario.target), sample, undefined, calls)
-    if (isAlike(other.violation, verdict.violation))
+    if (accountsFor(other.violation, verdict.violation))
       return control === cut && !other.needsLoss ? { ...other, ...blameTear(other.violation, error) } : other
   }
   // If the store reported the error and then recovered intact, only the torn record can have done harm.
@@ -250,7 +250,8 @@ async function isCloseToBlame(
   const before = await inject(attempt, { nth, when: 'before' })
   if (before.hitCall !== hitCall || before.violation !== undefined) return false
   const after = await inject(attempt, { nth, when: 'after' })
-  return after.hitCall === hitCall && isAlike(after.violation, violation)
+  if (after.hitCall !== hitCall || !after.needsIoError) return false
+  return isAlike(after.violation, violation) && after.violation.item === violation.item
 }
 
 /** A history that grows too large is not a miss, so its site needs no further attempt. */

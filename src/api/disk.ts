@@ -7,4 +7,4 @@ export {
   type DiskFault,
   SimulatedDisk,
   type SimulatedDiskOptions,
-} from '../base/disk/index.ts'
+} from '../disk/index.ts'

@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict'
 import { describe, test } from 'vitest'
 import { FailpointRegistry } from '../../failpoints/index.ts'
-import { SimulatedDisk } from '../../src/base/disk/index.ts'
 import {
   CorruptionError,
   InvalidArgumentError,
@@ -11,6 +10,7 @@ import {
   type StoreObserver,
   WriteFailedError,
 } from '../../src/base/index.ts'
+import { SimulatedDisk } from '../../src/disk/index.ts'
 import { type DeferrableOp, MemoryLog } from '../../src/storage/log/index.ts'
 import { openJournalBackend } from '../../src/storage/log/journal-log/open-log.ts'
 import { StoredLog } from '../../src/storage/log/stored-log.ts'

@@ -9,9 +9,9 @@ import {
   ReadFailedError,
   SharedJournal,
 } from '../../src/api/holdfast.ts'
-import { SimulatedDisk } from '../../src/base/disk/index.ts'
 import { decorate, type FileSystem, Path } from '../../src/base/files/index.ts'
 import { verifyStores } from '../../src/cli/check-stores.ts'
+import { SimulatedDisk } from '../../src/disk/index.ts'
 import { openSharedJournalView } from '../../src/storage/log/index.ts'
 import { needs } from '../support/needs.ts'
 import { temporaryDirectory } from '../support/temporary-directory.ts'

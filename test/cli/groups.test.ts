@@ -10,9 +10,9 @@ import {
 } from '../../src/api/holdfast.ts'
 import { FileStateMachine } from '../../src/api/kv.ts'
 import { RaftStorage, SnapshotStore } from '../../src/api/raft.ts'
-import { SimulatedDisk } from '../../src/base/disk/index.ts'
 import { Path, removeTree } from '../../src/base/files/index.ts'
 import { exitCodeForChecks, type VerifyOptions, verifyStores } from '../../src/cli/check-stores.ts'
+import { SimulatedDisk } from '../../src/disk/index.ts'
 import { temporaryDirectory } from '../support/temporary-directory.ts'
 import { run } from './command.ts'
 

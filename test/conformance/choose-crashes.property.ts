@@ -14,7 +14,7 @@ import {
 } from '../../conformance/src/faults/crash-states.ts'
 import { FileRoles } from '../../conformance/src/trace/file-roles.ts'
 import type { CrashPoint } from '../../conformance/src/trace/recorder.ts'
-import type { Survival } from '../../src/base/disk/index.ts'
+import type { Survival } from '../../src/disk/index.ts'
 import { propertyParameters } from '../support/property-parameters.ts'
 
 type Point = CrashPoint<number>

@@ -3,7 +3,7 @@
 import { expect, test } from 'vitest'
 import { seeded } from '../../conformance/src/core/draw.ts'
 import { saveDisk } from '../../conformance/src/trace/disk-image.ts'
-import { Content, DiskState, partialSurvivors, rootInode } from '../../src/base/disk/index.ts'
+import { Content, DiskState, partialSurvivors, rootInode } from '../../src/disk/index.ts'
 import { temporaryDirectory } from '../support/temporary-directory.ts'
 import { canMount, mountTmpfs } from '../support/tmpfs.ts'
 

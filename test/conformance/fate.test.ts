@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { diagnose } from '../../conformance/src/faults/diagnose.ts'
-import type { Survival } from '../../src/base/disk/index.ts'
+import type { Survival } from '../../src/disk/index.ts'
 import { recordScript } from './scripted-trace.ts'
 
 const zeroed = 'the rest of the block from byte 100 was zeroed'

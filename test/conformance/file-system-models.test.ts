@@ -1,4 +1,4 @@
-/** Lists every outcome of short traces. `test/base/disk` checks that the kernel produces no others. */
+/** Lists every outcome of short traces. `test/disk` checks that the kernel produces no others. */
 import { type DiskState, type FileSystemModel, numberOutcomes } from 'holdfast/internal/disk'
 import { expect, test } from 'vitest'
 import { formatReplayCommand, parseOptions } from '../../conformance/src/run/options.ts'

@@ -1,7 +1,7 @@
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { FailpointRegistry } from '../../failpoints/index.ts'
 import { openLog } from '../../src/api/holdfast.ts'
-import { SimulatedDisk } from '../../src/base/disk/index.ts'
+import { SimulatedDisk } from '../../src/disk/index.ts'
 import { captureStderr } from '../support/capture-stderr.ts'
 
 const site = 'log.journal.write'

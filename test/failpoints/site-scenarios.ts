@@ -2,7 +2,7 @@
 import { buffer } from 'node:stream/consumers'
 import type { FailpointRegistry } from '../../failpoints/index.ts'
 import { type LogStore, openLog, openSharedLog, SharedJournal } from '../../src/api/holdfast.ts'
-import { SimulatedDisk } from '../../src/base/disk/index.ts'
+import { SimulatedDisk } from '../../src/disk/index.ts'
 import { FileStateMachine, type KeyValueStore, LmdbStateMachine } from '../../src/state/kv/index.ts'
 import { openLmdbLog } from '../../src/storage/log/lmdb-log/index.ts'
 import { PaxosStorage } from '../../src/storage/paxos/index.ts'

@@ -1,7 +1,7 @@
 /** The writer accepts only what the reader can read, at sizes that take seconds. */
 import { expect, test } from 'vitest'
 import { InvalidArgumentError, MemoryLog, openLog } from '../../src/api/holdfast.ts'
-import { SimulatedDisk } from '../../src/base/disk/index.ts'
+import { SimulatedDisk } from '../../src/disk/index.ts'
 import { maxLogValueBytes } from '../../src/storage/log/packed-entries.ts'
 import { MemoryNode } from '../storage/raft/fixtures.ts'
 

@@ -10,7 +10,7 @@ import {
   openLogView,
   ReadFailedError,
 } from '../../src/api/holdfast.ts'
-import { SimulatedDisk } from '../../src/base/disk/index.ts'
+import { SimulatedDisk } from '../../src/disk/index.ts'
 import { LmdbEnvironment } from '../../src/storage/lmdb/index.ts'
 import { openLmdbLog } from '../../src/storage/log/lmdb-log/index.ts'
 import { PaxosStorage } from '../../src/storage/paxos/index.ts'

@@ -7,7 +7,7 @@ import {
   InvalidArgumentError,
   LogNotFoundError,
 } from '../../src/api/holdfast.ts'
-import { SimulatedDisk } from '../../src/base/disk/index.ts'
+import { SimulatedDisk } from '../../src/disk/index.ts'
 import { assertDurable, type PaxosClaim, type RaftClaim } from '../../src/simulation/index.ts'
 import { PaxosStorage } from '../../src/storage/paxos/index.ts'
 import { RaftStorage } from '../../src/storage/raft/index.ts'

@@ -2,8 +2,8 @@
 import { buffer, json } from 'node:stream/consumers'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { FailpointRegistry } from '../../failpoints/index.ts'
-import { SimulatedDisk } from '../../src/base/disk/index.ts'
 import { ClosedError, CorruptionError, type FailureEvent, FormatVersionError } from '../../src/base/index.ts'
+import { SimulatedDisk } from '../../src/disk/index.ts'
 import {
   Applier,
   type CommittedCommand,

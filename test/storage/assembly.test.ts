@@ -10,7 +10,7 @@ import {
 } from '../../src/api/holdfast.ts'
 import { PaxosStorage } from '../../src/api/paxos.ts'
 import { MemorySnapshotStore, RaftStorage } from '../../src/api/raft.ts'
-import { SimulatedDisk } from '../../src/base/disk/index.ts'
+import { SimulatedDisk } from '../../src/disk/index.ts'
 
 const stores = (log = new MemoryLog()) => ({ log, snapshots: new MemorySnapshotStore() })
 type Stores = ReturnType<typeof stores>

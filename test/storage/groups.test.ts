@@ -22,8 +22,8 @@ import { LmdbEnvironment, openLmdbLog, openLmdbLogIn, removeLmdbLog } from '../.
 import { PaxosStorage } from '../../src/api/paxos.ts'
 import { MemorySnapshotStore, RaftStorage, SnapshotStore } from '../../src/api/raft.ts'
 import { assertDurable } from '../../src/api/simulation.ts'
-import { SimulatedDisk } from '../../src/base/disk/index.ts'
 import { Path, readFileSync, writeFullySync } from '../../src/base/files/index.ts'
+import { SimulatedDisk } from '../../src/disk/index.ts'
 import { needs } from '../support/needs.ts'
 import { temporaryDirectory } from '../support/temporary-directory.ts'
 

@@ -1,4 +1,4 @@
-import { SimulatedDisk, type SimulatedDiskOptions } from '../../src/base/disk/index.ts'
+import { SimulatedDisk, type SimulatedDiskOptions } from '../../src/disk/index.ts'
 
 /** Returns the disk for one history of a model. Every second seed gets the rules of Windows for open files. */
 export const modelDisk = (options: SimulatedDiskOptions & { readonly seed: number }): SimulatedDisk =>

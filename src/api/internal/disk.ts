@@ -3,6 +3,7 @@
  * @module holdfast/internal/disk
  */
 export { createRandom } from '../../../failpoints/index.ts'
+export { partitionPoint } from '../../base/index.ts'
 export {
   blockBytes,
   Content,
@@ -18,5 +19,4 @@ export {
   rootInode,
   type Survivors,
   sectorBytes,
-} from '../../base/disk/index.ts'
-export { partitionPoint } from '../../base/index.ts'
+} from '../../disk/index.ts'

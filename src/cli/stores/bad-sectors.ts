@@ -1,6 +1,6 @@
-import { SimulatedDisk } from '../../base/disk/index.ts'
 import { decorate, type OpenFile, Path } from '../../base/files/index.ts'
 import { CorruptionError, errnoOf, hasCode, messageOf } from '../../base/index.ts'
+import { SimulatedDisk } from '../../disk/index.ts'
 
 const pageBytes = 4096
 /** `EUCLEAN`, for which Node has no name. */

@@ -9,7 +9,6 @@ import { AssertionError } from 'node:assert'
 import { join } from 'node:path'
 import { inspect, isDeepStrictEqual } from 'node:util'
 import { bytesCodec } from '../../base/codec/index.ts'
-import { SimulatedDisk } from '../../base/disk/index.ts'
 import { findStoreKinds, Path } from '../../base/files/index.ts'
 import {
   ClosedError,
@@ -23,6 +22,7 @@ import {
   PoisonedError,
   type Protocol,
 } from '../../base/index.ts'
+import { SimulatedDisk } from '../../disk/index.ts'
 import {
   groupsDirectoryName,
   type LogStore,

@@ -1,7 +1,7 @@
 /** A simulated computer: a disk, a clock, their current faults, and a supervisor that restarts its process. */
 import { resolve } from 'node:path'
 import { FailpointRegistry, SeededRandom } from '../../../failpoints/index.ts'
-import type { DiskCall, DiskFault } from '../../base/disk/index.ts'
+import type { DiskCall, DiskFault } from '../../disk/index.ts'
 import type { MemoryNetwork } from '../network/index.ts'
 import type { CrashEvent, FaultSchedule, HostFault } from '../schedule/fault-schedule.ts'
 import { epochMs, stepMs, stepsPerTick, type Timeline } from './timeline.ts'

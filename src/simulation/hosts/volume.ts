@@ -1,5 +1,5 @@
 import type { SeededRandom } from '../../../failpoints/index.ts'
-import { SimulatedDisk } from '../../base/disk/index.ts'
+import { SimulatedDisk } from '../../disk/index.ts'
 
 export const storeDirectory = '/store'
 

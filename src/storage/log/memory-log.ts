@@ -1,6 +1,6 @@
-import { SimulatedDisk } from '../../base/disk/index.ts'
 import { freeBytesReader } from '../../base/files/index.ts'
 import { checkStoreOptions, resolveFailpoints } from '../../base/index.ts'
+import { SimulatedDisk } from '../../disk/index.ts'
 import { openJournalBackend } from './journal-log/open-log.ts'
 import { StoredLog, type StoredLogOptions } from './stored-log.ts'
 

@@ -8,7 +8,6 @@
  */
 
 import type { FailpointRegistry } from '../../../failpoints/index.ts'
-import { SimulatedDisk } from '../../base/disk/index.ts'
 import { type FileSystemOptions, Path } from '../../base/files/index.ts'
 import {
   type ByteSource,
@@ -26,6 +25,7 @@ import {
   SourceReader,
   type StoreObserver,
 } from '../../base/index.ts'
+import { SimulatedDisk } from '../../disk/index.ts'
 import { type DirectoryAccess, DirectoryBackend } from './directory-backend.ts'
 import { type Instruments, SnapshotContext } from './snapshot-context.ts'
 import {

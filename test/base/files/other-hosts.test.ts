@@ -5,10 +5,10 @@ import { syncBuiltinESMExports } from 'node:module'
 import { dirname, join } from 'node:path'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { openLog } from '../../../src/api/holdfast.ts'
-import { SimulatedDisk } from '../../../src/base/disk/index.ts'
 import { decorate, nodeFileSystem, Path } from '../../../src/base/files/index.ts'
 import { FeatureDisabledError } from '../../../src/base/index.ts'
 import { verifyStores } from '../../../src/cli/check-stores.ts'
+import { SimulatedDisk } from '../../../src/disk/index.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
 
 test.each([

@@ -2,7 +2,7 @@
 import fc from 'fast-check'
 import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { FailpointRegistry } from '../../../failpoints/index.ts'
-import { SimulatedDisk } from '../../../src/base/disk/index.ts'
+import { SimulatedDisk } from '../../../src/disk/index.ts'
 import * as values from '../../../src/state/kv/commands/values.ts'
 import { FilesBackend } from '../../../src/state/kv/file-state/files-backend.ts'
 import {

@@ -35,7 +35,7 @@ import {
   SharedJournal,
   WriteFailedError,
 } from '../../../src/api/holdfast.ts'
-import { SimulatedDisk } from '../../../src/base/disk/index.ts'
+import { SimulatedDisk } from '../../../src/disk/index.ts'
 import { compileProgram } from '../../support/program.ts'
 import { propertyParameters } from '../../support/property-parameters.ts'
 import { removeDirectory, temporaryDirectory } from '../../support/temporary-directory.ts'

@@ -1,8 +1,8 @@
 /** The durable end is written to the lock file in the background, and may arrive after its owner has gone. */
 import { expect, test, vi } from 'vitest'
-import { SimulatedDisk } from '../../../src/base/disk/index.ts'
-import { SimulatedFile } from '../../../src/base/disk/simulated-file.ts'
 import { OwnerLock, Path, readLockFile } from '../../../src/base/files/index.ts'
+import { SimulatedDisk } from '../../../src/disk/index.ts'
+import { SimulatedFile } from '../../../src/disk/simulated-file.ts'
 import { type LogStore, openLog } from '../../../src/storage/log/index.ts'
 
 const open = (fileSystem: SimulatedDisk): LogStore => openLog('/log', { fileSystem, create: true })

@@ -1,7 +1,7 @@
 /** Rare ways to lose one of the two files that keep votes working on a full disk. */
 import { expect, test } from 'vitest'
 import { type LogOp, type LogStore, openLog } from '../../../src/api/holdfast.ts'
-import { SimulatedDisk } from '../../../src/base/disk/index.ts'
+import { SimulatedDisk } from '../../../src/disk/index.ts'
 
 const kib = 1024
 const entry = Buffer.alloc(9)

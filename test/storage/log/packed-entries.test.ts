@@ -14,7 +14,7 @@ import {
 import { openLmdbLog } from '../../../src/api/lmdb.ts'
 import { PaxosStorage } from '../../../src/api/paxos.ts'
 import { MemorySnapshotStore, RaftStorage } from '../../../src/api/raft.ts'
-import { SimulatedDisk } from '../../../src/base/disk/index.ts'
+import { SimulatedDisk } from '../../../src/disk/index.ts'
 import { MemoryLog } from '../../../src/storage/log/index.ts'
 import { EntryPacker, maxChunkBytes, unpackOp } from '../../../src/storage/log/packed-entries.ts'
 import { propertyParameters } from '../../support/property-parameters.ts'

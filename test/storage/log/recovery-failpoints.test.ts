@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { FailpointRegistry } from '../../../failpoints/index.ts'
 import { openLog } from '../../../src/api/holdfast.ts'
-import { SimulatedDisk } from '../../../src/base/disk/index.ts'
+import { SimulatedDisk } from '../../../src/disk/index.ts'
 
 test('removes obsolete segments during recovery while an unrelated failpoint is armed', () => {
   const disk = new SimulatedDisk()

@@ -8,8 +8,8 @@ import {
   SharedJournal,
   type SharedJournalOptions,
 } from '../../../src/api/holdfast.ts'
-import { SimulatedDisk } from '../../../src/base/disk/index.ts'
 import { decorate, Path } from '../../../src/base/files/index.ts'
+import { SimulatedDisk } from '../../../src/disk/index.ts'
 import { sealsOf } from '../../support/seals.ts'
 
 const kibibyte = 1024

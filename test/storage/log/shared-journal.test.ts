@@ -19,8 +19,8 @@ import {
 import { createMetrics } from '../../../src/api/metrics.ts'
 import { PaxosStorage } from '../../../src/api/paxos.ts'
 import { MemorySnapshotStore, RaftStorage } from '../../../src/api/raft.ts'
-import { SimulatedDisk } from '../../../src/base/disk/index.ts'
 import { Path, readFileSync } from '../../../src/base/files/index.ts'
+import { SimulatedDisk } from '../../../src/disk/index.ts'
 import { failuresIn, seriesWith } from '../../metrics/scrape.ts'
 
 const create = { create: true }

@@ -11,7 +11,7 @@ import {
   removeSharedLog,
   SharedJournal,
 } from '../../../src/api/holdfast.ts'
-import type { SimulatedDisk } from '../../../src/base/disk/index.ts'
+import type { SimulatedDisk } from '../../../src/disk/index.ts'
 import { modelDisk } from '../../support/model-disk.ts'
 import { propertyParameters } from '../../support/property-parameters.ts'
 

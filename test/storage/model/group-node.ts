@@ -5,8 +5,8 @@ import { createCborCodec, listSharedLogs, removeSharedLog, SharedJournal } from 
 import { FileStateMachine } from '../../../src/api/kv.ts'
 import { PaxosStorage } from '../../../src/api/paxos.ts'
 import { RaftStorage } from '../../../src/api/raft.ts'
-import type { SimulatedDisk } from '../../../src/base/disk/index.ts'
 import { Path } from '../../../src/base/files/index.ts'
+import type { SimulatedDisk } from '../../../src/disk/index.ts'
 
 export const directory = '/node'
 

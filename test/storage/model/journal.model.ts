@@ -11,8 +11,8 @@ import {
   openLog,
   WriteFailedError,
 } from '../../../src/api/holdfast.ts'
-import { SimulatedDisk } from '../../../src/base/disk/index.ts'
 import { Path } from '../../../src/base/files/index.ts'
+import { SimulatedDisk } from '../../../src/disk/index.ts'
 import {
   type JournalRecord,
   listSegments,

@@ -6,7 +6,6 @@
 import { text } from 'node:stream/consumers'
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import type { SimulatedDisk } from '../../../src/base/disk/index.ts'
 import { flushDirectorySync, Path } from '../../../src/base/files/index.ts'
 import {
   InvalidArgumentError,
@@ -14,6 +13,7 @@ import {
   PurgeRefusedError,
   SnapshotError,
 } from '../../../src/base/index.ts'
+import type { SimulatedDisk } from '../../../src/disk/index.ts'
 import { RaftStorage } from '../../../src/storage/raft/index.ts'
 import {
   listSnapshotNames,

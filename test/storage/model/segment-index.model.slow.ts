@@ -11,8 +11,8 @@ import {
   openSharedLog,
   SharedJournal,
 } from '../../../src/api/holdfast.ts'
-import { SimulatedDisk } from '../../../src/base/disk/index.ts'
 import { Path, readFileSync } from '../../../src/base/files/index.ts'
+import { SimulatedDisk } from '../../../src/disk/index.ts'
 import { segmentName } from '../../../src/storage/journal/index.ts'
 import { openCheckableLogView, openSharedJournalView } from '../../../src/storage/log/index.ts'
 import { assertReaching, propertyParameters } from '../../support/property-parameters.ts'

@@ -22,8 +22,8 @@ import {
   SharedJournal,
   WriteFailedError,
 } from '../../../src/api/holdfast.ts'
-import { type DiskCall, type DiskFault, SimulatedDisk } from '../../../src/base/disk/index.ts'
 import { Path, readFileSync } from '../../../src/base/files/index.ts'
+import { type DiskCall, type DiskFault, SimulatedDisk } from '../../../src/disk/index.ts'
 import { findJournal, segmentName } from '../../../src/storage/journal/index.ts'
 import { openSharedJournalView } from '../../../src/storage/log/index.ts'
 import { assertReaching, propertyParameters } from '../../support/property-parameters.ts'

@@ -8,8 +8,8 @@ import {
   PaxosStorage,
   zeroBallot,
 } from '../../../src/api/paxos.ts'
-import { SimulatedDisk } from '../../../src/base/disk/index.ts'
 import { CompactedError, InvalidArgumentError, WriteFailedError } from '../../../src/base/index.ts'
+import { SimulatedDisk } from '../../../src/disk/index.ts'
 import { type LogStore, MemoryLog, openLog, SharedJournal } from '../../../src/storage/log/index.ts'
 import { openLmdbLog } from '../../../src/storage/log/lmdb-log/index.ts'
 import { fastDirectory } from '../../support/temporary-directory.ts'

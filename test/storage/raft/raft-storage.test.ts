@@ -2,7 +2,6 @@ import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { FailpointRegistry } from '../../../failpoints/index.ts'
-import { SimulatedDisk } from '../../../src/base/disk/index.ts'
 import {
   ClosedError,
   HardStateRegressionError,
@@ -13,6 +12,7 @@ import {
   SnapshotError,
   WriteFailedError,
 } from '../../../src/base/index.ts'
+import { SimulatedDisk } from '../../../src/disk/index.ts'
 import { MemoryLog, openLog } from '../../../src/storage/log/index.ts'
 import { type OpenRaftStorageOptions, RaftStorage } from '../../../src/storage/raft/index.ts'
 import { MemorySnapshotStore } from '../../../src/storage/snapshots/index.ts'

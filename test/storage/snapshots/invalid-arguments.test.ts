@@ -1,7 +1,7 @@
 import { buffer } from 'node:stream/consumers'
 import { expect, test } from 'vitest'
-import { SimulatedDisk } from '../../../src/base/disk/index.ts'
 import { InvalidArgumentError, ReadFailedError } from '../../../src/base/index.ts'
+import { SimulatedDisk } from '../../../src/disk/index.ts'
 import { MemorySnapshotStore, SnapshotStore } from '../../../src/storage/snapshots/index.ts'
 import { writeSnapshot } from './fixtures.ts'
 

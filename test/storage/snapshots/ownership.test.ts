@@ -1,7 +1,7 @@
 /** Only the open store of the directory's owner changes it. */
 import { expect, test } from 'vitest'
-import { SimulatedDisk } from '../../../src/base/disk/index.ts'
 import { InvalidArgumentError } from '../../../src/base/index.ts'
+import { SimulatedDisk } from '../../../src/disk/index.ts'
 import { MemoryLog } from '../../../src/storage/log/index.ts'
 import { RaftStorage } from '../../../src/storage/raft/index.ts'
 import { parseSnapshotId, SnapshotStore } from '../../../src/storage/snapshots/index.ts'

@@ -1,7 +1,7 @@
 /** The rules of Windows for open files, as `SimulatedDisk` applies them. */
 import { expect, test } from 'vitest'
-import { SimulatedDisk } from '../../../src/base/disk/index.ts'
-import { flushDirectorySync, makeDirectoryDurable, Path } from '../../../src/base/files/index.ts'
+import { flushDirectorySync, makeDirectoryDurable, Path } from '../../src/base/files/index.ts'
+import { SimulatedDisk } from '../../src/disk/index.ts'
 
 /** Returns a disk with the durable files `/d/open`, which is open, and `/d/closed`. */
 function setUp(rules: 'posix' | 'windows') {

@@ -1,9 +1,9 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { seeded } from '../../../conformance/src/core/draw.ts'
-import { Content, DiskState, numberOutcomes, rootInode, sectorBytes } from '../../../src/base/disk/index.ts'
-import { randomSurvivors } from '../../../src/base/disk/survivors.ts'
-import { propertyParameters } from '../../support/property-parameters.ts'
+import { seeded } from '../../conformance/src/core/draw.ts'
+import { Content, DiskState, numberOutcomes, rootInode, sectorBytes } from '../../src/disk/index.ts'
+import { randomSurvivors } from '../../src/disk/survivors.ts'
+import { propertyParameters } from '../support/property-parameters.ts'
 
 const all = () => true
 const fileBytes = 3 * sectorBytes

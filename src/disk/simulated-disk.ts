@@ -1,6 +1,6 @@
 import { resolve, sep } from 'node:path'
 import { inspect } from 'node:util'
-import { createRandom } from '../../../failpoints/index.ts'
+import { createRandom } from '../../failpoints/index.ts'
 import type {
   Clock,
   DirectoryEntry,
@@ -9,8 +9,14 @@ import type {
   FileSystem,
   OpenFile,
   OpenMode,
-} from '../files/index.ts'
-import { checkObject, checkOptions, formatValue, InvalidArgumentError, invalidArgument } from '../index.ts'
+} from '../base/files/index.ts'
+import {
+  checkObject,
+  checkOptions,
+  formatValue,
+  InvalidArgumentError,
+  invalidArgument,
+} from '../base/index.ts'
 import { Content } from './content.ts'
 import { Directory } from './directory.ts'
 import type { Inode } from './disk-change.ts'

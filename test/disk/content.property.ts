@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import { test } from 'vitest'
-import { Content } from '../../../src/base/disk/index.ts'
-import { SortedMap } from '../../../src/base/disk/sorted-map.ts'
-import { propertyParameters } from '../../support/property-parameters.ts'
+import { Content } from '../../src/disk/index.ts'
+import { SortedMap } from '../../src/disk/sorted-map.ts'
+import { propertyParameters } from '../support/property-parameters.ts'
 
 test('a sorted map behaves like a sorted array', () => {
   const step = fc.tuple(fc.constantFrom('with', 'with', 'with', 'without', 'below', 'rest'), fc.nat(40))

@@ -1,5 +1,5 @@
 /**
- * What ext4 guarantees beyond POSIX, with its default options. `test/base/disk/real-file-systems.slow.ts` checks
+ * What ext4 guarantees beyond POSIX, with its default options. `test/disk/real-file-systems.slow.ts` checks
  * these rules against the kernel.
  *
  * Its journal commits metadata in order. Names and explicit sizes enter the journal during their system call.

@@ -1,7 +1,7 @@
 /** Compares the disk model with the states that power failures leave on a real file system. */
 import { posix } from 'node:path'
 import { expect } from 'vitest'
-import { type Source, seeded } from '../../../conformance/src/core/draw.ts'
+import { type Source, seeded } from '../../conformance/src/core/draw.ts'
 import {
   Content,
   Directory,
@@ -12,8 +12,8 @@ import {
   rootInode,
   type Survivors,
   sectorBytes,
-} from '../../../src/base/disk/index.ts'
-import { propertyParameters } from '../../support/property-parameters.ts'
+} from '../../src/disk/index.ts'
+import { propertyParameters } from '../support/property-parameters.ts'
 import { crashFileSystem, type FileSystemType, find, toDisk } from './real-crashes.ts'
 
 /**

@@ -1,6 +1,6 @@
 /** Checks the disk model against the kernel. `real-file-systems.full.ts` has longer runs, and our own stores. */
 import { expect, test } from 'vitest'
-import type { DiskChange } from '../../../src/base/disk/index.ts'
+import type { DiskChange } from '../../src/disk/index.ts'
 import {
   allows,
   compareRandomSequences,

@@ -1,7 +1,7 @@
 /** Simulated time and concurrency: timers, and the interleaving of asynchronous calls. */
 
-import type { Clock } from '../files/index.ts'
-import { nextTurn } from '../index.ts'
+import type { Clock } from '../base/files/index.ts'
+import { nextTurn } from '../base/index.ts'
 import type { RandomBelow } from './survivors.ts'
 
 /** A system call that yields wherever another thread could run, or yields `hang` to wait for `resume`. */

@@ -1,12 +1,12 @@
 import { join } from 'node:path'
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { type FileSystem, InvalidArgumentError, nodeFileSystem, openLog } from '../../../src/api/holdfast.ts'
-import { SimulatedDisk, type SimulatedDiskOptions } from '../../../src/base/disk/index.ts'
-import { flushDirectorySync, Path, readFileSync } from '../../../src/base/files/index.ts'
-import { createFileSync } from '../../support/create-file.ts'
-import { propertyParameters } from '../../support/property-parameters.ts'
-import { temporaryDirectory } from '../../support/temporary-directory.ts'
+import { type FileSystem, InvalidArgumentError, nodeFileSystem, openLog } from '../../src/api/holdfast.ts'
+import { flushDirectorySync, Path, readFileSync } from '../../src/base/files/index.ts'
+import { SimulatedDisk, type SimulatedDiskOptions } from '../../src/disk/index.ts'
+import { createFileSync } from '../support/create-file.ts'
+import { propertyParameters } from '../support/property-parameters.ts'
+import { temporaryDirectory } from '../support/temporary-directory.ts'
 
 /** Creates the durable file `/f` with two sectors of dots. */
 function setUp(options?: SimulatedDiskOptions) {

@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto'
-import { privateSlab } from '../codec/index.ts'
+import { privateSlab } from '../base/codec/index.ts'
 import { SortedMap } from './sorted-map.ts'
 
 /** The size of a file system block, and of a page of its cache. */

@@ -5,9 +5,9 @@ import { posix } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { inflateSync } from 'node:zlib'
-import { Content, Directory, DiskState, type Inode, rootInode } from '../../../src/base/disk/index.ts'
-import { temporaryDirectory } from '../../support/temporary-directory.ts'
-import { canMount } from '../../support/tmpfs.ts'
+import { Content, Directory, DiskState, type Inode, rootInode } from '../../src/disk/index.ts'
+import { temporaryDirectory } from '../support/temporary-directory.ts'
+import { canMount } from '../support/tmpfs.ts'
 
 export const fileSystemTypes = ['ext4', 'xfs', 'btrfs'] as const
 export type FileSystemType = (typeof fileSystemTypes)[number]

@@ -16,4 +16,4 @@ export {
   openLmdbLog,
   openLmdbLogIn,
   removeLmdbLog,
-} from '../storage/log/lmdb-log/index.ts'
+} from '../storage/log/lmdb/index.ts'

@@ -12,7 +12,7 @@ import {
 } from '../../src/base/index.ts'
 import { SimulatedDisk } from '../../src/disk/index.ts'
 import { type DeferrableOp, MemoryLog } from '../../src/storage/log/index.ts'
-import { openJournalBackend } from '../../src/storage/log/journal-log/open-log.ts'
+import { openJournalBackend } from '../../src/storage/log/single/open-log.ts'
 import { StoredLog } from '../../src/storage/log/stored-log.ts'
 import { captureWarnings } from '../support/captured.ts'
 import { errorOf } from '../support/thrown-by.ts'

@@ -7,7 +7,7 @@ import { Path } from '../../src/base/files/index.ts'
 import { exitCodeForChecks, verifyStores } from '../../src/cli/check-stores.ts'
 import { CliUsageError } from '../../src/cli/errors.ts'
 import { LmdbEnvironment } from '../../src/storage/lmdb/index.ts'
-import { openLmdbLogIn } from '../../src/storage/log/lmdb-log/index.ts'
+import { openLmdbLogIn } from '../../src/storage/log/lmdb/index.ts'
 import { needs } from '../support/needs.ts'
 import { stoppedNode } from './nodes.ts'
 

@@ -3,7 +3,7 @@ import { readdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { openLog } from '../../src/storage/log/index.ts'
-import { openLmdbLog } from '../../src/storage/log/lmdb-log/index.ts'
+import { openLmdbLog } from '../../src/storage/log/lmdb/index.ts'
 import { temporaryDirectory } from '../support/temporary-directory.ts'
 import { run } from './command.ts'
 

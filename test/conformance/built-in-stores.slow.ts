@@ -98,7 +98,7 @@ test('replays a finding on the store that had it', async () => {
   const run = (...args: string[]) =>
     runWithEdits('conformance/dist/run/main.js', args, [
       [
-        'src/storage/log/lmdb-log/lmdb-backend.ts',
+        'src/storage/log/lmdb/lmdb-backend.ts',
         'putBounds(database, bounds)',
         'putBounds(database, { ...bounds, ...emptyBounds })',
       ],

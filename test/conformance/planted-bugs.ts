@@ -69,17 +69,17 @@ const log: Bugs = {
 /** Bugs specific to the file-based log. */
 const files: Bugs = {
   'stored indexes are truncated to 32 bits': [
-    'src/storage/log/journaled/entry-records.ts',
+    'src/storage/log/commits/entry-records.ts',
     'bytes.readUInt32LE(at) + bytes.readUInt32LE(at + 4) * 2 ** 32',
     'bytes.readUInt32LE(at)',
   ],
   'lookups use only the first sparse index entry': [
-    'src/storage/log/journal-log/entry-index.ts',
+    'src/storage/log/single/entry-index.ts',
     '[lower, this.#entries[upper]]',
     '[this.#entries[0], this.#entries[1]]',
   ],
   'truncation across segments affects only the last segment': [
-    'src/storage/log/journal-log/entry-index.ts',
+    'src/storage/log/single/entry-index.ts',
     'last.to = Math.min(last.to, to)',
     'last.to = removed.length === 0 ? Math.min(last.to, to) : last.to',
   ],

@@ -113,7 +113,7 @@ describe.each(['README.md', 'docs/testing.md'])('the crash property in %s', (pag
     ],
     [
       'a new segment, so it finds a log that forgets the earlier ones',
-      ['src/storage/log/journal-log/open-log.ts', '() => content.encodeSummary()', '() => emptyLogSummary'],
+      ['src/storage/log/single/open-log.ts', '() => content.encodeSummary()', '() => emptyLogSummary'],
     ],
   ])('reaches %s', async ([, bug]) => {
     const script = join(newProject(), 'property.mjs')

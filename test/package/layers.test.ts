@@ -18,7 +18,7 @@ const isIn = (path: string, folder: string): boolean => `${path}/`.startsWith(`$
 const layerOf = (file: string) =>
   layers.filter(({ path }) => isIn(file, path)).sort((a, b) => b.path.length - a.path.length)[0]
 
-const backendOf = (file: string) => /^src\/storage\/log\/(\w+-log|journaled)\//.exec(file)?.[1]
+const backendOf = (file: string) => /^src\/storage\/log\/(single|shared|lmdb|commits)\//.exec(file)?.[1]
 
 /** Returns the rule that the import breaks, if any. */
 function brokenRule(file: string, specifier: string): string | undefined {
@@ -32,7 +32,7 @@ function brokenRule(file: string, specifier: string): string | undefined {
   const [from, to] = [layerOf(file), layerOf(target)]
   if (from === undefined) return 'its folder is in no table of layers'
   if (to?.page !== from.page) return `the target is in no layer of ${from.page}`
-  if (backendOf(file) && backendOf(target)?.endsWith('-log') && backendOf(file) !== backendOf(target))
+  if (backendOf(file) && ![undefined, 'commits', backendOf(file)].includes(backendOf(target)))
     return 'the backends of the log are independent'
   if (from === to) return undefined
   if (to.row <= from.row) return `${to.path} is not below ${from.path} in ${from.page}`
@@ -95,11 +95,11 @@ test('every import respects the layers', () => {
 test.each([
   ['src/base/a.ts', './files/index.ts', 'src/base/files is not below src/base'],
   ['src/storage/raft/a.ts', '../paxos/index.ts', 'is not below'],
-  ['src/storage/raft/a.ts', '../log/lmdb-log/index.ts', 'is not below'],
+  ['src/storage/raft/a.ts', '../log/lmdb/index.ts', 'is not below'],
   ['src/storage/raft/a.ts', '../log/plan.ts', 'use src/storage/log/index.ts'],
   ['src/metrics/a.ts', '../simulation/hosts/host.ts', 'use src/simulation/index.ts'],
-  ['src/storage/log/shared-log/a.ts', '../journal-log/open-log.ts', 'independent'],
-  ['src/storage/log/journaled/a.ts', '../shared-log/segments.ts', 'independent'],
+  ['src/storage/log/shared/a.ts', '../single/open-log.ts', 'independent'],
+  ['src/storage/log/commits/a.ts', '../shared/segments.ts', 'independent'],
   ['src/cli/a.ts', '../simulation/network/index.ts', 'use src/simulation/index.ts'],
   ['cluster/src/cli/a.ts', '../member/member.ts', 'use cluster/src/index.ts'],
   ['src/new/a.ts', '../base/index.ts', 'in no table'],

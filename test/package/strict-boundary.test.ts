@@ -12,7 +12,7 @@ import {
 } from '../../src/api/holdfast.ts'
 import { SimulatedDisk } from '../../src/disk/index.ts'
 import { LmdbEnvironment } from '../../src/storage/lmdb/index.ts'
-import { openLmdbLog } from '../../src/storage/log/lmdb-log/index.ts'
+import { openLmdbLog } from '../../src/storage/log/lmdb/index.ts'
 import { PaxosStorage } from '../../src/storage/paxos/index.ts'
 import { RaftStorage } from '../../src/storage/raft/index.ts'
 import { MemoryNode } from '../storage/raft/fixtures.ts'

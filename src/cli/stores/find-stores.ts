@@ -18,7 +18,7 @@ import {
   outdatedJournalError,
   type SharedJournalView,
 } from '../../storage/log/index.ts'
-import { findLogs } from '../../storage/log/lmdb-log/index.ts'
+import { findLogs } from '../../storage/log/lmdb/index.ts'
 import { parseSnapshotId } from '../../storage/snapshots/index.ts'
 import { CliUsageError, InconclusiveError } from '../errors.ts'
 import type { ToolExtension } from '../extension.ts'

@@ -9,7 +9,7 @@ import {
   openCorruptLog,
   reservedPrefix,
 } from '../../storage/log/index.ts'
-import { openLmdbLogView } from '../../storage/log/lmdb-log/index.ts'
+import { openLmdbLogView } from '../../storage/log/lmdb/index.ts'
 import { paxosMetaKeys } from '../../storage/paxos/index.ts'
 import type { EngineRecords, ToolExtension } from '../extension.ts'
 import type { Progress } from '../progress.ts'

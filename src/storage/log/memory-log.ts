@@ -1,7 +1,7 @@
 import { freeBytesReader } from '../../base/files/index.ts'
 import { checkStoreOptions, resolveFailpoints } from '../../base/index.ts'
 import { SimulatedDisk } from '../../disk/index.ts'
-import { openJournalBackend } from './journal-log/open-log.ts'
+import { openJournalBackend } from './single/open-log.ts'
 import { StoredLog, type StoredLogOptions } from './stored-log.ts'
 
 /** Options of {@link MemoryLog}. */

@@ -3,7 +3,7 @@ import { writeSync } from 'node:fs'
 import { join } from 'node:path'
 import { openLog } from '../../../dist/src/api/holdfast.js'
 import { LmdbEnvironment } from '../../../dist/src/storage/lmdb/index.js'
-import { openLmdbLogIn } from '../../../dist/src/storage/log/lmdb-log/index.js'
+import { openLmdbLogIn } from '../../../dist/src/storage/log/lmdb/index.js'
 
 const environment = LmdbEnvironment.open(join(process.argv[2], 'lmdb'), { create: true })
 const openFiles = () => openLog(join(process.argv[2], 'files'), { create: true })

@@ -14,7 +14,7 @@ import {
   openLmdbLog,
   openLmdbLogIn,
   removeLmdbLog,
-} from '../../../src/storage/log/lmdb-log/index.ts'
+} from '../../../src/storage/log/lmdb/index.ts'
 import { PaxosStorage } from '../../../src/storage/paxos/index.ts'
 import { RaftStorage } from '../../../src/storage/raft/index.ts'
 import { SnapshotStore } from '../../../src/storage/snapshots/index.ts'

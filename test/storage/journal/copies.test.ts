@@ -3,7 +3,7 @@ import { basename, join } from 'node:path'
 import { expect, test, vi } from 'vitest'
 import { openLog } from '../../../src/api/holdfast.ts'
 import { decorate, nodeFileSystem } from '../../../src/base/files/index.ts'
-import { openLmdbLog } from '../../../src/storage/log/lmdb-log/index.ts'
+import { openLmdbLog } from '../../../src/storage/log/lmdb/index.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
 
 /** Turns the zeros at the end of each file into a hole. */

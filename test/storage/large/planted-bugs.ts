@@ -54,7 +54,7 @@ export const wastefulBugs = {
   ],
   'metadata that grows is deferred': [
     [
-      'src/storage/log/lmdb-log/lmdb-backend.ts',
+      'src/storage/log/lmdb/lmdb-backend.ts',
       "isFew && this.#priorityOf({ runs: [], meta }) === 'essential'",
       'isFew',
     ],

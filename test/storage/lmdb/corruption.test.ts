@@ -22,7 +22,7 @@ import {
   openLmdbLog,
   openLmdbLogIn,
   removeLmdbLog,
-} from '../../../src/storage/log/lmdb-log/index.ts'
+} from '../../../src/storage/log/lmdb/index.ts'
 import { needs } from '../../support/needs.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
 import { errorOf } from '../../support/thrown-by.ts'

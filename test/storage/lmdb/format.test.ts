@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto'
 import { crc32 } from 'node:zlib'
 import { open } from 'lmdb'
 import { expect, test } from 'vitest'
-import { openLmdbLog } from '../../../src/storage/log/lmdb-log/index.ts'
+import { openLmdbLog } from '../../../src/storage/log/lmdb/index.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
 
 const binary = { encoding: 'binary', keyEncoding: 'binary', cache: false } as const

@@ -16,7 +16,7 @@ import {
 } from '../../../src/api/holdfast.ts'
 import { LmdbEnvironment, LmdbView } from '../../../src/storage/lmdb/index.ts'
 import { openNamed, openRoot } from '../../../src/storage/lmdb/native.ts'
-import { openLmdbLog, openLmdbLogIn } from '../../../src/storage/log/lmdb-log/index.ts'
+import { openLmdbLog, openLmdbLogIn } from '../../../src/storage/log/lmdb/index.ts'
 import { maxLogValueBytes } from '../../../src/storage/log/packed-entries.ts'
 import { PaxosStorage, type StopSign } from '../../../src/storage/paxos/index.ts'
 import { captureWarnings } from '../../support/captured.ts'

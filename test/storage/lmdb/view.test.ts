@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { LogNotFoundError, WriteFailedError } from '../../../src/api/holdfast.ts'
 import { LmdbView } from '../../../src/storage/lmdb/index.ts'
-import { openLmdbLog, openLmdbLogView } from '../../../src/storage/log/lmdb-log/index.ts'
+import { openLmdbLog, openLmdbLogView } from '../../../src/storage/log/lmdb/index.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text)

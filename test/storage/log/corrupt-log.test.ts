@@ -7,7 +7,7 @@ import { Path } from '../../../src/base/files/index.ts'
 import { CorruptionError } from '../../../src/base/index.ts'
 import { SimulatedDisk } from '../../../src/disk/index.ts'
 import { type LogStore, openLog, openLogView } from '../../../src/storage/log/index.ts'
-import { openCorruptLog } from '../../../src/storage/log/journal-log/corrupt-log.ts'
+import { openCorruptLog } from '../../../src/storage/log/single/corrupt-log.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
 import { errorOf, thrownBy } from '../../support/thrown-by.ts'
 

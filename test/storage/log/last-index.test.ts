@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import { describe, onTestFinished, test } from 'vitest'
 import { InvalidArgumentError } from '../../../src/base/index.ts'
 import { type LogStore, MemoryLog } from '../../../src/storage/log/index.ts'
-import { openLmdbLog } from '../../../src/storage/log/lmdb-log/index.ts'
+import { openLmdbLog } from '../../../src/storage/log/lmdb/index.ts'
 import { fastDirectory } from '../../support/temporary-directory.ts'
 
 const last = Number.MAX_SAFE_INTEGER

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import { test } from 'vitest'
-import { type EntryRecord, RecordIndex } from '../../../src/storage/log/shared-log/record-index.ts'
+import { type EntryRecord, RecordIndex } from '../../../src/storage/log/shared/record-index.ts'
 import { propertyParameters } from '../../support/property-parameters.ts'
 
 const step = fc.tuple(

@@ -12,7 +12,7 @@ const durable = ['asynchronous-writes', 'durable entry survives'] as const
 const lmdbLog = ['lmdb-log', 'read their staged commits'] as const
 const lmdbRecords = 'src/storage/lmdb/log-records.ts'
 const lmdbCollector = 'src/storage/lmdb/collector.ts'
-const valueFiles = 'src/storage/log/journaled/value-files.ts'
+const valueFiles = 'src/storage/log/commits/value-files.ts'
 const overlaps = ['overlaps', 'a log loses nothing when a call overtakes value files'] as const
 const shortOverlaps = ['overlaps', 'a log loses nothing when a call overtakes a larger reserve'] as const
 const snapshots = ['stores', 'the snapshot store matches'] as const
@@ -32,7 +32,7 @@ const logIndex = ['segment-index', 'no index costs a log'] as const
 const sharedIndex = ['segment-index', 'no index costs a shared journal'] as const
 const rewrittenIndex = ['segment-index', 'a rewrite loses nothing'] as const
 const copies = ['segment-index', 'an original is given up'] as const
-const locateEntries = 'src/storage/log/shared-log/locate-entries.ts'
+const locateEntries = 'src/storage/log/shared/locate-entries.ts'
 const groups = ['groups', 'no group sees'] as const
 const oneFaultInLog = ['single-faults', 'the log survives'] as const
 const oneFaultInSnapshot = ['single-faults', 'the snapshot store survives'] as const
@@ -166,7 +166,7 @@ export const plantedBugs: ModelBugs = {
   ],
   'value flushed on the event loop': [
     eventLoop,
-    'src/storage/log/journaled/commit-writer.ts',
+    'src/storage/log/commits/commit-writer.ts',
     'journal.canAllocateLater(value.length)',
     'false',
   ],
@@ -191,13 +191,13 @@ export const plantedBugs: ModelBugs = {
   ],
   'stale read cursor': [
     reads,
-    'src/storage/log/journaled/entry-copy.ts',
+    'src/storage/log/commits/entry-copy.ts',
     'record?.range !== range',
     'record === undefined',
   ],
   'entries are views of the read buffer': [
     reads,
-    'src/storage/log/journaled/entry-copy.ts',
+    'src/storage/log/commits/entry-copy.ts',
     'this.#slab.copy(bytes.subarray(',
     '(bytes.subarray(',
   ],
@@ -215,13 +215,13 @@ export const plantedBugs: ModelBugs = {
   ],
   'a scan indexes replaced entries': [
     reads,
-    'src/storage/log/journal-log/entry-reader.ts',
+    'src/storage/log/single/entry-reader.ts',
     'const segment = this.#readSegment(sequence, startOffset, endOffset)\n    const sparseIndex = new SparseIndex()\n    let next: number | undefined\n    for (const header of recordHeadersIn(segment, startOffset, endOffset))',
     'const segment = this.#readSegment(sequence, 128, endOffset)\n    const sparseIndex = new SparseIndex()\n    let next: number | undefined\n    for (const header of recordHeadersIn(segment, 128, endOffset))',
   ],
   'a corrupt length hides later records': [
     replaced,
-    'src/storage/log/journal-log/entry-reader.ts',
+    'src/storage/log/single/entry-reader.ts',
     ' ?? searchPastCorruption(region, from, index)',
     '',
   ],
@@ -239,13 +239,13 @@ export const plantedBugs: ModelBugs = {
   ],
   'salvage reads records of a damaged commit': [
     wholeCommits,
-    'src/storage/log/journal-log/corrupt-log.ts',
+    'src/storage/log/single/corrupt-log.ts',
     'content.entries.endRange()',
     '{}',
   ],
   'replacements outgrow the reserve': [
     manyRanges,
-    'src/storage/log/journaled/summary-budget.ts',
+    'src/storage/log/commits/summary-budget.ts',
     "priority === 'replacement'",
     'false',
   ],
@@ -263,7 +263,7 @@ export const plantedBugs: ModelBugs = {
   ],
   'values deleted before the tail is durable': [
     log,
-    'src/storage/log/journal-log/open-log.ts',
+    'src/storage/log/single/open-log.ts',
     'const journal: Journal =',
     'values.removeOrphans(content.meta.values()); const journal: Journal =',
   ],
@@ -313,19 +313,19 @@ export const plantedBugs: ModelBugs = {
 
   'LMDB flush commits nothing': [
     lmdbLog,
-    'src/storage/log/lmdb-log/lmdb-backend.ts',
+    'src/storage/log/lmdb/lmdb-backend.ts',
     'this.#staged !== staged',
     'true',
   ],
   'LMDB keeps truncated entries staged': [
     lmdbLog,
-    'src/storage/log/lmdb-log/batch.ts',
+    'src/storage/log/lmdb/batch.ts',
     'truncateFrom < this.bounds.end',
     'false',
   ],
   'LMDB shows stale entries in a hole': [
     lmdbLog,
-    'src/storage/log/lmdb-log/lmdb-backend.ts',
+    'src/storage/log/lmdb/lmdb-backend.ts',
     'batch.keptEnd))',
     '[...batch.entries.keys()][0] ?? end))',
   ],
@@ -337,7 +337,7 @@ export const plantedBugs: ModelBugs = {
   ],
   'LMDB keeps the later chunks of a shorter value': [
     lmdbLog,
-    'src/storage/log/lmdb-log/lmdb-backend.ts',
+    'src/storage/log/lmdb/lmdb-backend.ts',
     'removeLaterChunks(database, key)',
     '',
   ],
@@ -387,7 +387,7 @@ export const plantedBugs: ModelBugs = {
   ],
   'the read cursor outlives its buffer': [
     reads,
-    'src/storage/log/journal-log/open-log.ts',
+    'src/storage/log/single/open-log.ts',
     'onIdle: () => content.resetReadCursor(),',
     '',
   ],
@@ -534,13 +534,13 @@ export const plantedBugs: ModelBugs = {
   ],
   'value file deleted early': [
     log,
-    'src/storage/log/journaled/commit-writer.ts',
+    'src/storage/log/commits/commit-writer.ts',
     'journal.whenDurable(() => values.remove(file))',
     'values.remove(file)',
   ],
   'a replacement extends the truncated range': [
     log,
-    'src/storage/log/journal-log/entry-index.ts',
+    'src/storage/log/single/entry-index.ts',
     'this.endRange()',
     '{}',
   ],
@@ -606,19 +606,19 @@ export const plantedBugs: ModelBugs = {
   ],
   'shared journal: a truncation keeps the generation': [
     shared,
-    'src/storage/log/shared-log/log-state.ts',
+    'src/storage/log/shared/log-state.ts',
     'if (truncateFrom < this.#bounds.end) this.#generation += 1',
     '',
   ],
   'shared journal: the summary forgets the generation': [
     shared,
-    'src/storage/log/shared-log/log-state.ts',
+    'src/storage/log/shared/log-state.ts',
     'log.#generation = bytes.readUIntLE(counterBytes, counterBytes)',
     '',
   ],
   'shared journal: the summary forgets the next log ID': [
     shared,
-    'src/storage/log/shared-log/shared-content.ts',
+    'src/storage/log/shared/shared-content.ts',
     'this.#nextId = summary.readUIntLE(4, counterBytes)',
     'this.#nextId = 0',
   ],
@@ -630,13 +630,13 @@ export const plantedBugs: ModelBugs = {
   ],
   'shared journal: an unverified record is located': [
     shared,
-    'src/storage/log/shared-log/index-rows.ts',
+    'src/storage/log/shared/index-rows.ts',
     'if (!hasIntactBody(stored, header)) continue',
     '',
   ],
   'shared journal: a copy has the current generation': [
     shared,
-    'src/storage/log/shared-log/rewriter.ts',
+    'src/storage/log/shared/rewriter.ts',
     'logId: log.id, generation }',
     'logId: log.id, generation: log.generation }',
   ],
@@ -648,43 +648,43 @@ export const plantedBugs: ModelBugs = {
   ],
   'shared journal: the index keeps the location of an original': [
     shared,
-    'src/storage/log/shared-log/rewriter.ts',
+    'src/storage/log/shared/rewriter.ts',
     'log.records.set(row, copy)',
     '',
   ],
   'shared journal: a rewrite skips a partly trimmed record': [
     shared,
-    'src/storage/log/shared-log/read-copies.ts',
+    'src/storage/log/shared/read-copies.ts',
     'Math.max(from, range.from)',
     'from',
   ],
   'shared journal: a copy begins with trimmed entries': [
     shared,
-    'src/storage/log/shared-log/records.ts',
+    'src/storage/log/shared/records.ts',
     'from - written.from',
     '0',
   ],
   'shared journal: a segment is freed with one live record': [
     shared,
-    'src/storage/log/shared-log/segments.ts',
+    'src/storage/log/shared/segments.ts',
     'segment.liveRecords > 0 ||',
     'segment.liveRecords > 1 ||',
   ],
   'shared journal: a rewrite cannot use the reserve': [
     shared,
-    'src/storage/log/shared-log/rewriter.ts',
+    'src/storage/log/shared/rewriter.ts',
     'if (!this.#rewriteIntoReserve(victims)) throw error',
     'throw error',
   ],
   'shared journal: deferred trims of other logs are not staged': [
     shared,
-    'src/storage/log/shared-log/shared-writer.ts',
+    'src/storage/log/shared/shared-writer.ts',
     'this.stageDeferred()\n',
     '',
   ],
   'shared journal: no rewrites in the background': [
     shared,
-    'src/storage/log/shared-log/rewriter.ts',
+    'src/storage/log/shared/rewriter.ts',
     'void this.#shrinkInBackground()',
     'return',
   ],
@@ -696,19 +696,19 @@ export const plantedBugs: ModelBugs = {
   ],
   'shared journal: an aborted log reopens with staged commits': [
     shared,
-    'src/storage/log/shared-log/shared-journal.ts',
+    'src/storage/log/shared/shared-journal.ts',
     "shared.flushSync(writer, 'open')",
     'void 0',
   ],
   'groups: a new group gets the ID of a removed one': [
     groups,
-    'src/storage/log/shared-log/shared-content.ts',
+    'src/storage/log/shared/shared-content.ts',
     'this.#byId.delete(log.id)',
     'this.#byId.delete(log.id)\n    if (this.#nextId === log.id + 1) this.#nextId = log.id',
   ],
   'shared journal: a rewrite skips a stripe with one live record': [
     shared,
-    'src/storage/log/shared-log/segments.ts',
+    'src/storage/log/shared/segments.ts',
     'stripes[first] === 0',
     'stripes[first] <= 1',
   ],
@@ -720,13 +720,13 @@ export const plantedBugs: ModelBugs = {
   ],
   'index: a log trusts a wrong one': [
     logIndex,
-    'src/storage/log/journal-log/entry-reader.ts',
+    'src/storage/log/single/entry-reader.ts',
     'if (sparseIndex.isHint)',
     'if (false)',
   ],
   'index: a log uses the rows of replaced entries': [
     logIndex,
-    'src/storage/log/journal-log/entry-index.ts',
+    'src/storage/log/single/entry-index.ts',
     'offset >= startOffset && offset < endOffset',
     'offset < endOffset',
   ],
@@ -745,31 +745,31 @@ export const plantedBugs: ModelBugs = {
   ],
   'index: a read does not verify the log in the label': [
     sharedIndex,
-    'src/storage/log/shared-log/records.ts',
+    'src/storage/log/shared/records.ts',
     'written.logId !== live.logId || written.generation !== live.generation',
     'false',
   ],
   'index: a read does not verify the entries in the label': [
     sharedIndex,
-    'src/storage/log/shared-log/records.ts',
+    'src/storage/log/shared/records.ts',
     'from !== record.from || to !== record.to',
     'false',
   ],
   'index: a read trusts a wrong one': [
     sharedIndex,
-    'src/storage/log/shared-log/shared-content.ts',
+    'src/storage/log/shared/shared-content.ts',
     'this.#deps.discardIndexesIfWrong?.(this.segments.of(record))',
     'false',
   ],
   'index: a rewrite trusts a wrong one': [
     rewrittenIndex,
-    'src/storage/log/shared-log/rewriter.ts',
+    'src/storage/log/shared/rewriter.ts',
     'discardIndexesIfWrong(content, journal, segment)',
     'false',
   ],
   'index: a copy may have fewer entries than its original': [
     rewrittenIndex,
-    'src/storage/log/shared-log/records.ts',
+    'src/storage/log/shared/records.ts',
     'from !== record.from || to !== record.to',
     'from !== record.from || to < record.to',
   ],
@@ -781,19 +781,19 @@ export const plantedBugs: ModelBugs = {
   ],
   'groups: the files are deleted before the log': [
     groups,
-    'src/storage/log/shared-log/shared-journal.ts',
+    'src/storage/log/shared/shared-journal.ts',
     'groups.assertStateClosed(id)',
     'groups.delete(id)',
   ],
   'groups: a removal leaves the files': [
     groups,
-    'src/storage/log/shared-log/shared-journal.ts',
+    'src/storage/log/shared/shared-journal.ts',
     'groups.delete(id)',
     '',
   ],
   'groups: an open leaves the files of a removed group': [
     groups,
-    'src/storage/log/shared-log/group-directories.ts',
+    'src/storage/log/shared/group-directories.ts',
     'for (const id of this.#removedIds) this.delete(id)',
     '',
   ],
@@ -817,7 +817,7 @@ export const plantedBugs: ModelBugs = {
   ],
   'shared journal: a removal is not flushed': [
     shared,
-    'src/storage/log/shared-log/shared-writer.ts',
+    'src/storage/log/shared/shared-writer.ts',
     'this.flushSync(writer, call.operation)\n  }',
     '}',
   ],
@@ -913,7 +913,7 @@ export const plantedBugs: ModelBugs = {
   ],
   'half of a staged commit stays in the LMDB batch': [
     ['allocations', 'an LMDB log survives'],
-    'src/storage/log/lmdb-log/lmdb-backend.ts',
+    'src/storage/log/lmdb/lmdb-backend.ts',
     '          throw environment.poison(transaction, cause)',
     'throw cause',
   ],

@@ -11,7 +11,7 @@ import {
 import { CompactedError, InvalidArgumentError, WriteFailedError } from '../../../src/base/index.ts'
 import { SimulatedDisk } from '../../../src/disk/index.ts'
 import { type LogStore, MemoryLog, openLog, SharedJournal } from '../../../src/storage/log/index.ts'
-import { openLmdbLog } from '../../../src/storage/log/lmdb-log/index.ts'
+import { openLmdbLog } from '../../../src/storage/log/lmdb/index.ts'
 import { fastDirectory } from '../../support/temporary-directory.ts'
 import { errorOf } from '../../support/thrown-by.ts'
 import { MemoryNode } from '../raft/fixtures.ts'

@@ -2,7 +2,7 @@
  * Appends `count` entries of `bytes` bytes, one per commit, and reports each outcome. Then reopens the log
  * and reports its content.
  */
-import { openLmdbLog } from '../../../../dist/src/storage/log/lmdb-log/index.js'
+import { openLmdbLog } from '../../../../dist/src/storage/log/lmdb/index.js'
 import { errorFields, send } from './send.mjs'
 
 const [directory, count, bytes] = process.argv.slice(2)

@@ -2,7 +2,7 @@
  * Appends batches until the disk is full, then checks that the log remains usable. With 0 concurrent writers, it
  * uses blocking writes.
  */
-import { openLmdbLog } from '../../../../dist/src/storage/log/lmdb-log/index.js'
+import { openLmdbLog } from '../../../../dist/src/storage/log/lmdb/index.js'
 import { errorFields, send } from './send.mjs'
 
 const [directory, entries, bytes, writers] = process.argv

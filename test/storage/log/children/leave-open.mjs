@@ -1,5 +1,5 @@
 /** Commits and defers some writes, then exits in the requested mode without closing the log. */
-import { openLmdbLog } from '../../../../dist/src/storage/log/lmdb-log/index.js'
+import { openLmdbLog } from '../../../../dist/src/storage/log/lmdb/index.js'
 import { send } from './send.mjs'
 
 const [directory, mode] = process.argv.slice(2)

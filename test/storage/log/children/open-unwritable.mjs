@@ -1,7 +1,7 @@
 /** Opens a log in a read-only directory. Root bypasses permissions, so it first switches to `nobody`. */
 import { chmodSync } from 'node:fs'
 import { join } from 'node:path'
-import { openLmdbLog } from '../../../../dist/src/storage/log/lmdb-log/index.js'
+import { openLmdbLog } from '../../../../dist/src/storage/log/lmdb/index.js'
 import { errorFields, send } from './send.mjs'
 
 const [directory, where] = process.argv.slice(2)

@@ -1,5 +1,5 @@
 /** Opens an existing log, reports its next index, and exits without closing it. */
-import { openLmdbLog } from '../../../../dist/src/storage/log/lmdb-log/index.js'
+import { openLmdbLog } from '../../../../dist/src/storage/log/lmdb/index.js'
 import { send } from './send.mjs'
 
 const log = openLmdbLog(process.argv[2])

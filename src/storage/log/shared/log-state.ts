@@ -21,10 +21,10 @@ import {
   nothingTruncated,
   type ValueFile,
   writeChange,
-} from '../journaled/change.ts'
-import { readIndex, writeIndex } from '../journaled/entry-records.ts'
-import { LogMeta } from '../journaled/log-meta.ts'
-import { rangeBudget } from '../journaled/summary-budget.ts'
+} from '../commits/change.ts'
+import { readIndex, writeIndex } from '../commits/entry-records.ts'
+import { LogMeta } from '../commits/log-meta.ts'
+import { rangeBudget } from '../commits/summary-budget.ts'
 import { writeWord } from '../packed-entries.ts'
 import { cutRecord, type EntryRecord, RecordIndex } from './record-index.ts'
 import { counterBytes, type WrittenEntries, writeCounter } from './records.ts'

@@ -12,7 +12,7 @@ import {
   type WriteGuard,
 } from '../../../base/index.ts'
 import type { Journal } from '../../journal/index.ts'
-import type { CommitWriter } from '../journaled/commit-writer.ts'
+import type { CommitWriter } from '../commits/commit-writer.ts'
 import { discardIndexesIfWrong } from './locate-entries.ts'
 import type { LogState } from './log-state.ts'
 import { readCopies } from './read-copies.ts'

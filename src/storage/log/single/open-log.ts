@@ -16,8 +16,8 @@ import {
   Journal,
   type StoreOptions,
 } from '../../journal/index.ts'
-import { journalLogSites } from '../journaled/commit-writer.ts'
-import { ValueFiles } from '../journaled/value-files.ts'
+import { journalLogSites } from '../commits/commit-writer.ts'
+import { ValueFiles } from '../commits/value-files.ts'
 import type { LogStore } from '../log-store.ts'
 import { StoredLog, type StoredLogOptions } from '../stored-log.ts'
 import { JournalBackend } from './journal-backend.ts'

@@ -12,8 +12,8 @@ import {
   segmentCorruption,
   uncheckedBodyBytes,
 } from '../../journal/index.ts'
-import { EntryCopier, type VerifiedRecord } from '../journaled/entry-copy.ts'
-import { uncheckedPart } from '../journaled/entry-records.ts'
+import { EntryCopier, type VerifiedRecord } from '../commits/entry-copy.ts'
+import { uncheckedPart } from '../commits/entry-records.ts'
 import { type EntryRange, LostEntriesError, lostSequence, SparseIndex } from './entry-index.ts'
 
 /** Consecutive records of one range. */

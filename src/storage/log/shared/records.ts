@@ -13,7 +13,7 @@ import {
   recordHeaderBytes,
   type SegmentBytes,
 } from '../../journal/index.ts'
-import { readPart } from '../journaled/entry-records.ts'
+import { readPart } from '../commits/entry-records.ts'
 import { lengthBytes, skipEntries, writeWord } from '../packed-entries.ts'
 import type { EntryRecord } from './record-index.ts'
 

@@ -1,6 +1,6 @@
 /** Adds labeled records to the journal, for the commits of the logs and for rewrites. */
 import { type Journal, recordBytes, type SpaceRequest } from '../../journal/index.ts'
-import { type RecordPart, writePart } from '../journaled/entry-records.ts'
+import { type RecordPart, writePart } from '../commits/entry-records.ts'
 import { appendIndexRow, indexRowBytes } from './index-rows.ts'
 import { type Label, labelBytes, writeLabel } from './records.ts'
 import type { Segments } from './segments.ts'

@@ -7,7 +7,7 @@
  * record out of it.
  */
 import { type Journal, recordHeadersIn, segmentHeaderBytes, segmentName } from '../../journal/index.ts'
-import type { RecordPart } from '../journaled/entry-records.ts'
+import type { RecordPart } from '../commits/entry-records.ts'
 import { corruptEntriesError } from './corrupt-entries.ts'
 import type { LogState } from './log-state.ts'
 import type { EntryRecord } from './record-index.ts'

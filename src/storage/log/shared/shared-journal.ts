@@ -27,8 +27,8 @@ import {
   SegmentReader,
   type StoreOptions,
 } from '../../journal/index.ts'
-import { journalLogSites } from '../journaled/commit-writer.ts'
-import { ValueFiles } from '../journaled/value-files.ts'
+import { journalLogSites } from '../commits/commit-writer.ts'
+import { ValueFiles } from '../commits/value-files.ts'
 import { reportNamedLogFailure } from '../log-reporter.ts'
 import type { LogStore } from '../log-store.ts'
 import { StoredLog, type StoredLogOptions } from '../stored-log.ts'

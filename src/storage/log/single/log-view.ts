@@ -10,9 +10,9 @@ import {
   segmentCorruption,
   segmentName,
 } from '../../journal/index.ts'
-import { isFile } from '../journaled/change.ts'
-import { ContentBackend } from '../journaled/content-backend.ts'
-import { pinValues, sizesOf } from '../journaled/view-files.ts'
+import { isFile } from '../commits/change.ts'
+import { ContentBackend } from '../commits/content-backend.ts'
+import { pinValues, sizesOf } from '../commits/view-files.ts'
 import type { LogView } from '../log-store.ts'
 import { StoredLog } from '../stored-log.ts'
 import { recoverLogContent } from './log-content.ts'

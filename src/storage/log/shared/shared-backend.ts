@@ -2,8 +2,8 @@
 import { type Durability, PoisonedError } from '../../../base/index.ts'
 import type { Journal } from '../../journal/index.ts'
 import type { BackendStats, FlushFailure, LogWrites } from '../backend.ts'
-import type { CommitWriter } from '../journaled/commit-writer.ts'
-import { ContentBackend, type ContentBackendDeps } from '../journaled/content-backend.ts'
+import type { CommitWriter } from '../commits/commit-writer.ts'
+import { ContentBackend, type ContentBackendDeps } from '../commits/content-backend.ts'
 import type { LogState } from './log-state.ts'
 import type { SharedWriter } from './shared-writer.ts'
 

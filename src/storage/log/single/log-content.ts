@@ -21,10 +21,10 @@ import {
   type MetaValue,
   nothingTruncated,
   type ValueFile,
-} from '../journaled/change.ts'
-import { readIndex, readPart, writeIndex } from '../journaled/entry-records.ts'
-import { LogMeta } from '../journaled/log-meta.ts'
-import { rangeBudget } from '../journaled/summary-budget.ts'
+} from '../commits/change.ts'
+import { readIndex, readPart, writeIndex } from '../commits/entry-records.ts'
+import { LogMeta } from '../commits/log-meta.ts'
+import { rangeBudget } from '../commits/summary-budget.ts'
 import { appendIndexRow, EntryIndex, type EntryRange } from './entry-index.ts'
 import { EntryReader } from './entry-reader.ts'
 

@@ -10,8 +10,8 @@ import {
   SegmentReader,
   segmentName,
 } from '../../journal/index.ts'
-import { ContentBackend } from '../journaled/content-backend.ts'
-import { pinValues, sizesOf } from '../journaled/view-files.ts'
+import { ContentBackend } from '../commits/content-backend.ts'
+import { pinValues, sizesOf } from '../commits/view-files.ts'
 import type { LogView } from '../log-store.ts'
 import { StoredLog } from '../stored-log.ts'
 import { locateEntries } from './locate-entries.ts'

@@ -5,8 +5,6 @@ import { join } from 'node:path'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { FailpointRegistry } from '../../../failpoints/index.ts'
 import {
-  bytesCodec,
-  type Codec,
   InvalidArgumentError,
   LogNotFoundError,
   type LogStore,
@@ -18,7 +16,6 @@ import { LmdbEnvironment, LmdbView } from '../../../src/storage/lmdb/index.ts'
 import { openNamed, openRoot } from '../../../src/storage/lmdb/native.ts'
 import { openLmdbLog, openLmdbLogIn } from '../../../src/storage/log/lmdb/index.ts'
 import { maxLogValueBytes } from '../../../src/storage/log/packed-entries.ts'
-import { PaxosStorage, type StopSign } from '../../../src/storage/paxos/index.ts'
 import { captureWarnings } from '../../support/captured.ts'
 import { needs } from '../../support/needs.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
@@ -28,20 +25,6 @@ const text = (value: Uint8Array | undefined): string | undefined => value && new
 const append = (...values: string[]) => ({ kind: 'append' as const, entries: values.map(bytes) })
 
 describe('mutated and malformed inputs', () => {
-  test('allows a codec to reuse one buffer for all values', () => {
-    const scratch = new Uint8Array(1)
-    const codec: Codec<string> = {
-      encode: (value) => {
-        scratch.set(bytes(value))
-        return scratch
-      },
-      decode: (stored) => text(stored) ?? '',
-    }
-    const storage = new PaxosStorage<string>({ log: new MemoryLog() }, { entryCodec: codec })
-    storage.appendEntries(['a', 'b', 'c'])
-    expect(storage.getEntries(0, 3)).toEqual(['a', 'b', 'c'])
-  })
-
   test.each(['push', 'shorten'])(
     'stores the original entries when a failpoint callback mutates the array (%s)',
     (mutation) => {
@@ -71,20 +54,11 @@ describe('mutated and malformed inputs', () => {
     expect(log.nextIndex).toBe(0)
   })
 
-  test('rejects sparse arrays of operations and of nodes', () => {
+  test('rejects a sparse array of operations', () => {
     using log = openLmdbLog(temporaryDirectory(), { create: true })
     const ops = [append('a')]
     ops.length = 2
     expect(() => log.writeSync(ops)).toThrow(InvalidArgumentError)
-    const nodes = [1, 2, 3]
-    delete nodes[1]
-    const storage = new PaxosStorage({ log })
-    expect(() => storage.setStopsign({ nextConfig: { configurationId: 1, nodes } })).toThrow(
-      InvalidArgumentError,
-    )
-    const nothing = null as unknown as StopSign
-    expect(() => storage.setStopsign(nothing)).toThrow(expect.objectContaining({ argument: 'stopsign' }))
-    expect(storage.getStopsign()).toBeUndefined()
   })
 })
 
@@ -308,9 +282,4 @@ test('stats() works on a poisoned log, and throws ClosedError after the environm
   expect(log.stats()).toMatchObject({ isPoisoned: true, entries: 1, nextIndex: 1 })
   environment.close()
   expect(() => log.stats()).toThrow(expect.objectContaining({ code: 'HOLDFAST_CLOSED' }))
-})
-
-test('bytesCodec rejects a value that is not a Uint8Array', () => {
-  const storage = new PaxosStorage<Uint8Array>({ log: new MemoryLog() }, { entryCodec: bytesCodec })
-  expect(() => storage.appendEntry('text' as unknown as Uint8Array)).toThrow(InvalidArgumentError)
 })

@@ -1,7 +1,8 @@
 import { expect, test } from 'vitest'
+import { bytesCodec } from '../../../src/base/codec/index.ts'
 import { InvalidArgumentError } from '../../../src/base/index.ts'
 import { MemoryLog } from '../../../src/storage/log/index.ts'
-import { PaxosStorage } from '../../../src/storage/paxos/index.ts'
+import { PaxosStorage, type StopSign } from '../../../src/storage/paxos/index.ts'
 import { oddValues } from '../../support/odd-values.ts'
 
 const calls: Readonly<Record<string, (paxos: PaxosStorage<unknown>, invalid: never) => unknown>> = {
@@ -48,4 +49,21 @@ test.each([true, false])('refuses undefined as an entry, with strict: %s', (stri
   ]
   for (const write of writes) expect(write).toThrow(InvalidArgumentError)
   expect(paxos.getSuffix(0)).toEqual([null])
+})
+
+test('rejects a stop sign that is null, or has a sparse array of nodes', () => {
+  const nodes = [1, 2, 3]
+  delete nodes[1]
+  const storage = new PaxosStorage({ log: new MemoryLog() })
+  expect(() => storage.setStopsign({ nextConfig: { configurationId: 1, nodes } })).toThrow(
+    InvalidArgumentError,
+  )
+  const nothing = null as unknown as StopSign
+  expect(() => storage.setStopsign(nothing)).toThrow(expect.objectContaining({ argument: 'stopsign' }))
+  expect(storage.getStopsign()).toBeUndefined()
+})
+
+test('bytesCodec rejects a value that is not a Uint8Array', () => {
+  const storage = new PaxosStorage<Uint8Array>({ log: new MemoryLog() }, { entryCodec: bytesCodec })
+  expect(() => storage.appendEntry('text' as unknown as Uint8Array)).toThrow(InvalidArgumentError)
 })

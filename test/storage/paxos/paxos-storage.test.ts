@@ -8,6 +8,7 @@ import {
   PaxosStorage,
   zeroBallot,
 } from '../../../src/api/paxos.ts'
+import type { Codec } from '../../../src/base/codec/index.ts'
 import { CompactedError, InvalidArgumentError, WriteFailedError } from '../../../src/base/index.ts'
 import { SimulatedDisk } from '../../../src/disk/index.ts'
 import { type LogStore, MemoryLog, openLog, SharedJournal } from '../../../src/storage/log/index.ts'
@@ -430,4 +431,18 @@ test('an asynchronous batch callback is refused, and its own failure is not left
   using storage = new PaxosStorage({ log: new MemoryLog() })
   const batch = storage.batch(() => Promise.reject(new Error('later')))
   await expect(batch).rejects.toMatchObject({ argument: 'work' })
+})
+
+test('allows a codec to reuse one buffer for all values', () => {
+  const scratch = new Uint8Array(1)
+  const codec: Codec<string> = {
+    encode: (value) => {
+      scratch.set(Buffer.from(value))
+      return scratch
+    },
+    decode: (stored) => new TextDecoder().decode(stored),
+  }
+  const storage = new PaxosStorage<string>({ log: new MemoryLog() }, { entryCodec: codec })
+  storage.appendEntries(['a', 'b', 'c'])
+  expect(storage.getEntries(0, 3)).toEqual(['a', 'b', 'c'])
 })

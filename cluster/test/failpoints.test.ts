@@ -118,3 +118,9 @@ forEachProtocol((protocol, test) => {
     await cluster.until(proposal)
   })
 })
+
+test('the documentation has the current table', () => {
+  const args = ['--import', 'tsx', 'cluster/scripts/failpoint-table.ts', '--check']
+  const { status, stderr } = spawnSync(process.execPath, args, { encoding: 'utf8' })
+  expect({ status, stderr }).toEqual({ status: 0, stderr: '' })
+})

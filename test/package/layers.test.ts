@@ -24,7 +24,7 @@ const backendOf = (file: string) => /^src\/storage\/log\/(single|shared|lmdb|com
 function brokenRule(file: string, specifier: string): string | undefined {
   const isPath = specifier.startsWith('.')
   const target = isPath ? posix.join(posix.dirname(file), specifier) : specifier
-  const maySeeCluster = /^(cluster\/|test\/package\/|scripts\/failpoint-table)/.test(file)
+  const maySeeCluster = /^(cluster\/|test\/package\/)/.test(file)
   if (!maySeeCluster && /^(holdfast-)?cluster(\/|$)/.test(target))
     return 'only the cluster may use the cluster'
   if (!isPath || !/^(src|failpoints|cluster\/src)\//.test(file)) return undefined

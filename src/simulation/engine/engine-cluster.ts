@@ -18,9 +18,9 @@ import { type EngineCounts, emptyEngineCounts } from './engine.ts'
 import { EngineHistory } from './engine-history.ts'
 import { type Engine, EngineHost, type EngineWorld, maxTimeoutTicks } from './engine-process.ts'
 import { type EngineSchedule, nominalElectionSteps, phaseSteps, stretch } from './engine-schedule.ts'
+import type { Subject } from './explanation.ts'
 import type { NodeEvent } from './node-events.ts'
 import { SafetyMonitor } from './safety-monitor.ts'
-import type { Subject } from './story.ts'
 
 export interface EngineViolation extends ScheduleViolation {
   readonly schedule: EngineSchedule

@@ -2,9 +2,9 @@
 import { formatValue } from '../../base/index.ts'
 import { formatTerm, type Term } from '../hosts/claims.ts'
 import type { Timeline } from '../hosts/timeline.ts'
+import type { Subject } from './explanation.ts'
 import type { EventOf, NodeAction, NodeEvent, Origin } from './node-events.ts'
 import { type StoredNode, StoreWatcher } from './store-watcher.ts'
-import type { Subject } from './story.ts'
 
 /** The values that the `ignore` option of `simulateEngine` accepts. */
 export const ignorableRules = [

@@ -19,9 +19,9 @@ import {
   type Term,
 } from '../hosts/claims.ts'
 import type { EngineHistory } from './engine-history.ts'
+import type { Subject } from './explanation.ts'
 import { formatMessage } from './node-events.ts'
 import type { StoredNode } from './store-watcher.ts'
-import type { Subject } from './story.ts'
 
 /** An entry, and the term in which it was acknowledged or by which it was committed. */
 interface Position {

@@ -30,8 +30,8 @@ import { type EngineRun, type EngineViolation, runEngine } from './engine-cluste
 import { type IgnorableRule, ignorableRules } from './engine-history.ts'
 import { crashSites, type Engine } from './engine-process.ts'
 import { type EngineSchedule, generateEngineSchedule } from './engine-schedule.ts'
+import { tellStory } from './explanation.ts'
 import { formatNodeEvent, type NodeEvent, sendOf } from './node-events.ts'
-import { tellStory } from './story.ts'
 
 export const engineFaults: readonly EngineFault[] = Object.keys(faultScenarios) as EngineFault[]
 

@@ -49,7 +49,7 @@ test.for([...subtleBugs, ...timingBugs])(
   async ({ name, simulate, violation }, { annotate }) => {
     // A bug may break several rules, and the seed decides which one first.
     const failures: string[] = []
-    let story = ''
+    let explanation = ''
     // The rarest bug needs about 60 seeds, so ten times as many do not miss it by chance.
     const end = first + 600
     for (let seed = first; seed < end && !violation.test(failures.join()); )
@@ -57,16 +57,16 @@ test.for([...subtleBugs, ...timingBugs])(
         () => end,
         (error: SimulationError) => {
           failures.push(...error.message.split('\n', 1))
-          story = error.message
+          explanation = error.message
           return error.seed + 1
         },
       )
     expect(failures.join('\n')).toMatch(violation)
     // The writes are missing if watching them has changed the run.
-    expect(story).toMatch(/node \d writes/)
-    expect(story).toMatch(causes[name] ?? 'What led to it')
-    expect(story.split('\n').length).toBeLessThan(45)
-    await annotate(`From seed ${first}: ${failures[0]}\n${story}`)
+    expect(explanation).toMatch(/node \d writes/)
+    expect(explanation).toMatch(causes[name] ?? 'What led to it')
+    expect(explanation.split('\n').length).toBeLessThan(45)
+    await annotate(`From seed ${first}: ${failures[0]}\n${explanation}`)
   },
 )
 

@@ -9,7 +9,7 @@ test('reports its progress every 15 seconds, and ends after 100 runs', async () 
   using _ = vi.spyOn(performance, 'now').mockImplementation(() => 1000 * runs)
   using write = vi.spyOn(process.stderr, 'write').mockReturnValue(true)
   const schedule = generateEngineSchedule(7, { nodes: 3, faults: engineFaults, leases: false, crashSites })
-  await minimize(schedule, { message: 'It broke\nThe story' }, async () => {
+  await minimize(schedule, { message: 'It broke\nThe explanation' }, async () => {
     runs += 1
     return { violation: undefined }
   })

@@ -46,14 +46,14 @@ test('a failure shows what happened to the offending entry', async () => {
   )
 })
 
-test('the story of a reused index shows the failed write, even if the offender has the later entry', async () => {
+test('the explanation of a reused index shows the failed write, even if the violating node has the later entry', async () => {
   const bug = subtleBugs.find(({ name }) => name === 'Raft: index reused after a failed write of the leader')
   await expect(bug?.simulate({ seed: 909211609, seeds: 1, shrink: false })).rejects.toThrow(
     /Log Matching violated: (node \d) acknowledged (\S+) .*\1 is asked to propose \2.*\1 fails to write: ENOSPC/s,
   )
 })
 
-test('the story of a lost command shows its acknowledgement, whichever check notices the loss', async () => {
+test('the explanation of a lost command shows its acknowledgement, whichever check notices the loss', async () => {
   const drop = [
     'async propose(command) {',
     "async propose(command) { if (command === 'probe-00001') return;",

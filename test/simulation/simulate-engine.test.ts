@@ -27,7 +27,7 @@ test.for(blatantBugs)('finds $name', async ({ simulate, violation }) => {
   await expect(simulate({ seed: 1, seeds: 1, shrink: false })).rejects.toThrow(violation)
 })
 
-test('a failure shows the rule, the message, the claim, the disk, its story and the seed', async () => {
+test('a failure shows the rule, the message, the claim, the disk, its explanation and the seed', async () => {
   captureStderr()
   const error = await blatantBugs[0]?.simulate({ seed: 5 }).catch((caught) => caught)
   expect(error).toBeInstanceOf(SimulationError)

@@ -1,4 +1,4 @@
-/** A failure is replayed with a watcher, which records the writes for its story. That must not change the run. */
+/** A failure is replayed with a watcher, which records the writes for its explanation. That must not change the run. */
 import { expect, test } from 'vitest'
 import { runEngine } from '../../src/simulation/engine/engine-cluster.ts'
 import { crashSites, type Engine } from '../../src/simulation/engine/engine-process.ts'

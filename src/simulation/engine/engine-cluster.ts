@@ -37,7 +37,7 @@ export interface EngineRun {
 /** Number of commands that a follower misses. An engine that compacts more often must then send a snapshot. */
 const missedCommands = 50
 const retrySteps = 10
-/** A story marks each message that these deliver. */
+/** An explanation marks each message that these deliver. */
 const replayFaults = ['replay of old messages', 'repetition of its last messages']
 const maxElectionSteps = maxTimeoutTicks * stepsPerTick
 
@@ -48,7 +48,7 @@ const noClaimAdvice =
   'no message claimed anything, so durability was not checked. Make `claims` return a claim for each message ' +
   'that grants a vote or a promise, or acknowledges entries or a snapshot'
 
-/** @param isWatched Whether to record the writes too, which a story needs. */
+/** @param isWatched Whether to record the writes too, which an explanation needs. */
 export async function runEngine(
   schedule: EngineSchedule,
   engine: Engine,

@@ -13,9 +13,9 @@ import {
 import { formatStep } from '../hosts/timeline.ts'
 import { type EventOf, formatNodeEvent, type NodeEvent, type StoreImage, sendOf } from './node-events.ts'
 
-/** What a violation is about. Each field adds one thread to the story. */
+/** What a violation is about. Each field adds the related events to the explanation. */
 export interface Subject {
-  /** The offender. */
+  /** The node that violated the rule. */
   readonly id: number
   /** The index of the entry in question. Default: that of the first of `commands`. */
   readonly index?: number | undefined
@@ -29,30 +29,31 @@ export interface Subject {
   readonly read?: { readonly start: NodeEvent; readonly missing: string }
   /** The position in the history at which a wait for progress began. */
   readonly since?: number | undefined
-  /** The offense, if it was noticed only later. */
+  /** The violating event, if it was noticed only later. */
   readonly until?: NodeEvent | undefined
 }
 
 type Events = readonly NodeEvent[]
-type Thread = readonly (NodeEvent | undefined)[]
+/** The events to show. One that was looked for and not found is `undefined`. */
+type Selection = readonly (NodeEvent | undefined)[]
 
-export function tellStory(history: Events, subject: Subject): string {
+export function explainViolation(history: Events, subject: Subject): string {
   const { id, commands = [], rival, election, read, since, until } = subject
   const events = until ? history.slice(0, until.at + 1) : history
   const index = subject.index ?? findIndex(events, read?.missing ?? commands[0])
-  const threads = [lastActs(events, id), ...commands.map((command) => commitThread(events, command))]
-  threads.push(...commands.map((command) => repetitionThread(events, id, command)))
-  if (rival !== undefined && index !== undefined) threads.push(rivalThread(events, rival, index))
-  if (election !== undefined) threads.push(electionThread(events, election))
-  if (since !== undefined) threads.push(stallThread(events, id, since))
-  if (read) threads.push(readThread(events, read.start, read.missing))
-  if (index !== undefined && (!read || commands.length > 0)) threads.push(entryThread(events, id, index))
-  const core = inOrder(threads.flat())
-  const story = inOrder([...core, ...circumstances(events.slice(core[0]?.at), id)])
+  const selections = [lastEvents(events, id), ...commands.map((command) => commitEvents(events, command))]
+  selections.push(...commands.map((command) => repetitionEvents(events, id, command)))
+  if (rival !== undefined && index !== undefined) selections.push(rivalEvents(events, rival, index))
+  if (election !== undefined) selections.push(electionEvents(events, election))
+  if (since !== undefined) selections.push(stallEvents(events, id, since))
+  if (read) selections.push(readEvents(events, read.start, read.missing))
+  if (index !== undefined && (!read || commands.length > 0)) selections.push(entryEvents(events, id, index))
+  const core = inOrder(selections.flat())
+  const shown = inOrder([...core, ...contextEvents(events.slice(core[0]?.at), id)])
 
   const stores = lastOfEach(all(events, 'start', 'write'), (event) => event.id)
   const rivals = new Set(stores.flatMap(({ after }) => after.entries[index ?? -1]?.commands ?? []))
-  const lines = story.map((event) => {
+  const lines = shown.map((event) => {
     const remarks = remarksOn(events, event, since, rivals).join('; ')
     return formatStep(event.step, `${formatNodeEvent(event)}${remarks && ` [${remarks}]`}`)
   })
@@ -62,8 +63,8 @@ export function tellStory(history: Events, subject: Subject): string {
   )
 }
 
-/** What the offender did at the end, and how it came by its term. */
-function lastActs(events: Events, id: number): Thread {
+/** The last events of node `id`, and the writes that set its term and its round. */
+function lastEvents(events: Events, id: number): Selection {
   const own = events.filter((event) => event.id === id)
   const writes = all(own, 'write')
   const lastInput = all(own, 'receive').at(-1)
@@ -80,7 +81,7 @@ function lastActs(events: Events, id: number): Thread {
 }
 
 /** The request of each leader of `term`, and the answers with which it won. */
-function electionThread(events: Events, term: Term): Thread {
+function electionEvents(events: Events, term: Term): Selection {
   const wins = all(events, 'lead').filter((win) => compareTerms(win.term, term) === 0)
   return wins.flatMap((win) => {
     const own = events.slice(0, win.at).filter(({ id }) => id === win.id)
@@ -93,28 +94,30 @@ function electionThread(events: Events, term: Term): Thread {
   })
 }
 
-/** How the offender came by what it has at `index`, and what it has said about that. */
-function entryThread(events: Events, id: number, index: number): Thread {
+/** The writes of node `id` at `index`, their causes, and its acknowledgements of that index. */
+function entryEvents(events: Events, id: number, index: number): Selection {
   const own = events.filter((event) => event.id === id)
   const writes = writesAt(own, index).slice(-2)
-  const answers = all(own, 'send').filter((sent) => sent.at > (writes[0]?.at ?? 0) && reach(sent) >= index)
+  const answers = all(own, 'send').filter(
+    (sent) => sent.at > (writes[0]?.at ?? 0) && acknowledgedIndex(sent) >= index,
+  )
   const beforeLastWrite = answers.findLast(({ at }) => at < (writes.at(-1)?.at ?? 0))
-  const withRequest = (answer: EventOf<'send'> | undefined): Thread => [
+  const withRequest = (answer: EventOf<'send'> | undefined): Selection => [
     answer && all(own, 'receive').findLast(({ at, sent }) => at < answer.at && sent.id === answer.to),
     answer,
   ]
   return [
     ...writes.flatMap((write) => [causeOf(events, write), write]),
     ...[beforeLastWrite, answers.at(-1)].flatMap(withRequest),
-    ...failedProposalThread(events, index),
+    ...failedProposalEvents(events, index),
   ]
 }
 
 /**
  * The last proposal that a peer has stored at `index` although its proposer failed to, and what the proposer wrote
- * there instead. The offender may have either entry.
+ * there instead. The violating node may have either entry.
  */
-function failedProposalThread(events: Events, index: number): Thread {
+function failedProposalEvents(events: Events, index: number): Selection {
   const writes = writesAt(events, index)
   for (const proposal of all(events, 'propose').reverse()) {
     const copies = writes.filter(({ after }) => after.entries[index]?.commands.includes(proposal.command))
@@ -129,19 +132,19 @@ function failedProposalThread(events: Events, index: number): Thread {
   return []
 }
 
-/** How the log of node `id` came by its entry at `index`, and then by the round or term that ranks it. */
-function rivalThread(events: Events, id: number, index: number): Thread {
+/** The writes that gave node `id` its entry at `index`, and the round or term that ranks its log. */
+function rivalEvents(events: Events, id: number, index: number): Selection {
   const own = events.filter((event) => event.id === id)
   const rankOf = ({ round, entries }: StoreImage): Term => round ?? entries.at(-1)?.term ?? 0
-  const promotion = all(own, 'write').findLast(
+  const rankChange = all(own, 'write').findLast(
     ({ before, after }) => compareTerms(rankOf(before), rankOf(after)) !== 0,
   )
-  const input = all(own, 'receive').findLast(({ at }) => at < (promotion?.at ?? 0))
-  return [writesAt(own, index).at(-1), input, promotion]
+  const input = all(own, 'receive').findLast(({ at }) => at < (rankChange?.at ?? 0))
+  return [writesAt(own, index).at(-1), input, rankChange]
 }
 
-/** How `command` first came to be in any log twice, and in that of node `id`, which may only be a copy. */
-function repetitionThread(events: Events, id: number, command: string): Thread {
+/** The first write that duplicated `command` in any log, and in that of node `id`, which may only be a copy. */
+function repetitionEvents(events: Events, id: number, command: string): Selection {
   const copiesIn = ({ entries }: StoreImage): number =>
     entries.filter((entry) => entry?.commands.includes(command)).length
   const writes = all(events, 'write').filter(({ before, after }) => copiesIn(after) > copiesIn(before))
@@ -153,8 +156,8 @@ function repetitionThread(events: Events, id: number, command: string): Thread {
   })
 }
 
-/** Who first took `command` for committed, who had it then, and what each peer had told the leader. */
-function commitThread(events: Events, command: string): Thread {
+/** The first commit of `command`, the writes that had stored it, and the answers that the leader had received. */
+function commitEvents(events: Events, command: string): Selection {
   const commit = all(events, 'acknowledge', 'apply').find((event) =>
     event.kind === 'apply' ? event.commands.includes(command) : event.command === command,
   )
@@ -165,13 +168,17 @@ function commitThread(events: Events, command: string): Thread {
   const index = findIndex(earlier, command) ?? Number.POSITIVE_INFINITY
   const writes = lastOfEach(writesAt(earlier, index), ({ id }) => id)
   const answers = all(earlier, 'receive').filter(
-    ({ id, sent }) => id === (win ?? commit).id && reach(sent) >= 0,
+    ({ id, sent }) => id === (win ?? commit).id && acknowledgedIndex(sent) >= 0,
   )
-  const covering = answers.filter(({ sent }) => reach(sent) >= index)
-  const isInReign = ({ at }: NodeEvent): boolean => at > (win?.at ?? 0)
+  const covering = answers.filter(({ sent }) => acknowledgedIndex(sent) >= index)
+  const isAfterElection = ({ at }: NodeEvent): boolean => at > (win?.at ?? 0)
   // The answers are ordered from least to most likely to have counted toward the commit, because the last one
   // from each peer is shown. Most likely is the first answer since the election that reaches the index.
-  const candidates = [...answers.filter(isInReign), ...covering, ...covering.filter(isInReign).reverse()]
+  const candidates = [
+    ...answers.filter(isAfterElection),
+    ...covering,
+    ...covering.filter(isAfterElection).reverse(),
+  ]
   return [
     all(earlier, 'propose').find((event) => event.command === command),
     win,
@@ -183,7 +190,7 @@ function commitThread(events: Events, command: string): Thread {
 }
 
 /** The acknowledgement or the earlier read that a read has missed, and whom the node consulted before it answered. */
-function readThread(events: Events, read: NodeEvent, missing: string): Thread {
+function readEvents(events: Events, read: NodeEvent, missing: string): Selection {
   const during = events.slice(read.at).filter(({ id }) => id === read.id)
   const inputs = withoutRepeats(all(during, 'receive'))
   return [
@@ -197,24 +204,24 @@ function readThread(events: Events, read: NodeEvent, missing: string): Thread {
 }
 
 /** The last progress of a stuck node, what it has kept doing since, and how far the leader believes it to be. */
-function stallThread(events: Events, id: number, since: number): Thread {
+function stallEvents(events: Events, id: number, since: number): Selection {
   const own = events.filter((event) => event.id === id)
   const win = all(events, 'lead').at(-1)
   const answers = all(events, 'receive').filter(
-    (event) => event.id === win?.id && event.sent.id === id && reach(event.sent) >= 0,
+    (event) => event.id === win?.id && event.sent.id === id && acknowledgedIndex(event.sent) >= 0,
   )
   const loop = withoutRepeats(own.filter(({ at }) => at >= since))
   return [
     win,
-    answers.sort((a, b) => reach(b.sent) - reach(a.sent))[0],
+    answers.sort((a, b) => acknowledgedIndex(b.sent) - acknowledgedIndex(a.sent))[0],
     all(own, 'apply').at(-1),
     // One peer stands for all that send the same.
     ...inOrder(lastOfEach(loop, (event) => `${event.kind} ${sendOf(event)?.shape}`)).slice(-10),
   ]
 }
 
-/** The last change of leader, and what befell the offender. */
-function circumstances(events: Events, id: number): Thread {
+/** The last change of leader, and the latest faults, restarts and role changes of node `id`. */
+function contextEvents(events: Events, id: number): Selection {
   const own = events.filter((event) => event.id === id)
   const kinds = ['lead', 'step down', 'disk error', 'halt', 'start'] as const
   const now = events.at(-1)?.step ?? 0
@@ -240,7 +247,7 @@ function causeOf(events: Events, { at, id, from, after }: EventOf<'write'>): Nod
 }
 
 /**
- * Points out what a reader could otherwise tell only from what the story omits.
+ * Points out what a reader could otherwise tell only from what the explanation omits.
  *
  * @param rivals The commands that the nodes have at the index in question.
  */
@@ -275,7 +282,7 @@ function remarksOn(
       remarks.push(`node ${event.id} is already in ${formatTerm(term)}`)
   }
   if (since !== undefined && event.at >= since) {
-    const similar = earlier.slice(since).filter((other) => likeness(other) === likeness(event))
+    const similar = earlier.slice(since).filter((other) => similarityKey(other) === similarityKey(event))
     if (similar.length >= 10) remarks.push(`after ${similar.length} of this kind`)
   }
   return remarks
@@ -314,19 +321,19 @@ function isVote({ claim }: EventOf<'send'>): boolean {
 }
 
 /** Returns the last index that a message acknowledges, or -1. */
-function reach({ claim }: EventOf<'send'>): number {
+function acknowledgedIndex({ claim }: EventOf<'send'>): number {
   // A promise only reports the log of an earlier round.
   if (claim && 'promise' in claim && compareTerms(claim.promise ?? 0, claim.acceptedRound ?? 0) > 0) return -1
   return (claim && lastClaimedIndex(claim)) ?? -1
 }
 
-/** Keeps heartbeats and broadcasts from filling the story. */
+/** Keeps heartbeats and broadcasts from filling the explanation. */
 function withoutRepeats(events: Events): NodeEvent[] {
-  const acts = events.filter(({ kind }) => kind !== 'read' && kind !== 'fault')
-  return inOrder(lastOfEach(acts, likeness))
+  const relevant = events.filter(({ kind }) => kind !== 'read' && kind !== 'fault')
+  return inOrder(lastOfEach(relevant, similarityKey))
 }
 
-function likeness(event: NodeEvent): string {
+function similarityKey(event: NodeEvent): string {
   const sent = sendOf(event)
   return `${[event.id, event.kind, sent?.id, sent?.shape]}`
 }
@@ -339,6 +346,6 @@ function lastOfEach<T>(items: readonly T[], keyOf: (item: T) => unknown): T[] {
   return [...new Map(items.map((item) => [keyOf(item), item])).values()]
 }
 
-function inOrder(thread: Thread): NodeEvent[] {
-  return [...new Set(thread)].filter((event) => event !== undefined).sort((a, b) => a.at - b.at)
+function inOrder(selection: Selection): NodeEvent[] {
+  return [...new Set(selection)].filter((event) => event !== undefined).sort((a, b) => a.at - b.at)
 }

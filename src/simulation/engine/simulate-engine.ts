@@ -30,7 +30,7 @@ import { type EngineRun, type EngineViolation, runEngine } from './engine-cluste
 import { type IgnorableRule, ignorableRules } from './engine-history.ts'
 import { crashSites, type Engine } from './engine-process.ts'
 import { type EngineSchedule, generateEngineSchedule } from './engine-schedule.ts'
-import { tellStory } from './explanation.ts'
+import { explainViolation } from './explanation.ts'
 import { formatNodeEvent, type NodeEvent, sendOf } from './node-events.ts'
 
 export const engineFaults: readonly EngineFault[] = Object.keys(faultScenarios) as EngineFault[]
@@ -125,7 +125,7 @@ export async function simulateEngine(options: AnyOptions): Promise<EngineReport>
       if (violation) {
         const smallest = shrink ? await minimize(schedule, violation, run) : violation
         const replay = await runEngine(smallest.schedule, engine, faults, true)
-        throw new SimulationError(seed, withStory(replay.violation ?? smallest))
+        throw new SimulationError(seed, withExplanation(replay.violation ?? smallest))
       }
       addReport(total, report)
     }
@@ -153,8 +153,8 @@ function toEngine(options: AnyOptions): Engine {
   return { protocol, codecs, ignore, start: start as Engine['start'], claims }
 }
 
-function withStory({ message, cause, events, subject }: EngineViolation): ScheduleViolation {
-  return { message: subject ? `${message}\n${tellStory(events, subject)}` : message, cause }
+function withExplanation({ message, cause, events, subject }: EngineViolation): ScheduleViolation {
+  return { message: subject ? `${message}\n${explainViolation(events, subject)}` : message, cause }
 }
 
 /** Compares two runs of one schedule. A violation in either is still reported, because it did happen. */
@@ -179,6 +179,6 @@ function findDivergence(first: EngineRun, second: EngineRun): ScheduleViolation 
   ].join('\n')
   const violation = first.violation ?? second.violation
   return violation
-    ? { ...violation, message: `${withStory(violation).message}\nAlso, ${message}` }
+    ? { ...violation, message: `${withExplanation(violation).message}\nAlso, ${message}` }
     : { message }
 }

@@ -268,7 +268,7 @@ export class ReplicaMismatchError extends HoldfastError {
   }
 }
 
-/** The store is of another kind, or belongs to another member, cluster, protocol or log. It was not modified. */
+/** The store is of another kind, or belongs to another node, cluster, protocol or log. It was not modified. */
 export class IdentityMismatchError extends HoldfastError {
   readonly code = 'HOLDFAST_IDENTITY_MISMATCH'
   readonly reason = 'invalid'

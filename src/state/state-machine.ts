@@ -51,12 +51,12 @@ export interface MachineSnapshot {
 /** The fields of a {@link Position} that an on-disk machine must store. All are 0 for an empty state. */
 export type StoredPosition = Pick<Position, 'index' | 'term' | 'time'>
 
-/** What a replica passes to {@link MachineDisk.open}. */
+/** What the owner of a machine, such as an `Applier`, passes to {@link MachineDisk.open}. */
 export interface MachineOwner {
   /** Identifies the node's log: pass its `id`. A machine can record it to reject any other log. */
   readonly storeId: string
   /**
-   * Reports corruption that the machine found outside the replica's calls, for example in a read. It has the
+   * Reports corruption that the machine found outside its owner's calls, for example in a read. It has the
    * same effect as throwing `error` from `applyBatch`.
    */
   readonly onCorrupt?: ((error: CorruptionError) => void) | undefined
@@ -67,14 +67,14 @@ export interface MachineDisk {
   /**
    * Recovers the state and returns the position last stored by `applyBatch` or `restore`.
    *
-   * After a storage failure, a member calls {@link close} and then this method again, until it succeeds. It
+   * After a storage failure, the owner may call {@link close} and then this method again, until it succeeds. It
    * must then forget what it holds in memory. After a failed fsync, the page cache can hold data that is not on
    * the disk, so write the recovered data again or discard it: a second fsync is not enough.
    *
    * @throws {CorruptionError} If the state is corrupt. See {@link discard}.
    */
   open(owner: MachineOwner): Awaitable<StoredPosition>
-  /** Makes every applied batch durable. The replica may then purge the log entries of those batches. */
+  /** Makes every applied batch durable. The owner may then purge the log entries of those batches. */
   flush(): Awaitable<void>
   /**
    * Releases the machine's files, even if it throws. Called once for each `open` that succeeded. It may throw if
@@ -84,7 +84,7 @@ export interface MachineDisk {
   /**
    * Deletes the state, however corrupt, so that the next {@link open} finds an empty one. It must be atomic and
    * durable. Called while the machine is closed, and only once a snapshot to replace the state is verified and
-   * durable. Without this method, a member cannot repair a corrupt state, and stops instead.
+   * durable. Without this method, the owner cannot repair a corrupt state, and stops instead.
    */
   discard?(): Awaitable<void>
 }
@@ -96,14 +96,14 @@ export interface MachineTraits<C> {
   /**
    * Newest version of the rules that this code implements, from 1 to 2^32 - 1. Default: 1.
    *
-   * The version in force rises once every member supports it. Apply each command, and encode each snapshot,
+   * The version in force rises once every node supports it. Apply each command, and encode each snapshot,
    * according to the version in its {@link Position}, because replaying with new rules would change history.
    */
   readonly version?: number | undefined
   /** Oldest version that this code still implements, and the first version of a new cluster. Default: 1. */
   readonly minVersion?: number | undefined
   /**
-   * Returns a checksum of the state at `at`, which members compare in order to detect divergence. It must depend
+   * Returns a checksum of the state at `at`, which nodes can compare to detect divergence. It must depend
    * only on the commands applied, so not on a restart, a restore or the release of the code. Called between two
    * batches, about once a second while the state changes. Default: no comparison.
    */
@@ -112,15 +112,15 @@ export interface MachineTraits<C> {
 
 /**
  * A deterministic state machine: its state and results must depend only on the commands and their positions.
- * The replica never overlaps calls, but may read a snapshot's `data` during `applyBatch` and `disk.flush`.
+ * Its owner never overlaps calls, but may read a snapshot's `data` during `applyBatch` and `disk.flush`.
  */
 export interface StateMachine<C, R> extends MachineTraits<C> {
   /**
    * Applies commands in order and returns one result for each. Duplicates have been removed, so indexes have
    * gaps and the list may be empty. An on-disk machine stores `through` atomically with the effects.
    *
-   * A `WriteFailedError` that is not in doubt declares that nothing was applied, and the cluster retries the
-   * batch. Any other error stops the replica. An `Applier` stops after either.
+   * A `WriteFailedError` that is not in doubt declares that nothing was applied, so the owner may retry the
+   * batch. Any other error is fatal. An `Applier` stops after either.
    */
   applyBatch(commands: readonly CommittedCommand<C>[], through: Position): Awaitable<readonly R[]>
   /** Captures the state between two batches. */

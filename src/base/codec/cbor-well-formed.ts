@@ -47,7 +47,7 @@ export interface TextItem {
  * @param bomTexts Receives every text string that starts with U+FEFF.
  */
 export function findCborError(bytes: Uint8Array, bomTexts?: TextItem[]): string | undefined {
-  // Every command passes through this loop on every member, so it allocates nothing for an item.
+  // Every command passes through this loop on every node, so it allocates nothing for an item.
   /** The number of items remaining at the current nesting level, and at each of the enclosing ones. */
   let remaining = 1
   const enclosing: number[] = []

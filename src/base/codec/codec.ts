@@ -67,7 +67,7 @@ export function createTransientCborCodec<T>(): Codec<T> {
     encode: (value) => {
       const bytes = encoder.encode(toEncodable(value))
       // Validate the output too, because a getter or an iterator can return one value to `toEncodable` and
-      // another to the encoder. A committed entry that cannot be decoded would stop every member.
+      // another to the encoder. A committed entry that cannot be decoded would stop every node.
       assertValidCbor(bytes)
       return bytes
     },

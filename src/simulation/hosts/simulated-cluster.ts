@@ -158,7 +158,7 @@ export abstract class SimulatedCluster<H extends Host, W extends Environment<H>>
 
   /**
    * Heals only a quorum, and returns it. Healing everything would hide the bugs that a restart or a returning
-   * member cures.
+   * node cures.
    */
   breakMinority(): H[] {
     const { schedule, hosts, network } = this.world

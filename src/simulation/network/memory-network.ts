@@ -1,4 +1,4 @@
-/** An in-process network that can partition members and drop, delay and duplicate their messages. */
+/** An in-process network that can partition nodes and drop, delay and duplicate their messages. */
 import {
   checkIndex,
   checkOptions,
@@ -18,13 +18,13 @@ export interface MemoryNetworkOptions {
   readonly manual?: boolean | undefined
 }
 
-/** A fault on the links between members, in one direction. */
+/** A fault on the links between nodes, in one direction. */
 export interface LinkFault {
   /** Effect on a message. `duplicate` delivers the original on time and delays the copy. */
   readonly kind: 'drop' | 'duplicate' | 'delay'
-  /** Id of the sender. Default: any member. */
+  /** Id of the sender. Default: any node. */
   readonly from?: number | undefined
-  /** Id of the recipient. Default: any member. */
+  /** Id of the recipient. Default: any node. */
   readonly to?: number | undefined
   /** The fault affects every nth message. Default: 1. */
   readonly every?: number | undefined
@@ -39,7 +39,7 @@ interface ActiveFault extends LinkFault {
 }
 
 /**
- * Connects members in one process, without sockets. Without faults, each link delivers in order.
+ * Connects nodes in one process, without sockets. Without faults, each link delivers in order.
  *
  * @example
  * const network = new MemoryNetwork()
@@ -74,13 +74,13 @@ export class MemoryNetwork {
     this.#isManual = options.manual ?? false
   }
 
-  /** Creates a transport for one run of one member. Addresses are only compared, and never resolved. */
+  /** Creates a transport for one run of one node. Addresses are only compared, and never resolved. */
   transport(): Transport {
     return new MemoryTransport(this.#wires)
   }
 
   /**
-   * Cuts a member off from all others, even across its restarts. Messages already in flight still arrive.
+   * Cuts a node off from all others, even across its restarts. Messages already in flight still arrive.
    *
    * @returns A function that removes this fault.
    */
@@ -90,7 +90,7 @@ export class MemoryNetwork {
   }
 
   /**
-   * Cuts the links between members of different groups. A member that is in no group keeps all its links.
+   * Cuts the links between nodes of different groups. A node that is in no group keeps all its links.
    *
    * @returns A function that removes this fault.
    */
@@ -116,7 +116,7 @@ export class MemoryNetwork {
     return () => this.#setFaults(this.#faults.filter((fault) => !added.includes(fault)))
   }
 
-  /** Returns whether every message from member `from` to member `to` is dropped. */
+  /** Returns whether every message from node `from` to node `to` is dropped. */
   isCut(from: number, to: number): boolean {
     return this.#faults.some(
       (fault) => fault.kind === 'drop' && fault.every === 1 && affects(fault, from, to),
@@ -129,7 +129,7 @@ export class MemoryNetwork {
   }
 
   /**
-   * Connects the members that can reach each other, and delivers the messages and snapshot chunks that are
+   * Connects the nodes that can reach each other, and delivers the messages and snapshot chunks that are
    * due. Replies are due in the next step.
    *
    * @returns The number of deliveries.

@@ -1,8 +1,8 @@
 /**
- * One member's end of a {@link MemoryNetwork}.
+ * One node's end of a {@link MemoryNetwork}.
  *
  * It connects by the same rules as the TCP transport, so that configuration mistakes have the same effects: a
- * member receives messages only from the peers that it has dialed, and sends only to those that dial it.
+ * node receives messages only from the peers that it has dialed, and sends only to those that dial it.
  */
 import { Slab } from '../../base/codec/index.ts'
 import type { PeerAddress, Transport, TransportMember, TransportReceiver } from './transport.ts'
@@ -27,7 +27,7 @@ export interface Wires {
 
 export class MemoryTransport implements Transport {
   readonly #wires: Wires
-  /** The peers that have dialed this member, by id. */
+  /** The peers that have dialed this node, by id. */
   readonly #subscribers = new Map<number, MemoryTransport>()
   #addresses: ReadonlyMap<number, PeerAddress> = new Map()
   /** The functions that fail the incoming snapshot transfers. */
@@ -122,7 +122,7 @@ export class MemoryTransport implements Transport {
       const peer = this.#wires.listenerAt(address)
       if (peer === undefined || peer.self.id === this.self.id) continue
       if (peer.#subscribers.get(this.self.id) === this) continue
-      // Another member refuses the connection, but has been greeted.
+      // Another node refuses the connection, but has been greeted.
       if (!this.#handshake(peer) || peer.self.id !== id) continue
       peer.#subscribers.set(this.self.id, this)
       peer.#receiver.connected?.(this.self.id)
@@ -136,7 +136,7 @@ export class MemoryTransport implements Transport {
     return listener?.self.id === id ? listener : undefined
   }
 
-  /** Returns whether the connection that `peer` opened to this member still works. */
+  /** Returns whether the connection that `peer` opened to this node still works. */
   #feeds(peer: MemoryTransport): boolean {
     return this.#reaches(peer) && this.#addresses.has(peer.self.id) && peer.#listenerOf(this.self.id) === this
   }

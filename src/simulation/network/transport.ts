@@ -1,4 +1,4 @@
-/** Interface for message and snapshot delivery between the members of a cluster. */
+/** Interface for message and snapshot delivery between the nodes of a cluster. */
 
 /**
  * Best-effort delivery. The engine tolerates lost, duplicated, delayed and reordered messages.
@@ -8,19 +8,19 @@
  */
 export interface Transport {
   /**
-   * Starts receiving. If `self.address` is `undefined`, the member accepts no connections. A member that
+   * Starts receiving. If `self.address` is `undefined`, the node accepts no connections. A node that
    * reopens its store calls this again, with a new receiver, after {@link close} has resolved.
    */
   start(self: TransportMember, receiver: TransportReceiver): Promise<void>
   /**
-   * Replaces the set of peers, which never includes this member. Messages from a peer must come only from the
+   * Replaces the set of peers, which never includes this node. Messages from a peer must come only from the
    * process at its address. The connections of a peer whose address is unchanged must stay open.
    */
   setPeers(peers: ReadonlyMap<number, PeerAddress>): void
   /** Throws `InvalidArgumentError` if no peer could connect to `address`. Default: any string is valid. */
   checkAddress?(address: string): void
   /**
-   * Queues or drops a message for each of the members `to`. Never blocks or throws.
+   * Queues or drops a message for each of the nodes `to`. Never blocks or throws.
    *
    * @param chunks The message in parts, which {@link TransportReceiver.message} receives joined, in a buffer of its
    *   own. They never change, so the transport may keep them. They are shared with the log, so it must not change
@@ -51,7 +51,7 @@ export interface PeerAddress {
   readonly isMember: boolean
 }
 
-/** The identity and addresses of the member that owns a transport. */
+/** The identity and addresses of the node that owns a transport. */
 export interface TransportMember {
   /** Cluster name. Connections from other clusters are rejected. */
   readonly cluster: string
@@ -63,20 +63,20 @@ export interface TransportMember {
 }
 
 /**
- * Callbacks from a transport to its member. The member takes ownership of the buffers passed to them. It
+ * Callbacks from a transport to its node. The node takes ownership of the buffers passed to them. It
  * keeps them, so they must not be in Node's shared Buffer pool, which a Web byte stream can detach.
  */
 export interface TransportReceiver {
   /**
-   * Called when a process that claims to be member `id` at `address` dials this member, before the transport
-   * accepts or rejects it. The member may call {@link Transport.setPeers} at once, in order to try that address.
+   * Called when a process that claims to be node `id` at `address` dials this node, before the transport
+   * accepts or rejects it. The node may call {@link Transport.setPeers} at once, in order to try that address.
    */
   greeted(id: number, address: string): void
   /** Called when a link to or from peer `id` is established. Earlier messages may have been lost. */
   connected?(id: number): void
   /** Called when the link from peer `id` breaks, and after each failed attempt to restore it. */
   disconnected?(id: number, error: unknown): void
-  /** Delivers a message from member `from`. */
+  /** Delivers a message from node `from`. */
   message(from: number, message: Uint8Array): void
   /** Starts or resumes receiving a snapshot whose total size is `bytes`. */
   snapshot(from: number, message: Uint8Array, bytes: number): Promise<IncomingSnapshot>

@@ -47,19 +47,19 @@ export interface CrashEvent {
 export interface ElectionEvent {
   readonly kind: 'election'
   readonly order: readonly number[]
-  /** A member that campaigns at the same time. */
+  /** A node that campaigns at the same time. */
   readonly rival: number | undefined
   /** Whether that majority is cut off from the others, until `durationSteps` after the election. */
   readonly isSplit: boolean
   readonly durationSteps: number
-  /** If set, the members get this long to time out by themselves. Otherwise, their clocks run ahead. */
+  /** If set, the nodes get this long to time out by themselves. Otherwise, their clocks run ahead. */
   readonly waitSteps?: number
 }
 
 export interface LinkEvent {
   readonly kind: 'link'
   readonly fault: LinkFault
-  /** The end of the link that is the event's member, in place of the one in `fault`. */
+  /** The end of the link that is the event's node, in place of the one in `fault`. */
   readonly end?: 'from' | 'to'
   readonly durationSteps: number
 }
@@ -76,11 +76,11 @@ export type FaultAction<Own = never> =
   | LinkEvent
   | { readonly kind: 'own'; readonly action: Own }
 
-/** An action at step `at`. It is skipped if its member does not exist then. */
+/** An action at step `at`. It is skipped if its node does not exist then. */
 export type FaultEvent<Own = unknown> = FaultAction<Own> & {
   readonly at: number
   readonly member: number | 'leader'
-  /** Whether the action is also skipped if its member leads. */
+  /** Whether the action is also skipped if its node leads. */
   readonly sparesLeader?: boolean
 }
 
@@ -95,7 +95,7 @@ export const lastingFaults = [
 
 export interface FaultSchedule<Own = unknown> {
   readonly seed: number
-  /** Number of founding members. */
+  /** Number of founding nodes. */
   readonly members: number
   readonly segmentBytes: number
   readonly maxSkewMs: number

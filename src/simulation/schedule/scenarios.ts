@@ -17,7 +17,7 @@ export interface Stage<Own = never> {
   readonly crashSites: CrashSites
   /** The ids used so far. */
   readonly ids: number[]
-  /** Two random members, which differ if possible. */
+  /** Two random nodes, which differ if possible. */
   readonly member: number
   readonly other: number
   /** Either {@link member} or the leader. */
@@ -108,7 +108,7 @@ export function hostFault(name: HostFault, maxSteps: number): (stage: Stage) => 
 }
 
 /**
- * After a failed fsync, the page cache holds data that is not on the disk. A member that reopens its store
+ * After a failed fsync, the page cache holds data that is not on the disk. A node that reopens its store
  * and builds on that data loses acknowledged writes, but only at the next power failure.
  */
 function failingDisk(stage: Stage): void {
@@ -127,7 +127,7 @@ function crashInWrite({ add, crashSites, target, random }: Stage): void {
   add(target, crash(random, { site, diskCalls: random.integer(site ? 0 : 1, random.pick([4, 16])) }))
 }
 
-/** Isolates the member while the others compact their logs. Returns the number of steps that this takes. */
+/** Isolates the node while the others compact their logs. Returns the number of steps that this takes. */
 export function fallBehind({ add, member, other, random, request }: Stage): number {
   const durationSteps = random.integer(40, 100)
   add(member, { kind: 'isolate', durationSteps })

@@ -68,7 +68,7 @@ const collectAfterMs = 1000
 const collectPauseMs = 1
 
 /**
- * A deterministic key-value state machine. Pass it unopened to a replica, which will open and
+ * A deterministic key-value state machine. Pass it unopened to an `Applier`, which will open and
  * close it. Without a consensus log, call {@link start} and {@link execute} instead.
  *
  * All methods except `start`, `close` and `abort` throw `NotServingError` before the store is
@@ -81,8 +81,9 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
   readonly expiries: ExpiryView
   readonly codec: Codec<Command>
   /**
-   * Called by the replica. `open` throws `IdentityMismatchError` for a state that another log created.
-   * It also reopens a store that a replica has closed or failed to open. `discard` throws
+   * Called by the owner, such as an `Applier`.
+   * `open` throws `IdentityMismatchError` for a state that another log created.
+   * It also reopens a store that its owner has closed or failed to open. `discard` throws
    * `LogLockedError` while the store is open.
    */
   readonly disk: MachineDisk = {
@@ -105,7 +106,7 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
       await Promise.allSettled([this.#opening, this.#closing])
       const { name, directory } = this.#backend
       discardState({ name, directory, allowUnlocked: this.#settings.allowUnlocked })
-      // `open` starts over by itself only if a replica has called it before.
+      // `open` starts over by itself only if an owner has called it before.
       if (this.#owner === undefined) await this.#renew(closeCalls)
     },
   }
@@ -120,7 +121,7 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
   #backend: StateBackend
   #lifecycle: Lifecycle
   #writer: StateWriter
-  /** The replica that opened this store, if any. */
+  /** The owner that opened this store, if any. */
   #owner: MachineOwner | undefined
   #opening: Promise<void> | undefined
   #closing: Promise<void> | undefined
@@ -207,7 +208,7 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
     return this.#backend.applied
   }
 
-  /** Returns the rolling checksum of the effects of all commands, which members compare to detect divergence. */
+  /** Returns the rolling checksum of the effects of all commands, which nodes compare to detect divergence. */
   checksum(): number {
     return this.applied().rollingChecksum
   }
@@ -243,7 +244,7 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
    *
    * @param commands They are copied, so the caller may reuse its buffers at once.
    * @param options `time` is in milliseconds. Default: `Date.now()`.
-   * @throws {IdentityMismatchError} If the state belongs to a replica.
+   * @throws {IdentityMismatchError} If the state belongs to a consensus log.
    */
   async execute(
     commands: readonly Command[],
@@ -259,7 +260,7 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
       if (this.#isOwned)
         throw new IdentityMismatchError(
           `state machine "${this.name}"`,
-          'it belongs to a replica. Propose the commands instead',
+          'it belongs to a consensus log. Propose the commands instead',
         )
       if (!this.#settings.isTtlEnabled) copies.forEach(checkNoTtl)
       const index = this.#backend.applied.index + 1
@@ -342,7 +343,7 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
    * until then, and it remains active if the call fails. A call that fails also closes `data`.
    *
    * @throws {SnapshotError} `corrupt` or `incomplete`. `mismatch` if the snapshot was not taken at `at`, or if
-   *   the state belongs to a replica and has applied a later index.
+   *   the state belongs to a consensus log and has applied a later index.
    * @throws {FormatVersionError} If the snapshot has another format version.
    * @throws {WriteFailedError} If `inDoubt` is set, the store fails, and either state may survive.
    * @throws Any error of `data` that is not Holdfast's own, such as that of a broken connection.
@@ -391,14 +392,14 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
   /**
    * Atomically and durably returns the store to its initial empty state.
    *
-   * @throws {IdentityMismatchError} If the state belongs to a replica.
+   * @throws {IdentityMismatchError} If the state belongs to a consensus log.
    */
   reset(): Promise<void> {
     return this.#exclusive('reset', 'state_reset', async () => {
       if (this.#isOwned)
         throw new IdentityMismatchError(
           `state machine "${this.name}"`,
-          'it belongs to a replica. Propose deletions instead',
+          'it belongs to a consensus log. Propose deletions instead',
         )
       await this.#writer.replace(await buildEmptyState(this.#backend), 'reset')
     })
@@ -436,7 +437,7 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
     return this.close()
   }
 
-  /** Whether a log may be purged through the applied position, even if no replica has opened the store now. */
+  /** Whether a log may be purged through the applied position, even if no owner has opened the store now. */
   get #isOwned(): boolean {
     return this.#backend.storeId !== ''
   }
@@ -523,7 +524,7 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
       })
     } catch (cause) {
       if (!(cause instanceof CorruptionError)) throw cause
-      // Name the directory, because a member's log has the same name, and files with the same names.
+      // Name the directory, because a node's log has the same name, and files with the same names.
       const detail = `in the state directory ${this.#backend.directory.absolute}, ${cause.detail}`
       throw new CorruptionError(cause, detail, { cause })
     }
@@ -534,7 +535,7 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
     if (this.#owner === undefined || this.#owner.storeId === storeId) return
     const detail =
       storeId === ''
-        ? 'was created without a replica. Use a new directory, and do not start the machine yourself'
+        ? 'was created without a consensus log. Use a new directory, and do not start the machine yourself'
         : `belongs to another node (store ${storeId}, expected ${this.#owner.storeId}). Use this node's own state directory`
     throw new IdentityMismatchError(`state machine "${this.name}"`, `${directory.absolute} ${detail}`)
   }
@@ -647,7 +648,7 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
       this.#reportFailure('read', error)
   }
 
-  /** Notifies the observer, and in case of corruption the replica, which may otherwise never learn of it. */
+  /** Notifies the observer, and in case of corruption the owner, which may otherwise never learn of it. */
   #reportFailure(operation: string, error: unknown): void {
     this.#writer.reportFailure(operation, error)
     if (error instanceof CorruptionError) notify(() => this.#owner?.onCorrupt?.(error))

@@ -99,7 +99,7 @@ export interface LogStore {
    */
   readonly id: string
   /**
-   * The receiver of the log's events. The storage, snapshots and replica that are built on the log report to
+   * The receiver of the log's events. The storage and the snapshots that are built on the log report to
    * it too, so a wrapper around a log must forward it.
    */
   readonly observer: StoreObserver | undefined

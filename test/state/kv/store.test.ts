@@ -81,6 +81,6 @@ describe.each(backends)('$name', (adapter) => {
 
   test('does not let a replica adopt a standalone state', async () => {
     const machine = await startStore(adapter)
-    await expect(machine.disk.open({ storeId: 'one' })).rejects.toThrow(/created without a replica/)
+    await expect(machine.disk.open({ storeId: 'one' })).rejects.toThrow(/created without a consensus log/)
   })
 })

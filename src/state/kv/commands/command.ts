@@ -182,8 +182,8 @@ export function checkNoTtl(command: CommandFields): void {
 }
 
 /**
- * Creates the codec that a replica uses. Decoding never fails, because one bad entry would otherwise stop
- * every member at every start. A new kind of command therefore requires a new machine version.
+ * Creates the codec for the commands in a log. Decoding never fails, because one bad entry would otherwise stop
+ * every node at every start. A new kind of command therefore requires a new machine version.
  */
 export function createCommandCodec(isTtlEnabled: boolean): Codec<Command> {
   return {

@@ -28,8 +28,8 @@ export interface StateMachineOptions {
    */
   readonly name?: string | undefined
   /**
-   * Whether to create the state if it does not exist. Default: true under a replica, which rebuilds a missing
-   * state or refuses to start, and otherwise false.
+   * Whether to create the state if it does not exist. Default: true under an owner such as an `Applier`, which
+   * rebuilds a missing state or refuses to start, and otherwise false.
    */
   readonly create?: boolean | undefined
   /**
@@ -39,7 +39,7 @@ export interface StateMachineOptions {
   readonly allowUnlocked?: boolean | undefined
   /**
    * Whether commands proposed or executed here may set TTLs. Committed commands always take effect, so
-   * members with different settings cannot diverge. Default: true.
+   * nodes with different settings cannot diverge. Default: true.
    */
   readonly isTtlEnabled?: boolean | undefined
   /**

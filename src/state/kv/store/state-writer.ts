@@ -27,7 +27,7 @@ export class StateWriter {
   readonly #settings: StateMachineSettings
   readonly #lifecycle: Lifecycle
   readonly #watchers: Watchers
-  /** The next expiry time, if known. It is cached because a replica asks for it after every batch. */
+  /** The next expiry time, if known. It is cached because an engine may ask for it after every batch. */
   #deadline: number | undefined
   #isInDoubt = false
 

@@ -23,7 +23,7 @@ engineTest(
   'the SQLite example applies a retry once, resumes, and restores a lost database',
   async ({ signal }) => {
     if (!existsSync('cluster/examples/sqlite/node_modules'))
-      await execute('npm', ['run', 'example:install'], { signal })
+      await execute('npm', ['run', 'example:cluster-install-sqlite'], { signal })
     expect(await transcript('sqlite', signal)).toEqual([
       'Paid invoice 1 with transfer 3',
       'A retry on member 2 returns transfer 3',

@@ -28,7 +28,6 @@ export {
   type StatePosition,
   type StateSize,
   type StateSnapshot,
-  type StateView,
   type WatchEvent,
   type WatchOptions,
 } from '../state/kv/index.ts'

@@ -202,7 +202,7 @@ const stateMachine: Bugs = {
     '{ ...row, expireAt: effect.expireAt }',
     'row',
   ],
-  'a read view sees later writes': [
+  'a snapshot sees later writes': [
     'src/state/kv/file-state/memory-state.ts',
     '[this.#rows.copy(), this.#expiryIndex.copy()]',
     '[this.#rows, this.#expiryIndex]',

@@ -87,7 +87,7 @@ export interface KeyValue extends AsyncDisposable {
   /** The underlying member, for status, membership and leadership. */
   readonly member: Member<Command, ApplyResult>
   /** Local reads, which need no quorum and may be stale. They throw while the member is `failed`. */
-  readonly store: Pick<KeyValueStore, 'applied' | 'get' | 'getMulti' | 'scan' | 'view' | 'size' | 'digest'>
+  readonly store: Pick<KeyValueStore, 'applied' | 'get' | 'getMulti' | 'scan' | 'size' | 'digest'>
   /**
    * Sets a key, replacing any previous value and TTL.
    *

@@ -42,7 +42,7 @@ export interface ExpiryRange {
   readonly to: number
 }
 
-/** Read access to the live state or to a point-in-time view of it. */
+/** Read access to a state. */
 export interface StateReader {
   /** Current position. The object is replaced on every change, so it can be compared by identity. */
   readonly applied: AppliedState
@@ -50,6 +50,14 @@ export interface StateReader {
   row(key: Uint8Array): Row | undefined
   /** @throws {CorruptionError} If a stored row is corrupt. */
   rows(range: RowRange, limit: RowLimit): Row[]
+  /** Returns up to `limit` entries of the expiry index, ordered by expiry time and then key. */
+  expiries(range: ExpiryRange, limit: number): ExpiryEntry[]
+}
+
+/** A point-in-time view. Release it promptly, because it keeps deleted data from being reclaimed. */
+export interface PinnedState {
+  readonly applied: AppliedState
+  readonly counts: StoredCounts
   /**
    * Visits rows in ascending key order, starting at `from`, until `visit` returns false. Rows are borrowed,
    * because copying would dominate the cost of a full scan: a value is valid only until `visit` returns, and
@@ -58,14 +66,7 @@ export interface StateReader {
    * @returns The key for which `visit` returned false, or `undefined` if all rows were visited.
    * @throws {CorruptionError} If a stored row is corrupt.
    */
-  forEachRow?(from: Uint8Array | undefined, visit: (row: Row) => boolean): Uint8Array | undefined
-  /** Returns up to `limit` entries of the expiry index, ordered by expiry time and then key. */
-  expiries(range: ExpiryRange, limit: number): ExpiryEntry[]
-}
-
-/** A point-in-time view. Release it promptly, because it keeps deleted data from being reclaimed. */
-export interface PinnedState extends StateReader {
-  readonly counts: StoredCounts
+  forEachRow(from: Uint8Array | undefined, visit: (row: Row) => boolean): Uint8Array | undefined
   /** Releases the pin. Idempotent. */
   release(): void
 }
@@ -151,7 +152,7 @@ export interface StateBackend extends StateReader, Pick<PlanReader, 'borrowRow'>
   flush(): void | Promise<void>
   /** Writes a checkpoint of the entire state. Equivalent to `flush` in a backend without checkpoints. */
   checkpoint(): void | Promise<void>
-  /** Returns a view of the current state that stays valid until it is released. */
+  /** Returns a view of the current state that stays valid until it is released. Call `flush` first. */
   pin(): PinnedState
   /** Starts a new state with the same owner. */
   build(): StateBuilder | Promise<StateBuilder>

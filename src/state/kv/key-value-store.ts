@@ -43,7 +43,6 @@ import {
   type StateMachineOptions,
   type StateMachineSettings,
 } from './store/options.ts'
-import { PinnedView } from './store/pinned-view.ts'
 import { checkLimit, readMany, readValue, scanState } from './store/reads.ts'
 import { StateWriter } from './store/state-writer.ts'
 import { findExpired, StoredExpiries, visibleSize } from './store/stored-expiries.ts'
@@ -59,7 +58,6 @@ import type {
   StateMachineState,
   StateSize,
   StateSnapshot,
-  StateView,
 } from './types.ts'
 
 /** Delay before background collection starts or retries. In a busy store, batches usually finish it first. */
@@ -116,7 +114,7 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
   #releaseHolds = new AbortController()
   readonly #mutex = new Mutex()
   readonly #watchers = new Watchers((error) => this.#reportReadError(error))
-  /** Views, images and the sources of restores, which closing releases. */
+  /** Images and the sources of restores, which closing releases. */
   readonly #pins = new Set<{ release(): void }>()
   #backend: StateBackend
   #lifecycle: Lifecycle
@@ -173,8 +171,8 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
   }
 
   /**
-   * Ends all watches, views, snapshots and restores, then flushes and closes the store. It closes the store even
-   * if the flush fails. Idempotent.
+   * Ends all snapshots and restores, then flushes and closes the store. It closes the store even if the flush
+   * fails. Idempotent.
    *
    * @throws {WriteFailedError | PoisonedError} If applied batches could not be made durable, now or in the
    *   background. A store whose {@link state} is `failed` has already thrown its error, and closes without one.
@@ -292,17 +290,6 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
   /** Returns one page of keys in byte order. */
   scan(options: ScanOptions): ScanResult {
     return this.#read('scan', (state) => scanState(state, options))
-  }
-
-  /** Pins the current state for a series of consistent reads. */
-  view(): StateView {
-    const pin = this.#read('create a view', (state) => state.pin())
-    const view = new PinnedView(pin, {
-      onRelease: () => this.#pins.delete(view),
-      onError: (error) => this.#reportReadError(error),
-    })
-    this.#pins.add(view)
-    return view
   }
 
   /** Returns the size of the live data, in time proportional to the number of uncollected expired keys. */

@@ -47,19 +47,6 @@ export interface GetMultiResult {
   readonly at: AppliedState
 }
 
-/** A consistent point-in-time view. Release it promptly; it expires after 10 seconds. */
-export interface StateView {
-  readonly at: AppliedState
-  /** @throws {SnapshotError} `closed` if the view was released or has expired. */
-  get(key: Uint8Array): ReadValue | undefined
-  /** @throws {SnapshotError} `closed` if the view was released or has expired. */
-  scan(options: ScanOptions): ScanResult
-  /** Releases the view. Idempotent. */
-  release(): void
-  /** Releases the resource at the end of a `using` block. */
-  [Symbol.dispose](): void
-}
-
 /** Size of the live data. Excludes expired keys, even those not yet garbage-collected. */
 export interface StateSize {
   readonly keys: number

@@ -123,13 +123,12 @@ class History {
 
   async #step(): Promise<void> {
     const random = this.#random
-    const action = random.weighted({ apply: 10, begin: 5, end: 5, fail: 2, collect: 3, view: 3, crash: 1 })
+    const action = random.weighted({ apply: 10, begin: 5, end: 5, fail: 2, collect: 3, crash: 1 })
     if (action === 'apply') await this.#apply()
     if (action === 'begin') vi.advanceTimersByTime(1000)
     if (action === 'end') await this.#gate.release()
     if (action === 'fail') await this.#gate.release(diskFullError())
     if (action === 'collect') await this.#open.collectExpired(random.integer(1, 9))
-    if (action === 'view') await this.#applyWithOpenView()
     if (action === 'crash') await this.#crash()
   }
 
@@ -142,16 +141,6 @@ class History {
     this.#entries.push(...entries)
     this.#applyToModel(entries)
     await applyModelEntries(this.#open, entries)
-  }
-
-  async #applyWithOpenView(): Promise<void> {
-    const view = this.#open.view()
-    expect(view.at).toEqual(this.#open.applied())
-    const expected = modelKeys(this.#model)
-    await this.#apply()
-    await this.#gate.release()
-    expect(view.scan({ limit: 100 }).items.map(([key]) => text(key))).toStrictEqual(expected)
-    view.release()
   }
 
   async #crash(): Promise<void> {

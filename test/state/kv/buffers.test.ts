@@ -1,11 +1,11 @@
 /** Every key and value that the store returns is a `Buffer` that belongs to the caller. */
 import { describe, expect, test } from 'vitest'
-import type { KeyValueStore, StateView } from '../../../src/state/kv/index.ts'
+import type { KeyValueStore } from '../../../src/state/kv/index.ts'
 import { backends, startStore } from './adapters.ts'
 
 const [a, b, gone] = [Buffer.from('a'), Buffer.from('b'), Buffer.from('gone')]
 
-function readFrom(source: KeyValueStore | StateView): (Buffer | undefined)[] {
+function readFrom(source: KeyValueStore): (Buffer | undefined)[] {
   const pages = [false, true].map((reverse) => source.scan({ limit: 1, reverse }))
   return [
     source.get(a)?.value,
@@ -28,12 +28,10 @@ describe.each(backends)('$name', (adapter) => {
       )
       await store.execute([], { time: 10 })
       if (when === 'after') await store.flush()
-      using view = store.view()
       const read = ['5', 'a', '5', 'b', 'b', '6', 'b']
       for (let round = 0; round < 2; round++) {
         const results = [
           ...readFrom(store),
-          ...readFrom(view),
           store.getMulti([b]).values[0]?.value,
           ...store.expiries.expired(9),
         ]
@@ -43,7 +41,7 @@ describe.each(backends)('$name', (adapter) => {
           bytes?.fill(0)
           return text
         })
-        expect(texts).toEqual([...read, ...read, '6', 'gone'])
+        expect(texts).toEqual([...read, '6', 'gone'])
       }
       expect((await store.collectExpired(9)).map(String)).toEqual(['gone'])
     },

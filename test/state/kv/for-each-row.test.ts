@@ -1,4 +1,4 @@
-/** Tests zero-copy row iteration on each backend that supports it. */
+/** Tests zero-copy row iteration on each backend. */
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
 import type { PinnedState } from '../../../src/state/kv/backend.ts'
@@ -53,13 +53,14 @@ function formatRow(row: Row): string {
 test.each([
   ['on LMDB', onLmdb],
   ['in memory', inMemory],
-])('forEachRow() %s visits the same rows as rows() from any start key', async (_where, open) => {
+])('forEachRow() %s visits the rows from any start key', async (_where, open) => {
   const state = await open()
   for (const from of [undefined, ...rows.map(({ key }) => key), Buffer.from('key 1.5'), Buffer.from('z')]) {
     const visited: string[] = []
-    const stopKey = state.forEachRow?.(from, (row) => visited.push(formatRow(row)) > 0)
+    const stopKey = state.forEachRow(from, (row) => visited.push(formatRow(row)) > 0)
     expect(stopKey).toBeUndefined()
-    expect(visited).toStrictEqual(state.rows({ from }, { rows: 9, bytes: 10 ** 9 }).map(formatRow))
+    const expected = rows.filter(({ key }) => from === undefined || Buffer.compare(key, from) >= 0)
+    expect(visited).toStrictEqual(expected.map(formatRow))
   }
 })
 
@@ -73,7 +74,7 @@ test.each([
   let from: Uint8Array | undefined
   do {
     let isFirst = true
-    from = state.forEachRow?.(from, ({ key }) => {
+    from = state.forEachRow(from, ({ key }) => {
       if (!isFirst) return false
       isFirst = false
       found.push(Buffer.from(key).toString())

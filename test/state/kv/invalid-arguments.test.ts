@@ -60,7 +60,7 @@ test.each<[string, (machine: KeyValueStore) => unknown]>([
   ['ttl', (machine) => machine.codec.encode(misspelledTtl)],
   ['expect', (machine) => machine.execute([{ kind: 'delete', key, expect: value } as Command])],
   ['lte', (machine) => machine.scan({ limit: 1, lte: key } as never)],
-  ['gt', (machine) => machine.view().scan({ limit: 1, gt: key } as never)],
+  ['gt', (machine) => machine.scan({ limit: 1, gt: key } as never)],
   ['maxBytes', (machine) => machine.scan({ limit: 1, maxBytes: 0 })],
   ['reverse', (machine) => machine.scan({ limit: 1, reverse: 'no' } as never)],
   ['full', (machine) => machine.digest({ full: true } as never)],
@@ -102,10 +102,8 @@ test.each(backends)('$name is unaffected if results are overwritten', async (bac
   await machine.execute([{ kind: 'put', key: Buffer.from('expired'), value, ttlMs: 1 }], { time: 1 })
   await machine.execute([{ kind: 'put', key, value }], { time: 5 })
   const read = () => {
-    using view = machine.view()
-    const scans = [machine.scan({ limit: 9 }), view.scan({ limit: 9 })]
-    const values = [machine.get(key), machine.getMulti([key]), view.get(key), machine.expiries.expired(9)]
-    return [scans, values, view.at, machine.applied(), machine.size()]
+    const values = [machine.get(key), machine.getMulti([key]), machine.expiries.expired(9)]
+    return [machine.scan({ limit: 9 }), values, machine.applied(), machine.size()]
   }
   const overwrite = (result: unknown): void => {
     if (result instanceof Uint8Array) result.fill(0xee)

@@ -10,6 +10,7 @@ import {
   writeFileSync,
 } from 'node:fs'
 import { join } from 'node:path'
+import { buffer } from 'node:stream/consumers'
 import { expect, onTestFinished, test } from 'vitest'
 import { at, bytes, noop, put } from '../../../conformance/src/holdfast/subjects/state-machine-entries.ts'
 import { encodeFrame } from '../../../src/base/codec/index.ts'
@@ -167,14 +168,15 @@ test('recreates the first generation after a power failure during its creation',
   }
 })
 
-test('deletes the old generation after its last view is released', async () => {
+test('deletes the old generation after its last snapshot is released', async () => {
   const directory = await directoryWith('v')
   const machine = await start(directory)
-  const view = machine.view()
+  const snapshot = await machine.snapshot()
+  const image = await buffer(snapshot.data)
   await machine.reset()
   expect(existsSync(generation(directory))).toBe(true)
-  expect(view.get(bytes('k'))?.value).toEqual(Buffer.from('v'))
-  view.release()
+  expect(await buffer(snapshot.data)).toEqual(image)
+  snapshot.release()
   await machine.close()
   expect(readdirSync(directory).filter((name) => name.startsWith('gen-'))).toEqual(['gen-00000002'])
 })
@@ -284,8 +286,6 @@ test('tells its owner of the corruption that any kind of read finds', async () =
     () => machine.get(key),
     () => machine.getMulti([key]),
     () => machine.scan({ limit: 1 }),
-    () => machine.view().get(key),
-    () => machine.view().scan({ limit: 1 }),
     () => machine.watch(key).next(),
     () => machine.digest({ deep: true }),
     () => machine.size(),

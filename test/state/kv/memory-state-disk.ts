@@ -50,6 +50,10 @@ export class MemoryReader implements PinnedState {
 
   release(): void {}
 
+  forEachRow(from: Uint8Array | undefined, visit: (row: Row) => boolean): Uint8Array | undefined {
+    return this.rows({ from }, { rows: Infinity, bytes: Infinity }).find((row) => !visit(row))?.key
+  }
+
   row(key: Uint8Array): Row | undefined {
     const row = this.#rows.get(keyToString(key))
     return row && copyRow(row)
@@ -139,7 +143,7 @@ export class MemoryStateDisk implements StateDisk {
     return this.#stored.counts
   }
 
-  pin(): PinnedState {
+  pin(): MemoryReader {
     return new MemoryReader(this.applied, new Map(this.#stored.rows))
   }
 

@@ -28,13 +28,15 @@ describe.each(backends)('$name', (adapter) => {
     expect(reopened.get(bytes('large'))?.modRevision).toBe(3)
   })
 
-  test('hides an expired key from a view after a batch that changed no row', async () => {
+  test('hides an expired key from a snapshot after a batch that changed no row', async () => {
     const machine = await startStore(adapter, { collectPerApply: 0 })
     await machine.execute([put('k', 'v', 5)], { time: 0 })
     await machine.flush()
     await machine.execute([], { time: 5 })
-    using view = machine.view()
-    expect([view.at.time, view.get(bytes('k'))]).toEqual([5, undefined])
+    const { at, data } = await machine.snapshot()
+    const other = await startStore(adapter)
+    await other.restore(data, at)
+    expect([other.applied().time, other.get(bytes('k'))]).toEqual([5, undefined])
   })
 
   test('returns the keys that it collects, oldest first', async () => {

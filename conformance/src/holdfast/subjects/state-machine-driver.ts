@@ -4,11 +4,11 @@ import { join } from 'node:path'
 import { setImmediate } from 'node:timers/promises'
 import { SimulatedDisk } from 'holdfast/disk'
 import type { FailpointRegistry } from 'holdfast/failpoints'
-import { FileStateMachine, type KeyValueStore, type StatePosition, type StateView } from 'holdfast/kv'
+import { FileStateMachine, type KeyValueStore, type StatePosition, type StateSnapshot } from 'holdfast/kv'
 import { withScratchDirectory } from '../../core/scratch.ts'
 import type { Environment, ObservedState, StoreDriver } from '../../core/subject.ts'
 import { entriesToFill, type MachineCall } from './state-machine-calls.ts'
-import { applyModelEntries, readModelView, text, wholeState } from './state-machine-entries.ts'
+import { applyModelEntries, readModelView, text } from './state-machine-entries.ts'
 import { formatModelResult, type ModelEntry, observeModelView } from './state-machine-model.ts'
 import { queryMachine } from './state-machine-queries.ts'
 
@@ -50,22 +50,11 @@ interface SnapshotPayload {
   readonly image: Uint8Array
 }
 
-/** A view that is kept from one observation to the next, to verify snapshot isolation. */
-interface KeptView {
-  readonly view: StateView
-  readonly contents: string
-  /** When the view was opened, by `performance.now()`. */
-  readonly openedAt: number
-}
-
-/** A view expires after 10 s, and on a busy machine that much time can pass between two observations. */
-const maxViewAgeMs = 9000
-
 class StateMachineDriver implements StoreDriver<MachineCall> {
   readonly #create: CreateStateMachine
   readonly #machine: KeyValueStore
-  #snapshot: SnapshotPayload | undefined
-  #lastView: KeptView | undefined
+  /** Only a rebuild reads it, which shows whether the batches in between have changed it. */
+  #snapshot: StateSnapshot | undefined
 
   constructor(create: CreateStateMachine, machine: KeyValueStore) {
     this.#create = create
@@ -86,7 +75,8 @@ class StateMachineDriver implements StoreDriver<MachineCall> {
       case 'rebuild':
         return await this.#rebuild(call.log)
       case 'createSnapshot':
-        this.#snapshot = await exportSnapshot(machine)
+        this.#release()
+        this.#snapshot = await machine.snapshot()
         return
       case 'collect':
         return await collect(machine, call.limit)
@@ -94,7 +84,6 @@ class StateMachineDriver implements StoreDriver<MachineCall> {
         return queryMachine(machine)
       case 'reset':
         this.#release()
-        this.#snapshot = undefined
         return await machine.reset()
       default:
         await machine[call.kind]()
@@ -103,13 +92,7 @@ class StateMachineDriver implements StoreDriver<MachineCall> {
   }
 
   observe(): ObservedState {
-    const observed = observeModelView(readModelView(this.#machine))
-    const isModified = this.#lastView !== undefined && hasChanged(this.#lastView)
-    this.#release()
-    const openedAt = performance.now()
-    const view = this.#machine.view()
-    this.#lastView = { view, contents: serializeView(view), openedAt }
-    return isModified ? { ...observed, 'the previous read view': 'modified' } : observed
+    return observeModelView(readModelView(this.#machine))
   }
 
   durable(): number {
@@ -126,8 +109,8 @@ class StateMachineDriver implements StoreDriver<MachineCall> {
   }
 
   #release(): void {
-    this.#lastView?.view.release()
-    this.#lastView = undefined
+    this.#snapshot?.release()
+    this.#snapshot = undefined
   }
 
   async #install({ log, isInterrupted }: Extract<MachineCall, { kind: 'install' }>): Promise<string> {
@@ -150,7 +133,9 @@ class StateMachineDriver implements StoreDriver<MachineCall> {
   }
 
   async #rebuild(log: readonly ModelEntry[]): Promise<string> {
-    const { at, image } = this.#snapshot ?? (await exportSnapshot(this.#machine))
+    const { at, image } = await (this.#snapshot
+      ? readSnapshot(this.#snapshot)
+      : exportSnapshot(this.#machine))
     const own = await this.#machine.digest({ deep: true })
     const other = await withPeer(this.#create, async (peer) => {
       await peer.restore([image], at)
@@ -210,14 +195,18 @@ async function collect(machine: KeyValueStore, limit: number): Promise<string | 
 }
 
 export async function exportSnapshot(machine: KeyValueStore): Promise<SnapshotPayload> {
-  const { at, data, release } = await machine.snapshot()
+  const snapshot = await machine.snapshot()
   try {
-    const chunks: Uint8Array[] = []
-    for await (const chunk of data) chunks.push(Buffer.from(chunk))
-    return { at, image: Buffer.concat(chunks) }
+    return await readSnapshot(snapshot)
   } finally {
-    release()
+    snapshot.release()
   }
+}
+
+async function readSnapshot({ at, data }: StateSnapshot): Promise<SnapshotPayload> {
+  const chunks: Uint8Array[] = []
+  for await (const chunk of data) chunks.push(chunk)
+  return { at, image: Buffer.concat(chunks) }
 }
 
 async function acceptsSnapshot(machine: KeyValueStore, { at, image }: SnapshotPayload): Promise<boolean> {
@@ -240,14 +229,4 @@ async function sampleStates(machine: KeyValueStore, committing: Promise<unknown>
   }
   await committing
   return states
-}
-
-function hasChanged({ view, contents, openedAt }: KeptView): boolean {
-  const mayHaveExpired = performance.now() - openedAt > maxViewAgeMs
-  return !mayHaveExpired && serializeView(view) !== contents
-}
-
-function serializeView(view: StateView): string {
-  const { items } = view.scan(wholeState)
-  return JSON.stringify([view.at, items.map(([key, { value, ...rest }]) => [text(key), text(value), rest])])
 }

@@ -77,7 +77,7 @@ function realCommand({ kind, ...fields }: ModelCommand): Command {
 }
 
 /** Scan options that return everything in one page. */
-export const wholeState = { limit: Number.MAX_SAFE_INTEGER, maxBytes: Number.MAX_SAFE_INTEGER }
+const wholeState = { limit: Number.MAX_SAFE_INTEGER, maxBytes: Number.MAX_SAFE_INTEGER }
 
 /** Reads the entire visible state of a running state machine. */
 export function readModelView(machine: KeyValueStore): ModelView {

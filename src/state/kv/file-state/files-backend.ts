@@ -28,7 +28,6 @@ import {
 import type {
   BackendRecovery,
   ExpiryRange,
-  PinnedState,
   RecoverOptions,
   RowLimit,
   RowRange,
@@ -151,7 +150,7 @@ export class FilesBackend implements StateBackend {
     return this.#state.counts
   }
 
-  pin(): PinnedState {
+  pin(): MemoryState {
     return this.#state.pin()
   }
 

@@ -4,6 +4,7 @@
  * replayed from the log.
  */
 
+import assert from 'node:assert/strict'
 import type { Path } from '../../../base/files/index.ts'
 import {
   ClosedError,
@@ -152,10 +153,8 @@ export class BufferedBackend implements StateBackend {
   }
 
   pin(): PinnedState {
-    const pin = this.#disk.pin()
-    if (this.#isFlushed) return pin
-    const state = new LayeredState(this.applied, pin, this.#changes.copy())
-    return Object.assign(state, { counts: this.#counts, release: () => pin.release() })
+    assert(this.#isFlushed, 'only a flushed state is pinned')
+    return this.#disk.pin()
   }
 
   build(): StateBuilder {

@@ -60,13 +60,6 @@ export class ChangeBuffer {
     return expiries
   }
 
-  /** Returns a copy that later changes do not affect. */
-  copy(): ChangeBuffer {
-    const copy = new ChangeBuffer()
-    copy.#active = this.#merged()
-    return copy
-  }
-
   /**
    * Returns the changes to flush and starts a new layer for later ones. The caller must then call {@link
    * completeFlush} or {@link abortFlush}.

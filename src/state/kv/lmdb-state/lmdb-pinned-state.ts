@@ -1,6 +1,6 @@
 import { ClosedError } from '../../../base/index.ts'
 import type { PinnedState } from '../backend.ts'
-import type { AppliedState, ExpiryEntry, Row, StoredCounts } from '../commands/values.ts'
+import type { AppliedState, Row, StoredCounts } from '../commands/values.ts'
 import type { LmdbTables } from './tables.ts'
 
 /** A point-in-time view of a generation, backed by a read transaction. */
@@ -21,31 +21,15 @@ export class LmdbPinnedState implements PinnedState {
     this.#onRelease = onRelease
   }
 
-  row(key: Uint8Array): Row | undefined {
-    return this.#openTables().row(key)
-  }
-
-  rows(...[range, limit]: Parameters<PinnedState['rows']>): Row[] {
-    return this.#openTables().rowsIn(range, limit)
-  }
-
   forEachRow(from: Uint8Array | undefined, visit: (row: Row) => boolean): Uint8Array | undefined {
-    return this.#openTables().forEachRow(from, visit)
-  }
-
-  expiries(...[range, limit]: Parameters<PinnedState['expiries']>): ExpiryEntry[] {
-    return this.#openTables().expiriesIn(range, limit)
+    // Reading from a finished transaction is unsafe.
+    if (this.#isReleased) throw new ClosedError('store', this.#name, { operation: 'read a pinned state' })
+    return this.#tables.forEachRow(from, visit)
   }
 
   release(): void {
     if (this.#isReleased) return
     this.#isReleased = true
     this.#onRelease()
-  }
-
-  /** Returns the tables, or throws after release, because reading from a finished transaction is unsafe. */
-  #openTables(): LmdbTables {
-    if (this.#isReleased) throw new ClosedError('store', this.#name, { operation: 'read a pinned state' })
-    return this.#tables
   }
 }

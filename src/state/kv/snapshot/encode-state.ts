@@ -2,17 +2,10 @@
 
 import { crc32, GrowingBuffer, privateSlab, writeU32 } from '../../../base/codec/index.ts'
 import { CorruptionError, TimeSlice } from '../../../base/index.ts'
-import type { PinnedState, StateReader } from '../backend.ts'
+import type { PinnedState } from '../backend.ts'
 import { rowBytes, writeRow } from '../commands/row-codec.ts'
 import { encodeCounts, RowCounter } from '../commands/row-counter.ts'
-import {
-  emptyCounts,
-  encodeApplied,
-  isVisible,
-  keyAfter,
-  type Row,
-  type StoredCounts,
-} from '../commands/values.ts'
+import { emptyCounts, encodeApplied, isVisible, type Row, type StoredCounts } from '../commands/values.ts'
 import {
   type BlockKind,
   blockHeaderBytes,
@@ -67,7 +60,7 @@ export async function* encodeBlocks(
   do {
     let visited = 0
     let isFull = false
-    from = forEachRow(state, from, (row) => {
+    from = state.forEachRow(from, (row) => {
       if (++visited % rowsPerRead === 0 && slice.isOver) return false
       isFull = isVisible(row, state.applied.time) && !encoder.add(row)
       // A row that does not fit is visited again.
@@ -80,22 +73,6 @@ export async function* encodeBlocks(
   verifier.checkTotals(state.counts)
   yield encoder.footer()
   spareBuffer = buffer
-}
-
-/** Calls `StateReader.forEachRow`, or emulates it with paged reads if the reader does not implement it. */
-function forEachRow(
-  state: StateReader,
-  from: Uint8Array | undefined,
-  visit: (row: Row) => boolean,
-): Uint8Array | undefined {
-  if (state.forEachRow !== undefined) return state.forEachRow(from, visit)
-  for (let next = from; ; ) {
-    const rows = state.rows({ from: next }, { rows: rowsPerRead, bytes: maxRowsPayloadBytes })
-    for (const row of rows) if (!visit(row)) return row.key
-    const last = rows.at(-1)
-    if (last === undefined) return undefined
-    next = keyAfter(last.key)
-  }
 }
 
 /** Checks what the checksum of a row cannot show: that the rows are in order, current and complete. */

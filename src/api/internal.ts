@@ -1,5 +1,5 @@
 /**
- * What `holdfast-cluster` of the same version needs besides the public API. Any release may change it.
+ * What the other two packages of the same version need besides the public API. Any release may change it.
  * @module holdfast/internal
  */
 export {
@@ -65,7 +65,14 @@ export {
 } from '../base/index.ts'
 export { minRevisionJump, restoreMachine } from '../state/index.ts'
 export { findLimitViolation } from '../state/kv/commands/apply.ts'
-export { toKeyValueEntry } from '../state/kv/store/watchers.ts'
+export { watchStore } from '../state/kv/key-value-store.ts'
+export {
+  type KeyValueEntry,
+  toKeyValueEntry,
+  type WatchEvent,
+  type WatchOptions,
+} from '../state/kv/store/watchers.ts'
+export type { ReadValue } from '../state/kv/types.ts'
 export { findJournal } from '../storage/journal/index.ts'
 export { journalLogSites, recordKind, writeReserved } from '../storage/log/index.ts'
 export { encodeStopSign } from '../storage/paxos/index.ts'

@@ -12,7 +12,6 @@ export {
   FileStateMachine,
   type FileStateMachineOptions,
   type GetMultiResult,
-  type KeyValueEntry,
   type KeyValueStore,
   LmdbStateMachine,
   type MachineHome,
@@ -28,6 +27,4 @@ export {
   type StatePosition,
   type StateSize,
   type StateSnapshot,
-  type WatchEvent,
-  type WatchOptions,
 } from '../state/kv/index.ts'

@@ -6,7 +6,7 @@
  * @module holdfast-cluster
  */
 
-export type { Protocol } from 'holdfast/internal'
+export type { KeyValueEntry, Protocol, ReadValue, WatchEvent, WatchOptions } from 'holdfast/internal'
 // The toolkit's own simulator runs on this network, so its code is in that package.
 export {
   type IncomingSnapshot,

@@ -10,21 +10,22 @@ import {
   checkOptions,
   findLimitViolation,
   formatValue,
+  type KeyValueEntry,
   privateSlab,
   toKeyValueEntry,
+  type WatchEvent,
+  type WatchOptions,
+  watchStore,
 } from 'holdfast/internal'
 import {
   type ApplyResult,
   type Command,
   FileStateMachine,
-  type KeyValueEntry,
   type KeyValueStore,
   LmdbStateMachine,
   maxKeyBytes,
   maxTtlMs,
   type StateDigest,
-  type WatchEvent,
-  type WatchOptions,
 } from 'holdfast/kv'
 import { MemberFailedError, QuotaExceededError, StateDivergedError } from '../context/errors.ts'
 import type { CallOptions } from '../context/waits.ts'
@@ -241,7 +242,7 @@ class ReplicatedKeyValue implements KeyValue {
     // The store's watch ends when the store closes. The next read then says whether the member will reopen it.
     while (!this.#closing) {
       try {
-        yield* await this.member.read(() => this.store.watch(bytes, options), { signal })
+        yield* await this.member.read(() => watchStore(this.store, bytes, options), { signal })
       } catch (error) {
         if (this.#closing) return
         if (!isTransient(error)) throw error

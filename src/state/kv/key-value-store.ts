@@ -301,6 +301,8 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
    * Yields a `reset` with the contents under `prefix`, and then each change in order, until the store closes.
    * Another `reset` replaces the changes after a restore, when the consumer falls too far behind, or when
    * more than 1,000 keys expire in one batch. A touch produces no event.
+   *
+   * @internal
    */
   watch(prefix: Uint8Array, options: WatchOptions = {}): AsyncGenerator<WatchEvent, void, undefined> {
     this.#lifecycle.assertServing('watch')
@@ -656,6 +658,15 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
       hasFailed: this.#writer.hasFailed,
     }
   }
+}
+
+/** Gives the other packages the `watch` method, which the published declarations omit. */
+export function watchStore(
+  store: KeyValueStore,
+  prefix: Uint8Array,
+  options?: WatchOptions,
+): AsyncGenerator<WatchEvent, void, undefined> {
+  return store.watch(prefix, options)
 }
 
 /** Passes `chunks` through until `check` throws, so that a close interrupts a transfer with the usual error. */

@@ -4,6 +4,7 @@ import { join } from 'node:path'
 import { setImmediate } from 'node:timers/promises'
 import { SimulatedDisk } from 'holdfast/disk'
 import type { FailpointRegistry } from 'holdfast/failpoints'
+import { watchStore } from 'holdfast/internal'
 import { FileStateMachine, type KeyValueStore, type StatePosition, type StateSnapshot } from 'holdfast/kv'
 import { withScratchDirectory } from '../../core/scratch.ts'
 import type { Environment, ObservedState, StoreDriver } from '../../core/subject.ts'
@@ -167,7 +168,7 @@ async function applyBatch(
 ) {
   if (!report) return (await applyModelEntries(machine, entries)).map(({ code }) => code)
   const stop = new AbortController()
-  const events = machine.watch(new Uint8Array(), { signal: stop.signal })
+  const events = watchStore(machine, new Uint8Array(), { signal: stop.signal })
   try {
     await events.next()
     const codes = (await applyModelEntries(machine, entries)).map(formatModelResult)

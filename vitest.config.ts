@@ -4,6 +4,7 @@ import { plantedBugs as clusterBugs } from './cluster/test/model/planted-bugs.ts
 import { plantedBugs } from './test/storage/model/planted-bugs.ts'
 import { LongestFirst } from './test/support/longest-first.ts'
 import { plantBug } from './test/support/model-bugs.ts'
+import { ProgressReporter } from './test/support/progress-reporter.ts'
 import { skipReporter } from './test/support/skip-reporter.ts'
 
 /** Path of the JSON report from which `.ci/run` counts the tests. */
@@ -45,8 +46,10 @@ export default defineConfig({
     setupFiles: ['test/support/restore-globals.ts'],
     // Let Node load the built files untransformed, as it does for users.
     server: { deps: { external: [/\/dist\//] } },
-    reporters:
-      report === undefined ? ['default', skipReporter] : ['default', ['json', { outputFile: report }]],
+    reporters: [
+      new ProgressReporter(),
+      report === undefined ? skipReporter : ['json', { outputFile: report }],
+    ],
     projects: [
       tier('quick', 'test/**/*.{test,property,model}.ts', 5),
       tier('cluster', 'cluster/test/**/*.{test,property,model}.ts', 5),

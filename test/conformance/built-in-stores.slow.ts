@@ -29,14 +29,16 @@ test.for([
   expect(output.match(/^[a-z].*?(?= +passed \()/gm), output).toEqual(expected)
 })
 
-test('cuts the power under every backend, and says what this sample leaves out', () => {
+test('cuts the power under every backend, and says in one line that this is a sample', () => {
   const args = ['--kind=log', '--kind=state-machine', '--fault=power-loss', '--fault=io-errors']
   const { status, output, results } = crashTest(args, { ...process.env, npm_lifecycle_event: 'npx' })
   expect(status, output).toBe(0)
   expect(storesThatPass(results, 'power-loss')).toEqual(stores)
   expect(storesThatPass(results, 'io-errors')).toEqual(stores.filter((name) => !name.startsWith('lmdb')))
-  expect(output).toMatch(/^skipped +io-errors \(lmdb-log, lmdb-state-machine\): .* pass --all-combinations$/m)
-  expect(output).toMatch(/this short run left out .* pass --effort 1/)
+  expect(output).toMatch(
+    /^This was a sample. To run everything, pass --all-combinations --effort 1\n\npassed/m,
+  )
+  expect(output).not.toMatch(/^(skipped|warning) /m)
   // A leftover timer would make `npm start` several times as slow.
   expect(output).not.toMatch(/leaves a timer|writes outside/)
 })
@@ -45,6 +47,7 @@ test('fails the I/O of LMDB too with --all-combinations', () => {
   const args = ['--kind=log', '--kind=state-machine', '--fault=io-errors', '--all-combinations']
   const { output, results } = crashTest(args)
   expect(storesThatPass(results, 'io-errors'), output).toEqual(stores)
+  expect(output).toMatch(/this short run left out .*--effort 1/)
   expect(output).not.toMatch(/leaves a timer|writes outside/)
 })
 
@@ -57,10 +60,17 @@ test('the advice of npm start works when it is pasted', () => {
   writeFileSync(join(cwd, 'package.json'), JSON.stringify({ scripts }))
   const run = (command: string) => spawnSync(command, { cwd, shell: true, encoding: 'utf8' }).stdout
 
-  const [, advice = ''] = /For a full run, use (npm start .*)/.exec(run('npm start')) ?? []
+  const [, advice = ''] = /To run everything, use (npm start .*)/.exec(run('npm start')) ?? []
   const output = run(advice)
   expect(output).toMatch(/^log +passed \(/m)
-  expect(output).not.toContain('short run')
+  expect(output).not.toMatch(/short run|sample/)
+})
+
+test('a sample without strace says that it has not cut the power under LMDB', () => {
+  const { status, output } = crashTest(['--kind=state-machine', '--skip=in-process'], { PATH: '/nowhere' })
+  expect(status, output).toBe(0)
+  expect(output).toContain('This was a sample, without power failures in LMDB (strace is not installed).')
+  expect(output).not.toMatch(/^(skipped|warning) /m)
 })
 
 test('records the journal without strace, and says why LMDB is skipped', () => {

@@ -11,7 +11,8 @@ import {
 } from './run-report.ts'
 import { distinctFindings } from './test-result.ts'
 
-export function formatText(report: RunReport): string {
+/** @param omissions One line that replaces the notes on skipped tests. */
+export function formatText(report: RunReport, omissions?: string): string {
   const findings = distinctFindings(report.results)
   const details = findings
     .filter(({ finding }) => finding.known === undefined)
@@ -20,7 +21,10 @@ export function formatText(report: RunReport): string {
     const label = finding.known === undefined ? 'finding' : 'known  '
     return `${label} ${finding.id}  ${finding.cause} [${formatFileSystems(finding)}]`
   })
-  const notes = listNotes(report).map((note) => `${labelOf(note).padEnd(10)}  ${note.text}`)
+  const notes = listNotes(report)
+    .filter(({ kind }) => omissions === undefined || kind !== 'skipped')
+    .map((note) => `${labelOf(note).padEnd(10)}  ${note.text}`)
+  if (omissions !== undefined) notes.push(omissions)
   return [
     ...details,
     index.join('\n'),

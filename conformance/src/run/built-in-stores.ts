@@ -1,4 +1,5 @@
 /** The run without an adapter, which `npm start` makes: a quick sample of faults on Holdfast's own stores. */
+import { straceProblem } from '../trace/strace.ts'
 import type { Job, NamedTarget } from './plan.ts'
 
 export const builtInAdapterUrls: readonly string[] = [
@@ -25,6 +26,15 @@ export function skipSlowJob(job: Job): Job {
   if (!isSlow) return job
   const obstacle = `these tests are slow. To include them, ${adviseOption('--all-combinations')}`
   return { ...job, isSkipped: true, obstacle }
+}
+
+/** Says in one line that the run has left tests out, and how to run them all. */
+export function describeSample(): string {
+  const advice = `To run everything, ${adviseOption('--all-combinations --effort 1')}`
+  const problem = straceProblem()
+  return problem === undefined
+    ? `This was a sample. ${advice}`
+    : `This was a sample, without power failures in LMDB (${problem}). ${advice} where strace works`
 }
 
 /** Says how to repeat this run with `option`. After `npm start`, npm would take a bare option for its own. */

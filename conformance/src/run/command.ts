@@ -17,7 +17,13 @@ import {
   writers,
 } from '../report/index.ts'
 import { straceProblem } from '../trace/strace.ts'
-import { adviseOption, builtInAdapterUrls, repeatsLayers, skipSlowJob } from './built-in-stores.ts'
+import {
+  adviseOption,
+  builtInAdapterUrls,
+  describeSample,
+  repeatsLayers,
+  skipSlowJob,
+} from './built-in-stores.ts'
 import { checkAdapter, noFaultsMode } from './check-adapter.ts'
 import { type KnownFindings, readKnownFindings } from './known-findings.ts'
 import { CommandLineError, help, type Options, parseOptions, toModuleUrl } from './options.ts'
@@ -110,6 +116,8 @@ function createOutputDirectories({ junit, json, html, keep }: Options): void {
     }
 }
 
+const isSample = (options: Options): boolean => options.isBuiltIn && !options['all-combinations']
+
 /** The baselines run first, without faults. */
 async function listJobs(options: Options): Promise<{ jobs: Job[]; baselines: Job[] }> {
   const { workload, check, setup, volatile: volatileFiles, filesystem: fileSystem, isBuiltIn } = options
@@ -126,17 +134,16 @@ async function listJobs(options: Options): Promise<{ jobs: Job[]; baselines: Job
     return { jobs: [{ ...target, mode, obstacle, needsStrace: obstacle !== undefined }], baselines: [] }
   }
   const all = await loadTargets(await resolveAdapterUrls(options), { fileSystem, recorder: options.recorder })
-  const isSample = isBuiltIn && !options['all-combinations']
   const targets = all
     .filter(({ kind }) => options.kind?.includes(kind) ?? true)
-    .filter((target) => !isSample || !repeatsLayers(target))
+    .filter((target) => !isSample(options) || !repeatsLayers(target))
   if (targets.length === 0)
     throw new CommandLineError(`The store supports none of the requested kinds: ${options.kind}`)
   // A token may name any mode.
   const selection = options.replay === undefined ? options : { fault: faultModes.map(({ name }) => name) }
   const jobs = await planJobs(targets, selection)
   return {
-    jobs: isSample ? jobs.map(skipSlowJob) : jobs,
+    jobs: isSample(options) ? jobs.map(skipSlowJob) : jobs,
     baselines: isBuiltIn ? [] : targets.map((target) => ({ ...target, mode: noFaultsMode })),
   }
 }
@@ -170,10 +177,12 @@ function writeReports(results: readonly TestResult[], options: Options, known: K
   const warnings = findAbsent(known, results).map(
     (id) => `known finding ${id} did not occur. If it is fixed, remove it from ${options.known}`,
   )
-  if (options.effort < 1 && !options.workload && !options.replay)
-    warnings.push(describeShortRun(options.effort, adviseOption('--effort 1')))
-  const report = { results, warnings, host: describeHost(options) }
-  print(`\n${formatText(report)}`)
+  const isShort = options.effort < 1 && !options.workload && !options.replay
+  const shortRun = isShort ? [describeShortRun(options.effort, adviseOption('--effort 1'))] : []
+  const report = { results, warnings: [...warnings, ...shortRun], host: describeHost(options) }
+  // The report files always have the full account of what was not tested.
+  const isBrief = isSample(options) && verdictOf(results) === 'passed'
+  print(`\n${isBrief ? formatText({ ...report, warnings }, describeSample()) : formatText(report)}`)
   for (const [name, write] of Object.entries(writers)) {
     const file = options[name as keyof typeof writers]
     if (file !== undefined) writeFileSync(file, write(report))

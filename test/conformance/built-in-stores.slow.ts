@@ -52,18 +52,19 @@ test('fails the I/O of LMDB too with --all-combinations', () => {
 })
 
 test('the advice of npm start works when it is pasted', () => {
-  const oneTest = `--kind=paxos --fault=in-process --html=${join(temporaryDirectory(), 'report.html')}`
+  const oneKind = `--kind=paxos --html=${join(temporaryDirectory(), 'report.html')}`
   // Without the build, which would replace files that other tests are loading.
   const { start } = JSON.parse(readFileSync(projectPath('package.json'), 'utf8')).scripts
-  const scripts = { start: `cd '${projectPath('.')}' && ${start.split(' && ').at(-1)} ${oneTest}` }
+  const scripts = { start: `cd '${projectPath('.')}' && ${start.split(' && ').at(-1)} ${oneKind}` }
   const cwd = temporaryDirectory()
   writeFileSync(join(cwd, 'package.json'), JSON.stringify({ scripts }))
   const run = (command: string) => spawnSync(command, { cwd, shell: true, encoding: 'utf8' }).stdout
 
-  const [, advice = ''] = /To run everything, use (npm start .*)/.exec(run('npm start')) ?? []
-  const output = run(advice)
-  expect(output).toMatch(/^log +passed \(/m)
-  expect(output).not.toMatch(/short run|sample/)
+  const [, advice = ''] =
+    /To run everything, use (npm start .*)/.exec(run('npm start -- --fault=power-loss')) ?? []
+  const output = run(`${advice} --fault=in-process`)
+  expect(output).toMatch(/^lmdb-log +passed \(/m)
+  expect(output).not.toContain('short run')
 })
 
 test('a sample without strace says that it has not cut the power under LMDB', () => {

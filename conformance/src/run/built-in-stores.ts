@@ -30,11 +30,11 @@ export function skipSlowJob(job: Job): Job {
 
 /** Says in one line that the run has left tests out, and how to run them all. */
 export function describeSample(): string {
-  const advice = `To run everything, ${adviseOption('--all-combinations --effort 1')}`
+  const advice = adviseOption('--all-combinations --effort 1')
   const problem = straceProblem()
   return problem === undefined
-    ? `This was a sample. ${advice}`
-    : `This was a sample, without power failures in LMDB (${problem}). ${advice} where strace works`
+    ? `This was a sample. To run everything, ${advice}`
+    : `This was a sample, without power failures in LMDB (${problem}). To run everything on a host with strace, ${advice}`
 }
 
 /** Says how to repeat this run with `option`. After `npm start`, npm would take a bare option for its own. */

@@ -14,5 +14,5 @@ export { generationName, listGenerations, readCurrent } from './lmdb-state/curre
 export { LmdbStateMachine } from './lmdb-state/lmdb-state-machine.ts'
 export { openFileState, openLmdbState, type StateOnDisk, salvageFileState } from './state-on-disk.ts'
 export type { MachineHome, StateMachineOptions } from './store/options.ts'
-export type { KeyValueEntry, WatchEvent, WatchOptions } from './store/watchers.ts'
+export type { KeyValueEntry, WatchEvent } from './store/watchers.ts'
 export type * from './types.ts'

@@ -156,7 +156,7 @@ function repetitionEvents(events: Events, id: number, command: string): Selectio
   })
 }
 
-/** The first commit of `command`, the writes that had stored it, and the answers that the leader had received. */
+/** The first commit of `command`, the writes that had stored it, and the answers that the leader had. */
 function commitEvents(events: Events, command: string): Selection {
   const commit = all(events, 'acknowledge', 'apply').find((event) =>
     event.kind === 'apply' ? event.commands.includes(command) : event.command === command,

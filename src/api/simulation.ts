@@ -1,5 +1,7 @@
 /**
  * Deterministic simulation of your consensus engine. Start with {@link simulateEngine}.
+ *
+ * **Unstable:** any release may change this entry point.
  * @module holdfast/simulation
  */
 

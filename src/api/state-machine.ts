@@ -1,6 +1,8 @@
 /**
  * The interface between a consensus engine and its state machine, {@link StateMachine}, and the
  * {@link Applier} that runs one on a Raft log.
+ *
+ * **Unstable:** any release may change this entry point.
  * @module holdfast/state-machine
  */
 export {

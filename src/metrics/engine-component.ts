@@ -47,6 +47,8 @@ export type EngineMetric<Stats, Operation> = {
 /**
  * A part of an engine that reports to the observer as a store does, under the name of its log: `onOpen` with a function
  * that reads its `Stats`, `onOperation`, and `onClose`. Its metrics appear once it has opened.
+ *
+ * **Unstable:** any release may change this interface.
  */
 export interface EngineComponent<Stats = unknown, Operation extends Completed<string> = Completed<string>> {
   /** The `store` in its events, and in the metric `failed`. */

@@ -27,6 +27,7 @@ function commands(name: string): string[] {
     .filter((line) => line.startsWith('npx holdfast '))
 }
 
+const tsc = join(root, 'node_modules/@typescript/native/bin/tsc')
 const runnable = documents.flatMap((name) => snippets(name).map((code, at) => [name, at + 1, code] as const))
 
 test('finds runnable examples in the documentation', () => {
@@ -59,9 +60,29 @@ test('every example passes a strict type check against the built declarations', 
     verbatimModuleSyntax: true,
   }
   writeFileSync(join(project, 'tsconfig.json'), JSON.stringify({ compilerOptions }))
-  const tsc = join(root, 'node_modules/@typescript/native/bin/tsc')
   const { status, stdout } = spawnSync(process.execPath, [tsc], { cwd: project, encoding: 'utf8' })
   expect({ status, stdout }).toEqual({ status: 0, stdout: '' })
+})
+
+test.each([
+  ['nodenext', 'nodenext'],
+  ['commonjs', 'bundler'],
+])('a CommonJS project compiles and runs with module %s and %s resolution', (module, moduleResolution) => {
+  expect(read('docs/installation.md')).toContain(`| \`${module}\` | \`${moduleResolution}\` |`)
+  const cwd = newProject()
+  const compilerOptions = { module, moduleResolution, strict: true, types: ['node'], skipLibCheck: true }
+  writeFileSync(join(cwd, 'package.json'), '{ "type": "commonjs" }')
+  writeFileSync(join(cwd, 'tsconfig.json'), JSON.stringify({ compilerOptions }))
+  writeFileSync(
+    join(cwd, 'main.ts'),
+    `import { RaftStorage } from 'holdfast/raft'
+    RaftStorage.open('node', { create: true }).close()`,
+  )
+  for (const program of [tsc, 'main.js'])
+    expect(spawnSync(process.execPath, [program], { cwd, encoding: 'utf8' })).toMatchObject({
+      status: 0,
+      stdout: '',
+    })
 })
 
 test.for(runnable)('runs example %s %i', ([name, , code], { skip }) => {
@@ -125,6 +146,13 @@ describe.each(['README.md', 'docs/testing.md'])('the crash property in %s', (pag
 
 describe('the README', () => {
   const example = (text: string): string => snippets('README.md').find((code) => code.includes(text)) ?? ''
+
+  // installation.full.ts runs those of the README.
+  test('installs with the same commands as the installation page', () => {
+    const blocks = (page: string) => /^## Install$.*?^## /ms.exec(read(page))?.[0].match(/^```sh$.*?^```$/gms)
+    expect(blocks('README.md')).toHaveLength(2)
+    expect(blocks('docs/installation.md')).toEqual(blocks('README.md'))
+  })
 
   test('moves its log to LMDB by changing one line', () => {
     const code = example('compactedIndex')

@@ -10,10 +10,10 @@
  * | `log.md` | The durable end is noted after 500 ms | `journal/durable-end.test.ts` |
  * | `shared-journal.md` | Three times the peak of the live entries, plus nine segments | size on disk |
  * | `shared-journal.md` | A segment has 4 MiB, or up to 7 KiB for each log | segment size |
- * | `shared-journal.md` | A step of a rewrite makes one or two reads | blocking calls |
+ * | `design.md` | A step of a rewrite makes one or two reads | blocking calls |
  * | `shared-journal.md` | 40 bytes of memory for each live record | heap, buffers |
  * | `shared-journal.md` | One flush serves all logs | unreported commits |
- * | `shared-journal.md` | On a full disk, a segment is rewritten if an eighth is trimmed | the last test here |
+ * | `appendix/limits.md` | On a full disk, a segment is rewritten if an eighth is trimmed | the last test here |
  * | `shared-journal.md` | 10,000 logs | `large/shared-journal.full.ts` |
  * | `lmdb.md` | Three times the peak of the data, plus 128 MiB | size on disk, used pages |
  * | `lmdb.md` | Each transaction frees only a few pages | blocking calls |

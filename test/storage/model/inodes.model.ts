@@ -61,8 +61,9 @@ const retriedAppend: Step[] = [
 const examples = [outgrownSegment, retriedAppend].map((steps): [number, Step[]] => [0, steps])
 
 /**
- * A write may fail in doubt only if the segment that was being filled is too small for it. See "Full disks" in
- * docs/appendix/limits.md. So on a copy of the disk that has inodes, the write must enlarge that segment.
+ * A write may fail in doubt only if the segment that was being filled is too small for it. See "When can a
+ * full disk poison the journal?" in docs/design.md. So on a copy of the disk that has inodes, the write must
+ * enlarge that segment.
  */
 async function expectLargerSegment(open: Open, disk: SimulatedDisk, ops: LogOp[]): Promise<void> {
   const copy = disk.crash({ unsynced: 'lost' })

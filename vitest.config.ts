@@ -51,10 +51,10 @@ export default defineConfig({
       report === undefined ? skipReporter : ['json', { outputFile: report }],
     ],
     projects: [
-      tier('quick', 'test/**/*.{test,property,model}.ts', 5),
+      tier('quick', '{,conformance/}test/**/*.{test,property,model}.ts', 5),
       tier('cluster', 'cluster/test/**/*.{test,property,model}.ts', 5),
-      tier('slow', '{,cluster/}test/**/*.slow.ts', 10),
-      tier('full', '{,cluster/}test/**/*.full.ts', 60),
+      tier('slow', '{,conformance/,cluster/}test/**/*.slow.ts', 10),
+      tier('full', '{,conformance/,cluster/}test/**/*.full.ts', 60),
     ],
   },
 })

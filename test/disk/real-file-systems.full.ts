@@ -10,7 +10,7 @@ import { drawSteps } from '../../conformance/dist/faults/draw-steps.js'
 import type { Target } from '../../conformance/dist/faults/index.js'
 import { isEvent } from '../../conformance/dist/faults/storage-process.js'
 import { storeName } from '../../conformance/dist/trace/disk-image.js'
-import { projectPath } from '../conformance/command.ts'
+import { projectPath } from '../../conformance/test/support/command.ts'
 import { testSeed } from '../support/property-parameters.ts'
 import {
   allows,
@@ -71,7 +71,10 @@ for (const type of fileSystemTypes)
     })
 
     test('a store that does not sync loses a write', async () => {
-      const adapterUrl = new URL('../conformance/planted-journal.mjs?bug=lazy-set', import.meta.url).href
+      const adapterUrl = new URL(
+        '../../conformance/test/stores/planted-journal.mjs?bug=lazy-set',
+        import.meta.url,
+      ).href
       for await (const { violation } of crashStore(type, { kind: 'key-value', adapterUrl }, 30))
         if (violation !== undefined) return
       expect.unreachable('no crash state lost a write')

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest'
 import { plantedBugs as clusterModelBugs } from '../../cluster/test/model/planted-bugs.ts'
 import { clusterBugs } from '../../cluster/test/simulation/planted-bugs.ts'
-import { plantedBugs as conformanceBugs } from '../conformance/planted-bugs.ts'
+import { plantedBugs as conformanceBugs } from '../../conformance/test/holdfast/planted-bugs.ts'
 import { wastefulBugs, wrongEstimates, zerosOverPages } from '../storage/large/planted-bugs.ts'
 import { plantedBugs as modelBugs } from '../storage/model/planted-bugs.ts'
 import { applyEdits, type SourceEdit } from '../support/mutation.ts'

@@ -1,0 +1,41 @@
+/** Diagnoses scripted crashes, and checks what their IDs are made from. */
+import { describe, expect, test } from 'vitest'
+import { diagnose } from '../../src/faults/diagnose.ts'
+import { recordScript } from '../support/scripted-trace.ts'
+
+/** Returns the bug of a store that fails if a power failure undoes the last call that matches `call`. */
+async function bugOfLosing(call: RegExp, script: readonly string[]) {
+  const point = recordScript(script).addPoint('end', false)
+  const pending = point.disk.pending()
+  const lost = pending.findLast(({ text }) => call.test(text))
+  const kept = pending.filter(({ number }) => number !== lost?.number)
+  let checks = 0
+  const { bug } = await diagnose(
+    {
+      point,
+      hasData: true,
+      survivesKill: async () => true,
+      findRoutineFiles: async () => () => false,
+      // The diagnosis keeps the state that it was given, because all the others pass.
+      check: async () => ({ violation: checks++ === 0 ? { rule: 'lost', text: '' } : undefined, trace: [] }),
+    },
+    new Map(kept.map(({ number }) => [number, 'whole'])),
+  )
+  return bug
+}
+
+describe.each([
+  ['stays', []],
+  ['is removed', ['unlink s1/state', 'rmdir s1']],
+  ['is renamed', ['rename s1 done']],
+])('a missing sync of a directory that %s', (_, later) => {
+  test('names that directory, if it was never synced', async () => {
+    const script = ['mkdir s1', 'fsync .', 'create s1/state', ...later]
+    expect(await bugOfLosing(/^open/, script)).toBe('any creation in s#')
+  })
+
+  test('names the file, if the directory was synced before', async () => {
+    const script = ['mkdir s1', 'sync', 'create s1/a', 'fsync s1', 'create s1/state', ...later]
+    expect(await bugOfLosing(/^open/, script)).toBe('creation of s#/state in a call')
+  })
+})

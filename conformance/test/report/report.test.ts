@@ -1,0 +1,250 @@
+/** Checks report formatting against hand-written results. */
+import { DOMParser } from '@xmldom/xmldom'
+import { describe, expect, onTestFinished, test, vi } from 'vitest'
+import {
+  type Finding,
+  formatProblems,
+  formatText,
+  Progress,
+  type RunReport,
+  type TestResult,
+  verdictOf,
+  writers,
+} from '../../src/report/index.ts'
+import { formatToken, parseToken } from '../../src/run/token.ts'
+
+const passed: TestResult = {
+  id: 'io-errors log',
+  storage: 'mine',
+  kind: 'log',
+  outcome: 'passed',
+  counts: { faults: 1200 },
+  seconds: 1.24,
+  findings: [],
+  warnings: [],
+}
+const lost: Finding = {
+  id: '1a2b3c4d',
+  cause: 'append leaves its write unsynced',
+  severity: 15,
+  occurrences: 1,
+  fileSystems: ['posix', 'ext4'],
+  related: ['trim leaves its write unsynced'],
+  timeline: [
+    { kind: 'write', path: '<log>', text: 'write <log>', phase: 'append', firstChange: 0, fate: 'torn' },
+  ],
+  violation: { rule: 'lost', text: 'entry 1 is missing, expected v2.0:5000' },
+  trace: [
+    'append(v1.0:16) returned',
+    'append(v2.0:5000) returned',
+    'power failure',
+    'lost: write <store>/log',
+  ],
+  replay: 'npx holdfast-conformance ./mine.mjs --replay io-errors:log:0.1',
+}
+const minor: Finding = {
+  ...lost,
+  id: '00000000',
+  cause: 'no directory sync',
+  severity: 0,
+  fileSystems: ['posix'],
+  violation: { rule: 'unusable', text: 'open failed: ENOENT', failure: 'open' },
+}
+const failed: TestResult = { ...passed, outcome: 'failed', findings: [lost] }
+const powerLoss: TestResult = { ...passed, id: 'power-loss log', counts: { 'crash states': 44 } }
+
+const reportOf = (...results: TestResult[]): RunReport => ({ results, warnings: [], host: { seed: '1' } })
+
+test('formats a failure with its calls, crash point, violation and replay command', () => {
+  expect(formatProblems(failed)).toBe(`mine: acknowledged data was lost (io-errors log)
+  Finding 1a2b3c4d: append leaves its write unsynced
+  Related: trim leaves its write unsynced
+  File systems: posix, ext4
+  1. append(A) returned
+  2. append(B) returned
+  3. power failure
+  Violation: entry 1 is missing, expected B
+  Replay: npx holdfast-conformance ./mine.mjs --replay io-errors:log:0.1
+  B is 5000 bytes
+  Unsynced at the power failure:
+     lost: write <store>/log`)
+})
+
+test('prints one table of stores and fault modes, then the notes and the verdict', () => {
+  const report = reportOf(
+    { ...powerLoss, warnings: ['a gap'] },
+    {
+      ...powerLoss,
+      id: 'power-loss raft',
+      kind: 'raft',
+      warnings: ['a gap'],
+    },
+    passed,
+    { ...passed, id: 'io-errors raft', kind: 'raft', outcome: 'incomplete', reason: 'no strace', counts: {} },
+  )
+  expect(formatText(report)).toBe(`\
+Store         power-loss      io-errors
+              (crash states)  (faults)
+log on mine   passed (44)     passed (1,200)
+raft on mine  passed (44)     INCOMPLETE
+
+warning     power-loss (log on mine, raft on mine): a gap
+INCOMPLETE  io-errors (raft on mine): no strace
+note        To accept a run without the incomplete tests, add --skip io-errors
+
+INCOMPLETE: 0 findings. Tests: 1 incomplete, 3 passed. Seed 1.`)
+})
+
+test('lists the worst finding first, and before the table', () => {
+  const report = reportOf({ ...powerLoss, outcome: 'failed', findings: [minor] }, failed)
+  expect(formatText(report).match(/^(mine:|finding|Store|FAILED:).*/gm)).toEqual([
+    'mine: acknowledged data was lost (io-errors log)',
+    'mine: the store does not open (power-loss log)',
+    'finding 1a2b3c4d  append leaves its write unsynced [posix, ext4]',
+    'finding 00000000  no directory sync [posix only]',
+    expect.stringMatching(/^Store/),
+    'FAILED: 2 findings. Tests: 2 failed. Seed 1.',
+  ])
+  expect(
+    writers
+      .html(report)
+      .match(/(?<=href="#|id=")finding-\w+|<table/g)
+      ?.slice(0, 5),
+  ).toEqual(['finding-1a2b3c4d', 'finding-00000000', 'finding-1a2b3c4d', 'finding-00000000', '<table'])
+})
+
+test.each([
+  [['passed', 'known'], 'passed'],
+  [['passed', 'skipped'], 'passed'],
+  [['skipped'], 'incomplete'],
+  [['passed', 'incomplete'], 'incomplete'],
+  [['passed', 'cancelled'], 'incomplete'],
+  [[], 'incomplete'],
+  [['incomplete', 'failed', 'cancelled'], 'failed'],
+] as const)('the verdict on %j is %s', (outcomes, verdict) => {
+  expect(verdictOf(outcomes.map((outcome) => ({ ...passed, outcome })))).toBe(verdict)
+})
+
+describe('JUnit', () => {
+  const parse = (report: RunReport) =>
+    new DOMParser().parseFromString(writers.junit(report), 'text/xml').documentElement
+
+  test('counts tests, failures and skips', () => {
+    const skipped = { ...passed, outcome: 'known', findings: [{ ...lost, known: '"lazy"' }] } as const
+    const suite = parse(reportOf(passed, failed, skipped, { ...passed, outcome: 'cancelled' }))
+    const counts = ['tests', 'failures', 'skipped'].map((name) => suite?.getAttribute(name))
+    expect(counts).toEqual(['4', '1', '2'])
+    expect(suite?.getElementsByTagName('failure')[0]?.textContent).toBe(formatProblems(failed))
+  })
+
+  test('counts an incomplete test as a failure', () => {
+    expect(writers.junit(reportOf({ ...passed, outcome: 'incomplete', reason: 'no strace' }))).toContain(
+      '<failure message="no strace">',
+    )
+  })
+
+  test('includes the warnings of tests and of the run', () => {
+    const suite = parse({ ...reportOf({ ...passed, warnings: ['a < b'] }), warnings: ['c'] })
+    const warnings = Array.from(suite?.getElementsByTagName('system-err') ?? [])
+    expect(warnings.map(({ parentNode, textContent }) => [parentNode?.nodeName, textContent])).toEqual([
+      ['testcase', 'warning: a < b\n'],
+      ['testsuite', 'warning: c\n'],
+    ])
+  })
+})
+
+test('escapes markup in the HTML report', () => {
+  const finding = { ...lost, cause: '<store>', related: ['<store>'], known: '<store>' }
+  const html = writers.html(
+    reportOf({ ...failed, storage: '<store>', warnings: ['<store>'], findings: [finding] }),
+  )
+  expect(html).toContain('lost: write &lt;store&gt;/log')
+  expect(html).not.toContain('<store>')
+})
+
+test('marks torn writes in the timeline', () => {
+  expect(writers.html(reportOf(failed))).toMatch(/class="mark torn".*<title>torn: write &lt;log&gt;/)
+})
+
+test('the timeline leads with the lost write, however long ago it was', () => {
+  const mark = { kind: 'write', path: 'log', phase: 'append', firstChange: 0 } as const
+  const others = (text: string) => Array.from({ length: 50 }, () => ({ ...mark, text }))
+  const timeline = [
+    ...others('before'),
+    { ...mark, text: 'culprit', fate: 'lost' } as const,
+    ...others('after'),
+  ]
+  for (const length of [52, 101]) {
+    const html = writers.html(
+      reportOf({ ...failed, findings: [{ ...lost, timeline: timeline.slice(0, length) }] }),
+    )
+    expect(html).toContain('<figure><p class="lost">Lost: culprit')
+    expect(/class="mark (\w+)/.exec(html)?.[1]).toBe('lost')
+  }
+})
+
+test.each([
+  [['write', 'crash'], 'crash'],
+  [['fault', 'write'], 'I/O error'],
+  [['crash', 'fault', ...Array(50).fill('write'), 'crash'], 'I/O error'],
+])('the prominent mark of timeline %# is the injected fault', (kinds, label) => {
+  const timeline = kinds.map((kind) => ({ kind, text: kind, phase: 'append', firstChange: 0 }))
+  const html = writers.html(reportOf({ ...failed, findings: [{ ...lost, timeline }] }))
+  const prominent = html.matchAll(/<g class="injected">.*?>([^<>]+)<\/text>/g)
+  expect(Array.from(prominent, ([, text]) => text)).toEqual([label])
+  expect(html.includes('>crash</text>')).toBe(kinds.includes('crash'))
+})
+
+test('the HTML report says what the modes that passed have shown', () => {
+  const html = writers.html(reportOf(powerLoss, failed))
+  expect(html).toContain('<b>power-loss</b>: acknowledged writes survived')
+  expect(html).not.toContain('<b>io-errors</b>')
+})
+
+describe('progress', () => {
+  function show(terminal: { isTTY?: boolean; columns?: number }): string[] {
+    vi.useFakeTimers()
+    onTestFinished(() => void vi.useRealTimers())
+    const written: string[] = []
+    const progress = new Progress({ ...terminal, write: (text) => written.push(text) }, 3)
+    progress.finish({}, powerLoss)
+    progress.update({ id: 'io-errors log' }, { faults: 6, 'crash states': 9 })
+    vi.advanceTimersByTime(20_000)
+    progress.stop()
+    vi.advanceTimersByTime(20_000)
+    return written
+  }
+
+  test('adds occasional lines to a log', () => {
+    expect(show({})).toEqual(['[15 s] 1 of 3 tests done, 50 checks. Running io-errors log\n'])
+  })
+
+  test('redraws one line that fits a terminal, and erases it at the end', () => {
+    expect(show({ isTTY: true, columns: 25 }).slice(-2)).toEqual([
+      '\r\x1b[K[20 s] 1 of 3 tests done',
+      '\r\x1b[K',
+    ])
+  })
+})
+
+test('round-trips steps and fault parameters through a replay token', () => {
+  const replay = {
+    mode: 'power-loss',
+    kind: 'log',
+    steps: [[0, 40], [0], [1], [1]],
+    faultParams: [7, 0],
+  } as const
+  const token = formatToken(replay)
+  expect(token).toMatch(/^power-loss:log:0\.14,0,1-2:7\.0:\w+$/)
+  expect(parseToken(token)).toEqual(replay)
+  expect(parseToken(formatToken({ ...replay, steps: [[]] }))?.steps).toHaveLength(1)
+  for (let length = 0; length < token.length; length++)
+    expect(parseToken(token.slice(0, length))).toBeUndefined()
+  expect(parseToken('power-loss:log')).toBeUndefined()
+})
+
+test('shows the step that wrote the lost value, however long ago', () => {
+  const trace = Array.from({ length: 500 }, (_, at) => `append(v${at + 1}.0:5000) returned`)
+  const text = formatProblems({ ...failed, findings: [{ ...lost, trace }] })
+  expect(text).toMatch(/expected A\n.*Earlier:\n {2}2\. append\(A\) returned$/s)
+})

@@ -1,0 +1,28 @@
+/** A real race takes these paths too rarely for a test, so the outcome of each repetition is scripted. */
+import { expect, test } from 'vitest'
+import { emptyTrial, type Target, type Trial } from '../../src/faults/fault-mode.ts'
+import { Blame } from '../../src/run/blame.ts'
+import { noFaultsMode } from '../../src/run/check-adapter.ts'
+
+const target: Target = {
+  kind: 'key-value',
+  adapterUrl: '',
+  fileSystem: 'posix',
+  recorder: 'node',
+}
+const failure: Trial = {
+  ...emptyTrial,
+  bug: 'wrong data',
+  cause: 'wrong data',
+  violation: { rule: 'resurrected', text: 'key a is 1, expected 2' },
+}
+const fails = async () => failure
+const passes = async () => emptyTrial
+
+test.each([
+  ['a race, if the files of one run fail in every process', fails, 'depends on chance'],
+  ['the reuse, if the same files pass in a fresh process', passes, 'only in a process that is reused'],
+])('blames %s', async (_, recheck, cause) => {
+  const trial = { ...failure, recheck, recheckReused: fails, rerun: passes }
+  expect((await new Blame(noFaultsMode, target, {}).check(trial)).cause).toContain(cause)
+})

@@ -1,0 +1,26 @@
+/** Checks the parsing of the command line. */
+import { expect, test } from 'vitest'
+import { CommandLineError, parseOptions } from '../../src/run/options.ts'
+
+const program = ['--setup', 'a', '--workload', 'a', '--check', 'a']
+const command = ['--command', 'a', '--replay', 'a', '--known', 'a']
+
+test.each([
+  ['setup', program],
+  ['workload', program],
+  ['check', program],
+  ['command', command],
+  ['replay', command],
+  ['known', command],
+  ['filesystem', ['--filesystem', 'posix']],
+  ['recorder', ['--recorder', 'node']],
+])('refuses a second --%s', (name, args) => {
+  const parse = () => parseOptions([...args, `--${name}=b`])
+  expect(parse).toThrow(CommandLineError)
+  expect(parse).toThrow(`Expected at most one --${name}, got 2`)
+})
+
+test('collects repeatable options, and lets a later seed replace an earlier one', () => {
+  const args = [...program, '--volatile', 'a', '--volatile', 'b', '--seed', '1', '--seed', '2']
+  expect(parseOptions(args)).toMatchObject({ volatile: ['a', 'b'], seed: 2 })
+})

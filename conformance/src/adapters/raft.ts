@@ -1,4 +1,5 @@
 /** Call table and model for the persistent state of a Raft node: its log, term and vote. */
+import type { ObservedState } from '../core/subject.ts'
 import { expandNames, valueRange } from '../core/values.ts'
 import type { AdapterRaftEntry, CallTable, FieldValues } from './calls.ts'
 import {
@@ -109,6 +110,15 @@ const withTrim = (state: State, upTo: number): State => ({
   trimmed: state.trimmed.concat(state.entries.filter(({ index }) => index < upTo)),
 })
 
+function observeEntries(entries: readonly AdapterRaftEntry[]): ObservedState {
+  const observed: Record<string, string> = {}
+  for (const { index, term, data } of entries) {
+    const name = `entry ${index}`
+    observed[name in observed ? `${name} (repeated)` : name] = `${data} of term ${term}`
+  }
+  return observed
+}
+
 export const raftKind: StorageKind<State, Call> = {
   calls: raftCalls,
   model: ({ has, isAtomic, anyFirstIndex, canBeEmptied, trimIsHint, drawValue }) => ({
@@ -206,9 +216,7 @@ export const raftKind: StorageKind<State, Call> = {
       ...(votedFor !== null && { vote: `${votedFor} in term ${currentTerm}` }),
       term: currentTerm,
       purged: `${purged.index} of term ${purged.term}`,
-      ...Object.fromEntries(
-        entries.map(({ index, term, data }) => [`entry ${index}`, `${data} of term ${term}`]),
-      ),
+      ...observeEntries(entries),
       'entry count': entries.length,
     }),
     summarize: ({ entries }) => ({ 'entry count': entries.length }),

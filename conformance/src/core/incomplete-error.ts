@@ -8,3 +8,10 @@ export class NeedsStraceError extends IncompleteError {}
 
 /** A history is too large to follow. Other histories may still be tested. */
 export class TooLargeError extends IncompleteError {}
+
+/** Resolves with `undefined` if a further check cannot do its work, so that the finding is still reported. */
+export const unlessIncomplete = <T>(check: Promise<T>): Promise<T | undefined> =>
+  check.catch((error) => {
+    if (!(error instanceof IncompleteError)) throw error
+    return undefined
+  })

@@ -424,8 +424,11 @@ export class Oracle {
   #reportMismatch(candidates: readonly Candidate[], found: ObservedState): void {
     const isComplete = this.#seen.length < maxSeenStates
     const seen = isComplete ? this.#seen.map((state) => this.#subject.observe(state)) : undefined
+    const current = new Set(Object.values(this.#subject.observe(this.state)))
+    // A value is written to only one place, so one that belongs elsewhere has never been here.
     const mayHaveExisted = (name: string, value: string | number): boolean =>
-      seen?.some((observed) => observed[name] === value) ?? !`${value}`.includes('unrecognized')
+      seen?.some((observed) => observed[name] === value) ??
+      !(`${value}`.includes('unrecognized') || (/^v\d/.test(`${value}`) && current.has(value)))
     const states = candidates.map(({ state }) => state)
     this.violation ??= describeMismatch(this.#subject, states, found, mayHaveExisted)
   }

@@ -118,7 +118,8 @@ function onEvent(event: Event): void {
   const { sizeLimit, killsAtClose } = request
   hasHung ||= isHang(event)
   if (isClose(event)) closes += 1
-  if (closes === killsAtClose?.nth && (killsAtClose.when === 'before' || event.kind === 'reopening')) kill()
+  const hasClosed = event.kind === 'reopening' || event.kind === 'excused'
+  if (closes === killsAtClose?.nth && (killsAtClose.when === 'before' || hasClosed)) kill()
   if (event.kind === 'started' && event.at === sizeLimit?.at) limitFileSize(sizeLimit.bytes)
   if (event.kind === 'started' && event.at - 1 === sizeLimit?.at) limitFileSize('unlimited')
   send(

@@ -1,50 +1,89 @@
 /** Turns the events of a failing run into a history that reaches the same states without any fault. */
-import { isDeepStrictEqual } from 'node:util'
-import type { StepChoices } from '../core/draw.ts'
-import { type Action, type Event, isClose, Oracle } from '../core/oracle.ts'
-import { choicesForAction } from '../core/run.ts'
+import { recorded, type StepChoices } from '../core/draw.ts'
+import { type Event, isClose, Oracle } from '../core/oracle.ts'
+import { choicesForAction, drawScript } from '../core/run.ts'
 import type { AnySubject } from '../core/subject.ts'
 
 export type FaultFreeStep =
-  /** `isInDoubt` marks a call that a fault has cut short, if no correct read shows what became of it. */
+  /** `isInDoubt` marks a step that a fault has cut short, if no correct read shows what became of it. */
   | { readonly kind: 'step'; readonly choices: StepChoices; readonly isInDoubt?: boolean }
   /** The place of a crash. */
   | { readonly kind: 'restart' }
 
 interface FaultFreeHistory {
   readonly steps: readonly FaultFreeStep[]
-  /** False if a fault has left a state that the steps do not reach, such as half of a batch. */
+  /** False if a fault has left a state that the steps do not reach, such as half of a replacement. */
   readonly isExact: boolean
 }
+
+/** A step whose effect is not known yet. */
+interface OpenStep {
+  readonly choices: StepChoices
+  /** Its place in the fault-free history. */
+  readonly position: number
+  /** Its place in the failing history, if it is a call. */
+  readonly at?: number
+}
+
+/** Stands for a step without effect. It keeps the positions of the later steps, after which values are named. */
+const nothing = choicesForAction('tick')
 
 export function removeFaults(subject: AnySubject, events: readonly Event[]): FaultFreeHistory {
   const steps: FaultFreeStep[] = []
   const oracle = new Oracle(subject)
   let isExact = true
-  /** The call whose effect is not known yet, and its place among the steps. */
-  let open: (Action & { readonly position: number }) | undefined
+  let open: OpenStep[] = []
+  function start(step: Omit<OpenStep, 'position'>): void {
+    open.push({ ...step, position: steps.length })
+    steps.push({ kind: 'step', choices: step.choices, isInDoubt: true })
+  }
+  function finish(step: OpenStep, choices = step.choices): void {
+    open = open.filter((other) => other !== step)
+    steps[step.position] = { kind: 'step', choices }
+  }
   for (const event of events) {
     const before = oracle.state
     oracle.record(event)
-    if (event.kind === 'started' && event.action.kind !== 'crash' && event.action.kind !== 'reopen') {
-      open = { ...event.action, position: steps.length }
-      steps.push({ kind: 'step', choices: open.choices, isInDoubt: true })
-    } else if (isClose(event)) {
-      steps.push({ kind: 'step', choices: choicesForAction('reopen') })
-    } else if (event.kind === 'stopping' || event.kind === 'crashed') {
-      steps.push({ kind: 'restart' })
-    } else if (open && event.kind === 'ended' && !('threw' in event.result)) {
-      steps[open.position] = { kind: 'step', choices: open.choices }
-      open = undefined
-    } else if ('observed' in event && oracle.violation === undefined) {
-      const isApplied =
-        open?.kind === 'call' && isDeepStrictEqual(oracle.state, subject.apply(before, open.call).state)
-      isExact &&= isApplied || isDeepStrictEqual(oracle.state, before)
-      // A tick keeps the positions of the later steps, after which their values are named.
-      if (open)
-        steps[open.position] = { kind: 'step', choices: isApplied ? open.choices : choicesForAction('tick') }
-      open = undefined
+    const call = open.find(({ at }) => at !== undefined)
+    const closes = open.filter((step) => step !== call)
+    if (event.kind === 'started' && event.action.kind !== 'crash' && event.action.kind !== 'reopen')
+      start({ choices: event.action.choices, at: event.at })
+    else if (isClose(event)) start({ choices: choicesForAction('reopen') })
+    else if (event.kind === 'stopping' || event.kind === 'crashed') steps.push({ kind: 'restart' })
+    else if (event.kind === 'reopening') for (const close of closes) finish(close)
+    else if (call && event.kind === 'ended' && !('threw' in event.result)) finish(call)
+    else if ('observed' in event && oracle.violation === undefined) {
+      const equivalent = findEquivalent(subject, call, before, oracle.state)
+      isExact &&= equivalent !== undefined
+      if (call) finish(call, equivalent)
+      for (const close of closes) finish(close, nothing)
     }
   }
   return { steps, isExact }
+}
+
+/** No batch of an ordinary call has more values. */
+const maxBatchLength = 4
+
+/**
+ * Returns the step that does what an interrupted call has done: the whole call, nothing, or the call with a shorter
+ * batch. A shorter batch may draw values of other sizes, so only the values' labels have to match.
+ */
+function findEquivalent(
+  subject: AnySubject,
+  call: OpenStep | undefined,
+  before: unknown,
+  after: unknown,
+): StepChoices | undefined {
+  const { choices = nothing, at = 0 } = call ?? {}
+  const shorter = choices.flatMap((choice, position) =>
+    Array.from({ length: Math.min(choice, maxBatchLength) }, (_, lower) => choices.with(position, lower)),
+  )
+  const describe = (state: unknown) =>
+    JSON.stringify(subject.observe(state)).replaceAll(/(v\d+\.\d+):\d+/g, '$1')
+  const wanted = describe(after)
+  return [choices, nothing, ...shorter].find((step) => {
+    const action = drawScript(subject, () => recorded(step))(before, at)
+    return describe(action?.kind === 'call' ? subject.apply(before, action.call).state : before) === wanted
+  })
 }

@@ -32,7 +32,7 @@ export interface Diagnosis {
   /** Whether the violation depends on chance, so that its cause is unknown. */
   readonly isErratic?: boolean | undefined
   /** Whether no control has shown that the violation needs its fault. */
-  readonly isUnproven?: boolean | undefined
+  readonly mayNeedNoFault?: boolean | undefined
   /** Whether the violation occurs only in a process that has run other histories. */
   readonly needsReuse?: boolean | undefined
   /** Whether a call was acknowledged before its change to a file's content was synced. */

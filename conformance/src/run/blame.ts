@@ -2,7 +2,7 @@
  * Checks the diagnosis of a failing trial before it is reported. A fault is blamed only if the failure repeats with
  * that fault, also in a fresh process, and does not occur without it.
  */
-import { IncompleteError } from '../core/incomplete-error.ts'
+import { unlessIncomplete } from '../core/incomplete-error.ts'
 import type { Violation } from '../core/oracle.ts'
 import { findFailingControl, hasExactControls } from '../faults/controls.ts'
 import { emptyTrial, type FaultMode, type Target, type Trial, type Verdict } from '../faults/fault-mode.ts'
@@ -44,7 +44,16 @@ export class Blame {
     // Each rerun of a hang would wait for the timeout again.
     const { violation } = found
     if (violation === undefined || violation.isHang) return found
-    const trial = { ...found, isUnproven: !(await hasExactControls(this.#target, found)) }
+    // A doubtful failure may count for a bug that needs no fault, unless that would tolerate it.
+    const wouldBeTolerated = isKnownBug(
+      this.#known,
+      this.#target,
+      bugOf({ ...emptyTrial, violation }) as string,
+    )
+    const trial = {
+      ...found,
+      mayNeedNoFault: !wouldBeTolerated && !(await hasExactControls(this.#target, found)),
+    }
     const key = `${bugOf(trial)} ${severityOf(trial)}`
     if (this.#confirmed.has(key)) return (await this.#blameControl(trial, key)) ?? trial
     if (this.#erratic.has(key)) return this.#asErratic(trial)
@@ -76,7 +85,7 @@ export class Blame {
 
   /** Returns the trial to report instead, if the store fails in the same way without a fault. */
   async #blameControl(trial: Trial, key: string): Promise<Trial | undefined> {
-    const cause = `${key} ${trial.cause} ${trial.isUnproven}`
+    const cause = `${key} ${trial.cause} ${trial.mayNeedNoFault}`
     if (this.#confirmed.has(key) && this.#controlled.has(cause)) return undefined
     const control = await findFailingControl(this.#target, trial)
     if (control === undefined) {
@@ -168,12 +177,6 @@ async function isAlways(run: Repeat, isExpected: (verdict: Verdict) => boolean):
   }
   return true
 }
-
-const unlessIncomplete = (run: Promise<Verdict | undefined>): Promise<Verdict | undefined> =>
-  run.catch((error) => {
-    if (!(error instanceof IncompleteError)) throw error
-    return undefined
-  })
 
 async function failsEachTime(trial: Trial, run: Repeat, count: number): Promise<boolean> {
   // The message of an error may quote something that varies, such as the name of a file.

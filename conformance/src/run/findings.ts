@@ -45,7 +45,7 @@ export function bugOf(trial: Trial): string | undefined {
 /** Lists the other bugs of which the violation may be a consequence. */
 export function explanationsOf(trial: Trial): readonly string[] {
   if (trial.knownAs !== undefined) return []
-  const withoutFault = trial.isUnproven ? [identifySymptom(trial.violation as Violation)] : []
+  const withoutFault = trial.mayNeedNoFault ? [identifySymptom(trial.violation as Violation)] : []
   const bugs = [...withoutFault, plainBugOf(trial) as string, ...(trial.explainedBy ?? [])]
   return bugs.flatMap((bug) => namesOf(bug, trial)).filter((bug) => bug !== bugOf(trial))
 }
@@ -117,7 +117,8 @@ export function mergeFailures(failures: ReadonlyMap<string, Failure>): Map<strin
   for (const failure of failures.values()) {
     const trial = findRoot(failure.trial)
     const bug = bugOf(trial) as string
-    const causes = failure.trial.isUnproven && trial.cause === undefined ? new Set<string>() : failure.causes
+    const causes =
+      failure.trial.mayNeedNoFault && trial.cause === undefined ? new Set<string>() : failure.causes
     merged.set(bug, combine({ ...failure, trial, causes }, merged.get(bug)))
   }
   return merged

@@ -2,7 +2,7 @@
 
 import { setImmediate } from 'node:timers/promises'
 import { AdapterError } from '../adapters/index.ts'
-import { IncompleteError, NeedsStraceError } from '../core/incomplete-error.ts'
+import { IncompleteError, NeedsStraceError, unlessIncomplete } from '../core/incomplete-error.ts'
 import { shrinkHistory } from '../core/shrink.ts'
 import { findFailingControl } from '../faults/controls.ts'
 import type { FaultMode, Target, Trial } from '../faults/fault-mode.ts'
@@ -107,9 +107,7 @@ export async function shrinkTrial(
     () => remaining >= 1,
     async (steps) => {
       remaining -= Math.max(1, steps.length / stepsPerAttempt)
-      const trial = await mode.replay(target, steps, shortest.faultParams).catch((error) => {
-        if (!(error instanceof IncompleteError)) throw error
-      })
+      const trial = await unlessIncomplete(mode.replay(target, steps, shortest.faultParams))
       if (!trial || bugOf(trial) !== bugOf(failing)) return false
       if (gravityOf(trial) < gravityOf(failing) || severityOf(trial) < severityOf(failing)) return false
       if (matchKnown(trial, known).knownAs !== undefined) return false
@@ -118,6 +116,7 @@ export async function shrinkTrial(
     },
   )
   // A shorter history may have slipped into another bug, which needs no fault.
-  if (shortest !== failing && (await findFailingControl(target, shortest))) shortest = failing
+  if (shortest !== failing && (await unlessIncomplete(findFailingControl(target, shortest))))
+    shortest = failing
   return { ...shortest, ...(await shortest.shrinkLosses?.()) }
 }

@@ -9,6 +9,11 @@ import { adapterSubject } from '../support/adapter-subject.ts'
 
 const range = (from: number, to: number): number[] => Array.from({ length: to - from }, (_, at) => from + at)
 
+function acknowledge(oracle: Oracle, at: number, call: object): void {
+  oracle.record({ kind: 'started', at, action: { kind: 'call', call, choices: [] } })
+  oracle.record({ kind: 'ended', result: { returned: undefined }, isFaulted: false, isUnobserved: true })
+}
+
 describe.each(['log', 'raft', 'paxos'] as const)(
   'a %s store that has trimmed and truncated its log',
   (kind) => {
@@ -29,15 +34,7 @@ describe.each(['log', 'raft', 'paxos'] as const)(
         { kind: 'trim', upTo: base + 3 },
         { kind: kind === 'paxos' ? 'appendOnPrefix' : 'truncate', from: base + 6, entries: [] },
       ]
-      for (const [at, call] of calls.entries()) {
-        oracle.record({ kind: 'started', at, action: { kind: 'call', call, choices: [] } })
-        oracle.record({
-          kind: 'ended',
-          result: { returned: undefined },
-          isFaulted: false,
-          isUnobserved: true,
-        })
-      }
+      for (const [at, call] of calls.entries()) acknowledge(oracle, at, call)
       const entries = positions.map((at) => (at === garbled ? entryAt(at, 'garbage') : entryAt(at)))
       oracle.record({
         kind: 'opened',
@@ -68,11 +65,30 @@ describe.each(['log', 'raft', 'paxos'] as const)(
       fc.assert(property, propertyParameters(300))
     })
 
+    test('has data in excess if it repeats an entry', () => {
+      expect(restartWith([3, 4, 5, 5], true)).toMatchObject({
+        item: expect.stringMatching(/^entry /),
+        excess: 'unwritten',
+      })
+    })
+
     test('must leave no gap, even if its trim is a hint', () => {
       expect(restartWith([0, 1, 3, 4, 5], true)).toBeDefined()
     })
   },
 )
+
+test.each([5, 200])('an entry that is repeated after %i appends was never written there', (count) => {
+  const subject = adapterSubject('log')
+  const oracle = new Oracle(subject)
+  const entries = range(0, count).map((at) => `v${at}.0:16`)
+  for (const [at, entry] of entries.entries()) acknowledge(oracle, at, { kind: 'append', entries: [entry] })
+  oracle.record({
+    kind: 'opened',
+    observed: subject.observe({ first: 0, entries: [...entries, entries[0]] }),
+  })
+  expect(oracle.violation?.excess).toBe('unwritten')
+})
 
 const diagnoses = fc.record({
   bug: fc.constantFrom(undefined, 'unsynced write to store/log in a call'),

@@ -44,9 +44,10 @@ describe.each(casesToRun(['raft', 'log', 'paxos'], (kind) => kind !== 'raft'))('
       findings.flatMap(({ cause, related }) => [cause, ...related]),
       output,
     ).toEqual(['missing data'])
-    expect(
-      run('lossy-close no-directory-sync', ...powerLoss, '--bail', known(`${findings[0]?.id}`)).status,
-    ).toBe(1)
+    for (const bug of ['no-directory-sync', 'fragile-batch']) {
+      const both = run(`lossy-close ${bug}`, '--fault=power-loss', '--bail', known(`${findings[0]?.id}`))
+      expect(both.status, both.output).toBe(1)
+    }
   })
 })
 
@@ -73,6 +74,11 @@ describe('after an I/O error', () => {
       { cause: 'missing data after a close that follows an I/O error' },
     ])
     expect(findings[0]?.trace.join('\n')).not.toContain('crash')
+  })
+
+  test('a close that only throws is not blamed for what the next open does', () => {
+    const { findings, output } = run('forgetful-reopen throwing-close no-simulated-crash', '--bail')
+    expect(findings[0]?.cause, output).toMatch(/^missing data after a (failed|short)/)
   })
 
   test('the test goes on after hangs, and ranks the loss that it then finds first', () => {

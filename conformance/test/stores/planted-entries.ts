@@ -13,6 +13,7 @@ const has = (feature: string): boolean => query.getAll('with').includes(feature)
 interface State {
   readonly firstIndex: number
   readonly entries: readonly unknown[]
+  readonly isInBatch?: boolean
 }
 
 function sync(path: string): void {
@@ -35,12 +36,14 @@ class Store {
   #state: State = { firstIndex: kind === 'raft' ? 1 : 0, entries: [] }
   #trimmedTo = 0
   #hasFailed = false
+  readonly #skipsWrites: boolean
 
   constructor(directory: string) {
     this.#directory = directory
     sync(directory)
     if (fs.readdirSync(directory).includes('state'))
       this.#state = JSON.parse(fs.readFileSync(join(directory, 'state'), 'utf8'))
+    this.#skipsWrites = has('fragile-batch') && this.#state.isInBatch === true
   }
 
   get #end(): number {
@@ -50,8 +53,9 @@ class Store {
   save(change: object): void {
     this.read()
     const path = join(this.#directory, 'state')
-    this.#hasFailed = true
     this.#state = { ...this.#state, ...change }
+    if (this.#skipsWrites) return
+    this.#hasFailed = true
     fs.writeFileSync(`${path}.new`, Buffer.from(JSON.stringify(this.#state)))
     sync(`${path}.new`)
     fs.renameSync(`${path}.new`, path)
@@ -61,7 +65,8 @@ class Store {
 
   write(entries: readonly unknown[], from = this.#end): void {
     if (from < this.#end) this.save({ entries: this.#state.entries.slice(0, from - this.#state.firstIndex) })
-    for (const entry of entries) this.save({ entries: [...this.#state.entries, entry] })
+    for (const [at, entry] of entries.entries())
+      this.save({ entries: [...this.#state.entries, entry], isInBatch: at < entries.length - 1 })
   }
 
   trim(upTo: number): void {

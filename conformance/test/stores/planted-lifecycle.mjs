@@ -27,6 +27,9 @@ function retry(path) {
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 50)
 }
 
+/** The directories whose store has failed in this process. */
+const failed = new Set()
+
 const hang = () => new Promise(() => undefined)
 
 function load(path) {
@@ -54,7 +57,7 @@ export default defineAdapter({
     for (const mark of ['damaged', 'misnamed'])
       if (names.includes(mark)) throw new Error(`the store is ${mark}`)
     if (has('hanging-recovery') && names.includes('db.new')) return hang()
-    const values = names.includes('db') ? load(path) : {}
+    const values = names.includes('db') && !failed.delete(directory) ? load(path) : {}
     if (has('sparse-after-crash') && fs.existsSync(`${path}.new`)) writeFarAway(path)
     return { directory, path, values }
   },
@@ -67,6 +70,7 @@ export default defineAdapter({
     } catch (error) {
       if (has('sparse-after-error') && error.syscall === 'fsync') writeFarAway(store.path)
       while (has('endless-retry')) retry(store.path)
+      if (has('forgetful-reopen')) failed.add(store.directory)
       const isRename = error.syscall === 'rename'
       if (has('hanging-set') || (has('hanging-rename') && isRename)) return hang()
       if (has('marks-failure'))
@@ -80,6 +84,7 @@ export default defineAdapter({
     return { values: store.values }
   },
   async close({ directory, path, hasFailed }) {
+    if (has('throwing-close')) checkUsable({ hasFailed })
     if (hasFailed && has('erasing-close')) fs.writeFileSync(path, '{}')
     if (hasFailed && has('hanging-close')) await hang()
     if (has('stale-lock')) fs.rmdirSync(join(directory, 'lock'))

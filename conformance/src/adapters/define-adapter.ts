@@ -95,7 +95,7 @@ const segmentBytes = 8192
  *
  * Methods may be synchronous or asynchronous, and time out after 30 seconds. The tests verify that a change
  * is durable when its method completes. Only `purge` and `setDecidedIdx` may be deferred until the next
- * write.
+ * write or `close`.
  *
  * @throws {AdapterError} If the kind or a property is unknown, or a required method is missing.
  */

@@ -27,7 +27,8 @@ export const paxosCalls = {
     params: { ballot: 'ballot' },
   },
   setDecidedIdx: {
-    description: 'Stores the number of decided entries. Durability may be deferred until the next write.',
+    description:
+      'Stores the number of decided entries. Durability may be deferred until the next write or `close`.',
     params: { index: 'index' },
   },
   trim: {

@@ -41,7 +41,7 @@ export const raftCalls = {
   },
   purge: {
     description:
-      'Removes all entries up to and including `index`, which a snapshot covers. Durability may be deferred until the next write.',
+      'Removes all entries up to and including `index`, which a snapshot covers. Durability may be deferred until the next write or `close`.',
     params: { index: 'index', term: 'index' },
     isOptional: true,
   },

@@ -54,6 +54,10 @@ export function describeMismatch(
     return { rule: 'partial', text: 'each value is valid on its own, but they never existed together' }
 
   const text = describeItem(item, found, subject.trimIsHint ? tolerable : expected)
+  const hasSameData = (observed: ObservedState): boolean =>
+    names.every((name) => bounds.includes(name) || observed[name] === found[name])
+  // Each entry is allowed, but the log ends between two of the states.
+  if (wrongData.length === 0 && !tolerable.some(hasSameData)) return { rule: 'partial', text, item }
   if (found[item] === undefined || hasMovedUp(item, found, expected)) return { rule: 'lost', text, item }
   return isUnwritten(item)
     ? { rule: 'phantom-write', text, item, excess: isExcess ? 'unwritten' : undefined }

@@ -253,13 +253,10 @@ export class Run {
     const result = await this.#stop(this.#storage, 'close')
     if (this.#hasCrashed) return await this.#crash()
     if ('threw' in result) {
-      const { threw, facts } = result
-      const text = `close failed: ${threw}`
-      if (this.#isFaulted && !facts?.isHang) this.#emit({ kind: 'excused', text })
-      else this.#emit({ kind: 'unusable', source: 'close', text, facts })
+      this.#reportFailedStop('close', result)
       return await this.#crash()
     }
-    if (isPoisoned) this.#detach()
+    if (isPoisoned || !this.#has('close')) this.#detach()
     else this.#emit({ kind: 'closed' })
     this.#emit({ kind: 'reopening' })
     await this.#open()
@@ -268,7 +265,9 @@ export class Run {
   async #crash(kill?: () => never): Promise<void> {
     kill?.()
     // After a failed close, a second one is the only way left to release the store's locks.
-    await this.#stop(this.#detach(), this.#has('simulateCrash') ? 'simulateCrash' : 'close')
+    const method = this.#has('simulateCrash') ? 'simulateCrash' : 'close'
+    const result = await this.#stop(this.#detach(), method)
+    if ('threw' in result) this.#reportFailedStop(method, result)
     if (this.#oracle.violation !== undefined) return
     this.#emit({ kind: 'reopening' })
     await this.#open()
@@ -359,6 +358,12 @@ export class Run {
     const how = method === 'close' ? 'close' : 'crash'
     if (storage !== undefined) this.#emit({ kind: 'stopping', how: this.#has(method) ? how : 'abandon' })
     return attempt(() => storage?.[method]())
+  }
+
+  #reportFailedStop(method: StopMethod, { threw, facts }: Extract<CallResult, { threw: string }>): void {
+    const text = `${method} failed: ${threw}`
+    if (this.#isFaulted && !facts?.isHang) this.#emit({ kind: 'excused', text })
+    else this.#emit({ kind: 'unusable', source: 'close', text, facts })
   }
 
   /** A closed or crashed store keeps its lock until its writes finish. */

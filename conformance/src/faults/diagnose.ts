@@ -16,7 +16,16 @@ import type { CrashPoint, TimelineMark } from '../trace/recorder.ts'
 import { withChanges } from './crash-states.ts'
 import { callOf, describeFate } from './fate.ts'
 import type { Diagnosis, Verdict } from './fault-mode.ts'
-import { describeEffect, describeSymptom, harmOf, identifySymptom, isAlike, isError } from './symptoms.ts'
+import {
+  describeEffect,
+  describeSymptom,
+  identifySymptom,
+  isAlike,
+  isError,
+  isMilder,
+  keepsData,
+  loss,
+} from './symptoms.ts'
 
 /** An injected I/O error. */
 export interface IoError {
@@ -121,7 +130,7 @@ class FailingState {
     const verdict = await checkState(this.crash, survivors)
     if (verdict.violation === undefined || !accepts(verdict.violation)) return
     // A harmless habit of the store, which shows in every state, must not take the place of a loss.
-    if (harmOf(verdict.violation) < harmOf(this.verdict.violation as Violation)) return
+    if (isMilder(verdict.violation, this.verdict.violation as Violation)) return
     this.survivors = survivors
     this.verdict = verdict
     this.model = model
@@ -302,7 +311,9 @@ async function failsAt(
  * are told apart by their trigger: the change or acknowledgement after which kills begin to fail.
  */
 async function blameKill(crash: Crash, violation: Violation): Promise<Diagnosis> {
-  const [symptom, name] = [describeSymptom(violation), identifySymptom(violation)]
+  const symptom = describeSymptom(violation)
+  // A kill that loses a truncation has the same cause as one that loses an append. `bugOf` tells the two apart.
+  const name = keepsData(violation) ? loss : identifySymptom(violation)
   const { phase, stop } = crash.point
   // An error message identifies a bug, but "missing data" does not.
   const general = isError(violation) ? name : `${name} ${placeOf(phase)}`

@@ -19,16 +19,25 @@ export function describeSymptom(violation: Violation): string {
   // A checker's message usually quotes the data.
   if (checkerStatus !== undefined) return `a rejected state (${checkerStatus})`
   if (!isError(violation))
-    return { lost: 'missing data', 'wrong-result': 'a wrong result' }[rule as string] ?? 'wrong data'
+    return (
+      { lost: 'missing data', partial: 'a partial change', 'wrong-result': 'a wrong result' }[
+        rule as string
+      ] ?? 'wrong data'
+    )
   return `"${generalizeMessage(text)}"`
 }
 
+export const loss = 'missing or wrong data'
+
 /** Like {@link describeSymptom}, but for comparisons. One lost write can leave a key missing or stale. */
-export function identifySymptom(violation: Violation): string {
-  const { rule, excess } = violation
-  const isLoss = excess === undefined && rule !== 'wrong-result' && rule !== 'unusable'
-  return isLoss ? 'missing or wrong data' : describeSymptom(violation)
-}
+export const identifySymptom = (violation: Violation): string =>
+  isLoss(violation) ? loss : describeSymptom(violation)
+
+/** Whether the state is wrong, although it has all acknowledged data. */
+export const keepsData = ({ rule, excess }: Violation): boolean => excess !== undefined || rule === 'partial'
+
+const isLoss = (violation: Violation): boolean =>
+  !keepsData(violation) && violation.rule !== 'wrong-result' && violation.rule !== 'unusable'
 
 /** Data that only returns does less harm than any other violation. */
 export const harms = { trimmed: 0, removed: 1, other: 2 } as const
@@ -36,12 +45,16 @@ export const harms = { trimmed: 0, removed: 1, other: 2 } as const
 export const harmOf = ({ excess }: Violation): number =>
   excess === 'trimmed' || excess === 'removed' ? harms[excess] : harms.other
 
+/** Checks whether a user might tolerate `one` and still want to hear of `other`. */
+export const isMilder = (one: Violation, other: Violation): boolean =>
+  harmOf(one) < harmOf(other) || (keepsData(one) && isLoss(other))
+
 export const isAlike = (one: Violation | undefined, other: Violation): one is Violation =>
   one !== undefined && identifySymptom(one) === identifySymptom(other)
 
 /** Like {@link isAlike}, but a loss also accounts for data in excess, because the write that is lost may be a delete. */
 export const accountsFor = (one: Violation | undefined, other: Violation): one is Violation =>
-  isAlike(one, other) || isAlike(one, { ...other, excess: undefined })
+  (one !== undefined && isLoss(one) && keepsData(other)) || isAlike(one, other)
 
 /**
  * Like {@link describeSymptom}, but omits the error, because one torn write can cause many different ones.

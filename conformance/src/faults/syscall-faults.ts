@@ -53,7 +53,7 @@ import { warnAbout } from './recording-warnings.ts'
 import { findRoutineFiles } from './routine-files.ts'
 import { childProcessSkipReason } from './storage-process.ts'
 import type { Effect, StoreSyscall } from './store-syscalls.ts'
-import { accountsFor, isAlike } from './symptoms.ts'
+import { accountsFor, isAlike, isMilder } from './symptoms.ts'
 
 /**
  * The minimum number of faults to inject at an effort of 1. At that effort, every site is also tried, even if
@@ -248,7 +248,7 @@ async function isCloseToBlame(
   if (!events.slice(faultAt).some(isClose)) return false
   const nth = events.slice(scenario.oracle.eventCount, faultAt).filter(isClose).length + 1
   const before = await inject(attempt, { nth, when: 'before' })
-  if (before.hitCall !== hitCall || before.violation !== undefined) return false
+  if (before.hitCall !== hitCall || (before.violation && !isMilder(before.violation, violation))) return false
   const after = await inject(attempt, { nth, when: 'after' })
   if (after.hitCall !== hitCall || !after.needsIoError) return false
   return isAlike(after.violation, violation) && after.violation.item === violation.item

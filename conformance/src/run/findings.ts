@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto'
 import type { Violation } from '../core/oracle.ts'
 import type { Target, Trial } from '../faults/fault-mode.ts'
-import { describeSymptom, harmOf, harms, identifySymptom, isError } from '../faults/symptoms.ts'
+import { describeSymptom, harmOf, harms, identifySymptom, isError, keepsData } from '../faults/symptoms.ts'
 
 /** The trials that show one bug. */
 export interface Failure {
@@ -20,13 +20,13 @@ export const causeOf = ({ cause, violation }: Trial): string | undefined =>
 
 /**
  * Lists the names of `bug` in a trial, from the most general to the trial's own. A bug gets a separate name if it
- * occurs before the store has acknowledged any data, or only leaves data in excess. Tolerating it then cannot hide a
+ * occurs before the store has acknowledged any data, or keeps all of that data. Tolerating it then cannot hide a
  * bug that has the same cause but loses data.
  */
 function namesOf(bug: string, { violation, isBeforeData, needsReuse }: Trial): string[] {
   const names = isBeforeData ? [bug, `${bug} at creation`] : [bug]
   // Listing the reuse tolerates nothing: the test starts again with fresh processes.
-  if (violation?.excess === undefined || needsReuse) return names
+  if (violation === undefined || !keepsData(violation) || needsReuse) return names
   const symptom = identifySymptom(violation)
   // One option allows trimmed entries, whatever brings them back.
   return violation.excess === 'trimmed'

@@ -22,7 +22,7 @@ test('a history lists each open, write, close and crash, and the one that failed
     const values: Record<string, string> = {}
     let isPoisoned = false
     function receive(name: string): void {
-      isPoisoned = received.push(name) === failing && name !== 'crash'
+      isPoisoned = received.push(name) === failing
       if (isPoisoned) throw new Error(`EIO in call ${failing}`)
     }
     const subject = defineAdapter({
@@ -42,7 +42,7 @@ test('a history lists each open, write, close and crash, and the one that failed
     expect(violation).toBeUndefined()
     const text = trace.join('\n')
     expect(text.match(/\b(reopen|set|close(?! failed)|crash)\b/g) ?? []).toEqual(received.slice(1))
-    if (failing < received.length && received[failing - 1] !== 'crash') expect(text).toContain('EIO in call')
+    if (failing < received.length) expect(text).toContain('EIO in call')
   })
   await fc.assert(property, propertyParameters(200))
 })

@@ -90,6 +90,15 @@ test.each([5, 200])('an entry that is repeated after %i appends was never writte
   expect(oracle.violation?.excess).toBe('unwritten')
 })
 
+test('half of an atomic batch is a partial change, and not a loss', () => {
+  const subject = adapterSubject('log', { isAtomic: true })
+  const oracle = new Oracle(subject)
+  const call = { kind: 'append', entries: ['a', 'b'] }
+  oracle.record({ kind: 'started', at: 0, action: { kind: 'call', call, choices: [] } })
+  oracle.record({ kind: 'opened', observed: subject.observe({ first: 0, entries: ['a'] }) })
+  expect(oracle.violation?.rule).toBe('partial')
+})
+
 const diagnoses = fc.record({
   bug: fc.constantFrom(undefined, 'unsynced write to store/log in a call'),
   isStrictPosix: fc.boolean(),
@@ -108,7 +117,8 @@ test('a loss has another ID than data in excess, and a higher rank than an error
     const removed = trial(one, { rule: 'resurrected', excess: 'removed' })
     const trimmed = trial(other, { rule: 'resurrected', excess: 'trimmed' })
     const unwritten = trial(one, { rule: 'phantom-write', excess: 'unwritten' })
-    expect(new Set([lost, unwritten, removed, trimmed].map(bugOf)).size).toBe(4)
+    const partial = trial(one, { rule: 'partial' })
+    expect(new Set([lost, partial, unwritten, removed, trimmed].map(bugOf)).size).toBe(5)
     const ranked = [trimmed, removed, error, lost].sort((a, b) => severityOf(b) - severityOf(a))
     expect(ranked).toEqual([lost, error, removed, trimmed])
   })

@@ -1,5 +1,5 @@
 /** Turns the events of a failing run into a history that reaches the same states without any fault. */
-import { recorded, type StepChoices } from '../core/draw.ts'
+import { recorded, type StepChoices, seeded, withoutFault } from '../core/draw.ts'
 import { type Event, isClose, Oracle } from '../core/oracle.ts'
 import { choicesForAction, drawScript } from '../core/run.ts'
 import type { AnySubject } from '../core/subject.ts'
@@ -12,7 +12,7 @@ export type FaultFreeStep =
 
 interface FaultFreeHistory {
   readonly steps: readonly FaultFreeStep[]
-  /** False if a fault has left a state that the steps do not reach, such as half of a replacement. */
+  /** False if a fault has left a state that the steps do not reach, such as a new term without its vote. */
   readonly isExact: boolean
 }
 
@@ -64,10 +64,12 @@ export function removeFaults(subject: AnySubject, events: readonly Event[]): Fau
 
 /** No batch of an ordinary call has more values. */
 const maxBatchLength = 4
+/** The number of random steps to try, which find a truncation for half of a replacement, for example. */
+const randomSteps = 300
 
 /**
- * Returns the step that does what an interrupted call has done: the whole call, nothing, or the call with a shorter
- * batch. A shorter batch may draw values of other sizes, so only the values' labels have to match.
+ * Searches the model for a step that changes the same keys or entries as an interrupted call has: the whole call,
+ * nothing, the call with a shorter batch, or another call. The last two may write other values there.
  */
 function findEquivalent(
   subject: AnySubject,
@@ -79,11 +81,20 @@ function findEquivalent(
   const shorter = choices.flatMap((choice, position) =>
     Array.from({ length: Math.min(choice, maxBatchLength) }, (_, lower) => choices.with(position, lower)),
   )
-  const describe = (state: unknown) =>
-    JSON.stringify(subject.observe(state)).replaceAll(/(v\d+\.\d+):\d+/g, '$1')
-  const wanted = describe(after)
-  return [choices, nothing, ...shorter].find((step) => {
-    const action = drawScript(subject, () => recorded(step))(before, at)
-    return describe(action?.kind === 'call' ? subject.apply(before, action.call).state : before) === wanted
-  })
+  const sources = [
+    ...[choices, nothing, ...shorter].map(recorded),
+    ...Array.from({ length: randomSteps }, (_, seed) => withoutFault(seeded(seed))),
+  ]
+  const old = subject.observe(before)
+  const changesIn = (state: unknown): string =>
+    Object.entries(subject.observe(state))
+      .map(([name, value]) => `${name} ${typeof value === 'number' ? value : value === old[name]}`)
+      .join()
+  const wanted = changesIn(after)
+  for (const source of sources) {
+    const action = drawScript(subject, () => source)(before, at)
+    const state = action?.kind === 'call' ? subject.apply(before, action.call).state : before
+    if (changesIn(state) === wanted) return action?.choices
+  }
+  return undefined
 }

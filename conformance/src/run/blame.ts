@@ -8,7 +8,7 @@ import { findFailingControl, hasExactControls } from '../faults/controls.ts'
 import { emptyTrial, type FaultMode, type Target, type Trial, type Verdict } from '../faults/fault-mode.ts'
 import { inFreshProcesses, usesFreshProcesses } from '../faults/storage-process.ts'
 import { describeEffect, describeSymptom, identifySymptom } from '../faults/symptoms.ts'
-import { bugOf, explanationsOf, severityOf } from './findings.ts'
+import { bugOf, explanationsOf, findingId, severityOf } from './findings.ts'
 import { isKnownBug, type KnownFindings, matchKnown } from './known-findings.ts'
 
 /** A race may strike in most runs. Rechecks are cheap, so there are enough to see it miss. */
@@ -44,17 +44,9 @@ export class Blame {
     // Each rerun of a hang would wait for the timeout again.
     const { violation } = found
     if (violation === undefined || violation.isHang) return found
-    // A doubtful failure may count for a bug that needs no fault, unless that would tolerate it.
-    const wouldBeTolerated = isKnownBug(
-      this.#known,
-      this.#target,
-      bugOf({ ...emptyTrial, violation }) as string,
-    )
-    const trial = {
-      ...found,
-      mayNeedNoFault: !wouldBeTolerated && !(await hasExactControls(this.#target, found)),
-    }
-    const key = `${bugOf(trial)} ${severityOf(trial)}`
+    const isExact = await hasExactControls(this.#target, found)
+    const trial = isExact ? found : this.#asUnproven(found)
+    const key = `${bugOf(trial)} ${severityOf(trial)} ${isExact}`
     if (this.#confirmed.has(key)) return (await this.#blameControl(trial, key)) ?? trial
     if (this.#erratic.has(key)) return this.#asErratic(trial)
     // A finding that the user has listed must keep its ID, even in a run in which it does not repeat.
@@ -83,9 +75,17 @@ export class Blame {
     return trial
   }
 
+  /** Lets a failure count for a bug that needs no fault, unless that would tolerate what may be another bug. */
+  #asUnproven(trial: Trial): Trial {
+    const bug = bugOf({ ...emptyTrial, violation: trial.violation }) as string
+    if (!isKnownBug(this.#known, this.#target, bug)) return { ...trial, mayNeedNoFault: true }
+    const warning = `"${trial.cause}" may be the known finding ${findingId(this.#target, bug)}, in a state that only a fault can leave`
+    return { ...trial, warning }
+  }
+
   /** Returns the trial to report instead, if the store fails in the same way without a fault. */
   async #blameControl(trial: Trial, key: string): Promise<Trial | undefined> {
-    const cause = `${key} ${trial.cause} ${trial.mayNeedNoFault}`
+    const cause = `${key} ${trial.cause}`
     if (this.#confirmed.has(key) && this.#controlled.has(cause)) return undefined
     const control = await findFailingControl(this.#target, trial)
     if (control === undefined) {

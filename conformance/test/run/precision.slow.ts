@@ -7,17 +7,30 @@ import { crashTest, known } from '../support/command.ts'
 const seed = `--seed=${Math.abs(testSeed)}`
 const withFeatures = (features: string): string => features.replaceAll(/(\S+) ?/g, '&with=$1')
 
+const runEntries = (kind: string, features: string, ...args: string[]) =>
+  crashTest(
+    [
+      new URL(`../stores/planted-entries.ts?kind=${kind}${withFeatures(features)}`, import.meta.url).href,
+      seed,
+      ...args,
+    ],
+    { ...process.env, NODE_OPTIONS: '--import tsx' },
+  )
+const powerLoss = ['--fault=power-loss', '--effort=0.2']
+
+test('a known loss that needs no crash hides no loss that does', () => {
+  const [finding] = runEntries('log', 'lossy-close', '--fault=in-process', '--bail').findings
+  const listed = known(`${finding?.id}`)
+  const alone = runEntries('log', 'lossy-close', ...powerLoss, listed)
+  expect(alone.status, alone.output).toBe(0)
+  for (const bug of ['no-directory-sync', 'fragile-batch']) {
+    const both = runEntries('log', `lossy-close ${bug}`, ...powerLoss, '--bail', listed)
+    expect(both.status, both.output).toBe(1)
+  }
+})
+
 describe.each(casesToRun(['raft', 'log', 'paxos'], (kind) => kind !== 'raft'))('a %s store', (kind) => {
-  const run = (features: string, ...args: string[]) =>
-    crashTest(
-      [
-        new URL(`../stores/planted-entries.ts?kind=${kind}${withFeatures(features)}`, import.meta.url).href,
-        seed,
-        ...args,
-      ],
-      { ...process.env, NODE_OPTIONS: '--import tsx' },
-    )
-  const powerLoss = ['--fault=power-loss', '--effort=0.2']
+  const run = (features: string, ...args: string[]) => runEntries(kind, features, ...args)
 
   test('whose trimmed entries return passes with trimIsHint', () => {
     const { status, output } = run('lazy-trim hint', '--effort=0.1')
@@ -44,10 +57,6 @@ describe.each(casesToRun(['raft', 'log', 'paxos'], (kind) => kind !== 'raft'))('
       findings.flatMap(({ cause, related }) => [cause, ...related]),
       output,
     ).toEqual(['missing data'])
-    for (const bug of ['no-directory-sync', 'fragile-batch']) {
-      const both = run(`lossy-close ${bug}`, '--fault=power-loss', '--bail', known(`${findings[0]?.id}`))
-      expect(both.status, both.output).toBe(1)
-    }
   })
 })
 

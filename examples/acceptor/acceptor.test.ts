@@ -56,7 +56,8 @@ function plan(model: Model, step: Step): [Model, (acceptor: Acceptor) => unknown
       return [{ ...model, round, log }, (acceptor) => acceptor.accept(round, from, step.entries)]
     }
     case 'decide': {
-      const decided = Math.min(model.decided + step.count, model.log.length)
+      const count = model.round.n === model.promise.n ? step.count : 0
+      const decided = Math.min(model.decided + count, model.log.length)
       return [{ ...model, decided }, (acceptor) => acceptor.decide(model.round, decided)]
     }
     case 'compact':
@@ -158,6 +159,7 @@ test('outdated, repeated and reordered messages change nothing', async () => {
   expect(accepted).toMatchObject({ round: ballot(1), entries: [a, b], decided: 0 })
   expect(await acceptor.prepare(ballot(1))).toBeUndefined()
   expect(await acceptor.accept(ballot(1), 2, [a])).toBe(false)
+  acceptor.decide(ballot(1), 1)
   // The new leader's first two entries have not arrived, and may differ from these.
   expect(await acceptor.accept(ballot(2), 2, [a])).toBe(false)
   acceptor.decide(ballot(2), 2)

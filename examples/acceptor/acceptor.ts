@@ -38,7 +38,8 @@ export class Acceptor {
   /** Learns that the leader's entries below `index` are decided. Deferred, because a leader can repeat it. */
   decide(ballot: Ballot, index: number): void {
     const { storage } = this
-    if (isSame(ballot, storage.getAcceptedRound()) && index > storage.getDecidedIdx())
+    const isCurrent = isSame(ballot, storage.getPromise()) && isSame(ballot, storage.getAcceptedRound())
+    if (isCurrent && index > storage.getDecidedIdx())
       storage.setDecidedIdx(Math.min(index, storage.nextIndex))
   }
 

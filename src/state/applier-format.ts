@@ -14,7 +14,13 @@
 import { randomBytes } from 'node:crypto'
 import { isUint8Array } from 'node:util/types'
 import { crc32, readU32, readU64, writeU32, writeU64 } from '../base/codec/index.ts'
-import { FormatVersionError, InvalidArgumentError, type LogId, SnapshotError } from '../base/index.ts'
+import {
+  FormatVersionError,
+  InvalidArgumentError,
+  invalidArgument,
+  type LogId,
+  SnapshotError,
+} from '../base/index.ts'
 import type { SnapshotInfo } from '../storage/snapshots/index.ts'
 
 const marker = 0xfc
@@ -132,6 +138,7 @@ function hasHeader(data: Uint8Array, bytes: number): boolean {
 
 /** Skipping the data instead would make this replica diverge from one that can read it. */
 function unknownFormatError(log: string, subject: string, method: string, data: Uint8Array): Error {
+  if (!isUint8Array(data)) return invalidArgument('data', `a Uint8Array in ${subject}`, data)
   const version = versionOf(data)
   if (version > formatVersion) return new FormatVersionError(log, version, formatVersion, subject)
   const message = `Cannot use ${subject} with the Applier of log "${log}": it does not come from ${method}() of an Applier. Call that method, on every node and from the first entry on`

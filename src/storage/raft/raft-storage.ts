@@ -357,9 +357,10 @@ export class RaftStorage<T = Uint8Array> {
    * @throws {PurgeRefusedError} If nothing covers `snapshot`.
    * @throws The errors of `log.appendSync`.
    */
-  save(changes: RaftSave<T>): Promise<void> {
+  save(changes: RaftSave<T>, extra?: never): Promise<void> {
     // An async function would cost another promise, and keep the entries alive until the flush.
     try {
+      refuseExtraArgument(extra)
       this.#core.write('save', (state) => planSave(state, changes), 'background')
       return Promise.resolve(this.#core.log.flush(saveLabel))
     } catch (error) {
@@ -368,7 +369,8 @@ export class RaftStorage<T = Uint8Array> {
   }
 
   /** Saves like {@link save}, but blocks until the changes are durable. */
-  saveSync(changes: RaftSave<T>): void {
+  saveSync(changes: RaftSave<T>, extra?: never): void {
+    refuseExtraArgument(extra)
     this.#core.write('save', (state) => planSave(state, changes))
   }
 
@@ -600,4 +602,13 @@ function planSave<T>(before: RaftState, changes: RaftSave<T>): RaftChange<T> {
     suffix,
     discardsLog: installed.discardsLog,
   }
+}
+
+/** Other Raft logs take the vote and the entries as two arguments. Ignoring one would acknowledge it unwritten. */
+function refuseExtraArgument(extra: unknown): void {
+  if (extra !== undefined)
+    throw new InvalidArgumentError(
+      'changes',
+      'A save takes one argument: pass { hardState, entries } together',
+    )
 }

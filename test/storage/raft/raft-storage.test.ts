@@ -27,6 +27,14 @@ function openStorage(directory: string, options: OpenRaftStorageOptions<Uint8Arr
 
 const first = { currentTerm: 1, votedFor: 'me' }
 
+test('refuses a save whose entries are a second argument', async () => {
+  const storage = openStorage('/node', { fileSystem: new SimulatedDisk() })
+  const entries = commands(1, [1]) as never
+  await expect(storage.save({ hardState: first }, entries)).rejects.toThrow('one argument')
+  expect(() => storage.saveSync({ hardState: first }, entries)).toThrow(InvalidArgumentError)
+  expect(storage.hardState).toBeUndefined()
+})
+
 describe('RaftStorage.open()', () => {
   test('persists the log, hard state and snapshots in one directory', async () => {
     const directory = join(temporaryDirectory(), 'node')

@@ -56,7 +56,7 @@ test.each([
   expect(status, output).toBe(3)
   expect(output).toMatch(reason)
   expect(output).toMatch(
-    /docker run .* \S*\.\/test\/conformance\/planted-side-effects\.mjs.* --recorder strace"$/m,
+    /docker run .* \S*\.\/conformance\/test\/stores\/planted-side-effects\.mjs.* --recorder strace"$/m,
   )
 })
 

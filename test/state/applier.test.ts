@@ -221,6 +221,7 @@ describe('apply', () => {
     const { append } = await start()
     for (const data of [entry.data, Uint8Array.of(0xfc, 1, 2)])
       expect(() => append({ ...entry, data })).toThrow(/encode\(\)/)
+    expect(() => append({ ...entry, data: { id: '', data: entry.data } as never })).toThrow(/a Uint8Array/)
     const { storage, disk } = openStorage()
     storage.saveSync({ hardState: { currentTerm: 1, votedFor: 1 }, entries: [entry] })
     const { applier } = await start(new History(), disk.crash())

@@ -245,7 +245,8 @@ async function isCloseToBlame(
   // Each rerun of a hang would wait for the timeout again.
   if (violation.isHang) return violation.source === 'close'
   const faultAt = events.findIndex(({ kind }) => kind === 'faulted')
-  if (!events.slice(faultAt).some(isClose)) return false
+  // After a crash, a later close knows nothing of the error, and can only bring its damage to light.
+  if (events.slice(faultAt).find((event) => event.kind === 'stopping')?.how !== 'close') return false
   const nth = events.slice(scenario.oracle.eventCount, faultAt).filter(isClose).length + 1
   const before = await inject(attempt, { nth, when: 'before' })
   if (before.hitCall !== hitCall || (before.violation && !isMilder(before.violation, violation))) return false

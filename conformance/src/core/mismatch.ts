@@ -50,8 +50,7 @@ export function describeMismatch(
     wrongData.find(isExcess ? isUnwritten : (name) => expected.every((observed) => name in observed)) ??
     wrongData[0] ??
     wrong[0]
-  if (item === undefined)
-    return { rule: 'partial', text: 'each value is valid on its own, but they never existed together' }
+  if (item === undefined) return describeMixture(found, tolerable)
 
   const text = describeItem(item, found, subject.trimIsHint ? tolerable : expected)
   const hasSameData = (observed: ObservedState): boolean =>
@@ -62,6 +61,16 @@ export function describeMismatch(
   return isUnwritten(item)
     ? { rule: 'phantom-write', text, item, excess: isExcess ? 'unwritten' : undefined }
     : { rule: 'resurrected', text, item, excess: isExcess ? 'removed' : undefined }
+}
+
+/** Each item fits one of the `expected` states. That is still a loss if a term is there without its vote. */
+function describeMixture(found: ObservedState, expected: readonly ObservedState[]): Mismatch {
+  for (const observed of expected.filter((superset) => isSubset(found, superset))) {
+    // Half of a batch of new keys also lacks something, but nothing that the oldest state has.
+    const item = Object.keys(expected[0] ?? {}).find((name) => name in observed && !(name in found))
+    if (item !== undefined) return { rule: 'lost', text: describeItem(item, found, [observed]), item }
+  }
+  return { rule: 'partial', text: 'each value is valid on its own, but they never existed together' }
 }
 
 /** When a log loses entries from its middle, the later ones move up. */

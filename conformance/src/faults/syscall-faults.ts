@@ -242,9 +242,12 @@ async function isCloseToBlame(
   hitCall: string,
   violation: Violation,
 ): Promise<boolean> {
-  // Each rerun of a hang would wait for the timeout again.
-  if (violation.isHang) return violation.source === 'close'
   const faultAt = events.findIndex(({ kind }) => kind === 'faulted')
+  // Each rerun of a hang would wait for the timeout again.
+  if (violation.isHang)
+    return (
+      violation.source === 'close' && events.findLast((event) => event.kind === 'stopping')?.how === 'close'
+    )
   // After a crash, a later close knows nothing of the error, and can only bring its damage to light.
   if (events.slice(faultAt).find((event) => event.kind === 'stopping')?.how !== 'close') return false
   const nth = events.slice(scenario.oracle.eventCount, faultAt).filter(isClose).length + 1

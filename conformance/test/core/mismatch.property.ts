@@ -99,6 +99,16 @@ test('half of an atomic batch is a partial change, and not a loss', () => {
   expect(oracle.violation?.rule).toBe('partial')
 })
 
+test('a vote that is missing from its term is lost, although the next term may have none', () => {
+  const subject = adapterSubject('raft')
+  const oracle = new Oracle(subject)
+  acknowledge(oracle, 0, { kind: 'save', currentTerm: 2, votedFor: 1 })
+  const call = { kind: 'save', currentTerm: 3, votedFor: 2 }
+  oracle.record({ kind: 'started', at: 1, action: { kind: 'call', call, choices: [] } })
+  oracle.record({ kind: 'opened', observed: subject.observe({ ...subject.initial, currentTerm: 2 }) })
+  expect(oracle.violation).toMatchObject({ rule: 'lost', text: 'vote is missing, expected 1 in term 2' })
+})
+
 const diagnoses = fc.record({
   bug: fc.constantFrom(undefined, 'unsynced write to store/log in a call'),
   isStrictPosix: fc.boolean(),

@@ -181,9 +181,13 @@ async function isAlways(run: Repeat, isExpected: (verdict: Verdict) => boolean):
 async function failsEachTime(trial: Trial, run: Repeat, count: number): Promise<boolean> {
   // The message of an error may quote something that varies, such as the name of a file.
   const describe = ({ violation }: Verdict) => violation && `${describeEffect(violation)} ${violation.item}`
-  for (let at = 0; at < count; at++) {
+  let needed = count
+  for (let at = 0; at < needed; at++) {
     const again = await unlessIncomplete(run())
     if (again && describe(again) !== describe(trial)) return false
+    // With so few keys, a race can strike the same one several times in a row. Its values then differ.
+    if (again?.violation?.item !== undefined && again.violation.text !== trial.violation?.text)
+      needed = rechecks
   }
   return true
 }

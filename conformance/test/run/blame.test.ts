@@ -26,3 +26,13 @@ test.each([
   const trial = { ...failure, recheck, recheckReused: fails, rerun: passes }
   expect((await new Blame(noFaultsMode, target, {}).check(trial)).cause).toContain(cause)
 })
+
+test('blames a race that happens to strike the same key in three reruns, with other values', async () => {
+  const withValue = (value: number): Trial => ({
+    ...failure,
+    violation: { rule: 'resurrected', item: 'key a', text: `key a is ${value}, expected 9` },
+  })
+  const outcomes = [2, 3, 2, 4].map(withValue)
+  const trial = { ...withValue(1), rerun: async () => outcomes.shift() ?? emptyTrial }
+  expect((await new Blame(noFaultsMode, target, {}).check(trial)).cause).toContain('depends on chance')
+})

@@ -28,7 +28,53 @@ async function withFailedFollower(protocol: Protocol) {
   return { cluster, leader, sick, other }
 }
 
+/** Returns a cluster in which one follower needs a snapshot, but fails each `syscall` that would store it. */
+async function withStuckFollower(protocol: Protocol, syscall: string) {
+  const cluster = new TestCluster(protocol, [1, 2, 3], { maxRetainedLogBytes: 0, snapshotAfterBytes: 4096 })
+  for (const id of [1, 2, 3]) await cluster.add(id)
+  const [leader, stuck, other] = await cluster.ready()
+  await cluster.write(stuck.id)
+  stuck.powerOff()
+  for (let count = 0; count < 30; count++) await cluster.write(leader.id, 'x'.repeat(2000))
+  await stuck.start()
+  stuck.disk.onCall = (call) =>
+    call.syscall === syscall && call.path.includes('snapshots')
+      ? { kind: 'error', code: 'ENOSPC' }
+      : undefined
+  const transfers = () => leader.count('snapshot-sent') + other.count('snapshot-sent')
+  return { cluster, stuck, transfers }
+}
+
 forEachProtocol((protocol, test) => {
+  test.for(['mkdir', 'write', 'rename'])(
+    'a member whose %s of a snapshot fails names the cause until it catches up, and its peers back off',
+    async (syscall) => {
+      const { cluster, stuck, transfers } = await withStuckFollower(protocol, syscall)
+      await cluster.ticks(1000)
+      expect.soft(stuck.supervisor.status).toMatchObject({
+        state: 'catching-up',
+        failure: { reason: 'no_space', message: expect.stringMatching(/peer's snapshot.*ENOSPC/) },
+      })
+      // A sender makes at most nine attempts in these 100 seconds. Under Paxos, both peers send.
+      expect(transfers()).toBeLessThanOrEqual(protocol === 'raft' ? 9 : 18)
+      stuck.disk.onCall = undefined
+      await cluster.ticks(400)
+      expect(stuck.supervisor.status).toMatchObject({ state: 'ready', failure: undefined })
+      expect(await cluster.write(stuck.id)).toBe(32)
+    },
+  )
+
+  test('a member that restarts with room for the snapshot does not wait for the backoff', async () => {
+    const { cluster, stuck, transfers } = await withStuckFollower(protocol, 'write')
+    await cluster.while(() => transfers() < 8)
+    stuck.powerOff()
+    stuck.disk.onCall = undefined
+    await cluster.ticks(30)
+    await stuck.start()
+    await cluster.ticks(50)
+    expect(stuck.supervisor.status.state).toBe('ready')
+  })
+
   test('a failed member reports the cause, backs off, and rejoins once its disk works', async () => {
     const { cluster, leader, sick } = await withFailedFollower(protocol)
     const failure = { code: 'HOLDFAST_WRITE_FAILED', reason: 'io', message: expect.stringContaining('EIO') }

@@ -30,7 +30,7 @@ export type MemberEvent =
   | { readonly kind: 'connection'; readonly peer: number; readonly isConnected: boolean }
   /** A peer failed the identity check, so its messages are ignored. `reason` says what to do. */
   | { readonly kind: 'peer-rejected'; readonly peer: number; readonly reason: string }
-  /** A transfer to `peer` ended. `error` is set if it failed, in which case it is retried. */
+  /** A transfer to `peer` ended. `error` is set if it failed, in which case it is retried with backoff. */
   | {
       readonly kind: 'snapshot-sent'
       readonly peer: number

@@ -1,7 +1,8 @@
 /** Describes a member for its application and its observer. */
 
-import type { FailureReason } from 'holdfast'
+import { type FailureReason, HoldfastError, SnapshotError } from 'holdfast'
 import type { Protocol } from 'holdfast/internal'
+import type { IncomingSnapshot } from 'holdfast/internal/simulation'
 import type { MemberStats, MemberTransport } from '../base/index.ts'
 import type { MemberEvent } from '../context/events.ts'
 import type { MemberContext, PeerContext } from '../context/member-context.ts'
@@ -12,7 +13,7 @@ import type { Peers } from '../peers/peers.ts'
 import { majorityTime } from '../peers/wall-clock.ts'
 import type { CatchUp } from '../replication/catch-up.ts'
 
-/** The error that took a member out of service, as plain data. */
+/** The error that keeps a member out of service, as plain data. */
 export interface MemberFailure {
   /** The `code` of a Holdfast error. */
   readonly code: string | undefined
@@ -37,7 +38,10 @@ export interface MemberStatus {
    * - `stopped`: the member is closing or has closed, and rejects calls.
    */
   readonly state: 'catching-up' | 'ready' | 'no-leader' | 'failed' | 'repairing' | 'removed' | 'stopped'
-  /** The cause, if the member is `failed` or `repairing`, or `stopped` by a failure that needs an operator. */
+  /**
+   * The cause, if the member is `failed` or `repairing`, `stopped` by a failure that needs an operator, or still
+   * `catching-up` because it could not store a peer's snapshot.
+   */
   readonly failure: MemberFailure | undefined
   /** Unique id of the cluster, or `undefined` until this member has founded or joined one. */
   readonly clusterId: string | undefined
@@ -136,6 +140,8 @@ export class StatusReporter {
   readonly #catchUp: CatchUp
   readonly #divergence: DivergenceDetector
   readonly #counts = { leaderChanges: 0, stepDowns: 0, snapshotSendFailures: 0 }
+  /** Why the last snapshot from a peer was not stored. It holds until the member gets beyond `applied`. */
+  #failedTransfer: { readonly applied: number; readonly failure: MemberFailure } | undefined
 
   constructor(context: MemberContext, peers: Peers, catchUp: CatchUp, divergence: DivergenceDetector) {
     this.#context = context
@@ -150,13 +156,29 @@ export class StatusReporter {
     if (event.kind === 'snapshot-sent' && 'error' in event) this.#counts.snapshotSendFailures += 1
   }
 
+  /** Starts to receive a snapshot, and remembers for the status if that fails. */
+  async watchTransfer(receive: () => IncomingSnapshot): Promise<IncomingSnapshot> {
+    const incoming = await this.#notingFailure(receive)
+    return {
+      offset: incoming.offset,
+      write: (chunk) => this.#notingFailure(() => incoming.write(chunk)),
+      finish: async () => {
+        await this.#notingFailure(() => incoming.finish())
+        this.#failedTransfer = undefined
+      },
+    }
+  }
+
   get status(): MemberStatus {
     const context = this.#context
     const { view, replica, isStalled } = context
+    const state = this.#state()
+    const isStuck = state === 'catching-up' && this.#failedTransfer?.applied === replica.applied.index
     return {
       ...describeIdleMember(context, this.#peers, view.term),
       ...view,
-      state: this.#state(),
+      state,
+      failure: isStuck ? this.#failedTransfer?.failure : undefined,
       applied: replica.applied.index,
       isStalled,
       isStateDisputed: !context.isClosing && this.#divergence.isDisputed,
@@ -174,6 +196,22 @@ export class StatusReporter {
       ...this.#counts,
       hasQuorum: !isClosing && this.#hasQuorum,
       clockOffsetMs: majority === undefined ? undefined : runtime.wallTime() - majority,
+    }
+  }
+
+  async #notingFailure<T>(step: () => T | Promise<T>): Promise<T> {
+    try {
+      return await step()
+    } catch (error) {
+      const isSuperseded = error instanceof SnapshotError && error.kind === 'closed'
+      if (error instanceof HoldfastError && !isSuperseded) {
+        const { code, reason, message } = error
+        this.#failedTransfer = {
+          applied: this.#context.replica.applied.index,
+          failure: { code, reason, message: `Cannot receive a peer's snapshot: ${message}` },
+        }
+      }
+      throw error
     }
   }
 

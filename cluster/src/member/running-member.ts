@@ -228,7 +228,9 @@ export class RunningMember<C, R> implements TransportReceiver {
     if (message?.kind !== 'snapshot') throw new Error(`member ${from} has not passed the identity check`)
     const fields = new FieldReader(message.body)
     const [offer, data] = [fields.bytes(), fields.bytes()]
-    return this.#driver.receiveSnapshot(from, this.#context.replica.receiveSnapshot(offer), data)
+    return await this.#reporter.watchTransfer(() =>
+      this.#driver.receiveSnapshot(from, this.#context.replica.receiveSnapshot(offer), data),
+    )
   }
 
   /**

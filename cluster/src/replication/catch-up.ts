@@ -4,7 +4,8 @@ import type { MemberContext } from '../context/member-context.ts'
 import type { Peers } from '../peers/peers.ts'
 import type { OutgoingSnapshot } from '../replica/index.ts'
 
-const transferRetryMs = 500
+const firstRetryDelayMs = 500
+const maxRetryDelayMs = 30_000
 
 /** Whether a snapshot is meant for the peer's driver, or for its repair. */
 type SnapshotKind = 'snapshot' | 'repair'
@@ -16,6 +17,8 @@ export class CatchUp {
   readonly #sentIndexes = new Map<number, number>()
   /** The peers whose request is being answered. */
   readonly #recipients = new Set<number>()
+  /** The wait after the next failed transfer, for each reachable peer whose last transfer has failed. */
+  readonly #retryDelaysMs = new Map<number, number>()
   /** The purges requested within the last `maxRetainedLogBytes` of log, oldest first. */
   readonly #purges: { readonly index: number; readonly logBytes: number }[] = []
   /**
@@ -41,6 +44,9 @@ export class CatchUp {
     if (applied === undefined) this.#samples = undefined
     else if (this.#samples === undefined || ticks % electionTicks === 0)
       this.#samples = [this.#samples?.[1] ?? applied, applied]
+    // A peer that returns may have been restarted with more room, so it need not wait.
+    for (const peer of this.#retryDelaysMs.keys())
+      if (!this.#peers.isReachable(peer)) this.#retryDelaysMs.delete(peer)
   }
 
   /** Returns whether a member has the current membership and trails by two election timeouts at most. */
@@ -108,7 +114,7 @@ export class CatchUp {
     data: Uint8Array,
     kind: SnapshotKind = 'snapshot',
   ): Promise<boolean> {
-    const { transport, waits, emit } = this.#context
+    const { transport, emit } = this.#context
     const { offer, info, read } = snapshot
     const { index } = info
     // A stalled follower may still be installing an earlier snapshot, and further ones would fill its disk.
@@ -117,14 +123,26 @@ export class CatchUp {
     try {
       const message = this.#peers.frame(kind, encodeFields([offer, data]))
       await transport.sendSnapshot(peer, message, info.bytes, read)
+      this.#retryDelaysMs.delete(peer)
       emit({ kind: 'snapshot-sent', peer, index })
       return true
     } catch (error) {
       emit({ kind: 'snapshot-sent', peer, index, error })
       // Delay the failure report, because the driver may retry immediately.
-      await waits.until(() => this.#context.isClosing, { timeoutMs: transferRetryMs })
+      await this.#backOff(peer)
       return false
     }
+  }
+
+  /** Waits twice as long after each failure, because an attempt may read the whole snapshot and fill the peer's disk. */
+  async #backOff(peer: number): Promise<void> {
+    const context = this.#context
+    const { term } = context.view
+    const timeoutMs = this.#retryDelaysMs.get(peer) ?? firstRetryDelayMs
+    this.#retryDelaysMs.set(peer, Math.min(2 * timeoutMs, maxRetryDelayMs))
+    // Raft would mistake a late report for the failure of a transfer in the new term.
+    const isObsolete = () => context.isClosing || context.view.term !== term || !this.#retryDelaysMs.has(peer)
+    await context.waits.until(isObsolete, { timeoutMs })
   }
 
   async #prepareSnapshot(): Promise<void> {

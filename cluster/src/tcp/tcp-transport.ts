@@ -101,9 +101,10 @@ class SocketTransport implements TcpTransport {
     this.#listener = new Listener(
       this.#credentials?.tls,
       (socket) => void this.#serve(socket),
+      // Only the peer knows why it has hung up. A crash looks the same here as a certificate that it distrusts.
       ({ message }) =>
         this.#strangerWarnings.warn(
-          `TLS handshake failed: ${message}. Check that the peer trusts this member's certificate`,
+          `TLS handshake failed: ${message}. If a member keeps failing to connect, its own warnings say why`,
         ),
     )
     const { listen = self.address } = self

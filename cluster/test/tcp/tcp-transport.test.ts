@@ -113,6 +113,17 @@ test.each(Object.entries(rejections))('rejects %s and warns on both sides', asyn
   expect(other.received).toEqual([])
 })
 
+test('does not blame a certificate for a connection that breaks during the handshake', async () => {
+  const warnings = recordedWarnings()
+  const members = await addresses(1)
+  await startMember({ id: 1, members, tls: new Authority().identity('127.0.0.1') })
+  const socket = connect(parseAddress(members.get(1) ?? ''))
+  await once(socket, 'connect')
+  socket.destroy()
+  await eventually(() => expect(warnings.join()).toContain('TLS handshake failed'))
+  expect(warnings.join()).not.toContain('certificate')
+})
+
 test('rejects a second process with the same member id and stays connected to the first', async () => {
   const warnings = recordedWarnings()
   const members = await addresses(2)

@@ -1,6 +1,6 @@
 /** Follows the procedures of cluster/docs/runbook.md with the `holdfast-cluster` command, on real files. */
 
-import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Protocol } from 'holdfast/internal'
 import { MemoryNetwork } from 'holdfast/internal/simulation'
@@ -17,8 +17,8 @@ const timeoutMs = 60_000
 function createSite(protocol: Protocol) {
   const [home, network] = [temporaryDirectory(), new MemoryNetwork()]
   const copy = join(home, 'copy')
-  async function open(id: number, founders = [1, 2, 3]) {
-    const [machine, directory, address] = [new Puts(), join(home, `${id}`), `member-${id}:1`]
+  async function open(id: number, founders = [1, 2, 3], host = id) {
+    const [machine, directory, address] = [new Puts(), join(home, `${host}`), `member-${host}:1`]
     const member = await openMember({
       protocol,
       id,
@@ -94,7 +94,7 @@ forEachProtocol((protocol, test) => {
     expect((await restore(victim.directory)).machine.values.get('only here')).toBe('kept')
   })
 
-  test('replaces a ready member that fails verify', async () => {
+  test('replaces a ready member that fails verify, on the same host', async () => {
     const { open } = createSite(protocol)
     const [healthy, , victim] = await Promise.all([open(1), open(2), open(3)])
     await Promise.all([healthy.member.ready(), victim.member.ready()])
@@ -103,7 +103,9 @@ forEachProtocol((protocol, test) => {
     await victim.member.close()
     await expect(open(3)).rejects.toThrow('cannot repair its store')
     await holdfast(0, 'members', healthy.directory, 'remove', '3')
-    const successor = await open(4)
+    await expect(open(4, [1, 2, 3], 3)).rejects.toThrow('an empty directory')
+    rmSync(victim.directory, { recursive: true })
+    const successor = await open(4, [1, 2, 3], 3)
     await holdfast(0, 'members', healthy.directory, 'add', '4', successor.address)
     expect(await successor.put()).toBe(11)
     await holdfast(0, 'verify', successor.directory)

@@ -60,9 +60,26 @@ groups:
           description: A process with the wrong store or member list is running, and may be serving clients.
           runbook_url: docs/alerts.md#holdfastpeerrejected
 
+      # In a quiet cluster, such a member lags by too few entries for the next alert.
+      - alert: HoldfastMemberNotReady
+        expr: |
+          holdfast_member_ready == 0
+          unless on (job, instance, log) (
+            holdfast:failing or holdfast:stalled or holdfast:replica_stalled
+            or ALERTS{alertname="HoldfastMemberUnavailable", alertstate="firing"}
+          )
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: Member {{ $labels.log }} on {{ $labels.instance }} has not caught up for 5 minutes
+          description: Its calls may time out, and the cluster may not tolerate the loss of another member.
+          runbook_url: docs/alerts.md#holdfastmembernotready
+
+      # One alert per member, although a stopped peer is both unreachable and behind.
       - alert: HoldfastRedundancyLow
         expr: |
-          (holdfast_member_unreachable_peers > 0 or holdfast_follower_lag_entries > 1000)
+          group without (member) (holdfast_member_unreachable_peers > 0 or holdfast_follower_lag_entries > 1000)
           unless on (job, instance, log) holdfast:failing
         for: 5m
         labels:

@@ -20,6 +20,8 @@ tests:
         values: 5e8 0x78 5e8x20
       - series: 'holdfast_member_leader{job="node", instance="a:1", log="cluster-1"}'
         values: 2 0x78 2x20
+      - series: 'holdfast_member_ready{job="node", instance="a:1", log="cluster-1"}'
+        values: 1 0x78 1x20
       - series: 'holdfast_member_stalled{job="node", instance="a:1", log="cluster-1"}'
         values: 0 1x78 0x20
       - series: 'holdfast_member_unreachable_peers{job="node", instance="a:1", log="cluster-1"}'
@@ -79,6 +81,12 @@ tests:
       - series: 'holdfast_member_stalled{job="node", instance="a:1", log="machine"}'
         values: 1x9
       - series: 'holdfast_member_leader{job="node", instance="a:1", log="partitioned"}'
+        values: 0x9
+      - series: 'holdfast_member_ready{job="node", instance="a:1", log="disk"}'
+        values: 0x9
+      - series: 'holdfast_member_ready{job="node", instance="a:1", log="machine"}'
+        values: 0x9
+      - series: 'holdfast_member_ready{job="node", instance="a:1", log="partitioned"}'
         values: 0x9
     promql_expr_test:
       - expr: count by (alertname, log) (ALERTS{alertstate="firing"})
@@ -214,19 +222,49 @@ tests:
     interval: 1m
     input_series:
       - series: 'holdfast_follower_lag_entries{job="node", instance="a:1", log="cluster-1", member="2"}'
-        values: 90000-30000x3 0x10
+        values: 90000-45000x2 0x11
       - series: 'holdfast_follower_lag_entries{job="node", instance="a:1", log="cluster-1", member="3"}'
         values: 0+500x10 0
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 7m
-      - expr: count by (alertname, member) (ALERTS{alertstate="firing"})
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 9m
         exp_samples:
-          - labels: '{alertname="HoldfastRedundancyLow", member="3"}'
+          - labels: '{alertname="HoldfastRedundancyLow"}'
             value: 1
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 11m
+  - name: raises one alert on the leader for a stopped peer, which is also behind
+    interval: 1m
+    input_series:
+      - series: 'holdfast_member_unreachable_peers{job="node", instance="a:1", log="cluster-1"}'
+        values: 1x10
+      - series: 'holdfast_follower_lag_entries{job="node", instance="a:1", log="cluster-1", member="3"}'
+        values: 0+5000x10
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 9m
+        exp_samples:
+          - labels: '{alertname="HoldfastRedundancyLow"}'
+            value: 1
+  - name: fires only while a member has been catching up for long, also across an election
+    interval: 1m
+    input_series:
+      - series: 'holdfast_member_ready{job="node", instance="a:1", log="cluster-1"}'
+        values: 1 0x6 1
+      - series: 'holdfast_member_leader{job="node", instance="a:1", log="cluster-1"}'
+        values: 2x3 0 3x3
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 5m
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 7m
+        exp_samples:
+          - labels: '{alertname="HoldfastMemberNotReady"}'
+            value: 1
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 8m
   - name: fires for a machine that hangs but not for one that is busy
     interval: 1m
     input_series:

@@ -39,21 +39,22 @@ const store = (id: number) => `${target(id)}, log="cluster-${id}"`
 /** Returns the series of a member that followed member 1 until minute 5, and is in `state` from then on. */
 function member(
   id: number,
-  state: 'leads' | 'follows' | 'alone' | 'leads-alone' | 'stalled' | 'failed' | 'dead',
+  state: 'leads' | 'follows' | 'behind' | 'alone' | 'leads-alone' | 'stalled' | 'failed' | 'dead',
 ): Series {
   const values = (before: number, after: number) => `${before}x4 ${state === 'dead' ? 'stale' : `${after}x9`}`
-  const hasQuorum = state === 'leads' || state === 'follows'
+  const follows = state === 'follows' || state === 'behind'
+  const hasQuorum = state === 'leads' || follows
   const leads = state === 'leads' || state === 'leads-alone'
   return {
     [`up{${target(id)}}`]: state === 'dead' ? '1x4 0x9' : '1x14',
     [`holdfast_start_time_seconds{${target(id)}}`]: values(1, 1),
     [`holdfast_failed{${store(id)}, store="log"}`]: values(0, Number(state === 'failed')),
     [`holdfast_failed{${store(id)}, store="member"}`]: values(0, Number(state === 'failed')),
-    [`holdfast_member_ready{${store(id)}}`]: values(1, Number(hasQuorum)),
+    [`holdfast_member_ready{${store(id)}}`]: values(1, Number(hasQuorum && state !== 'behind')),
     [`holdfast_member_stalled{${store(id)}}`]: values(0, Number(state === 'stalled')),
     [`holdfast_member_voters{${store(id)}}`]: values(3, 3),
     [`holdfast_member_has_quorum{${store(id)}}`]: values(1, Number(hasQuorum)),
-    [`holdfast_member_leader{${store(id)}}`]: values(1, leads ? id : Number(state === 'follows') * 2),
+    [`holdfast_member_leader{${store(id)}}`]: values(1, leads ? id : Number(follows) * 2),
     [`holdfast_member_role{${store(id)}, role="${leads ? 'leader' : 'follower'}"}`]: values(1, 1),
   }
 }
@@ -74,6 +75,7 @@ test('the first rows summarize health, and no summary shows an old value', () =>
 describe.skipIf(spawnSync('promtool', ['--version']).status !== 0)('with promtool', () => {
   test.each([
     { states: ['follows', 'leads', 'follows'], row: [3, 2, 1, 0, 0, 0] },
+    { states: ['behind', 'leads', 'follows'], row: [2, 2, 1, 0, 0, 0] },
     { states: ['failed', 'leads', 'follows'], row: [2, 2, 1, 0, 0, 1] },
     { states: ['dead', 'leads', 'follows'], row: [2, 2, 1, 0, 1, 1] },
     { states: ['dead', 'failed', 'alone'], row: [1, 0, 0, 0, 1, 2] },

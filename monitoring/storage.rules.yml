@@ -95,12 +95,16 @@ groups:
           runbook_url: docs/metrics.md#holdfastrestarting
 
       # Has no threshold in bytes, which a small volume would always be below. A shared journal or an LMDB
-      # environment has one series, so a new group does not start a forecast without history.
+      # environment has one series, so a new group does not start a forecast without history. The forecast
+      # counts only once half of the space has gone, because a new store grows quickly until its first compaction.
       - alert: HoldfastSpaceLow
         expr: |
           min without (log) (
             holdfast_filesystem_avail_bytes <= 0.1 * max_over_time(holdfast_filesystem_avail_bytes[1d])
-            or holdfast_filesystem_avail_bytes and predict_linear(holdfast_filesystem_avail_bytes[4h], 4 * 3600) < 0
+            or (
+              holdfast_filesystem_avail_bytes <= 0.5 * max_over_time(holdfast_filesystem_avail_bytes[1d])
+              and predict_linear(holdfast_filesystem_avail_bytes[4h], 4 * 3600) < 0
+            )
           )
         for: 10m
         labels:

@@ -68,6 +68,27 @@ tests:
         eval_time: 20m
       - expr: count by (alertname, severity) (ALERTS{alertstate="firing"})
         eval_time: 110m
+  - name: is silent for a new volume of 128 MiB whose store grows by 14 MiB
+    interval: 1m
+    input_series:
+      - series: 'holdfast_filesystem_avail_bytes{job="node", instance="a:1", log="orders"}'
+        values: 134217728-1048576x14 119537664x60
+    promql_expr_test:
+      - expr: count_over_time(ALERTS[70m])
+        eval_time: 70m
+  - name: warns almost four hours before a disk that has been filling for days is full
+    interval: 5m
+    input_series:
+      - series: 'holdfast_filesystem_avail_bytes{job="node", instance="a:1", log="orders"}'
+        values: 576e9-1e9x576
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 44h
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 44h15m
+        exp_samples:
+          - labels: '{alertname="HoldfastSpaceLow"}'
+            value: 1
   - name: warns when most of the free space has gone, although the trend is flat again
     interval: 1m
     input_series:
@@ -352,12 +373,12 @@ tests:
     interval: 1m
     input_series:
       - series: 'holdfast_filesystem_avail_bytes{job="node", instance="a:1", log="orders"}'
-        values: 200e9-1e9x100
+        values: 200e9-1e9x120
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
-        eval_time: 5m
+        eval_time: 105m
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
-        eval_time: 30m
+        eval_time: 110m
         exp_samples:
           - labels: '{alertname="HoldfastSpaceLow"}'
             value: 1

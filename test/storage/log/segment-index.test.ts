@@ -94,6 +94,18 @@ test('opening a shared journal reads its tail, its next file and about a hundred
   )
 })
 
+test('opening a shared journal needs no descriptor for each segment', () => {
+  const disk = new SimulatedDisk()
+  const options = { fileSystem: disk, segmentBytes: 16 * kibibyte }
+  const { log, owner } = open['shared journal'](options)
+  for (let commit = 0; commit < 60; commit++) log.writeSync(append(1, 12_000))
+  owner.close()
+  disk.onCall = ({ syscall }) =>
+    syscall === 'open' && disk.openFiles >= 12 ? { kind: 'error', code: 'EMFILE' } : undefined
+  using journal = SharedJournal.open(directory, options)
+  expect(openSharedLog(journal, 'a').nextIndex).toBe(60)
+})
+
 test.for([1, 10, 250])(
   'a first read in a single log of commits with %i entries reads under 32 KiB',
   (count) => {

@@ -88,7 +88,11 @@ export function locateEntries(
   content.segments.tailIndex.append(tail.rows)
 
   const scratch = new GrowingBuffer(0)
+  let lastRead = found.sequence
   const read: ReadSegment = (sequence, from, to) => {
+    // The segments are read in order, so the reader's cache would only use up descriptors.
+    if (sequence !== lastRead) reader.closeFile(lastRead)
+    lastRead = sequence
     scratch.clear()
     scratch.reserve(to - from)
     return reader.read(sequence, from, to, scratch.buffer)

@@ -254,7 +254,7 @@ export class Rewriter {
   }
 
   /**
-   * An observer or a failpoint's callback may read while space is reserved. If that read meets a wrong index, all
+   * A failpoint's callback may read while space is reserved. If that read meets a wrong index, all
    * segments and rows are replaced, and the step must start over.
    */
   #areCurrent(victims: readonly Segment[]): boolean {

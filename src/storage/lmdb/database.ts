@@ -10,6 +10,7 @@ import {
   checkFields,
   InvalidArgumentError,
   invalidArgument,
+  isDetached,
 } from '../../base/index.ts'
 import { isInvalidLength, toCorruptionError } from './lmdb-errors.ts'
 import type { NativeDatabase, NativeTransaction } from './native.ts'
@@ -84,6 +85,11 @@ export class LmdbDatabase {
   put(key: Uint8Array, value: Uint8Array): void {
     checkKey('key', key)
     if (!isUint8Array(value)) throw invalidArgument('value', 'a Uint8Array', value)
+    if (value.length === 0 && isDetached(value))
+      throw new InvalidArgumentError(
+        'value',
+        'Invalid value: its buffer is detached. Pass bytes that have their own memory',
+      )
     const database = this.#database
     this.#beforeWrite(key.length + value.length)
     if (!database.putSync(key, value))

@@ -270,6 +270,15 @@ describe('application databases', () => {
     expect(database?.get(bytes('key'))).toEqual(bytes('value'))
     expect(database?.get(bytes('key'))?.buffer.byteLength).toBe(5)
   })
+
+  test('does not take a detached value for an empty one', () => {
+    using environment = LmdbEnvironment.open(temporaryDirectory(), { create: true })
+    const database = environment.openDatabase('mine', { create: true })
+    const lost = Uint8Array.of(1)
+    structuredClone(lost, { transfer: [lost.buffer] })
+    expect(() => environment.transact(() => database?.put(bytes('key'), lost))).toThrow('detached')
+    expect(database?.get(bytes('key'))).toBeUndefined()
+  })
 })
 
 test('stats() works on a poisoned log, and throws ClosedError after the environment is closed', () => {

@@ -1,5 +1,5 @@
 /** Reads the data of a snapshot from any kind of source, so that a store can give up on a stalled peer. */
-import type { Readable } from 'node:stream'
+import { Readable } from 'node:stream'
 import { isUint8Array } from 'node:util/types'
 import { invalidArgument } from './arguments.ts'
 import { InvalidArgumentError } from './errors.ts'
@@ -23,7 +23,10 @@ const taken = new WeakSet<object>()
 export class SourceReader implements AsyncIterable<Uint8Array> {
   readonly #chunks: Chunks
   readonly #released = new AbortController()
-  readonly #hasLostData: boolean
+  readonly #wasReadBefore: boolean
+  /** The bytes that a Node stream has given to any reader since we took it, and those that have reached us. */
+  #emittedBytes = 0
+  #receivedBytes = 0
   #mayBeUsedUp: boolean
   #failure: { readonly error: unknown } | undefined
   #rejectRead: ((reason: unknown) => void) | undefined
@@ -35,14 +38,16 @@ export class SourceReader implements AsyncIterable<Uint8Array> {
    */
   constructor(source: ByteSource) {
     const chunks = isUint8Array(source) ? [source] : source
-    const { readableFlowing, readableDidRead }: Partial<Readable> = Object(source)
-    this.#hasLostData = readableFlowing === true && readableDidRead === true
+    const stream: Readable = Object(source)
+    // This also covers Web streams.
+    this.#wasReadBefore = Readable.isDisturbed(stream)
     this.#mayBeUsedUp = !Array.isArray(chunks)
-    this.#chunks = chunksOf(
-      Array.isArray(chunks)
-        ? chunks.map((chunk) => (isUint8Array(chunk) ? new Uint8Array(chunk) : chunk))
-        : chunks,
-    )
+    this.#chunks = chunksOf(Array.isArray(chunks) ? chunks.map(copyChunk) : chunks)
+    // Only a Node stream has this property. The listener would make any other stream flow past us.
+    if (stream.readableDidRead === false)
+      stream.on('data', (chunk) => {
+        if (isUint8Array(chunk)) this.#emittedBytes += chunk.length
+      })
   }
 
   /** Aborted by {@link release}. */
@@ -69,14 +74,14 @@ export class SourceReader implements AsyncIterable<Uint8Array> {
 
   /**
    * Call it at the end of the data, unless a checksum shows whether that was complete.
-   * @throws {InvalidArgumentError} If a stream had begun to flow to another listener before we took it, or if
+   * @throws {InvalidArgumentError} If another reader has taken chunks from a Node stream or a Web stream, or if
    *   a stream or an iterator has had no chunk. The rest would pass for the whole state.
    */
   assertNotUsedUp(): void {
-    if (this.#hasLostData)
+    if (this.#wasReadBefore || this.#emittedBytes > this.#receivedBytes)
       throw new InvalidArgumentError(
         'data',
-        'Invalid data: its first chunks have gone to another listener. Pass a new stream',
+        'Invalid data: some of its chunks have gone to another reader. Pass a new stream that nothing else reads',
       )
     if (!this.#mayBeUsedUp) return
     const message =
@@ -105,9 +110,16 @@ export class SourceReader implements AsyncIterable<Uint8Array> {
       throw error
     }
     this.#mayBeUsedUp &&= result.done === true
-    if (result.done || isUint8Array(result.value)) return result as IteratorResult<Uint8Array>
-    throw invalidArgument('data', expected, result.value)
+    if (result.done) return result
+    if (!isUint8Array(result.value)) throw invalidArgument('data', expected, result.value)
+    this.#receivedBytes += result.value.length
+    return result as IteratorResult<Uint8Array>
   }
+}
+
+/** Anything else, including a detached array, is passed on to be refused when it is read. */
+function copyChunk(chunk: unknown): unknown {
+  return isUint8Array(chunk) && chunk.length > 0 ? new Uint8Array(chunk) : chunk
 }
 
 function chunksOf(source: Iterable<unknown> | AsyncIterable<unknown>): Chunks {

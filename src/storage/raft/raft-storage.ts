@@ -474,9 +474,9 @@ export class RaftStorage<T = Uint8Array> {
    * @throws {SnapshotError} With kind `mismatch` if the log has a different term at that index, or `closed`
    *   after `close()`.
    * @throws {UnavailableError} If the index is past the end of the log.
-   * @throws {InvalidArgumentError} If a stream or an iterator has been used before or has no chunk, if `meta`
-   *   has no `membership` although a stored snapshot has one, or if the storage has an `Applier`. Call its
-   *   `compact` then.
+   * @throws {InvalidArgumentError} If `data` has no chunk, was passed to an earlier call, or is a stream from
+   *   which another reader has taken chunks. Also if `meta` has no `membership` although a stored snapshot has
+   *   one, or if the storage has an `Applier`. Call its `compact` then.
    * @throws {WriteFailedError | ReadFailedError} Unless it is in doubt, the storage remains usable. Try again
    *   later.
    */

@@ -90,16 +90,14 @@ export class SnapshotWriter extends Writable {
     this.once('close', () => source.release())
     try {
       for await (const chunk of source) {
-        // Skipping it would publish a snapshot that lacks its bytes.
-        if (chunk.length === 0 && isDetached(chunk))
-          throw new InvalidArgumentError(
-            'data',
-            'Invalid data: the buffer of a chunk is detached. Yield chunks that have their own memory',
-          )
+        const { length } = chunk
+        if (length === 0 && isDetached(chunk)) throw lostChunkError()
         // Copying and hashing a large chunk at once would block the event loop.
-        for (let at = 0; at < chunk.length; at += maxBufferedBytes)
+        for (let at = 0; at < length; at += maxBufferedBytes) {
+          if (chunk.length !== length) throw lostChunkError()
           if (!this.write(chunk.subarray(at, at + maxBufferedBytes)))
             await once(this, 'drain', { signal: this.#releaseHolds.signal })
+        }
       }
       if (this.#deps.sha256 === undefined) source.assertNotUsedUp()
     } catch (error) {
@@ -287,4 +285,12 @@ export class SnapshotWriter extends Writable {
 function copyChunk(chunk: unknown): unknown {
   if (!ArrayBuffer.isView(chunk)) return chunk
   return privateSlab.copy(new Uint8Array(chunk.buffer, chunk.byteOffset, chunk.byteLength))
+}
+
+/** Skipping such a chunk would publish a snapshot that lacks its bytes. */
+function lostChunkError(): InvalidArgumentError {
+  return new InvalidArgumentError(
+    'data',
+    'Invalid data: the buffer of a chunk is detached or resized. Yield chunks that have their own memory',
+  )
 }

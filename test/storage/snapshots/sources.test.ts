@@ -1,6 +1,7 @@
 /** `write` publishes a snapshot only with all the data of its source, and always closes that source. */
 import { getEventListeners, once } from 'node:events'
 import { PassThrough, Readable } from 'node:stream'
+import { setImmediate } from 'node:timers/promises'
 import { describe, expect, test } from 'vitest'
 import { createSource, sha256Of, sourceKinds } from '../../support/byte-sources.ts'
 import { createFixture, createPattern, readAll } from './fixtures.ts'
@@ -100,7 +101,42 @@ test('a stream that has begun to flow to another listener is refused', async () 
   await Promise.all([once(stream, 'data'), stream.write('a')])
   const writing = createFixture().store.write(first, stream)
   stream.end('b')
-  await expect(writing).rejects.toThrow(/another listener/)
+  await expect(writing).rejects.toThrow(/another reader/)
+})
+
+test('a Web stream that has been read in part is refused', async () => {
+  const stream = Readable.toWeb(Readable.from([Buffer.from('a'), Buffer.from('b')]))
+  const reader = stream.getReader()
+  await reader.read()
+  reader.releaseLock()
+  await expect(createFixture().store.write(first, stream)).rejects.toThrow(/another reader/)
+})
+
+describe.each<[string, (stream: Readable) => unknown]>([
+  ['a listener', (stream) => stream.on('data', () => undefined)],
+  ['a pipe that is full', (stream) => stream.pipe(new PassThrough({ highWaterMark: 1 }))],
+  ['a single read', (stream) => stream.read(1)],
+  ['an iterator', (stream) => stream.toArray().catch(() => undefined)],
+])('a stream with %s as its second reader', (_, read) => {
+  const steps = [0, 1, 2, 3]
+
+  test('is stored in full or refused, whenever each reader starts', async () => {
+    for (const readsAt of steps)
+      for (const writesAt of steps) {
+        const { store } = createFixture()
+        const stream = new PassThrough()
+        let outcome: Promise<string> | undefined
+        for (const step of steps) {
+          stream.write(`${step}`)
+          if (step === readsAt) read(stream)
+          if (step === writesAt)
+            outcome = store.write(first, stream).then(async ({ id }) => `${await readAll(store, id)}`, String)
+          await setImmediate()
+        }
+        stream.end('end')
+        expect(await outcome, JSON.stringify({ readsAt, writesAt })).toMatch(/^0123end$|another reader/)
+      }
+  })
 })
 
 test('an empty state is stored if the caller says so', async () => {
@@ -159,5 +195,16 @@ test('a chunk whose buffer is detached publishes nothing', async () => {
   const lost = Uint8Array.of(2)
   structuredClone(lost, { transfer: [lost.buffer] })
   await expect(store.write(first, [Uint8Array.of(1), lost].values())).rejects.toThrow('is detached')
+  await expect(store.write(first, lost)).rejects.toThrow('is detached')
+  expect(names()).toEqual([])
+})
+
+test('a large chunk that is detached while it is written publishes nothing', async () => {
+  const { store, failpoints, names } = createFixture()
+  const chunk = new Uint8Array(3_000_000)
+  failpoints.arm('snapshot.write', () => {
+    if (chunk.length > 0) structuredClone(chunk, { transfer: [chunk.buffer] })
+  })
+  await expect(store.write(first, [chunk].values())).rejects.toThrow('is detached')
   expect(names()).toEqual([])
 })

@@ -235,18 +235,20 @@ export class Applier<C, R> {
    *
    * @returns The new snapshot, or `undefined` if a snapshot has already reached that position.
    * @throws {InvalidArgumentError} If `membership` is missing, or if a `config` entry lies between its index
-   *   and the captured position.
+   *   and the captured position. Also if the entry at its index is not saved yet, or is not applied yet and leaves
+   *   the log while the call waits.
    * @throws Any error of `RaftStorage.compact`, or of the machine's `snapshot`. The applier stays usable.
    */
   async compact(options: ApplierCompactOptions = {}): Promise<SnapshotInfo | undefined> {
     const { log, snapshots } = this.#storage
     const copy = snapshots.checkWrite(() => copyCompactOptions(options))
+    const uncommitted = snapshots.checkWrite(() => this.#uncommittedEntryOf(copy.membership))
     // `installSnapshot` cannot run in this turn, so it does not cause a restore while the image is open.
     return await this.#access.inSnapshotTurn(async (compact) => {
       const { written } = await this.#inTurn(async () => {
         // A leader's snapshot has been installed, and only awaits its restore.
         if (this.#at.index < log.purgeBoundary.index) return {}
-        const image = await this.#capture(copy.membership)
+        const image = await this.#capture(copy.membership, uncommitted)
         const written = this.#write(compact, image, copy)
         if (image.blocksApply) await written
         return { written }
@@ -347,6 +349,8 @@ export class Applier<C, R> {
       return stored
     } catch (cause) {
       if (!(cause instanceof CorruptionError) || disk.discard === undefined) throw cause
+      // This throws if no intact snapshot covers the purged entries. The damaged state is then their last copy.
+      await this.#storage.recover()
       const advice =
         'The snapshots and the log can rebuild the state. Await machine.disk.discard(), and open the node again'
       throw new CorruptionError(cause, cause.detail, { cause }, advice)
@@ -454,8 +458,9 @@ export class Applier<C, R> {
     }
   }
 
-  async #capture(membership: ApplierCompactOptions['membership']): Promise<MachineSnapshot> {
+  async #capture(membership: Membership, uncommitted: LogId | undefined): Promise<MachineSnapshot> {
     try {
+      if (uncommitted) this.#checkIsNotReplaced(uncommitted)
       this.#checkMembership(membership)
       const image = await this.#machine.snapshot(this.applied)
       if (image?.data === undefined) throw invalidArgument('machine.snapshot()', '{ data }', image)
@@ -523,16 +528,29 @@ export class Applier<C, R> {
     throw new ReplicaMismatchError(kind === 'beyond' ? 'ahead' : 'term', name, index, detail)
   }
 
+  /** Returns the entry at which `membership` holds, if a new leader could still replace that entry. */
+  #uncommittedEntryOf(membership: Membership): LogId | undefined {
+    const { log } = this.#storage
+    const index = membership?.index ?? 0
+    if (index <= this.#committedIndex || index <= log.purgeBoundary.index) return undefined
+    if (index > log.lastIndex)
+      throw invalidArgument('membership.index', `at most the last index, ${log.lastIndex}`, index)
+    return { index, term: log.term(index) }
+  }
+
+  #checkIsNotReplaced(entry: LogId): void {
+    if (this.#storage.log.match(entry).kind === 'same') return
+    const message = `Cannot take a snapshot with the members of index ${entry.index}: that entry of term ${entry.term} has left the log, and may never have been committed. Pass the members of an applied entry`
+    throw new InvalidArgumentError('membership', message)
+  }
+
   /**
    * A node that recovered from a snapshot with other members than those at its index would use a wrong
    * quorum.
    */
-  #checkMembership(membership: ApplierCompactOptions['membership']): void {
+  #checkMembership(membership: Membership): void {
     const { index } = this.#at
     const from = membership?.index ?? 0
-    const { lastIndex } = this.#storage.log
-    if (from > lastIndex)
-      throw invalidArgument('membership.index', `at most the last index, ${lastIndex}`, from)
     const change = from < this.#configIndex ? this.#configIndex : this.#findConfig(index + 1, from + 1)
     if (change === undefined) return
     const given = membership ? `the members of index ${from}` : 'no members'
@@ -550,6 +568,8 @@ export class Applier<C, R> {
     return undefined
   }
 }
+
+type Membership = ApplierCompactOptions['membership']
 
 /** Consecutive entries. The commands are not decoded yet. */
 interface Batch {

@@ -36,7 +36,7 @@ export interface MachineSnapshot {
    * applied, so it must not read live state, unless `blocksApply` is set.
    */
   readonly data: Iterable<Uint8Array> | AsyncIterable<Uint8Array>
-  /** Whether to pause applying until `data` is consumed, so that it can read live state. Default: false. */
+  /** Whether to pause applying while the snapshot is written, so that `data` can read live state. Default: false. */
   readonly blocksApply?: boolean | undefined
   /**
    * Whether `data` can be iterated repeatedly and concurrently until `release`, with the same bytes each time.
@@ -44,7 +44,10 @@ export interface MachineSnapshot {
    * with `blocksApply`. Default: false.
    */
   readonly isRepeatable?: boolean | undefined
-  /** Frees the image. Called exactly once, even if `data` was not consumed. */
+  /**
+   * Frees the image. Called exactly once, even if `data` was not consumed. If the snapshot was aborted, a read of
+   * `data` may still be pending. Its result is ignored.
+   */
   release?(): Awaitable<void>
 }
 
@@ -116,7 +119,7 @@ export interface MachineTraits<C> {
  */
 export interface StateMachine<C, R> extends MachineTraits<C> {
   /**
-   * Applies commands in order and returns one result for each. Duplicates have been removed, so indexes have
+   * Applies commands in order and returns one result for each. Not every entry has a command, so indexes have
    * gaps and the list may be empty. An on-disk machine stores `through` atomically with the effects.
    *
    * A `WriteFailedError` that is not in doubt declares that nothing was applied, so the owner may retry the

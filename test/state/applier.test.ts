@@ -336,6 +336,27 @@ describe('compact', () => {
     expect(await applier.compact(members(2))).toMatchObject({ index: 4 })
   })
 
+  test.each([
+    ['a change that is then dropped', config, { kind: 'noop' }],
+    ['a change that is then replaced by another', config, config],
+    ['an entry that is then replaced by a change', { kind: 'noop' }, config],
+  ] as const)('refuses the members of %s while the call waits', async (_, uncommitted, committed) => {
+    const { applier, storage, append, failpoints } = await start()
+    append(config, uncommitted)
+    await applier.apply(at(1))
+    failpoints.arm('snapshot.write', 'pause')
+    const calls = Promise.allSettled([applier.compact(members(1)), applier.compact(members(2))])
+    await failpoints.whenHeld('snapshot.write')
+    await storage.save({
+      hardState: { currentTerm: 2, votedFor: 2 },
+      entries: [{ ...at(2, 2), ...committed }],
+    })
+    await applier.apply(at(2, 2))
+    failpoints.disarm('snapshot.write')
+    expect(await calls).toMatchObject([{ value: at(1) }, { reason: { argument: 'membership' } }])
+    expect(await applier.compact(members(2))).toMatchObject(at(2, 2))
+  })
+
   test('knows of a change of the members that lies within a restored snapshot', async () => {
     const { applier, storage, append } = await start()
     await storage.installSnapshot(...(await leadersSnapshot()))
@@ -374,15 +395,16 @@ describe('compact', () => {
     const calls = Promise.allSettled([
       storage.installSnapshot(info, data),
       storage.installSnapshot({ ...info, index: 9 }, stalled.data, { signal: transfer.signal }),
-      applier.compact(members(3)),
     ])
+    await eventually(() => expect(storage.log.lastIndex).toBe(3))
+    const compaction = applier.compact(members(3))
     const cancelled = applier.compact({ ...members(3), signal: impatient.signal })
     impatient.abort()
     await expect(cancelled).rejects.toBe(impatient.signal.reason)
-    await eventually(() => expect(storage.log.lastIndex).toBe(3))
     await applier.apply(append('c'))
     transfer.abort()
-    expect((await calls)[2]).toMatchObject({ value: at(4) })
+    await calls
+    expect(await compaction).toMatchObject(at(4))
   })
 
   test('refuses an iterator that is used up, and copies an array of chunks', async () => {
@@ -483,7 +505,7 @@ describe('open', () => {
     expect([closes, failures]).toMatchObject([1, [{ operation: 'open' }]])
   })
 
-  test('advises discarding a corrupt state, which the snapshots and the log can rebuild', async () => {
+  test('advises discarding a corrupt state only if the snapshots and the log can rebuild it', async () => {
     const disk = {
       open: () => Promise.reject(new CorruptionError({ log: 'state' }, 'a row is damaged')),
       discard() {},
@@ -491,6 +513,14 @@ describe('open', () => {
     await expect(start(Object.assign(new History(), { disk }))).rejects.toThrow(
       /a row is damaged.*discard\(\)/,
     )
+    const node = await start()
+    await node.applier.apply(node.append('a'))
+    const only = await node.applier.compact({ keepPrevious: false })
+    await node.applier.close()
+    node.disk.flipBit(`/node/snapshots/${only?.id}/data`, 50)
+    await expect(start(Object.assign(new History(), { disk }), node.disk)).rejects.toMatchObject({
+      kind: 'gap',
+    })
   })
 
   test('stops once the machine has found corruption in a read', async () => {

@@ -5,7 +5,10 @@ import { temporaryDirectory } from '../../support/temporary-directory.ts'
 
 const folder = 'test/package/formats/fixtures'
 
-/** One for each release. */
+/** It predates the first release. Its seals have no indexes, and it has no store of an `Applier`. */
+export const fixtureWithoutIndexes = 'without-indexes.json.gz'
+
+/** That one, and one for each release. */
 export const fixtures = readdirSync(folder)
 
 /** Extracts one file or directory of a fixture, and returns its path. */

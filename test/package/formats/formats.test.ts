@@ -7,6 +7,8 @@ import { describe, expect, onTestFinished, test } from 'vitest'
 import { clusterExtension } from '../../../cluster/src/cli/tool-extension.ts'
 import { Path } from '../../../src/base/files/index.ts'
 import { exitCodeForChecks, verifyStores } from '../../../src/cli/check-stores.ts'
+import { Applier } from '../../../src/state/index.ts'
+import { FileStateMachine } from '../../../src/state/kv/index.ts'
 import { LmdbEnvironment } from '../../../src/storage/lmdb/index.ts'
 import { listSharedLogs, openLog, openSharedLog, SharedJournal } from '../../../src/storage/log/index.ts'
 import {
@@ -18,7 +20,8 @@ import {
 import { PaxosStorage } from '../../../src/storage/paxos/index.ts'
 import { RaftStorage } from '../../../src/storage/raft/index.ts'
 import { SnapshotStore } from '../../../src/storage/snapshots/index.ts'
-import { extract, fixtures } from './extract.ts'
+import { sealsOf } from '../../support/seals.ts'
+import { extract, fixtures, fixtureWithoutIndexes } from './extract.ts'
 
 const text = (bytes: Uint8Array | undefined) => Buffer.from(bytes ?? []).toString()
 
@@ -71,6 +74,20 @@ describe.each(fixtures)('%s', (fixture) => {
     using storage = new RaftStorage({ log: openLog(extract(fixture, 'journal-with-snapshot')), snapshots })
     expect(await recoverSnapshot(storage)).toBe('data')
   })
+
+  test.each([
+    ['log', 'log'],
+    ['shared-journal', 'shared journal'],
+  ] as const)(
+    'finds the indexes that the seals of the %s have, and none disagrees with a scan',
+    async (name, kind) => {
+      const directory = new Path(extract(fixture, name))
+      const haveIndexes = sealsOf(directory, kind).map(({ rows }) => rows.length > 0)
+      expect(new Set(haveIndexes)).toEqual(new Set([fixture !== fixtureWithoutIndexes]))
+      const checks = await verifyStores(directory, {})
+      expect([exitCodeForChecks(checks), checks.flatMap(({ warnings }) => warnings)]).toEqual([0, []])
+    },
+  )
 
   test('reads and extends the shared journal', () => {
     using journal = SharedJournal.open(extract(fixture, 'shared-journal'))
@@ -167,3 +184,23 @@ describe.each(fixtures)('%s', (fixture) => {
     expect(meta).toEqual(['vote', 'large'.repeat(1000)])
   })
 })
+
+describe.each(fixtures.filter((fixture) => fixture !== fixtureWithoutIndexes))(
+  'the Applier of %s',
+  (fixture) => {
+    test.each(['state', 'snapshot'])('continues from its %s, and applies the next entry', async (source) => {
+      const storage = RaftStorage.open(extract(fixture, 'applier'))
+      const machine = new FileStateMachine(storage)
+      if (source === 'snapshot') await machine.disk.discard?.()
+      const { applier, recovery } = await Applier.open(storage, machine)
+      onTestFinished(() => applier.close())
+      expect(text(recovery.membership)).toBe('members')
+      expect(applier.applied).toEqual({ index: 3, term: 7, time: 1000, revision: 1, version: 1 })
+      await applier.apply({ index: 4, term: 7 })
+      expect(applier.applied).toEqual({ index: 4, term: 7, time: 2000, revision: 2, version: 1 })
+      const values = ['in-snapshot', 'in-log'].map((key) => text(machine.get(Buffer.from(key))?.value))
+      expect(values).toEqual(['at 1000', 'at 2000'])
+      await expect(applier.compact()).rejects.toThrow('entry 2 changes the members')
+    })
+  },
+)

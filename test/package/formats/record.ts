@@ -7,10 +7,11 @@ import { join, sep } from 'node:path'
 import { gzipSync } from 'node:zlib'
 import { type LogStore, openLog, openSharedLog, removeSharedLog, SharedJournal } from 'holdfast'
 import { MemoryNetwork } from 'holdfast/internal/simulation'
-import type { KeyValueStore } from 'holdfast/kv'
+import { FileStateMachine, type KeyValueStore } from 'holdfast/kv'
 import { LmdbEnvironment, openLmdbLog, openLmdbLogIn, removeLmdbLog } from 'holdfast/lmdb'
 import { PaxosStorage } from 'holdfast/paxos'
 import { RaftStorage, SnapshotStore } from 'holdfast/raft'
+import { Applier } from 'holdfast/state-machine'
 import { backup } from '../../../cluster/src/cli/backup.ts'
 import { encodeMessage } from '../../../cluster/src/context/message.ts'
 import { encodePeerReport, reportVersions } from '../../../cluster/src/context/peer-report.ts'
@@ -135,6 +136,27 @@ function recordEntryKinds(storage: RaftStorage): void {
     entries: entries.map((entry, at) => ({ ...entry, index: at + 1, term: 1 })),
   })
   storage.close()
+}
+
+/** The fields in the header of the snapshot all differ, so that a change of their order is noticed. */
+async function recordApplier(): Promise<void> {
+  const storage = RaftStorage.open('applier', create)
+  const { applier } = await Applier.open(storage, new FileStateMachine(storage))
+  const members = Buffer.from('members')
+  const put = (key: string, time: number) =>
+    applier.encode({ kind: 'put', key: Buffer.from(key), value: Buffer.from(`at ${time}`) }, { time }).data
+  await storage.save({
+    hardState: { currentTerm: 7, votedFor: 1 },
+    entries: [
+      { index: 1, term: 7, kind: 'noop' },
+      { index: 2, term: 7, kind: 'config', data: members },
+      { index: 3, term: 7, kind: 'command', data: put('in-snapshot', 1000) },
+      { index: 4, term: 7, kind: 'command', data: put('in-log', 2000) },
+    ],
+  })
+  await applier.apply({ index: 3, term: 7 })
+  await applier.compact({ membership: { index: 2, bytes: members }, keepPrevious: false })
+  await applier.close()
 }
 
 async function recordKeyValue(backend: 'file' | 'lmdb'): Promise<void> {
@@ -308,6 +330,7 @@ try {
   recordEntryKinds(RaftStorage.open('entry-kinds', create))
   recordSharedJournal()
   await recordSnapshots()
+  await recordApplier()
   await recordKeyValue('file')
   await recordKeyValue('lmdb')
   await recordBackup()

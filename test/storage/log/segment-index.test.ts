@@ -1,4 +1,5 @@
 /** What the index in a seal saves and costs. `test/storage/model/segment-index.model.slow.ts` attacks its content. */
+import { basename } from 'node:path'
 import { describe, expect, test } from 'vitest'
 import { FailpointRegistry } from '../../../failpoints/index.ts'
 import {
@@ -64,7 +65,9 @@ describe.for(['log', 'shared journal'] as const)('a %s', (kind) => {
     const seals = sealsOf(new Path(directory, disk), kind)
     let failures = 0
     disk.onCall = ({ syscall, path, range }) => {
-      const isSeal = seals.some(({ file, offset }) => path === file.absolute && range?.from === offset)
+      const isSeal = seals.some(
+        ({ file, offset }) => path.endsWith(basename(file.absolute)) && range?.from === offset,
+      )
       if (syscall !== 'read' || !isSeal) return undefined
       failures += 1
       return { kind: 'error', code: 'EIO' }

@@ -9,8 +9,15 @@ import { forEachProtocol } from './engines/engine-test.ts'
 import { TestCluster } from './test-cluster.ts'
 import type { TestNode } from './test-node.ts'
 
+const frequentSnapshots = { maxRetainedLogBytes: 0, snapshotAfterBytes: 4096 }
+
 function failFlushes(node: TestNode): void {
   node.disk.onCall = ({ syscall }) => (syscall === 'fsync' ? { kind: 'error', code: 'EIO' } : undefined)
+}
+
+function failSnapshots(node: TestNode, failing: string): void {
+  node.disk.onCall = ({ syscall, path }) =>
+    syscall === failing && path.includes('snapshots') ? { kind: 'error', code: 'ENOSPC' } : undefined
 }
 
 function retryDelays({ events }: TestNode): number[] {
@@ -30,17 +37,14 @@ async function withFailedFollower(protocol: Protocol) {
 
 /** Returns a cluster in which one follower needs a snapshot, but fails each `syscall` that would store it. */
 async function withStuckFollower(protocol: Protocol, syscall: string) {
-  const cluster = new TestCluster(protocol, [1, 2, 3], { maxRetainedLogBytes: 0, snapshotAfterBytes: 4096 })
+  const cluster = new TestCluster(protocol, [1, 2, 3], frequentSnapshots)
   for (const id of [1, 2, 3]) await cluster.add(id)
   const [leader, stuck, other] = await cluster.ready()
   await cluster.write(stuck.id)
   stuck.powerOff()
   for (let count = 0; count < 30; count++) await cluster.write(leader.id, 'x'.repeat(2000))
   await stuck.start()
-  stuck.disk.onCall = (call) =>
-    call.syscall === syscall && call.path.includes('snapshots')
-      ? { kind: 'error', code: 'ENOSPC' }
-      : undefined
+  failSnapshots(stuck, syscall)
   const transfers = () => leader.count('snapshot-sent') + other.count('snapshot-sent')
   return { cluster, stuck, transfers }
 }
@@ -64,12 +68,34 @@ forEachProtocol((protocol, test) => {
     },
   )
 
+  test('a repair without room for the snapshot names that cause, and the peers back off', async () => {
+    const cluster = new TestCluster(protocol, [1, 2, 3], frequentSnapshots)
+    for (const id of [1, 2, 3]) await cluster.add(id)
+    const [leader, stuck, other] = await cluster.ready()
+    for (let count = 0; count < 30; count++) await cluster.write(stuck.id, 'x'.repeat(2000))
+    await cluster.until(stuck.member.takeSnapshot())
+    const snapshots = stuck.store.snapshots.list()
+    stuck.powerOff()
+    for (const { id } of snapshots) stuck.disk.flipBit(`/node/snapshots/${id}/data`, 50)
+    await stuck.start()
+    failSnapshots(stuck, 'write')
+    const transfers = () => leader.count('snapshot-sent') + other.count('snapshot-sent')
+    const earlier = transfers()
+    await cluster.ticks(1000)
+    expect
+      .soft(stuck.supervisor.status)
+      .toMatchObject({ state: 'repairing', failure: { reason: 'no_space' } })
+    expect(transfers() - earlier).toBeLessThanOrEqual(18)
+    stuck.disk.onCall = undefined
+    await cluster.ready()
+    expect(await cluster.write(stuck.id)).toBe(31)
+  })
+
   test('a member that restarts with room for the snapshot does not wait for the backoff', async () => {
     const { cluster, stuck, transfers } = await withStuckFollower(protocol, 'write')
-    await cluster.while(() => transfers() < 8)
+    await cluster.while(() => transfers() < (protocol === 'raft' ? 8 : 16))
     stuck.powerOff()
     stuck.disk.onCall = undefined
-    await cluster.ticks(30)
     await stuck.start()
     await cluster.ticks(50)
     expect(stuck.supervisor.status.state).toBe('ready')

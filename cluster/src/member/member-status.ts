@@ -1,8 +1,7 @@
 /** Describes a member for its application and its observer. */
 
-import { type FailureReason, HoldfastError, SnapshotError } from 'holdfast'
+import type { FailureReason } from 'holdfast'
 import type { Protocol } from 'holdfast/internal'
-import type { IncomingSnapshot } from 'holdfast/internal/simulation'
 import type { MemberStats, MemberTransport } from '../base/index.ts'
 import type { MemberEvent } from '../context/events.ts'
 import type { MemberContext, PeerContext } from '../context/member-context.ts'
@@ -39,8 +38,8 @@ export interface MemberStatus {
    */
   readonly state: 'catching-up' | 'ready' | 'no-leader' | 'failed' | 'repairing' | 'removed' | 'stopped'
   /**
-   * The cause, if the member is `failed` or `repairing`, `stopped` by a failure that needs an operator, or still
-   * `catching-up` because it could not store a peer's snapshot.
+   * The cause, if the member is `failed` or `repairing`, or `stopped` by a failure that needs an operator. If it
+   * is `catching-up` or `repairing` and could not store a peer's snapshot, the error of that attempt.
    */
   readonly failure: MemberFailure | undefined
   /** Unique id of the cluster, or `undefined` until this member has founded or joined one. */
@@ -156,17 +155,8 @@ export class StatusReporter {
     if (event.kind === 'snapshot-sent' && 'error' in event) this.#counts.snapshotSendFailures += 1
   }
 
-  /** Starts to receive a snapshot, and remembers for the status if that fails. */
-  async watchTransfer(receive: () => IncomingSnapshot): Promise<IncomingSnapshot> {
-    const incoming = await this.#notingFailure(receive)
-    return {
-      offset: incoming.offset,
-      write: (chunk) => this.#notingFailure(() => incoming.write(chunk)),
-      finish: async () => {
-        await this.#notingFailure(() => incoming.finish())
-        this.#failedTransfer = undefined
-      },
-    }
+  recordTransfer(failure: MemberFailure | undefined): void {
+    this.#failedTransfer = failure && { applied: this.#context.replica.applied.index, failure }
   }
 
   get status(): MemberStatus {
@@ -196,22 +186,6 @@ export class StatusReporter {
       ...this.#counts,
       hasQuorum: !isClosing && this.#hasQuorum,
       clockOffsetMs: majority === undefined ? undefined : runtime.wallTime() - majority,
-    }
-  }
-
-  async #notingFailure<T>(step: () => T | Promise<T>): Promise<T> {
-    try {
-      return await step()
-    } catch (error) {
-      const isSuperseded = error instanceof SnapshotError && error.kind === 'closed'
-      if (error instanceof HoldfastError && !isSuperseded) {
-        const { code, reason, message } = error
-        this.#failedTransfer = {
-          applied: this.#context.replica.applied.index,
-          failure: { code, reason, message: `Cannot receive a peer's snapshot: ${message}` },
-        }
-      }
-      throw error
     }
   }
 

@@ -29,8 +29,9 @@ import {
   type ReplicaLog,
   SnapshotReceiver,
 } from '../replica/index.ts'
-import { describeIdleMember, type MemberStatus, toMemberStats } from './member-status.ts'
+import { describeIdleMember, type MemberFailure, type MemberStatus, toMemberStats } from './member-status.ts'
 import type { MemberDeps } from './running-member.ts'
+import { watchTransfer } from './watch-transfer.ts'
 
 const requestIntervalTicks = 2
 /** Election timeouts for which the first source may stay silent. It must read its entire state before it sends. */
@@ -65,6 +66,7 @@ export class RepairRun implements TransportReceiver {
   #chosenAt = 0
   #receivedAt = Number.NEGATIVE_INFINITY
   #writes = 0
+  #transferFailure: MemberFailure | undefined
   /** Set once a snapshot has arrived. Never rejects. */
   #replacing: Promise<void> | undefined
   #outcome: 'repaired' | 'failed' | 'closed' | undefined
@@ -128,7 +130,9 @@ export class RepairRun implements TransportReceiver {
   get status(): MemberStatus {
     const isActive = this.#outcome === undefined || this.#outcome === 'repaired'
     const idle = describeIdleMember(this.#context, this.#peers, this.#context.identity.run.startTerm)
-    return { ...idle, state: isActive ? 'repairing' : 'stopped' }
+    return isActive
+      ? { ...idle, state: 'repairing', failure: this.#transferFailure }
+      : { ...idle, state: 'stopped' }
   }
 
   tick(): void {
@@ -163,7 +167,12 @@ export class RepairRun implements TransportReceiver {
     const info = decodeSnapshotOffer(fields.bytes(), this.#deps.store.logStore.name)
     const origin = fields.bytes()
     if (info.index < this.minIndex) throw new Error(`the snapshot must reach index ${this.minIndex}`)
-    const incoming = this.#receiver.receive(info)
+    const incoming = await watchTransfer(
+      () => this.#receiver.receive(info),
+      (failure) => {
+        this.#transferFailure = failure
+      },
+    )
     return {
       offset: incoming.offset,
       write: (chunk) => this.#track(incoming.write(chunk)),

@@ -36,6 +36,7 @@ import { Handover } from '../replication/handover.ts'
 import { Reads } from '../replication/reads.ts'
 import { Reconfiguration } from '../replication/reconfiguration.ts'
 import { type MemberStatus, StatusReporter } from './member-status.ts'
+import { watchTransfer } from './watch-transfer.ts'
 
 /** A sole founder listens for at least twice the longest interval at which the TCP transport redials. */
 const minListenTicks = 10
@@ -212,6 +213,7 @@ export class RunningMember<C, R> implements TransportReceiver {
   }
 
   connected(id: number): void {
+    this.#catchUp.connected(id)
     this.#input(() => this.#peers.sendReport(id, true))
   }
 
@@ -228,8 +230,9 @@ export class RunningMember<C, R> implements TransportReceiver {
     if (message?.kind !== 'snapshot') throw new Error(`member ${from} has not passed the identity check`)
     const fields = new FieldReader(message.body)
     const [offer, data] = [fields.bytes(), fields.bytes()]
-    return await this.#reporter.watchTransfer(() =>
-      this.#driver.receiveSnapshot(from, this.#context.replica.receiveSnapshot(offer), data),
+    return await watchTransfer(
+      () => this.#driver.receiveSnapshot(from, this.#context.replica.receiveSnapshot(offer), data),
+      (failure) => this.#reporter.recordTransfer(failure),
     )
   }
 

@@ -105,7 +105,7 @@ export class Supervisor<C, R> {
     const outOfService = status.state === 'repairing' ? 'repairing' : 'failed'
     return Object.assign(status, {
       state: this.#error instanceof MemberFailedError ? outOfService : 'stopped',
-      failure: { code, reason: this.#error?.reason ?? 'other', message: messageOf(cause) },
+      failure: status.failure ?? { code, reason: this.#error?.reason ?? 'other', message: messageOf(cause) },
     })
   }
 

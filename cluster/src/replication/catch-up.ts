@@ -17,7 +17,7 @@ export class CatchUp {
   readonly #sentIndexes = new Map<number, number>()
   /** The peers whose request is being answered. */
   readonly #recipients = new Set<number>()
-  /** The wait after the next failed transfer, for each reachable peer whose last transfer has failed. */
+  /** The wait after the next failed transfer, for each peer whose last transfer has failed. */
   readonly #retryDelaysMs = new Map<number, number>()
   /** The purges requested within the last `maxRetainedLogBytes` of log, oldest first. */
   readonly #purges: { readonly index: number; readonly logBytes: number }[] = []
@@ -44,9 +44,11 @@ export class CatchUp {
     if (applied === undefined) this.#samples = undefined
     else if (this.#samples === undefined || ticks % electionTicks === 0)
       this.#samples = [this.#samples?.[1] ?? applied, applied]
-    // A peer that returns may have been restarted with more room, so it need not wait.
-    for (const peer of this.#retryDelaysMs.keys())
-      if (!this.#peers.isReachable(peer)) this.#retryDelaysMs.delete(peer)
+  }
+
+  /** Ends the backoff, because a peer that reconnects may have been restarted with more room. */
+  connected(peer: number): void {
+    this.#retryDelaysMs.delete(peer)
   }
 
   /** Returns whether a member has the current membership and trails by two election timeouts at most. */

@@ -81,7 +81,8 @@ export class SourceReader implements AsyncIterable<Uint8Array> {
     if (this.#wasReadBefore || this.#emittedBytes > this.#receivedBytes)
       throw new InvalidArgumentError(
         'data',
-        'Invalid data: some of its chunks have gone to another reader. Pass a new stream that nothing else reads',
+        'Invalid data: some of its chunks have gone to another reader. Pass a new stream that nothing else reads. ' +
+          'If you have read a header on purpose, pass the sha256 of the rest',
       )
     if (!this.#mayBeUsedUp) return
     const message =

@@ -165,3 +165,27 @@ export function isDetached({ buffer }: Uint8Array): boolean {
     return true
   }
 }
+
+/** The number of bytes that a copy of an array takes, whatever its `length` property claims. */
+export const lengthOf: (this: Uint8Array) => number = Object.getOwnPropertyDescriptor(
+  Object.getPrototypeOf(Uint8Array.prototype),
+  'length',
+)?.get as (this: Uint8Array) => number
+
+/**
+ * `getBinaryFast` of lmdb-js overrides the `length` of one large Buffer. A copy would also take the rest of that
+ * Buffer, which holds the results of earlier reads.
+ *
+ * @throws {InvalidArgumentError} If `bytes` claims a length that it does not have.
+ */
+export function checkLength(argument: string, bytes: Uint8Array): void {
+  if (bytes.length === lengthOf.call(bytes) || isDetached(bytes)) return
+  const message = `Invalid ${argument}: its length is overridden. Pass bytes.subarray(0, bytes.length)`
+  throw new InvalidArgumentError(argument, message)
+}
+
+/** Returns a copy of a caller's bytes, with memory of its own. Throws like {@link checkLength}. */
+export function copyBytes(argument: string, bytes: Uint8Array): Uint8Array {
+  checkLength(argument, bytes)
+  return new Uint8Array(bytes)
+}

@@ -118,9 +118,12 @@ export class SourceReader implements AsyncIterable<Uint8Array> {
   }
 }
 
-/** Anything else, including a detached array, is passed on to be refused when it is read. */
+/**
+ * Like any other chunk, the copy ends at `length`, even if that is overridden. Anything else, including a
+ * detached array, is passed on to be refused when it is read.
+ */
 function copyChunk(chunk: unknown): unknown {
-  return isUint8Array(chunk) && chunk.length > 0 ? new Uint8Array(chunk) : chunk
+  return isUint8Array(chunk) && chunk.length > 0 ? new Uint8Array(chunk.subarray(0, chunk.length)) : chunk
 }
 
 function chunksOf(source: Iterable<unknown> | AsyncIterable<unknown>): Chunks {

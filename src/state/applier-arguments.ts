@@ -7,6 +7,7 @@ import {
   checkIndex,
   checkObject,
   checkOptions,
+  copyBytes,
   invalidArgument,
   isThenable,
 } from '../base/index.ts'
@@ -56,5 +57,5 @@ export function copyCompactOptions(options: ApplierCompactOptions): ApplierCompa
   const { index, bytes } = membership
   checkIndex('membership.index', index)
   if (!isUint8Array(bytes)) throw invalidArgument('membership.bytes', 'a Uint8Array', bytes)
-  return { keepPrevious, signal, membership: { index, bytes: new Uint8Array(bytes) } }
+  return { keepPrevious, signal, membership: { index, bytes: copyBytes('membership.bytes', bytes) } }
 }

@@ -1,5 +1,6 @@
 /** Validation before encoding. Rejects values that the encoder would silently alter. */
 import { isDate, isMap, isSet, isUint8Array } from 'node:util/types'
+import { copyBytes, lengthOf } from '../index.ts'
 import { cborLimits } from './cbor-limits.ts'
 
 const tooDeep = `nesting deeper than ${cborLimits.depth}`
@@ -22,7 +23,7 @@ export function toEncodable(value: unknown): unknown {
 function copyToThisRealm(value: unknown, depth: number): unknown {
   if (typeof value !== 'object' || value === null) return value
   if (depth >= cborLimits.depth) throw new Error(`Cannot encode ${tooDeep} as CBOR`)
-  if (isUint8Array(value)) return value instanceof Uint8Array ? value : new Uint8Array(value)
+  if (isUint8Array(value)) return value instanceof Uint8Array ? value : copyBytes('value', value)
   const copy = (item: unknown): unknown => copyToThisRealm(item, depth + 1)
   const prototype: unknown = Object.getPrototypeOf(value)
   if (prototype === null || isObjectPrototype(prototype))
@@ -63,7 +64,8 @@ function findInObject(value: object, depth: number): string | undefined {
   if (depth >= cborLimits.depth) return tooDeep
   const prototype: unknown = Object.getPrototypeOf(value)
   if (prototype === null || isObjectPrototype(prototype)) return findInProperties(value, depth)
-  if (value instanceof Uint8Array) return undefined
+  if (value instanceof Uint8Array)
+    return value.length === lengthOf.call(value) ? undefined : 'a Uint8Array whose length is overridden'
   switch (prototype) {
     case Array.prototype:
       return findInItems(value as unknown[], depth)

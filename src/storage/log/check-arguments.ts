@@ -1,8 +1,15 @@
 /** Validates the arguments of the log's public methods, so that the layers below can trust them. */
 import { types } from 'node:util'
-import { checkFields, checkIndex, formatValue, InvalidArgumentError, isDetached } from '../../base/index.ts'
+import {
+  checkFields,
+  checkIndex,
+  checkLength,
+  formatValue,
+  InvalidArgumentError,
+  isDetached,
+} from '../../base/index.ts'
 import type { LogOp } from './log-store.ts'
-import { detachedError, lengthOf, maxLogValueBytes, PackedEntries, tooLargeError } from './packed-entries.ts'
+import { detachedError, maxLogValueBytes, PackedEntries, tooLargeError } from './packed-entries.ts'
 import { checkNotReserved } from './reserved-keys.ts'
 
 /** Longest metadata key, in bytes of UTF-8. */
@@ -114,11 +121,7 @@ function checkValue(argument: string, value: unknown): void {
       `Invalid ${argument} ${formatValue(value)}: expected a Uint8Array`,
     )
   }
-  if (value.length !== lengthOf.call(value))
-    throw new InvalidArgumentError(
-      argument,
-      `Invalid ${argument}: its length is overridden. Pass a plain Uint8Array`,
-    )
+  checkLength(argument, value)
   if (value.length === 0 && isDetached(value)) throw detachedError(argument)
   if (value.length > maxLogValueBytes) throw tooLargeError(argument, value.length)
 }

@@ -6,7 +6,7 @@
  * a journal's records, in which each entry follows its length as a little-endian u32. So a journal needs no work
  * for each entry.
  */
-import { InvalidArgumentError } from '../../base/index.ts'
+import { checkLength, InvalidArgumentError, lengthOf } from '../../base/index.ts'
 import { maxCommitBytes } from '../journal/index.ts'
 import type { AppendOp, DeferrableOp, LogOp, ReplaceSuffixOp } from './log-store.ts'
 
@@ -16,12 +16,6 @@ export const maxLogValueBytes: number = 256 * 1024 * 1024
 export const maxChunkBytes: number = 16 * 1024
 export const lengthBytes = 4
 const maxRetainedBytes = 8 * 1024 * 1024
-
-/** The length that `set` copies, even if a subclass claims another. Old bytes of the memory would fill the difference. */
-export const lengthOf: (this: Uint8Array) => number = Object.getOwnPropertyDescriptor(
-  Object.getPrototypeOf(Uint8Array.prototype),
-  'length',
-)?.get as (this: Uint8Array) => number
 
 export interface Chunk {
   readonly count: number
@@ -105,10 +99,14 @@ export class EntryPacker {
   /**
    * Adds an entry that consists of a header and a copy of `data`.
    * @returns The offset of the header in {@link block}. The caller must write all of its `headerBytes`.
-   * @throws {InvalidArgumentError} If the entry or the write is too large, or `data` is detached.
+   * @throws {InvalidArgumentError} If the entry or the write is too large, or `data` is detached or claims
+   *   a false length.
    */
   add(data: Uint8Array, headerBytes = 0): number {
-    const length = headerBytes + lengthOf.call(data)
+    const dataBytes = lengthOf.call(data)
+    // Format the argument name only on the slow path.
+    if (data.length !== dataBytes) checkLength(this.#nextName, data)
+    const length = headerBytes + dataBytes
     if (length > maxLogValueBytes) throw tooLargeError(this.#nextName, length)
     this.#totalBytes += length
     // A journal would refuse the commit too, but by then its copy could have exhausted the memory.

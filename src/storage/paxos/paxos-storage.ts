@@ -16,6 +16,7 @@ import {
   checkObject,
   checkStoreOptions,
   checkSynchronous,
+  copyBytes,
   formatValue,
   InvalidArgumentError,
   invalidArgument,
@@ -614,7 +615,10 @@ export class PaxosStorage<T, S = unknown> {
   }
 
   #encodeSnapshot(snapshot: S): Uint8Array {
-    return new Uint8Array(this.#snapshotCodec.encode(snapshot, () => 'snapshot'))
+    return copyBytes(
+      'snapshot',
+      this.#snapshotCodec.encode(snapshot, () => 'snapshot'),
+    )
   }
 
   #decodeEntry(index: number, bytes: Uint8Array): T {

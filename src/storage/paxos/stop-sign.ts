@@ -1,7 +1,7 @@
 /** Encoding of stop signs. A stop sign is the final entry of a cluster configuration. */
 import { isUint8Array } from 'node:util/types'
 import { createCborCodec } from '../../base/codec/index.ts'
-import { checkFields, formatValue, InvalidArgumentError } from '../../base/index.ts'
+import { checkFields, copyBytes, formatValue, InvalidArgumentError } from '../../base/index.ts'
 
 /** Quorum sizes for the two phases of Paxos. Their sum must exceed the number of nodes. */
 export interface FlexibleQuorum {
@@ -41,7 +41,7 @@ export function encodeStopSign(stopSign: StopSign): Uint8Array {
     configurationId,
     nodes,
     flexibleQuorum && [flexibleQuorum.readQuorumSize, flexibleQuorum.writeQuorumSize],
-    metadata && new Uint8Array(metadata),
+    metadata && copyBytes('stopsign.metadata', metadata),
   ])
 }
 

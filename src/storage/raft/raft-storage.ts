@@ -16,6 +16,7 @@ import {
   checkObject,
   checkStoreOptions,
   checkSynchronous,
+  copyBytes,
   type DiscardedTail,
   InvalidArgumentError,
   invalidArgument,
@@ -442,7 +443,7 @@ export class RaftStorage<T = Uint8Array> {
     const machine = this.#stateMachine
     if (machine === undefined) return undefined
     const stored = checkSynchronous('stateMachine.membership', machine.membership?.())
-    if (isUint8Array(stored?.bytes)) return new Uint8Array(stored.bytes)
+    if (isUint8Array(stored?.bytes)) return copyBytes('stateMachine.membership()', stored.bytes)
     if (stored !== undefined)
       throw invalidArgument('stateMachine.membership()', '{ bytes } or undefined', stored)
     // A state that is empty, or that stores its members, may be older than the first membership.

@@ -3,6 +3,7 @@ import { isUint8Array } from 'node:util/types'
 import {
   checkIndex,
   checkOptions,
+  copyBytes,
   type FormatVersionError,
   formatValue,
   InvalidArgumentError,
@@ -62,8 +63,8 @@ export function copyMeta(meta: SnapshotMeta): SnapshotMeta & { readonly sha256?:
   return {
     index,
     term,
-    membership: membership && new Uint8Array(membership),
-    control: control && new Uint8Array(control),
+    membership: membership && copyBytes('membership', membership),
+    control: control && copyBytes('control', control),
     sha256,
   }
 }

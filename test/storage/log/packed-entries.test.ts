@@ -143,14 +143,6 @@ describe.for(Object.entries(engines))('%s storage', ([, create]) => {
     expect(writer.readAll()).toEqual(['kept'])
   })
 
-  test('stores no old bytes for an array that claims another length', async () => {
-    using log = new MemoryLog()
-    const writer = create(log)
-    await writer.append([Buffer.from('a secret')])
-    await writer.append([Object.defineProperty(Uint8Array.of(65), 'length', { value: 8 })])
-    expect(writer.readAll()).toEqual(['a secret', 'A'])
-  })
-
   const wrappers: Record<string, (onOps: (ops: readonly LogOp[]) => void) => LogStore> = {
     'a subclass of MemoryLog': (onOps) =>
       new (class extends MemoryLog {
@@ -236,12 +228,6 @@ test.for(['Raft', 'Paxos'] as const)(
     expect(writer.readAll()).toEqual(['outer'])
   },
 )
-
-test('a metadata value that claims another length is rejected', () => {
-  using log = new MemoryLog()
-  const value = Object.defineProperty(new Uint8Array(10), 'length', { value: 100_000 })
-  expect(() => log.writeSync([{ kind: 'setMeta', key: 'a', value }])).toThrow('its length is overridden')
-})
 
 test('packed entries keep their bytes while the memory grows, and fill their chunks', () => {
   const size = fc.constantFrom(0, 1, 300, 8188, 8189, 16_380, 16_381, 70_000)

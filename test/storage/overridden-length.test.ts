@@ -1,0 +1,67 @@
+/**
+ * `getBinaryFast` of lmdb-js returns one large Buffer, whose `length` it overrides with that of the value. A copy
+ * takes the whole Buffer, with what earlier reads have left in it.
+ */
+import { describe, expect, onTestFinished, test } from 'vitest'
+import { SimulatedDisk } from '../../src/api/disk.ts'
+import { bytesCodec, createCborCodec, MemoryLog } from '../../src/api/holdfast.ts'
+import { PaxosStorage } from '../../src/api/paxos.ts'
+import { RaftStorage } from '../../src/api/raft.ts'
+import { Applier } from '../../src/api/state-machine.ts'
+
+const first = { index: 1, term: 1 }
+const state = Uint8Array.of(1)
+
+function claiming(length: number): Uint8Array {
+  return Object.defineProperty(new TextEncoder().encode('value, and an old secret'), 'length', {
+    value: length,
+  })
+}
+
+function openRaft(): RaftStorage {
+  const storage = RaftStorage.open('/node', {
+    fileSystem: new SimulatedDisk(),
+    create: true,
+    segmentBytes: 65_536,
+  })
+  onTestFinished(() => storage.abort())
+  return storage
+}
+
+function openPaxos(): PaxosStorage<Uint8Array, Uint8Array> {
+  return new PaxosStorage({ log: new MemoryLog() }, { entryCodec: bytesCodec, snapshotCodec: bytesCodec })
+}
+
+const saveAs = (kind: 'command' | 'config') => (data: Uint8Array) =>
+  openRaft().save({ hardState: { currentTerm: 1, votedFor: 1 }, entries: [{ ...first, kind, data }] })
+
+const writes: Record<string, (bytes: Uint8Array) => unknown> = {
+  'an entry of a log': (bytes) => new MemoryLog().write([{ kind: 'append', entries: [bytes] }]),
+  'a metadata value': (value) => new MemoryLog().write([{ kind: 'setMeta', key: 'a', value }]),
+  'a Raft command': saveAs('command'),
+  'a Raft configuration': saveAs('config'),
+  'a Paxos entry': (bytes) => openPaxos().appendEntry(bytes),
+  'a Paxos snapshot': (bytes) => openPaxos().setSnapshot(bytes),
+  'the metadata of a stop sign': (metadata) =>
+    openPaxos().setStopsign({ nextConfig: { configurationId: 2, nodes: [1] }, metadata }),
+  'a part of a CBOR value': (bytes) => createCborCodec().encode({ bytes }),
+  'the members of a snapshot': (membership) => openRaft().snapshots.write({ ...first, membership }, state),
+  'the control record of a snapshot': (control) => openRaft().snapshots.write({ ...first, control }, state),
+  async 'the members of an applier'(bytes) {
+    const machine = { applyBatch: () => [], snapshot: () => ({ data: [state] }), restore() {} }
+    const { applier } = await Applier.open(openRaft(), machine)
+    await applier.compact({ membership: { index: 0, bytes } })
+  },
+}
+
+describe.for([5, 100])('an array of 24 bytes that claims to have %i', (length) => {
+  test.for(Object.entries(writes))('is refused as %s', async ([, write]) => {
+    await expect(async () => await write(claiming(length))).rejects.toThrow(/length is overridden/)
+  })
+})
+
+test('the data of a snapshot ends at the length that it claims, as bytes and as a chunk', async () => {
+  const { snapshots } = openRaft()
+  for (const data of [claiming(5), [claiming(5)], [claiming(5)].values()])
+    expect(await snapshots.write(first, data)).toMatchObject({ bytes: 5 })
+})

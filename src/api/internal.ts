@@ -43,6 +43,7 @@ export {
   checkDirectory,
   checkFunction,
   checkIndex,
+  checkLength,
   checkObject,
   checkOptions,
   checkPositive,

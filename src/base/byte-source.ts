@@ -1,7 +1,7 @@
 /** Reads the data of a snapshot from any kind of source, so that a store can give up on a stalled peer. */
 import { Readable } from 'node:stream'
 import { isUint8Array } from 'node:util/types'
-import { invalidArgument } from './arguments.ts'
+import { checkLength, copyBytes, invalidArgument } from './arguments.ts'
 import { InvalidArgumentError } from './errors.ts'
 
 /**
@@ -113,17 +113,15 @@ export class SourceReader implements AsyncIterable<Uint8Array> {
     this.#mayBeUsedUp &&= result.done === true
     if (result.done) return result
     if (!isUint8Array(result.value)) throw invalidArgument('data', expected, result.value)
+    checkLength('data', result.value)
     this.#receivedBytes += result.value.length
     return result as IteratorResult<Uint8Array>
   }
 }
 
-/**
- * Like any other chunk, the copy ends at `length`, even if that is overridden. Anything else, including a
- * detached array, is passed on to be refused when it is read.
- */
+/** Anything else, including a detached array, is passed on to be refused when it is read. */
 function copyChunk(chunk: unknown): unknown {
-  return isUint8Array(chunk) && chunk.length > 0 ? new Uint8Array(chunk.subarray(0, chunk.length)) : chunk
+  return isUint8Array(chunk) && chunk.length > 0 ? copyBytes('data', chunk) : chunk
 }
 
 function chunksOf(source: Iterable<unknown> | AsyncIterable<unknown>): Chunks {

@@ -45,6 +45,8 @@ const writes: Record<string, (bytes: Uint8Array) => unknown> = {
   'the metadata of a stop sign': (metadata) =>
     openPaxos().setStopsign({ nextConfig: { configurationId: 2, nodes: [1] }, metadata }),
   'a part of a CBOR value': (bytes) => createCborCodec().encode({ bytes }),
+  'the data of a snapshot': (bytes) => openRaft().snapshots.write(first, bytes),
+  'a chunk of a snapshot': (bytes) => openRaft().snapshots.write(first, [bytes].values()),
   'the members of a snapshot': (membership) => openRaft().snapshots.write({ ...first, membership }, state),
   'the control record of a snapshot': (control) => openRaft().snapshots.write({ ...first, control }, state),
   async 'the members of an applier'(bytes) {
@@ -58,10 +60,4 @@ describe.for([5, 100])('an array of 24 bytes that claims to have %i', (length) =
   test.for(Object.entries(writes))('is refused as %s', async ([, write]) => {
     await expect(async () => await write(claiming(length))).rejects.toThrow(/length is overridden/)
   })
-})
-
-test('the data of a snapshot ends at the length that it claims, as bytes and as a chunk', async () => {
-  const { snapshots } = openRaft()
-  for (const data of [claiming(5), [claiming(5)], [claiming(5)].values()])
-    expect(await snapshots.write(first, data)).toMatchObject({ bytes: 5 })
 })

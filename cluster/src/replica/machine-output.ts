@@ -1,6 +1,6 @@
 /** Validates the values that a state machine returns. */
 import { isUint8Array } from 'node:util/types'
-import { formatValue, isThenable } from 'holdfast/internal'
+import { checkLength, formatValue, isThenable } from 'holdfast/internal'
 import type { MachineSnapshot, Position, StateMachine } from 'holdfast/state-machine'
 import { findFatalCause, isRecoverable, MachineSnapshotError, toMachineFailure } from './errors.ts'
 
@@ -47,6 +47,7 @@ export async function* readImage(
       throw new TypeError('a snapshot cannot have both isRepeatable and blocksApply')
     for await (const chunk of data) {
       if (!isUint8Array(chunk)) throw new TypeError('snapshot data must consist of Uint8Array chunks')
+      checkLength('snapshot data', chunk)
       yield chunk
     }
   } catch (error) {

@@ -90,6 +90,15 @@ test('withdraws an image that changes between two passes', async () => {
   expect([replica.sendSnapshot(), failures]).toEqual([undefined, []])
 })
 
+test('refuses a chunk whose length is overridden, as by getBinaryFast of lmdb-js', async () => {
+  const machine = new RepeatableMachine(new SimulatedDisk())
+  const { replica, run } = await openLeader({ machine })
+  await run('a')
+  machine.onRead = (bytes) =>
+    Object.defineProperty(Buffer.from(`${bytes} old`), 'length', { value: bytes.length })
+  await expect(replica.prepareSnapshot()).rejects.toThrow(/length is overridden/)
+})
+
 test('corruption stops the sender before it offers anything', async () => {
   const machine = new RepeatableMachine(new SimulatedDisk())
   const { replica, run, failures } = await openLeader({ machine })

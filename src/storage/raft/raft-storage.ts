@@ -473,11 +473,11 @@ export class RaftStorage<T = Uint8Array> {
    * @returns The new snapshot, or `undefined` if an intact snapshot or a purge has already reached
    *   `meta.index`.
    * @throws {SnapshotError} With kind `mismatch` if the log has a different term at that index, or `closed`
-   *   after `close()`.
+   *   after `close()`. Without `keepPrevious`, with kind `corrupt` if the new snapshot is not read back intact.
    * @throws {UnavailableError} If the index is past the end of the log.
-   * @throws {InvalidArgumentError} If `data` has no chunk, was passed to an earlier call, or is a stream from
-   *   which another reader has taken chunks. Also if `meta` has no `membership` although a stored snapshot has
-   *   one, or if the storage has an `Applier`. Call its `compact` then.
+   * @throws {InvalidArgumentError} If `data` is a stream or an iterator that has no chunk, was passed to an
+   *   earlier call, or has lost chunks to another reader. Also if `meta` has no `membership` although a stored
+   *   snapshot has one, or if the storage has an `Applier`. Call its `compact` then.
    * @throws {WriteFailedError | ReadFailedError} Unless it is in doubt, the storage remains usable. Try again
    *   later.
    */

@@ -48,7 +48,7 @@ export interface CompactOptions extends InstallSnapshotOptions {
   /**
    * Whether to keep the previous snapshot and the entries after it. Recovery falls back on them if the new
    * snapshot is corrupt, and a follower that is a little behind catches up from them. On a full disk, pass
-   * `false` to purge through the new snapshot and delete the previous one. Default: true.
+   * `false` to read the new snapshot back, purge through it, and delete the previous one. Default: true.
    */
   readonly keepPrevious?: boolean | undefined
 }
@@ -122,6 +122,8 @@ export class SnapshotCalls<T> {
         if (previous === undefined || previous.index < meta.index) {
           await this.#keepOnly(previous, meta.index)
           written = await this.#writeLocal(meta, source)
+          // Nothing would remain to fall back on.
+          if (!keepPrevious) await snapshots.verify(written.id)
         }
         if (!keepPrevious) await this.#keepOnly(written ?? previous, meta.index)
         return written

@@ -267,8 +267,8 @@ export class SnapshotStore {
    *
    * @param data The call closes it. Each chunk is copied before the next is read.
    * @throws {SnapshotError} With kind `corrupt` if the data does not have the expected SHA-256.
-   * @throws {InvalidArgumentError} If an earlier call has taken `data`. Without a `sha256`, also if it has no
-   *   chunk, or is a stream from which another reader has taken chunks.
+   * @throws {InvalidArgumentError} If an earlier call has taken `data`. Without a `sha256`, also if it is a
+   *   stream or an iterator that has no chunk, or has lost chunks to another reader.
    * @throws {WriteFailedError} If a write or a flush fails. Unless it is in doubt, the store remains usable.
    * @throws Any error of `data`, such as that of a broken connection.
    */

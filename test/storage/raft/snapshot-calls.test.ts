@@ -85,6 +85,20 @@ describe('compact', () => {
     expect(layout()).toEqual({ log: [3, 5], snapshots: [3] })
   })
 
+  test('keeps the previous snapshot despite that request, if the new one is corrupt', async () => {
+    const { storage, layout, disk, failpoints } = createNode()
+    await storage.compact(at(1), state)
+    failpoints.arm('snapshot.finish.before_publish', () => {
+      const staged = disk.readdirSync('/node/snapshots').find(({ name }) => name.endsWith('.staging'))
+      disk.flipBit(`/node/snapshots/${staged?.name}/data`, 1)
+    })
+    await expect(storage.compact(at(2), state, { keepPrevious: false })).rejects.toMatchObject({
+      kind: 'corrupt',
+    })
+    expect(layout()).toEqual({ log: [1, 5], snapshots: [1, 2] })
+    expect(await storage.recover()).toMatchObject({ snapshot: at(1) })
+  })
+
   test('never purges beyond its own index', async () => {
     const { storage, layout } = createNode()
     await storage.snapshots.write(at(4), state)

@@ -192,6 +192,8 @@ describe('apply', () => {
     await expect(storage.installSnapshot(info, leader.storage.snapshots.open(info.id))).rejects.toThrow(
       /is committed/,
     )
+    // The refusal precedes the transfer. After a crash, a published snapshot would replace the log.
+    expect(storage.hardState).toMatchObject({ currentTerm: 1, votedFor: 1 })
     expect(storage.snapshots.list()).toEqual([])
   })
 

@@ -173,8 +173,11 @@ export class SnapshotCalls<T> {
   /** Returns `undefined` if the entries of the snapshot have reached the log during the transfer. */
   async #receive(meta: SnapshotMeta, source: SourceReader): Promise<SnapshotInfo | undefined> {
     const { core, snapshots, durableApplied } = this.#deps
-    // Refuse a snapshot that contradicts a committed entry before anything changes.
-    snapshots.checkWrite(() => planInstall(withTermOf(core.state, meta), meta))
+    // Refuse a snapshot that contradicts a committed or applied entry before anything changes.
+    snapshots.checkWrite(() => {
+      const change = planInstall(withTermOf(core.state, meta), meta)
+      core.checkChange?.(change)
+    })
     this.#checkMembership(meta)
     // With its term saved, a snapshot that a crash leaves behind is installed by the next recovery.
     await this.#save('save_hard_state', (state) => ({ state: withTermOf(state, meta) }))

@@ -352,7 +352,8 @@ export class Applier<C, R> {
       // This throws if no intact snapshot covers the purged entries. The damaged state is then their last copy.
       await this.#storage.recover()
       const advice =
-        'The snapshots and the log can rebuild the state. Await machine.disk.discard(), and open the node again'
+        'Check the snapshots and the log with "holdfast verify". If they are intact, they can rebuild the state: ' +
+        'await machine.disk.discard(), and open the node again'
       throw new CorruptionError(cause, cause.detail, { cause }, advice)
     }
   }
@@ -532,7 +533,7 @@ export class Applier<C, R> {
   #uncommittedEntryOf(membership: Membership): LogId | undefined {
     const { log } = this.#storage
     const index = membership?.index ?? 0
-    if (index <= this.#committedIndex || index <= log.purgeBoundary.index) return undefined
+    if (index <= Math.max(this.#committedIndex, this.#at.index, log.purgeBoundary.index)) return undefined
     if (index > log.lastIndex)
       throw invalidArgument('membership.index', `at most the last index, ${log.lastIndex}`, index)
     return { index, term: log.term(index) }

@@ -359,6 +359,16 @@ describe('compact', () => {
     expect(await applier.compact(members(2))).toMatchObject(at(2, 2))
   })
 
+  test('accepts the members of an entry that it has restored at its start, and then purges', async () => {
+    const before = await start()
+    await before.applier.apply(before.append(config, 'a'))
+    await before.applier.compact(members(1))
+    await before.applier.close()
+    const { applier, append } = await start(new History(), before.disk)
+    const calls = [applier.apply(append('b')), applier.compact(members(1)), applier.compact(members(1))]
+    expect(await Promise.all(calls)).toMatchObject([[at(3)], at(3), undefined])
+  })
+
   test('knows of a change of the members that lies within a restored snapshot', async () => {
     const { applier, storage, append } = await start()
     await storage.installSnapshot(...(await leadersSnapshot()))
@@ -513,7 +523,7 @@ describe('open', () => {
       discard() {},
     }
     await expect(start(Object.assign(new History(), { disk }))).rejects.toThrow(
-      /a row is damaged.*discard\(\)/,
+      /a row is damaged.*holdfast verify.*discard\(\)/,
     )
     const node = await start()
     await node.applier.apply(node.append('a'))

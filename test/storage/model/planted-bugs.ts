@@ -854,8 +854,8 @@ export const plantedBugs: ModelBugs = {
   'follower: a compaction purges through the new snapshot': [
     follower('the first compaction'),
     snapshotCalls,
-    'if (!keepPrevious) ',
-    '',
+    'if (!keepPrevious) await this.#keepOnly',
+    'await this.#keepOnly',
   ],
   'follower: snapshots are written at the same time': [
     follower('a stalled transfer'),

@@ -11,6 +11,7 @@ import {
   ClosedError,
   CorruptionError,
   checkIndex,
+  checkLength,
   checkOptions,
   checkSynchronous,
   HoldfastError,
@@ -185,6 +186,7 @@ export class Applier<C, R> {
     try {
       const bytes = checkSynchronous('codec.encode', this.#codec.encode(command))
       if (!isUint8Array(bytes)) throw invalidArgument('codec.encode()', 'a Uint8Array', bytes)
+      checkLength('codec.encode()', bytes)
       if (entryHeaderBytes + bytes.length > maxEntryDataBytes)
         throw new RangeError(
           `it has ${bytes.length} bytes, expected at most ${maxEntryDataBytes - entryHeaderBytes}`,

@@ -5,9 +5,11 @@
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { SimulatedDisk } from '../../src/api/disk.ts'
 import { bytesCodec, createCborCodec, MemoryLog } from '../../src/api/holdfast.ts'
+import { FileStateMachine } from '../../src/api/kv.ts'
 import { PaxosStorage } from '../../src/api/paxos.ts'
 import { RaftStorage } from '../../src/api/raft.ts'
 import { Applier } from '../../src/api/state-machine.ts'
+import { Slab } from '../../src/base/codec/index.ts'
 
 const first = { index: 1, term: 1 }
 const state = Uint8Array.of(1)
@@ -32,6 +34,16 @@ function openPaxos(): PaxosStorage<Uint8Array, Uint8Array> {
   return new PaxosStorage({ log: new MemoryLog() }, { entryCodec: bytesCodec, snapshotCodec: bytesCodec })
 }
 
+async function openApplier(): Promise<Applier<Uint8Array, never>> {
+  const machine = {
+    codec: bytesCodec,
+    applyBatch: () => [],
+    snapshot: () => ({ data: [state] }),
+    restore() {},
+  }
+  return (await Applier.open<Uint8Array, never>(openRaft(), machine)).applier
+}
+
 const saveAs = (kind: 'command' | 'config') => (data: Uint8Array) =>
   openRaft().save({ hardState: { currentTerm: 1, votedFor: 1 }, entries: [{ ...first, kind, data }] })
 
@@ -49,11 +61,12 @@ const writes: Record<string, (bytes: Uint8Array) => unknown> = {
   'a chunk of a snapshot': (bytes) => openRaft().snapshots.write(first, [bytes].values()),
   'the members of a snapshot': (membership) => openRaft().snapshots.write({ ...first, membership }, state),
   'the control record of a snapshot': (control) => openRaft().snapshots.write({ ...first, control }, state),
-  async 'the members of an applier'(bytes) {
-    const machine = { applyBatch: () => [], snapshot: () => ({ data: [state] }), restore() {} }
-    const { applier } = await Applier.open(openRaft(), machine)
-    await applier.compact({ membership: { index: 0, bytes } })
-  },
+  'the members of an applier': async (bytes) =>
+    (await openApplier()).compact({ membership: { index: 0, bytes } }),
+  'a command of an applier': async (bytes) => (await openApplier()).encode(bytes),
+  'a value of the key-value store': (value) =>
+    new FileStateMachine(openRaft()).codec.encode({ kind: 'put', key: state, value }),
+  'a command or a key that the cluster keeps': (bytes) => new Slab().copy(bytes),
 }
 
 describe.for([5, 100])('an array of 24 bytes that claims to have %i', (length) => {

@@ -8,6 +8,7 @@
  * rest from a slab.
  */
 import { markAsUntransferable } from 'node:worker_threads'
+import { checkLength } from '../index.ts'
 
 const slabBytes = 8192
 const minUnsharedBytes = slabBytes / 2
@@ -35,6 +36,7 @@ export class Slab {
   }
 
   copy(bytes: Uint8Array): Buffer {
+    checkLength('bytes', bytes)
     const copy = this.allocate(bytes.length)
     copy.set(bytes)
     return copy

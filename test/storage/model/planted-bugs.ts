@@ -517,7 +517,7 @@ export const plantedBugs: ModelBugs = {
   'snapshot membership not copied': [
     snapshots,
     'src/storage/snapshots/snapshot-info.ts',
-    'new Uint8Array(membership)',
+    "copyBytes('membership', membership)",
     'membership',
   ],
   'snapshot reader shares its metadata': [

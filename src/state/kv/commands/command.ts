@@ -1,7 +1,13 @@
 /** Key-value commands and their encoding in the log. See `src/state/kv/README.md`. */
 import { isUint8Array } from 'node:util/types'
 import { type Codec, privateSlab, readU32, readU64, writeU32, writeU64 } from '../../../base/codec/index.ts'
-import { checkIndex, findUnknownField, formatValue, InvalidArgumentError } from '../../../base/index.ts'
+import {
+  checkIndex,
+  checkLength,
+  findUnknownField,
+  formatValue,
+  InvalidArgumentError,
+} from '../../../base/index.ts'
 
 /** An operation on the key-value store, as carried by the log. */
 export type Command =
@@ -106,6 +112,7 @@ function checkField(command: CommandFields, name: FieldName, rule: Shape[FieldNa
   if (field === undefined && (rule === undefined || rule === 'optional')) return
   if (field === null && rule === 'nullable') return
   if (rule === undefined) throw invalid(`${command.kind} does not accept ${name}`)
+  if (isUint8Array(field)) checkLength(name, field)
   if (isNumberField(name) ? typeof field === 'number' : isUint8Array(field)) return
   throw invalid(
     `${name} must be a ${isNumberField(name) ? 'number' : 'Uint8Array'}, got ${formatValue(field)}`,

@@ -473,7 +473,8 @@ export class RaftStorage<T = Uint8Array> {
    * @returns The new snapshot, or `undefined` if an intact snapshot or a purge has already reached
    *   `meta.index`.
    * @throws {SnapshotError} With kind `mismatch` if the log has a different term at that index, or `closed`
-   *   after `close()`. Without `keepPrevious`, with kind `corrupt` if the new snapshot is not read back intact.
+   *   after `close()`. If `keepPrevious` is false, with kind `corrupt` if the new snapshot is not read
+   *   back intact.
    * @throws {UnavailableError} If the index is past the end of the log.
    * @throws {InvalidArgumentError} If `data` is a stream or an iterator that has no chunk, was passed to an
    *   earlier call, or has lost chunks to another reader. Also if `meta` has no `membership` although a stored

@@ -85,7 +85,11 @@ describe.each(fixtures)('%s', (fixture) => {
       const haveIndexes = sealsOf(directory, kind).map(({ rows }) => rows.length > 0)
       expect(new Set(haveIndexes)).toEqual(new Set([fixture !== fixtureWithoutIndexes]))
       const checks = await verifyStores(directory, {})
-      expect([exitCodeForChecks(checks), checks.flatMap(({ warnings }) => warnings)]).toEqual([0, []])
+      // Only Linux has direct I/O.
+      const warnings = checks
+        .flatMap((check) => check.warnings)
+        .filter((text) => !text.startsWith('direct I/O'))
+      expect([exitCodeForChecks(checks), warnings]).toEqual([0, []])
     },
   )
 

@@ -1,6 +1,7 @@
 /** Uses each kind of store under each kind of failure. A call that fails must show in the scrape, under its store. */
 
 import { existsSync, mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
+import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { buffer } from 'node:stream/consumers'
 import fc from 'fast-check'
@@ -150,11 +151,14 @@ const faults = {
     file.tryLock('exclusive')
     return () => file.closeSync()
   },
-  unmounted: (directory: string) => void rmSync(directory, { recursive: true, force: true }),
+  // Background I/O can hold a file of a closed store for a moment, and Windows keeps its name meanwhile.
+  async unmounted(directory: string): Promise<undefined> {
+    await rm(directory, { recursive: true, force: true, maxRetries: 10 })
+  },
   overwritten(directory: string): undefined {
     for (const file of filesIn(directory)) writeFileSync(file, Buffer.alloc(8192, 'x'))
   },
-} satisfies Record<string, (directory: string) => (() => void) | undefined>
+} satisfies Record<string, (directory: string) => (() => void) | undefined | Promise<undefined>>
 
 const step = fc.record({
   call: fc.nat(),
@@ -204,12 +208,12 @@ test.each(Object.entries(stores))('%s: each failed call changes the scrape', asy
       for (const { name } of failure ? builtInSites : [])
         failpoints.arm(name, () => (hits++ === failure?.[0] ? { value: failure[1] } : undefined))
       if (calls === undefined) {
-        const endFault = faults[fault](directory)
+        const endFault = await faults[fault](directory)
         const isOpen = await attempt(async () => {
           calls = await open(directory, { create, observer, failpoints })
         })
         endFault?.()
-        if (!isOpen && fault !== 'locked') faults.unmounted(directory)
+        if (!isOpen && fault !== 'locked') await faults.unmounted(directory)
         create = !isOpen
       } else {
         if (removesFiles) for (const file of filesIn(directory)) rmSync(file)

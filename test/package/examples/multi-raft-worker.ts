@@ -7,7 +7,7 @@ import { createRandom } from '../../../failpoints/index.ts'
 
 /** One line of `DIRECTORY.events`. Each command starts with the `id` of its log. */
 export interface WorkerEvent {
-  readonly kind: 'recovered' | 'acknowledged' | 'removing' | 'removed'
+  readonly kind: 'created' | 'recovered' | 'acknowledged' | 'removing' | 'removed'
   readonly id: string
   readonly commands?: readonly string[]
 }
@@ -39,11 +39,17 @@ async function commit(name: string) {
   return { id, commands: machine.items }
 }
 
+async function create(name: string) {
+  await node.createGroup(name)
+  const { storage } = node.groups.get(name) ?? assert.fail(name)
+  record({ kind: 'created', id: storage.logStore.id })
+}
+
 await Promise.all(
   Array.from(node.groups.keys(), async (name) => record({ kind: 'recovered', ...(await commit(name)) })),
 )
 const names = Array.from({ length: Number(groups) }, (_, at) => `group-${at}`)
-for (const name of names) if (!node.groups.has(name)) await node.createGroup(name)
+for (const name of names) if (!node.groups.has(name)) await create(name)
 await Promise.all(
   names.map(async (name) => {
     const pauseMs = random() < 0.2 ? 0 : 1000 * random()
@@ -55,7 +61,7 @@ await Promise.all(
       record({ kind: 'removed', id })
       // A group with this many commands has had a snapshot.
       if (commands.length > 5) process.stdout.write('removed\n')
-      await node.createGroup(name)
+      await create(name)
     }
   }),
 )

@@ -76,12 +76,14 @@ test(`a node with 200 groups survives kills, and passes verify (seed ${testSeed}
   const random = createRandom(testSeed, 'kills')
   const acknowledged = new Map<string, string[]>()
   const [removing, removed] = [new Set<string>(), new Set<string>()]
+  // A kill can find any number of groups between their removal and their creation.
+  const liveIds = () => [...acknowledged.keys()].filter((id) => !removing.has(id))
   for (let round = 0; round < (isFullRun ? 4 : 2); round++) {
-    const awaited = new Set([...acknowledged.keys()].filter((id) => !removing.has(id)))
+    const awaited = new Set(liveIds())
     for (const { kind, id, commands = [] } of await runAndKill(directory, Math.floor(1e9 * random()))) {
       const known = acknowledged.get(id) ?? []
       expect(removed.has(id), `the removed log ${id} is back`).toBe(false)
-      if (kind === 'acknowledged') acknowledged.set(id, [...known, ...commands])
+      if (kind === 'created' || kind === 'acknowledged') acknowledged.set(id, [...known, ...commands])
       if (kind === 'removing') removing.add(id)
       if (kind === 'removed') removed.add(id)
       if (kind !== 'recovered') continue
@@ -94,6 +96,8 @@ test(`a node with 200 groups survives kills, and passes verify (seed ${testSeed}
 
   using journal = SharedJournal.open(directory)
   const ids = listSharedLogs(journal).map((name) => openSharedLog(journal, name).id)
-  expect(ids.length).toBeGreaterThanOrEqual(199)
+  expect(acknowledged.size).toBeGreaterThan(200)
+  expect(ids).toEqual(expect.arrayContaining(liveIds()))
+  expect(ids.filter((id) => removed.has(id))).toEqual([])
   expect(ids).toEqual(expect.arrayContaining(readdirSync(join(directory, 'groups'))))
 })

@@ -6,10 +6,13 @@ import { describe, expect, onTestFinished, test } from 'vitest'
 import { SimulatedDisk } from '../../src/api/disk.ts'
 import { bytesCodec, createCborCodec, MemoryLog } from '../../src/api/holdfast.ts'
 import { FileStateMachine } from '../../src/api/kv.ts'
+import { type LmdbDatabase, LmdbEnvironment } from '../../src/api/lmdb.ts'
 import { PaxosStorage } from '../../src/api/paxos.ts'
 import { RaftStorage } from '../../src/api/raft.ts'
 import { Applier } from '../../src/api/state-machine.ts'
 import { Slab } from '../../src/base/codec/index.ts'
+import { fileAdapter, startStore } from '../state/kv/adapters.ts'
+import { fastDirectory } from '../support/temporary-directory.ts'
 
 const first = { index: 1, term: 1 }
 const state = Uint8Array.of(1)
@@ -44,10 +47,16 @@ async function openApplier(): Promise<Applier<Uint8Array, never>> {
   return (await Applier.open<Uint8Array, never>(openRaft(), machine)).applier
 }
 
+function inTransaction(work: (database: LmdbDatabase) => void): void {
+  using environment = LmdbEnvironment.open(fastDirectory(), { create: true })
+  const database = environment.openDatabase('state', { create: true }) ?? expect.unreachable()
+  environment.transact(() => work(database))
+}
+
 const saveAs = (kind: 'command' | 'config') => (data: Uint8Array) =>
   openRaft().save({ hardState: { currentTerm: 1, votedFor: 1 }, entries: [{ ...first, kind, data }] })
 
-const writes: Record<string, (bytes: Uint8Array) => unknown> = {
+const uses: Record<string, (bytes: Uint8Array) => unknown> = {
   'an entry of a log': (bytes) => new MemoryLog().write([{ kind: 'append', entries: [bytes] }]),
   'a metadata value': (value) => new MemoryLog().write([{ kind: 'setMeta', key: 'a', value }]),
   'a Raft command': saveAs('command'),
@@ -66,11 +75,16 @@ const writes: Record<string, (bytes: Uint8Array) => unknown> = {
   'a command of an applier': async (bytes) => (await openApplier()).encode(bytes),
   'a value of the key-value store': (value) =>
     new FileStateMachine(openRaft()).codec.encode({ kind: 'put', key: state, value }),
+  'the key of a read': async (key) => (await startStore(fileAdapter)).get(key),
+  'the bound of a scan': async (gte) => (await startStore(fileAdapter)).scan({ gte, limit: 1 }),
+  'the prefix of a watch': async (prefix) => (await startStore(fileAdapter)).watch(prefix).next(),
+  'a key of an LMDB database': (key) => inTransaction((database) => database.put(key, state)),
+  'a value of an LMDB database': (value) => inTransaction((database) => database.put(state, value)),
   'a command or a key that the cluster keeps': (bytes) => new Slab().copy(bytes),
 }
 
 describe.for([5, 100])('an array of 24 bytes that claims to have %i', (length) => {
-  test.for(Object.entries(writes))('is refused as %s', async ([, write]) => {
-    await expect(async () => await write(claiming(length))).rejects.toThrow(/length is overridden/)
+  test.for(Object.entries(uses))('is refused as %s', async ([, use]) => {
+    await expect(async () => await use(claiming(length))).rejects.toThrow(/length is overridden/)
   })
 })

@@ -8,6 +8,7 @@ import {
   ClosedError,
   CorruptionError,
   checkFields,
+  checkLength,
   InvalidArgumentError,
   invalidArgument,
   isDetached,
@@ -85,6 +86,7 @@ export class LmdbDatabase {
   put(key: Uint8Array, value: Uint8Array): void {
     checkKey('key', key)
     if (!isUint8Array(value)) throw invalidArgument('value', 'a Uint8Array', value)
+    checkLength('value', value)
     if (value.length === 0 && isDetached(value))
       throw new InvalidArgumentError(
         'value',
@@ -246,6 +248,7 @@ export class LmdbDatabase {
  */
 function checkKey(argument: string, key: unknown, minBytes = 1): void {
   if (!isUint8Array(key)) throw invalidArgument(argument, 'a Uint8Array, such as Buffer.from(text)', key)
+  checkLength(argument, key)
   if (key.length >= minBytes && key.length <= maxKeyBytes) return
   throw invalidArgument(argument, `a length of ${minBytes} to ${maxKeyBytes} bytes`, key.length)
 }

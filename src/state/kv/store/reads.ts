@@ -1,6 +1,12 @@
 /** Point reads and range scans. They skip expired rows and return bytes that the caller owns. */
 import { isUint8Array } from 'node:util/types'
-import { checkBoolean, checkOptions, formatValue, InvalidArgumentError } from '../../../base/index.ts'
+import {
+  checkBoolean,
+  checkLength,
+  checkOptions,
+  formatValue,
+  InvalidArgumentError,
+} from '../../../base/index.ts'
 import type { RowRange, StateReader } from '../backend.ts'
 import { maxKeyBytes } from '../commands/limits.ts'
 import { isVisible, keyAfter, type Row } from '../commands/values.ts'
@@ -12,8 +18,9 @@ const bytesPerRead = 1024 * 1024
 
 /** @throws {InvalidArgumentError} If `key` is not a Uint8Array. */
 export function checkKey(argument: string, key: unknown): asserts key is Uint8Array {
-  if (isUint8Array(key)) return
-  throw new InvalidArgumentError(argument, `Invalid ${argument} ${formatValue(key)}: expected a Uint8Array`)
+  if (!isUint8Array(key))
+    throw new InvalidArgumentError(argument, `Invalid ${argument} ${formatValue(key)}: expected a Uint8Array`)
+  checkLength(argument, key)
 }
 
 /** @throws {InvalidArgumentError} If `limit` is not a positive safe integer. */

@@ -50,6 +50,7 @@ export {
   checkStoreOptions,
   checkSynchronous,
   classifyWriteFailure,
+  copyBytes,
   findStorageFailure,
   formatValue,
   hitNeverInDoubt,

@@ -8,7 +8,7 @@
 import assert from 'node:assert/strict'
 import { isUint8Array } from 'node:util/types'
 import { createCborCodec, FormatVersionError } from 'holdfast'
-import { checkSynchronous, invalidArgument, minRevisionJump, privateSlab } from 'holdfast/internal'
+import { checkSynchronous, copyBytes, invalidArgument, minRevisionJump, privateSlab } from 'holdfast/internal'
 import type { Position } from 'holdfast/state-machine'
 import { decodeEnvelope, type Envelope } from './envelope.ts'
 import { KeyWindow } from './idempotency.ts'
@@ -163,7 +163,7 @@ export class ControlState {
     const bytes = this.#settings.reduceMembership(this.#membership?.bytes, new Uint8Array(change), index)
     if (checkSynchronous('reduceMembership', bytes) === undefined) return undefined
     if (!isUint8Array(bytes)) throw invalidArgument('reduceMembership()', 'a Uint8Array or undefined', bytes)
-    this.#membership = { index, bytes }
+    this.#membership = { index, bytes: copyBytes('reduceMembership()', bytes) }
     return this.#membership
   }
 }

@@ -14,7 +14,9 @@ import {
   checkIndex,
   checkOptions,
   checkSynchronous,
+  copyBytes,
   formatValue,
+  invalidArgument,
   messageOf,
   notify,
   privateSlab,
@@ -212,10 +214,9 @@ export class Replica<C, R> {
   /** Proposes a membership change, and resolves with whether it was accepted. Fails like {@link propose}. */
   async proposeMembership(change: Uint8Array, signal?: AbortSignal): Promise<boolean> {
     this.#assertOpen()
-    return (
-      (await this.#proposals.add('config', { payload: new Uint8Array(change), key: undefined }, signal)) ===
-      true
-    )
+    if (!isUint8Array(change)) throw invalidArgument('change', 'a Uint8Array', change)
+    const payload = copyBytes('change', change)
+    return (await this.#proposals.add('config', { payload, key: undefined }, signal)) === true
   }
 
   /**

@@ -90,6 +90,8 @@ test(`a node with 200 groups survives kills, and passes verify (seed ${testSeed}
       expect(commands.filter((command) => !command.startsWith(`${id} `))).toEqual([])
       expect(commands.filter((command) => known.includes(command))).toEqual(known)
       awaited.delete(id)
+      // A kill may have interrupted its removal.
+      removing.delete(id)
     }
     expect([...awaited], 'lost groups').toEqual([])
   }

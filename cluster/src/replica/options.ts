@@ -1,4 +1,5 @@
 import { randomInt } from 'node:crypto'
+import { isUint8Array } from 'node:util/types'
 import { type Codec, InvalidArgumentError } from 'holdfast'
 import type { FailpointRegistry } from 'holdfast/failpoints'
 import {
@@ -7,9 +8,11 @@ import {
   checkOptions,
   checkPositive,
   checkStoreOptions,
+  copyBytes,
   createTransientCborCodec,
   formatValue,
   hitNeverInDoubt,
+  invalidArgument,
   resolveFailpoints,
   silentObserver,
 } from 'holdfast/internal'
@@ -207,10 +210,16 @@ export function resolveReplicaOptions(options: ReplicaOptions<unknown, unknown>)
     minVersion,
     id,
     clusterId,
-    initialMembership,
+    initialMembership: initialMembership && copyInitialMembership(initialMembership),
     runtime,
     memberIds: options.memberIds ?? (() => []),
     reduceMembership: options.reduceMembership ?? ((_, change) => change),
     hitNeverInDoubt: (site) => hitNeverInDoubt(failpoints, site, { log: log.name, operation: site }),
   }
+}
+
+function copyInitialMembership({ index, bytes }: ReplicaMembership): ReplicaMembership {
+  checkIndex('initialMembership.index', index)
+  if (!isUint8Array(bytes)) throw invalidArgument('initialMembership.bytes', 'a Uint8Array', bytes)
+  return { index, bytes: copyBytes('initialMembership.bytes', bytes) }
 }

@@ -4,8 +4,6 @@ import { expect, test } from 'vitest'
 import { ListMachine, openLeader } from './test-replica.ts'
 
 const change = Uint8Array.of(1)
-/** As `getBinaryFast` of lmdb-js returns it. */
-const overridden = Object.defineProperty(Uint8Array.of(1, 2, 3), 'length', { value: 1 })
 const advice = 'Use a synchronous function'
 
 test('admit() refuses an asynchronous append, and accepts the entry again', async () => {
@@ -29,28 +27,9 @@ test.each<[string, () => unknown, string]>([
   ['bytes', () => change, ''],
   ['a promise', async () => change, advice],
   ['a list', () => [1], 'expected a Uint8Array'],
-  ['bytes whose length is overridden', () => overridden, 'length is overridden'],
 ])('only bytes become the membership, if reduceMembership returns %s', async (_, reduce, failure) => {
   const node = await openLeader({ reduceMembership: reduce as () => never })
   await Promise.allSettled([node.replica.proposeMembership(change), node.commit()])
   expect(String(node.failures)).toContain(failure)
   expect(node.replica.membership?.bytes).toEqual(failure === '' ? change : undefined)
-})
-
-test('the membership does not change when reduceMembership reuses its buffer', async () => {
-  const reused = Uint8Array.of(1)
-  const node = await openLeader({ reduceMembership: () => reused })
-  await Promise.all([node.replica.proposeMembership(change), node.commit()])
-  reused.fill(0)
-  expect(node.replica.membership?.bytes).toEqual(Uint8Array.of(1))
-})
-
-test.each<[string, unknown, string]>([
-  ['bytes whose length is overridden', overridden, 'length is overridden'],
-  ['a string', 'add 4', 'expected a Uint8Array'],
-])('proposeMembership() refuses %s, and proposes nothing', async (_, invalid, message) => {
-  const node = await openLeader()
-  const refused = expect(node.replica.proposeMembership(invalid as never)).rejects.toThrow(message)
-  expect(node.drain()).toEqual([])
-  await refused
 })

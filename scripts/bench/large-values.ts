@@ -38,4 +38,5 @@ export async function benchLargeValues(root: string, print: Print) {
     const medians = [blockedMs, durableMs].map((times) => formatFigure(quantileOf(times, 0.5)))
     print(`| ${name} | ${medians.join(' | ')} |`)
   }
+  print()
 }

@@ -103,9 +103,9 @@ const descriptorsPerGroup = 8
 
 /** The rows that the chart shows, with their titles. They show where Holdfast is slower, as well as faster. */
 const chartTitles: Record<string, string> = {
-  'Purged, 1 × 256 B': 'Save one entry of 256 B',
+  'Purged, 1 × 256 B': 'Save one entry of 256 B to a purged log',
   '64 writers, 1 × 256 B': 'The same, with 64 concurrent writers',
-  'Purged, 100 × 256 B': 'Save 100 entries of 256 B',
+  'Purged, 100 × 256 B': 'Save 100 entries of 256 B to a purged log',
   'Growing, 4 × 1 MiB': 'Save 4 entries of 1 MiB to a growing log',
   'Read 1,000 in order': 'Read 1,000 entries in order',
   'Read 1 at random': 'Read one entry at random',

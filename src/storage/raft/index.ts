@@ -19,6 +19,7 @@ export {
   maxEntryDataBytes,
   type RaftEntry,
 } from './entry.ts'
+export type { LeaderSnapshot } from './installation.ts'
 export type { LogMatch, RaftLog, ReadEntriesOptions } from './raft-log.ts'
 export { committedIndex, type RaftChange, type RaftState } from './raft-state.ts'
 export {
@@ -40,4 +41,4 @@ export {
   raftMetaKeys,
 } from './records.ts'
 export { assertRaftStateIntact, toRecoveryLog } from './recovery.ts'
-export type { CompactOptions, InstallSnapshotOptions, LeaderSnapshot } from './snapshot-calls.ts'
+export type { CompactOptions, InstallSnapshotOptions } from './snapshot-calls.ts'

@@ -4,28 +4,19 @@
  * directory only for its snapshots and its state.
  */
 
-import { isUint8Array } from 'node:util/types'
 import type { Codec } from '../../base/codec/index.ts'
 import { type FileSystem, Path } from '../../base/files/index.ts'
 import {
   type ByteSource,
-  CorruptionError,
   checkDirectory,
   checkFields,
-  checkFunction,
   checkObject,
   checkStoreOptions,
   checkSynchronous,
-  copyBytes,
   type DiscardedTail,
   InvalidArgumentError,
-  invalidArgument,
   type LogId,
-  ReadFailedError,
-  ReplicaMismatchError,
-  reportFailure,
-  reportOpenFailure,
-  WriteFailedError,
+  SnapshotError,
 } from '../../base/index.ts'
 import {
   buildOnLog,
@@ -42,19 +33,22 @@ import {
   stateDirectoryIn,
 } from '../log/index.ts'
 import {
-  parseSnapshotId,
+  checkAttachedMachine,
+  copyMeta,
+  membershipOf,
   planVerifiedRecovery,
   type ReadSnapshotOptions,
   readSignalOf,
+  reportRecoveryFailure,
   type SnapshotInfo,
   type SnapshotMeta,
   SnapshotStore,
-  toReadFailure,
   type UnusableSnapshot,
 } from '../snapshots/index.ts'
 import { checkEntries, checkHardState, checkLogId } from './check-arguments.ts'
 import { RaftCore, type RaftStorageOptions } from './core.ts'
 import type { RaftEntry } from './entry.ts'
+import { type LeaderSnapshot, planInstallation } from './installation.ts'
 import { RaftLog } from './raft-log.ts'
 import {
   committedIndex,
@@ -67,12 +61,7 @@ import {
 } from './raft-state.ts'
 import { type HardState, type HardStateInput, noLogId } from './records.ts'
 import { assertRaftStateIntact, classifySnapshot, toRecoveryLog } from './recovery.ts'
-import {
-  type CompactOptions,
-  type InstallSnapshotOptions,
-  type LeaderSnapshot,
-  SnapshotCalls,
-} from './snapshot-calls.ts'
+import { type CompactOptions, type InstallSnapshotOptions, SnapshotCalls } from './snapshot-calls.ts'
 
 /** Options of {@link RaftStorage.open}. */
 export interface OpenRaftStorageOptions<T> extends RaftStorageOptions<T>, OpenLogOptions {}
@@ -141,7 +130,7 @@ export interface ApplierChecks {
 
 /** What only the applier of a storage may call. */
 export interface ApplierAccess {
-  readonly inSnapshotTurn: SnapshotCalls<unknown>['inTurn']
+  readonly inSnapshotTurn: SnapshotCalls['inTurn']
   /** Returns the newest snapshot that covers the purged entries, without verifying it. */
   coveringSnapshot(): SnapshotInfo | undefined
 }
@@ -151,7 +140,7 @@ export class RaftStorage<T = Uint8Array> {
   readonly log: RaftLog<T>
   readonly snapshots: SnapshotStore
   readonly #core: RaftCore<T>
-  readonly #snapshotCalls: SnapshotCalls<T>
+  readonly #snapshotCalls: SnapshotCalls
   #home: Path | undefined
   #stateMachine: DurableState | undefined
   #applier: ApplierChecks | undefined
@@ -179,10 +168,12 @@ export class RaftStorage<T = Uint8Array> {
       checkData: (info, head) => this.#applier?.checkSnapshot(info, head),
       flush: () => this.logStore.flush(),
     })
-    this.#snapshotCalls = new SnapshotCalls({
-      core: this.#core,
-      log: this.log,
-      snapshots: this.snapshots,
+    this.#snapshotCalls = new SnapshotCalls(this.snapshots, {
+      purgedIndex: () => this.#core.state.boundary.index,
+      continuesFrom: (snapshot) => classifySnapshot(this.#core.state, snapshot) === 'matching',
+      checkIsInLog: (position) => this.#checkIsInLog(position),
+      purge: (snapshot) => this.log.purge(snapshot),
+      flush: () => this.logStore.flush(),
       durableApplied: () => this.#durableApplied(),
     })
   }
@@ -302,9 +293,7 @@ export class RaftStorage<T = Uint8Array> {
    */
   attachStateMachine(stateMachine: DurableState): void {
     this.#assertNoApplier('attach a state machine', 'Use only one of the two')
-    checkFunction('stateMachine.durableApplied', stateMachine?.durableApplied)
-    if (stateMachine.membership !== undefined)
-      checkFunction('stateMachine.membership', stateMachine.membership)
+    checkAttachedMachine(stateMachine)
     this.#stateMachine = stateMachine
   }
 
@@ -389,23 +378,8 @@ export class RaftStorage<T = Uint8Array> {
   async recover(options: ReadSnapshotOptions = {}): Promise<RaftRecovery> {
     try {
       return await this.#recover(options)
-    } catch (caught) {
-      // A snapshot that the disk has failed to read leaves a gap, but no reason to rebuild the node.
-      const error =
-        (caught instanceof ReplicaMismatchError && toReadFailure(this.name, caught.cause)) || caught
-      const isPoisoned = error instanceof WriteFailedError && error.inDoubt
-      // The node cannot start, although its log has opened.
-      if (error instanceof CorruptionError || error instanceof ReplicaMismatchError || isPoisoned)
-        reportOpenFailure(this.logStore.observer, { log: this.name, store: 'log' }, error)
-      // This call can be repeated, so the store is not out of service.
-      else if (error instanceof ReadFailedError || error instanceof InvalidArgumentError)
-        reportFailure(this.logStore.observer, {
-          log: this.name,
-          store: error instanceof ReadFailedError ? 'snapshots' : 'log',
-          operation: 'open',
-          error,
-        })
-      throw error
+    } catch (error) {
+      throw reportRecoveryFailure(this.logStore, error)
     }
   }
 
@@ -417,7 +391,8 @@ export class RaftStorage<T = Uint8Array> {
     const { plan, unusable } = await planVerifiedRecovery(log, this.snapshots, stored, options)
     const snapshot = plan.kind === 'restore' ? plan.snapshot : undefined
     const applied = snapshot ?? stored ?? noLogId
-    const membership = snapshot === undefined ? this.#membershipAt(applied) : snapshot.membership
+    const membership =
+      snapshot === undefined ? membershipOf(this.#stateMachine, applied.index, this) : snapshot.membership
     // A higher commit index alone needs no flush, because the next recovery would raise it again.
     const durability = plan.needsInstall ? 'blocking' : 'deferred'
     const change = (state: RaftState): RaftChange<T> => {
@@ -436,26 +411,6 @@ export class RaftStorage<T = Uint8Array> {
       unusable: unusable.filter(({ id }) => id > (snapshot?.id ?? '')),
       discardedTail: this.logStore.discardedTail,
     }
-  }
-
-  /** Asks the state machine. No snapshot can stand in for it, because the members may have changed since. */
-  #membershipAt({ index }: LogId): Uint8Array | undefined {
-    const machine = this.#stateMachine
-    if (machine === undefined) return undefined
-    const stored = checkSynchronous('stateMachine.membership', machine.membership?.())
-    if (isUint8Array(stored?.bytes)) return copyBytes('stateMachine.membership()', stored.bytes)
-    if (stored !== undefined)
-      throw invalidArgument('stateMachine.membership()', '{ bytes } or undefined', stored)
-    // A state that is empty, or that stores its members, may be older than the first membership.
-    const through = index === 0 || machine.membership ? index : Number.POSITIVE_INFINITY
-    const proof = this.snapshots
-      .listWithoutFlush()
-      .find((info) => info.index <= through && info.membership?.length)
-    if (proof === undefined) return undefined
-    const message =
-      `Cannot recover log "${this.name}": snapshot ${proof.id} records a membership, but the state machine ` +
-      `supplies none at index ${index}. Store the members in the state, and pass membership() to attachStateMachine`
-    throw new InvalidArgumentError('stateMachine.membership', message)
   }
 
   /**
@@ -483,7 +438,17 @@ export class RaftStorage<T = Uint8Array> {
    *   later.
    */
   compact(meta: SnapshotMeta, data: ByteSource, options?: CompactOptions): Promise<SnapshotInfo | undefined> {
-    return this.#snapshotCalls.compact(meta, data, options)
+    return this.#snapshotCalls.compact(() => copyMeta(meta), data, options)
+  }
+
+  #checkIsInLog({ index, term }: LogId): void {
+    const stored = this.log.term(index)
+    if (stored === term) return
+    throw new SnapshotError(
+      { snapshot: undefined, kind: 'mismatch' },
+      `Cannot create a snapshot of term ${term} at index ${index}: log "${this.name}" has term ` +
+        `${stored} there. Use the index and term of the last applied entry`,
+    )
   }
 
   /**
@@ -515,7 +480,7 @@ export class RaftStorage<T = Uint8Array> {
     data: ByteSource,
     options?: InstallSnapshotOptions,
   ): Promise<SnapshotInfo | undefined> {
-    return this.#snapshotCalls.install(info, data, options)
+    return this.#snapshotCalls.install(() => planInstallation(this.#core, info), data, options)
   }
 
   /** Resolves when all earlier writes are durable, including deferred ones. */
@@ -566,18 +531,12 @@ export class RaftStorage<T = Uint8Array> {
    * @throws {ReadFailedError} If there is none, but the disk has failed to read one that might.
    */
   #coveringSnapshot(state: RaftState): SnapshotInfo | undefined {
-    let failure: ReadFailedError | undefined
     // Ignore snapshots that are not installed yet, because they may still conflict with the log.
     // `usable()` would judge them by the stored state, but a write may also save a snapshot's term.
-    for (const found of this.snapshots.inspectAll()) {
-      const damage = 'error' in found ? found.error : this.snapshots.knownDamage(found.id)
-      if (!('error' in found) && damage === undefined && classifySnapshot(state, found) === 'matching')
-        return found
-      if ((parseSnapshotId(found.id)?.index ?? 0) >= state.boundary.index)
-        failure ??= toReadFailure(this.name, damage)
-    }
-    if (failure !== undefined) throw failure
-    return undefined
+    return this.snapshots.findCovering(
+      state.boundary.index,
+      (snapshot) => classifySnapshot(state, snapshot) === 'matching',
+    )
   }
 }
 

@@ -1,6 +1,6 @@
 /**
- * The steps of `RaftStorage.compact` and `RaftStorage.installSnapshot`. Both make room before they write, so
- * that the disk holds at most two snapshots, and a node that has room for two never needs more:
+ * The steps of `compact` and `installSnapshot`, for Raft and Paxos storage. Both calls make room before they
+ * write, so that the disk holds at most two snapshots, and a node that has room for two never needs more:
  *
  * ```text
  *                  snapshots            log
@@ -19,22 +19,11 @@ import {
   InvalidArgumentError,
   type LogId,
   Mutex,
-  SnapshotError,
   type SourceReader,
 } from '../../base/index.ts'
-import {
-  checkSha256,
-  copyMeta,
-  type SnapshotInfo,
-  type SnapshotMeta,
-  type SnapshotStore,
-} from '../snapshots/index.ts'
-import type { RaftCore } from './core.ts'
-import type { RaftLog } from './raft-log.ts'
-import { planInstall, type RaftState, termAt, withVote } from './raft-state.ts'
-import { classifySnapshot } from './recovery.ts'
+import { copyMeta, type SnapshotInfo, type SnapshotMeta, type SnapshotStore } from '../snapshots/index.ts'
 
-/** Options of `RaftStorage.installSnapshot`. */
+/** Options of `installSnapshot`. */
 export interface InstallSnapshotOptions {
   /**
    * Cancels the call, also while it waits for its turn or for its data. The call then rejects with the reason
@@ -43,7 +32,7 @@ export interface InstallSnapshotOptions {
   readonly signal?: AbortSignal | undefined
 }
 
-/** Options of `RaftStorage.compact`. */
+/** Options of `compact`. */
 export interface CompactOptions extends InstallSnapshotOptions {
   /**
    * Whether to keep the previous snapshot and the entries after it. Recovery falls back on them if the new
@@ -53,69 +42,91 @@ export interface CompactOptions extends InstallSnapshotOptions {
   readonly keepPrevious?: boolean | undefined
 }
 
-/** The metadata that a leader sends with its snapshot. Its `SnapshotInfo` can be passed as it is. */
-export interface LeaderSnapshot extends SnapshotMeta {
-  /**
-   * The SHA-256 that the leader has stored, as 64 lowercase hexadecimal digits. Do not compute it from what
-   * you have received: the connection of a leader that dies can end like a complete transfer.
-   */
-  readonly sha256: string
-}
-
-interface SnapshotCallsDeps<T> {
-  readonly core: RaftCore<T>
-  readonly log: RaftLog<T>
-  readonly snapshots: SnapshotStore
+/** What the calls need from the storage of a protocol. */
+export interface CompactedLog {
+  /** Returns the position of the last purged entry. */
+  purgedIndex(): number
+  /** Returns whether the log is known to continue from `snapshot`. */
+  continuesFrom(snapshot: LogId): boolean
+  /** Throws unless a snapshot of the local state can be at `position`. */
+  checkIsInLog(position: LogId): void
+  /** Removes the entries that `snapshot` covers. Durable after the next flush. */
+  purge(snapshot: LogId): void
+  flush(): Promise<void>
   /** Returns the position of the attached state machine, if there is one. */
-  readonly durableApplied: () => LogId | undefined
+  durableApplied(): LogId | undefined
 }
 
-export class SnapshotCalls<T> {
-  readonly #deps: SnapshotCallsDeps<T>
+/** The steps in which the protocols differ when they install a leader's snapshot. */
+export interface Installation {
+  /** A copy of the leader's metadata, with the `sha256` that the data must have. */
+  readonly meta: SnapshotMeta
+  /** Returns whether the log still needs the snapshot. */
+  isNeeded(): boolean
+  /** Throws if the log would refuse the snapshot. It changes nothing. */
+  check(): void
+  /** Durably writes whatever must precede the snapshot on the disk. */
+  prepare?(): Promise<void>
+  /** Durably makes the log start at the published snapshot. The write is visible when the call returns. */
+  commit(): Promise<void>
+}
+
+type Compact = (
+  meta: SnapshotMeta,
+  data: ByteSource,
+  options?: CompactOptions,
+) => Promise<SnapshotInfo | undefined>
+
+export class SnapshotCalls {
+  readonly #snapshots: SnapshotStore
+  readonly #log: CompactedLog
   /** Two snapshots that are written at once would need room for three. */
   readonly #turns = new Mutex()
 
-  constructor(deps: SnapshotCallsDeps<T>) {
-    this.#deps = deps
+  constructor(snapshots: SnapshotStore, log: CompactedLog) {
+    this.#snapshots = snapshots
+    this.#log = log
   }
 
+  /** @param readMeta Checks and copies the caller's metadata. If it throws, `data` is closed all the same. */
   compact(
-    given: SnapshotMeta,
+    readMeta: () => SnapshotMeta,
     data: ByteSource,
     options: CompactOptions = {},
   ): Promise<SnapshotInfo | undefined> {
-    return this.#compact(given, data, options, this.#turns)
+    return this.#compact(readMeta, data, options, this.#turns)
   }
 
   /**
    * Runs `task` in a turn of its own, for a caller that captures its state only once nothing can hold it up.
    */
-  inTurn<R>(task: (compact: SnapshotCalls<T>['compact']) => Promise<R>, signal?: AbortSignal): Promise<R> {
+  inTurn<R>(task: (compact: Compact) => Promise<R>, signal?: AbortSignal): Promise<R> {
     const turnsOfTask = new Mutex()
     return this.#turns.run(
-      () => task((meta, data, options = {}) => this.#compact(meta, data, options, turnsOfTask)),
+      () =>
+        task((meta, data, options = {}) => this.#compact(() => copyMeta(meta), data, options, turnsOfTask)),
       signal,
     )
   }
 
   #compact(
-    given: SnapshotMeta,
+    readMeta: () => SnapshotMeta,
     data: ByteSource,
     options: CompactOptions,
     turns: Mutex,
   ): Promise<SnapshotInfo | undefined> {
-    const { snapshots, log } = this.#deps
+    const snapshots = this.#snapshots
     return snapshots.withSource(data, options, async (source) => {
       const { meta, keepPrevious } = snapshots.checkWrite(() => {
         checkOptions(options, ['keepPrevious', 'signal'])
         const { keepPrevious = true } = options
         checkBoolean('keepPrevious', keepPrevious)
-        return { meta: copyMeta(given), keepPrevious }
+        return { meta: readMeta(), keepPrevious }
       })
       return await turns.run(async () => {
         // A leader's snapshot may have been installed while this call waited.
-        if (meta.index < log.purgeBoundary.index) return undefined
-        snapshots.checkWrite(() => this.#checkIsInLog(meta))
+        if (meta.index < this.#log.purgedIndex()) return undefined
+        snapshots.checkWrite(() => this.#log.checkIsInLog(meta))
         this.#checkMembership(meta)
         const previous = await this.#verifyPrevious(source)
         let written: SnapshotInfo | undefined
@@ -131,35 +142,34 @@ export class SnapshotCalls<T> {
     })
   }
 
+  /** @param plan Checks and copies the caller's metadata. If it throws, `data` is closed all the same. */
   install(
-    given: LeaderSnapshot,
+    plan: () => Installation,
     data: ByteSource,
     options: InstallSnapshotOptions = {},
   ): Promise<SnapshotInfo | undefined> {
-    const { snapshots, core } = this.#deps
+    const snapshots = this.#snapshots
     return snapshots.withSource(data, options, async (source) => {
-      const meta = snapshots.checkWrite(() => {
+      const installation = snapshots.checkWrite(() => {
         checkOptions(options, ['signal'])
-        const copy = copyMeta(given)
-        checkSha256('sha256', copy.sha256)
-        return copy
+        return plan()
       })
       const received = await this.#turns.run(
         async () =>
-          isNeeded(core.state, meta) ? { installed: await this.#receive(meta, source) } : undefined,
+          installation.isNeeded() ? { installed: await this.#receive(installation, source) } : undefined,
         source.signal,
       )
       if (received?.installed !== undefined) return received.installed
       // Closing an unread request would reset its connection, and the leader would never get the reply.
       if (received === undefined) for await (const _chunk of source);
       // The reply says that the node has the entries, which may not be durable yet.
-      await core.log.flush()
+      await this.#log.flush()
       return undefined
     })
   }
 
   async #writeLocal(meta: SnapshotMeta, source: SourceReader): Promise<SnapshotInfo> {
-    const { snapshots } = this.#deps
+    const snapshots = this.#snapshots
     try {
       return await snapshots.writeFrom(source, meta, { operation: 'create' })
     } catch (error) {
@@ -171,25 +181,21 @@ export class SnapshotCalls<T> {
   }
 
   /** Returns `undefined` if the entries of the snapshot have reached the log during the transfer. */
-  async #receive(meta: SnapshotMeta, source: SourceReader): Promise<SnapshotInfo | undefined> {
-    const { core, snapshots, durableApplied } = this.#deps
-    // Refuse a snapshot that contradicts a committed or applied entry before anything changes.
-    snapshots.checkWrite(() => {
-      const change = planInstall(withTermOf(core.state, meta), meta)
-      core.checkChange?.(change)
-    })
+  async #receive(installation: Installation, source: SourceReader): Promise<SnapshotInfo | undefined> {
+    const snapshots = this.#snapshots
+    const { meta } = installation
+    snapshots.checkWrite(() => installation.check())
     this.#checkMembership(meta)
-    // With its term saved, a snapshot that a crash leaves behind is installed by the next recovery.
-    await this.#save('save_hard_state', (state) => ({ state: withTermOf(state, meta) }))
+    await installation.prepare?.()
     const previous = await this.#verifyPrevious(source)
     // If the transfer fails, a state on disk that has resumed from before that snapshot still needs its
     // entries.
-    await this.#keepOnly(previous, durableApplied()?.index ?? meta.index)
+    await this.#keepOnly(previous, this.#log.durableApplied()?.index ?? meta.index)
     const received = await snapshots.writeFrom(source, meta, { operation: 'install' })
     let isInstalled = false
     try {
-      if (!isNeeded(core.state, meta)) return undefined
-      await this.#save('install_snapshot', (state) => planInstall(state, meta))
+      if (!installation.isNeeded()) return undefined
+      await installation.commit()
       isInstalled = true
       return received
     } finally {
@@ -199,45 +205,23 @@ export class SnapshotCalls<T> {
     }
   }
 
-  async #save(
-    operation: 'save_hard_state' | 'install_snapshot',
-    change: Parameters<RaftCore<T>['write']>[1],
-  ): Promise<void> {
-    const { core } = this.#deps
-    core.write(operation, change, 'background')
-    await core.log.flush({ operation })
-  }
-
   /**
    * Returns the newest intact snapshot of this log. One that was received but never installed does not count.
    */
   async #verifyPrevious({ signal }: SourceReader): Promise<SnapshotInfo | undefined> {
-    const { core, snapshots } = this.#deps
-    const matches = (snapshot: LogId) => classifySnapshot(core.state, snapshot) === 'matching'
-    return (await snapshots.latestIntact(matches, signal)).info
+    return (await this.#snapshots.latestIntact((snapshot) => this.#log.continuesFrom(snapshot), signal)).info
   }
 
   /** Purges the log through `snapshot` unless it lies beyond `maxIndex`, and deletes all other snapshots. */
   async #keepOnly(snapshot: SnapshotInfo | undefined, maxIndex: number): Promise<void> {
-    const { core, log, snapshots } = this.#deps
-    if (snapshot !== undefined && snapshot.index <= maxIndex) log.purge(snapshot)
-    await core.log.flush()
-    await snapshots.removeAllExcept(snapshot)
-  }
-
-  #checkIsInLog({ index, term }: LogId): void {
-    const stored = this.#deps.log.term(index)
-    if (stored === term) return
-    throw new SnapshotError(
-      { snapshot: undefined, kind: 'mismatch' },
-      `Cannot create a snapshot of term ${term} at index ${index}: log "${this.#deps.core.log.name}" has term ` +
-        `${stored} there. Use the index and term of the last applied entry`,
-    )
+    if (snapshot !== undefined && snapshot.index <= maxIndex) this.#log.purge(snapshot)
+    await this.#log.flush()
+    await this.#snapshots.removeAllExcept(snapshot)
   }
 
   /** A node that recovered from a snapshot without members would start without voters. */
   #checkMembership({ index, membership }: SnapshotMeta): void {
-    const { snapshots } = this.#deps
+    const snapshots = this.#snapshots
     if (membership !== undefined) return
     const proof = snapshots.listWithoutFlush().find((snapshot) => snapshot.membership?.length)
     if (proof === undefined) return
@@ -248,14 +232,4 @@ export class SnapshotCalls<T> {
     snapshots.reportFailure(error)
     throw error
   }
-}
-
-/** Returns whether the log lacks the last entry of a leader's snapshot. */
-function isNeeded(state: RaftState, { index, term }: LogId): boolean {
-  return index >= state.boundary.index && (index > state.lastIndex || termAt(state, index) !== term)
-}
-
-function withTermOf(state: RaftState, { term }: LogId): RaftState {
-  const isNewer = term > (state.hardState?.currentTerm ?? 0)
-  return isNewer ? withVote(state, { currentTerm: term, votedFor: undefined }) : state
 }

@@ -1,4 +1,5 @@
 /** Snapshot storage with atomic publication and checksummed reads. See `docs/raft.md`. */
+export { checkAttachedMachine, membershipOf } from './attached-machine.ts'
 export { listSnapshotNames, stripStateSuffix } from './directory-names.ts'
 export {
   canReplay,
@@ -7,6 +8,7 @@ export {
   planRecovery,
   planVerifiedRecovery,
   type RecoveryLog,
+  reportRecoveryFailure,
 } from './recovery.ts'
 export { foreignSnapshotError, toReadFailure } from './snapshot-errors.ts'
 export { createSnapshotId, parseSnapshotId } from './snapshot-id.ts'

@@ -1,7 +1,17 @@
-/** Decides whether a node can start, and from what. Raft storage and the tools both follow this rule. */
+/** Decides whether a node can start, and from what. Raft storage, Paxos storage and the tools follow this rule. */
 
-import { type LogId, ReplicaMismatchError } from '../../base/index.ts'
-import { isNotFound, isUnusableSnapshotError, mayBeIntact } from './snapshot-errors.ts'
+import {
+  CorruptionError,
+  InvalidArgumentError,
+  type LogId,
+  ReadFailedError,
+  ReplicaMismatchError,
+  reportFailure,
+  reportOpenFailure,
+  type StoreObserver,
+  WriteFailedError,
+} from '../../base/index.ts'
+import { isNotFound, isUnusableSnapshotError, mayBeIntact, toReadFailure } from './snapshot-errors.ts'
 import type { SnapshotInfo, UnusableSnapshot } from './snapshot-info.ts'
 import type { ReadSnapshotOptions, SnapshotStore } from './snapshot-store.ts'
 
@@ -172,6 +182,28 @@ export async function planVerifiedRecovery(
       candidates = candidates.filter((candidate) => candidate !== snapshot)
     }
   }
+}
+
+/** Reports why the `recover` of a storage has failed, and returns the error for that call to throw. */
+export function reportRecoveryFailure(
+  { name, observer }: { readonly name: string; readonly observer: StoreObserver | undefined },
+  caught: unknown,
+): unknown {
+  // A snapshot that the disk has failed to read leaves a gap, but no reason to rebuild the node.
+  const error = (caught instanceof ReplicaMismatchError && toReadFailure(name, caught.cause)) || caught
+  const isPoisoned = error instanceof WriteFailedError && error.inDoubt
+  // The node cannot start, although its log has opened.
+  if (error instanceof CorruptionError || error instanceof ReplicaMismatchError || isPoisoned)
+    reportOpenFailure(observer, { log: name, store: 'log' }, error)
+  // The call can be repeated, so the store is not out of service.
+  else if (error instanceof ReadFailedError || error instanceof InvalidArgumentError)
+    reportFailure(observer, {
+      log: name,
+      store: error instanceof ReadFailedError ? 'snapshots' : 'log',
+      operation: 'open',
+      error,
+    })
+  return error
 }
 
 /** @param canRebuild Whether the log and the snapshots can replace the state. Otherwise the state is the only copy. */

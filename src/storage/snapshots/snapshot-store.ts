@@ -19,6 +19,7 @@ import {
   checkStoreOptions,
   InvalidArgumentError,
   invalidArgument,
+  type LogId,
   markReported,
   ReadFailedError,
   reportOpenFailure,
@@ -35,6 +36,7 @@ import {
   mayBeIntact,
   snapshotNotFound,
   snapshotsClosed,
+  toReadFailure,
 } from './snapshot-errors.ts'
 import { createSnapshotId, parseSnapshotId } from './snapshot-id.ts'
 import {
@@ -425,11 +427,24 @@ export class SnapshotStore {
   }
 
   /**
-   * Returns the error with which a read has found snapshot `id` to be corrupt, if any.
+   * Returns the newest snapshot that `isWanted` accepts and that is not known to be corrupt. It reads no data.
+   *
+   * @param neededIndex The index that the caller needs a snapshot to reach.
+   * @throws {ReadFailedError} If the disk has failed to read a snapshot that would reach `neededIndex`, and no
+   *   other one does.
    * @internal
    */
-  knownDamage(id: string): UnusableSnapshot['error'] | undefined {
-    return this.#damage.get(id)
+  findCovering(neededIndex: number, isWanted: (snapshot: LogId) => boolean): SnapshotInfo | undefined {
+    let failure: ReadFailedError | undefined
+    for (const found of this.inspectAll()) {
+      const damage = 'error' in found ? found.error : this.#damage.get(found.id)
+      if (!('error' in found) && damage === undefined && isWanted(found)) {
+        if (found.index >= neededIndex || failure === undefined) return found
+      } else if ((parseSnapshotId(found.id)?.index ?? 0) >= neededIndex)
+        failure ??= toReadFailure(this.#context.name, damage)
+    }
+    if (failure !== undefined) throw failure
+    return undefined
   }
 
   /**

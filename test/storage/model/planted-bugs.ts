@@ -38,6 +38,7 @@ const oneFaultInLog = ['single-faults', 'the log survives'] as const
 const oneFaultInSnapshot = ['single-faults', 'the snapshot store survives'] as const
 const follower = (scenario: string) => ['follower', `every fault in ${scenario}`] as const
 const snapshotCalls = 'src/storage/raft/snapshot-calls.ts'
+const raftInstallation = 'src/storage/raft/installation.ts'
 const applier = 'src/state/applier.ts'
 
 export const plantedBugs: ModelBugs = {
@@ -841,7 +842,7 @@ export const plantedBugs: ModelBugs = {
   ],
   'follower: the term of a snapshot is not saved first': [
     follower('an installation'),
-    snapshotCalls,
+    raftInstallation,
     'state: withTermOf(state, meta)',
     'state',
   ],
@@ -865,14 +866,14 @@ export const plantedBugs: ModelBugs = {
   ],
   'follower: an installation is acknowledged before its flush': [
     follower('a duplicate snapshot'),
-    snapshotCalls,
+    raftInstallation,
     'await core.log.flush({ operation })',
     '',
   ],
   'follower: a duplicate is acknowledged before its entries are durable': [
     follower('a duplicate snapshot'),
     snapshotCalls,
-    'await core.log.flush()\n      return',
+    'await this.#log.flush()\n      return',
     'return',
   ],
   'follower: an overtaken snapshot stays': [
@@ -883,7 +884,7 @@ export const plantedBugs: ModelBugs = {
   ],
   'follower: an unreadable snapshot is reported as missing': [
     follower('an installation'),
-    'src/storage/raft/raft-storage.ts',
+    'src/storage/snapshots/snapshot-store.ts',
     'if (failure !== undefined) throw failure',
     '',
   ],

@@ -1,0 +1,48 @@
+/** What Raft and Paxos storage have in common about a state machine that persists its own state. */
+import { isUint8Array } from 'node:util/types'
+import {
+  checkFunction,
+  checkSynchronous,
+  copyBytes,
+  InvalidArgumentError,
+  invalidArgument,
+} from '../../base/index.ts'
+import type { SnapshotStore } from './snapshot-store.ts'
+
+/** The protocols differ in the result of `durableApplied`. */
+interface AttachedMachine {
+  durableApplied(): unknown
+  membership?(): { readonly bytes: Uint8Array } | undefined
+}
+
+/** @throws {InvalidArgumentError} If a method of `machine` is no function. */
+export function checkAttachedMachine(machine: AttachedMachine): void {
+  checkFunction('stateMachine.durableApplied', machine?.durableApplied)
+  if (machine.membership !== undefined) checkFunction('stateMachine.membership', machine.membership)
+}
+
+/**
+ * Returns the members of a machine that resumes at `index`. No snapshot can stand in for the machine, because
+ * the members may have changed since the snapshot was taken.
+ *
+ * @throws {InvalidArgumentError} If a snapshot shows that there are members, but the machine supplies none.
+ */
+export function membershipOf(
+  machine: AttachedMachine | undefined,
+  index: number,
+  { name, snapshots }: { readonly name: string; readonly snapshots: SnapshotStore | undefined },
+): Uint8Array | undefined {
+  if (machine === undefined) return undefined
+  const stored = checkSynchronous('stateMachine.membership', machine.membership?.())
+  if (isUint8Array(stored?.bytes)) return copyBytes('stateMachine.membership()', stored.bytes)
+  if (stored !== undefined)
+    throw invalidArgument('stateMachine.membership()', '{ bytes } or undefined', stored)
+  // A state that is empty, or that stores its members, may be older than the first membership.
+  const through = index === 0 || machine.membership ? index : Number.POSITIVE_INFINITY
+  const proof = snapshots?.listWithoutFlush().find((info) => info.index <= through && info.membership?.length)
+  if (proof === undefined) return undefined
+  const message =
+    `Cannot recover log "${name}": snapshot ${proof.id} records a membership, but the state machine ` +
+    `supplies none at index ${index}. Store the members in the state, and pass membership() to attachStateMachine`
+  throw new InvalidArgumentError('stateMachine.membership', message)
+}

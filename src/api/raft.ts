@@ -6,7 +6,6 @@ export type { ByteSource, LogId } from '../base/index.ts'
 export {
   asDEngineStorage,
   asEtcdRaftStorage,
-  type CompactOptions,
   type DEngineStorage,
   type DurableState,
   type EntryHeader,
@@ -18,7 +17,6 @@ export {
   type EtcdSnapshot,
   type HardState,
   type HardStateInput,
-  type InstallSnapshotOptions,
   type LeaderSnapshot,
   type LogMatch,
   type OpenRaftStorageOptions,
@@ -35,6 +33,8 @@ export {
   type Vote,
 } from '../storage/raft/index.ts'
 export {
+  type CompactOptions,
+  type InstallSnapshotOptions,
   type LatestSnapshot,
   type LogTermView,
   MemorySnapshotStore,

@@ -12,7 +12,7 @@ import {
   isThenable,
 } from '../base/index.ts'
 import { checkCodec } from '../storage/log/index.ts'
-import type { CompactOptions } from '../storage/raft/index.ts'
+import type { CompactOptions } from '../storage/snapshots/index.ts'
 import { readSignalOf } from '../storage/snapshots/index.ts'
 import type { StateMachine } from './state-machine.ts'
 

@@ -41,4 +41,3 @@ export {
   raftMetaKeys,
 } from './records.ts'
 export { assertRaftStateIntact, toRecoveryLog } from './recovery.ts'
-export type { CompactOptions, InstallSnapshotOptions } from './snapshot-calls.ts'

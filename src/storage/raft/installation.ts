@@ -1,9 +1,8 @@
 /** How a Raft log takes a leader's snapshot. `SnapshotCalls` runs these steps. */
 import type { LogId } from '../../base/index.ts'
-import { checkSha256, copyMeta, type SnapshotMeta } from '../snapshots/index.ts'
+import { checkSha256, copyMeta, type Installation, type SnapshotMeta } from '../snapshots/index.ts'
 import type { RaftCore } from './core.ts'
 import { planInstall, type RaftState, termAt, withVote } from './raft-state.ts'
-import type { Installation } from './snapshot-calls.ts'
 
 /** The metadata that a leader sends with its snapshot. Its `SnapshotInfo` can be passed as it is. */
 export interface LeaderSnapshot extends SnapshotMeta {

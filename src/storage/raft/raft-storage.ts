@@ -33,13 +33,16 @@ import {
   stateDirectoryIn,
 } from '../log/index.ts'
 import {
+  type CompactOptions,
   checkAttachedMachine,
   copyMeta,
+  type InstallSnapshotOptions,
   membershipOf,
   planVerifiedRecovery,
   type ReadSnapshotOptions,
   readSignalOf,
   reportRecoveryFailure,
+  SnapshotCalls,
   type SnapshotInfo,
   type SnapshotMeta,
   SnapshotStore,
@@ -61,7 +64,6 @@ import {
 } from './raft-state.ts'
 import { type HardState, type HardStateInput, noLogId } from './records.ts'
 import { assertRaftStateIntact, classifySnapshot, toRecoveryLog } from './recovery.ts'
-import { type CompactOptions, type InstallSnapshotOptions, SnapshotCalls } from './snapshot-calls.ts'
 
 /** Options of {@link RaftStorage.open}. */
 export interface OpenRaftStorageOptions<T> extends RaftStorageOptions<T>, OpenLogOptions {}

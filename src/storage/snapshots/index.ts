@@ -10,6 +10,12 @@ export {
   type RecoveryLog,
   reportRecoveryFailure,
 } from './recovery.ts'
+export {
+  type CompactOptions,
+  type Installation,
+  type InstallSnapshotOptions,
+  SnapshotCalls,
+} from './snapshot-calls.ts'
 export { foreignSnapshotError, toReadFailure } from './snapshot-errors.ts'
 export { createSnapshotId, parseSnapshotId } from './snapshot-id.ts'
 export {

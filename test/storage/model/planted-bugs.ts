@@ -37,7 +37,7 @@ const groups = ['groups', 'no group sees'] as const
 const oneFaultInLog = ['single-faults', 'the log survives'] as const
 const oneFaultInSnapshot = ['single-faults', 'the snapshot store survives'] as const
 const follower = (scenario: string) => ['follower', `every fault in ${scenario}`] as const
-const snapshotCalls = 'src/storage/raft/snapshot-calls.ts'
+const snapshotCalls = 'src/storage/snapshots/snapshot-calls.ts'
 const raftInstallation = 'src/storage/raft/installation.ts'
 const applier = 'src/state/applier.ts'
 

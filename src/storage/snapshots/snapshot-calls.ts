@@ -21,7 +21,8 @@ import {
   Mutex,
   type SourceReader,
 } from '../../base/index.ts'
-import { copyMeta, type SnapshotInfo, type SnapshotMeta, type SnapshotStore } from '../snapshots/index.ts'
+import { copyMeta, type SnapshotInfo, type SnapshotMeta } from './snapshot-info.ts'
+import type { SnapshotStore } from './snapshot-store.ts'
 
 /** Options of `installSnapshot`. */
 export interface InstallSnapshotOptions {

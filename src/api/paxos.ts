@@ -1,5 +1,6 @@
 /**
- * The OmniPaxos storage contract. Start with {@link PaxosStorage}.
+ * The log, ballots and snapshots of a Multi-Paxos node, with the storage contract of OmniPaxos.
+ * Start with {@link PaxosStorage}.
  * @module holdfast/paxos
  */
 export {
@@ -10,7 +11,12 @@ export {
   type OpenPaxosStorageOptions,
   type PaxosCommitOp,
   type PaxosDeferredOp,
+  type PaxosDurableState,
+  type PaxosLeaderSnapshot,
   type PaxosOp,
+  type PaxosRecovery,
+  type PaxosSnapshotInfo,
+  type PaxosSnapshotMeta,
   PaxosStorage,
   type PaxosStorageDeps,
   type PaxosStorageOptions,

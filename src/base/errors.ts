@@ -222,13 +222,14 @@ export class PurgeRefusedError extends HoldfastError {
   readonly reason = 'invalid'
   readonly log: string
   readonly index: number
-  /** The highest index that can currently be purged. */
+  /** The highest index that can currently be purged. Under Paxos, both indexes are values of `upTo`. */
   readonly coveredIndex: number
 
-  constructor(log: string, index: number, coveredIndex: number) {
+  constructor(log: string, index: number, coveredIndex: number, message?: string) {
     super(
-      `Cannot purge log "${log}" through index ${index}: snapshots and durable state only cover entries through ` +
-        `${coveredIndex}. Take a snapshot first, or purge fewer entries`,
+      message ??
+        `Cannot purge log "${log}" through index ${index}: snapshots and durable state only cover entries through ` +
+          `${coveredIndex}. Take a snapshot first, or purge fewer entries`,
     )
     this.log = log
     this.index = index

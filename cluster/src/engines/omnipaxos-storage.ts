@@ -65,9 +65,8 @@ export function storageImports(
     write_staged: () => write(storage, staged.splice(0)),
     read_number: (field: number) => fields[field]?.(storage, baseIndex) ?? 0,
     read_entry(index: number) {
-      const [entry] = storage.getEntries(toIndex(index), toIndex(index) + 1)
-      // The engine would take a missing entry for an empty suffix.
-      return memory.lend(entry ?? assert.fail(`the engine needs entry ${toIndex(index)}, which is trimmed`))
+      const [entry] = storage.getEntries(toIndex(index), toIndex(index) + 1) as [Uint8Array]
+      return memory.lend(entry)
     },
     is_stop_sign: (address: number, length: number) =>
       decodeStopSign(memory.copy(address, length)) !== undefined,

@@ -22,7 +22,13 @@ export class PaxosStore implements MemberStore {
   readonly #log: DecidedLog
 
   constructor(directory: string, settings: StoreSettings) {
-    this.storage = PaxosStorage.open(directory, { ...settings, entryCodec: bytesCodec })
+    // The replica checks that each trim is covered. Its control record can be the cover, and the storage knows
+    // nothing of that.
+    this.storage = PaxosStorage.open(directory, {
+      ...settings,
+      entryCodec: bytesCodec,
+      allowUncoveredTrims: true,
+    })
     this.logStore = this.storage.logStore
     this.snapshots = this.storage.snapshots
     try {

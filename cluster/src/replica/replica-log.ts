@@ -75,7 +75,8 @@ export function raftLog(storage: RaftStorage): ReplicaLog {
  * Adapts Paxos storage. Paxos index 0 is replica index 1, so pass the decided index to `Replica.committed`.
  *
  * The replica never trims this log, because OmniPaxos synchronizes a lagging node from its peers' entries.
- * The leader must trim to the minimum of all nodes' `Replica.coveredIndex`.
+ * The leader must trim to the minimum of all nodes' `Replica.coveredIndex`. For an on-disk machine, that index
+ * can be beyond every snapshot, so open the storage with `allowUncoveredTrims`.
  */
 export function paxosLog(storage: PaxosStorage<Uint8Array>): ReplicaLog {
   const { logStore: log } = storage

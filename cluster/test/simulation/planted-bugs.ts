@@ -142,7 +142,7 @@ export const clusterBugs: Readonly<Record<string, ClusterBug>> = {
   },
   'the engine serves a peer that is behind the start of the log': {
     edits: [['cluster/src/paxos/configuration.ts', 'this.#deps.log.isWithinReach(', 'Boolean(1, ']],
-    violation: /stopped: .*which is trimmed/,
+    violation: /stopped: .*entries before index \d+ are missing/,
     search: { protocol: 'paxos', members: 3, faults: ['slow install'] },
   },
 

@@ -11,8 +11,13 @@
  * 6. The compacted index never decreases. It passes the decided index only together with a snapshot.
  * 7. Only decided or compacted entries are trimmed. The snapshot that covers them is never cleared, and is
  *    not replaced by an older one. A snapshot's age is known only if the same write sets the compacted index.
+ * 8. Within one accepted round, the log only grows.
+ * 9. After a higher promise, the accepted round takes no more entries, except decided ones.
+ * 10. No write starts beyond the end of the log.
+ *
+ * `coverage.ts` has the last rule: no entry is removed unless the node has another copy of it.
  */
-import { InvalidArgumentError } from '../../base/index.ts'
+import { CorruptionError, InvalidArgumentError, LogGapError } from '../../base/index.ts'
 import { type Ballot, compareBallots, formatBallot } from './ballot.ts'
 import type { PaxosOp } from './operations.ts'
 import { decodeStopSign, encodeStopSign } from './stop-sign.ts'
@@ -31,22 +36,47 @@ export interface StoredPaxos {
   acceptedRound(): Ballot | undefined
   encodedStopsign(): Uint8Array | undefined
   hasSnapshot(): boolean
+  /** Returns the number of entries that the snapshot of `setSnapshot` covers, or 0 if there is none. */
+  snapshotIdx(): number
+  /** Returns whether the log has another entry in the place of any of `entries`, which start at `from`. */
+  conflictsWith(from: number, entries: readonly unknown[]): boolean
 }
 
-/** @throws {InvalidArgumentError} If the atomic write `ops`, whose arguments are valid, breaks an invariant. */
-export function checkOperations(stored: StoredPaxos, ops: Ops): void {
+/** The state after a write. */
+export interface Outcome {
+  readonly nextIndex: number
+  readonly compactedIdx: number
+  readonly decidedIdx: number
+  /** The index below which the write trims, or 0 if it removes no entry. */
+  readonly trimmedUpTo: number
+  /** The compacted index to which the write jumps from the end of the log, or 0 if it makes no such jump. */
+  readonly skippedUpTo: number
+}
+
+/**
+ * @throws {InvalidArgumentError} If the atomic write `ops`, whose arguments are valid, breaks an invariant.
+ * @throws {LogGapError} If it starts beyond the end of the log.
+ */
+export function checkOperations(stored: StoredPaxos, ops: Ops): Outcome {
   let { nextIndex, compactedIdx, decidedIdx } = stored
+  let trimmedUpTo = 0
+  let skippedUpTo = 0
   for (const op of ops) {
     if (op.kind === 'appendEntry') nextIndex += 1
     else if (op.kind === 'appendEntries') nextIndex += op.entries.length
     else if (op.kind === 'setDecidedIdx') decidedIdx = op.index
-    else if (op.kind === 'setCompactedIdx') {
+    else if (op.kind === 'trim') {
+      const upTo = Math.min(op.upTo, nextIndex)
+      if (upTo > stored.firstIndex) trimmedUpTo = Math.max(trimmedUpTo, upTo)
+    } else if (op.kind === 'setCompactedIdx') {
       checkNotCompacted(stored, compactedIdx, op.index)
       compactedIdx = op.index
-      nextIndex = Math.max(nextIndex, op.index)
+      if (op.index > nextIndex) nextIndex = skippedUpTo = op.index
     } else if (op.kind === 'appendOnPrefix') {
       checkNotDecided(stored, op.from)
-      if (op.entries.length > 0 || op.from < nextIndex) nextIndex = op.from + op.entries.length
+      if (op.from <= nextIndex) nextIndex = op.from + op.entries.length
+      else if (op.entries.length > 0 || !followsStopsign(stored, ops, op.from))
+        throw new LogGapError({ index: op.from, nextIndex })
     }
   }
   checkRounds(stored, ops)
@@ -54,6 +84,17 @@ export function checkOperations(stored: StoredPaxos, ops: Ops): void {
   checkDecided(stored, ops, decidedIdx, nextIndex)
   checkCompaction(stored, ops, compactedIdx, decidedIdx)
   checkSnapshot(stored, ops, compactedIdx)
+  checkEntriesOfRound(stored, ops, nextIndex, decidedIdx)
+  return { nextIndex, compactedIdx, decidedIdx, trimmedUpTo, skippedUpTo }
+}
+
+/** OmniPaxos counts a stop sign as an entry, so it synchronizes a node that has one from the index after it. */
+function followsStopsign(stored: StoredPaxos, ops: Ops, from: number): boolean {
+  return (
+    from === stored.nextIndex + 1 &&
+    stored.encodedStopsign() !== undefined &&
+    stopsignAfter(stored, ops) !== undefined
+  )
 }
 
 function checkNotDecided(stored: StoredPaxos, from: number): void {
@@ -100,6 +141,64 @@ function checkKeepsPromise(stored: StoredPaxos, action: string, ballot: Ballot):
   )
 }
 
+/**
+ * Checks a write that stays in the accepted round. The node has told that round's leader which entries it has,
+ * and with a higher promise it has told the next leader too. Each of them relies on that answer:
+ *
+ * ```text
+ *                              new entries                a shorter log
+ *   promise = accepted round   accepted                   refused
+ *   promise > accepted round   only if all are decided    only if a decided entry contradicts the log
+ * ```
+ *
+ * An engine that never stores an accepted round keeps its ballots in its entries, and is not checked.
+ */
+function checkEntriesOfRound(stored: StoredPaxos, ops: Ops, nextIndex: number, decidedIdx: number): void {
+  const lastWrite = ops.findLastIndex((op) => writesEntries(stored, op))
+  if (lastWrite < 0 && !ops.some((op) => op.kind === 'appendOnPrefix' || op.kind === 'setStopsign')) return
+  const accepted = stored.acceptedRound()
+  const newRound = ops.findLast((op) => op.kind === 'setAcceptedRound')?.ballot
+  if (accepted === undefined || (newRound !== undefined && compareBallots(newRound, accepted) > 0)) return
+
+  const promiseAfter = (earlier: Ops): Ballot =>
+    earlier.findLast((op) => op.kind === 'setPromise')?.ballot ?? stored.promise() ?? accepted
+  const length = acceptedIndex(nextIndex, stopsignAfter(stored, ops))
+  const decidesAll = length <= decidedIdx
+  // An engine may collect the writes of several messages, so only a promise before the entries forbids them.
+  const promise = promiseAfter(ops.slice(0, Math.max(0, lastWrite)))
+  if (lastWrite >= 0 && !decidesAll && newRound === undefined && compareBallots(promise, accepted) > 0)
+    throw new InvalidArgumentError(
+      'entries',
+      `Cannot accept entries in round ${formatBallot(accepted)} on log "${stored.log}" after round ${formatBallot(promise)} was promised: ` +
+        `the new leader would not know of them. Ignore the messages of rounds below getPromise(). ${newRoundAdvice}`,
+    )
+
+  const storedLength = acceptedIndex(stored.nextIndex, stored.encodedStopsign())
+  if (length >= storedLength) return
+  const isContradicted =
+    decidesAll &&
+    compareBallots(promiseAfter(ops), accepted) > 0 &&
+    ops.some((op) => op.kind === 'appendOnPrefix' && stored.conflictsWith(op.from, op.entries))
+  if (isContradicted) return
+  throw new InvalidArgumentError(
+    'entries',
+    `Cannot shorten log "${stored.log}" from ${storedLength} to ${length} entries within round ${formatBallot(accepted)}: ` +
+      `a quorum may have chosen them. If a message is repeated or late, skip the entries that the log already has. ${newRoundAdvice}`,
+  )
+}
+
+const newRoundAdvice =
+  'To begin a new round, write setAcceptedRound and its entries in one writeAtomically() call'
+
+/** A stop sign is accepted like an entry. Storing the same one again accepts nothing. */
+function writesEntries(stored: StoredPaxos, op: Ops[number]): boolean {
+  if (op.kind !== 'setStopsign')
+    return op.kind === 'appendEntry' || ('entries' in op && op.entries.length > 0)
+  if (op.stopsign === undefined) return false
+  const before = stored.encodedStopsign()
+  return before === undefined || Buffer.compare(before, encodeStopSign(op.stopsign)) !== 0
+}
+
 function checkDecidedStopsign(stored: StoredPaxos, ops: Ops, nextIndex: number): void {
   const decided = stored.decidedIdx > stored.nextIndex ? stored.encodedStopsign() : undefined
   if (decided === undefined) return
@@ -131,7 +230,7 @@ function checkDecided(stored: StoredPaxos, ops: Ops, decidedIdx: number, nextInd
         'Keep the stored index if the leader reports a lower one',
     )
   if (decidedIdx <= nextIndex) return
-  const acceptedIdx = nextIndex + (stopsignAfter(stored, ops) === undefined ? 0 : 1)
+  const acceptedIdx = acceptedIndex(nextIndex, stopsignAfter(stored, ops))
   if (decidedIdx <= acceptedIdx) return
   throw new InvalidArgumentError(
     'index',
@@ -184,7 +283,30 @@ function checkSnapshot(stored: StoredPaxos, ops: Ops, compactedIdx: number): voi
     )
 }
 
+/** Returns the length of a log, in which a stop sign counts as an entry. */
+function acceptedIndex(nextIndex: number, stopsign: Uint8Array | undefined): number {
+  return stopsign === undefined ? nextIndex : nextIndex + 1
+}
+
 function stopsignAfter(stored: StoredPaxos, ops: Ops): Uint8Array | undefined {
   const op = ops.findLast((op) => op.kind === 'setStopsign')
   return op === undefined ? stored.encodedStopsign() : op.stopsign && encodeStopSign(op.stopsign)
+}
+
+/**
+ * Checks the stored state, because a third-party log store may lose acknowledged writes.
+ *
+ * @throws {CorruptionError} If a promise or decided entries are missing.
+ */
+export function assertPaxosStateIntact(stored: StoredPaxos): void {
+  const { log, decidedIdx, nextIndex } = stored
+  const [promise, accepted] = [stored.promise(), stored.acceptedRound()]
+  if (accepted !== undefined && (promise === undefined || compareBallots(promise, accepted) < 0))
+    throw new CorruptionError(
+      { log },
+      `round ${formatBallot(accepted)} is accepted but not promised: a promise is lost`,
+    )
+  if (decidedIdx <= acceptedIndex(nextIndex, stored.encodedStopsign())) return
+  const detail = `${decidedIdx} entries were decided, but the log has ${nextIndex}: decided entries are lost`
+  throw new CorruptionError({ log, index: nextIndex }, detail)
 }

@@ -8,6 +8,7 @@ import { paxosAtomicWriteName, paxosOperationNames } from '../../../failpoints/i
 import { type Codec, createTransientCborCodec, readU64, writeU64 } from '../../base/codec/index.ts'
 import { type FileSystem, Path } from '../../base/files/index.ts'
 import {
+  type ByteSource,
   CompactedError,
   checkBoolean,
   checkDirectory,
@@ -17,11 +18,16 @@ import {
   checkStoreOptions,
   checkSynchronous,
   copyBytes,
+  type DiscardedTail,
+  type Durability,
   formatValue,
   InvalidArgumentError,
   invalidArgument,
   isThenable,
+  type LogId,
   paxosEngineSites,
+  ReplicaMismatchError,
+  UnavailableError,
   WriteFailedError,
 } from '../../base/index.ts'
 import type { LabeledLog, LogStore, OpenLogOptions, PackedEntries, PackedOp } from '../log/index.ts'
@@ -41,10 +47,36 @@ import {
   stateDirectoryIn,
   writeReserved,
 } from '../log/index.ts'
-import { describeTermlessLog, SnapshotStore } from '../snapshots/index.ts'
-import { type Ballot, decodeBallot, encodeBallot } from './ballot.ts'
-import { checkOperations, type StoredPaxos } from './check-operations.ts'
+import {
+  type CompactOptions,
+  checkAttachedMachine,
+  describeTermlessLog,
+  type Installation,
+  type InstallSnapshotOptions,
+  type LogTermView,
+  membershipOf,
+  planRecovery,
+  planVerifiedRecovery,
+  type ReadSnapshotOptions,
+  readSignalOf,
+  reportRecoveryFailure,
+  SnapshotCalls,
+  SnapshotStore,
+  type UnusableSnapshot,
+} from '../snapshots/index.ts'
+import { type Ballot, compareBallots, decodeBallot, encodeBallot } from './ballot.ts'
+import { assertPaxosStateIntact, checkOperations, type StoredPaxos } from './check-operations.ts'
+import { type Covers, checkCoverage, unknownSnapshotIdx } from './coverage.ts'
 import { isDeferred, mayInstallSnapshot, opFields, type PaxosOp } from './operations.ts'
+import {
+  copyLeaderMeta,
+  copyLocalMeta,
+  type PaxosLeaderSnapshot,
+  type PaxosSnapshotInfo,
+  type PaxosSnapshotMeta,
+  toPaxosInfo,
+  upToOf,
+} from './snapshot-files.ts'
 import { decodeStopSign, encodeStopSign, type StopSign } from './stop-sign.ts'
 
 /** Options of the {@link PaxosStorage} constructor. */
@@ -55,9 +87,15 @@ export interface PaxosStorageOptions<T, S> {
   readonly snapshotCodec?: Codec<S> | undefined
   /**
    * Whether to refuse calls that would lose decided data or break a promise. If false, the storage records whatever
-   * it is told, and `getSuffix` skips trimmed entries, as in tsoracle-paxos-toolkit. Default: true.
+   * it is told, and reads do not throw for missing entries, as in tsoracle-paxos-toolkit. Default: true.
    */
   readonly strict?: boolean | undefined
+  /**
+   * Whether decided entries may be trimmed although no snapshot and no attached state machine covers them. Set it
+   * for the `trim` of OmniPaxos, which discards entries without a snapshot, or if you check the coverage yourself.
+   * Default: false.
+   */
+  readonly allowUncoveredTrims?: boolean | undefined
 }
 
 /** Options of {@link PaxosStorage.open}. */
@@ -70,17 +108,40 @@ export interface PaxosStorageDeps {
   readonly snapshots?: SnapshotStore | undefined
 }
 
+/** Interface for a state machine that persists its own state. Both methods must be synchronous. */
+export interface PaxosDurableState {
+  /** Returns the number of applied entries whose effects would survive a power failure, without a stop sign. */
+  durableApplied(): { readonly upTo: number }
+  /** Returns the membership after those entries. Required if it can change, or if a snapshot records one. */
+  membership?(): { readonly bytes: Uint8Array } | undefined
+}
+
+/** Recovered state from which a node starts. */
+export interface PaxosRecovery {
+  /** Fully verified snapshot file to load before applying entries, or `undefined` if none is needed. */
+  readonly snapshot: PaxosSnapshotInfo | undefined
+  /** The index of the first entry that neither the snapshot nor the state machine reflects. */
+  readonly replayFrom: number
+  /** Membership before {@link replayFrom}, if the snapshot or state machine recorded one. */
+  readonly membership: Uint8Array | undefined
+  /** Newer snapshots that were skipped as unusable. They remain on disk for the operator to inspect. */
+  readonly unusable: readonly UnusableSnapshot[]
+  /** The torn write that was discarded when the log was opened, if any. */
+  readonly discardedTail: DiscardedTail | undefined
+}
+
 export const paxosMetaKeys = {
   promise: 'holdfast.paxos.promise',
   acceptedRound: 'holdfast.paxos.accepted_round',
   decidedIdx: 'holdfast.paxos.decided_idx',
   snapshot: 'holdfast.paxos.snapshot',
+  snapshotIdx: 'holdfast.paxos.snapshot_idx',
   stopsign: 'holdfast.paxos.stopsign',
   entryCodec: 'holdfast.paxos.entry_codec',
   snapshotCodec: 'holdfast.paxos.snapshot_codec',
 } as const
 
-const settingNames = ['entryCodec', 'snapshotCodec', 'strict']
+const settingNames = ['entryCodec', 'snapshotCodec', 'strict', 'allowUncoveredTrims']
 
 /** What a write has thrown, which may be any value. */
 interface Failure {
@@ -88,12 +149,14 @@ interface Failure {
 }
 
 /**
- * The persistent state of an OmniPaxos node: entries of type `T`, a snapshot of type `S`, and ballots.
+ * The persistent state of a node of Multi-Paxos with one ballot for its whole log, such as OmniPaxos: entries of
+ * type `T`, ballots, and either snapshot files or a snapshot of type `S`.
  *
  * Writes marked as deferred are visible immediately and durable after the next commit or flush. A failed
  * write changes nothing, unless its error is marked `inDoubt`. Methods may throw:
  * - `InvalidArgumentError` if a write would break an invariant of Paxos, for example by lowering the promise or by
  *   replacing a decided entry. `docs/paxos.md` lists the invariants. They are not checked if `strict` is false.
+ * - `PurgeRefusedError` if a write would remove entries that nothing covers, unless `strict` is false.
  * - `InvalidArgumentError` if an entry is `undefined` or a hole in an array, or if its codec cannot encode
  *   it.
  * - `ClosedError` after `close()`.
@@ -109,6 +172,9 @@ export class PaxosStorage<T, S = unknown> {
   readonly #snapshotCodec: StoredCodec<S>
   readonly #isStrict: boolean
   readonly #snapshots: SnapshotStore | undefined
+  readonly #covers: Covers
+  #snapshotCalls: SnapshotCalls | undefined
+  #stateMachine: PaxosDurableState | undefined
   #home: Path | undefined
   /** The running `batch()` callback, with the error of its first failed write. */
   #batch: { hasWritten?: true; failure?: Failure } | undefined
@@ -134,19 +200,20 @@ export class PaxosStorage<T, S = unknown> {
       entryCodec = createTransientCborCodec<T>(),
       snapshotCodec = createTransientCborCodec<S>(),
       strict = true,
-    } = options
-    checkBoolean('strict', strict)
+      allowUncoveredTrims = false,
+    } = checkSettings(options)
     this.#log = log
     this.#engineLog = new EngineLog(log, 'paxos', paxosEngineSites)
     this.#entryCodec = new StoredCodec(log, paxosMetaKeys.entryCodec, 'entryCodec', entryCodec)
     this.#snapshotCodec = new StoredCodec(log, paxosMetaKeys.snapshotCodec, 'snapshotCodec', snapshotCodec)
     this.#isStrict = strict
     this.#snapshots = snapshots
+    this.#covers = { snapshots, allowUncoveredTrims, durableUpTo: () => this.#durableApplied()?.index }
     if (snapshots === undefined) return
     checkObject('deps.snapshots', snapshots, 'a `SnapshotStore`')
     snapshots.attachLog(log, {
-      isCompatible: (snapshot) => describeTermlessLog(log, this.getDecidedIdx()).contains(snapshot),
-      needsSnapshot: () => log.firstIndex > 0,
+      isCompatible: (snapshot) => this.#view().contains(snapshot),
+      needsSnapshot: () => this.#firstReadableIndex() > (this.#durableApplied()?.index ?? 0),
       purgedIndex: () => log.firstIndex,
       flush: () => log.flush(),
     })
@@ -164,8 +231,8 @@ export class PaxosStorage<T, S = unknown> {
   ): PaxosStorage<T, S> {
     checkDirectory(directory)
     checkStoreOptions(options, [...openLogOptionNames, ...settingNames])
-    const { entryCodec, snapshotCodec, strict, ...logOptions } = options
-    const settings = checkSettings({ entryCodec, snapshotCodec, strict })
+    const { entryCodec, snapshotCodec, strict, allowUncoveredTrims, ...logOptions } = options
+    const settings = checkSettings({ entryCodec, snapshotCodec, strict, allowUncoveredTrims })
     const log = openLog(directory, logOptions)
     return PaxosStorage.#build(log, new Path(directory, options.fileSystem), 'node', settings)
   }
@@ -184,8 +251,8 @@ export class PaxosStorage<T, S = unknown> {
     options: PaxosStorageOptions<T, S> & SharedLogOptions = {},
   ): PaxosStorage<T, S> {
     checkStoreOptions(options, [...sharedLogOptionNames, ...settingNames])
-    const { entryCodec, snapshotCodec, strict, ...logOptions } = options
-    const settings = checkSettings({ entryCodec, snapshotCodec, strict })
+    const { entryCodec, snapshotCodec, strict, allowUncoveredTrims, ...logOptions } = options
+    const settings = checkSettings({ entryCodec, snapshotCodec, strict, allowUncoveredTrims })
     let storage: PaxosStorage<T, S> | undefined
     const { log, home } = openGroupLog(journal, name, logOptions, () => storage?.snapshots.close())
     storage = PaxosStorage.#build(log, home, 'group', settings)
@@ -222,7 +289,8 @@ export class PaxosStorage<T, S = unknown> {
   }
 
   /**
-   * The state machine's snapshot files. Unrelated to {@link setSnapshot}.
+   * The state machine's snapshot files. Unrelated to {@link setSnapshot}. The `index` of a file is the number of
+   * entries that it covers, which the calls of this class name `upTo`.
    *
    * @throws {InvalidArgumentError} If the constructor was called without `snapshots`.
    */
@@ -249,7 +317,223 @@ export class PaxosStorage<T, S = unknown> {
     return this.#log.nextIndex
   }
 
-  /** Appends `entry` and returns the new log length. Durable on return. */
+  /**
+   * Registers a state machine that persists its own state, replacing any previous one. Entries that it has
+   * durably applied can then be trimmed without a snapshot. Call this before {@link recover}, which otherwise
+   * assumes an in-memory state machine that is restored from a snapshot.
+   */
+  attachStateMachine(stateMachine: PaxosDurableState): void {
+    checkAttachedMachine(stateMachine)
+    this.#stateMachine = stateMachine
+  }
+
+  /**
+   * Checks that the log, the snapshot files and the attached state machine are consistent, and returns the state
+   * to start from. A crash can lose the decided index, so the call raises it to `replayFrom`.
+   *
+   * It reads the newest usable snapshot, unless an attached state machine can resume from the log alone. It
+   * never finishes an interrupted {@link installSnapshot}, because a snapshot file has no ballot to promise.
+   *
+   * @throws {ReplicaMismatchError} With kind `gap` if the log begins beyond all that the node can restore, or
+   *   `ahead` if the state machine is beyond the end of the log. Nothing is modified.
+   * @throws {InvalidArgumentError} If only the snapshot of {@link setSnapshot} could close the gap. Also if
+   *   snapshots record a membership, but the state machine resumes without one.
+   * @throws {ReadFailedError} If a snapshot that the node needs cannot be read. The call can be repeated.
+   * @throws {CorruptionError} If the log store has lost a promise or decided entries. Rebuild the node.
+   */
+  async recover(options: ReadSnapshotOptions = {}): Promise<PaxosRecovery> {
+    try {
+      return await this.#recover(options)
+    } catch (error) {
+      throw reportRecoveryFailure(this.#log, error)
+    }
+  }
+
+  async #recover(options: ReadSnapshotOptions): Promise<PaxosRecovery> {
+    readSignalOf(options)?.throwIfAborted()
+    if (this.#isStrict) assertPaxosStateIntact(this.#stored())
+    const applied = this.#durableApplied()
+    const { plan, unusable } = await this.#planRecovery(applied, options)
+    const snapshot = plan.kind === 'restore' ? plan.snapshot : undefined
+    const replayFrom = (snapshot ?? applied)?.index ?? 0
+    const membership =
+      snapshot === undefined
+        ? membershipOf(this.#stateMachine, replayFrom, { name: this.name, snapshots: this.#snapshots })
+        : snapshot.membership
+    // This needs no flush, because the next recovery would raise the index again.
+    if (replayFrom > this.getDecidedIdx()) this.setDecidedIdx(replayFrom)
+    return {
+      snapshot: snapshot && toPaxosInfo(snapshot),
+      replayFrom,
+      membership,
+      unusable: unusable.filter(({ id }) => id > (snapshot?.id ?? '')),
+      discardedTail: this.#log.discardedTail,
+    }
+  }
+
+  async #planRecovery(applied: LogId | undefined, options: ReadSnapshotOptions) {
+    const log = { kind: 'storage', view: this.#view(), canInstall: () => false } as const
+    try {
+      if (this.#snapshots === undefined)
+        return { plan: planRecovery(log, { candidates: [] }, applied), unusable: [] }
+      return await planVerifiedRecovery(log, this.#snapshots, applied, options)
+    } catch (error) {
+      // The error of a gap advises rebuilding the node, which is wrong while the log has a snapshot of its own.
+      const isGap = error instanceof ReplicaMismatchError && error.kind === 'gap' && error.cause === undefined
+      if (!isGap || this.#snapshotIdx() < log.view.purgeBoundary.index) throw error
+      const message =
+        `Cannot recover log "${this.name}" from a snapshot file: its snapshot was stored with setSnapshot(). ` +
+        'Restore getSnapshot() yourself, and replay the entries from getCompactedIdx() on'
+      throw new InvalidArgumentError('snapshot', message)
+    }
+  }
+
+  /**
+   * Moves the compacted index to the previous snapshot file and trims the log there, deletes all other files, and
+   * then writes a snapshot of the local state. The disk thus holds at most two. It never trims beyond
+   * `meta.upTo`. Everything is durable when the promise resolves.
+   *
+   * Calls of this method and of {@link installSnapshot} run one at a time. **`data` is read when the turn of
+   * this call has come**, so a stream or an iterator must not read a state that still changes. Bytes, and an
+   * array of them, are copied at once. Do not await the call in the loop that sends heartbeats.
+   *
+   * @param meta The number of entries that `data` reflects, and the members after them if they can change.
+   * @param data The call closes it. If it fails, its error is thrown and nothing is published.
+   * @returns The new snapshot, or `undefined` if an intact snapshot or a trim has already reached `meta.upTo`.
+   * @throws {UnavailableError} If `meta.upTo` is beyond the end of the log. A stop sign does not count.
+   * @throws {InvalidArgumentError} If `meta` has an `index`, covers undecided entries, or has no `membership`
+   *   although a stored snapshot has one. Also if `data` is a stream or an iterator that has no chunk, was passed
+   *   to an earlier call, or has lost chunks to another reader, or if the storage has no {@link snapshots}.
+   * @throws {SnapshotError} With kind `closed` after `close()`. If `keepPrevious` is false, with kind `corrupt`
+   *   if the new snapshot is not read back intact.
+   * @throws {WriteFailedError | ReadFailedError} Unless it is in doubt, the storage remains usable. Try again
+   *   later.
+   */
+  async compact(
+    meta: PaxosSnapshotMeta,
+    data: ByteSource,
+    options?: CompactOptions,
+  ): Promise<PaxosSnapshotInfo | undefined> {
+    const written = await this.#calls().compact(() => copyLocalMeta(meta), data, options)
+    return written && toPaxosInfo(written)
+  }
+
+  /**
+   * Returns the snapshot file to send to a node that needs trimmed entries: the newest one from which the log
+   * continues, and which is not known to be corrupt. If there is none, it returns `undefined`. Compact then.
+   *
+   * @throws {InvalidArgumentError} If the storage has no {@link snapshots}.
+   */
+  newestSnapshot(): PaxosSnapshotInfo | undefined {
+    const [newest] = this.snapshots.usable()
+    return newest && toPaxosInfo(newest)
+  }
+
+  /**
+   * Receives a leader's snapshot file, and makes the log start after it. It first makes room as {@link compact}
+   * does. After the transfer, one write raises the promise to `info.ballot` if it is lower, and moves the decided
+   * index, the compacted index and the start of the log to `info.upTo`. Accepted entries from there on are kept.
+   *
+   * **The accepted round does not change.** A round is accepted only together with the leader's whole suffix,
+   * because a shorter log of that round could otherwise win the next election.
+   *
+   * Everything is durable when the promise resolves, so the node may then reply. After a crash,
+   * {@link recover} finds the old log or the complete installation. If the call rejects, do not acknowledge the
+   * snapshot: it is not installed, unless the storage is poisoned or closed.
+   *
+   * Calls of this method and of `compact` run one at a time, so abort a stalled transfer through
+   * `options.signal`.
+   *
+   * @param info The metadata of the snapshot on the leader, and the leader's ballot.
+   * @param data The call closes it. If it fails, its error is thrown and nothing is published.
+   * @returns The snapshot to load into the state. `undefined` if the node has already decided all of its entries:
+   *   nothing is installed or promised then, so keep the state and apply the log. `data` has been read to its end
+   *   in both cases.
+   * @throws {SnapshotError} With kind `corrupt` if `data` does not match `info.sha256`, or `closed` after `close()`.
+   * @throws {InvalidArgumentError} If `info` has an `index`, lacks its `sha256` or its `ballot`, or has no
+   *   `membership` although a stored snapshot has one. Also if it passes a decided stop sign within that
+   *   configuration, or if the storage has no {@link snapshots}. Nothing has changed.
+   * @throws {WriteFailedError | ReadFailedError} Unless it is in doubt, the storage remains usable.
+   */
+  async installSnapshot(
+    info: PaxosLeaderSnapshot,
+    data: ByteSource,
+    options?: InstallSnapshotOptions,
+  ): Promise<PaxosSnapshotInfo | undefined> {
+    const installed = await this.#calls().install(() => this.#planInstallation(info), data, options)
+    return installed && toPaxosInfo(installed)
+  }
+
+  #planInstallation(info: PaxosLeaderSnapshot): Installation {
+    const { meta, ballot } = copyLeaderMeta(info)
+    const { index } = meta
+    // The promise and the log can change during the transfer, so each step plans the write again.
+    const plan = (): PaxosOp<T, S>[] => {
+      // A candidate takes over the highest decided index that it hears of. If its ballot were below the one that
+      // has decided these entries, it could apply that index to another log.
+      const promised = this.getPromise()
+      const promise = promised !== undefined && compareBallots(promised, ballot) > 0 ? promised : ballot
+      const ops: PaxosOp<T, S>[] = [
+        { kind: 'setPromise', ballot: promise },
+        { kind: 'setDecidedIdx', index },
+        ...trimTo(index),
+      ]
+      // A stop sign has no index of its own. If it stayed, it would move to the new end of the log.
+      if (index > this.nextIndex && this.getStopsign() !== undefined)
+        ops.push({ kind: 'setStopsign', stopsign: undefined })
+      return ops
+    }
+    return {
+      meta,
+      isNeeded: () => index > Math.max(this.getDecidedIdx(), this.getCompactedIdx()),
+      check: () => {
+        if (this.#isStrict) checkOperations(this.#stored(), plan())
+      },
+      commit: async () => {
+        this.#write(paxosAtomicWriteName, plan(), 'background')
+        await this.#log.flush({ operation: paxosAtomicWriteName })
+      },
+    }
+  }
+
+  #calls(): SnapshotCalls {
+    this.#snapshotCalls ??= new SnapshotCalls(this.snapshots, {
+      purgedIndex: () => this.#firstReadableIndex(),
+      continuesFrom: (snapshot) => this.#view().contains(snapshot),
+      checkIsInLog: ({ index }) => this.#checkIsDecided(index),
+      purge: ({ index }) => this.#trimTo(index),
+      flush: () => this.#log.flush(),
+      durableApplied: () => this.#durableApplied(),
+    })
+    return this.#snapshotCalls
+  }
+
+  #trimTo(index: number): void {
+    const { firstIndex, compactedIndex } = this.#log
+    if (index > compactedIndex) this.writeAtomically(trimTo(index))
+    else if (index > firstIndex) this.trim(index)
+  }
+
+  #checkIsDecided(upTo: number): void {
+    const { name, lastIndex: length, committedIndex } = this.#view()
+    if (upTo <= committedIndex) return
+    const action = `Cannot create a snapshot of the first ${upTo} entries of log "${name}"`
+    if (upTo > length)
+      throw new UnavailableError(
+        { index: upTo - 1, lastIndex: length - 1 },
+        `${action}: it has only ${length}. Pass the number of applied entries, without a stop sign`,
+      )
+    throw new InvalidArgumentError(
+      'meta.upTo',
+      `${action}: only ${committedIndex} are decided. Call setDecidedIdx() before you apply an entry`,
+    )
+  }
+
+  /**
+   * Appends `entry`. Durable on return.
+   *
+   * @returns The new {@link getLogLen}. After a compaction, that is not an index: use {@link nextIndex}.
+   */
   appendEntry(entry: T): number {
     return this.#writeOne({ kind: 'appendEntry', entry })
   }
@@ -261,10 +545,10 @@ export class PaxosStorage<T, S = unknown> {
 
   /**
    * Atomically replaces all entries at or above `from` and returns the new log length. Durable on return.
-   * Does nothing if `entries` is empty and `from` is past the end of the log.
    *
    * @throws {CompactedError} If `from` was trimmed or compacted.
-   * @throws {LogGapError} If `entries` is not empty and `from` is past the end of the log.
+   * @throws {LogGapError} If `from` is past the end of the log. Without entries, the call does nothing instead if
+   *   `from` follows the stored stop sign, or if `strict` is false.
    */
   appendOnPrefix(from: number, entries: readonly T[]): number {
     return this.#writeOne({ kind: 'appendOnPrefix', from, entries })
@@ -300,10 +584,18 @@ export class PaxosStorage<T, S = unknown> {
     return this.#readMeta(paxosMetaKeys.decidedIdx, decodeIndex) ?? 0
   }
 
-  /** Returns the entries in `[from, to)`, or an empty array if any of them is missing. */
+  /**
+   * Returns the entries in `[from, to)`. If `strict` is false, it returns an empty array in place of these errors.
+   *
+   * @throws {CompactedError} If some of them are trimmed, or a leader's snapshot has replaced them.
+   * @throws {UnavailableError} If `to` is greater than {@link nextIndex}.
+   * @throws {InvalidArgumentError} If `from` is greater than `to`.
+   */
   getEntries(from: number, to: number): T[] {
     this.#engineLog.assertReadable(from)
-    return this.#log.read(from, to).map((bytes, offset) => this.#decodeEntry(from + offset, bytes))
+    const stored = this.#log.read(from, to)
+    if (this.#isStrict) this.#checkRead(from, to, stored.length)
+    return stored.map((bytes, offset) => this.#decodeEntry(from + offset, bytes))
   }
 
   /**
@@ -316,12 +608,29 @@ export class PaxosStorage<T, S = unknown> {
   getSuffix(from: number): T[] {
     this.#engineLog.assertReadable(from)
     const entries = Array.from(this.#log.entries(from), ({ index, value }) => this.#decodeEntry(index, value))
+    if (this.#isStrict && from < this.nextIndex) this.#checkRead(from, this.nextIndex, entries.length)
+    return entries
+  }
+
+  /** Throws unless the `count` entries that a read has found are all of `[from, to)`. */
+  #checkRead(from: number, to: number, count: number): void {
     const { name, firstIndex, compactedIndex, nextIndex } = this.#log
-    if (!this.#isStrict || from + entries.length >= nextIndex) return entries
+    if (from > to)
+      throw new InvalidArgumentError(
+        'from',
+        `Invalid range [${from}, ${to}): from must not be greater than to`,
+      )
+    const isCompacted = from < Math.max(firstIndex, compactedIndex) && from < this.#firstReadableIndex()
+    if (!isCompacted && to <= nextIndex && count === to - from) return
+    const action = `Cannot read the entries [${from}, ${to}) of log "${name}"`
+    if (!isCompacted && to > nextIndex)
+      throw new UnavailableError(
+        { index: to - 1, lastIndex: nextIndex - 1 },
+        `${action}: it ends before index ${nextIndex}. Read no further than nextIndex, which does not count a stop sign`,
+      )
     throw new CompactedError(
       { index: from, firstIndex, compactedIndex },
-      `Cannot read the suffix from index ${from} of log "${name}": entries before index ${Math.max(firstIndex, compactedIndex)} are missing. ` +
-        'Send a snapshot instead, or trim only what every node has decided',
+      `${action}: entries before index ${Math.max(firstIndex, compactedIndex)} are missing. Restore or send a snapshot instead`,
     )
   }
 
@@ -333,7 +642,12 @@ export class PaxosStorage<T, S = unknown> {
     return this.#log.nextIndex - this.#log.compactedIndex
   }
 
-  /** Removes the entries below `upTo`, which must be decided or compacted. Deferred. */
+  /**
+   * Removes the entries below `upTo`, which must be decided or compacted. Deferred.
+   *
+   * @throws {PurgeRefusedError} Unless a snapshot file, the attached state machine or the snapshot of
+   *   {@link setSnapshot} covers them, or `allowUncoveredTrims` is set.
+   */
   trim(upTo: number): void {
     this.#writeOne({ kind: 'trim', upTo })
   }
@@ -355,7 +669,8 @@ export class PaxosStorage<T, S = unknown> {
    * Stores the snapshot of the entries below the compacted index. `undefined` clears it. Deferred.
    *
    * The snapshot is stored as given, because Holdfast cannot look inside it. To have an outdated one refused,
-   * write it together with its index in one {@link writeAtomically} call.
+   * write it together with its index in one {@link writeAtomically} call. It covers the entries up to the index
+   * of the next write that raises the compacted index or trims. A trim beyond that needs a new snapshot.
    */
   setSnapshot(snapshot: S | undefined): void {
     this.#writeOne({ kind: 'setSnapshot', snapshot })
@@ -489,7 +804,12 @@ export class PaxosStorage<T, S = unknown> {
     if (failure !== undefined) throw failure.error
   }
 
-  #write(operation: string, ops: readonly PaxosOp<T, S>[]): void {
+  /** @param commit How the write becomes durable, unless all of its operations are deferred. */
+  #write(
+    operation: string,
+    ops: readonly PaxosOp<T, S>[],
+    commit: Durability = this.#batch === undefined ? 'blocking' : 'background',
+  ): void {
     const batch = this.#batch
     // A promise is the only write that does not depend on the earlier ones.
     const failure =
@@ -498,7 +818,7 @@ export class PaxosStorage<T, S = unknown> {
       if (batch !== undefined) batch.failure = failure
       throw failure.error
     }
-    const durability = ops.every(isDeferred) ? 'deferred' : batch === undefined ? 'blocking' : 'background'
+    const durability = ops.every(isDeferred) ? 'deferred' : commit
     const packer = EntryPacker.acquire()
     try {
       const logOps = this.#prepare(operation, ops, packer)
@@ -531,7 +851,11 @@ export class PaxosStorage<T, S = unknown> {
     try {
       const logOps = ops.flatMap((op) => this.#translate(op, packer))
       for (const op of ops) checkFields('ops', op, opFields[op.kind])
-      if (this.#isStrict) checkOperations(this.#stored(), ops)
+      if (!this.#isStrict) return logOps
+      const stored = this.#stored()
+      const snapshotIdx = checkCoverage(stored, ops, checkOperations(stored, ops), this.#covers)
+      if (snapshotIdx !== undefined)
+        logOps.push(writeReserved(paxosMetaKeys.snapshotIdx, encodeIndex(snapshotIdx)))
       return logOps
     } catch (error) {
       throw this.#engineLog.reportRejection(operation, error)
@@ -550,7 +874,49 @@ export class PaxosStorage<T, S = unknown> {
       acceptedRound: () => log.readMeta(paxosMetaKeys.acceptedRound, decodeBallot),
       encodedStopsign: () => this.#log.getMeta(paxosMetaKeys.stopsign),
       hasSnapshot: () => this.#log.getMeta(paxosMetaKeys.snapshot) !== undefined,
+      snapshotIdx: () => this.#snapshotIdx(),
+      conflictsWith: (from, entries) =>
+        entries.some((entry, position) => {
+          const stored = this.#log.get(from + position)
+          return (
+            stored !== undefined &&
+            Buffer.compare(stored, this.#entryCodec.encode(entry as T, nameOfEntry, position)) !== 0
+          )
+        }),
     }
+  }
+
+  #snapshotIdx(): number {
+    if (this.#log.getMeta(paxosMetaKeys.snapshot) === undefined) return 0
+    // A storage without `strict` records no index.
+    return this.#engineLog.readMeta(paxosMetaKeys.snapshotIdx, decodeIndex) ?? unknownSnapshotIdx
+  }
+
+  /**
+   * Entries below the compacted index stay readable until they are trimmed. But if that index has passed the
+   * decided index or the end of the log, it came with a leader's snapshot, and they may not be the decided ones.
+   */
+  #firstReadableIndex(): number {
+    const { firstIndex, compactedIndex } = this.#log
+    if (!this.#isStrict || compactedIndex <= firstIndex) return firstIndex
+    const isReplaced =
+      compactedIndex > this.getDecidedIdx() || this.#log.get(compactedIndex - 1) === undefined
+    return isReplaced ? compactedIndex : firstIndex
+  }
+
+  #view(): LogTermView & { readonly committedIndex: number } {
+    const { name, nextIndex } = this.#log
+    return describeTermlessLog(
+      { name, firstIndex: this.#firstReadableIndex(), nextIndex },
+      this.getDecidedIdx(),
+    )
+  }
+
+  /** Returns the position of the attached state machine as a snapshot file would record it. */
+  #durableApplied(): LogId | undefined {
+    if (this.#stateMachine === undefined) return undefined
+    const applied = checkSynchronous('stateMachine.durableApplied', this.#stateMachine.durableApplied())
+    return { index: upToOf('stateMachine.durableApplied()', applied), term: 0 }
   }
 
   #translate(op: PaxosOp<T, S>, packer: EntryPacker): PackedOp[] {
@@ -651,11 +1017,19 @@ export class PaxosStorage<T, S = unknown> {
 
 /** Checks the settings before a log is opened, so that an invalid call creates nothing. */
 function checkSettings<T, S>(settings: PaxosStorageOptions<T, S>): PaxosStorageOptions<T, S> {
-  const { entryCodec, snapshotCodec, strict = true } = settings
+  const { entryCodec, snapshotCodec, strict = true, allowUncoveredTrims = false } = settings
   checkBoolean('strict', strict)
+  checkBoolean('allowUncoveredTrims', allowUncoveredTrims)
   if (entryCodec !== undefined) checkCodec('entryCodec', entryCodec)
   if (snapshotCodec !== undefined) checkCodec('snapshotCodec', snapshotCodec)
   return settings
+}
+
+function trimTo(index: number): PaxosOp<never, never>[] {
+  return [
+    { kind: 'setCompactedIdx', index },
+    { kind: 'trim', upTo: index },
+  ]
 }
 
 function encodeIndex(index: number): Uint8Array {

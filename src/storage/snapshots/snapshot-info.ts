@@ -17,9 +17,12 @@ export const maxControlBytes: number = 16 * 1024 * 1024
 
 /** Metadata that the caller supplies when creating a snapshot. */
 export interface SnapshotMeta {
-  /** Index of the last entry that the snapshot covers. A safe integer >= 0. */
+  /**
+   * Under Raft, the index of the last entry that the snapshot covers. **Under Paxos, the number of entries that
+   * it covers**, which is the index of the last one plus 1. A safe integer >= 0.
+   */
   readonly index: number
-  /** Term of that entry. A safe integer >= 0. */
+  /** Term of the last entry that it covers, or 0 under Paxos. A safe integer >= 0. */
   readonly term: number
   /** Cluster membership at that entry, in the engine's encoding. At most 1 MiB. Default: none. */
   readonly membership?: Uint8Array | undefined

@@ -264,7 +264,7 @@ export class SnapshotStore {
    * interrupts its last flush: the complete snapshot can then appear at the next open. Several calls may run
    * at once.
    *
-   * It changes no log and deletes no snapshot. Under Raft, use `compact` or `installSnapshot` of the storage,
+   * It changes no log and deletes no snapshot. Use `compact` or `installSnapshot` of Raft or Paxos storage,
    * except to replace a corrupt snapshot with a peer's copy.
    *
    * @param data The call closes it. Each chunk is copied before the next is read.

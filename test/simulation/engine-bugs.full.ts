@@ -39,6 +39,7 @@ const causes: Record<string, RegExp> = {
   'Paxos: repeated accept appended again': writtenTwice,
   'Paxos: swallowed error': /fails to write.*sends/s,
   'Paxos: accept compared with the accepted round': /receives .*'accept'.*is already in ballot/,
+  'Paxos: entries of an old round after a higher promise': /receives .*'accept'.*is already in ballot/,
   'Paxos: accepted round not loaded': /starts with .*sends .*'promise'/s,
   'Paxos: round and log in two writes': /as its accepted round \[/,
   'Paxos: promise for an earlier ballot': /'promise'.*is already in ballot/,

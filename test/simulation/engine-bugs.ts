@@ -10,6 +10,7 @@ import {
   simulateEngine,
 } from '../../src/simulation/index.ts'
 import * as ballots from '../../src/storage/paxos/ballot.ts'
+import { smallPaxos } from './small-paxos.ts'
 
 type Edit = readonly [find: string, replace: string]
 
@@ -19,11 +20,11 @@ interface EngineBug {
   simulate(options: SeedOptions<EngineFault>): Promise<EngineReport>
 }
 
-/** Each engine's file, the function that it exports, and the one module that it needs at run time. */
+/** Each engine's file, an expression that turns its exports into options, and the one module that it needs. */
 const engines = {
-  Raft: ['small-raft', 'smallRaft', undefined],
-  Paxos: ['small-paxos', 'smallPaxos', ballots],
-  'Raft with leases': ['lease-raft', 'leaseRaft', consumers],
+  Raft: ['test/simulation/small-raft.ts', 'smallRaft()', undefined],
+  Paxos: ['examples/multi-paxos/engine.ts', 'smallPaxos(startEngine)', ballots],
+  'Raft with leases': ['test/simulation/lease-raft.ts', 'leaseRaft()', consumers],
 } as const
 
 /** Returns the options of a small engine whose source has been edited. */
@@ -32,7 +33,7 @@ export function editEngine(
   ...edits: readonly Edit[]
 ): Parameters<typeof simulateEngine>[0] {
   const [file, create, imported] = engines[engine]
-  let source = readFileSync(`test/simulation/${file}.ts`, 'utf8')
+  let source = readFileSync(file, 'utf8')
   for (const [find, replace] of edits) {
     assert.equal(source.split(find).length, 2, `The engine must contain this exactly once: ${find}`)
     source = source.replace(find, () => replace)
@@ -41,7 +42,11 @@ export function editEngine(
     target: typescript.ScriptTarget.ES2022,
     module: typescript.ModuleKind.CommonJS,
   })
-  return new Function('exports', 'require', `${code}; return ${create}()`)({}, () => imported)
+  return new Function('exports', 'require', 'smallPaxos', `${code}; return ${create}`)(
+    {},
+    () => imported,
+    smallPaxos,
+  )
 }
 
 const bugIn =
@@ -55,7 +60,12 @@ const [raft, paxos, leased] = [bugIn('Raft'), bugIn('Paxos'), bugIn('Raft with l
 
 const before = (find: string, code: string): Edit => [find, `${code}; ${find}`]
 const staleTerm = 'message.term < term'
-const staleBallot = 'compareBallots(ballot, promise) < 0'
+const staleBallot = 'compareBallots(ballot, promise()) < 0'
+const comparedWithRound: Edit = [
+  staleBallot,
+  "compareBallots(ballot, message.kind === 'accept' ? round() : promise()) < 0",
+]
+const newRoundEntries = 'from, entries: suffix.entries.slice(from - suffix.from)'
 const staleRead = /Linearizable Reads violated/
 const unsafeCommit = /(Commit Quorum|Leader Completeness) violated/
 
@@ -78,7 +88,7 @@ export const blatantBugs: readonly EngineBug[] = [
   paxos('reply before the flush', /Durability violated: node \d promised ballot/, ['await durable', '']),
   paxos('early accept', /Durability violated: node \d (accepted round|acknowledged)/, [
     'await durable',
-    "if (message?.kind !== 'accepted') await durable",
+    "if (!messages.some(([, { kind }]) => kind === 'accepted')) await durable",
   ]),
   paxos('forgotten accepted round', /before that accepted round was durable/, [
     "{ kind: 'setAcceptedRound', ballot },",
@@ -165,64 +175,68 @@ export const subtleBugs: readonly EngineBug[] = [
   paxos(
     'accept compared with the accepted round',
     /Valid Writes violated: .* refused: Cannot promise round .* was promised/,
-    [staleBallot, "compareBallots(ballot, message.kind === 'accept' ? round : promise) < 0"],
+    comparedWithRound,
     [
       'await durable',
       "try { await durable } catch (error) { if (error.reason === 'invalid') return; throw error }",
     ],
   ),
-  paxos('accepted round not loaded', /although it had accepted a later one/, [
-    'storage.getAcceptedRound() ?? ',
-    '',
-  ]),
+  paxos(
+    'entries of an old round after a higher promise',
+    /Valid Writes violated: .* refused: Cannot accept entries in round .* was promised/,
+    comparedWithRound,
+    ['if (!isCurrent(ballot))', 'if (compareBallots(ballot, promise()) > 0)'],
+  ),
+  paxos(
+    'accepted round not loaded',
+    /although it had accepted a later one/,
+    before('let campaign', 'let cachedRound = zeroBallot'),
+    before('storage.writeAtomically(ops)', 'cachedRound = ballot'),
+    ['round: round()', 'round: cachedRound'],
+  ),
   paxos('round and log in two writes', /Leader Completeness violated: node \d made a write/, [
     'storage.writeAtomically(ops)',
     'for (const op of ops) storage.writeAtomically([op])',
   ]),
   paxos('stale entries kept in a new round', /Log Matching violated/, [
-    'from: applied.length, entries: log.slice(applied.length)',
-    'from: Math.min(log.length, storage.nextIndex), entries: log.slice(storage.nextIndex)',
+    newRoundEntries,
+    'from: storage.nextIndex, entries: suffix.entries.slice(storage.nextIndex - suffix.from)',
   ]),
   paxos(
     'truncation by a stale accept',
-    /Durability violated: node \d removed/,
-    before('for (const command', 'if (log.length >= applied.length) storage.appendOnPrefix(log.length, [])'),
+    /Valid Writes violated: .* refused: Cannot shorten log/,
+    before(
+      'decide(Math.min(',
+      'if (endOf(message) >= storage.getDecidedIdx() && leader !== id) storage.appendOnPrefix(endOf(message), [])',
+    ),
   ),
   paxos(
     'longer stale tail kept in a new round',
     /Leader Completeness violated: node \d (acknowledged|applied)/,
     [
-      'entries: log.slice(applied.length) }',
-      'entries: [...log, ...storage.getSuffix(log.length)].slice(applied.length) }',
+      newRoundEntries,
+      'from, entries: [...suffix.entries, ...storage.getSuffix(endOf(suffix))].slice(from - suffix.from)',
     ],
   ),
-  paxos(
-    'repeated accept appended again',
-    /applied \S+ twice/,
-    [
-      "kind: 'accept', ballot, log, decided",
-      "kind: 'accept', ballot, log: log.slice(lengths.get(peer)), from: lengths.get(peer) ?? 0, decided",
-    ],
-    [
-      'ballot, message.log, message.decided',
-      'ballot, [...storage.getEntries(0, message.from), ...message.log], message.decided, message.log',
-    ],
-    ['decided: number): Message', 'decided: number, suffix: string[]): Message'],
-    [
-      '(log.length > storage.nextIndex) storage.appendEntries(log.slice(storage.nextIndex))',
-      '(suffix.length > 0) storage.appendEntries(suffix)',
-    ],
-  ),
+  paxos('repeated accept appended again', /applied \S+ twice/, [
+    'if (endOf(message) > agreed) storage.appendEntries(entries.slice(agreed - from))',
+    'if (leader !== id) storage.appendEntries(entries)',
+  ]),
   paxos('longest log wins', unsafeCommit, ['compareBallots(b.round, a.round)', '0']),
-  paxos('promise for an earlier ballot', /Election Safety violated/, [
-    staleBallot,
-    `${staleBallot} && message.kind !== 'promise'`,
-  ]),
-  paxos('repeated promise', /Election Safety violated/, ['promises.set(from,', 'promises.set({},']),
-  paxos('acknowledgement from an earlier round', unsafeCommit, [
-    staleBallot,
-    `${staleBallot} && message.kind !== 'accepted'`,
-  ]),
+  paxos(
+    'promise for an earlier ballot',
+    /Election Safety violated/,
+    before(`if (${staleBallot})`, "if (message.kind === 'promise') return onPromise(message, sender)"),
+  ),
+  paxos('repeated promise', /Election Safety violated/, ['promises.set(sender,', 'promises.set({},']),
+  paxos(
+    'acknowledgement from an earlier round',
+    unsafeCommit,
+    before(
+      `if (${staleBallot})`,
+      "if (message.kind === 'accepted' && leading()) return onAccepted(reign.peers.get(sender), Math.min(message.length, storage.nextIndex))",
+    ),
+  ),
 ]
 
 /** These depend on timing. Each is adapted from the public report that its comment names. */

@@ -81,10 +81,13 @@ test.for([
   ['Raft', 'storage.compact({ index: 9999, term: 1 }, Uint8Array.of(1))'],
   ['Raft', 'storage.installSnapshot({ index: 9999, term: 1 }, Uint8Array.of(1))'],
   ['Raft', 'storage.snapshots.retain(0)'],
+  ['Paxos', 'storage.compact({ upTo: 9999 }, Uint8Array.of(1))'],
+  ['Paxos', 'storage.installSnapshot({ upTo: 9999 }, Uint8Array.of(1))'],
   ['Paxos', 'storage.snapshots.write({ index: -1, term: 0 }, Uint8Array.of(1))'],
   ['Paxos', 'storage.batch(async () => {})'],
 ] as const)('%s: so does a refusal of %s', async ([protocol, call]) => {
-  const engine = editEngine(protocol, ['async read() {', `async read() { try { await ${call} } catch {};`])
+  const place = protocol === 'Raft' ? 'async read() {' : 'propose(entry: T): void {'
+  const engine = editEngine(protocol, [place, `${place} (async () => ${call})().catch(() => {});`])
   await expect(simulateEngine({ ...engine, ...quick, seeds: 3 })).rejects.toThrow('Valid Writes violated')
 })
 

@@ -89,7 +89,7 @@ let reuses = 0
 function startEngine(storage: PaxosStorage<string, string>): void {
   const [promise, round] = [storage.getPromise(), storage.getAcceptedRound()]
   if (round !== undefined) expect(compareBallots(promise ?? zeroBallot, round)).toBeGreaterThanOrEqual(0)
-  // As docs/paxos.md says, finish a compaction that a crash has interrupted after its trim.
+  // As docs/appendix/paxos.md says, finish a compaction that a crash has interrupted after its trim.
   storage.setCompactedIdx(Math.max(storage.getCompactedIdx(), storage.logStore.firstIndex))
   const floor = storage.getCompactedIdx()
   const entries = storage.getEntries(floor, floor + storage.getLogLen())
@@ -114,8 +114,10 @@ function startEngine(storage: PaxosStorage<string, string>): void {
     ])
     reuses += 1
   }
-  storage.setAcceptedRound(ballot)
-  storage.setStopsign(undefined)
+  storage.writeAtomically([
+    { kind: 'setAcceptedRound', ballot },
+    { kind: 'setStopsign', stopsign: undefined },
+  ])
   storage.setDecidedIdx(storage.appendEntry('d') + storage.getCompactedIdx())
 }
 

@@ -1,0 +1,297 @@
+import { join } from 'node:path'
+import { Readable } from 'node:stream'
+import { buffer, text } from 'node:stream/consumers'
+import { describe, expect, test } from 'vitest'
+import { FailpointRegistry } from '../../../failpoints/index.ts'
+import { SimulatedDisk } from '../../../src/api/disk.ts'
+import {
+  CompactedError,
+  CorruptionError,
+  InvalidArgumentError,
+  MemoryLog,
+  PurgeRefusedError,
+  UnavailableError,
+} from '../../../src/api/holdfast.ts'
+import { openLmdbLog } from '../../../src/api/lmdb.ts'
+import {
+  type Ballot,
+  compareBallots,
+  type OpenPaxosStorageOptions,
+  type PaxosOp,
+  PaxosStorage,
+  zeroBallot,
+} from '../../../src/api/paxos.ts'
+import { SnapshotStore } from '../../../src/api/raft.ts'
+import { fastDirectory } from '../../support/temporary-directory.ts'
+
+type Storage = PaxosStorage<string>
+
+const round = (n: number): Ballot => ({ ...zeroBallot, n, pid: 1 })
+const stopsign = { nextConfig: { configurationId: 1, nodes: [1, 2] } }
+
+/** Accepts one entry for each letter in round `n`, and decides the first `decided`. */
+function accept(storage: Storage, n: number, letters: string, decided: number): Storage {
+  storage.writeAtomically([
+    { kind: 'setPromise', ballot: round(n) },
+    { kind: 'setAcceptedRound', ballot: round(n) },
+    {
+      kind: 'appendOnPrefix',
+      from: storage.getDecidedIdx(),
+      entries: [...letters.slice(storage.getDecidedIdx())],
+    },
+    { kind: 'setDecidedIdx', index: decided },
+  ])
+  return storage
+}
+
+const open = (options: OpenPaxosStorageOptions<string, unknown> = {}): Storage =>
+  PaxosStorage.open('/node', { fileSystem: new SimulatedDisk(), create: true, ...options })
+
+const crash = ({ fileSystem }: Storage): Storage =>
+  open({ fileSystem: (fileSystem as SimulatedDisk).crash({ unsynced: 'lost' }) })
+
+const attach = (storage: Storage, upTo: number) =>
+  storage.attachStateMachine({ durableApplied: () => ({ upTo }) })
+
+/** Returns what a leader in round `n` sends for a snapshot of `letters`. */
+async function leaderSnapshot(n: number, letters: string) {
+  using leader = accept(open(), n, letters, letters.length)
+  const info = await leader.compact({ upTo: letters.length, control: Uint8Array.of(7) }, Buffer.from(letters))
+  if (info === undefined) expect.unreachable()
+  expect(leader.newestSnapshot()).toEqual(info)
+  return [{ ...info, ballot: round(n) }, await buffer(leader.snapshots.open(info.id))] as const
+}
+
+async function replay(storage: Storage): Promise<string> {
+  const { snapshot, replayFrom } = await storage.recover()
+  const restored = snapshot ? await text(storage.snapshots.open(snapshot.id)) : ''
+  return restored + storage.getEntries(replayFrom, storage.getDecidedIdx()).join('')
+}
+
+describe('a trim', () => {
+  test('is covered by a snapshot file up to its count, and by the durable state', async () => {
+    const storage = accept(open(), 1, 'abcde', 5)
+    expect(() => storage.trim(1)).toThrow(PurgeRefusedError)
+    await storage.snapshots.write({ index: 2, term: 0 }, Buffer.from('ab'))
+    expect(() => storage.trim(3)).toThrow(expect.objectContaining({ index: 3, coveredIndex: 2 }))
+    storage.trim(2)
+    attach(storage, 4)
+    expect(() => storage.trim(5)).toThrow(expect.objectContaining({ index: 5, coveredIndex: 4 }))
+    storage.trim(4)
+    expect(storage.getSuffix(4)).toEqual(['e'])
+  })
+
+  test('is not covered by a file that recovery would ignore', async () => {
+    const failpoints = new FailpointRegistry()
+    const storage = accept(open({ failpoints }), 1, 'abcde', 3)
+    await storage.snapshots.write({ index: 4, term: 0 }, Buffer.from('undecided'))
+    const { id } = await storage.snapshots.write({ index: 3, term: 0 }, Buffer.from('corrupt'))
+    failpoints.arm('snapshot.read', '1*return')
+    await expect(storage.snapshots.verify(id)).rejects.toMatchObject({ kind: 'corrupt' })
+    expect(() => storage.trim(3)).toThrow(PurgeRefusedError)
+  })
+
+  test('is covered by the snapshot in the log only up to its first index, also after a restart', () => {
+    let storage = accept(open(), 1, 'abcde', 5)
+    storage.setSnapshot('abc')
+    storage.flushSync()
+    storage = crash(storage)
+    storage.setCompactedIdx(3)
+    storage.trim(1)
+    storage.flushSync()
+    storage = crash(storage)
+    storage.trim(3)
+    storage.setCompactedIdx(4)
+    expect(() => storage.trim(4)).toThrow(PurgeRefusedError)
+    storage.setSnapshot('abcd')
+    storage.trim(4)
+  })
+
+  test('needs no cover with allowUncoveredTrims, but a jump beyond the end does', async () => {
+    const storage = accept(open({ allowUncoveredTrims: true }), 1, 'abcde', 3)
+    storage.trim(3)
+    expect(() => storage.trim(4)).toThrow(InvalidArgumentError)
+    const jump: PaxosOp<string, unknown>[] = [
+      { kind: 'setDecidedIdx', index: 9 },
+      { kind: 'setCompactedIdx', index: 9 },
+    ]
+    expect(() => storage.writeAtomically(jump)).toThrow(PurgeRefusedError)
+    await expect(storage.recover()).rejects.toMatchObject({ kind: 'gap' })
+    await storage.snapshots.write({ index: 9, term: 0 }, Buffer.from('abcxyzxyz'))
+    storage.writeAtomically(jump)
+    // The entries "d" and "e" are still stored, but they are not the decided ones.
+    expect(() => storage.getEntries(3, 4)).toThrow(CompactedError)
+    attach(storage, 3)
+    expect(await replay(storage)).toBe('abcxyzxyz')
+  })
+})
+
+describe('recover', () => {
+  test('resumes an attached machine, and raises a decided index that a crash has lost', async () => {
+    const before = accept(open(), 1, 'abcde', 1)
+    before.setDecidedIdx(4)
+    const storage = crash(before)
+    attach(storage, 4)
+    expect(storage.getDecidedIdx()).toBe(1)
+    expect(await storage.recover()).toMatchObject({ snapshot: undefined, replayFrom: 4, unusable: [] })
+    expect(storage.getDecidedIdx()).toBe(4)
+  })
+
+  test('needs no snapshot store', async () => {
+    const storage = accept(new PaxosStorage({ log: new MemoryLog() }), 1, 'abc', 3)
+    attach(storage, 2)
+    storage.trim(2)
+    expect(await replay(storage)).toBe('c')
+    await expect(storage.compact({ upTo: 3 }, Buffer.from('abc'))).rejects.toThrow('has no snapshot store')
+  })
+
+  test.each([
+    [1, 'gap'],
+    [4, 'ahead'],
+  ])('refuses a state at %i for the entries [2, 3)', async (upTo, kind) => {
+    const storage = accept(open(), 1, 'abc', 2)
+    attach(storage, 2)
+    storage.trim(2)
+    attach(storage, upTo)
+    await expect(storage.recover()).rejects.toMatchObject({ code: 'HOLDFAST_REPLICA_MISMATCH', kind })
+    expect(storage.getDecidedIdx()).toBe(2)
+  })
+
+  test('falls back on the previous snapshot', async () => {
+    const failpoints = new FailpointRegistry()
+    const storage = accept(open({ failpoints }), 1, 'abcde', 5)
+    for (const upTo of [1, 2, 4]) await storage.compact({ upTo }, Buffer.from('abcde'.slice(0, upTo)))
+    expect([storage.logStore.firstIndex, storage.getCompactedIdx()]).toEqual([2, 2])
+    failpoints.arm('snapshot.read', '1*return')
+    expect(await storage.recover()).toMatchObject({ snapshot: { upTo: 2 }, replayFrom: 2, unusable: [{}] })
+    expect(storage.newestSnapshot()?.upTo).toBe(2)
+  })
+
+  test('does not advise a rebuild while the log has a snapshot of its own', async () => {
+    const storage = accept(open(), 1, 'abc', 3)
+    storage.setSnapshot('ab')
+    storage.trim(2)
+    await expect(storage.recover()).rejects.toThrow('Restore getSnapshot() yourself')
+  })
+
+  test.each<PaxosOp<string, unknown>>([
+    { kind: 'setAcceptedRound', ballot: round(1) },
+    { kind: 'setDecidedIdx', index: 1 },
+  ])('finds that the writes before $kind are lost', async (op) => {
+    const log = new MemoryLog()
+    new PaxosStorage<string>({ log }, { strict: false }).writeAtomically([op])
+    await expect(new PaxosStorage({ log }).recover()).rejects.toThrow(CorruptionError)
+  })
+
+  test('returns the members, and refuses to go without them', async () => {
+    const storage = accept(open(), 1, 'abc', 3)
+    const membership = Uint8Array.of(1, 2, 3)
+    await storage.compact({ upTo: 2, membership }, Buffer.from('ab'))
+    expect((await storage.recover()).membership).toEqual(membership)
+    await expect(storage.compact({ upTo: 3 }, Buffer.from('abc'))).rejects.toMatchObject({
+      argument: 'membership',
+    })
+    attach(storage, 3)
+    await expect(storage.recover()).rejects.toMatchObject({ argument: 'stateMachine.membership' })
+    storage.attachStateMachine({
+      durableApplied: () => ({ upTo: 3 }),
+      membership: () => ({ bytes: membership }),
+    })
+    expect((await storage.recover()).membership).toEqual(membership)
+  })
+})
+
+test('every call refuses an `index`, and closes its source', async () => {
+  const storage = accept(open(), 1, 'abc', 3)
+  const [{ upTo: _, ...others }] = await leaderSnapshot(2, 'abcd')
+  const [first, second] = [Readable.from([]), Readable.from([])]
+  const advice = 'Pass "upTo", the number of entries'
+  await expect(storage.compact({ index: 2, term: 0 } as never, first)).rejects.toThrow(advice)
+  await expect(storage.installSnapshot({ ...others, index: 3 } as never, second)).rejects.toThrow(advice)
+  expect([first.destroyed, second.destroyed]).toEqual([true, true])
+  storage.attachStateMachine({ durableApplied: () => ({ index: 2 }) as never })
+  await expect(storage.recover()).rejects.toThrow(advice)
+  expect(() => storage.trim(2)).toThrow(advice)
+})
+
+test('compact refuses entries that are not decided, and a stop sign', async () => {
+  const storage = accept(open(), 1, 'abc', 2)
+  await expect(storage.compact({ upTo: 3 }, Buffer.from('abc'))).rejects.toThrow('only 2 are decided')
+  storage.setStopsign(stopsign)
+  storage.setDecidedIdx(4)
+  await expect(storage.compact({ upTo: 4 }, Buffer.from('abc'))).rejects.toThrow(UnavailableError)
+  expect(storage.snapshots.list()).toEqual([])
+})
+
+describe('installSnapshot', () => {
+  test.each(['sha256', 'ballot', 'upTo'])('requires %s', async (field) => {
+    const storage = open()
+    const [info, data] = await leaderSnapshot(2, 'abc')
+    await expect(storage.installSnapshot({ ...info, [field]: undefined }, data)).rejects.toThrow(
+      InvalidArgumentError,
+    )
+    expect([storage.snapshots.list(), storage.getPromise()]).toEqual([[], undefined])
+  })
+
+  test('changes nothing if the node has decided all of the snapshot', async () => {
+    const storage = accept(open(), 1, 'abcd', 3)
+    expect(await storage.installSnapshot(...(await leaderSnapshot(2, 'abc')))).toBeUndefined()
+    expect([storage.snapshots.list(), storage.getPromise(), storage.getSuffix(0).length]).toEqual([
+      [],
+      round(1),
+      4,
+    ])
+  })
+
+  test('passes a decided stop sign only in a later configuration', async () => {
+    const storage = accept(open(), 1, 'ab', 2)
+    storage.setStopsign(stopsign)
+    storage.setDecidedIdx(3)
+    const [info, data] = await leaderSnapshot(2, 'abcd')
+    await expect(storage.installSnapshot(info, data)).rejects.toThrow('stop sign at index 2')
+    expect(storage.snapshots.list()).toEqual([])
+    await storage.installSnapshot({ ...info, ballot: { ...info.ballot, configId: 1 } }, data)
+    expect([storage.getStopsign(), await replay(storage)]).toEqual([undefined, 'abcd'])
+  })
+
+  test('lets an election right afterward find the entries that the snapshot lacks', async () => {
+    // Round 1 has chosen "abcd" on the voter and the leader. The leader then began round 2, and has compacted "ab".
+    const voter = accept(open(), 1, 'abcd', 0)
+    const follower = open()
+    await follower.installSnapshot(...(await leaderSnapshot(2, 'ab')))
+    // The leader fails before it has sent the rest. The other two are a quorum for round 3.
+    const promises = [crash(follower), voter].map((storage) => {
+      storage.setPromise(round(3))
+      return { round: storage.getAcceptedRound() ?? zeroBallot, suffix: storage.getSuffix(2) }
+    })
+    const [best] = promises.sort(
+      (a, b) => compareBallots(b.round, a.round) || b.suffix.length - a.suffix.length,
+    )
+    expect(best?.suffix).toEqual(['c', 'd'])
+  })
+})
+
+test('a node on LMDB compacts, installs and recovers for many rounds, and keeps two snapshots', async () => {
+  const directory = fastDirectory()
+  let letters = ''
+  for (let n = 1; n <= 12; n++) {
+    const log = openLmdbLog(join(directory, 'log'), { create: n === 1 })
+    const storage: Storage = new PaxosStorage({
+      log,
+      snapshots: SnapshotStore.open(join(directory, 'snapshots')),
+    })
+    expect(await replay(storage)).toBe(letters)
+    letters += 'abc'
+    if (n % 3 === 0) {
+      const installed = await storage.installSnapshot(...(await leaderSnapshot(n, letters)))
+      expect(installed).toMatchObject({ upTo: letters.length, control: Uint8Array.of(7) })
+    } else
+      await accept(storage, n, letters, letters.length).compact(
+        { upTo: letters.length },
+        Buffer.from(letters),
+      )
+    expect(storage.snapshots.list().length).toBe(Math.min(n, 2))
+    expect(storage.getLogLen()).toBe(n % 3 === 0 ? 0 : 3)
+    storage.abort()
+  }
+})

@@ -44,8 +44,15 @@ const examples = [
   },
   {
     name: 'the Paxos storage of docs/paxos.md',
-    code: snippets('docs/paxos.md').find((code) => code.includes('setCompactedIdx')),
+    code: snippets('docs/paxos.md')[0],
     store: 'paxos-1',
+    maxEntries: 2,
+    printed: sum,
+  },
+  {
+    name: 'the snapshot in the log of docs/appendix/paxos.md',
+    code: snippets('docs/appendix/paxos.md')[0],
+    store: 'paxos-2',
     maxEntries: 0,
     printed: sum,
   },

@@ -457,7 +457,7 @@ const asDurable = (past: PastCall): PastCall =>
 
 function isSameResult(expected: CallResult, actual: CallResult): boolean {
   if ('threw' in expected)
-    return 'threw' in actual && [expected.threw, expected.orThrew].includes(actual.threw)
+    return 'threw' in actual && [expected.threw, ...(expected.orThrew ?? [])].includes(actual.threw)
   return (
     'returned' in expected &&
     'returned' in actual &&

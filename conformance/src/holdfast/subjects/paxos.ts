@@ -3,6 +3,7 @@ import { bytesCodec } from 'holdfast'
 import { type Ballot, type PaxosOp, PaxosStorage } from 'holdfast/paxos'
 import type { Draw } from '../../core/draw.ts'
 import {
+  type CallResult,
   type Model,
   type ObservedState,
   PendingResult,
@@ -33,13 +34,23 @@ import {
 } from './log-state.ts'
 
 type Write = PaxosOp<string, string>
-type Call =
+type Read =
+  | { readonly kind: 'getEntries'; readonly from: number; readonly to: number }
+  | { readonly kind: 'getSuffix'; readonly from: number }
+export type PaxosCall =
   | Write
   /** `batch` is a group commit: each operation is visible immediately and they share one flush. */
   | { readonly kind: 'writeAtomically' | 'batch'; readonly ops: readonly Write[] }
-  | { readonly kind: 'getEntries'; readonly from: number; readonly to: number }
-  | { readonly kind: 'getSuffix'; readonly from: number }
+  | Read
   | { readonly kind: 'flush' }
+
+interface PaxosMode {
+  /** The option of `PaxosStorage`. If false, the model has no guards, and a read of a gap is empty. Default: true. */
+  readonly strict?: boolean
+}
+
+/** What a write leads to: the next state, or the name of the error that rejects it. */
+type Outcome = ModelLog | string
 
 const deferred: readonly string[] = ['setDecidedIdx', 'setCompactedIdx', 'trim', 'setSnapshot']
 
@@ -48,37 +59,93 @@ const roundOf = ({ meta }: ModelLog, key: 'promise' | 'accepted round'): number 
   meta[key] === undefined ? -1 : (JSON.parse(meta[key]) as Ballot).n
 const decidedOf = ({ meta }: ModelLog): number => Number(meta['decided index'] ?? 0)
 
+const valueAt = ({ entries }: ModelLog, at: number): string | undefined =>
+  entries.findLast(({ index }) => index === at)?.value
+/** A stop sign is accepted and decided like an entry. */
+const lengthOf = (log: ModelLog): number => modelNextIndex(log) + Number('stop sign' in log.meta)
+/** Returns whether the node has promised a higher round than the one that it has accepted. */
+const isOutbid = (log: ModelLog): boolean =>
+  'accepted round' in log.meta && roundOf(log, 'promise') > roundOf(log, 'accepted round')
+
+/** The index of a snapshot that neither a compaction nor a trim has used yet. */
+const unused = Number.MAX_SAFE_INTEGER
+const coveredOf = ({ meta }: ModelLog): number => Number(meta['snapshot index'] ?? 0)
+
+const promise = (n: number): Write => ({ kind: 'setPromise', ballot: ballotOf(n) })
+const accept = (n: number): Write => ({ kind: 'setAcceptedRound', ballot: ballotOf(n) })
+
+/** Returns what must accompany new entries in their write. */
+const joinRound = (log: ModelLog): Write[] => (isOutbid(log) ? [accept(roundOf(log, 'promise'))] : [])
+
 /** Draws the operations of one atomic write. Most are valid, and the others miss a bound by a little. */
 function nextWrites(log: ModelLog, draw: Draw, stepId: number): Write[] {
   const entries = () => draw.list(3, (at) => valueName(draw, stepId, at))
+  /** Draws entries that repeat those of the log, for as far as it has any. */
+  const repeated = (from: number) => entries().map((entry, at) => valueAt(log, from + at) ?? entry)
+  const snapshot = () => valueName(draw, stepId, 8)
   const around = (low: number, high: number): number =>
     draw.below(6) === 5 ? Math.max(0, draw.pick([low - 1, high + 1])) : draw.between(low, Math.max(low, high))
-  const [promised, decided, next] = [roundOf(log, 'promise'), decidedOf(log), modelNextIndex(log)]
-  const weights = { append: 6, round: 4, replace: 3, decide: 3, compact: 1, trim: 1, install: 2 }
+  const [promised, accepted] = [roundOf(log, 'promise'), roundOf(log, 'accepted round')]
+  const [decided, next] = [decidedOf(log), modelNextIndex(log)]
+  const undecided = Math.max(decided, log.floor)
+  const messages = { append: 9, round: 4, sync: 2, resend: 3, catchUp: isOutbid(log) ? 4 : 1, decide: 4 }
   // A decided stop sign ends the log, and the rest of a long history would be rejected.
-  switch (draw.weighted({ ...weights, snapshot: 1, stop: draw.isBulk ? 0 : 1 })) {
-    case 'append':
-      return draw.below(2) === 0
-        ? [{ kind: 'appendEntry', entry: valueName(draw, stepId) }]
-        : [{ kind: 'appendEntries', entries: entries() }]
+  const others = { compact: 1, trim: 3, install: 3, snapshot: 1, stop: draw.isBulk ? 0 : 1 }
+  switch (draw.weighted({ ...messages, ...others })) {
+    case 'append': {
+      const append: Write =
+        draw.below(2) === 0
+          ? { kind: 'appendEntry', entry: valueName(draw, stepId) }
+          : { kind: 'appendEntries', entries: entries() }
+      return draw.below(4) === 3 ? [append] : [...joinRound(log), append]
+    }
     case 'round':
-      return promised >= 0 && draw.below(2) === 1
-        ? [{ kind: 'setAcceptedRound', ballot: ballotOf(around(promised, promised)) }]
-        : [{ kind: 'setPromise', ballot: ballotOf(around(Math.max(promised, 1), promised + 2)) }]
-    case 'replace':
+      return promised >= 0 && draw.below(3) === 2
+        ? [accept(around(promised, promised))]
+        : [promise(around(Math.max(promised, 1), promised + 2))]
+    // The leader of a new round replaces the undecided entries.
+    case 'sync': {
+      const suffix: Write = { kind: 'appendOnPrefix', from: around(undecided, next), entries: entries() }
+      const round = Math.max(accepted + 1, promised, 1)
+      return round > promised ? [promise(round), accept(round), suffix] : [accept(round), suffix]
+    }
+    // An accept message is repeated, comes after a higher promise, or overtakes an earlier one.
+    case 'resend': {
+      const from = around(Math.max(undecided, next - 2), next)
+      const suffix: Write = { kind: 'appendOnPrefix', from, entries: repeated(from) }
+      if (accepted < 0 || draw.below(2) === 0) return [suffix]
+      return [accept(draw.below(4) === 3 ? Math.max(0, accepted - 1) : accepted), suffix]
+    }
+    // A peer sends a piece of its decided entries, which may contradict the accepted ones.
+    case 'catchUp': {
+      const piece = draw.below(2) === 0 ? entries() : repeated(undecided)
+      const end = undecided + piece.length
       return [
-        { kind: 'appendOnPrefix', from: around(Math.max(decided, log.floor), next), entries: entries() },
+        { kind: 'appendOnPrefix', from: undecided, entries: piece },
+        { kind: 'setDecidedIdx', index: around(end, end) },
       ]
+    }
     case 'decide':
       return [{ kind: 'setDecidedIdx', index: around(decided, next) }]
     case 'compact':
       return [{ kind: 'setCompactedIdx', index: around(log.floor, decided) }]
-    case 'trim':
-      return [{ kind: 'trim', upTo: around(log.floor, decided) }]
-    case 'install':
-      return snapshotAt(around(log.floor, next + 2), valueName(draw, stepId, 8))
+    case 'trim': {
+      const trim: Write = { kind: 'trim', upTo: around(log.floor, decided) }
+      const needsSnapshot = trim.upTo > coveredOf(log) && draw.below(3) < 2
+      return needsSnapshot ? [{ kind: 'setSnapshot', snapshot: snapshot() }, trim] : [trim]
+    }
+    case 'install': {
+      const index = around(log.floor, next + 2)
+      const form = draw.weighted({ whole: 4, untrimmed: 1, bare: 1 })
+      if (form !== 'bare') return snapshotAt(index, snapshot()).slice(0, form === 'whole' ? 3 : 2)
+      // The leader's index, without its snapshot.
+      return [
+        { kind: 'setDecidedIdx', index },
+        { kind: 'setCompactedIdx', index },
+      ]
+    }
     case 'snapshot':
-      return [{ kind: 'setSnapshot', snapshot: draw.below(2) === 1 ? undefined : valueName(draw, stepId, 8) }]
+      return [{ kind: 'setSnapshot', snapshot: draw.below(2) === 1 ? undefined : snapshot() }]
     default: {
       const nextConfig = { configurationId: stepId + 1, nodes: [1, 2] }
       return [{ kind: 'setStopsign', stopsign: draw.below(3) === 2 ? undefined : { nextConfig } }]
@@ -113,7 +180,7 @@ function keepsInvariants(before: ModelLog, writes: readonly Write[], after: Mode
     roundOf(after, 'promise') >= Math.max(roundOf(before, 'promise'), accepted),
     !has('setAcceptedRound') || accepted >= roundOf(before, 'promise'),
     decidedOf(after) >= decided,
-    decidedOf(after) <= modelNextIndex(after) + Number('stop sign' in after.meta),
+    decidedOf(after) <= lengthOf(after),
     decided <= next ||
       (modelNextIndex(after) === next && after.meta['stop sign'] === before.meta['stop sign']),
     after.floor <= Math.max(before.floor, decidedOf(after)) || (has('setSnapshot') && hasSnapshot),
@@ -129,17 +196,111 @@ function keepsSnapshot(before: ModelLog, writes: readonly Write[], after: ModelL
   return modelFirstIndex(before) === 0 && after.floor === 0 && !trims
 }
 
-/** Returns the state after one atomic write, or the name of the error that rejects it. */
-function applyWrites(log: ModelLog, writes: readonly Write[]): ModelLog | string {
-  const state = applyOps(log, writes.map(toLogOp))
-  return typeof state === 'string' || keepsInvariants(log, writes, state) ? state : 'InvalidArgumentError'
+/** One operation of an atomic write, with the state that the earlier operations have left. */
+interface Step {
+  readonly write: Write
+  readonly log: ModelLog
 }
 
-/** Like {@link applyWrites}, but each operation is a call of its own. */
-function applyEach(log: ModelLog, writes: readonly Write[]): ModelLog | string {
-  let state: ModelLog | string = log
-  for (const write of writes) if (typeof state !== 'string') state = applyWrites(state, [write])
-  return state
+/** Returns whether the write keeps what the node has told the leaders about its accepted round. */
+function keepsRound(before: ModelLog, steps: readonly Step[], after: ModelLog): boolean {
+  const round = roundOf(before, 'accepted round')
+  if (round < 0 || roundOf(after, 'accepted round') > round) return true
+  const isDecided = decidedOf(after) >= lengthOf(after)
+  const namesRound = steps.some(({ write }) => write.kind === 'setAcceptedRound')
+  const last = steps.findLast(({ write }) => addsEntries(before, write))
+  const isLate = last !== undefined && roundOf(last.log, 'promise') > round
+  if (isLate && !isDecided && !namesRound) return false
+  if (lengthOf(after) >= lengthOf(before)) return true
+  // If a later round has decided another entry, those after it were never chosen.
+  return isDecided && isOutbid(after) && steps.some(({ write }) => contradicts(before, write))
+}
+
+function addsEntries(log: ModelLog, write: Write): boolean {
+  if (write.kind === 'setStopsign')
+    return write.stopsign !== undefined && JSON.stringify(write.stopsign) !== log.meta['stop sign']
+  return 'entries' in write ? write.entries.length > 0 : write.kind === 'appendEntry'
+}
+
+const contradicts = (log: ModelLog, write: Write): boolean =>
+  write.kind === 'appendOnPrefix' &&
+  expandNames(write.entries).some((entry, at) => (valueAt(log, write.from + at) ?? entry) !== entry)
+
+/** Returns whether a write starts beyond the end. A stop sign that stays counts as the last entry. */
+function leavesGap(before: ModelLog, steps: readonly Step[], after: ModelLog): boolean {
+  const afterStopSign = 'stop sign' in before.meta && 'stop sign' in after.meta ? lengthOf(before) : undefined
+  return steps.some(
+    ({ write, log }) =>
+      write.kind === 'appendOnPrefix' && write.from > modelNextIndex(log) && write.from !== afterStopSign,
+  )
+}
+
+/**
+ * Records the index of the snapshot in `after`, or refuses the write if it trims or skips entries beyond that index.
+ * A snapshot gets its index from the first write that raises the compacted index or trims an entry.
+ */
+function cover(before: ModelLog, steps: readonly Step[], after: ModelLog): Outcome {
+  let covered = coveredOf(before)
+  let [trimmed, skipped] = [0, 0]
+  for (const { write, log } of steps) {
+    const next = modelNextIndex(log)
+    if (write.kind === 'setSnapshot') covered = write.snapshot === undefined ? 0 : unused
+    if (write.kind === 'trim') trimmed = Math.max(trimmed, Math.min(write.upTo, next))
+    if (write.kind === 'setCompactedIdx' && write.index > next) skipped = write.index
+  }
+  if (trimmed <= modelFirstIndex(before)) trimmed = 0
+  if (covered === unused && after.floor > before.floor) covered = after.floor
+  else if (covered === unused && trimmed > 0) covered = Math.max(after.floor, trimmed)
+  if (Math.max(trimmed, skipped) > covered) return 'PurgeRefusedError'
+  const { 'snapshot index': _, ...meta } = after.meta
+  return { ...after, meta: 'snapshot' in meta ? { ...meta, 'snapshot index': String(covered) } : meta }
+}
+
+/** Applies one atomic write without the guards. */
+const applyUnguarded = (log: ModelLog, writes: readonly Write[]): Outcome =>
+  applyOps(log, writes.map(toLogOp))
+
+/** Applies one atomic write with the guards. */
+function applyGuarded(before: ModelLog, writes: readonly Write[]): Outcome {
+  const steps: Step[] = []
+  let after = before
+  for (const write of writes) {
+    steps.push({ write, log: after })
+    const outcome = applyUnguarded(after, [write])
+    if (typeof outcome === 'string') return outcome
+    after = outcome
+  }
+  if (leavesGap(before, steps, after)) return 'LogGapError'
+  if (!keepsInvariants(before, writes, after) || !keepsRound(before, steps, after))
+    return 'InvalidArgumentError'
+  return cover(before, steps, after)
+}
+
+/** Returns the errors of the guards that may precede `error`, for a write that is invalid in several ways. */
+function earlierErrors(error: string, writes: readonly Write[]): string[] {
+  if (error !== 'CompactedError' && error !== 'LogGapError') return []
+  const isSingle = writes.length === 1
+  return isSingle ? ['InvalidArgumentError'] : ['InvalidArgumentError', 'LogGapError', 'PurgeRefusedError']
+}
+
+/** Reads `[from, to)` with the guards. */
+function readGuarded(log: ModelLog, from: number, to: number): CallResult {
+  if (from > to) return { threw: 'InvalidArgumentError' }
+  // A compacted index beyond the decided index, or beyond a gap, is that of a leader's snapshot. The entries below
+  // it may then differ from the decided ones.
+  const isReplaced = log.floor > decidedOf(log) || valueAt(log, log.floor - 1) === undefined
+  if (from < Math.max(modelFirstIndex(log), isReplaced ? log.floor : 0)) return { threw: 'CompactedError' }
+  if (to > modelNextIndex(log)) return { threw: 'UnavailableError' }
+  const returned = readLog(log, from, to)
+  return returned.length === to - from ? { returned } : { threw: 'CompactedError' }
+}
+
+function read(log: ModelLog, call: Read, strict: boolean): CallResult {
+  const { from } = call
+  if (call.kind === 'getEntries')
+    return strict ? readGuarded(log, from, call.to) : { returned: readLog(log, from, call.to) }
+  if (strict && from < modelNextIndex(log)) return readGuarded(log, from, modelNextIndex(log))
+  return { returned: log.entries.filter(({ index }) => index >= from).map(({ value }) => value) }
 }
 
 function toLogOp(write: Write): Op {
@@ -173,87 +334,97 @@ function toLogOp(write: Write): Op {
   }
 }
 
-export const paxosModel: Model<ModelLog, Call> = {
-  initial: emptyModelLog,
-  next(log, draw, stepId): Call {
-    const entries = drawGrowth(draw, stepId)
-    if (entries !== undefined) return { kind: 'appendEntries', entries }
-    const [initial] = drawInitialOps(log, draw, stepId)
-    if (initial?.kind === 'append') return { kind: 'appendEntries', entries: initial.entries }
-    if (initial?.kind === 'setCompactedIndex')
-      return { kind: 'writeAtomically', ops: snapshotAt(initial.index, valueName(draw, stepId)) }
-    const kind = draw.weighted({
-      one: 12,
-      writeAtomically: 3,
-      batch: 4,
-      getEntries: 2,
-      getSuffix: 1,
-      flush: 1,
-    })
-    if (kind === 'one') {
-      const ops = nextWrites(log, draw, stepId)
-      return ops.length === 1 ? (ops[0] as Write) : { kind: 'writeAtomically', ops }
-    }
-    if (kind === 'flush') return { kind }
-    if (kind === 'getSuffix') return { kind, from: drawIndex(log, draw) }
-    if (kind === 'getEntries') {
-      const from = drawIndex(log, draw)
-      return { kind, from, to: from + draw.below(4) }
-    }
-    const ops: Write[] = []
-    for (let remaining = draw.below(4); remaining > 0; remaining--) {
-      const after = applyOps(log, ops.map(toLogOp))
-      ops.push(...nextWrites(typeof after === 'string' ? log : after, draw, stepId * 10 + remaining))
-    }
-    // Avoid invalid batches, because an engine is discarded once a call in its batch is rejected.
-    if (kind === 'batch' && typeof applyEach(log, ops) !== 'string') return { kind, ops }
-    return { kind: 'writeAtomically', ops }
-  },
-  apply(log, call): Transition<ModelLog> {
-    const read = (returned: unknown) => ({ state: log, result: { returned }, isDurable: false })
-    if (call.kind === 'flush') return { ...read(undefined), isDurable: true }
-    if (call.kind === 'getEntries') return read(readLog(log, call.from, call.to))
-    if (call.kind === 'getSuffix') {
-      const suffix = log.entries.filter(({ index }) => index >= call.from).map(({ value }) => value)
-      if (call.from + suffix.length >= modelNextIndex(log)) return read(suffix)
-      return { state: log, result: { threw: 'CompactedError' }, isDurable: false }
-    }
-    const writes = 'ops' in call ? call.ops : [call]
-    const state = call.kind === 'batch' ? applyEach(log, writes) : applyWrites(log, writes)
-    // A write that the log rejects may also break an invariant, which is checked first.
-    if (typeof state === 'string')
-      return { state: log, result: { threw: state, orThrew: 'InvalidArgumentError' }, isDurable: false }
-    const returned = call.kind.startsWith('append') ? modelNextIndex(state) - state.floor : undefined
-    // Deferred writes at the end of a batch may stay deferred, unless it stores a snapshot.
-    const deciding = call.kind === 'batch' ? writes.slice(-1) : writes
-    const flushesSnapshot = call.kind === 'batch' && writes.some(({ kind }) => kind === 'setSnapshot')
-    const isDeferred = !flushesSnapshot && deciding.every(({ kind }) => deferred.includes(kind))
-    return { state, result: { returned }, isDurable: !isDeferred && writes.length > 0 }
-  },
-  misplaces: (call, visible, onDisk) => 'ops' in call && movesAppend(call.ops.map(toLogOp), visible, onDisk),
-  observe: observeModelLog,
-  bounds: ['firstIndex', 'nextIndex'],
-  partialStates(log, call) {
-    if (call.kind !== 'batch') return []
-    const states = call.ops.map((_, at) => applyOps(log, call.ops.slice(0, at).map(toLogOp)))
-    return states.filter((state) => typeof state !== 'string')
-  },
-}
+const asCall = (ops: readonly Write[]): PaxosCall =>
+  ops.length === 1 ? (ops[0] as Write) : { kind: 'writeAtomically', ops }
 
-type Paxos = PaxosStorage<Uint8Array, Uint8Array>
-
-export function paxosSubject(openLog: OpenLog): Subject<ModelLog, Call> {
-  const codecs = { entryCodec: bytesCodec, snapshotCodec: bytesCodec }
+function paxosModel(strict: boolean): Model<ModelLog, PaxosCall> {
+  const applyWrites = strict ? applyGuarded : applyUnguarded
+  /** Like `applyWrites`, but each operation is a call of its own. */
+  const applyEach = (log: ModelLog, writes: readonly Write[]): Outcome =>
+    writes.reduce<Outcome>(
+      (state, write) => (typeof state === 'string' ? state : applyWrites(state, [write])),
+      log,
+    )
   return {
-    ...paxosModel,
-    open(directory, failpoints, environment) {
-      const open = () => openLog(directory, { failpoints, ...environment })
-      return createDriver(openOnLog(open, (log) => new PaxosStorage({ log }, codecs)))
+    initial: emptyModelLog,
+    next(log, draw, stepId): PaxosCall {
+      const append = (entries: readonly string[]) =>
+        asCall([...joinRound(log), { kind: 'appendEntries', entries }])
+      const entries = drawGrowth(draw, stepId)
+      if (entries !== undefined) return append(entries)
+      const [initial] = drawInitialOps(log, draw, stepId)
+      if (initial?.kind === 'append') return append(initial.entries)
+      if (initial?.kind === 'setCompactedIndex')
+        return asCall(snapshotAt(initial.index, valueName(draw, stepId)))
+      const kind = draw.weighted({
+        one: 12,
+        writeAtomically: 3,
+        batch: 4,
+        getEntries: 2,
+        getSuffix: 1,
+        flush: 1,
+      })
+      if (kind === 'one') return asCall(nextWrites(log, draw, stepId))
+      if (kind === 'flush') return { kind }
+      if (kind === 'getSuffix') return { kind, from: drawIndex(log, draw) }
+      if (kind === 'getEntries') {
+        const from = drawIndex(log, draw)
+        const to = from + draw.below(4)
+        return { kind, from, to: draw.below(3) === 2 ? to : Math.min(to, modelNextIndex(log)) }
+      }
+      const ops: Write[] = []
+      for (let remaining = draw.below(4); remaining > 0; remaining--) {
+        const after = applyUnguarded(log, ops)
+        ops.push(...nextWrites(typeof after === 'string' ? log : after, draw, stepId * 10 + remaining))
+      }
+      // Avoid invalid batches, because an engine is discarded once a call in its batch is rejected.
+      if (kind === 'batch' && typeof applyEach(log, ops) !== 'string') return { kind, ops }
+      return { kind: 'writeAtomically', ops }
+    },
+    apply(log, call): Transition<ModelLog> {
+      const unchanged = (result: CallResult) => ({ state: log, result, isDurable: false })
+      if (call.kind === 'flush') return { state: log, result: { returned: undefined }, isDurable: true }
+      if (call.kind === 'getEntries' || call.kind === 'getSuffix') return unchanged(read(log, call, strict))
+      const writes = 'ops' in call ? call.ops : [call]
+      const state = call.kind === 'batch' ? applyEach(log, writes) : applyWrites(log, writes)
+      if (typeof state === 'string')
+        return unchanged({ threw: state, orThrew: strict ? earlierErrors(state, writes) : [] })
+      const returned = call.kind.startsWith('append') ? modelNextIndex(state) - state.floor : undefined
+      // Deferred writes at the end of a batch may stay deferred, unless it stores a snapshot.
+      const deciding = call.kind === 'batch' ? writes.slice(-1) : writes
+      const flushesSnapshot = call.kind === 'batch' && writes.some(({ kind }) => kind === 'setSnapshot')
+      const isDeferred = !flushesSnapshot && deciding.every(({ kind }) => deferred.includes(kind))
+      return { state, result: { returned }, isDurable: !isDeferred && writes.length > 0 }
+    },
+    misplaces: (call, visible, onDisk) =>
+      'ops' in call && movesAppend(call.ops.map(toLogOp), visible, onDisk),
+    observe: observeModelLog,
+    bounds: ['firstIndex', 'nextIndex'],
+    partialStates(log, call) {
+      if (call.kind !== 'batch') return []
+      const states = call.ops.map((_, at) => applyEach(log, call.ops.slice(0, at)))
+      return states.filter((state) => typeof state !== 'string')
     },
   }
 }
 
-function createDriver(storage: Paxos): StoreDriver<Call> {
+type Paxos = PaxosStorage<Uint8Array, Uint8Array>
+
+export function paxosSubject(
+  openLog: OpenLog,
+  { strict = true }: PaxosMode = {},
+): Subject<ModelLog, PaxosCall> {
+  const options = { entryCodec: bytesCodec, snapshotCodec: bytesCodec, strict }
+  return {
+    ...paxosModel(strict),
+    open(directory, failpoints, environment) {
+      const open = () => openLog(directory, { failpoints, ...environment })
+      return createDriver(openOnLog(open, (log) => new PaxosStorage({ log }, options)))
+    },
+  }
+}
+
+function createDriver(storage: Paxos): StoreDriver<PaxosCall> {
   const write = (op: Write): unknown => {
     // `kind` is the method name, and the remaining fields are its arguments in order.
     const { kind, ...fields } = withBytes(op)
@@ -302,11 +473,15 @@ function withBytes(write: Write): PaxosOp<Uint8Array, Uint8Array> {
 }
 
 function observePaxosState(storage: Paxos): ObservedState {
+  const snapshot = consumeValue(storage.getSnapshot())
+  // No call returns this index, but it decides which trims are allowed, so a crash must keep it with its snapshot.
+  const index = snapshot === undefined ? undefined : storage.logStore.getMeta('holdfast.paxos.snapshot_idx')
   const found = {
     promise: consume(storage.getPromise()),
     'accepted round': consume(storage.getAcceptedRound()),
     'decided index': storage.getDecidedIdx() || undefined,
-    snapshot: consumeValue(storage.getSnapshot()),
+    snapshot,
+    'snapshot index': index && String(Buffer.from(index).readBigUInt64BE()),
     'stop sign': consume(storage.getStopsign()),
   }
   return Object.fromEntries(

@@ -8,10 +8,13 @@ import type { Adapter, Kind } from '../../../src/core/adapter.ts'
 import { replayScript } from '../../../src/core/run.ts'
 import type { AnySubject } from '../../../src/core/subject.ts'
 import { runInProcess } from '../../../src/faults/in-process.ts'
-import { choicesForCase, withCases } from './case.ts'
+import type { OpenLog } from '../../../src/holdfast/subjects/log.ts'
+import { paxosSubject } from '../../../src/holdfast/subjects/paxos.ts'
+import { choicesForCase, type NamedCase, withCases } from './case.ts'
 import { Fixture } from './fixture.ts'
 import { histories } from './histories.ts'
 import { logRules } from './log-rules.ts'
+import { lenientPaxosCases } from './paxos.ts'
 import { rules } from './rules.ts'
 import { stateMachineRules } from './state-machine-rules.ts'
 import { type OpenBackingStore, storeApis } from './store-apis.ts'
@@ -30,20 +33,28 @@ interface Case {
   run(store: Store): Promise<void>
 }
 
-const historyCases = Object.entries(histories).flatMap(([kind, ofKind]) =>
-  ofKind.map(
-    ({ id, rule }, at): Case => ({
-      id,
-      kind,
-      rule,
-      async run(store) {
-        const subject = withCases(store.default.subjects[kind as Kind] as AnySubject, ofKind)
-        const { violation } = await runInProcess(subject, replayScript(subject, choicesForCase(ofKind, at)))
-        assert.equal(violation, undefined)
-      },
-    }),
+const toCases = (
+  kind: string,
+  named: readonly NamedCase[],
+  subjectOf: (store: Store) => AnySubject,
+): Case[] =>
+  named.map(({ id, rule }, at) => ({
+    id,
+    kind,
+    rule,
+    async run(store) {
+      const subject = withCases(subjectOf(store), named)
+      const { violation } = await runInProcess(subject, replayScript(subject, choicesForCase(named, at)))
+      assert.equal(violation, undefined)
+    },
+  }))
+
+const historyCases = [
+  ...Object.entries(histories).flatMap(([kind, named]) =>
+    toCases(kind, named, (store) => store.default.subjects[kind as Kind] as AnySubject),
   ),
-)
+  ...toCases('paxos', lenientPaxosCases, ({ open }) => paxosSubject(open as OpenLog, { strict: false })),
+]
 
 const ruleCases = [...rules, ...logRules, ...stateMachineRules].flatMap(({ ids, rule, run }) =>
   Object.entries(ids).map(

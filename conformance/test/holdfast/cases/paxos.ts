@@ -1,12 +1,12 @@
 /**
  * Named cases for the Paxos storage contract that OmniPaxos relies on. The "floor" is the compacted index.
+ * The cases of `paxosCases` hold in the default mode, and those of `lenientPaxosCases` with `strict: false`.
  */
 import type { Ballot, PaxosOp, StopSign } from 'holdfast/paxos'
-import type { paxosModel } from '../../../src/holdfast/subjects/paxos.ts'
+import type { PaxosCall as Call } from '../../../src/holdfast/subjects/paxos.ts'
 import { defineCases, expectError, expectResult, expectState } from './case.ts'
 import { numbered, withDefaultSize } from './values.ts'
 
-type Call = Parameters<(typeof paxosModel)['apply']>[1]
 type Write = PaxosOp<string, string>
 
 const maxIndex = Number.MAX_SAFE_INTEGER
@@ -55,6 +55,7 @@ export const paxosCases = defineCases<Call>({
     'Floor plus length always equals the accepted index (omnipaxos #129).',
     filled,
     decided(5),
+    snapshot('s'),
     floor(3),
     lengthIs(2),
     trim(2),
@@ -74,15 +75,6 @@ export const paxosCases = defineCases<Call>({
     onPrefix(1, 'p', 'q', 'r'),
     onPrefix(0),
     lengthIs(0),
-  ],
-  'PAXOS-PREFIX-003': [
-    'appendOnPrefix() without entries is a no-op at or beyond the end (tsoracle #401).',
-    filled,
-    onPrefix(5),
-    onPrefix(10),
-    lengthIs(5),
-    append('x'),
-    'reopen',
   ],
   'PAXOS-PREFIX-004': [
     'appendOnPrefix() is rejected if it would leave a gap or replace compacted entries.',
@@ -104,12 +96,25 @@ export const paxosCases = defineCases<Call>({
     onPrefix(6, 'x', 'y'),
     lengthIs(2),
   ],
+  'PAXOS-PREFIX-009': [
+    'appendOnPrefix() without entries is a no-op at the end or right after a stop sign, and is rejected beyond.',
+    filled,
+    onPrefix(5),
+    expectError('LogGapError', onPrefix(6)),
+    expectError('LogGapError', atomically(promise(1), round(1), onPrefix(10))),
+    expectState({ 'accepted round': undefined }),
+    stop(sign),
+    expectResult(5, onPrefix(6)),
+    expectError('LogGapError', onPrefix(7)),
+    expectError('LogGapError', atomically(onPrefix(6), stop())),
+  ],
 
   'PAXOS-TRIM-002': [
     'Trimming all entries preserves the accepted index (tsoracle #186).',
     filled,
     expectError('InvalidArgumentError', trim(5)),
     decided(5),
+    snapshot('s'),
     trim(5),
     floor(5),
     flush,
@@ -118,18 +123,71 @@ export const paxosCases = defineCases<Call>({
     expectResult(['x:16'], entries(5, 6)),
     'reopen',
   ],
-  'PAXOS-READ-002': [
-    'getEntries() returns nothing if an entry is missing. getSuffix() throws instead.',
+  'PAXOS-TRIM-010': [
+    'A trim is rejected unless a snapshot is stored before it or in the same write.',
     filled,
-    atomically(decided(1), floor(1), trim(1)),
-    expectResult([], entries(0, 3)),
-    expectResult([], entries(3, 6)),
-    expectResult([], entries(0, maxIndex)),
+    decided(5),
+    expectError('PurgeRefusedError', trim(1)),
+    floor(2),
+    expectError('PurgeRefusedError', trim(2)),
+    atomically(trim(2), snapshot('s')),
+    expectState({ firstIndex: 2 }),
+  ],
+  'PAXOS-TRIM-011': [
+    'A snapshot covers the entries up to the next compaction or trim, and no more, even after a crash.',
+    filled,
+    decided(5),
+    snapshot('s1'),
+    floor(3),
+    trim(1),
+    flush,
+    'crash',
+    expectError('PurgeRefusedError', trim(4)),
+    trim(3),
+    snapshot('s2'),
+    flush,
+    'crash',
+    trim(4),
+    expectError('PurgeRefusedError', atomically(floor(5), trim(5))),
+    expectState({ firstIndex: 4, compactedIndex: 3 }),
+  ],
+  'PAXOS-TRIM-012': [
+    'The floor passes the end of the log only with a snapshot that covers the skipped entries.',
+    filled,
+    expectError('PurgeRefusedError', atomically(decided(8), floor(8))),
+    atomically(snapshot('s1'), decided(8), floor(8)),
+    expectError('PurgeRefusedError', atomically(decided(9), floor(9))),
+    snapshot('s2'),
+    atomically(decided(9), floor(9)),
+    expectState({ nextIndex: 9 }),
+  ],
+
+  'PAXOS-READ-010': [
+    'getEntries() and getSuffix() throw if an entry is missing.',
+    filled,
+    atomically(decided(1), snapshot('s'), floor(1), trim(1)),
+    expectError('CompactedError', entries(0, 3)),
+    expectError('CompactedError', entries(0, maxIndex)),
+    expectError('UnavailableError', entries(3, 6)),
+    expectError('InvalidArgumentError', entries(3, 2)),
     entries(1, 5),
+    expectResult([], entries(5, 5)),
     expectError('CompactedError', suffix(0)),
     suffix(4),
-    suffix(5),
-    suffix(maxIndex),
+    expectResult([], suffix(5)),
+    expectResult([], suffix(maxIndex)),
+  ],
+  'PAXOS-READ-011': [
+    "Entries below the floor stay readable until they are trimmed, unless a leader's snapshot has replaced them.",
+    filled,
+    atomically(decided(2), snapshot('s1'), floor(2)),
+    expectResult(['e0:16'], entries(0, 1)),
+    atomically(snapshot('s2'), floor(4)),
+    expectError('CompactedError', entries(2, 4)),
+    expectError('CompactedError', suffix(3)),
+    expectResult(['e4:16'], suffix(4)),
+    atomically(snapshot('s3'), floor(8), decided(8)),
+    expectError('CompactedError', entries(2, 4)),
   ],
 
   'PAXOS-META-004': [
@@ -140,7 +198,7 @@ export const paxosCases = defineCases<Call>({
       kind: 'setPromise',
       ballot: { configId: maxIndex, n: maxIndex - 1, priority: maxIndex - 2, pid: maxIndex - 3 },
     },
-    atomically(floor(maxIndex), decided(maxIndex)),
+    atomically(snapshot('s'), floor(maxIndex), decided(maxIndex)),
     'reopen',
   ],
   'PAXOS-SNAPSHOT-001': [
@@ -188,7 +246,7 @@ export const paxosCases = defineCases<Call>({
     'crash',
     expectState({ 'stop sign': JSON.stringify(sign) }),
     lengthIs(1),
-    expectResult([], entries(0, 2)),
+    expectError('UnavailableError', entries(0, 2)),
   ],
 
   'PAXOS-ROUND-001': [
@@ -202,6 +260,43 @@ export const paxosCases = defineCases<Call>({
     'crash',
     lengthIs(0),
     atomically(promise(3), round(3)),
+  ],
+  'PAXOS-ROUND-002': [
+    'Within one accepted round the log only grows, so a repeated message cannot erase acknowledged entries.',
+    atomically(promise(1), round(1), onPrefix(0, 'a')),
+    append('b', 'c'),
+    'crash',
+    expectError('InvalidArgumentError', atomically(round(1), onPrefix(0, 'a'))),
+    expectError('InvalidArgumentError', onPrefix(2)),
+    onPrefix(1, 'b', 'c'),
+    stop(sign),
+    expectError('InvalidArgumentError', stop()),
+    atomically(promise(2), round(2), onPrefix(1), stop()),
+    lengthIs(1),
+  ],
+  'PAXOS-ROUND-003': [
+    'After a higher promise, entries are accepted only together with the new round.',
+    atomically(promise(1), round(1), append('a')),
+    expectError('InvalidArgumentError', atomically(promise(2), append('b'))),
+    atomically(append('b'), promise(2)),
+    'crash',
+    expectError('InvalidArgumentError', append('c')),
+    expectError('InvalidArgumentError', onPrefix(1, 'x')),
+    expectError('InvalidArgumentError', stop(sign)),
+    expectError('InvalidArgumentError', atomically(round(1), append('c'))),
+    atomically(onPrefix(1, 'x'), round(2)),
+    append('y'),
+    lengthIs(3),
+  ],
+  'PAXOS-ROUND-004': [
+    'Decided entries need no round. They shorten the log only if they contradict it.',
+    atomically(promise(1), round(1), append('a', 'b', 'c')),
+    promise(2),
+    expectError('InvalidArgumentError', atomically(onPrefix(0, 'a'), decided(1))),
+    atomically(onPrefix(0, 'a', 'x'), decided(2)),
+    expectError('InvalidArgumentError', atomically(append('y', 'z'), decided(3))),
+    atomically(append('y', 'z'), decided(4)),
+    expectState({ nextIndex: 4, 'accepted round': ballotJson(1) }),
   ],
   'PAXOS-DECIDED-001': [
     'The decided index cannot exceed the accepted index, and decided entries cannot be replaced.',
@@ -288,5 +383,51 @@ export const paxosCases = defineCases<Call>({
     'crash',
     lengthIs(3),
     expectState({ 'stop sign': undefined, 'accepted round': ballotJson(5) }),
+  ],
+})
+
+export const lenientPaxosCases = defineCases<Call>({
+  'PAXOS-PREFIX-003': [
+    'Without strict, appendOnPrefix() without entries is a no-op at or beyond the end (tsoracle #401).',
+    filled,
+    onPrefix(5),
+    onPrefix(10),
+    lengthIs(5),
+    append('x'),
+    'reopen',
+  ],
+  'PAXOS-READ-002': [
+    'Without strict, getEntries() returns nothing if an entry is missing, and getSuffix() returns the others.',
+    filled,
+    atomically(decided(1), floor(1), trim(1)),
+    expectResult([], entries(0, 3)),
+    expectResult([], entries(3, 6)),
+    expectResult([], entries(3, 2)),
+    expectResult([], entries(0, maxIndex)),
+    entries(1, 5),
+    expectResult(['e1:16', 'e2:16', 'e3:16', 'e4:16'], suffix(0)),
+    suffix(5),
+    suffix(maxIndex),
+  ],
+  'PAXOS-TRIM-013': [
+    'Without strict, a trim and a floor beyond the end need no snapshot.',
+    filled,
+    decided(5),
+    trim(5),
+    floor(5),
+    flush,
+    'crash',
+    append('x'),
+    expectResult(['x:16'], entries(5, 6)),
+    atomically(floor(maxIndex), decided(maxIndex)),
+    'reopen',
+    expectState({ compactedIndex: maxIndex }),
+  ],
+  'PAXOS-ROUND-005': [
+    'Without strict, the log may shrink within a round, and takes entries after a higher promise.',
+    atomically(promise(1), round(1), filled),
+    expectResult(2, onPrefix(2)),
+    promise(2),
+    expectResult(3, append('x')),
   ],
 })

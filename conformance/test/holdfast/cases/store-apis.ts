@@ -103,6 +103,7 @@ const paxos: StoreApi = {
       [
         { kind: 'appendEntries', entries: [value, value, value] },
         { kind: 'setDecidedIdx', index: 2 },
+        { kind: 'setSnapshot', snapshot: value },
         { kind: 'setCompactedIdx', index: 1 },
       ],
     ],
@@ -134,7 +135,7 @@ const paxos: StoreApi = {
     ),
   ],
   deferred: ['setDecidedIdx', 'setCompactedIdx', 'trim', 'setSnapshot'],
-  noOps: [['writeAtomically', []], ['appendEntries', []], ['appendOnPrefix', 9, []], ['flushSync']],
+  noOps: [['writeAtomically', []], ['appendEntries', []], ['appendOnPrefix', 3, []], ['flushSync']],
   records: {
     'holdfast.paxos.promise': 'getPromise',
     'holdfast.paxos.accepted_round': 'getAcceptedRound',

@@ -239,6 +239,7 @@ const paxoses = scenariosOf<Paxos>(
     ),
     'paxos.trim': paxosSteps(
       (paxos) => {
+        paxos.setSnapshot(bytes)
         paxos.setCompactedIdx(1)
         paxos.trim(1)
       },

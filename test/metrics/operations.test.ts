@@ -68,6 +68,7 @@ describe.each([
       { kind: 'setPromise', ballot: ballot(2) },
       { kind: 'appendEntries', entries: ['a', 'b', 'c'] },
       { kind: 'setDecidedIdx', index: 2 },
+      { kind: 'setSnapshot', snapshot: 'a' },
       { kind: 'setCompactedIdx', index: 1 },
     ])
     return { ...fixture, paxos }

@@ -6,6 +6,7 @@ import {
   compareBallots,
   type PaxosOp,
   PaxosStorage,
+  type PaxosStorageOptions,
   zeroBallot,
 } from '../../../src/api/paxos.ts'
 import type { Codec } from '../../../src/base/codec/index.ts'
@@ -21,8 +22,11 @@ const round = (n: number): Ballot => ({ configId: 1, n, priority: 0, pid: 1 })
 const stopsign = { nextConfig: { configurationId: 2, nodes: [1, 2] } }
 
 /** Creates a store in round 2 with five entries, three of them decided. */
-function storageWith(log: LogStore = new MemoryLog()): PaxosStorage<string> {
-  const storage = new PaxosStorage<string>({ log })
+function storageWith(
+  log: LogStore = new MemoryLog(),
+  options: PaxosStorageOptions<string, unknown> = {},
+): PaxosStorage<string> {
+  const storage = new PaxosStorage<string>({ log }, options)
   storage.setPromise(round(2))
   storage.setAcceptedRound(round(2))
   storage.appendEntries(['a', 'b', 'c', 'd', 'e'])
@@ -161,7 +165,8 @@ test.each<[string, before: Op[], refused: Op[], RegExp]>([
 })
 
 test('accepts what OmniPaxos writes after a decided stop sign: a synchronization, a trim and a snapshot', () => {
-  const storage = storageWith()
+  // The trim of OmniPaxos keeps no snapshot.
+  const storage = storageWith(new MemoryLog(), { allowUncoveredTrims: true })
   storage.writeAtomically(decideStopsign)
   storage.setPromise(round(3))
   storage.writeAtomically([
@@ -180,6 +185,7 @@ test('accepts what OmniPaxos writes after a decided stop sign: a synchronization
 
 test('getSuffix() returns no entry in place of one that is trimmed, or was never stored', () => {
   const storage = storageWith()
+  storage.setSnapshot(3)
   storage.trim(3)
   expect(() => storage.getSuffix(2)).toThrow(CompactedError)
   expect(storage.getSuffix(3)).toEqual(['d', 'e'])
@@ -333,6 +339,7 @@ test('batch() does not flush for a decided index alone', async () => {
 
 test("batch() flushes for a leader's snapshot that is stored elsewhere, but not for a local trim", async () => {
   const storage = storageWith()
+  storage.attachStateMachine({ durableApplied: () => ({ upTo: 9 }) })
   await storage.batch(() => storage.writeAtomically(snapshotAt(3).slice(1)))
   expect(storage.logStore.stats().deferredOps).toBe(3)
   await storage.batch(() =>
@@ -346,6 +353,7 @@ test('a batch that ends in a deferred write still makes its other writes durable
   const storage = storageWith(log)
   await storage.batch(() => {
     storage.setPromise(round(3))
+    storage.setAcceptedRound(round(3))
     storage.appendEntry('f')
     storage.setDecidedIdx(5)
   })
@@ -387,7 +395,10 @@ describe('after a full disk has rejected an entry in a batch', () => {
     expect(() => storage.setAcceptedRound(round(3))).toThrow(WriteFailedError)
     const outcomes = await Promise.allSettled(batches)
     expect(outcomes.map(({ status }) => status)).toEqual(['rejected', 'rejected', 'fulfilled'])
-    await storage.batch(() => storage.appendEntry('f'))
+    await storage.batch(() => {
+      storage.setAcceptedRound(round(3))
+      storage.appendEntry('f')
+    })
     const recovered = recover()
     expect([recovered.getSuffix(4), recovered.getPromise()]).toEqual([['e', 'f'], round(3)])
   })

@@ -2,7 +2,7 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { SimulatedDisk } from '../../../src/api/disk.ts'
-import { InvalidArgumentError, MemoryLog } from '../../../src/api/holdfast.ts'
+import { InvalidArgumentError, MemoryLog, PurgeRefusedError } from '../../../src/api/holdfast.ts'
 import { PaxosStorage } from '../../../src/api/paxos.ts'
 import { propertyParameters } from '../../support/property-parameters.ts'
 
@@ -42,6 +42,7 @@ test('Paxos compaction in separate calls keeps every decided entry, in any order
     let log = new MemoryLog()
     let storage: Storage = new PaxosStorage({ log })
     let compacted = 0
+    const trimsFirst = names.indexOf('trim') < names.indexOf('snapshot')
     const restart = (): void => {
       storage.flushSync()
       log = log.crash()
@@ -56,30 +57,37 @@ test('Paxos compaction in separate calls keeps every decided entry, in any order
       if (index < 0) continue
       while (storage.nextIndex < Math.max(index, compacted) + margin) storage.appendEntry(storage.nextIndex)
       storage.setDecidedIdx(storage.nextIndex)
-      const call = (count?: number): void => {
-        for (const name of names.slice(0, count)) calls[name](storage, index)
+      const hasSnapshot = (): boolean => (storage.getSnapshot() ?? 0) === index
+      const make = (name: Call): void => {
+        // A snapshot that is stored again looks like a new one, and would cover the next trim. See the test below.
+        if (name === 'snapshot' && trimsFirst && hasSnapshot()) return
+        if (name === 'trim' && !hasSnapshot()) expect(() => storage.trim(index)).toThrow(PurgeRefusedError)
+        else calls[name](storage, index)
+        expectNothingLost()
       }
+      const call = (count?: number): void => names.slice(0, count).forEach(make)
       if (advance < 0) {
         expect(() => compactAtomically(storage, index)).toThrow(InvalidArgumentError)
         expect(() => calls.index(storage, index)).toThrow(InvalidArgumentError)
         expect(storage.getSnapshot()).toBe(compacted)
         continue
       }
-      if (hasExtraSnapshot) storage.setSnapshot(index)
+      if (hasExtraSnapshot) make('snapshot')
       if (crashAfter !== undefined) {
         call(crashAfter)
         restart()
         const made = names.slice(0, crashAfter)
-        if (made.includes('snapshot')) expect(storage.getSnapshot()).toBe(index)
-        if (made.includes('snapshot') || !made.includes('trim')) expectNothingLost()
+        if (made.includes('snapshot')) expect(hasSnapshot()).toBe(true)
+        expectNothingLost()
         // Even if the crash has kept the compacted index low, the trim shows that this snapshot is too old.
-        if (made.includes('snapshot') && made.includes('trim') && index > 0)
+        if (made.includes('trim') && !trimsFirst && index > 0)
           expect(() => compactAtomically(storage, index - 1)).toThrow(InvalidArgumentError)
       }
       call()
+      if (trimsFirst) make('trim')
       compacted = index
       if (crashAfter !== undefined) restart()
-      expect([storage.getSnapshot(), storage.getCompactedIdx(), log.firstIndex]).toEqual([
+      expect([storage.getSnapshot() ?? 0, storage.getCompactedIdx(), log.firstIndex]).toEqual([
         index,
         index,
         index,
@@ -87,6 +95,18 @@ test('Paxos compaction in separate calls keeps every decided entry, in any order
     }
   })
   fc.assert(property, propertyParameters(100))
+})
+
+test('a snapshot covers the next trim, even if it repeats the one of the previous trim', () => {
+  const storage: Storage = new PaxosStorage({ log: new MemoryLog() })
+  storage.appendEntries([0, 1])
+  storage.setDecidedIdx(2)
+  compactAtomically(storage, 1)
+  expect(() => storage.trim(2)).toThrow(PurgeRefusedError)
+  // An entry need not change the state, so equal snapshots may have different indexes.
+  storage.setSnapshot(1)
+  storage.trim(2)
+  expect(storage.logStore.firstIndex).toBe(2)
 })
 
 test('a separate snapshot is stored as given, even if its index is then refused', () => {

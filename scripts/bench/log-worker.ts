@@ -60,10 +60,13 @@ const stores = {
   },
   Paxos(): Store {
     const storage = PaxosStorage.open(directory, { create: true, entryCodec: bytesCodec })
+    let applied = { upTo: 0 }
+    storage.attachStateMachine({ durableApplied: () => applied })
     return {
       save: (after, count, data) =>
         storage.batch(() => storage.appendOnPrefix(after, new Array(count).fill(data))),
       purge(index) {
+        applied = { upTo: index }
         storage.setDecidedIdx(index)
         storage.setCompactedIdx(index)
         storage.trim(index)

@@ -45,11 +45,18 @@ interface Protocol<Leader, Acknowledged, State, Follower> {
 export interface Scenario<Follower, State> {
   /** The full run takes every machine and journal. Any other run takes these, or omits the scenario. */
   readonly usually?: { readonly machine: MachineKind; readonly journal: JournalKind }
+  /** Whether it applies only to a machine on disk. Default: false. */
+  readonly needsDisk?: boolean
   /** Runs without faults, in an earlier process. */
   prepare(follower: Follower): Promise<void>
   /** Whether `run` opens the follower itself, so that the start is subject to faults too. Default: false. */
   readonly includesOpen?: boolean
   run(follower: Follower): Promise<void>
+  /**
+   * Catching up flushes the snapshots that a kill has left. If set, a power failure that loses all unflushed
+   * data also comes before that. Default: false.
+   */
+  readonly losesPowerEarly?: boolean
   /** The indexes of the snapshots, and the purge boundary, after a run without faults. */
   readonly leaves: { readonly snapshots: readonly number[]; readonly boundary: number }
   /** The states that some run must reach, with any machine and with one on disk. */
@@ -68,7 +75,7 @@ export function testFollower<
   scenarios: Record<string, Scenario<Follower, State>>,
 ): void {
   const cases = Object.entries(scenarios).flatMap(([name, scenario], at) =>
-    (['in memory', 'on disk'] as const).flatMap((machine) =>
+    (scenario.needsDisk ? (['on disk'] as const) : (['in memory', 'on disk'] as const)).flatMap((machine) =>
       (['own', 'shared'] as const).map((journal) => ({ name, scenario, at, machine, journal })),
     ),
   )
@@ -243,6 +250,8 @@ class Trial<Leader, Acknowledged, State, Follower extends BaseFollower<Leader, A
     const follower = this.#create(after === 'a kill' ? disk : disk.crash(), acknowledged)
     await follower.open()
     await follower.applyAcknowledged()
+    if (after === 'a kill' && this.#scenario.losesPowerEarly)
+      await this.#losePower(follower, { unsynced: 'lost' })
     if (this.#goesOn()) await this.#catchUp(follower)
     // What the kill has left unflushed can still be lost.
     if (after === 'a kill') await this.#losePower(follower)
@@ -259,8 +268,8 @@ class Trial<Leader, Acknowledged, State, Follower extends BaseFollower<Leader, A
   }
 
   /** Checks what a power failure would leave now. The follower itself keeps running. */
-  async #losePower({ disk, acknowledged }: Follower): Promise<void> {
-    const restarted = this.#create(disk.crash(), acknowledged)
+  async #losePower({ disk, acknowledged }: Follower, options?: { readonly unsynced: 'lost' }): Promise<void> {
+    const restarted = this.#create(disk.crash(options), acknowledged)
     await restarted.open()
     await restarted.applyAcknowledged()
   }

@@ -12,6 +12,7 @@ import assert from 'node:assert/strict'
 import { buffer, text } from 'node:stream/consumers'
 import { SimulatedDisk } from '../../../src/api/disk.ts'
 import { type Command, FileStateMachine } from '../../../src/api/kv.ts'
+import type { PaxosStorage } from '../../../src/api/paxos.ts'
 import { type RaftEntry, RaftStorage, type SnapshotInfo } from '../../../src/api/raft.ts'
 import { Applier, type Position, type StateMachine } from '../../../src/api/state-machine.ts'
 
@@ -26,7 +27,7 @@ export interface Subject {
   read(): unknown
 }
 
-export function createSubject(kind: MachineKind, storage: RaftStorage): Subject {
+export function createSubject<T>(kind: MachineKind, storage: RaftStorage | PaxosStorage<T>): Subject {
   if (kind === 'on disk') {
     const machine = new FileStateMachine(storage, { segmentBytes: 65_536 })
     return { machine, read: () => [machine.checksum(), machine.scan({ limit: lastIndex }).items] }

@@ -6,6 +6,7 @@
  * - Its state, time, revision and members are those of the leader at the same index.
  */
 import { Follower, nothing, type RareRaftState } from './follower.ts'
+import { compactions, interruptedTransfers } from './follower-scenarios.ts'
 import { type Scenario, testFollower } from './follower-trial.ts'
 import { Leader } from './leader.ts'
 
@@ -21,35 +22,7 @@ const withSnapshots =
   }
 
 const scenarios: Record<string, Scenario<Follower, RareRaftState>> = {
-  'the first compaction': {
-    prepare: withSnapshots(),
-    async run(follower) {
-      await follower.apply(7)
-      await follower.compact()
-    },
-    leaves: { snapshots: [7], boundary: 0 },
-    reaches: ['a start removes a partial snapshot'],
-  },
-  'a later compaction': {
-    usually: { machine: 'on disk', journal: 'shared' },
-    prepare: withSnapshots(2, 4),
-    async run(follower) {
-      await follower.apply(7)
-      await follower.compact()
-    },
-    leaves: { snapshots: [4, 7], boundary: 4 },
-    reaches: ['the follower goes on after an error', 'the follower reopens after an error'],
-    reachesOnDisk: ['a start finds the state ahead of its snapshot'],
-  },
-  'a compaction that keeps one snapshot': {
-    prepare: withSnapshots(4),
-    async run(follower) {
-      await follower.apply(7)
-      await follower.compact({ keepPrevious: false })
-    },
-    leaves: { snapshots: [7], boundary: 7 },
-    reaches: ['a start removes a partial snapshot'],
-  },
+  ...compactions(withSnapshots),
   'an installation over divergent entries': {
     usually: { machine: 'on disk', journal: 'own' },
     async prepare(follower) {
@@ -132,50 +105,7 @@ const scenarios: Record<string, Scenario<Follower, RareRaftState>> = {
     leaves: { snapshots: [10, 20], boundary: 20 },
     reaches: ['a start completes an installation'],
   },
-  'a stalled transfer': {
-    prepare: withSnapshots(4),
-    async run(follower) {
-      const deposed = new AbortController()
-      await follower.install(12, {
-        outcome: 'stalls',
-        signal: deposed.signal,
-        async midway() {
-          void follower.install(20)
-          await follower.disk.idle().finally(() => deposed.abort())
-        },
-      })
-    },
-    leaves: { snapshots: [4, 20], boundary: 20 },
-    reaches: ['a signal aborts a call'],
-  },
-  'a close during a transfer': {
-    usually: { machine: 'in memory', journal: 'own' },
-    prepare: withSnapshots(4),
-    async run(follower) {
-      await follower.apply(7)
-      await follower.install(12, {
-        outcome: 'stalls',
-        async midway() {
-          void follower.compact({ outcome: 'stalls' })
-          await follower.disk.idle().finally(() => follower.close())
-        },
-      })
-    },
-    leaves: { snapshots: [4], boundary: 4 },
-    reaches: ['close() ends a call'],
-  },
-  'sources that fail or end early': {
-    usually: { machine: 'in memory', journal: 'own' },
-    prepare: withSnapshots(4),
-    async run(follower) {
-      await follower.apply(7)
-      await follower.compact({ outcome: 'fails' })
-      await follower.install(12, { outcome: 'fails' })
-      await follower.install(12, { outcome: 'ends early' })
-    },
-    leaves: { snapshots: [4], boundary: 4 },
-    reaches: ['a source fails', 'a source ends early'],
-  },
+  ...interruptedTransfers(withSnapshots),
 }
 
 testFollower({ name: 'a follower', Follower, nothing, runLeader: Leader.run }, scenarios)

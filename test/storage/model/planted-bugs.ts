@@ -39,6 +39,8 @@ const oneFaultInSnapshot = ['single-faults', 'the snapshot store survives'] as c
 const follower = (scenario: string) => ['follower', `every fault in ${scenario}`] as const
 const snapshotCalls = 'src/storage/snapshots/snapshot-calls.ts'
 const raftInstallation = 'src/storage/raft/installation.ts'
+const paxosChecks = 'src/storage/paxos/check-operations.ts'
+const paxosCoverage = 'src/storage/paxos/coverage.ts'
 const applier = 'src/state/applier.ts'
 
 export const plantedBugs: ModelBugs = {
@@ -103,22 +105,80 @@ export const plantedBugs: ModelBugs = {
     'markReported(observer, error, origin)\n',
     '\n',
   ],
-  'older Paxos snapshot accepted': [
-    paxos,
-    'src/storage/paxos/check-operations.ts',
-    'index >= compactedIdx',
-    'true',
-  ],
+  'older Paxos snapshot accepted': [paxos, paxosChecks, 'index >= compactedIdx', 'true'],
   'round accepted below the promise': [
     paxos,
-    'src/storage/paxos/check-operations.ts',
+    paxosChecks,
     "checkKeepsPromise(stored, 'accept', acceptedRound)",
     '',
   ],
-  'decided stop sign replaced': [
+  'decided stop sign replaced': [paxos, paxosChecks, 'decided === undefined', 'true'],
+  'Paxos reads a gap as no entries': [
     paxos,
-    'src/storage/paxos/check-operations.ts',
-    'decided === undefined',
+    'src/storage/paxos/paxos-storage.ts',
+    'if (this.#isStrict) this.#checkRead(from, to, stored.length)',
+    '',
+  ],
+  'Paxos reads entries that a snapshot has replaced': [
+    paxos,
+    'src/storage/paxos/paxos-storage.ts',
+    'isReplaced ? compactedIndex : firstIndex',
+    'firstIndex',
+  ],
+  'empty Paxos sync accepted beyond the end': [
+    paxos,
+    paxosChecks,
+    ' || !followsStopsign(stored, ops, op.from)',
+    '',
+  ],
+  'empty Paxos sync refused after a stop sign': [
+    paxos,
+    paxosChecks,
+    '!followsStopsign(stored, ops, op.from)',
+    'true',
+  ],
+  'uncovered Paxos trim accepted': [
+    paxos,
+    paxosCoverage,
+    'covers.allowUncoveredTrims ? 0 : trimmedUpTo',
+    '0',
+  ],
+  'uncovered Paxos skip accepted': [paxos, paxosCoverage, 'Math.max(skippedUpTo, ', 'Math.max(0, '],
+  'an old Paxos snapshot covers every later trim': [
+    paxos,
+    paxosCoverage,
+    'isFirstUse ? snapshotIdx : undefined',
+    'isFirstUse ? unknownSnapshotIdx : undefined',
+  ],
+  'a new Paxos snapshot keeps the index of the old one': [
+    paxos,
+    paxosCoverage,
+    'change?.snapshot === undefined ? undefined : unknownSnapshotIdx',
+    'change?.snapshot === undefined || stored.hasSnapshot() ? undefined : unknownSnapshotIdx',
+  ],
+  'Paxos log shortened within a round': [paxos, paxosChecks, 'length >= storedLength', 'true'],
+  'a repeated accept message counts as a new round': [
+    paxos,
+    paxosChecks,
+    'compareBallots(newRound, accepted) > 0',
+    'compareBallots(newRound, accepted) >= 0',
+  ],
+  'old round takes entries after a higher promise': [
+    paxos,
+    paxosChecks,
+    'lastWrite >= 0 && !decidesAll',
+    'false',
+  ],
+  'decided entries refused after a higher promise': [
+    paxos,
+    paxosChecks,
+    'lastWrite >= 0 && !decidesAll',
+    'lastWrite >= 0',
+  ],
+  'a decided piece erases the accepted entries that follow it': [
+    paxos,
+    paxosChecks,
+    'stored.conflictsWith(op.from, op.entries)',
     'true',
   ],
   'batch leaves a snapshot deferred': [
@@ -601,7 +661,7 @@ export const plantedBugs: ModelBugs = {
   ],
   'an older snapshot is accepted just below the first entry': [
     ['paxos-compaction', 'in separate calls'],
-    'src/storage/paxos/check-operations.ts',
+    paxosChecks,
     'compactedIdx < firstIndex',
     'compactedIdx + 1 < firstIndex',
   ],

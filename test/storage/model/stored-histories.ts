@@ -160,6 +160,15 @@ const install = (index: number, snapshot: string) =>
     ],
   })
 
+const atomically = (...ops: object[]) => call('writeAtomically', { ops })
+const onPrefix = (from: number, ...entries: string[]) => ({ kind: 'appendOnPrefix', from, entries })
+const decide = (index: number) => ({ kind: 'setDecidedIdx', index })
+/** Accepts two entries in round 1, and then promises round 2. */
+const outbid = [
+  atomically(promise, { ...promise, kind: 'setAcceptedRound' }, onPrefix(0, 'v1.0:16', 'v1.1:16')),
+  call('setPromise', { ballot: { ...promise.ballot, n: 2 } }),
+]
+
 export const paxosHistories: Histories = {
   'a full disk rejects the middle of a batch': {
     steps: [
@@ -199,6 +208,22 @@ export const paxosHistories: Histories = {
       call('setPromise', { ballot: { ...promise.ballot, n: 2 } }),
       call('setAcceptedRound', { ballot: promise.ballot }),
     ],
+  },
+  "it reads an undecided entry below a leader's snapshot": {
+    steps: [
+      call('appendEntries', { entries: ['v1.0:16'] }),
+      atomically({ kind: 'setSnapshot', snapshot: 'v2.0:16' }, { kind: 'setCompactedIdx', index: 1 }),
+      call('getEntries', { from: 0, to: 1 }),
+    ],
+  },
+  'an empty synchronization follows a stop sign': {
+    steps: [call('setStopsign', { stopsign }), atomically(onPrefix(1))],
+  },
+  'decided entries arrive after a higher promise': {
+    steps: [...outbid, atomically(onPrefix(2, 'v3.0:16'), decide(3))],
+  },
+  'a decided piece repeats the start of the log': {
+    steps: [...outbid, atomically(onPrefix(0, 'v1.0:16'), decide(1))],
   },
 }
 

@@ -130,7 +130,7 @@ export const clusterBugs: Readonly<Record<string, ClusterBug>> = {
   },
   'an accepted entry is dropped during the copy': {
     edits: [['cluster/src/paxos/decided-log.ts', '!isSame(entry, accepted[offset])', 'true']],
-    violation: /which it had accepted/,
+    violation: /stopped: Cannot shorten log .* within round/,
     search: { protocol: 'paxos', members: 3, faults: ['partition', 'slow links', 'overload'] },
   },
   'a trim goes past what a peer can obtain': {

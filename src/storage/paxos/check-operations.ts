@@ -103,7 +103,8 @@ function checkNotDecided(stored: StoredPaxos, from: number): void {
   throw new InvalidArgumentError(
     'from',
     `Cannot replace the entries at or above index ${from} in log "${stored.log}": every entry before index ${decided} is decided. ` +
-      'Either the stored decided index is wrong, or the entries are not from the leader of this cluster',
+      'Skip the entries below getDecidedIdx(). If they differ from the stored ones, either that index is wrong, ' +
+      'or they are not from the leader of this cluster',
   )
 }
 

@@ -534,12 +534,14 @@ export class PaxosStorage<T, S = unknown> {
    *
    * @returns The new {@link getLogLen}. After a compaction, that is not an index: use {@link nextIndex}.
    */
-  appendEntry(entry: T): number {
+  appendEntry(entry: T, extra?: never): number {
+    this.#refuseExtra('appendEntry(entry)', extra)
     return this.#writeOne({ kind: 'appendEntry', entry })
   }
 
   /** Atomically appends `entries` and returns the new log length. Durable on return. */
-  appendEntries(entries: readonly T[]): number {
+  appendEntries(entries: readonly T[], extra?: never): number {
+    this.#refuseExtra('appendEntries(entries)', extra)
     return this.#writeOne({ kind: 'appendEntries', entries })
   }
 
@@ -565,7 +567,8 @@ export class PaxosStorage<T, S = unknown> {
   }
 
   /** Stores the round in which entries were last accepted. Durable on return. */
-  setAcceptedRound(ballot: Ballot): void {
+  setAcceptedRound(ballot: Ballot, extra?: never): void {
+    this.#refuseExtra('setAcceptedRound(ballot)', extra)
     this.#writeOne({ kind: 'setAcceptedRound', ballot })
   }
 
@@ -605,7 +608,9 @@ export class PaxosStorage<T, S = unknown> {
    *   remaining entries would make an engine send them under the wrong indexes. If `strict` is false, the
    *   remaining entries are returned anyway.
    */
-  getSuffix(from: number): T[] {
+  getSuffix(from: number, extra?: never): T[] {
+    this.#refuseExtra('getSuffix(from)', extra)
+    if (this.#isStrict) checkIndex('from', from)
     this.#engineLog.assertReadable(from)
     const entries = Array.from(this.#log.entries(from), ({ index, value }) => this.#decodeEntry(index, value))
     if (this.#isStrict && from < this.nextIndex) this.#checkRead(from, this.nextIndex, entries.length)
@@ -672,14 +677,33 @@ export class PaxosStorage<T, S = unknown> {
    * write it together with its index in one {@link writeAtomically} call. It covers the entries up to the index
    * of the next write that raises the compacted index or trims. A trim beyond that needs a new snapshot.
    */
-  setSnapshot(snapshot: S | undefined): void {
+  setSnapshot(snapshot: S | undefined, extra?: never): void {
+    this.#refuseExtra('setSnapshot(snapshot)', extra)
     this.#writeOne({ kind: 'setSnapshot', snapshot })
   }
 
-  /** Returns the stored snapshot, if any. */
+  /**
+   * Returns the snapshot of {@link setSnapshot}, if any.
+   *
+   * @throws {CompactedError} If the log has been trimmed beyond that snapshot, because a snapshot file or the
+   *   attached state machine has taken its place. Not with `allowUncoveredTrims`, or if `strict` is false.
+   */
   getSnapshot(): S | undefined {
     const bytes = this.#readMeta(paxosMetaKeys.snapshot, (stored) => stored)
-    return bytes && checkSynchronous('snapshotCodec.decode', this.#decodeSnapshot(bytes))
+    if (bytes === undefined) return undefined
+    if (this.#isStrict && !this.#covers.allowUncoveredTrims) this.#checkSnapshotIsCurrent()
+    return checkSynchronous('snapshotCodec.decode', this.#decodeSnapshot(bytes))
+  }
+
+  #checkSnapshotIsCurrent(): void {
+    const { name, firstIndex, compactedIndex } = this.#log
+    const index = this.#snapshotIdx()
+    if (index >= firstIndex) return
+    throw new CompactedError(
+      { index, firstIndex, compactedIndex },
+      `Cannot use the snapshot of setSnapshot() in log "${name}": it covers ${index} entries, but the log begins at index ${firstIndex}. ` +
+        'Call recover(), which finds the snapshot file or the state that covers the others',
+    )
   }
 
   /**
@@ -698,7 +722,8 @@ export class PaxosStorage<T, S = unknown> {
   /**
    * Applies `ops` in order as one crash-atomic write. Durable on return unless every operation is deferred.
    */
-  writeAtomically(ops: readonly PaxosOp<T, S>[]): void {
+  writeAtomically(ops: readonly PaxosOp<T, S>[], extra?: never): void {
+    this.#refuseExtra('writeAtomically(ops)', extra)
     if (!Array.isArray(ops)) throw this.#failBatch(invalidArgument('ops', 'an array of operations', ops))
     // Array.from turns holes into `undefined`, so that they are rejected instead of skipped.
     this.#write(paxosAtomicWriteName, Array.from(ops))
@@ -786,6 +811,16 @@ export class PaxosStorage<T, S = unknown> {
     this.close()
   }
 
+  /**
+   * Without a type check, `appendEntry(...entries)` would store only one entry, and `setSnapshot(index, state)`
+   * would store the index in place of the state.
+   */
+  #refuseExtra(signature: string, extra: unknown): void {
+    if (extra === undefined || !this.#isStrict) return
+    const message = `Invalid second argument ${formatValue(extra)}: ${signature} takes only one, and would ignore it`
+    throw this.#failBatch(new InvalidArgumentError('extra', message))
+  }
+
   #writeOne(op: PaxosOp<T, S>): number {
     this.#write(paxosOperationNames[op.kind], [op])
     return this.getLogLen()
@@ -851,15 +886,27 @@ export class PaxosStorage<T, S = unknown> {
     try {
       const logOps = ops.flatMap((op) => this.#translate(op, packer))
       for (const op of ops) checkFields('ops', op, opFields[op.kind])
-      if (!this.#isStrict) return logOps
-      const stored = this.#stored()
-      const snapshotIdx = checkCoverage(stored, ops, checkOperations(stored, ops), this.#covers)
-      if (snapshotIdx !== undefined)
-        logOps.push(writeReserved(paxosMetaKeys.snapshotIdx, encodeIndex(snapshotIdx)))
-      return logOps
+      return logOps.concat(this.#isStrict ? this.#check(ops) : this.#forgetSnapshotIdx(ops))
     } catch (error) {
       throw this.#engineLog.reportRejection(operation, error)
     }
+  }
+
+  /** Throws unless `ops` keep the invariants. Returns the operations that record what the snapshot covers. */
+  #check(ops: readonly PaxosOp<T, S>[]): PackedOp[] {
+    const stored = this.#stored()
+    const snapshotIdx = checkCoverage(stored, ops, checkOperations(stored, ops), this.#covers)
+    return snapshotIdx === undefined
+      ? []
+      : [writeReserved(paxosMetaKeys.snapshotIdx, encodeIndex(snapshotIdx))]
+  }
+
+  /** If the store was once opened with `strict`, the index that it recorded then must not pass to a new snapshot. */
+  #forgetSnapshotIdx(ops: readonly PaxosOp<T, S>[]): PackedOp[] {
+    const isOutdated =
+      ops.some(({ kind }) => kind === 'setSnapshot') &&
+      this.#log.getMeta(paxosMetaKeys.snapshotIdx) !== undefined
+    return isOutdated ? [writeReserved(paxosMetaKeys.snapshotIdx, undefined)] : []
   }
 
   #stored(): StoredPaxos {

@@ -33,10 +33,12 @@ const sharedIndex = ['segment-index', 'no index costs a shared journal'] as cons
 const rewrittenIndex = ['segment-index', 'a rewrite loses nothing'] as const
 const copies = ['segment-index', 'an original is given up'] as const
 const locateEntries = 'src/storage/log/shared/locate-entries.ts'
+const paxosCluster = ['paxos-cluster', 'no chosen entry is lost'] as const
 const groups = ['groups', 'no group sees'] as const
 const oneFaultInLog = ['single-faults', 'the log survives'] as const
 const oneFaultInSnapshot = ['single-faults', 'the snapshot store survives'] as const
 const follower = (scenario: string) => ['follower', `every fault in ${scenario}`] as const
+const paxosFollower = (scenario: string) => ['paxos-follower', `every fault in ${scenario}`] as const
 const snapshotCalls = 'src/storage/snapshots/snapshot-calls.ts'
 const raftInstallation = 'src/storage/raft/installation.ts'
 const paxosChecks = 'src/storage/paxos/check-operations.ts'
@@ -960,6 +962,90 @@ export const plantedBugs: ModelBugs = {
     'this.#removeLeftovers()',
     '',
   ],
+  'Paxos follower: an installation does not raise the promise': [
+    paxosFollower('an installation over'),
+    'src/storage/paxos/paxos-storage.ts',
+    'promised !== undefined && compareBallots(promised, ballot) > 0 ? promised : ballot',
+    'promised ?? ballot',
+  ],
+  'Paxos follower: the promise is raised after the installation': [
+    paxosFollower('an installation over'),
+    'src/storage/paxos/paxos-storage.ts',
+    "this.#write(paxosAtomicWriteName, plan(), 'background')",
+    "this.#write(paxosAtomicWriteName, plan().slice(1)); this.flushSync(); this.#write(paxosAtomicWriteName, plan().slice(0, 1), 'background')",
+  ],
+  'Paxos follower: the promise is read before the transfer': [
+    paxosFollower('a higher promise'),
+    'src/storage/paxos/paxos-storage.ts',
+    'const plan = (): PaxosOp<T, S>[] => {',
+    'let first: PaxosOp<T, S>[] | undefined; const plan = () => (first ??= planNow()); const planNow = (): PaxosOp<T, S>[] => {',
+  ],
+  'Paxos follower: an installation sets the accepted round': [
+    paxosFollower('a duplicate snapshot'),
+    'src/storage/paxos/paxos-storage.ts',
+    "{ kind: 'setPromise', ballot: promise },",
+    "{ kind: 'setPromise', ballot: promise }, { kind: 'setAcceptedRound', ballot: promise },",
+  ],
+  'Paxos follower: an installation drops the later entries': [
+    paxosFollower('an installation below'),
+    'src/storage/paxos/paxos-storage.ts',
+    'const logOps = this.#prepare(operation, ops, packer)',
+    "const logOps = this.#prepare(operation, ops, packer); if (mayInstallSnapshot(ops)) logOps.push({ kind: 'replaceSuffix', from: ops[1].index, entries: this.#pack([], packer) })",
+  ],
+  'Paxos follower: an installation is acknowledged before its flush': [
+    paxosFollower('a duplicate snapshot'),
+    'src/storage/paxos/paxos-storage.ts',
+    'await this.#log.flush({ operation: paxosAtomicWriteName })',
+    '',
+  ],
+  'Paxos follower: a duplicate is acknowledged before its entries are durable': [
+    paxosFollower('a duplicate snapshot'),
+    snapshotCalls,
+    'await this.#log.flush()\n      return',
+    'return',
+  ],
+  'Paxos follower: a stop sign stays when a snapshot passes it': [
+    paxosFollower('an installation that passes'),
+    'src/storage/paxos/paxos-storage.ts',
+    'index > this.nextIndex && this.getStopsign()',
+    'false && this.getStopsign()',
+  ],
+  'Paxos follower: a snapshot that ends before a stop sign clears it': [
+    paxosFollower('an installation that passes'),
+    'src/storage/paxos/paxos-storage.ts',
+    'index > this.nextIndex && this.getStopsign()',
+    'index >= this.nextIndex && this.getStopsign()',
+  ],
+  'Paxos follower: a recovery does not raise the decided index': [
+    paxosFollower('a state that is ahead'),
+    'src/storage/paxos/paxos-storage.ts',
+    'if (replayFrom > this.getDecidedIdx())',
+    'if (false)',
+  ],
+  'Paxos follower: a recovery restores a snapshot that is not installed': [
+    paxosFollower('an installation below'),
+    'src/storage/paxos/paxos-storage.ts',
+    'canInstall: () => false',
+    'canInstall: () => true',
+  ],
+  'Paxos follower: a trim is not checked': [
+    paxosFollower('a trim up to the state'),
+    paxosCoverage,
+    'if (needed > covered)',
+    'if (false)',
+  ],
+  'Paxos follower: a trim relies on a snapshot that is not installed': [
+    paxosFollower('a start beside'),
+    paxosCoverage,
+    'describeTermlessLog({ name, firstIndex, nextIndex }, decidedIdx).contains',
+    '() => true',
+  ],
+  'Paxos follower: a trim relies on an unflushed snapshot': [
+    paxosFollower('an installation below'),
+    paxosCoverage,
+    'snapshots.flushSync(newest.id)',
+    'void 0',
+  ],
   'a rotation that runs out of memory leaves the journal usable': [
     ['allocations', 'a log survives'],
     'src/storage/journal/journal.ts',
@@ -977,5 +1063,41 @@ export const plantedBugs: ModelBugs = {
     'src/storage/log/lmdb/lmdb-backend.ts',
     '          throw environment.poison(transaction, cause)',
     'throw cause',
+  ],
+  'Paxos cluster: a late message shortens the log': [
+    paxosCluster,
+    'src/storage/paxos/check-operations.ts',
+    'length >= storedLength',
+    'true',
+  ],
+  'Paxos cluster: an old round takes entries': [
+    paxosCluster,
+    'src/storage/paxos/check-operations.ts',
+    'lastWrite >= 0 &&',
+    'false &&',
+  ],
+  'Paxos cluster: an empty message from beyond the end is accepted': [
+    paxosCluster,
+    'src/storage/paxos/check-operations.ts',
+    ' || !followsStopsign(stored, ops, op.from)',
+    '',
+  ],
+  'Paxos cluster: a trim needs no cover': [
+    paxosCluster,
+    'src/storage/paxos/coverage.ts',
+    'needed > covered',
+    'false',
+  ],
+  'Paxos cluster: an installation accepts the round': [
+    paxosCluster,
+    'src/storage/paxos/paxos-storage.ts',
+    "{ kind: 'setPromise', ballot: promise },",
+    "{ kind: 'setPromise', ballot: promise }, { kind: 'setAcceptedRound', ballot: promise },",
+  ],
+  'Paxos cluster: a recovery leaves the decided index behind the state': [
+    paxosCluster,
+    'src/storage/paxos/paxos-storage.ts',
+    'replayFrom > this.getDecidedIdx()',
+    'false',
   ],
 }

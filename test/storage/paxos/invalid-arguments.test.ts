@@ -51,6 +51,26 @@ test.each([true, false])('refuses undefined as an entry, with strict: %s', (stri
   expect(paxos.getSuffix(0)).toEqual([null])
 })
 
+const ballot = { configId: 0, n: 1, priority: 0, pid: 1 }
+
+test.each<[keyof PaxosStorage<unknown>, unknown[]]>([
+  ['appendEntry', [1, 'b']],
+  ['appendEntries', [['b'], 1]],
+  ['setAcceptedRound', [ballot, ['b']]],
+  ['setSnapshot', [1, 'state']],
+  ['writeAtomically', [[{ kind: 'setAcceptedRound', ballot }], [{ kind: 'appendEntry', entry: 'b' }]]],
+  ['getSuffix', [0, 1]],
+  ['getSuffix', [undefined]],
+])('%s refuses the arguments %j, unless strict is false', (method, parameters) => {
+  for (const strict of [true, false]) {
+    const paxos = new PaxosStorage<unknown>({ log: new MemoryLog() }, { strict })
+    paxos.setPromise(ballot)
+    const call = () => Reflect.apply(paxos[method] as () => unknown, paxos, parameters)
+    if (strict) expect(call).toThrow(InvalidArgumentError)
+    else call()
+  }
+})
+
 test('rejects a stop sign that is null, or has a sparse array of nodes', () => {
   const nodes = [1, 2, 3]
   delete nodes[1]

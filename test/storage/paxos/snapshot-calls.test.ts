@@ -126,6 +126,32 @@ describe('a trim', () => {
   })
 })
 
+describe('the snapshot in the log', () => {
+  test('is refused once a snapshot file has taken its place', async () => {
+    const storage = accept(open(), 1, 'abc', 3)
+    storage.setSnapshot('a')
+    storage.trim(1)
+    await storage.compact({ upTo: 3 }, Buffer.from('abc'))
+    expect(storage.getSnapshot()).toBe('a')
+    await storage.installSnapshot(...(await leaderSnapshot(2, 'abcd')))
+    expect(() => storage.getSnapshot()).toThrow('Call recover()')
+    expect(await replay(storage)).toBe('abcd')
+  })
+
+  test('does not inherit the index of an earlier one from a time with strict', () => {
+    const fileSystem = new SimulatedDisk()
+    for (const [upTo, strict] of [
+      [1, true],
+      [2, false],
+    ] as const) {
+      using storage = accept(open({ fileSystem, strict }), upTo, 'abc', 3)
+      storage.setSnapshot(upTo)
+      storage.trim(upTo)
+    }
+    expect(open({ fileSystem }).getSnapshot()).toBe(2)
+  })
+})
+
 describe('recover', () => {
   test('resumes an attached machine, and raises a decided index that a crash has lost', async () => {
     const before = accept(open(), 1, 'abcde', 1)

@@ -90,3 +90,16 @@ test('the error and verify give the same advice for corrupt entries in a shared 
   journal.close()
   expect(await run(['verify', directory])).toMatchObject({ code: 0 })
 })
+
+test('verify does not count a Paxos snapshot that the log is trimmed beyond', async () => {
+  const directory = temporaryDirectory()
+  const warnsOfMissingState = async (upTo: number) => {
+    using storage = PaxosStorage.open(directory, { create: true, allowUncoveredTrims: true })
+    storage.setDecidedIdx(storage.appendEntry('entry'))
+    if (upTo === 1) storage.setSnapshot('state')
+    storage.trim(upTo)
+    storage.flushSync()
+    return (await run(['verify', directory])).stdout.includes('a state kept elsewhere')
+  }
+  expect([await warnsOfMissingState(1), await warnsOfMissingState(2)]).toEqual([false, true])
+})

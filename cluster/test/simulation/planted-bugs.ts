@@ -129,8 +129,12 @@ export const clusterBugs: Readonly<Record<string, ClusterBug>> = {
     search: { protocol: 'paxos', members: 3, faults: ['partition', 'membership'] },
   },
   'an accepted entry is dropped during the copy': {
-    edits: [['cluster/src/paxos/decided-log.ts', '!isSame(entry, accepted[offset])', 'true']],
-    violation: /stopped: Cannot shorten log .* within round/,
+    edits: [
+      ['cluster/src/paxos/decided-log.ts', '!isSame(entry, accepted[offset])', 'true'],
+      // The storage would refuse the write before the simulation could see it.
+      ['src/storage/paxos/check-operations.ts', 'length >= storedLength', 'true'],
+    ],
+    violation: /which it had accepted/,
     search: { protocol: 'paxos', members: 3, faults: ['partition', 'slow links', 'overload'] },
   },
   'a trim goes past what a peer can obtain': {

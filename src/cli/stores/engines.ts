@@ -186,7 +186,9 @@ function paxos(view: LogView, records: EngineRecords | undefined): EngineAdapter
       ...(records?.decodeEntry?.(dataOf(value), index) ?? { data: value, decoder }),
     }),
     kind: 'Paxos storage',
-    hasOwnSnapshot: view.metaKeys().includes(paxosKeys.snapshot),
+    // A snapshot that cannot be read is reported as corrupt, and not as missing too.
+    hasOwnSnapshot:
+      view.metaKeys().includes(paxosKeys.snapshot) && tryRead(() => storage.hasCurrentSnapshot) !== false,
     positions: {
       ...describeTermlessLog(view, decidedIndex),
       indexAfter: ({ index }) => index,

@@ -22,7 +22,7 @@ import { type Ballot, compareBallots, formatBallot } from './ballot.ts'
 import type { PaxosOp } from './operations.ts'
 import { decodeStopSign, encodeStopSign } from './stop-sign.ts'
 
-type Ops = readonly PaxosOp<unknown, unknown>[]
+export type Ops = readonly PaxosOp<unknown, unknown>[]
 
 /** Stored state before the operations are applied. What most writes do not need is read lazily. */
 export interface StoredPaxos {
@@ -36,8 +36,8 @@ export interface StoredPaxos {
   acceptedRound(): Ballot | undefined
   encodedStopsign(): Uint8Array | undefined
   hasSnapshot(): boolean
-  /** Returns the number of entries that the snapshot of `setSnapshot` covers, or 0 if there is none. */
-  snapshotIdx(): number
+  /** Returns the number of entries that the snapshot of `setSnapshot` covers, if there is one. */
+  snapshotIdx(): number | undefined
   /** Returns whether the log has another entry in the place of any of `entries`, which start at `from`. */
   conflictsWith(from: number, entries: readonly unknown[]): boolean
 }
@@ -163,11 +163,12 @@ function checkEntriesOfRound(stored: StoredPaxos, ops: Ops, nextIndex: number, d
 
   const promiseAfter = (earlier: Ops): Ballot =>
     earlier.findLast((op) => op.kind === 'setPromise')?.ballot ?? stored.promise() ?? accepted
-  const length = acceptedIndex(nextIndex, stopsignAfter(stored, ops))
+  const stopsign = stopsignAfter(stored, ops)
+  const length = acceptedIndex(nextIndex, stopsign)
   const decidesAll = length <= decidedIdx
   // An engine may collect the writes of several messages, so only a promise before the entries forbids them.
   const promise = promiseAfter(ops.slice(0, Math.max(0, lastWrite)))
-  if (lastWrite >= 0 && !decidesAll && newRound === undefined && compareBallots(promise, accepted) > 0)
+  if (lastWrite >= 0 && !decidesAll && compareBallots(promise, accepted) > 0)
     throw new InvalidArgumentError(
       'entries',
       `Cannot accept entries in round ${formatBallot(accepted)} on log "${stored.log}" after round ${formatBallot(promise)} was promised: ` +
@@ -176,10 +177,12 @@ function checkEntriesOfRound(stored: StoredPaxos, ops: Ops, nextIndex: number, d
 
   const storedLength = acceptedIndex(stored.nextIndex, stored.encodedStopsign())
   if (length >= storedLength) return
+  // A stop sign at the end of a shorter log has taken the place of an entry.
   const isContradicted =
     decidesAll &&
     compareBallots(promiseAfter(ops), accepted) > 0 &&
-    ops.some((op) => op.kind === 'appendOnPrefix' && stored.conflictsWith(op.from, op.entries))
+    (stopsign !== undefined ||
+      ops.some((op) => op.kind === 'appendOnPrefix' && stored.conflictsWith(op.from, op.entries)))
   if (isContradicted) return
   throw new InvalidArgumentError(
     'entries',

@@ -15,8 +15,7 @@
  */
 import { PurgeRefusedError } from '../../base/index.ts'
 import { describeTermlessLog, type SnapshotStore } from '../snapshots/index.ts'
-import type { Outcome, StoredPaxos } from './check-operations.ts'
-import type { PaxosOp } from './operations.ts'
+import type { Ops, Outcome, StoredPaxos } from './check-operations.ts'
 
 /** The index of a snapshot that no write has used yet. It covers whatever the next one removes. */
 export const unknownSnapshotIdx: number = Number.MAX_SAFE_INTEGER
@@ -31,35 +30,41 @@ export interface Covers {
 
 /**
  * @param after The state that `ops` lead to.
- * @returns The index to record for the snapshot of `setSnapshot`, or `undefined` if the record stays as it is.
+ * @returns The index to record for the snapshot of `setSnapshot`, or `undefined` if there is none or `ops` do
+ *   not concern it.
  * @throws {PurgeRefusedError} If nothing covers the entries that `ops` trim or skip.
  */
 export function checkCoverage(
   stored: StoredPaxos,
-  ops: readonly PaxosOp<unknown, unknown>[],
+  ops: Ops,
   after: Outcome,
   covers: Covers,
 ): number | undefined {
-  const { compactedIdx, trimmedUpTo, skippedUpTo } = after
-  const change = ops.findLast((op) => op.kind === 'setSnapshot')
-  const raisesCompacted = compactedIdx > stored.compactedIdx
-  if (!raisesCompacted && trimmedUpTo === 0)
-    return change?.snapshot === undefined ? undefined : unknownSnapshotIdx
-
-  const before =
-    change === undefined ? stored.snapshotIdx() : change.snapshot === undefined ? 0 : unknownSnapshotIdx
-  const isFirstUse = before === unknownSnapshotIdx
-  const snapshotIdx = !isFirstUse
-    ? before
-    : raisesCompacted
-      ? compactedIdx
-      : Math.max(compactedIdx, trimmedUpTo)
+  const { trimmedUpTo, skippedUpTo } = after
+  const snapshotIdx = snapshotIdxAfter(stored, ops, after)
   const needed = Math.max(skippedUpTo, covers.allowUncoveredTrims ? 0 : trimmedUpTo)
-  if (needed > snapshotIdx) {
-    const covered = Math.max(snapshotIdx, coveredOutsideLog(stored, after, needed, covers))
-    if (needed > covered) throw refusal(stored.log, needed, covered, needed === skippedUpTo)
-  }
-  return isFirstUse ? snapshotIdx : undefined
+  if (needed <= (snapshotIdx ?? 0)) return snapshotIdx
+  const covered = Math.max(snapshotIdx ?? 0, coveredOutsideLog(stored, after, needed, covers))
+  if (needed > covered) throw refusal(stored.log, needed, covered, needed === skippedUpTo)
+  return snapshotIdx
+}
+
+function snapshotIdxAfter(
+  stored: StoredPaxos,
+  ops: Ops,
+  { compactedIdx, trimmedUpTo }: Outcome,
+): number | undefined {
+  const change = ops.findLast((op) => op.kind === 'setSnapshot')
+  const setsIndex = ops.some((op) => op.kind === 'setCompactedIdx')
+  // A repeated compaction removes nothing, but its snapshot must not cover the next trim.
+  const usesSnapshot =
+    ops.some((op) => op.kind === 'trim') ||
+    compactedIdx > stored.compactedIdx ||
+    (setsIndex && change !== undefined)
+  if (change === undefined ? !usesSnapshot : change.snapshot === undefined) return undefined
+  const before = change === undefined ? stored.snapshotIdx() : unknownSnapshotIdx
+  if (before !== unknownSnapshotIdx || !usesSnapshot) return before
+  return Math.max(stored.firstIndex, compactedIdx, setsIndex ? 0 : trimmedUpTo)
 }
 
 /** Returns an index that is durably covered. If it is below `needed`, it is the highest. */

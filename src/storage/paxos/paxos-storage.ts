@@ -380,7 +380,7 @@ export class PaxosStorage<T, S = unknown> {
     } catch (error) {
       // The error of a gap advises rebuilding the node, which is wrong while the log has a snapshot of its own.
       const isGap = error instanceof ReplicaMismatchError && error.kind === 'gap' && error.cause === undefined
-      if (!isGap || this.#snapshotIdx() < log.view.purgeBoundary.index) throw error
+      if (!isGap || !this.hasCurrentSnapshot) throw error
       const message =
         `Cannot recover log "${this.name}" from a snapshot file: its snapshot was stored with setSnapshot(). ` +
         'Restore getSnapshot() yourself, and replay the entries from getCompactedIdx() on'
@@ -398,7 +398,8 @@ export class PaxosStorage<T, S = unknown> {
    * array of them, are copied at once. Do not await the call in the loop that sends heartbeats.
    *
    * @param meta The number of entries that `data` reflects, and the members after them if they can change.
-   * @param data The call closes it. If it fails, its error is thrown and nothing is published.
+   * @param data The call closes it, provided that the storage has {@link snapshots}. If it fails, its error is
+   *   thrown and nothing is published.
    * @returns The new snapshot, or `undefined` if an intact snapshot or a trim has already reached `meta.upTo`.
    * @throws {UnavailableError} If `meta.upTo` is beyond the end of the log. A stop sign does not count.
    * @throws {InvalidArgumentError} If `meta` has an `index`, covers undecided entries, or has no `membership`
@@ -422,10 +423,13 @@ export class PaxosStorage<T, S = unknown> {
    * Returns the snapshot file to send to a node that needs trimmed entries: the newest one from which the log
    * continues, and which is not known to be corrupt. If there is none, it returns `undefined`. Compact then.
    *
+   * @throws {ReadFailedError} If the disk has failed to read the only such snapshot. The call can be repeated.
    * @throws {InvalidArgumentError} If the storage has no {@link snapshots}.
    */
   newestSnapshot(): PaxosSnapshotInfo | undefined {
-    const [newest] = this.snapshots.usable()
+    const { purgeBoundary, contains } = this.#view()
+    const newest = this.snapshots.findCovering(purgeBoundary.index, contains)
+    if (newest !== undefined) this.snapshots.flushSync(newest.id)
     return newest && toPaxosInfo(newest)
   }
 
@@ -445,7 +449,7 @@ export class PaxosStorage<T, S = unknown> {
    * `options.signal`.
    *
    * @param info The metadata of the snapshot on the leader, and the leader's ballot.
-   * @param data The call closes it. If it fails, its error is thrown and nothing is published.
+   * @param data As in {@link compact}.
    * @returns The snapshot to load into the state. `undefined` if the node has already decided all of its entries:
    *   nothing is installed or promised then, so keep the state and apply the log. `data` has been read to its end
    *   in both cases.
@@ -485,7 +489,7 @@ export class PaxosStorage<T, S = unknown> {
     }
     return {
       meta,
-      isNeeded: () => index > Math.max(this.getDecidedIdx(), this.getCompactedIdx()),
+      isNeeded: () => index > Math.max(this.#view().committedIndex, this.getCompactedIdx()),
       check: () => {
         if (this.#isStrict) checkOperations(this.#stored(), plan())
       },
@@ -691,14 +695,10 @@ export class PaxosStorage<T, S = unknown> {
   getSnapshot(): S | undefined {
     const bytes = this.#readMeta(paxosMetaKeys.snapshot, (stored) => stored)
     if (bytes === undefined) return undefined
-    if (this.#isStrict && !this.#covers.allowUncoveredTrims) this.#checkSnapshotIsCurrent()
-    return checkSynchronous('snapshotCodec.decode', this.#decodeSnapshot(bytes))
-  }
-
-  #checkSnapshotIsCurrent(): void {
+    if (!this.#isStrict || this.#covers.allowUncoveredTrims || this.hasCurrentSnapshot)
+      return checkSynchronous('snapshotCodec.decode', this.#decodeSnapshot(bytes))
     const { name, firstIndex, compactedIndex } = this.#log
-    const index = this.#snapshotIdx()
-    if (index >= firstIndex) return
+    const index = this.#snapshotIdx() ?? 0
     throw new CompactedError(
       { index, firstIndex, compactedIndex },
       `Cannot use the snapshot of setSnapshot() in log "${name}": it covers ${index} entries, but the log begins at index ${firstIndex}. ` +
@@ -886,27 +886,24 @@ export class PaxosStorage<T, S = unknown> {
     try {
       const logOps = ops.flatMap((op) => this.#translate(op, packer))
       for (const op of ops) checkFields('ops', op, opFields[op.kind])
-      return logOps.concat(this.#isStrict ? this.#check(ops) : this.#forgetSnapshotIdx(ops))
+      return logOps.concat(this.#recordSnapshotIdx(ops, this.#isStrict ? this.#check(ops) : undefined))
     } catch (error) {
       throw this.#engineLog.reportRejection(operation, error)
     }
   }
 
-  /** Throws unless `ops` keep the invariants. Returns the operations that record what the snapshot covers. */
-  #check(ops: readonly PaxosOp<T, S>[]): PackedOp[] {
+  /** Throws unless `ops` keep the invariants. Returns the result of {@link checkCoverage}. */
+  #check(ops: readonly PaxosOp<T, S>[]): number | undefined {
     const stored = this.#stored()
-    const snapshotIdx = checkCoverage(stored, ops, checkOperations(stored, ops), this.#covers)
-    return snapshotIdx === undefined
-      ? []
-      : [writeReserved(paxosMetaKeys.snapshotIdx, encodeIndex(snapshotIdx))]
+    return checkCoverage(stored, ops, checkOperations(stored, ops), this.#covers)
   }
 
-  /** If the store was once opened with `strict`, the index that it recorded then must not pass to a new snapshot. */
-  #forgetSnapshotIdx(ops: readonly PaxosOp<T, S>[]): PackedOp[] {
-    const isOutdated =
-      ops.some(({ kind }) => kind === 'setSnapshot') &&
-      this.#log.getMeta(paxosMetaKeys.snapshotIdx) !== undefined
-    return isOutdated ? [writeReserved(paxosMetaKeys.snapshotIdx, undefined)] : []
+  #recordSnapshotIdx(ops: readonly PaxosOp<T, S>[], index: number | undefined): PackedOp[] {
+    const key = paxosMetaKeys.snapshotIdx
+    if (index !== undefined) return [writeReserved(key, encodeIndex(index))]
+    // The record must not outlive its snapshot, which `ops` clear, or replace without `strict`.
+    const isOutdated = ops.some(({ kind }) => kind === 'setSnapshot') && this.#log.getMeta(key) !== undefined
+    return isOutdated ? [writeReserved(key, undefined)] : []
   }
 
   #stored(): StoredPaxos {
@@ -933,10 +930,19 @@ export class PaxosStorage<T, S = unknown> {
     }
   }
 
-  #snapshotIdx(): number {
-    if (this.#log.getMeta(paxosMetaKeys.snapshot) === undefined) return 0
-    // A storage without `strict` records no index.
-    return this.#engineLog.readMeta(paxosMetaKeys.snapshotIdx, decodeIndex) ?? unknownSnapshotIdx
+  #snapshotIdx(): number | undefined {
+    const recorded = this.#engineLog.readMeta(paxosMetaKeys.snapshotIdx, decodeIndex)
+    if (recorded !== undefined || this.#log.getMeta(paxosMetaKeys.snapshot) === undefined) return recorded
+    // A storage without `strict` records no index. Its snapshot is known to cover only what is compacted.
+    return Math.max(this.#log.firstIndex, this.#log.compactedIndex) || unknownSnapshotIdx
+  }
+
+  /**
+   * Whether the snapshot of {@link setSnapshot} covers all trimmed entries.
+   * @internal
+   */
+  get hasCurrentSnapshot(): boolean {
+    return (this.#snapshotIdx() ?? -1) >= this.#log.firstIndex
   }
 
   /**

@@ -16,7 +16,7 @@ export {
   type InstallSnapshotOptions,
   SnapshotCalls,
 } from './snapshot-calls.ts'
-export { foreignSnapshotError, toReadFailure } from './snapshot-errors.ts'
+export { foreignSnapshotError } from './snapshot-errors.ts'
 export { createSnapshotId, parseSnapshotId } from './snapshot-id.ts'
 export {
   checkSha256,

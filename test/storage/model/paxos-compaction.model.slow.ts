@@ -1,4 +1,4 @@
-/** An engine may store a snapshot, its index and the trim in separate calls. Checks what docs/paxos.md promises. */
+/** An engine may store a snapshot, its index and the trim in separate calls. Checks what docs/appendix/paxos.md promises. */
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { SimulatedDisk } from '../../../src/api/disk.ts'
@@ -87,6 +87,8 @@ test('Paxos compaction in separate calls keeps every decided entry, in any order
       if (trimsFirst) make('trim')
       compacted = index
       if (crashAfter !== undefined) restart()
+      // The trim has used up the snapshot, even if the round has repeated the previous one.
+      if (margin > 0) expect(() => storage.trim(index + 1)).toThrow(PurgeRefusedError)
       expect([storage.getSnapshot() ?? 0, storage.getCompactedIdx(), log.firstIndex]).toEqual([
         index,
         index,

@@ -149,14 +149,20 @@ export const plantedBugs: ModelBugs = {
   'an old Paxos snapshot covers every later trim': [
     paxos,
     paxosCoverage,
-    'isFirstUse ? snapshotIdx : undefined',
-    'isFirstUse ? unknownSnapshotIdx : undefined',
+    'before !== unknownSnapshotIdx || !usesSnapshot',
+    'true',
   ],
   'a new Paxos snapshot keeps the index of the old one': [
     paxos,
     paxosCoverage,
-    'change?.snapshot === undefined ? undefined : unknownSnapshotIdx',
-    'change?.snapshot === undefined || stored.hasSnapshot() ? undefined : unknownSnapshotIdx',
+    'change === undefined ? stored.snapshotIdx() : unknownSnapshotIdx',
+    'stored.snapshotIdx() ?? unknownSnapshotIdx',
+  ],
+  'a repeated Paxos compaction covers the next trim': [
+    ['paxos-compaction', 'in separate calls'],
+    paxosCoverage,
+    "ops.some((op) => op.kind === 'trim')",
+    'trimmedUpTo > 0',
   ],
   'Paxos log shortened within a round': [paxos, paxosChecks, 'length >= storedLength', 'true'],
   'a repeated accept message counts as a new round': [

@@ -107,6 +107,18 @@ describe('a trim', () => {
     storage.trim(4)
   })
 
+  test('is covered by a snapshot without a recorded index only as far as the log is compacted', () => {
+    const log = new MemoryLog()
+    accept(new PaxosStorage({ log }, { strict: false }), 1, 'abcde', 5).writeAtomically([
+      { kind: 'setSnapshot', snapshot: 'ab' },
+      { kind: 'setCompactedIdx', index: 2 },
+    ])
+    const storage = new PaxosStorage({ log })
+    storage.setCompactedIdx(4)
+    expect(() => storage.trim(4)).toThrow(PurgeRefusedError)
+    storage.trim(2)
+  })
+
   test('needs no cover with allowUncoveredTrims, but a jump beyond the end does', async () => {
     const storage = accept(open({ allowUncoveredTrims: true }), 1, 'abcde', 3)
     storage.trim(3)
@@ -269,16 +281,19 @@ describe('installSnapshot', () => {
     ])
   })
 
-  test('passes a decided stop sign only in a later configuration', async () => {
-    const storage = accept(open(), 1, 'ab', 2)
-    storage.setStopsign(stopsign)
-    storage.setDecidedIdx(3)
-    const [info, data] = await leaderSnapshot(2, 'abcd')
-    await expect(storage.installSnapshot(info, data)).rejects.toThrow('stop sign at index 2')
-    expect(storage.snapshots.list()).toEqual([])
-    await storage.installSnapshot({ ...info, ballot: { ...info.ballot, configId: 1 } }, data)
-    expect([storage.getStopsign(), await replay(storage)]).toEqual([undefined, 'abcd'])
-  })
+  test.each(['abc', 'abcd'])(
+    'of %s passes a decided stop sign only in a later configuration',
+    async (letters) => {
+      const storage = accept(open(), 1, 'ab', 2)
+      storage.setStopsign(stopsign)
+      storage.setDecidedIdx(3)
+      const [info, data] = await leaderSnapshot(2, letters)
+      await expect(storage.installSnapshot(info, data)).rejects.toThrow('stop sign at index 2')
+      expect(storage.snapshots.list()).toEqual([])
+      await storage.installSnapshot({ ...info, ballot: { ...info.ballot, configId: 1 } }, data)
+      expect([storage.getStopsign(), await replay(storage)]).toEqual([undefined, letters])
+    },
+  )
 
   test('lets an election right afterward find the entries that the snapshot lacks', async () => {
     // Round 1 has chosen "abcd" on the voter and the leader. The leader then began round 2, and has compacted "ab".

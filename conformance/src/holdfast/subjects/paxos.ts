@@ -207,13 +207,13 @@ function keepsRound(before: ModelLog, steps: readonly Step[], after: ModelLog): 
   const round = roundOf(before, 'accepted round')
   if (round < 0 || roundOf(after, 'accepted round') > round) return true
   const isDecided = decidedOf(after) >= lengthOf(after)
-  const namesRound = steps.some(({ write }) => write.kind === 'setAcceptedRound')
   const last = steps.findLast(({ write }) => addsEntries(before, write))
   const isLate = last !== undefined && roundOf(last.log, 'promise') > round
-  if (isLate && !isDecided && !namesRound) return false
+  if (isLate && !isDecided) return false
   if (lengthOf(after) >= lengthOf(before)) return true
   // If a later round has decided another entry, those after it were never chosen.
-  return isDecided && isOutbid(after) && steps.some(({ write }) => contradicts(before, write))
+  const isContradicted = 'stop sign' in after.meta || steps.some(({ write }) => contradicts(before, write))
+  return isDecided && isOutbid(after) && isContradicted
 }
 
 function addsEntries(log: ModelLog, write: Write): boolean {
@@ -237,7 +237,8 @@ function leavesGap(before: ModelLog, steps: readonly Step[], after: ModelLog): b
 
 /**
  * Records the index of the snapshot in `after`, or refuses the write if it trims or skips entries beyond that index.
- * A snapshot gets its index from the first write that raises the compacted index or trims an entry.
+ * A snapshot gets its index from the first write that raises the compacted index or trims, or that stores it
+ * together with a compacted index.
  */
 function cover(before: ModelLog, steps: readonly Step[], after: ModelLog): Outcome {
   let covered = coveredOf(before)
@@ -249,8 +250,10 @@ function cover(before: ModelLog, steps: readonly Step[], after: ModelLog): Outco
     if (write.kind === 'setCompactedIdx' && write.index > next) skipped = write.index
   }
   if (trimmed <= modelFirstIndex(before)) trimmed = 0
-  if (covered === unused && after.floor > before.floor) covered = after.floor
-  else if (covered === unused && trimmed > 0) covered = Math.max(after.floor, trimmed)
+  const has = (kind: Write['kind']): boolean => steps.some(({ write }) => write.kind === kind)
+  const isUsed = has('trim') || after.floor > before.floor || (has('setSnapshot') && has('setCompactedIdx'))
+  if (covered === unused && isUsed)
+    covered = Math.max(modelFirstIndex(before), after.floor, has('setCompactedIdx') ? 0 : trimmed)
   if (Math.max(trimmed, skipped) > covered) return 'PurgeRefusedError'
   const { 'snapshot index': _, ...meta } = after.meta
   return { ...after, meta: 'snapshot' in meta ? { ...meta, 'snapshot index': String(covered) } : meta }
@@ -475,7 +478,7 @@ function withBytes(write: Write): PaxosOp<Uint8Array, Uint8Array> {
 function observePaxosState(storage: Paxos): ObservedState {
   const snapshot = consumeValue(storage.getSnapshot())
   // No call returns this index, but it decides which trims are allowed, so a crash must keep it with its snapshot.
-  const index = snapshot === undefined ? undefined : storage.logStore.getMeta('holdfast.paxos.snapshot_idx')
+  const index = storage.logStore.getMeta('holdfast.paxos.snapshot_idx')
   const found = {
     promise: consume(storage.getPromise()),
     'accepted round': consume(storage.getAcceptedRound()),

@@ -29,8 +29,6 @@ const exemptMembers: readonly string[] = [
   'crash',
   'attachStateMachine',
   'attachApplier',
-  // This is a call of the snapshot store, which has its own errors and is not poisoned with the log.
-  'newestSnapshot',
   // These validate their arguments before checking the store's state.
   'batch',
   'compact',

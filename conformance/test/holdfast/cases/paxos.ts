@@ -278,6 +278,7 @@ export const paxosCases = defineCases<Call>({
     'After a higher promise, entries are accepted only together with the new round.',
     atomically(promise(1), round(1), append('a')),
     expectError('InvalidArgumentError', atomically(promise(2), append('b'))),
+    expectError('InvalidArgumentError', atomically(promise(2), round(1), append('b'))),
     atomically(append('b'), promise(2)),
     'crash',
     expectError('InvalidArgumentError', append('c')),
@@ -297,6 +298,13 @@ export const paxosCases = defineCases<Call>({
     expectError('InvalidArgumentError', atomically(append('y', 'z'), decided(3))),
     atomically(append('y', 'z'), decided(4)),
     expectState({ nextIndex: 4, 'accepted round': ballotJson(1) }),
+  ],
+  'PAXOS-ROUND-006': [
+    'A decided stop sign contradicts the entry in its place.',
+    atomically(promise(1), round(1), append('a', 'b', 'c')),
+    expectError('InvalidArgumentError', atomically(promise(2), onPrefix(1), stop(sign), decided(1))),
+    atomically(promise(2), onPrefix(1), stop(sign), decided(2)),
+    expectState({ nextIndex: 1, 'accepted round': ballotJson(1) }),
   ],
   'PAXOS-DECIDED-001': [
     'The decided index cannot exceed the accepted index, and decided entries cannot be replaced.',

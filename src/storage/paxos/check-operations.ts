@@ -177,11 +177,11 @@ function checkEntriesOfRound(stored: StoredPaxos, ops: Ops, nextIndex: number, d
 
   const storedLength = acceptedIndex(stored.nextIndex, stored.encodedStopsign())
   if (length >= storedLength) return
-  // A stop sign at the end of a shorter log has taken the place of an entry.
+  // A stop sign that the write puts at the end of a shorter log takes the place of an entry.
   const isContradicted =
     decidesAll &&
     compareBallots(promiseAfter(ops), accepted) > 0 &&
-    (stopsign !== undefined ||
+    ((stopsign !== undefined && ops.some((op) => op.kind === 'setStopsign')) ||
       ops.some((op) => op.kind === 'appendOnPrefix' && stored.conflictsWith(op.from, op.entries)))
   if (isContradicted) return
   throw new InvalidArgumentError(

@@ -56,12 +56,10 @@ function snapshotIdxAfter(
 ): number | undefined {
   const change = ops.findLast((op) => op.kind === 'setSnapshot')
   const setsIndex = ops.some((op) => op.kind === 'setCompactedIdx')
-  // A repeated compaction removes nothing, but its snapshot must not cover the next trim.
-  const usesSnapshot =
-    ops.some((op) => op.kind === 'trim') ||
-    compactedIdx > stored.compactedIdx ||
-    (setsIndex && change !== undefined)
+  // A trim counts even if it removes nothing, or the snapshot of a repeated compaction would cover the next one.
+  const usesSnapshot = compactedIdx > stored.compactedIdx || ops.some((op) => op.kind === 'trim')
   if (change === undefined ? !usesSnapshot : change.snapshot === undefined) return undefined
+  if (change !== undefined && setsIndex) return compactedIdx
   const before = change === undefined ? stored.snapshotIdx() : unknownSnapshotIdx
   if (before !== unknownSnapshotIdx || !usesSnapshot) return before
   return Math.max(stored.firstIndex, compactedIdx, setsIndex ? 0 : trimmedUpTo)

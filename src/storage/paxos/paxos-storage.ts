@@ -479,7 +479,7 @@ export class PaxosStorage<T, S = unknown> {
       const promise = promised !== undefined && compareBallots(promised, ballot) > 0 ? promised : ballot
       const ops: PaxosOp<T, S>[] = [
         { kind: 'setPromise', ballot: promise },
-        { kind: 'setDecidedIdx', index },
+        { kind: 'setDecidedIdx', index: Math.max(index, this.getDecidedIdx()) },
         ...trimTo(index),
       ]
       // A stop sign has no index of its own. If it stayed, it would move to the new end of the log.
@@ -494,6 +494,7 @@ export class PaxosStorage<T, S = unknown> {
         if (this.#isStrict) checkOperations(this.#stored(), plan())
       },
       commit: async () => {
+        this.#useUpSnapshot()
         this.#write(paxosAtomicWriteName, plan(), 'background')
         await this.#log.flush({ operation: paxosAtomicWriteName })
       },
@@ -512,7 +513,13 @@ export class PaxosStorage<T, S = unknown> {
     return this.#snapshotCalls
   }
 
+  /** An unused snapshot of {@link setSnapshot} would take the index of the file that the next write trims to. */
+  #useUpSnapshot(): void {
+    if (this.#isStrict && this.#snapshotIdx() === unknownSnapshotIdx) this.trim(0)
+  }
+
   #trimTo(index: number): void {
+    this.#useUpSnapshot()
     const { firstIndex, compactedIndex } = this.#log
     if (index > compactedIndex) this.writeAtomically(trimTo(index))
     else if (index > firstIndex) this.trim(index)
@@ -901,8 +908,9 @@ export class PaxosStorage<T, S = unknown> {
   #recordSnapshotIdx(ops: readonly PaxosOp<T, S>[], index: number | undefined): PackedOp[] {
     const key = paxosMetaKeys.snapshotIdx
     if (index !== undefined) return [writeReserved(key, encodeIndex(index))]
-    // The record must not outlive its snapshot, which `ops` clear, or replace without `strict`.
-    const isOutdated = ops.some(({ kind }) => kind === 'setSnapshot') && this.#log.getMeta(key) !== undefined
+    // The record must go with a snapshot that is cleared. Without `strict`, nothing keeps it up to date at all.
+    const kinds = this.#isStrict ? ['setSnapshot'] : ['setSnapshot', 'setCompactedIdx', 'trim']
+    const isOutdated = ops.some(({ kind }) => kinds.includes(kind)) && this.#log.getMeta(key) !== undefined
     return isOutdated ? [writeReserved(key, undefined)] : []
   }
 

@@ -150,6 +150,32 @@ describe('the snapshot in the log', () => {
     expect(await replay(storage)).toBe('abcd')
   })
 
+  test.each(['compact', 'installSnapshot'])('does not take the index of the file of %s', async (call) => {
+    const storage = accept(open(), 1, 'abc', 3)
+    storage.setSnapshot('a')
+    if (call === 'compact') await storage.compact({ upTo: 3 }, Buffer.from('abc'), { keepPrevious: false })
+    else await storage.installSnapshot(...(await leaderSnapshot(2, 'abcd')))
+    expect(() => storage.getSnapshot()).toThrow(CompactedError)
+  })
+
+  test('is refused if it was stored with an index below the start of the log', () => {
+    const storage = accept(open(), 1, 'abc', 3)
+    attach(storage, 3)
+    storage.trim(3)
+    storage.writeAtomically([
+      { kind: 'setSnapshot', snapshot: 'a' },
+      { kind: 'setCompactedIdx', index: 1 },
+    ])
+    expect(() => storage.getSnapshot()).toThrow(CompactedError)
+  })
+
+  test('is used up by a trim without strict', () => {
+    const log = new MemoryLog()
+    accept(new PaxosStorage({ log }), 1, 'abc', 3).setSnapshot('a')
+    new PaxosStorage({ log }, { strict: false }).trim(1)
+    expect(() => new PaxosStorage({ log }).trim(2)).toThrow(PurgeRefusedError)
+  })
+
   test('does not inherit the index of an earlier one from a time with strict', () => {
     const fileSystem = new SimulatedDisk()
     for (const [upTo, strict] of [

@@ -212,7 +212,9 @@ function keepsRound(before: ModelLog, steps: readonly Step[], after: ModelLog): 
   if (isLate && !isDecided) return false
   if (lengthOf(after) >= lengthOf(before)) return true
   // If a later round has decided another entry, those after it were never chosen.
-  const isContradicted = 'stop sign' in after.meta || steps.some(({ write }) => contradicts(before, write))
+  const isContradicted = steps.some(({ write }) =>
+    write.kind === 'setStopsign' ? 'stop sign' in after.meta : contradicts(before, write),
+  )
   return isDecided && isOutbid(after) && isContradicted
 }
 

@@ -302,6 +302,8 @@ export const paxosCases = defineCases<Call>({
   'PAXOS-ROUND-006': [
     'A decided stop sign contradicts the entry in its place.',
     atomically(promise(1), round(1), append('a', 'b', 'c')),
+    stop(sign),
+    expectError('InvalidArgumentError', atomically(promise(2), onPrefix(0, 'a'), decided(2))),
     expectError('InvalidArgumentError', atomically(promise(2), onPrefix(1), stop(sign), decided(1))),
     atomically(promise(2), onPrefix(1), stop(sign), decided(2)),
     expectState({ nextIndex: 1, 'accepted round': ballotJson(1) }),

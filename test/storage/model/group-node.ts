@@ -171,10 +171,11 @@ export class GroupNode {
         acknowledgedState: 0,
       })
     }
+    // The check of a trim would flush the snapshot, and so hide a read that fails to.
     const storage =
       this.#storages.get(name) ??
       (name === 'paxos'
-        ? PaxosStorage.openShared<string>(this.#journal, name, { create })
+        ? PaxosStorage.openShared<string>(this.#journal, name, { create, allowUncoveredTrims: true })
         : RaftStorage.openShared(this.#journal, name, { create, codec }))
     this.#storages.set(name, storage)
     this.#update(name, { mustExist: true })

@@ -5,6 +5,7 @@ import {
   checkIndex,
   checkOptions,
   checkSynchronous,
+  invalidArgument,
   UnavailableError,
 } from '../../base/index.ts'
 import type { SnapshotInfo, SnapshotReader } from '../snapshots/index.ts'
@@ -84,13 +85,21 @@ export interface EtcdRaftStorageOptions<C> {
 /**
  * Wraps `storage` in etcd's read interface. Write through {@link RaftStorage} directly.
  *
- * @param recovery The result of `storage.recover()`.
+ * @param recovery The result of `storage.recover()`, or the `recovery` of `Applier.open`.
+ * @throws {InvalidArgumentError} If `recovery` is missing, or an option is unknown or invalid.
  */
 export function asEtcdRaftStorage<T, C = Uint8Array>(
   storage: RaftStorage<T>,
   recovery: Pick<RaftRecovery, 'membership'>,
   options: EtcdRaftStorageOptions<C> = {},
 ): EtcdRaftStorage<T, C> {
+  // Without this field, as in a promise that was not awaited, the engine would start without members.
+  if (!('membership' in Object(recovery)))
+    throw invalidArgument(
+      'recovery',
+      'the awaited result of recover(), or the `recovery` of Applier.open()',
+      recovery,
+    )
   checkOptions(options, ['confState', 'membershipIndex'])
   const { confState = bytesOrEmpty<C>, membershipIndex = () => 0 } = options
   checkFunction('confState', confState)

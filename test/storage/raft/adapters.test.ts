@@ -12,6 +12,13 @@ import { commands, MemoryNode, nodeWith, publish } from './fixtures.ts'
 describe('asEtcdRaftStorage()', () => {
   const noMembership = { membership: undefined }
 
+  test.each([[undefined], [Promise.resolve(noMembership)], [{ recovery: noMembership }]])(
+    'refuses %o as its recovery',
+    (recovery) => {
+      expect(() => asEtcdRaftStorage(nodeWith([1]), recovery as never)).toThrow('Invalid recovery')
+    },
+  )
+
   test('returns zero values and an empty membership for a new store', async () => {
     const node = new MemoryNode()
     const etcd = asEtcdRaftStorage(node, await node.recover())

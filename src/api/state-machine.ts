@@ -1,14 +1,13 @@
 /**
  * The interface between a consensus engine and its state machine, {@link StateMachine}, and the
  * {@link Applier} that runs one on a Raft log.
- *
- * **Unstable:** any release may change this entry point.
  * @module holdfast/state-machine
  */
 export {
   type AppliedCommand,
   Applier,
   type ApplierCompactOptions,
+  type ApplierOptions,
   type Awaitable,
   type CommittedCommand,
   type EncodedCommand,
@@ -16,7 +15,6 @@ export {
   type MachineDisk,
   type MachineOwner,
   type MachineSnapshot,
-  type MachineTraits,
   type OpenedApplier,
   type Position,
   type StateMachine,

@@ -16,12 +16,20 @@ import type { CompactOptions } from '../storage/snapshots/index.ts'
 import { readSignalOf } from '../storage/snapshots/index.ts'
 import type { StateMachine } from './state-machine.ts'
 
+/** Options of `Applier.open`. */
+export interface ApplierOptions {
+  /**
+   * The least size of the entries between two snapshots, in bytes. See `Applier.isCompactionDue`. A safe
+   * integer >= 1. Default: 4 MiB.
+   */
+  readonly minCompactionBytes?: number | undefined
+}
+
 /** Options of `Applier.compact`. */
 export interface ApplierCompactOptions extends CompactOptions {
   /**
-   * The members in the engine's encoding, and an index at which they hold, such as that of the last `config`
-   * entry that the engine has applied. Required once the log has had a `config` entry, or a snapshot records
-   * members.
+   * The members in the engine's encoding, and an index at which they hold, such as the engine's applied index or
+   * that of its last `config` entry. Required once the log has had a `config` entry, or a snapshot records members.
    */
   readonly membership?: { readonly index: number; readonly bytes: Uint8Array } | undefined
 }
@@ -31,9 +39,19 @@ export function checkMachine<C, R>(machine: StateMachine<C, R>): void {
   for (const name of ['applyBatch', 'snapshot', 'restore'] as const)
     checkFunction(`machine.${name}`, machine[name])
   if (machine.codec !== undefined) checkCodec('machine.codec', machine.codec)
-  const { minVersion = 1 } = machine
+  if (machine.disk !== undefined)
+    for (const name of ['open', 'close'] as const) checkFunction(`machine.disk.${name}`, machine.disk?.[name])
+  // A machine that was written for `holdfast-cluster` may have dropped the rules of version 1.
+  const { minVersion = 1 } = machine as { readonly minVersion?: unknown }
   if (minVersion !== 1)
     throw invalidArgument('machine.minVersion', '1, which is the version that an Applier applies', minVersion)
+}
+
+export function minCompactionBytesOf(options: ApplierOptions): number {
+  checkOptions(options, ['minCompactionBytes'])
+  const { minCompactionBytes = 4 * 2 ** 20 } = options
+  if (Number.isSafeInteger(minCompactionBytes) && minCompactionBytes >= 1) return minCompactionBytes
+  throw invalidArgument('minCompactionBytes', 'a safe integer >= 1', minCompactionBytes)
 }
 
 export function checkResults(results: readonly unknown[], count: number): void {

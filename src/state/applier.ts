@@ -1,5 +1,5 @@
 /**
- * Keeps a state machine at a position of a Raft log. It has no files, timers or policy of its own.
+ * Keeps a state machine at a position of a Raft log. It has no files or timers, and starts nothing by itself.
  *
  * Every start continues from the newest snapshot, as if the state were in memory. The entries that a machine
  * on disk already contains are only counted, for their time and revision. So the engine sees each `config`
@@ -38,9 +38,11 @@ import {
 import type { SnapshotInfo } from '../storage/snapshots/index.ts'
 import {
   type ApplierCompactOptions,
+  type ApplierOptions,
   checkMachine,
   checkResults,
   copyCompactOptions,
+  minCompactionBytesOf,
 } from './applier-arguments.ts'
 import {
   checkIsEncoded,
@@ -51,6 +53,7 @@ import {
   readEntryTime,
   snapshotHeaderBytes,
 } from './applier-format.ts'
+import { CompactionSchedule, entryCostBytes, type Progress } from './compaction-schedule.ts'
 import { restoreMachine } from './restore-machine.ts'
 import type {
   CommittedCommand,
@@ -114,6 +117,10 @@ export class Applier<C, R> {
   /** The machine owns its commands, so one that it detaches must not take those of another machine along. */
   readonly #commandSlab = new Slab()
   readonly #turns = new Mutex()
+  readonly #schedule: CompactionSchedule
+  #runningCompactions = 0
+  /** See {@link Progress.logBytes}. */
+  #logBytes = 0
   #at: Position = { index: 0, term: 0, time: 0, revision: 0, version: 1 }
   /** The index of the last `config` entry up to `#at`, or 0. */
   #configIndex = 0
@@ -124,8 +131,9 @@ export class Applier<C, R> {
   /** The error with which all further calls fail. */
   #stopped: { readonly error: unknown } | undefined
 
-  private constructor(storage: RaftStorage, machine: StateMachine<C, R>) {
+  private constructor(storage: RaftStorage, machine: StateMachine<C, R>, minCompactionBytes: number) {
     this.#storage = storage
+    this.#schedule = new CompactionSchedule(minCompactionBytes)
     this.#access = storage.attachApplier({
       checkChange: (change) => this.#checkChange(change as RaftChange<Uint8Array>),
       checkSnapshot: (info, head) => void decodeSnapshotHeader(storage.name, info, head),
@@ -147,7 +155,11 @@ export class Applier<C, R> {
    *   closed then.
    * @throws Any error of `RaftStorage.recover`, or of the machine's `disk.open` or `restore`.
    */
-  static async open<C, R>(storage: RaftStorage, machine: StateMachine<C, R>): Promise<OpenedApplier<C, R>> {
+  static async open<C, R>(
+    storage: RaftStorage,
+    machine: StateMachine<C, R>,
+    options: ApplierOptions = {},
+  ): Promise<OpenedApplier<C, R>> {
     if (!(storage instanceof RaftStorage)) throw invalidArgument('storage', 'a RaftStorage', storage)
     checkMachine(machine)
     if (openMachines.has(machine))
@@ -155,7 +167,7 @@ export class Applier<C, R> {
         'machine',
         'Cannot open the machine: another Applier has it. Create a new one',
       )
-    const applier = new Applier(storage, machine)
+    const applier = new Applier(storage, machine, minCompactionBytesOf(options))
     openMachines.add(machine)
     try {
       return { applier, recovery: await applier.#recover() }
@@ -207,6 +219,8 @@ export class Applier<C, R> {
    * has reached, it does nothing. Calls take effect in call order. Entries of the kinds `noop` and `config`,
    * and commands without data, only advance the position.
    *
+   * It waits while a snapshot that is not pinned is written, so do not await it in the loop that sends heartbeats.
+   *
    * @param committed The index and term of the entry. It must have been passed to `save`, or be covered by a
    *   snapshot.
    * @returns The results of the commands that this applier has encoded, in log order. A command that reaches
@@ -231,9 +245,21 @@ export class Applier<C, R> {
   }
 
   /**
+   * Returns whether to call {@link compact} now. Ask after each {@link apply}. A compaction is due when the
+   * applied entries after the last snapshot are at least as large as that snapshot, and as `minCompactionBytes`.
+   * Each entry counts as its data plus 64 bytes. It is also due when those entries span 100 terms.
+   *
+   * It is false while a compaction runs. After one that has failed, it is false until another
+   * `minCompactionBytes` or 100 terms have been applied.
+   */
+  isCompactionDue(): boolean {
+    return !this.#stopped && this.#runningCompactions === 0 && this.#schedule.isDue(this.#progress)
+  }
+
+  /**
    * Captures the machine, and writes that snapshot as `RaftStorage.compact` does. It first waits for any
    * other compaction or installation, so the snapshot includes at least the calls of {@link apply} so far.
-   * Later entries are applied while it is written, unless the machine's snapshot has `blocksApply`.
+   * Later entries are applied while it is written if its data is bytes or an array, or if it has `isPinned`.
    *
    * @returns The new snapshot, or `undefined` if a snapshot has already reached that position.
    * @throws {InvalidArgumentError} If `membership` is missing, or if a `config` entry lies between its index
@@ -242,17 +268,31 @@ export class Applier<C, R> {
    * @throws Any error of `RaftStorage.compact`, or of the machine's `snapshot`. The applier stays usable.
    */
   async compact(options: ApplierCompactOptions = {}): Promise<SnapshotInfo | undefined> {
-    const { log, snapshots } = this.#storage
+    this.#runningCompactions += 1
+    try {
+      return await this.#compact(options)
+    } catch (error) {
+      this.#schedule.noteFailure(this.#progress)
+      throw error
+    } finally {
+      this.#runningCompactions -= 1
+    }
+  }
+
+  async #compact(options: ApplierCompactOptions): Promise<SnapshotInfo | undefined> {
+    const { snapshots } = this.#storage
     const copy = snapshots.checkWrite(() => copyCompactOptions(options))
     const uncommitted = snapshots.checkWrite(() => this.#uncommittedEntryOf(copy.membership))
     // `installSnapshot` cannot run in this turn, so it does not cause a restore while the image is open.
     return await this.#access.inSnapshotTurn(async (compact) => {
       const { written } = await this.#inTurn(async () => {
-        // A leader's snapshot has been installed, and only awaits its restore.
-        if (this.#at.index < log.purgeBoundary.index) return {}
+        if (this.#awaitsRestore) {
+          this.#schedule.noteSnapshot(this.#progress)
+          return {}
+        }
         const image = await this.#capture(copy.membership, uncommitted)
         const written = this.#write(compact, image, copy)
-        if (image.blocksApply) await written
+        if (readsLiveState(image)) await written
         return { written }
       }, copy.signal)
       return await written
@@ -293,6 +333,15 @@ export class Applier<C, R> {
         openMachines.delete(this.#machine)
       }
     }
+  }
+
+  get #progress(): Progress {
+    return { logBytes: this.#logBytes, term: this.#at.term }
+  }
+
+  /** Whether a leader's snapshot has been installed that the machine does not contain yet. */
+  get #awaitsRestore(): boolean {
+    return this.#at.index < this.#storage.log.purgeBoundary.index
   }
 
   #inTurn<T>(task: () => Promise<T>, signal?: AbortSignal): Promise<T> {
@@ -361,13 +410,12 @@ export class Applier<C, R> {
   }
 
   async #advanceTo(index: number): Promise<AppliedCommand<R>[]> {
-    const { log } = this.#storage
     const results: AppliedCommand<R>[] = []
     // A state that became durable before its log would be ahead of the log after a crash.
     if (index > this.#at.index && index > this.#storage.durable.index) await this.#storage.flush()
     for (const slice = new TimeSlice(); this.#at.index < index; ) {
       this.#assertRunning()
-      if (this.#at.index < log.purgeBoundary.index) await this.#restoreInstalled()
+      if (this.#awaitsRestore) await this.#restoreInstalled()
       else await this.#applyBatch(index, results)
       if (this.#at.index < index && slice.isOver) await slice.next()
     }
@@ -394,10 +442,12 @@ export class Applier<C, R> {
     const { version } = this.#at
     let { index, term, time, revision } = this.#at
     let configIndex = this.#configIndex
+    let logBytes = this.#logBytes
     const commands: CommittedCommand<Uint8Array>[] = []
     for (const entry of log.entries(index + 1, maxIndex + 1, { maxBytes: batchBytes })) {
       index = entry.index
       term = entry.term
+      logBytes += (entry.data?.length ?? 0) + entryCostBytes
       if (entry.kind === 'config') configIndex = index
       if (!hasCommand(entry)) continue
       // The clock of a new leader may be behind that of the last.
@@ -412,12 +462,13 @@ export class Applier<C, R> {
         command: copyCommand(this.#commandSlab, entry.data),
       })
     }
-    return { commands, through: { index, term, time, revision, version }, configIndex }
+    return { commands, through: { index, term, time, revision, version }, configIndex, logBytes }
   }
 
-  #moveTo({ through, configIndex }: Omit<Batch, 'commands'>): void {
+  #moveTo({ through, configIndex, logBytes }: Omit<Batch, 'commands'>): void {
     this.#at = through
     this.#configIndex = configIndex
+    this.#logBytes = logBytes
   }
 
   #decode({ index, command }: CommittedCommand<Uint8Array>): C {
@@ -455,7 +506,8 @@ export class Applier<C, R> {
         usedMachines.add(this.#machine)
         await restoreMachine(this.#machine, next, { ...through })
       }
-      this.#moveTo({ through, configIndex })
+      this.#moveTo({ through, configIndex, logBytes: this.#logBytes })
+      this.#schedule.noteSnapshot(this.#progress, snapshot.bytes)
     } finally {
       reader.destroy()
     }
@@ -484,10 +536,17 @@ export class Applier<C, R> {
     const { snapshots } = this.#storage
     const { index, term } = this.#at
     const header = encodeSnapshotHeader({ ...this.#at, configIndex: this.#configIndex }, membership?.bytes)
+    const progress = this.#progress
     let state: SourceReader | undefined
     try {
       state = snapshots.checkWrite(() => new SourceReader(image.data))
-      return await compact({ index, term, membership: membership?.bytes }, prepend(header, state), options)
+      const written = await compact(
+        { index, term, membership: membership?.bytes },
+        prepend(header, state),
+        options,
+      )
+      this.#schedule.noteSnapshot(progress, written?.bytes)
+      return written
     } finally {
       state?.release()
       try {
@@ -579,6 +638,12 @@ interface Batch {
   readonly commands: readonly CommittedCommand<Uint8Array>[]
   readonly through: Position
   readonly configIndex: number
+  readonly logBytes: number
+}
+
+/** A generator or a stream over the live state is the usual idiom of Node.js, so that is what is assumed. */
+function readsLiveState({ data, isPinned }: MachineSnapshot): boolean {
+  return isPinned !== true && !isUint8Array(data) && !Array.isArray(data)
 }
 
 /** etcd's raft begins a term with an empty entry of the ordinary kind. */

@@ -5,22 +5,22 @@
  */
 
 import type { Codec } from '../base/codec/index.ts'
-import type { CorruptionError, LogId } from '../base/index.ts'
+import type { ByteSource, CorruptionError, LogId } from '../base/index.ts'
 
 /** A value, or a promise of it. */
 export type Awaitable<T> = T | PromiseLike<T>
 
 /** A point in the replicated history. Identical on every replica. `term` is 0 under Paxos. */
 export interface Position extends LogId {
-  /** Replicated time in milliseconds, assigned by the leader. Never decreases. */
+  /** Replicated time in milliseconds: the latest time that any entry so far has carried. Never decreases. */
   readonly time: number
   /**
    * Number of commands applied up to and including this point. Use it as a fencing token: it is unique and
-   * increasing, whereas all commands of one log entry share an `index`. A restore of a cluster makes it jump,
-   * and only the revisions after the jump are then unique.
+   * increasing. In `holdfast-cluster`, several commands can share an `index`, and a restore from a backup makes
+   * the revision jump. Only the revisions after the jump are then unique.
    */
   readonly revision: number
-  /** Machine version in force. See {@link MachineTraits.version}. */
+  /** The version of the machine's rules that is in force. Always 1 under an `Applier`. `holdfast-cluster` can raise it. */
   readonly version: number
 }
 
@@ -32,18 +32,16 @@ export interface CommittedCommand<C> extends Position {
 /** A point-in-time image of a machine's state. */
 export interface MachineSnapshot {
   /**
-   * The encoded state. Each chunk is copied before the next is requested. It is read while later batches are
-   * applied, so it must not read live state, unless `blocksApply` is set.
+   * The encoded state. Bytes, and an array of them, are copied at once. A stream or any other iterable is read
+   * while the snapshot is written, and each chunk is copied before the next is requested. No batch is applied
+   * during that time, so it may read the live state.
    */
-  readonly data: Iterable<Uint8Array> | AsyncIterable<Uint8Array>
-  /** Whether to pause applying while the snapshot is written, so that `data` can read live state. Default: false. */
-  readonly blocksApply?: boolean | undefined
+  readonly data: ByteSource
   /**
-   * Whether `data` can be iterated repeatedly and concurrently until `release`, with the same bytes each time.
-   * An on-disk machine's image is then sent to peers directly, and needs no disk space. It cannot be combined
-   * with `blocksApply`. Default: false.
+   * Declares that `data` reads a copy or a pinned view of the state, which later batches do not change. Batches
+   * are then applied while the snapshot is written. Default: false.
    */
-  readonly isRepeatable?: boolean | undefined
+  readonly isPinned?: boolean | undefined
   /**
    * Frees the image. Called exactly once, even if `data` was not consumed. If the snapshot was aborted, a read of
    * `data` may still be pending. Its result is ignored.
@@ -77,7 +75,10 @@ export interface MachineDisk {
    * @throws {CorruptionError} If the state is corrupt. See {@link discard}.
    */
   open(owner: MachineOwner): Awaitable<StoredPosition>
-  /** Makes every applied batch durable. The owner may then purge the log entries of those batches. */
+  /**
+   * Makes every applied batch durable. The owner may then purge the log entries of those batches. An `Applier`
+   * never calls it, because its snapshots cover what it purges.
+   */
   flush(): Awaitable<void>
   /**
    * Releases the machine's files, even if it throws. Called once for each `open` that succeeded. It may throw if
@@ -92,32 +93,13 @@ export interface MachineDisk {
   discard?(): Awaitable<void>
 }
 
-/** Optional properties shared by both forms of state machine. */
-export interface MachineTraits<C> {
-  /** Codec for commands. Default: CBOR. */
-  readonly codec?: Codec<C> | undefined
-  /**
-   * Newest version of the rules that this code implements, from 1 to 2^32 - 1. Default: 1.
-   *
-   * The version in force rises once every node supports it. Apply each command, and encode each snapshot,
-   * according to the version in its {@link Position}, because replaying with new rules would change history.
-   */
-  readonly version?: number | undefined
-  /** Oldest version that this code still implements, and the first version of a new cluster. Default: 1. */
-  readonly minVersion?: number | undefined
-  /**
-   * Returns a checksum of the state at `at`, which nodes can compare to detect divergence. It must depend
-   * only on the commands applied, so not on a restart, a restore or the release of the code. Called between two
-   * batches, about once a second while the state changes. Default: no comparison.
-   */
-  checksum?(at: Position): Awaitable<number | string>
-}
-
 /**
  * A deterministic state machine: its state and results must depend only on the commands and their positions.
- * Its owner never overlaps calls, but may read a snapshot's `data` during `applyBatch` and `disk.flush`.
+ * Its owner never overlaps calls, but may read a pinned snapshot's `data` during `applyBatch` and `disk.flush`.
  */
-export interface StateMachine<C, R> extends MachineTraits<C> {
+export interface StateMachine<C, R> {
+  /** Codec for commands. It should refuse every command that `applyBatch` could not handle. Default: CBOR. */
+  readonly codec?: Codec<C> | undefined
   /**
    * Applies commands in order and returns one result for each. Not every entry has a command, so indexes have
    * gaps and the list may be empty. An on-disk machine stores `through` atomically with the effects.
@@ -135,7 +117,10 @@ export interface StateMachine<C, R> extends MachineTraits<C> {
   restore(data: AsyncIterable<Uint8Array>, at: Position): Awaitable<void>
   /** Absent for an in-memory machine, which is rebuilt from a snapshot and the log at each start. */
   readonly disk?: MachineDisk | undefined
-  /** Returns the next replicated time at which the machine needs a batch, for example to expire a TTL. */
+  /**
+   * Returns the next replicated time at which the machine needs a batch, for example to expire a TTL. An `Applier`
+   * has no timers, so under one, your leader must propose a command at that time.
+   */
   nextDeadline?(): number | null | undefined
 }
 

@@ -1,8 +1,15 @@
 /** Examples of the applier's rules. `test/storage/model/follower.model.slow.ts` crashes it. */
-import { buffer, json } from 'node:stream/consumers'
+import { Readable } from 'node:stream'
+import { buffer, json, text } from 'node:stream/consumers'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { FailpointRegistry } from '../../failpoints/index.ts'
-import { ClosedError, CorruptionError, type FailureEvent, FormatVersionError } from '../../src/base/index.ts'
+import {
+  type ByteSource,
+  ClosedError,
+  CorruptionError,
+  type FailureEvent,
+  FormatVersionError,
+} from '../../src/base/index.ts'
 import { SimulatedDisk } from '../../src/disk/index.ts'
 import {
   Applier,
@@ -11,7 +18,7 @@ import {
   type MachineSnapshot,
   type StateMachine,
 } from '../../src/state/index.ts'
-import { FileStateMachine, LmdbStateMachine } from '../../src/state/kv/index.ts'
+import { type Command, FileStateMachine, LmdbStateMachine } from '../../src/state/kv/index.ts'
 import { type RaftEntry, RaftStorage } from '../../src/storage/raft/index.ts'
 import type { SnapshotInfo } from '../../src/storage/snapshots/index.ts'
 import { createSource, sha256Of } from '../support/byte-sources.ts'
@@ -105,6 +112,41 @@ describe('encode', () => {
     const { applier } = await start(Object.assign(new History(), { codec }))
     expect(() => applier.encode('a')).toThrow(expect.objectContaining({ code: 'HOLDFAST_INVALID_ARGUMENT' }))
   })
+})
+
+test('keys expire again after a command from the future, once the nodes add an offset to their clocks', async () => {
+  const { storage } = openStorage()
+  const machine = new FileStateMachine(storage, { segmentBytes: 65_536 })
+  await using applier = (await Applier.open(storage, machine)).applier
+  const key = Buffer.from('lease')
+  const lease = { kind: 'put', key, value: key, ttlMs: 1000 } as const
+  let [now, offsetMs] = [1e12, 0]
+  async function commit(command: Command, time = now + offsetMs) {
+    const entry = {
+      ...at(storage.log.lastIndex + 1),
+      kind: 'command',
+      data: applier.encode(command, { time }).data,
+    } as const
+    await storage.save({ hardState: { currentTerm: 1, votedFor: 1 }, entries: [entry] })
+    await applier.apply(entry)
+  }
+  /** Does what the leader's timer does, and returns whether the lease is still held. */
+  async function wait(durationMs: number) {
+    now += durationMs
+    if ((machine.nextDeadline() ?? Number.POSITIVE_INFINITY) <= now + offsetMs) await commit({ kind: 'noop' })
+    return machine.get(key) !== undefined
+  }
+
+  await commit(lease)
+  await commit({ kind: 'noop' }, now + 365 * 86_400_000)
+  expect(await wait(0)).toBe(false)
+  await commit(lease)
+  expect(await wait(86_400_000)).toBe(true)
+
+  offsetMs = applier.applied.time - now
+  expect([await wait(999), await wait(1)]).toEqual([true, false])
+  await commit(lease)
+  expect([await wait(999), await wait(1)]).toEqual([true, false])
 })
 
 describe('apply', () => {
@@ -304,21 +346,62 @@ describe('apply', () => {
 })
 
 describe('compact', () => {
-  test.each([false, true])(
-    'with blocksApply %s, holds up entries only if the machine asks for it',
-    async (blocksApply) => {
-      const machine = new History()
-      const snapshot = () => ({ ...History.prototype.snapshot.call(machine), blocksApply })
-      const { applier, append, failpoints, disk } = await start(Object.assign(machine, { snapshot }))
-      append('a', 'b')
+  /** Each reads `lines` as late as it can, as a program does that streams its state. */
+  const streams: Record<string, (lines: () => Generator<Uint8Array>) => ByteSource> = {
+    'a generator': (lines) => lines(),
+    'an async generator': async function* (lines) {
+      yield* lines()
+    },
+    'a Node stream': (lines) => Readable.from(lines()),
+    'a Web stream': (lines) => Readable.toWeb(Readable.from(lines())),
+  }
+  const sources: [
+    name: string,
+    blocks: boolean,
+    capture: (lines: () => Generator<Uint8Array>) => MachineSnapshot,
+  ][] = [
+    ...Object.entries(streams).map(([name, stream]): (typeof sources)[number] => [
+      name,
+      true,
+      (lines) => ({ data: stream(lines) }),
+    ]),
+    ['bytes', false, (lines) => ({ data: Buffer.concat([...lines()]) })],
+    ['an array', false, (lines) => ({ data: [...lines()] })],
+    ['a pinned iterator', false, (lines) => ({ data: [...lines()].values(), isPinned: true })],
+  ]
+
+  test.each(sources)(
+    'applies no command twice with %s, which blocks apply: %s',
+    async (_, blocks, capture) => {
+      function createMachine() {
+        const machine = new History()
+        // Together they are larger than what a stream reads ahead.
+        function* lines() {
+          for (const seen of machine.seen) yield Buffer.from(`${JSON.stringify(seen)}\n`.padStart(100_000))
+        }
+        const restore = async (data: AsyncIterable<Uint8Array>) => {
+          machine.seen = (await text(data))
+            .trim()
+            .split('\n')
+            .map((line) => JSON.parse(line))
+        }
+        return Object.assign(machine, { snapshot: () => capture(lines), restore })
+      }
+      const { applier, append, failpoints, disk, machine } = await start(createMachine())
+      const commands = Array.from({ length: 60 }, (_, index) => `${index}`)
+      append(...commands)
       failpoints.arm('snapshot.write', 'pause')
-      const calls = [applier.apply(at(1)), applier.compact()] as const
+      const calls = [applier.apply(at(59)), applier.compact()] as const
       await failpoints.whenHeld('snapshot.write')
-      const later = applier.apply(at(2))
+      const later = applier.apply(at(60))
       await disk.idle()
-      expect(machine.commands).toEqual(blocksApply ? ['a'] : ['a', 'b'])
+      const countWhileHeld = machine.commands.length
       failpoints.disarm('snapshot.write')
-      expect((await Promise.all([...calls, later]))[1]).toMatchObject(at(1))
+      expect((await Promise.all([...calls, later]))[1]).toMatchObject(at(59))
+
+      const restarted = await start(createMachine(), disk.crash())
+      await restarted.applier.apply(at(60))
+      expect([restarted.machine.commands, countWhileHeld]).toEqual([commands, blocks ? 59 : 60])
     },
   )
 
@@ -399,7 +482,7 @@ describe('compact', () => {
 
   test('holds up neither a restore nor an entry while it waits behind a stalled transfer', async () => {
     const machine = new History()
-    const snapshot = () => ({ ...History.prototype.snapshot.call(machine), blocksApply: true })
+    const snapshot = () => ({ data: [Buffer.from(JSON.stringify(machine.seen))].values() })
     const { applier, storage, append } = await start(Object.assign(machine, { snapshot }))
     const [info, data] = await leadersSnapshot()
     const [transfer, impatient] = [new AbortController(), new AbortController()]
@@ -501,6 +584,7 @@ describe('open', () => {
     ['machine.restore', { restore: undefined }],
     ['machine.codec', { codec: {} }],
     ['machine.disk.open()', { disk: { open() {}, close() {} } }],
+    ['machine.disk.close', { disk: { open() {} } }],
     ['machine.minVersion', { minVersion: 2 }],
   ])('refuses an invalid %s', async (argument, fields) => {
     await expect(start(Object.assign(new History(), fields))).rejects.toMatchObject({ argument })
@@ -520,6 +604,7 @@ describe('open', () => {
   test('advises discarding a corrupt state only if the snapshots and the log can rebuild it', async () => {
     const disk = {
       open: () => Promise.reject(new CorruptionError({ log: 'state' }, 'a row is damaged')),
+      close() {},
       discard() {},
     }
     await expect(start(Object.assign(new History(), { disk }))).rejects.toThrow(

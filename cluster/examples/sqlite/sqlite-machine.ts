@@ -69,6 +69,7 @@ export class SqliteMachine implements StateMachine<Call, Result> {
     await this.database.backup(copy)
     return {
       data: { [Symbol.asyncIterator]: () => createReadStream(copy)[Symbol.asyncIterator]() },
+      isPinned: true,
       release: () => rm(copy),
     }
   }

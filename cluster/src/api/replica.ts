@@ -6,8 +6,11 @@
  */
 export {
   type AppendEntry,
+  type BatchMachine,
   encodeRevisionJump,
   type Machine,
+  type MachineImage,
+  type MachineTraits,
   type MembershipReducer,
   type OutgoingSnapshot,
   type ProposeOptions,

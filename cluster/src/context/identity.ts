@@ -10,7 +10,7 @@ import {
   type LogStore,
 } from 'holdfast'
 import { type Protocol, recordKind, writeReserved } from 'holdfast/internal'
-import type { MachineTraits } from 'holdfast/state-machine'
+import type { MachineTraits } from '../replica/index.ts'
 import { encodeRevisionJump, type ReplicaRuntime } from '../replica/index.ts'
 import type { ProtocolStore } from './driver.ts'
 import { MemberRemovedError, StaleStoreError, StateDivergedError } from './errors.ts'
@@ -164,7 +164,7 @@ export async function markRestored(store: ProtocolStore, origin: BackupOrigin): 
 
 interface ClaimOptions extends Pick<MemberIdentity, 'cluster' | 'id' | 'clock'> {
   readonly store: ProtocolStore
-  readonly machine: Pick<MachineTraits<unknown>, 'minVersion'>
+  readonly machine: Pick<MachineTraits, 'minVersion'>
   readonly runtime: Pick<ReplicaRuntime, 'wallTime'>
   readonly random: () => number
   readonly members: ReadonlyMap<number, string>

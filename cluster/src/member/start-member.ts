@@ -1,13 +1,13 @@
 /** Recovers a member from its store, then starts its engine and transport. Repeats that after a failure. */
 
 import { reportOpenFailure } from 'holdfast'
-import type { StateMachine } from 'holdfast/state-machine'
 import { MemberDamagedError, StaleStoreError } from '../context/errors.ts'
 import { findDamage } from '../context/failures.ts'
 import { claimStore, type StoredIdentity } from '../context/identity.ts'
 import type { MemberLocation } from '../context/member-context.ts'
 import { resolveMemberLimits } from '../context/member-tuning.ts'
 import { decodeMemberIds, isSoleFounder, membershipCodec, reduceMembership } from '../context/membership.ts'
+import type { BatchMachine } from '../replica/index.ts'
 import { Replica, resolveReplicaTuning, storedMembership } from '../replica/index.ts'
 import type { DriverSettings, MemberStore } from '../replication/driver-setup.ts'
 import { RepairRun } from './repair-run.ts'
@@ -15,7 +15,7 @@ import { type MemberDeps, RunningMember } from './running-member.ts'
 import { type RunRequest, Supervisor } from './supervisor.ts'
 
 export interface MemberSettings<C, R> extends Omit<MemberDeps, 'store' | 'onStopped'>, DriverSettings {
-  readonly machine: StateMachine<C, R>
+  readonly machine: BatchMachine<C, R>
   /** Opens the store for `protocol`. `create` is true at most for the first call. */
   readonly openStore: (create: boolean) => MemberStore
   /** Called after a failure that reopening the store cannot cure. */

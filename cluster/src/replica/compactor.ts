@@ -20,7 +20,7 @@ import type { Awaitable, MachineSnapshot } from 'holdfast/state-machine'
 import { Backoff, encodeFields, FieldReader } from '../base/index.ts'
 import { type ControlState, controlRecordKey, decodeControlRecord } from './control-state.ts'
 import { isRecoverable, MachineSnapshotError, toMachineFailure } from './errors.ts'
-import { withMinVersion } from './machine.ts'
+import { type MachineImage, withMinVersion } from './machine.ts'
 import { readImage, releaseImage, takeImage } from './machine-output.ts'
 import type { ReplicaSettings } from './options.ts'
 import { PinnedSnapshot } from './pinned-snapshot.ts'
@@ -135,7 +135,7 @@ export class Compactor {
     const { machine } = this.#settings
     return this.#enqueue(async () => {
       await this.#capture<unknown>((meta, image) =>
-        machine.disk && image?.isRepeatable ? this.#pin(meta, image) : this.#store(meta, image),
+        machine.disk && image.isRepeatable ? this.#pin(meta, image) : this.#store(meta, image),
       )
       await this.#removeObsoleteSnapshots()
     }, 'snapshot')
@@ -254,7 +254,7 @@ export class Compactor {
   }
 
   /** Takes an image between two batches, and passes it to `use`, which must release it. */
-  async #capture<T>(use: (meta: SnapshotMeta, image: MachineSnapshot) => Promise<T>): Promise<T> {
+  async #capture<T>(use: (meta: SnapshotMeta, image: MachineImage) => Promise<T>): Promise<T> {
     const { machine, hitNeverInDoubt } = this.#settings
     hitNeverInDoubt('replica.snapshot.before')
     const { used } = await this.#deps.exclusive(async (control) => {
@@ -265,7 +265,7 @@ export class Compactor {
       const image = await takeImage(machine, position)
       const used = use(meta, image)
       this.#writing = used.catch(() => undefined)
-      if (image?.blocksApply) await this.#writing
+      if (!image.isPinned) await this.#writing
       return { used }
     })
     const result = await used

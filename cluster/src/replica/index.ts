@@ -26,6 +26,7 @@ export { idempotencyWindow } from './idempotency.ts'
 export { type LeaderTask, LeaderTasks } from './leader-tasks.ts'
 export type { AppendEntry } from './leadership.ts'
 export * from './machine.ts'
+export { pinIfPossible } from './machine-output.ts'
 export {
   type ReplicaListener,
   type ReplicaOptions,

@@ -1,8 +1,9 @@
 /** Validates the values that a state machine returns. */
 import { isUint8Array } from 'node:util/types'
-import { checkLength, formatValue, isThenable } from 'holdfast/internal'
+import { checkLength, copyBytes, formatValue, isThenable } from 'holdfast/internal'
 import type { MachineSnapshot, Position, StateMachine } from 'holdfast/state-machine'
 import { findFatalCause, isRecoverable, MachineSnapshotError, toMachineFailure } from './errors.ts'
+import type { BatchMachine, MachineImage } from './machine.ts'
 
 /** Returns the output of `applyBatch`, or throws `TypeError` unless it holds `count` finished results. */
 export function checkBatchResults(results: readonly unknown[], count: number): readonly unknown[] {
@@ -14,16 +15,33 @@ export function checkBatchResults(results: readonly unknown[], count: number): r
   return results
 }
 
-/** Calls the machine's `snapshot`. Fails like {@link readImage}. */
+/**
+ * Calls the machine's `snapshot`. Fails like {@link readImage}. Unless the result has `isPinned`, no batch may be
+ * applied until it has been read.
+ */
 export async function takeImage(
-  machine: StateMachine<unknown, unknown>,
+  machine: BatchMachine<unknown, unknown>,
   at: Position,
-): Promise<MachineSnapshot> {
+): Promise<MachineImage> {
+  let image: MachineImage | undefined
   try {
-    return await machine.snapshot(at)
+    image = await machine.snapshot(at)
+    return pinIfPossible(image)
   } catch (error) {
+    await Promise.allSettled([image && releaseImage(image, at.index)])
     throw toSnapshotFailure(at.index, error)
   }
+}
+
+/** Copies bytes and arrays, which may be part of the live state. What is invalid is left to {@link readImage}. */
+export function pinIfPossible(image: MachineImage): MachineImage {
+  const { data, isPinned, isRepeatable } = Object(image) as MachineImage
+  const chunks = isUint8Array(data) ? [data] : data
+  const release = () => image?.release?.()
+  if (isPinned === true || isRepeatable === true)
+    return { data: chunks, isPinned: true, isRepeatable, release }
+  if (!Array.isArray(chunks) || !chunks.every(isUint8Array)) return { data: chunks, release }
+  return { data: chunks.map((chunk) => copyBytes('snapshot data', chunk)), isPinned: true, release }
 }
 
 /**
@@ -43,8 +61,6 @@ export async function* readImage(
         'save must return an iterable of Uint8Array chunks, or snapshot must return one as { data }, ' +
           `but the data is ${formatValue(image?.data)}`,
       )
-    if (image.isRepeatable && image.blocksApply)
-      throw new TypeError('a snapshot cannot have both isRepeatable and blocksApply')
     for await (const chunk of data) {
       if (!isUint8Array(chunk)) throw new TypeError('snapshot data must consist of Uint8Array chunks')
       checkLength('snapshot data', chunk)

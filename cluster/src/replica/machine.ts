@@ -6,20 +6,53 @@ import type {
   Awaitable,
   CommittedCommand,
   MachineSnapshot,
-  MachineTraits,
   Position,
   StateMachine,
 } from 'holdfast/state-machine'
 import { MachineFailedError } from './errors.ts'
 
-/** Shorthand for an in-memory {@link StateMachine} that applies one command at a time. */
-export interface SimpleMachine<C, R> extends MachineTraits<C> {
+/** What a replica supports in addition to a `StateMachine`, in both forms of machine. */
+export interface MachineTraits {
+  /**
+   * Newest version of the rules that this code implements, from 1 to 2^32 - 1. Default: 1.
+   *
+   * The version in force rises once every node supports it. Apply each command, and encode each snapshot,
+   * according to the version in its {@link Position}, because replaying with new rules would change history.
+   */
+  readonly version?: number | undefined
+  /** Oldest version that this code still implements, and the first version of a new cluster. Default: 1. */
+  readonly minVersion?: number | undefined
+  /**
+   * Returns a checksum of the state at `at`, which nodes can compare to detect divergence. It must depend
+   * only on the commands applied, so not on a restart, a restore or the release of the code. Called between two
+   * batches, about once a second while the state changes. Default: no comparison.
+   */
+  checksum?(at: Position): Awaitable<number | string>
+}
+
+/** The snapshot of a {@link BatchMachine}. */
+export interface MachineImage extends MachineSnapshot {
+  /**
+   * Whether `data` can be iterated repeatedly and concurrently until `release`, with the same bytes each time.
+   * An on-disk machine's image is then sent to peers directly, and needs no disk space. It implies `isPinned`.
+   * Default: false.
+   */
+  readonly isRepeatable?: boolean | undefined
+}
+
+/** The full form of a machine. Every `StateMachine` is one. */
+export interface BatchMachine<C, R> extends StateMachine<C, R>, MachineTraits {
+  snapshot(at: Position): Awaitable<MachineImage>
+}
+
+/** Shorthand for an in-memory {@link BatchMachine} that applies one command at a time. */
+export interface SimpleMachine<C, R> extends Pick<StateMachine<C, R>, 'codec'>, MachineTraits {
   /**
    * Applies a command deterministically and returns the result of its proposal. An error stops the replica.
    */
   apply(command: C, at: Position): Awaitable<R>
   /**
-   * Encodes the entire state. An array is written in the background and must not be modified afterward. Any
+   * Encodes the entire state. Bytes, and an array of them, are copied and then written in the background. Any
    * other iterable pauses applying until it ends, so it may read the live state.
    */
   save(at: Position): Awaitable<MachineSnapshot['data']>
@@ -31,13 +64,13 @@ export interface SimpleMachine<C, R> extends MachineTraits<C> {
 }
 
 /** Either form of state machine. */
-export type Machine<C, R> = StateMachine<C, R> | SimpleMachine<C, R>
+export type Machine<C, R> = BatchMachine<C, R> | SimpleMachine<C, R>
 
 /**
  * Returns `position` with its version raised to the machine's `minVersion`, if it is lower. This happens only
  * in a new cluster, where the version in force is 1 until the first proposal raises it to `minVersion`.
  */
-export function withMinVersion(position: Position, { minVersion = 1 }: MachineTraits<unknown>): Position {
+export function withMinVersion(position: Position, { minVersion = 1 }: MachineTraits): Position {
   return position.version < minVersion ? { ...position, version: minVersion } : position
 }
 
@@ -46,7 +79,7 @@ export function withMinVersion(position: Position, { minVersion = 1 }: MachineTr
  *
  * @throws {InvalidArgumentError} If a method is missing or a version is out of range.
  */
-export function toStateMachine<C, R>(machine: Machine<C, R>): StateMachine<C, R> {
+export function toStateMachine<C, R>(machine: Machine<C, R>): BatchMachine<C, R> {
   checkObject('machine', machine, '{ apply, save, load } or { applyBatch, snapshot, restore }')
   const { version = 1, minVersion = 1, codec } = machine
   if (
@@ -63,7 +96,7 @@ export function toStateMachine<C, R>(machine: Machine<C, R>): StateMachine<C, R>
   if (codec !== undefined) checkMethods('machine.codec', codec, ['encode', 'decode'])
   if (machine.checksum !== undefined) checkMethods('machine', machine, ['checksum'])
   if ('applyBatch' in machine || 'disk' in machine || 'nextDeadline' in machine) {
-    const full = machine as StateMachine<C, R>
+    const full = machine as BatchMachine<C, R>
     checkMethods('machine', full, ['applyBatch', 'snapshot', 'restore'])
     if (full.disk !== undefined) checkMethods('machine.disk', full.disk, ['open', 'flush', 'close'])
     if (full.disk?.discard !== undefined) checkMethods('machine.disk', full.disk, ['discard'])
@@ -78,14 +111,10 @@ export function toStateMachine<C, R>(machine: Machine<C, R>): StateMachine<C, R>
     applyBatch: (commands) => applyEach(machine, commands),
     snapshot(at) {
       const data = machine.save(at)
-      return isThenable(data) ? Promise.resolve(data).then(toSnapshot) : toSnapshot(data)
+      return isThenable(data) ? Promise.resolve(data).then((saved) => ({ data: saved })) : { data }
     },
     restore: (data, at) => machine.load(data, at),
   }
-}
-
-function toSnapshot(data: MachineSnapshot['data']): MachineSnapshot {
-  return { data, blocksApply: !Array.isArray(data) }
 }
 
 async function applyEach<C, R>(

@@ -17,10 +17,10 @@ import {
   silentObserver,
 } from 'holdfast/internal'
 import type { SnapshotStore } from 'holdfast/raft'
-import type { Position, StateMachine } from 'holdfast/state-machine'
+import type { Position } from 'holdfast/state-machine'
 import type { ClusterObserver } from '../base/index.ts'
 import type { MembershipReducer, ReplicaMembership } from './control-state.ts'
-import { type Machine, toStateMachine } from './machine.ts'
+import { type BatchMachine, type Machine, toStateMachine } from './machine.ts'
 import type { ReplicaLog } from './replica-log.ts'
 
 /** Sources of time and randomness, which a simulation replaces. */
@@ -134,7 +134,7 @@ type Defaulted<T> = { readonly [K in keyof T]-?: NonNullable<T[K]> }
 export interface ReplicaSettings
   extends Defaulted<Omit<ReplicaOptions<unknown, unknown>, 'initialMembership' | 'failpoints'>> {
   readonly name: string
-  readonly machine: StateMachine<unknown, unknown>
+  readonly machine: BatchMachine<unknown, unknown>
   readonly codec: Codec<unknown>
   readonly version: number
   readonly minVersion: number

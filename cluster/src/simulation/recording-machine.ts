@@ -2,13 +2,8 @@
 import assert from 'node:assert/strict'
 import { WriteFailedError } from 'holdfast'
 import { epochMs } from 'holdfast/internal/simulation'
-import type {
-  CommittedCommand,
-  MachineDisk,
-  MachineSnapshot,
-  Position,
-  StateMachine,
-} from 'holdfast/state-machine'
+import type { CommittedCommand, MachineDisk, Position } from 'holdfast/state-machine'
+import { type BatchMachine, type MachineImage, pinIfPossible } from '../replica/index.ts'
 import { toLeaves } from './difference.ts'
 import type { History, NumberedCommand } from './history.ts'
 import { wrongClockMs } from './member-actions.ts'
@@ -17,7 +12,7 @@ import { concatChunks, emptyPosition, TestedMachine } from './tested-machine.ts'
 import type { MonitoredHost } from './world.ts'
 
 /** Returns each command's number as its result, so that a client can detect a misrouted result. */
-export class RecordingMachine implements StateMachine<NumberedCommand, number> {
+export class RecordingMachine implements BatchMachine<NumberedCommand, number> {
   readonly version: number | undefined
   readonly minVersion: number | undefined
   readonly disk: MachineDisk | undefined
@@ -96,12 +91,11 @@ export class RecordingMachine implements StateMachine<NumberedCommand, number> {
     return commands.map(({ command }) => command.number)
   }
 
-  async snapshot(at: Position): Promise<MachineSnapshot> {
+  async snapshot(at: Position): Promise<MachineImage> {
     if (this.#host.has('failing snapshot') && at.revision > 0) throw new Error('this state cannot be saved')
-    const image = await this.#call(() => this.#machine.inner.snapshot(at))
-    const { blocksApply, isRepeatable } = image
+    const image = await this.#call(async () => pinIfPossible(await this.#machine.inner.snapshot(at)))
     const data = { [Symbol.asyncIterator]: () => this.#readLate(image) }
-    return { data, blocksApply, isRepeatable, release: () => image.release?.() }
+    return { ...image, data }
   }
 
   async restore(data: AsyncIterable<Uint8Array>, at: Position): Promise<void> {
@@ -147,9 +141,9 @@ export class RecordingMachine implements StateMachine<NumberedCommand, number> {
   }
 
   /** Lets later batches run first, which exposes an image that shares data with the live state. */
-  async *#readLate({ data, blocksApply }: MachineSnapshot): AsyncGenerator<Uint8Array> {
+  async *#readLate({ data, isPinned }: MachineImage): AsyncGenerator<Uint8Array> {
     const { random, world } = this.#host
-    if (!blocksApply && this.position?.revision !== 0) await world.timeline.sleep(random.pick([1, 1, 12]))
+    if (isPinned && this.position?.revision !== 0) await world.timeline.sleep(random.pick([1, 1, 12]))
     yield await this.#call(() => concatChunks(data))
   }
 

@@ -3,7 +3,8 @@ import { isUint8Array } from 'node:util/types'
 import { type Codec, createCborCodec, type FileSystem } from 'holdfast'
 import { isThenable, makeDirectoryDurable, Path } from 'holdfast/internal'
 import { createDate } from 'holdfast/internal/simulation'
-import type { CommittedCommand, Position, StateMachine } from 'holdfast/state-machine'
+import type { CommittedCommand, MachineSnapshot, Position } from 'holdfast/state-machine'
+import type { BatchMachine } from '../replica/index.ts'
 import { type Machine, toStateMachine } from '../replica/index.ts'
 import { type Leaves, toLeaves } from './difference.ts'
 import type { NumberedCommand } from './history.ts'
@@ -29,7 +30,7 @@ export const emptyPosition: Position = { index: 0, term: 0, time: 0, revision: 0
 export const stateDirectory = '/state'
 
 export class TestedMachine {
-  readonly inner: StateMachine<unknown, unknown>
+  readonly inner: BatchMachine<unknown, unknown>
   readonly codec: Codec<unknown>
   readonly #application: Application
   readonly #original: Machine<unknown, unknown>
@@ -90,9 +91,9 @@ export class TestedMachine {
 }
 
 /** Copies each chunk before it requests the next, because the source may reuse its buffer. */
-export async function concatChunks(data: Iterable<Uint8Array> | AsyncIterable<Uint8Array>): Promise<Buffer> {
+export async function concatChunks(data: MachineSnapshot['data']): Promise<Buffer> {
   const chunks: Buffer[] = []
-  for await (const chunk of data) {
+  for await (const chunk of isUint8Array(data) ? [data] : data) {
     if (!isUint8Array(chunk)) throw new TypeError('snapshot data must consist of Uint8Array chunks')
     chunks.push(Buffer.from(chunk))
   }

@@ -3,23 +3,23 @@
 import { FailpointRegistry } from 'holdfast/failpoints'
 import { createMetrics } from 'holdfast/metrics'
 import { RaftStorage } from 'holdfast/raft'
-import type { StateMachine } from 'holdfast/state-machine'
 import { clusterComponents } from 'holdfast-cluster'
 import { Registry } from 'prom-client'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { scrape } from '../../../test/metrics/scrape.ts'
 import { temporaryDirectory } from '../../../test/support/temporary-directory.ts'
+import type { BatchMachine } from '../../src/replica/index.ts'
 import { Replica, raftLog, systemRuntime } from '../../src/replica/index.ts'
 
 const disk = { open: () => ({ index: 0, term: 0, time: 0 }), flush() {}, close() {} }
 
 /** Opens the leader of a one-member cluster. Each batch takes 250 ms on its clock. */
-async function openLeader(traits: Partial<StateMachine<string, string>> = {}) {
+async function openLeader(traits: Partial<BatchMachine<string, string>> = {}) {
   const [registry, failpoints, clock] = [new Registry(), new FailpointRegistry(), { now: 0 }]
   const observer = createMetrics({ registry, components: clusterComponents })
   const storage = RaftStorage.open(temporaryDirectory(), { create: true, name: 'log', observer, failpoints })
   storage.saveSync({ hardState: { currentTerm: 1, votedFor: 1 } })
-  const machine: StateMachine<string, string> = {
+  const machine: BatchMachine<string, string> = {
     applyBatch(commands) {
       clock.now += 250
       return commands.map(({ command }) => command)

@@ -1,9 +1,13 @@
-/** An on-disk machine's repeatable image is sent without being written. */
+/** How a replica reads a machine's image. One that is on disk and repeatable is sent without being written. */
+import { Readable } from 'node:stream'
 import { buffer } from 'node:stream/consumers'
+import { setImmediate } from 'node:timers/promises'
 import { CorruptionError } from 'holdfast'
 import { SimulatedDisk } from 'holdfast/disk'
+import type { MachineSnapshot } from 'holdfast/state-machine'
 import { expect, test } from 'vitest'
 import { MachineSnapshotError, type OutgoingSnapshot } from '../../src/replica/index.ts'
+import { takeImage } from '../../src/replica/machine-output.ts'
 import { ListMachine, openLeader, openTestReplica } from './test-replica.ts'
 
 class RepeatableMachine extends ListMachine {
@@ -144,4 +148,45 @@ test('a lack of descriptors postpones a compaction, and does not stop the replic
   advance(60_000)
   for (const command of ['d', 'e', 'f']) await run(command.repeat(1000))
   expect(storage.log.firstIndex).toBeGreaterThan(1)
+})
+
+test.each<[string, blocks: boolean, (live: Buffer[]) => MachineSnapshot]>([
+  ['live bytes', false, ([data]) => ({ data: data as Buffer })],
+  ['a live array', false, (data) => ({ data })],
+  ['a live iterator', true, (live) => ({ data: live.values() })],
+  ['a live Node stream', true, (live) => ({ data: Readable.from(live) })],
+  ['a live Web stream', true, (live) => ({ data: Readable.toWeb(Readable.from(live)) })],
+  ['a pinned iterator', false, (live) => ({ data: structuredClone(live).values(), isPinned: true })],
+])('a snapshot of %s has no later command, and blocks apply: %s', async (_, blocks, capture) => {
+  const live = [Buffer.of(0), Buffer.of(0)]
+  class LiveMachine extends ListMachine {
+    override applyBatch(...batch: Parameters<ListMachine['applyBatch']>) {
+      for (const chunk of live) chunk.fill(this.list.length + batch[0].length)
+      return super.applyBatch(...batch)
+    }
+  }
+  const machine = Object.assign(new LiveMachine(), { snapshot: () => capture(live) })
+  const { replica, run, storage, logDisk } = await openLeader({ machine })
+  await run('a')
+  const isSnapshot = (path: string) => path.includes('.staging')
+  logDisk.onCall = ({ syscall, path }) =>
+    syscall === 'write' && isSnapshot(path) ? { kind: 'hang' } : undefined
+  const taken = replica.takeSnapshot()
+  await setImmediate()
+  const later = run('b')
+  for (let turn = 0; turn < 20; turn++) await setImmediate()
+  expect(machine.commands).toEqual(blocks ? ['a'] : ['a', 'b'])
+  logDisk.onCall = undefined
+  logDisk.resume()
+  const [{ id }] = await Promise.all([taken, later])
+  expect(new Set(await buffer(storage.snapshots.open(id)))).toEqual(new Set([1]))
+})
+
+test('copies an array before it applies the next batch', async () => {
+  const live = [Buffer.of(1)]
+  const machine = Object.assign(new ListMachine(), { snapshot: () => ({ data: live }) })
+  const image = await takeImage(machine, { index: 0, term: 0, time: 0, revision: 0, version: 1 })
+  live[0]?.fill(2)
+  live.push(Buffer.of(3))
+  expect(image).toMatchObject({ data: [Uint8Array.of(1)], isPinned: true })
 })

@@ -6,6 +6,7 @@ import { type Command, FileStateMachine } from 'holdfast/kv'
 import type { StateMachine } from 'holdfast/state-machine'
 import { expect } from 'vitest'
 import { type SimulateOptions, simulate } from '../../src/index.ts'
+import { concatChunks } from '../../src/simulation/tested-machine.ts'
 import { engineTest, forEachProtocol } from '../engines/engine-test.ts'
 import { type Changes, commands, createWords, quick, run, type Words } from './words.ts'
 
@@ -65,17 +66,21 @@ function createBatchedWords(changes: (simple: Words) => Partial<StateMachine<str
   return { ...machine, ...changes(simple), simple }
 }
 
-engineTest('detects a snapshot that reads the live state while batches continue', async () => {
-  const machine = () =>
-    createBatchedWords((simple) => ({
-      snapshot: (at) => ({
-        data: (async function* () {
-          yield* await simple.save(at)
-        })(),
-      }),
-    }))
-  const simulation = simulate({ ...quick, machine, observe: ({ simple }) => simple.words, faults: ['crash'] })
-  await expect(simulation).rejects.toThrow(/expected nothing, got true/)
+engineTest('a snapshot may read the live state, unless it claims to be pinned', async () => {
+  const simulateWith = (isPinned: boolean) => {
+    const machine = () =>
+      createBatchedWords((simple) => ({
+        snapshot: (at) => ({
+          data: (async function* () {
+            yield await concatChunks(await simple.save(at))
+          })(),
+          isPinned,
+        }),
+      }))
+    return simulate({ ...quick, machine, observe: ({ simple }) => simple.words, faults: ['crash'] })
+  }
+  await simulateWith(false)
+  await expect(simulateWith(true)).rejects.toThrow(/expected nothing, got true/)
 })
 
 engineTest('detects an applyBatch that does not await its results', async () => {

@@ -578,6 +578,7 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
     return {
       at: this.#backend.applied,
       data: { [Symbol.asyncIterator]: iterate },
+      isPinned: true,
       isRepeatable: true,
       release,
     }

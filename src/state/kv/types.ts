@@ -81,6 +81,8 @@ export interface StateSnapshot extends MachineSnapshot {
    * `SnapshotError` after `release`.
    */
   readonly data: AsyncIterable<Uint8Array>
+  readonly isPinned: true
+  /** Lets `holdfast-cluster` send the image to a peer without writing it to the disk first. */
   readonly isRepeatable: true
   /** Frees the image. Idempotent. */
   release(): void

@@ -12,6 +12,7 @@ import {
   SnapshotError,
   WriteFailedError,
 } from '../../../src/api/holdfast.ts'
+import type { ByteSource } from '../../../src/api/raft.ts'
 import { Path } from '../../../src/base/files/index.ts'
 import { parseSnapshotId } from '../../../src/storage/snapshots/index.ts'
 import type { MachineKind } from './leader.ts'
@@ -55,8 +56,6 @@ interface StorageClass<Storage> {
   open(directory: string, options: { fileSystem: SimulatedDisk; create: boolean }): Storage
   openShared(journal: SharedJournal, name: string, options: { create: boolean }): Storage
 }
-
-type Chunks = Iterable<Uint8Array> | AsyncIterable<Uint8Array>
 
 const directory = '/node'
 const brokenSource = new Error('The source has failed')
@@ -165,7 +164,7 @@ export abstract class BaseFollower<Leader, Acknowledged, State> {
   }
 
   /** Returns `data` as a source that takes the course of `transfer`, and that its reader must close. */
-  protected source(data: Chunks, transfer: Transfer): AsyncIterable<Uint8Array> {
+  protected source(data: ByteSource, transfer: Transfer): AsyncIterable<Uint8Array> {
     const chunks = interrupt(data, transfer)
     const closeSource = this.countSource()
     const iterator: AsyncIterator<Uint8Array> = {
@@ -247,9 +246,12 @@ export function needsReopen({ call, error }: Failure): boolean {
   return isInDoubt || call === 'open' || call === 'apply' || call === 'close'
 }
 
-export async function* interrupt(source: Chunks, { midway, outcome }: Transfer): AsyncGenerator<Uint8Array> {
+export async function* interrupt(
+  source: ByteSource,
+  { midway, outcome }: Transfer,
+): AsyncGenerator<Uint8Array> {
   let isFirst = true
-  for await (const chunk of source) {
+  for await (const chunk of source instanceof Uint8Array ? [source] : source) {
     const half = isFirst ? chunk.length >> 1 : 0
     if (isFirst) {
       yield chunk.subarray(0, half)

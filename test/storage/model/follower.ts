@@ -159,7 +159,7 @@ export class Follower extends BaseFollower<Leader, Acknowledged, RareRaftState> 
           closeSource()
           return image.release?.()
         }
-        return { data: interrupt(image.data, this.#nextCapture), release }
+        return { data: interrupt(image.data, this.#nextCapture), isPinned: true, release }
       },
     }
   }

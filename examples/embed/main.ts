@@ -42,7 +42,7 @@ async function start(id: number): Promise<Member> {
     send,
     onFailed,
     onWarning,
-    snapshotAfterEntries: 20,
+    minCompactionBytes: 2000, // So that a short run compacts.
   })
   const member = { id, failpoints, storage, machine, node }
   running.set(id, member)

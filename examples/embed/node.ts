@@ -1,7 +1,7 @@
 // Runs the engine and any state machine on a RaftStorage. docs/production.md lists the rules that this node
 // follows.
 import { buffer } from 'node:stream/consumers'
-import { asEtcdRaftStorage, type RaftStorage, type SnapshotInfo } from 'holdfast/raft'
+import { asEtcdRaftStorage, type LogId, type RaftStorage, type SnapshotInfo } from 'holdfast/raft'
 import { Applier, type StateMachine } from 'holdfast/state-machine'
 import * as raft from './engine.ts'
 
@@ -13,8 +13,6 @@ export class NotLeaderError extends Error {}
  * new one.
  */
 const maxPending = { bytes: 4 * 2 ** 20, count: 1_000 }
-/** The log's table of terms grows with each election, and only a purge shortens it. */
-const snapshotAfterTerms = 100
 /** A compaction may keep failing, so the lack of a snapshot does not start one on every heartbeat. */
 const retryAfterTicks = 50
 
@@ -31,7 +29,8 @@ interface NodeOptions<C, R> {
    * later.
    */
   readonly onWarning: (error: Error) => void
-  readonly snapshotAfterEntries?: number
+  /** As in `Applier.open`. */
+  readonly minCompactionBytes?: number
   /**
    * Runs the writing or reading of a snapshot. With many groups, pass one that limits how many run at once.
    */
@@ -52,8 +51,8 @@ interface Request<R> {
  */
 export async function startNode<C, R>(options: NodeOptions<C, R>) {
   const { id, ids, storage, machine, send, onFailed, onWarning } = options
-  const { snapshotAfterEntries = 10_000, limitSnapshots = (run) => run() } = options
-  const { applier, recovery } = await Applier.open(storage, machine)
+  const { minCompactionBytes, limitSnapshots = (run) => run() } = options
+  const { applier, recovery } = await Applier.open(storage, machine, { minCompactionBytes })
   const engine = raft.createEngine(
     id,
     ids,
@@ -66,13 +65,13 @@ export async function startNode<C, R>(options: NodeOptions<C, R>) {
   const requests = new Map<string, Request<R>>()
   let readCount = 0
   let pendingBytes = 0
-  let lastCompaction = recovery.applied
   /**
    * A follower needs a snapshot, and none is intact. Without that follower, there may be no quorum to add
    * entries.
    */
   let lacksSnapshot = false
   let ticksSinceCompaction = retryAfterTicks
+  /** Also true while a compaction waits for `limitSnapshots`, of which the applier knows nothing. */
   let isCompacting = false
   let isBusy = false
   let isStopped = false
@@ -87,11 +86,15 @@ export async function startNode<C, R>(options: NodeOptions<C, R>) {
       while (!isStopped && engine.hasReady()) await handleReady(engine.ready())
       isBusy = false
     } catch (error) {
-      // Never retry a write: the engine's memory is already ahead of the store.
-      if (isStopped) return
-      stop()
-      onFailed(error as Error)
+      fail(error as Error)
     }
+  }
+
+  /** Never retry a write: the engine's memory is already ahead of the store. */
+  function fail(error: Error) {
+    if (isStopped) return
+    stop()
+    onFailed(error)
   }
 
   async function handleReady(ready: raft.Ready) {
@@ -100,12 +103,21 @@ export async function startNode<C, R>(options: NodeOptions<C, R>) {
     if (isStopped) return
     ready.messages.forEach(transmit)
     const committed = ready.committedEntries.at(-1) ?? received?.metadata
-    if (committed)
-      for (const { id, result } of await applier.apply(committed)) requests.get(id)?.resolve(result)
-    settleRequests(ready)
+    // This loop sends the heartbeats, so it awaits neither a compaction nor `apply`, which a snapshot can block.
+    if (committed) apply(committed).catch(fail)
+    for (const { requestCtx, index } of ready.readStates) {
+      const read = requests.get(requestCtx)
+      if (read) read.index = index
+    }
+    settleRequests()
     engine.advance(ready)
-    // Do not await the compaction, because this loop also sends the heartbeats.
-    if (isCompactionDue()) void compact()
+    if (lacksSnapshot && ticksSinceCompaction >= retryAfterTicks) void compact()
+  }
+
+  async function apply(committed: LogId) {
+    for (const { id, result } of await applier.apply(committed)) requests.get(id)?.resolve(result)
+    settleRequests()
+    if (applier.isCompactionDue()) void compact()
   }
 
   /** If this fails, the node stops before it has acknowledged anything. */
@@ -118,21 +130,11 @@ export async function startNode<C, R>(options: NodeOptions<C, R>) {
     })
   }
 
-  function isCompactionDue() {
-    const { index, term } = applier.applied
-    if (isCompacting) return false
-    return (
-      (lacksSnapshot && ticksSinceCompaction >= retryAfterTicks) ||
-      index - lastCompaction.index >= snapshotAfterEntries ||
-      term - lastCompaction.term >= snapshotAfterTerms
-    )
-  }
-
   /**
    * All nodes compact at the same entry, so if a rejection stopped this one, it would probably stop them all.
    */
   async function compact() {
-    lastCompaction = applier.applied
+    if (isCompacting) return
     isCompacting = true
     await limitSnapshots(() => applier.compact()).catch(warn)
     lacksSnapshot = false
@@ -192,11 +194,7 @@ export async function startNode<C, R>(options: NodeOptions<C, R>) {
     })
   }
 
-  function settleRequests({ readStates }: raft.Ready) {
-    for (const { requestCtx, index } of readStates) {
-      const read = requests.get(requestCtx)
-      if (read) read.index = index
-    }
+  function settleRequests() {
     for (const { term, index, resolve, reject } of requests.values())
       if (index !== undefined && index <= applier.applied.index) resolve()
       else if (!isLeader() || term !== engine.raft.term)

@@ -21,7 +21,7 @@ export const engine: RaftEngineOptions<Message, Uint8Array> = {
       machine,
       onFailed: crash,
       onWarning() {},
-      snapshotAfterEntries: 15,
+      minCompactionBytes: 1500,
     })
     let known = { revision: 0, commands: [] as string[] }
     function applied() {

@@ -18,7 +18,7 @@ const node = await startNode({
   machine,
   send: (to, message) => report({ kind: 'message', to, message }),
   onWarning: ({ message }) => process.stderr.write(`node ${id} goes on: ${message}\n`),
-  compactAfterEntries: 20, // So that a short run compacts. Use thousands in a real node.
+  minCompactionBytes: 3000, // So that a short run compacts. Use megabytes in a real node.
 })
 
 async function serve(request: Request): Promise<Answer> {

@@ -23,22 +23,30 @@ interface NodeOptions {
   readonly send: (to: number, message: NodeMessage) => void
   /** Receives the error of a snapshot that could not be taken, sent or installed. The node goes on. */
   readonly onWarning: (error: Error) => void
-  readonly compactAfterEntries: number
+  /** The least size of the entries between two snapshots. */
+  readonly minCompactionBytes: number
 }
 
+/** What an entry takes in the log apart from its command. */
+const entryCostBytes = 128
 const maxPendingCommands = 1000
 const commandTimeoutMs = 3000
 
 /** Starts a node, which runs until its process ends. As in the engine, a failed write ends the process. */
 export async function startNode(options: NodeOptions) {
-  const { storage, machine, send, onWarning, compactAfterEntries } = options
+  const { storage, machine, send, onWarning, minCompactionBytes } = options
   await machine.disk.open({ storeId: storage.logStore.id })
   // The machine's index is the number of entries that it has applied.
   storage.attachStateMachine({ durableApplied: () => ({ upTo: machine.durableApplied().index }) })
-  await restore((await storage.recover()).snapshot)
+  const { snapshot, replayFrom } = await storage.recover()
+  const newest = storage.newestSnapshot()
+  // A compaction is due when the entries after the last snapshot are as large as that snapshot.
+  let snapshotBytes = newest?.bytes ?? 0
+  let newBytes = 0
+  for (const { value } of storage.logStore.entries(newest?.upTo, replayFrom)) newBytes += value.length
+  await restore(snapshot)
 
   const pending = new Map<string, (result: ApplyResult) => void>()
-  let compactedAt = storage.newestSnapshot()?.upTo ?? 0
   let compaction: Promise<unknown> | undefined
   // An installation trims entries that the machine may be about to read, so it takes turns with applying.
   let turn = Promise.resolve()
@@ -51,6 +59,8 @@ export async function startNode(options: NodeOptions) {
 
   async function restore(snapshot: PaxosSnapshotInfo | undefined) {
     if (snapshot === undefined) return
+    snapshotBytes = snapshot.bytes
+    newBytes = 0
     await machine.restore(
       storage.snapshots.open(snapshot.id),
       JSON.parse(new TextDecoder().decode(snapshot.control)),
@@ -65,9 +75,10 @@ export async function startNode(options: NodeOptions) {
       const index = machine.applied().index + 1
       const at = { index, term: 0, time, revision: index }
       const [result] = await machine.applyBatch([{ ...at, command: machine.codec.decode(command) }], at)
+      newBytes += command.length + entryCostBytes
       if (result) pending.get(id)?.(result)
     }
-    if (to - compactedAt >= compactAfterEntries) startCompaction()
+    if (newBytes >= Math.max(minCompactionBytes, snapshotBytes)) startCompaction()
   }
 
   /** Nothing awaits a compaction, and its failure does not stop the node. */
@@ -78,9 +89,12 @@ export async function startNode(options: NodeOptions) {
   }
 
   async function compact() {
-    compactedAt = machine.applied().index
+    newBytes = 0
     const { at, data, release } = await machine.snapshot()
-    await storage.compact({ upTo: at.index, control: Buffer.from(JSON.stringify(at)) }, data).finally(release)
+    const written = await storage
+      .compact({ upTo: at.index, control: Buffer.from(JSON.stringify(at)) }, data)
+      .finally(release)
+    snapshotBytes = written?.bytes ?? snapshotBytes
   }
 
   async function sendSnapshot(peer: number) {

@@ -17,7 +17,7 @@ export const engine: PaxosEngineOptions<NodeMessage, Entry, unknown> = {
   protocol: 'paxos',
   async start(context) {
     const machine = new FileStateMachine(context.storage, { segmentBytes: 65_536 })
-    const node = await startNode({ ...context, machine, onWarning() {}, compactAfterEntries: 15 })
+    const node = await startNode({ ...context, machine, onWarning() {}, minCompactionBytes: 2000 })
     let known = { revision: 0, commands: [] as string[] }
     /** The simulation proposes unique strings. Each becomes a key, and the revisions give their order. */
     function applied() {

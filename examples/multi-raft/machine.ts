@@ -24,9 +24,8 @@ export class ListMachine implements StateMachine<string, boolean> {
     return commands.map(({ command }) => this.#append(command))
   }
 
-  /** Encodes the state at once, because `data` is read while further commands are applied. */
   snapshot() {
-    return { data: [Buffer.from(JSON.stringify(this.items))] }
+    return { data: Buffer.from(JSON.stringify(this.items)) }
   }
 
   async restore(data: AsyncIterable<Uint8Array>) {

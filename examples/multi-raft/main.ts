@@ -23,7 +23,7 @@ async function start(id: number) {
     ids,
     directory: join(root, `${id}`),
     observer,
-    snapshotAfterEntries: 20,
+    minCompactionBytes: 2000, // So that a short run compacts.
     send: (to, group, message) =>
       setImmediate().then(() => nodes.get(to)?.receive(group, structuredClone(message))),
     onFailed(group, cause) {

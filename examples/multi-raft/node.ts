@@ -18,7 +18,8 @@ interface NodeOptions {
   readonly onFailed: (group: string, error: Error) => void
   /** Called when a group could not take or send a snapshot. It goes on. */
   readonly onWarning: (group: string, error: Error) => void
-  readonly snapshotAfterEntries: number
+  /** As in `Applier.open`. Each group keeps up to twice as much log, even if its state is small. */
+  readonly minCompactionBytes: number
 }
 
 interface Group {

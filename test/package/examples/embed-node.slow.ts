@@ -44,18 +44,22 @@ class Host {
 }
 
 const put = (key: string, value = Buffer.alloc(0)): Command => ({ kind: 'put', key: Buffer.from(key), value })
+/** It replaces one key, so the state stays small. Its entry counts as a little more than {@link entryBytes}. */
+const usualCommand = put('key', Buffer.alloc(1000))
+const entryBytes = 1100
 
 /**
  * A cluster whose clock is driven by the test. A node that stops or warns fails the test, unless the test
  * takes the error.
+ *
+ * @param compactAfter The number of usual commands between two compactions, while the state is smaller than them.
  */
-async function startCluster(size: number, snapshotAfterEntries: number) {
+async function startCluster(size: number, compactAfter: number) {
   const ids = Array.from({ length: size }, (_, at) => at + 1)
   const hosts = ids.map((id) => new Host(id))
   const errors: Error[] = []
   const warnings: Error[] = []
   const sent: Message[] = []
-  let keys = 0
   // The engine draws its election timeouts from it.
   vi.spyOn(Math, 'random').mockImplementation(createRandom(testSeed, 'elections'))
 
@@ -68,7 +72,7 @@ async function startCluster(size: number, snapshotAfterEntries: number) {
       id,
       ids,
       storage: host.storage,
-      snapshotAfterEntries,
+      minCompactionBytes: compactAfter * entryBytes,
       machine: host.machine,
       onFailed: (error) => errors.push(error),
       onWarning: (error) => warnings.push(error),
@@ -108,9 +112,9 @@ async function startCluster(size: number, snapshotAfterEntries: number) {
     return hosts.find(isLeader) as Host
   }
 
-  async function commit(leader: Host, count: number, value?: Buffer<ArrayBuffer>) {
+  async function commit(leader: Host, count: number, command = usualCommand) {
     for (let at = 0; at < count; at++) {
-      await leader.node.propose(put(`${keys++}`, value)).catch((error) => assert.fail(errors[0] ?? error))
+      await leader.node.propose(command).catch((error) => assert.fail(errors[0] ?? error))
       await settle()
     }
   }
@@ -140,19 +144,65 @@ async function startCluster(size: number, snapshotAfterEntries: number) {
   }
 }
 
-const appliedBy = ({ machine }: Host) => machine.size().keys
+const appliedBy = ({ machine }: Host) => machine.applied().revision
 
 test('a leader whose snapshot is held keeps its term, and keeps committing', async () => {
   const { leader, tick, commit, terms } = await startCluster(3, 10)
   const before = terms()
   leader.failpoints.arm(beforeSync, 'pause')
-  await commit(leader, 9)
+  await commit(leader, 10)
   await leader.failpoints.whenHeld(beforeSync)
   await tick(100)
   expect(terms()).toEqual(before)
   await commit(leader, 30)
   expect(leader.snapshotsOnDisk).toHaveLength(1)
 })
+
+test('a leader whose snapshot blocks apply keeps its term, and answers its commands afterward', async () => {
+  const { leader, followers, tick, until, commit, terms } = await startCluster(3, 10)
+  const before = terms()
+  const snapshot = leader.machine.snapshot.bind(leader.machine)
+  Object.assign(leader.machine, { snapshot: async () => ({ ...(await snapshot()), isPinned: false }) })
+  leader.failpoints.arm(beforeSync, 'pause')
+  await commit(leader, 10)
+  await leader.failpoints.whenHeld(beforeSync)
+  const results = Promise.all([1, 2, 3].map(() => leader.node.propose(usualCommand)))
+  await tick(100)
+  expect([terms(), [leader, ...followers].map(appliedBy)]).toEqual([before, [10, 13, 13]])
+  leader.failpoints.disarm(beforeSync)
+  await until(() => appliedBy(leader) === 13)
+  expect(await results).toHaveLength(3)
+})
+
+test.for([170, 210])(
+  'a follower on a slow link that was down for %i ticks needs at most two snapshots',
+  async (downTicks) => {
+    const { leader, followers, tick, commit } = await startCluster(3, 20)
+    const [slow] = followers as [Host]
+    await commit(leader, 1, put('large', Buffer.alloc(400_000)))
+    // The link carries five times what the leader appends, and a snapshot takes it 16 ticks.
+    const bytesPerTick = 25_000
+    const inFlight: { arrival: number; message: Message }[] = []
+    let [now, busyUntil, snapshots] = [0, 0, 0]
+    const { receive } = slow.node
+    slow.node.receive = async (message) => {
+      const isSnapshot = message.type === MessageType.MsgSnap
+      if (!isSnapshot && busyUntil > now + 2) return // The send buffer is full.
+      if (isSnapshot) snapshots += 1
+      const bytes = isSnapshot ? message.snapshot.data.bytes.length : message.entries.length * 1000
+      busyUntil = Math.max(busyUntil, now) + bytes / bytesPerTick
+      inFlight.push({ arrival: busyUntil, message })
+    }
+    for (; now < downTicks + 150; now++) {
+      slow.isCutOff = now < downTicks
+      while (inFlight[0] && inFlight[0].arrival <= now) void receive(inFlight.shift()?.message as Message)
+      await Promise.all(Array.from({ length: 5 }, () => leader.node.propose(usualCommand)))
+      await tick(1)
+    }
+    expect(appliedBy(leader) - appliedBy(slow)).toBeLessThanOrEqual(15)
+    expect([1, 2]).toContain(snapshots)
+  },
+)
 
 test('a follower that was cut off deposes no leader, and a leader that is cut off gives up its proposals', async () => {
   const { leader, followers, tick, terms } = await startCluster(3, 10)
@@ -222,13 +272,18 @@ test.for(['is stopped', 'runs'])(
   'a node on a disk with room for two snapshots loses nothing if the newer is damaged while it %s',
   async (state) => {
     const { leader: host, start, elect, until, commit } = await startCluster(1, 10)
-    await commit(host, 1, Buffer.alloc(2_000_000, 1))
-    await commit(host, 30)
-    await until(() => host.storage.snapshots.usable()[0]?.index === 30)
+    await commit(host, 31)
+    await until(() => host.storage.snapshots.usable()[0]?.index === 31)
     const [newest, older] = host.storage.snapshots.usable()
-    expect(older?.index).toBe(20)
+    expect(older?.index).toBe(21)
     host.disk.flipBit(`/node/snapshots/${newest?.id}/data`, 1000)
-    host.disk.capacityBytes = host.disk.usedBytes + 1_000_000
+    host.disk.onCall = function refuseThird({ syscall, path }) {
+      if (syscall !== 'write' || !path.endsWith('.staging/data')) return undefined
+      host.disk.onCall = undefined // Listing the directory is a call too.
+      const isFull = host.snapshotsOnDisk.length > 2
+      host.disk.onCall = refuseThird
+      return isFull ? { kind: 'error', code: 'ENOSPC' } : undefined
+    }
 
     if (state === 'is stopped') {
       await host.node.close()
@@ -237,7 +292,7 @@ test.for(['is stopped', 'runs'])(
     }
     expect(appliedBy(host)).toBe(31)
     await commit(host, 30)
-    await until(() => (host.storage.snapshots.usable()[1]?.index ?? 0) > 30)
+    await until(() => (host.storage.snapshots.usable()[1]?.index ?? 0) > 31)
   },
 )
 
@@ -249,7 +304,7 @@ async function snapshotFor(host: Host): Promise<Message> {
     await start(donor)
     await elect()
   }
-  await commit(donor, 10 - donor.storage.log.lastIndex)
+  await commit(donor, 10)
   await until(() => donor.storage.snapshots.list().length > 0)
   const [info] = donor.storage.snapshots.list() as [SnapshotInfo]
   const { term } = info
@@ -266,14 +321,15 @@ test('a snapshot of a new term that was published just before a stop is installe
   const { leader: host, start, settle } = await startCluster(3, 10)
   host.isCutOff = true
   host.failpoints.arm('snapshot.finish.after_publish', 'pause')
-  void host.node.receive(await snapshotFor(host))
+  const message = await snapshotFor(host)
+  void host.node.receive(message)
   await host.failpoints.whenHeld('snapshot.finish.after_publish')
   const killed = host.disk.kill()
   void host.node.close().catch(() => undefined)
   host.disk = killed
   await start(host)
   await settle()
-  expect(host.machine.applied().index).toBe(10)
+  expect(host.machine.applied().index).toBe(message.snapshot.metadata.index)
 })
 
 test.for(['is cut short', 'does not fit'])('a snapshot that %s is never acknowledged', async (fault) => {

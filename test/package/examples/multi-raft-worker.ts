@@ -21,7 +21,7 @@ const node = await startNode({
   ids: [1],
   directory,
   observer: { onFailure: ({ error }) => void process.stderr.write(`${error}\n`) },
-  snapshotAfterEntries: 5,
+  minCompactionBytes: 500,
   send: () => assert.fail('a sole member sends nothing'),
   onFailed: (_, error) => assert.fail(error),
   onWarning: (_, error) => assert.fail(error),

@@ -13,7 +13,7 @@ const start = () =>
     ids: [1],
     directory,
     observer: { onFailure: ({ error }) => void process.stderr.write(`${error}\n`) },
-    snapshotAfterEntries: 2,
+    minCompactionBytes: 100,
     send: () => assert.fail('a sole member sends nothing'),
     onFailed: (_, error) => assert.fail(error),
     onWarning: (_, error) => assert.fail(error),

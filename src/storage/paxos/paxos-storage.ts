@@ -519,10 +519,11 @@ export class PaxosStorage<T, S = unknown> {
   }
 
   #trimTo(index: number): void {
-    this.#useUpSnapshot()
     const { firstIndex, compactedIndex } = this.#log
+    if (index <= Math.min(firstIndex, compactedIndex)) return
+    this.#useUpSnapshot()
     if (index > compactedIndex) this.writeAtomically(trimTo(index))
-    else if (index > firstIndex) this.trim(index)
+    else this.trim(index)
   }
 
   #checkIsDecided(upTo: number): void {
@@ -908,9 +909,13 @@ export class PaxosStorage<T, S = unknown> {
   #recordSnapshotIdx(ops: readonly PaxosOp<T, S>[], index: number | undefined): PackedOp[] {
     const key = paxosMetaKeys.snapshotIdx
     if (index !== undefined) return [writeReserved(key, encodeIndex(index))]
-    // The record must go with a snapshot that is cleared. Without `strict`, nothing keeps it up to date at all.
-    const kinds = this.#isStrict ? ['setSnapshot'] : ['setSnapshot', 'setCompactedIdx', 'trim']
-    const isOutdated = ops.some(({ kind }) => kinds.includes(kind)) && this.#log.getMeta(key) !== undefined
+    const has = (kind: PaxosOp<T, S>['kind']): boolean => ops.some((op) => op.kind === kind)
+    // The record goes with its snapshot. Without `strict`, a compaction also ends the time in which it is unused.
+    const isOutdated = has('setSnapshot')
+      ? this.#log.getMeta(key) !== undefined
+      : !this.#isStrict &&
+        (has('trim') || has('setCompactedIdx')) &&
+        this.#recordedSnapshotIdx() === unknownSnapshotIdx
     return isOutdated ? [writeReserved(key, undefined)] : []
   }
 
@@ -938,8 +943,12 @@ export class PaxosStorage<T, S = unknown> {
     }
   }
 
+  #recordedSnapshotIdx(): number | undefined {
+    return this.#engineLog.readMeta(paxosMetaKeys.snapshotIdx, decodeIndex)
+  }
+
   #snapshotIdx(): number | undefined {
-    const recorded = this.#engineLog.readMeta(paxosMetaKeys.snapshotIdx, decodeIndex)
+    const recorded = this.#recordedSnapshotIdx()
     if (recorded !== undefined || this.#log.getMeta(paxosMetaKeys.snapshot) === undefined) return recorded
     // A storage without `strict` records no index. Its snapshot is known to cover only what is compacted.
     return Math.max(this.#log.firstIndex, this.#log.compactedIndex) || unknownSnapshotIdx

@@ -176,6 +176,15 @@ describe('the snapshot in the log', () => {
     expect(() => new PaxosStorage({ log }).trim(2)).toThrow(PurgeRefusedError)
   })
 
+  test('keeps a known index through a trim without strict', () => {
+    const log = new MemoryLog()
+    const storage = accept(new PaxosStorage({ log }), 1, 'abc', 3)
+    storage.setSnapshot('a')
+    storage.trim(1)
+    new PaxosStorage({ log }, { strict: false }).trim(3)
+    expect(() => storage.getSnapshot()).toThrow(CompactedError)
+  })
+
   test('does not inherit the index of an earlier one from a time with strict', () => {
     const fileSystem = new SimulatedDisk()
     for (const [upTo, strict] of [

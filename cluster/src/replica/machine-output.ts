@@ -1,4 +1,5 @@
 /** Validates the values that a state machine returns. */
+import { Readable } from 'node:stream'
 import { isUint8Array } from 'node:util/types'
 import { checkLength, copyBytes, formatValue, isThenable } from 'holdfast/internal'
 import type { MachineSnapshot, Position, StateMachine } from 'holdfast/state-machine'
@@ -61,11 +62,20 @@ export async function* readImage(
         'save must return an iterable of Uint8Array chunks, or snapshot must return one as { data }, ' +
           `but the data is ${formatValue(image?.data)}`,
       )
+    // What remains of a used source would pass for the whole state.
+    if (Readable.isDisturbed(data))
+      throw new TypeError('the snapshot data has been read before. Return a new stream')
+    let mayBeUsedUp = !Array.isArray(data)
     for await (const chunk of data) {
+      mayBeUsedUp = false
       if (!isUint8Array(chunk)) throw new TypeError('snapshot data must consist of Uint8Array chunks')
       checkLength('snapshot data', chunk)
       yield chunk
     }
+    if (mayBeUsedUp)
+      throw new TypeError(
+        'the snapshot data has no chunks, like an iterator that has been read before. For an empty state, yield an empty Uint8Array',
+      )
   } catch (error) {
     throw toSnapshotFailure(index, error)
   }

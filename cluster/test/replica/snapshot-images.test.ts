@@ -190,3 +190,22 @@ test('copies an array before it applies the next batch', async () => {
   live.push(Buffer.of(3))
   expect(image).toMatchObject({ data: [Uint8Array.of(1)], isPinned: true })
 })
+
+test.each<[string, () => MachineSnapshot['data']]>([
+  ['an iterator without chunks', () => [].values()],
+  [
+    'a stream that has lost a chunk',
+    () => {
+      const stream = Readable.from([Buffer.of(1), Buffer.of(2)])
+      return stream.on('data', () => stream.pause())
+    },
+  ],
+])('refuses %s as a snapshot', async (_, create) => {
+  const data = create()
+  const { replica, run, storage } = await openLeader({
+    machine: Object.assign(new ListMachine(), { snapshot: () => ({ data }) }),
+  })
+  await run('a')
+  await expect(replica.takeSnapshot()).rejects.toThrow(/has been read before/)
+  expect(storage.snapshots.list()).toEqual([])
+})

@@ -249,7 +249,7 @@ export class Applier<C, R> {
    * applied entries after the last snapshot are at least as large as that snapshot, and as `minCompactionBytes`.
    * Each entry counts as its data plus 64 bytes. It is also due when those entries span 100 terms.
    *
-   * It is false while a compaction runs. After one that has failed, it is false until another
+   * It is false while a compaction runs. After one that has failed or was aborted, it is false until another
    * `minCompactionBytes` or 100 terms have been applied.
    */
   isCompactionDue(): boolean {
@@ -518,8 +518,9 @@ export class Applier<C, R> {
       if (uncommitted) this.#checkIsNotReplaced(uncommitted)
       this.#checkMembership(membership)
       const image = await this.#machine.snapshot(this.applied)
-      if (image?.data === undefined) throw invalidArgument('machine.snapshot()', '{ data }', image)
-      return image
+      if (image?.data !== undefined) return image
+      await this.#release(image)
+      throw invalidArgument('machine.snapshot()', '{ data }', image)
     } catch (error) {
       // The node goes on after a rejected compaction, so only a scrape shows that its log keeps growing.
       this.#storage.snapshots.reportFailure(error)
@@ -549,12 +550,16 @@ export class Applier<C, R> {
       return written
     } finally {
       state?.release()
-      try {
-        await image.release?.()
-      } catch (error) {
-        // The outcome of the snapshot stands.
-        snapshots.reportFailure(error, 'clean_up')
-      }
+      await this.#release(image)
+    }
+  }
+
+  async #release(image: MachineSnapshot | undefined): Promise<void> {
+    try {
+      await image?.release?.()
+    } catch (error) {
+      // The outcome of the snapshot stands.
+      this.#storage.snapshots.reportFailure(error, 'clean_up')
     }
   }
 

@@ -34,7 +34,8 @@ export interface MachineSnapshot {
   /**
    * The encoded state. Bytes, and an array of them, are copied at once. A stream or any other iterable is read
    * while the snapshot is written, and each chunk is copied before the next is requested. No batch is applied
-   * during that time, so it may read the live state.
+   * during that time, so it may read the live state. It must have at least one chunk, which may be empty, because
+   * one without chunks looks like one that has been read before.
    */
   readonly data: ByteSource
   /**

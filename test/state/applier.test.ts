@@ -405,6 +405,14 @@ describe('compact', () => {
     },
   )
 
+  test('releases an image that has no data', async () => {
+    let releases = 0
+    const snapshot = () => ({ bytes: Buffer.alloc(1), release: () => void releases++ })
+    const { applier } = await start(Object.assign(new History(), { snapshot }))
+    await expect(applier.compact()).rejects.toMatchObject({ argument: 'machine.snapshot()' })
+    expect(releases).toBe(1)
+  })
+
   test('accepts only the members that hold at the captured position', async () => {
     const { applier, append } = await start()
     append('a', config, 'b', 'c', config, 'd')

@@ -41,6 +41,8 @@ interface NodeOptions<C, R> {
 interface Request<R> {
   readonly term: number
   index?: number
+  /** The commit index when the node lost the leadership. The request may be among the entries up to there. */
+  lostAt?: number
   resolve(result?: R): void
   reject(error: Error): void
 }
@@ -73,6 +75,8 @@ export async function startNode<C, R>(options: NodeOptions<C, R>) {
   let ticksSinceCompaction = retryAfterTicks
   /** Also true while a compaction waits for `limitSnapshots`, of which the applier knows nothing. */
   let isCompacting = false
+  let committed: LogId = recovery.applied
+  let isApplying = false
   let isBusy = false
   let isStopped = false
 
@@ -102,9 +106,9 @@ export async function startNode<C, R>(options: NodeOptions<C, R>) {
     await persist(ready, received)
     if (isStopped) return
     ready.messages.forEach(transmit)
-    const committed = ready.committedEntries.at(-1) ?? received?.metadata
+    committed = ready.committedEntries.at(-1) ?? received?.metadata ?? committed
     // This loop sends the heartbeats, so it awaits neither a compaction nor `apply`, which a snapshot can block.
-    if (committed) apply(committed).catch(fail)
+    apply().catch(fail)
     for (const { requestCtx, index } of ready.readStates) {
       const read = requests.get(requestCtx)
       if (read) read.index = index
@@ -114,10 +118,16 @@ export async function startNode<C, R>(options: NodeOptions<C, R>) {
     if (lacksSnapshot && ticksSinceCompaction >= retryAfterTicks) void compact()
   }
 
-  async function apply(committed: LogId) {
-    for (const { id, result } of await applier.apply(committed)) requests.get(id)?.resolve(result)
-    settleRequests()
-    if (applier.isCompactionDue()) void compact()
+  /** One call at a time, so that a machine that is slow gets large batches, and catches up. */
+  async function apply() {
+    if (isApplying) return
+    isApplying = true
+    while (applier.applied.index < committed.index) {
+      for (const { id, result } of await applier.apply(committed)) requests.get(id)?.resolve(result)
+      settleRequests()
+      if (applier.isCompactionDue()) void compact()
+    }
+    isApplying = false
   }
 
   /** If this fails, the node stops before it has acknowledged anything. */
@@ -195,10 +205,13 @@ export async function startNode<C, R>(options: NodeOptions<C, R>) {
   }
 
   function settleRequests() {
-    for (const { term, index, resolve, reject } of requests.values())
-      if (index !== undefined && index <= applier.applied.index) resolve()
-      else if (!isLeader() || term !== engine.raft.term)
-        reject(new NotLeaderError(`Node ${id} is no longer the leader`))
+    const { index: applied } = applier.applied
+    for (const request of requests.values()) {
+      if (!isLeader() || request.term !== engine.raft.term) request.lostAt ??= committed.index
+      if (request.index !== undefined && request.index <= applied) request.resolve()
+      else if (request.lostAt !== undefined && request.lostAt <= applied)
+        request.reject(new NotLeaderError(`Node ${id} is no longer the leader`))
+    }
   }
 
   function stop() {

@@ -158,7 +158,7 @@ test('a leader whose snapshot is held keeps its term, and keeps committing', asy
   expect(leader.snapshotsOnDisk).toHaveLength(1)
 })
 
-test('a leader whose snapshot blocks apply keeps its term, and answers its commands afterward', async () => {
+test('a leader whose snapshot blocks apply keeps its term, and answers its commands even once it is deposed', async () => {
   const { leader, followers, tick, until, commit, terms } = await startCluster(3, 10)
   const before = terms()
   const snapshot = leader.machine.snapshot.bind(leader.machine)
@@ -169,9 +169,26 @@ test('a leader whose snapshot blocks apply keeps its term, and answers its comma
   const results = Promise.all([1, 2, 3].map(() => leader.node.propose(usualCommand)))
   await tick(100)
   expect([terms(), [leader, ...followers].map(appliedBy)]).toEqual([before, [10, 13, 13]])
+  leader.isCutOff = true
+  await until(() => !leader.node.status().isLeader)
   leader.failpoints.disarm(beforeSync)
   await until(() => appliedBy(leader) === 13)
   expect(await results).toHaveLength(3)
+})
+
+test('a follower whose machine was held up applies its backlog in one batch', async () => {
+  const { leader, followers, until, commit } = await startCluster(3, 1000)
+  const [slow] = followers as [Host]
+  const applyBatch = slow.machine.applyBatch.bind(slow.machine)
+  let resume = (): void => undefined
+  const resumed = new Promise<void>((resolve) => (resume = resolve))
+  const batches = vi
+    .spyOn(slow.machine, 'applyBatch')
+    .mockImplementation((...batch) => resumed.then(() => applyBatch(...batch)))
+  await commit(leader, 50)
+  resume()
+  await until(() => appliedBy(slow) === 50)
+  expect(batches).toHaveBeenCalledTimes(2)
 })
 
 test.for([170, 210])(

@@ -63,6 +63,7 @@ export {
   reasonOf,
   resolveFailpoints,
   resolveProtocol,
+  SourceReader,
   silentObserver,
 } from '../base/index.ts'
 export { minRevisionJump, restoreMachine } from '../state/index.ts'

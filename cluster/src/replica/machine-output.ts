@@ -1,7 +1,6 @@
 /** Validates the values that a state machine returns. */
-import { Readable } from 'node:stream'
 import { isUint8Array } from 'node:util/types'
-import { checkLength, copyBytes, formatValue, isThenable } from 'holdfast/internal'
+import { checkLength, copyBytes, formatValue, isThenable, SourceReader } from 'holdfast/internal'
 import type { MachineSnapshot, Position, StateMachine } from 'holdfast/state-machine'
 import { findFatalCause, isRecoverable, MachineSnapshotError, toMachineFailure } from './errors.ts'
 import type { BatchMachine, MachineImage } from './machine.ts'
@@ -55,6 +54,7 @@ export async function* readImage(
   image: MachineSnapshot,
   index: number,
 ): AsyncGenerator<Uint8Array, undefined> {
+  let source: SourceReader | undefined
   try {
     const data = Object(image?.data)
     if (!(Symbol.iterator in data || Symbol.asyncIterator in data))
@@ -62,22 +62,18 @@ export async function* readImage(
         'save must return an iterable of Uint8Array chunks, or snapshot must return one as { data }, ' +
           `but the data is ${formatValue(image?.data)}`,
       )
-    // What remains of a used source would pass for the whole state.
-    if (Readable.isDisturbed(data))
-      throw new TypeError('the snapshot data has been read before. Return a new stream')
-    let mayBeUsedUp = !Array.isArray(data)
-    for await (const chunk of data) {
-      mayBeUsedUp = false
+    // An array has been copied already, and cannot lose chunks to another reader.
+    if (!Array.isArray(data)) source = new SourceReader(data)
+    for await (const chunk of source ?? data) {
       if (!isUint8Array(chunk)) throw new TypeError('snapshot data must consist of Uint8Array chunks')
       checkLength('snapshot data', chunk)
       yield chunk
     }
-    if (mayBeUsedUp)
-      throw new TypeError(
-        'the snapshot data has no chunks, like an iterator that has been read before. For an empty state, yield an empty Uint8Array',
-      )
+    source?.assertNotUsedUp()
   } catch (error) {
     throw toSnapshotFailure(index, error)
+  } finally {
+    source?.release()
   }
 }
 

@@ -206,6 +206,6 @@ test.each<[string, () => MachineSnapshot['data']]>([
     machine: Object.assign(new ListMachine(), { snapshot: () => ({ data }) }),
   })
   await run('a')
-  await expect(replica.takeSnapshot()).rejects.toThrow(/has been read before/)
+  await expect(replica.takeSnapshot()).rejects.toThrow(/Pass a new (source|stream)/)
   expect(storage.snapshots.list()).toEqual([])
 })

@@ -76,6 +76,8 @@ export async function startNode<C, R>(options: NodeOptions<C, R>) {
   /** Also true while a compaction waits for `limitSnapshots`, of which the applier knows nothing. */
   let isCompacting = false
   let committed: LogId = recovery.applied
+  /** `applier.applied` moves on during a call of `apply`, before its results have been delivered. */
+  let answeredIndex = applier.applied.index
   let isApplying = false
   let isBusy = false
   let isStopped = false
@@ -122,8 +124,9 @@ export async function startNode<C, R>(options: NodeOptions<C, R>) {
   async function apply() {
     if (isApplying) return
     isApplying = true
-    while (applier.applied.index < committed.index) {
+    while (answeredIndex < committed.index) {
       for (const { id, result } of await applier.apply(committed)) requests.get(id)?.resolve(result)
+      answeredIndex = applier.applied.index
       settleRequests()
       if (applier.isCompactionDue()) void compact()
     }
@@ -205,11 +208,10 @@ export async function startNode<C, R>(options: NodeOptions<C, R>) {
   }
 
   function settleRequests() {
-    const { index: applied } = applier.applied
     for (const request of requests.values()) {
       if (!isLeader() || request.term !== engine.raft.term) request.lostAt ??= committed.index
-      if (request.index !== undefined && request.index <= applied) request.resolve()
-      else if (request.lostAt !== undefined && request.lostAt <= applied)
+      if (request.index !== undefined && request.index <= answeredIndex) request.resolve()
+      else if (request.lostAt !== undefined && request.lostAt <= answeredIndex)
         request.reject(new NotLeaderError(`Node ${id} is no longer the leader`))
     }
   }

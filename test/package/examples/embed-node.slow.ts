@@ -176,6 +176,28 @@ test('a leader whose snapshot blocks apply keeps its term, and answers its comma
   expect(await results).toHaveLength(3)
 })
 
+test('a deposed leader answers a committed command that it applies together with a long backlog', async () => {
+  const { leader, settle, tick, until, elect, commit } = await startCluster(3, 10_000)
+  const applyBatch = leader.machine.applyBatch.bind(leader.machine)
+  const held: (() => void)[] = []
+  vi.spyOn(leader.machine, 'applyBatch').mockImplementation((...batch) =>
+    new Promise<void>((resume) => held.push(resume)).then(() => applyBatch(...batch)),
+  )
+  const outcomes: Promise<unknown>[] = []
+  for (const key of ['a', 'b']) {
+    outcomes.push(leader.node.propose(put(key)).catch((error) => error))
+    await settle()
+  }
+  leader.isCutOff = true
+  await commit(await elect(), 4, put('large', Buffer.alloc(200_000)))
+  await until(() => !leader.node.status().isLeader)
+  leader.isCutOff = false
+  await tick(20)
+  // Heartbeats arrive between the batches.
+  for (; appliedBy(leader) < 6; await tick(2)) held.shift()?.()
+  expect(await Promise.all(outcomes)).toMatchObject([{ code: 'OK' }, { code: 'OK' }])
+})
+
 test('a follower whose machine was held up applies its backlog in one batch', async () => {
   const { leader, followers, until, commit } = await startCluster(3, 1000)
   const [slow] = followers as [Host]

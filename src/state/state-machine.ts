@@ -20,7 +20,7 @@ export interface Position extends LogId {
    * the revision jump. Only the revisions after the jump are then unique.
    */
   readonly revision: number
-  /** The version of the machine's rules that is in force. Always 1 under an `Applier`. `holdfast-cluster` can raise it. */
+  /** The version of the machine's rules. Always 1 under an `Applier`, whereas `holdfast-cluster` can raise it. */
   readonly version: number
 }
 

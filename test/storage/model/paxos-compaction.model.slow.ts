@@ -1,4 +1,7 @@
-/** An engine may store a snapshot, its index and the trim in separate calls. Checks what docs/appendix/paxos.md promises. */
+/**
+ * An engine may store a snapshot, its index and the trim in separate calls. Checks what docs/appendix/paxos.md
+ * promises.
+ */
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { SimulatedDisk } from '../../../src/api/disk.ts'

@@ -55,7 +55,7 @@ export function explainViolation(history: Events, subject: Subject): string {
   const rivals = new Set(stores.flatMap(({ after }) => after.entries[index ?? -1]?.commands ?? []))
   const lines = shown.map((event) => {
     const remarks = remarksOn(events, event, since, rivals).join('; ')
-    return formatStep(event.step, `${formatNodeEvent(event)}${remarks && ` [${remarks}]`}`)
+    return formatStep(event.step, `${formatWithCommands(event, commands)}${remarks && ` [${remarks}]`}`)
   })
   const concernsPeers = commands.length > 0 || (election ?? read ?? since) !== undefined
   return ['What led to it, by step:', ...lines, ...(concernsPeers ? formatStores(stores, index) : [])].join(
@@ -145,8 +145,7 @@ function rivalEvents(events: Events, id: number, index: number): Selection {
 
 /** The first write that duplicated `command` in any log, and in that of node `id`, which may only be a copy. */
 function repetitionEvents(events: Events, id: number, command: string): Selection {
-  const copiesIn = ({ entries }: StoreImage): number =>
-    entries.filter((entry) => entry?.commands.includes(command)).length
+  const copiesIn = (image: StoreImage): number => countCopies(image, command)
   const writes = all(events, 'write').filter(({ before, after }) => copiesIn(after) > copiesIn(before))
   const repeats = writes.filter(({ after }) => copiesIn(after) > 1)
   return [repeats[0], repeats.find((write) => write.id === id)].flatMap((repeat) => {
@@ -244,6 +243,21 @@ function causeOf(events: Events, { at, id, from, after }: EventOf<'write'>): Nod
       event.kind === 'receive' && (command === undefined || commandsIn(event.sent.bytes).includes(command))
     )
   })
+}
+
+function countCopies({ entries }: StoreImage, command: string): number {
+  return entries.filter((entry) => entry?.commands.includes(command)).length
+}
+
+/** A long write shows only its first and last entry, so this adds those of `commands` that lie in between. */
+function formatWithCommands(event: NodeEvent, commands: readonly string[]): string {
+  const text = formatNodeEvent(event)
+  if (event.kind !== 'write') return text
+  const omitted = commands.filter(
+    (command) =>
+      countCopies(event.after, command) > countCopies(event.before, command) && !text.includes(command),
+  )
+  return omitted.length === 0 ? text : `${text}, including ${omitted.join(' and ')}`
 }
 
 /**

@@ -76,10 +76,12 @@ export class TestedNode {
     const options = { fileSystem, segmentBytes: 4096 }
     this.log = openLog(root, { ...options, create })
     this.#snapshots = SnapshotStore.open(`${root}/snapshots`, { fileSystem })
+    // With a replica, the node trims up to its covered index, as cluster/docs/replica.md says.
+    const allowUncoveredTrims = machine !== 'none'
     this.#storage =
       engine === 'raft'
         ? new RaftStorage({ log: this.log, snapshots: this.#snapshots })
-        : new PaxosStorage({ log: this.log }, { entryCodec: bytesCodec })
+        : new PaxosStorage({ log: this.log }, { entryCodec: bytesCodec, allowUncoveredTrims })
     this.#replicaLog = this.#storage instanceof RaftStorage ? raftLog(this.#storage) : paxosLog(this.#storage)
     if (machine === 'keyValue') this.#machine = new FileStateMachine(`${root}/state`, options)
     else if (machine !== 'none') this.#machine = countingMachine(machine === 'database')

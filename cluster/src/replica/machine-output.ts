@@ -45,7 +45,7 @@ export function pinIfPossible(image: MachineImage): MachineImage {
 }
 
 /**
- * Yields the data of the output of `snapshot`.
+ * Yields the data of an image from {@link takeImage}.
  *
  * @throws {MachineSnapshotError} If the machine throws or yields something other than bytes.
  * @throws {MachineFailedError} If it finds its state to be corrupt, or its disk fails.
@@ -56,13 +56,13 @@ export async function* readImage(
 ): AsyncGenerator<Uint8Array, undefined> {
   let source: SourceReader | undefined
   try {
-    const data = Object(image?.data)
+    const data = Object(image.data)
     if (!(Symbol.iterator in data || Symbol.asyncIterator in data))
       throw new TypeError(
         'save must return an iterable of Uint8Array chunks, or snapshot must return one as { data }, ' +
-          `but the data is ${formatValue(image?.data)}`,
+          `but the data is ${formatValue(image.data)}`,
       )
-    // An array has been copied already, and cannot lose chunks to another reader.
+    // An array is pinned or has been copied, and cannot lose chunks to another reader.
     if (!Array.isArray(data)) source = new SourceReader(data)
     for await (const chunk of source ?? data) {
       if (!isUint8Array(chunk)) throw new TypeError('snapshot data must consist of Uint8Array chunks')
@@ -80,7 +80,7 @@ export async function* readImage(
 /** Frees the output of `snapshot`. Fails like {@link readImage}. */
 export async function releaseImage(image: MachineSnapshot, index: number): Promise<void> {
   try {
-    await image?.release?.()
+    await image.release?.()
   } catch (error) {
     throw toSnapshotFailure(index, error)
   }

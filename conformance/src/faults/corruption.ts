@@ -97,6 +97,7 @@ async function checkCorruption(
     bug: `${describeEffect(violation)} after corruption of ${file}`,
     needsIoError: true,
     cause: `${describeSymptom(violation)} after corruption of ${file} (${text.split(' ')[0]})`,
+    remedy: 'undetected corruption',
     trace: [...history, text, 'restart', ...trace],
     recheck: () => checkRecovery(target, corrupted, before, callSeed),
     recheckReused,

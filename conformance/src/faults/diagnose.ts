@@ -16,6 +16,7 @@ import type { CrashPoint, TimelineMark } from '../trace/recorder.ts'
 import { withChanges } from './crash-states.ts'
 import { callOf, describeFate } from './fate.ts'
 import type { Diagnosis, Verdict } from './fault-mode.ts'
+import type { Remedy } from './remedies.ts'
 import {
   describeEffect,
   describeSymptom,
@@ -33,6 +34,8 @@ export interface IoError {
   readonly operation: string
   readonly file: string
   readonly phase: string
+  /** Whether the call was a read, a query, or an open for reading only. */
+  readonly isReading: boolean
   /** Whether the step that met it ended as if nothing had happened. */
   readonly isIgnored: boolean
   /** The numbers of the changes that the step would have synced without the error. */
@@ -254,6 +257,7 @@ async function findCause(
     const path = first.kind === 'name' ? directoryOf(first) : (mark?.path ?? '')
     return {
       cause: `recovery does not sync the ${change} after a ${earlierKill.point.stop} during ${phase}`,
+      remedy: 'unsynced recovery',
       bug: `recovery without a sync of ${point.roles.ofPath(path)}`,
       explainedBy: [...explainedBy, `interrupted ${change} ${placeOf(phase)}`],
     }
@@ -264,12 +268,18 @@ async function findCause(
     explainedBy.unshift(...bugs)
     const path = directoryOf(first)
     // If the directory has never been synced, it is chance which of its names is missed first.
-    return point.marks().some((other) => other.kind === 'sync' && other.path === path)
-      ? { cause, bug: bugs[0], explainedBy }
-      : { cause, bug: `any ${change.split(' ', 1)} in ${point.roles.ofPath(path)}`, explainedBy }
+    const bug = point.marks().some((other) => other.kind === 'sync' && other.path === path)
+      ? bugs[0]
+      : `any ${change.split(' ', 1)} in ${point.roles.ofPath(path)}`
+    return { cause, remedy: 'unsynced directory', bug, explainedBy }
   }
   if (await isCausedByClose(state))
-    return { cause: `close leaves the ${change} unsynced`, bug: 'unsynced at close', explainedBy }
+    return {
+      cause: `close leaves the ${change} unsynced`,
+      remedy: 'unsynced close',
+      bug: 'unsynced at close',
+      explainedBy,
+    }
   // A call that never syncs this file would also explain the violation, so list that bug in `explainedBy`.
   for (const place of places)
     explainedBy.unshift(`unsynced ${point.roles.ofChange(first)} ${place}`, `unsynced ${change} ${place}`)
@@ -277,7 +287,8 @@ async function findCause(
     ? `${phase} leaves its ${change} unsynced`
     : `${describeEffect(violation)} after an interrupted ${change} during ${phase}`
   const bug = isAcknowledged ? `unsynced ${change} ${places[0]}` : `interrupted ${change} ${placeOf(phase)}`
-  return { cause, bug, explainedBy, isUnsynced: isAcknowledged }
+  const remedy = isAcknowledged ? 'unsynced file' : 'torn write'
+  return { cause, remedy, bug, explainedBy, isUnsynced: isAcknowledged }
 }
 
 /**
@@ -324,9 +335,10 @@ async function blameKill(crash: Crash, violation: Violation): Promise<Diagnosis>
   const place = start.isAcknowledgement ? `in ${start.phase}` : placeOf(start.phase)
   const bug = isError(violation) ? identifyError(violation, trigger) : `${name} ${trigger} ${place}`
   const cause = `${symptom} after a ${start.stop} that follows ${trigger} during ${start.phase}`
+  const remedy = start.isAcknowledgement ? 'early return' : 'interrupted steps'
   // If the store has acknowledged no data yet, use the general ID. Several bugs may then share that ID, but
   // tolerating it cannot hide a loss of data.
-  return crash.hasData ? { cause, bug } : { cause, bug: general, explainedBy: [bug] }
+  return crash.hasData ? { cause, remedy, bug } : { cause, remedy, bug: general, explainedBy: [bug] }
 }
 
 /** An error that names its file needs no trigger, which may be an unrelated change by another thread. */
@@ -379,6 +391,7 @@ const placesOf = (phase: string, isRoutine: boolean): string[] =>
  */
 export const blameTear = (violation: Violation, { file, phase }: IoError): Diagnosis => ({
   cause: `${describeEffect(violation)} after an interrupted write to ${file} during ${phase}`,
+  remedy: 'torn write',
   bug: `interrupted write to ${file} ${placeOf(phase)}`,
 })
 
@@ -393,11 +406,8 @@ function identifyOutcome(violation: Violation): string {
  * Attributes a violation to the store's handling of an I/O error. One error handler serves many system calls, so
  * the outcome identifies the bug, and only the cause names the call.
  */
-export function blameError(
-  violation: Violation,
-  { operation, file, phase, isIgnored }: IoError,
-  isRoutine: RoutineFiles,
-): Diagnosis {
+export function blameError(violation: Violation, error: IoError, isRoutine: RoutineFiles): Diagnosis {
+  const { operation, file, phase, isIgnored } = error
   const places =
     isIgnored && !isOpening(phase)
       ? placesOf(phase, isRoutine(file, false)).map((place) => `ignored ${place}`)
@@ -405,16 +415,24 @@ export function blameError(
   const bugs = places.map((place) => `${identifyOutcome(violation)} after an I/O error ${place}`)
   return {
     cause: `${describeEffect(violation)} after a ${operation} of ${file} during ${phase}`,
+    remedy: violation.isHang ? 'hang after an error' : remedyForError(error),
     bug: bugs[0],
     explainedBy: bugs,
     needsIoError: true,
   }
 }
 
+function remedyForError({ operation, isReading, isIgnored }: IoError): Remedy {
+  if (!isIgnored) return operation === 'failed sync' ? 'failed sync' : 'failed step'
+  if (isReading) return 'ignored read error'
+  return operation === 'short write' ? 'ignored short write' : 'ignored error'
+}
+
 /** Diagnoses a violation that goes away if the store is crashed after its I/O error, instead of closed. */
 export function blameClose(violation: Violation): Diagnosis {
   return {
     cause: `${describeEffect(violation)} after a close that follows an I/O error`,
+    remedy: violation.isHang ? 'hang after an error' : 'close after an error',
     bug: `${identifyOutcome(violation)} from a close after an I/O error`,
     explainedBy: [],
   }

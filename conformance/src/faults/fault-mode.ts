@@ -5,6 +5,7 @@ import type { StepChoices } from '../core/draw.ts'
 import { TooLargeError } from '../core/incomplete-error.ts'
 import type { Event, Violation } from '../core/oracle.ts'
 import type { TimelineMark } from '../trace/recorder.ts'
+import type { Remedy } from './remedies.ts'
 
 /** `node` intercepts `node:fs` in the store's process. `strace` sees every system call, but needs Linux. */
 export type RecorderName = 'node' | 'strace'
@@ -25,6 +26,8 @@ export interface Target {
 export interface Diagnosis {
   /** A phrase for the report. Default: derived from the violation. */
   readonly cause?: string | undefined
+  /** The usual fix for the cause, if that is known. */
+  readonly remedy?: Remedy | undefined
   /** Shared by all violations that are one finding, whose ID is a hash of it. Default: `cause`. */
   readonly bug?: string | undefined
   /** Other values of `bug`. If the test finds one of them, this violation is reported as its consequence. */

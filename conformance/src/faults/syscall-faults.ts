@@ -88,11 +88,12 @@ async function* checkAftermath(
   // strace counts anew in a restarted process, so a store that has handled the fault can meet it again.
   const errorBefore = ({ promises }: StorePoint): IoError => {
     const repeated = fault === 'short write' ? undefined : run.faults.findLast(({ at }) => at <= promises.at)
-    const { path, phase } = repeated ?? hit
+    const { path, phase, isReading } = repeated ?? hit
     return {
       operation,
       file: run.recorder.roles.ofPath(path),
       phase,
+      isReading,
       isIgnored: run.hasIgnoredFault === true,
       missedSyncs,
     }

@@ -52,6 +52,7 @@ export const formatFileSystems = ({ fileSystems }: Finding): string =>
 export function formatFinding({ id, storage }: TestResult, finding: Finding): string {
   const lines = [
     `Finding ${finding.id}: ${finding.cause}`,
+    ...(finding.remedy === undefined ? [] : [`Help: ${finding.remedy}`]),
     ...finding.related.map((cause) => `Related: ${cause}`),
     `File systems: ${formatFileSystems(finding)}`,
     ...formatEvidence(finding),

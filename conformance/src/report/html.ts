@@ -123,9 +123,10 @@ const formatTags = ({ known, fileSystems }: Finding): string =>
 
 function formatSection(reported: Reported, rank: number): string {
   const { result, finding } = reported
-  const { id, cause, known, occurrences, related, timeline } = finding
+  const { id, cause, remedy, known, occurrences, related, timeline } = finding
   const lines = [
     cause,
+    ...(remedy === undefined ? [] : [`Help: ${remedy}`]),
     ...related.map((text) => `Related: ${text}`),
     ...(known === undefined ? [] : [`Known: ${known}`]),
   ]

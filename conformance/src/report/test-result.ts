@@ -36,6 +36,8 @@ export interface Finding extends Pick<Trial, 'trace' | 'timeline'> {
   /** A hash of the storage kind and the bug, whatever the seed and the fault mode, or a known pattern. */
   readonly id: string
   readonly cause: string
+  /** The usual fix, in one or two sentences. A failure whose cause is not known has none. */
+  readonly remedy?: string | undefined
   readonly violation: Pick<NonNullable<Trial['violation']>, 'rule' | 'text' | 'excess' | 'stack'> & {
     /** What failed, unless the store merely had or returned the wrong data. */
     readonly failure?: 'hang' | 'open' | 'read' | 'exit' | 'call' | 'check' | undefined

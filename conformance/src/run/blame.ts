@@ -127,6 +127,7 @@ export class Blame {
       ...evidenceOf(trial),
       isErratic: true,
       cause: `${describeSymptom(violation)} that depends on chance, as in a race${alternative}`,
+      remedy: mayNeedReuse ? undefined : 'race',
       bug,
       explainedBy: [bugOf(trial) as string, ...explanationsOf(trial), ...(mayNeedReuse ? [reuseBug] : [])],
     }
@@ -201,5 +202,6 @@ const asReuse = (trial: Trial): Trial => ({
   ...evidenceOf(trial),
   needsReuse: true,
   cause: `${describeSymptom(trial.violation as Violation)} only in a process that is reused between histories`,
+  remedy: 'state in the process',
   bug: reuseBug,
 })

@@ -4,6 +4,7 @@ import { mkdirSync, mkdtempSync } from 'node:fs'
 import { resolve } from 'node:path'
 import type { Violation } from '../core/oracle.ts'
 import type { Target, Trial } from '../faults/index.ts'
+import { remedies } from '../faults/remedies.ts'
 import { inFreshProcesses } from '../faults/storage-process.ts'
 import { compareFindings, type Finding, type TestResult } from '../report/index.ts'
 import { saveDisk, storeName } from '../trace/disk-image.ts'
@@ -131,6 +132,7 @@ export function toFindings(target: Target, trial: Trial, token: string, options:
   const finding: Finding = {
     id,
     cause: causeOf(trial) as string,
+    remedy: trial.remedy && remedies[trial.remedy],
     severity: severityOf(trial),
     fileSystems: isStrictPosix ? ['posix'] : ['posix', 'ext4'],
     related: [],

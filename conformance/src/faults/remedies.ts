@@ -1,0 +1,62 @@
+/**
+ * The usual fix for each kind of cause that a diagnosis can name. A failure whose cause is not known has none.
+ * `test/run/remedies.slow.ts` follows each of them in a small store.
+ */
+export const remedies = {
+  'unsynced file':
+    'Sync the file with fsync or fdatasync, and wait for that before the call returns. ' +
+    'If the file is then renamed, sync it before the rename.',
+  'unsynced directory':
+    'Syncing a file does not make its name durable. After creating, renaming or deleting a file, ' +
+    'open its directory and fsync that, before the store goes on.',
+  'unsynced recovery':
+    'After a kill, the store can recover a change that is only in the page cache, and then build on it. ' +
+    'When opening, sync the files that the store recovers and their directory.',
+  'unsynced close':
+    'After a clean close, the store trusts a file that a power failure can still undo. ' +
+    'In close, sync that file before recording that the shutdown was clean.',
+  'torn write':
+    'A crash can leave any part of an unsynced write, so give each record a checksum, and when opening, ' +
+    'truncate the log at the first bad record and sync it. ' +
+    'To replace data, write and sync a new copy first, and only then switch to it, as with a rename.',
+  'interrupted steps':
+    'A kill can stop the store between any two system calls, so opening must handle what each of them leaves, ' +
+    'such as an empty file or a stale lock. ' +
+    'Never rewrite a file in place: write and sync a new file, rename it over the old one, and sync the directory.',
+  'early return':
+    'The call returns while its change is still in memory. ' +
+    'Write the change and sync it, and wait for both before returning.',
+  'ignored read error':
+    'The store takes a file that it cannot read for a missing or empty one, as existsSync does. ' +
+    'Treat only ENOENT as a missing file, and throw every other error.',
+  'ignored short write':
+    'A write can store only some of its bytes without an error, for example on a full disk. ' +
+    'Check the count that it returns, and write the rest in a loop.',
+  'ignored error':
+    'The call succeeded although a system call failed. Throw the error instead, ' +
+    'and never retry a failed sync, because the second one can succeed without writing anything.',
+  'failed sync':
+    'After a failed sync, Linux keeps the data readable but never writes it, so syncing again does not help, ' +
+    'even after a restart. Refuse all calls until the store is reopened, and when opening, write the last ' +
+    'records again and then sync their file and its directory.',
+  'failed step':
+    'A call that fails halfway can leave the files and the memory of the store in disagreement. ' +
+    'Refuse all calls until the store is reopened, and recover from the files as after a crash.',
+  'close after an error':
+    'After an error, what the store has in memory may not match its files. ' +
+    'In that case, let close release its resources without writing anything.',
+  'hang after an error':
+    'A call waits for work that the error has ended. ' +
+    'When a system call fails, reject every call that waits for it, and release its locks.',
+  'undetected corruption':
+    'Verify a checksum of all data before using it, and check that each file is present, complete and under its ' +
+    'own name. If not, throw an error of your own, or remove detectsCorruption from the adapter.',
+  race:
+    'The usual cause is that calls overlap, and finish their writes in the wrong order. ' +
+    'Put the calls in a queue, so that each starts after the one before it has finished.',
+  'state in the process':
+    'The store keeps something, such as a cache, in a global variable. ' +
+    'Keep it in the store that open returns, or clear it when opening.',
+} as const
+
+export type Remedy = keyof typeof remedies

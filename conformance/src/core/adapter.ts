@@ -61,9 +61,24 @@ export interface Adapter extends Guarantees {
   readonly needsIsolation?: boolean | undefined
 }
 
-/** Imports the module at `adapterUrl` and returns its default export. */
-export async function loadAdapter(adapterUrl: string): Promise<Adapter> {
-  return ((await import(adapterUrl)) as { readonly default: Adapter }).default
+const loadedAdapters = new Map<string, Promise<Adapter>>()
+
+/** Imports the module at `adapterUrl`, which may be TypeScript, and returns its default export. */
+export function loadAdapter(adapterUrl: string): Promise<Adapter> {
+  const adapter = loadedAdapters.get(adapterUrl) ?? importAdapter(adapterUrl)
+  loadedAdapters.set(adapterUrl, adapter)
+  return adapter
+}
+
+/**
+ * Node.js 20 cannot load TypeScript, and later versions reject an enum, and do not find `store.ts` for
+ * `import './store.js'`. jiti can, and it needs no thread or process, which the `node` recorder would take for the
+ * store's. It would drop the query of a URL, so such a URL is left to Node.js.
+ */
+async function importAdapter(adapterUrl: string): Promise<Adapter> {
+  if (!/^[^?]*\.[cm]?ts$/.test(adapterUrl)) return (await import(adapterUrl)).default
+  const { createJiti } = await import('jiti')
+  return await createJiti(adapterUrl, { tsconfigPaths: true }).import(adapterUrl, { default: true })
 }
 
 export async function loadSubject(kind: Kind, adapterUrl: string): Promise<AnySubject> {

@@ -8,29 +8,20 @@ import { drawSteps } from '../faults/draw-steps.ts'
 import type { FaultMode, Target, Trial } from '../faults/index.ts'
 import { runInChild, StorageProcess } from '../faults/storage-process.ts'
 
-const loaderAdvice = "Compile it to JavaScript, or install tsx and set NODE_OPTIONS='--import tsx'"
-const typeScriptLimits =
-  'Node.js 22.18 and later load only some TypeScript, and no version finds store.ts for "import \'./store.js\'"'
+const typeScriptAdvice = 'To import TypeScript, an adapter must have a name that ends in .ts, without a query'
+const loaderAdvice = 'If it needs a loader, pass that to Node.js with --import, which child processes inherit'
 
-/** Checks whether the load has failed on TypeScript that a compiler accepts. */
-function needsLoader(
-  adapterUrl: string,
-  { name, code, url }: NodeJS.ErrnoException & { url?: string },
-): boolean {
+/** Checks whether Node.js has failed on a TypeScript file, or on an import that names one by its compiled name. */
+function importsTypeScript({ code, url }: NodeJS.ErrnoException & { url?: string }): boolean {
   if (/UNKNOWN_FILE_EXTENSION|UNSUPPORTED_.*TYPE/.test(`${code}`)) return true
-  if (code === 'ERR_MODULE_NOT_FOUND' && url !== undefined)
-    return existsSync(new URL(url.replace(/(\.([cm]?)js)?$/, '.$2ts')))
-  // Node.js also fails on the import of a directory, and of a type without the keyword `type`.
-  return (
-    /\.[cm]?ts$/.test(new URL(adapterUrl).pathname) &&
-    ((name === 'SyntaxError' && code === undefined) || code === 'ERR_UNSUPPORTED_DIR_IMPORT')
-  )
+  if (code !== 'ERR_MODULE_NOT_FOUND' || url === undefined) return false
+  return existsSync(new URL(url.replace(/(\.([cm]?)js)?$/, '.$2ts')))
 }
 
 /** @throws {AdapterError} If the module does not load, or its default export is not an adapter. */
 export async function checkAdapter(adapterUrl: string): Promise<Adapter> {
   const adapter = await loadAdapter(adapterUrl).catch((error: NodeJS.ErrnoException) => {
-    const advice = needsLoader(adapterUrl, error) ? `\n${typeScriptLimits}. ${loaderAdvice}` : ''
+    const advice = importsTypeScript(error) ? `\n${typeScriptAdvice}` : ''
     throw new AdapterError(`Cannot load the adapter: ${error.message}${advice}`, { cause: error })
   })
   if (!isAdapter(adapter))

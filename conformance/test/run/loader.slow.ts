@@ -2,7 +2,8 @@
 import { spawnSync } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
-import { expect, test } from 'vitest'
+import { describe, expect, test } from 'vitest'
+import { newProject } from '../../../test/support/document-examples.ts'
 import { temporaryDirectory } from '../../../test/support/temporary-directory.ts'
 import { projectPath } from '../support/command.ts'
 
@@ -10,7 +11,7 @@ const main = projectPath('conformance/dist/run/main.js')
 const options = ['--fault=power-loss', '--effort=0.02', '--seed=1']
 const node = (...args: string[]) => spawnSync(process.execPath, [...args, ...options], { encoding: 'utf8' })
 
-function project() {
+function project(type?: string) {
   const directory = temporaryDirectory()
   const write = (name: string, text: string): string => {
     writeFileSync(join(directory, name), text)
@@ -20,14 +21,14 @@ function project() {
     'hooks.mjs',
     "export const load = (url, all, next) => next(url, url.endsWith('.tsx') ? { format: 'module' } : all)",
   )
-  write('package.json', '{ "type": "module" }')
+  write('package.json', JSON.stringify({ type }))
   const store = new URL('../stores/planted-journal.mjs?bug=lazy-set', import.meta.url)
+  write('planted.mjs', `export { default } from '${store}'`)
+  // No version of Node.js strips an enum by default, or resolves the name of a compiled file to its source.
+  write('store.ts', "enum Unused {}\nexport { default } from './planted.mjs'")
   return {
     loader: write('my loader.mjs', "(await import('node:module')).register('./hooks.mjs', import.meta.url)"),
     adapter: write('my store.tsx', `export { default } from '${store}'`),
-    // No version of Node.js strips an enum by default.
-    typed: write('store.ts', `enum Unused {}\nexport { default } from '${store}'`),
-    // Nor does any resolve the name of a compiled file to its source.
     ordinary: write('adapter.ts', "export { default } from './store.js'"),
     runner: write('runner.mjs', `await import('./my loader.mjs'); await import('${main}')`),
   }
@@ -51,22 +52,35 @@ test('a loader that children cannot inherit is not blamed on the store', () => {
   })
 })
 
-test.each(['typed', 'ordinary'] as const)('advises tsx for the %s adapter, and the advice works', (name) => {
-  const typed = project()[name]
-  const { status, stderr } = node(main, typed)
-  expect(status).toBe(2)
-  const [, advised] = /NODE_OPTIONS='(.*)'/.exec(stderr) ?? []
-  const env = { ...process.env, NODE_OPTIONS: advised }
-  const { stdout } = spawnSync(process.execPath, [main, typed, ...options], { env, encoding: 'utf8' })
-  expect(stdout).toContain('set leaves its write to store/journal unsynced')
+describe.each(['module', 'commonjs', undefined])('in a package of the type %s', (type) => {
+  test('an ordinary TypeScript adapter loads by itself, and keeps the node recorder', () => {
+    const { ordinary } = project(type)
+    const { stdout, stderr } = node(main, ordinary)
+    expect(stdout, stderr).toContain('set leaves its write to store/journal unsynced')
+    expect(stdout).toMatch(/^recorder +power-loss: node$/m)
+  })
+
+  // A second copy of the toolkit would have error classes of its own.
+  test('a TypeScript adapter shares its packages with the tests', () => {
+    const cwd = newProject()
+    writeFileSync(join(cwd, 'package.json'), JSON.stringify({ type }))
+    writeFileSync(
+      join(cwd, 'adapter.ts'),
+      `import { openLog } from 'holdfast'
+      import { logAdapter } from 'holdfast-conformance/holdfast'
+      export default logAdapter('log', (directory: string, options) => openLog(directory, { ...options, create: true }))`,
+    )
+    const { status, stdout, stderr } = node(main, join(cwd, 'adapter.ts'), '--kind=log')
+    expect(status, stdout + stderr).toBe(0)
+  })
 })
 
 test.each([
-  ['advises tsx if a TypeScript file has the name of a missing import', 'store.js', true],
-  ['does not advise tsx for any other missing import', 'typo.js', false],
+  ['advises a rename if a JavaScript adapter imports TypeScript', 'store.js', true],
+  ['does not advise that for any other missing import', 'typo.js', false],
 ])('%s', (_, name, isAdvised) => {
-  const adapter = join(dirname(project().typed), 'adapter.mjs')
+  const adapter = join(dirname(project().ordinary), 'adapter.mjs')
   writeFileSync(adapter, `export { default } from './${name}'`)
   const { status, stderr } = node(main, adapter)
-  expect([status, stderr.includes('--import tsx')], stderr).toEqual([2, isAdvised])
+  expect([status, stderr.includes('a name that ends in .ts')], stderr).toEqual([2, isAdvised])
 })

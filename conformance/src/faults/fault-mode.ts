@@ -88,7 +88,7 @@ export interface Trial extends Verdict {
    * Default: {@link FaultMode.replay}.
    */
   readonly rerun?: () => Promise<Verdict | undefined>
-  /** The pattern among the known findings that matches the violation. */
+  /** The ID or the pattern among the known findings that tolerates the violation. */
   readonly knownAs?: string | undefined
   /** A gap in the coverage, or advice. It does not fail the test. */
   readonly warning?: string | undefined

@@ -36,7 +36,7 @@ import { inProcessMode } from './in-process.ts'
 import { recordLongHistory } from './long-history.ts'
 import { findMissedSyncs } from './missed-syncs.ts'
 import { canSyncDirectories, newScenario, Recording, type Scenario, type StorePoint } from './recording.ts'
-import { warnAbout } from './recording-warnings.ts'
+import { reportCoverage } from './recording-coverage.ts'
 import { findRoutineFiles } from './routine-files.ts'
 import { childProcessSkipReason } from './storage-process.ts'
 import { accountsFor, describeSymptom, identifySymptom, isError, isUnreadable } from './symptoms.ts'
@@ -313,7 +313,7 @@ async function* checkRecording(recording: Recording): AsyncGenerator<Trial> {
     ? { 'second crashes': 1 }
     : { histories: 1, 'acknowledged writes': checked.acknowledged }
   yield { ...(await diagnoseRecording(recording)), counts }
-  yield* warnAbout(recording)
+  yield* reportCoverage(recording)
 }
 
 /** Samples the crashes of one test, and remembers which kinds it has covered. */

@@ -12,6 +12,7 @@ import { recordedRoot } from '../intercept/system-calls.ts'
 import { loadDisk, saveDisk, storeName } from '../trace/disk-image.ts'
 import { Layout } from '../trace/layout.ts'
 import { type CrashPoint, Recorder } from '../trace/recorder.ts'
+import type { FileOperation } from '../trace/syscall-replayer.ts'
 import { bytesOfWrite, type TracedCall } from '../trace/traced-call.ts'
 import { OutsideEffects } from '../workload/outside-effects.ts'
 import type { ChildMessage, RunRequest } from './child.ts'
@@ -95,6 +96,11 @@ export class Recording {
   readonly syscalls: StoreSyscall[] = []
   /** The calls that met an injected fault. */
   readonly faults: StoreSyscall[] = []
+  /**
+   * What the store has done to whole files between its first write and its close. That first write does not count,
+   * because many stores create their first file only then.
+   */
+  readonly fileOperations: FileOperation[] = []
   /** The events of the finished run. */
   events: readonly Event[] = []
   /** The files that the run left behind. */
@@ -188,6 +194,9 @@ export class Recording {
         volatileFiles: adapter.volatileFiles ?? [],
         workingDirectory: process.cwd(),
         syncsNames: !canSyncDirectories,
+        onFileOperation: (operation) => {
+          if (this.#hasNewData && this.#stage === 'running') this.fileOperations.push(operation)
+        },
       },
       promises,
       origin?.point,
@@ -288,14 +297,18 @@ export class Recording {
   #checkForFault(call: TracedCall, syscall: StoreSyscall): void {
     const { name, path, effect } = syscall
     const { sizeLimit, fault } = this.#tampering?.request ?? {}
-    const isShort =
-      effect === 'write' && (sizeLimit ?? fault) && Number(call.result) < bytesOfWrite(call).length
+    const requested = effect === 'write' && (sizeLimit ?? fault) ? bytesOfWrite(call).length : undefined
+    const isShort = requested !== undefined && Number(call.result) < requested
     const [, code] = /^-1 (EFBIG|\w+(?=.*INJECTED))/.exec(`${call.result}`) ?? []
     if (!isShort && code === undefined) return
-    const text = `${name} ${path} ${code ? `fails with ${code}` : 'is cut short'}`
+    const outcome = code ? `fails with ${code}` : `is cut short after ${call.result} of ${requested} bytes`
+    const text = `${name} ${path} ${outcome}`
     this.faults.push(syscall)
     this.recorder.mark('fault', text, path)
     this.#onEvent({ kind: 'faulted', text })
+    // The recorder has already made a crash point for what the faulty call has left, whose history needs the fault too.
+    for (const { promises } of this.recorder.points.slice(syscall.pointsBefore))
+      promises.oracle.record({ kind: 'faulted', text })
   }
 
   /** Whether a power failure can undo what the store has just recovered, and its adapter allows that. */

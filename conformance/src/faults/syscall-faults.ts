@@ -49,7 +49,7 @@ import {
   sampleRestarts,
 } from './power-loss.ts'
 import { newScenario, Recording, type StorePoint } from './recording.ts'
-import { warnAbout } from './recording-warnings.ts'
+import { reportCoverage } from './recording-coverage.ts'
 import { findRoutineFiles } from './routine-files.ts'
 import { childProcessSkipReason } from './storage-process.ts'
 import type { Effect, StoreSyscall } from './store-syscalls.ts'
@@ -305,7 +305,7 @@ async function checkBaseline(baseline: Recording): Promise<Trial> {
 
 /** Yields the checks of a run without a fault. Returns its injections, unless it fails even so. */
 async function* survey(baseline: Recording): AsyncGenerator<Trial, Injection[] | undefined> {
-  yield* warnAbout(baseline)
+  yield* reportCoverage(baseline)
   const trial = await checkBaseline(baseline)
   if (trial.violation === undefined) return listInjections(baseline)
   yield trial

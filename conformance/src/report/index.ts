@@ -5,7 +5,7 @@ import type { RunReport } from './run-report.ts'
 
 export { formatProblems } from './failure.ts'
 export { formatAnnouncement, formatWarning, Progress } from './progress.ts'
-export { formatCount, type RunReport, verdictOf } from './run-report.ts'
+export { formatCount, modeOf, type RunReport, verdictOf } from './run-report.ts'
 export {
   compareFindings,
   type Finding,
@@ -16,6 +16,6 @@ export { formatText } from './text.ts'
 /** Report writers, keyed by their command-line option. */
 export const writers: Readonly<Record<'junit' | 'json' | 'html', (report: RunReport) => string>> = {
   junit: formatJunit,
-  json: (report) => `${JSON.stringify({ schema: 6, ...report }, undefined, 2)}\n`,
+  json: (report) => `${JSON.stringify({ schema: 7, ...report }, undefined, 2)}\n`,
   html: formatHtml,
 }

@@ -1,4 +1,7 @@
-/** A JUnit XML report with one test case per result. Warnings are the standard error of their test or suite. */
+/**
+ * A JUnit XML report with one test case per result. Warnings are the standard error of their test or suite, and notes
+ * are the standard output of the suite.
+ */
 import { escapeMarkup } from './escape-markup.ts'
 import { formatProblems } from './failure.ts'
 import type { RunReport } from './run-report.ts'
@@ -7,7 +10,7 @@ import type { TestResult } from './test-result.ts'
 const isFailure = ({ outcome }: TestResult): boolean => outcome === 'failed' || outcome === 'incomplete'
 const isSkipped = (result: TestResult): boolean => result.outcome !== 'passed' && !isFailure(result)
 
-export function formatJunit({ results, warnings, host }: RunReport): string {
+export function formatJunit({ results, warnings, notes, host }: RunReport): string {
   const [failures, skipped] = [results.filter(isFailure).length, results.filter(isSkipped).length]
   const lines = [
     '<?xml version="1.0" encoding="UTF-8"?>',
@@ -18,7 +21,7 @@ export function formatJunit({ results, warnings, host }: RunReport): string {
     ),
     '  </properties>',
     ...results.map(formatTestCase),
-    `${formatWarnings(warnings)}</testsuite>`,
+    `${formatLines('system-out', 'note', notes)}${formatWarnings(warnings)}</testsuite>`,
   ]
   return `${lines.join('\n')}\n`
 }
@@ -32,13 +35,15 @@ function formatTestCase(result: TestResult): string {
 function formatOutcome(result: TestResult): string {
   const { findings, reason } = result
   if (isSkipped(result))
-    return `<skipped message="${escapeMarkup(reason ?? findings.map(({ known }) => known).join('; '))}"/>`
+    return `<skipped message="${escapeMarkup(reason ?? findings.map(({ known, cause }) => known || cause).join('; '))}"/>`
   if (!isFailure(result)) return ''
   const message = findings.find(({ known }) => known === undefined)?.cause ?? reason ?? ''
   return `<failure message="${escapeMarkup(message)}">${escapeMarkup(formatProblems(result))}</failure>`
 }
 
-function formatWarnings(warnings: readonly string[]): string {
-  const text = warnings.map((warning) => `warning: ${warning}\n`).join('')
-  return text && `<system-err>${escapeMarkup(text)}</system-err>`
+const formatWarnings = (warnings: readonly string[]): string => formatLines('system-err', 'warning', warnings)
+
+function formatLines(element: string, label: string, lines: readonly string[]): string {
+  const text = lines.map((line) => `${label}: ${line}\n`).join('')
+  return text && `<${element}>${escapeMarkup(text)}</${element}>`
 }

@@ -7,6 +7,8 @@ export interface RunReport {
   readonly results: readonly TestResult[]
   /** Warnings that belong to no single test. */
   readonly warnings: readonly string[]
+  /** What the user should know although nothing is wrong, such as the operations that no history has reached. */
+  readonly notes: readonly string[]
   /** Properties of the test environment, such as the seed, Node version and operating system. */
   readonly host: Readonly<Record<string, string>>
 }
@@ -122,7 +124,8 @@ function nameTests(tests: readonly TestResult[], results: readonly TestResult[])
 }
 
 /** Lists what the table cannot show: recorders, reasons, warnings and remedies. Tests that share a text share a note. */
-export function listNotes({ results, warnings }: RunReport): Note[] {
+export function listNotes(report: RunReport): Note[] {
+  const { results } = report
   const entries = results.flatMap((result) => {
     const { recorder, outcome, reason } = result
     const notes: Note[] = result.warnings.map((text) => ({ kind: 'warning', text }))
@@ -145,7 +148,8 @@ export function listNotes({ results, warnings }: RunReport): Note[] {
       return { kind, text: kind === 'cancelled' ? text : `${tests}: ${text}` }
     },
   ).sort((a, b) => Number(b.kind === 'recorder') - Number(a.kind === 'recorder'))
-  for (const text of warnings) notes.push({ kind: 'warning', text })
+  for (const text of report.warnings) notes.push({ kind: 'warning', text })
+  for (const text of report.notes) notes.push({ kind: 'note', text })
   const gaps = new Set(results.filter(({ outcome }) => outcome === 'incomplete').map(modeOf))
   // Leaving tests out helps only if the rest have tested durability.
   const rest = results.filter((result) => !gaps.has(modeOf(result)))

@@ -33,7 +33,7 @@ export interface TestResult {
 
 /** The violations that show one bug, represented by the worst and shortest one. */
 export interface Finding extends Pick<Trial, 'trace' | 'timeline'> {
-  /** A hash of the storage kind and the bug, whatever the seed and the fault mode, or a known pattern. */
+  /** A hash of the storage kind and the bug, or a known pattern. A new and a known finding can share one. */
   readonly id: string
   readonly cause: string
   /** The usual fix, in one or two sentences. A failure whose cause is not known has none. */
@@ -54,9 +54,11 @@ export interface Finding extends Pick<Trial, 'trace' | 'timeline'> {
   readonly fileSystems: readonly FileSystemModel[]
   /** Other causes that this one explains. */
   readonly related: readonly string[]
+  /** Each of its causes, with the key under which the file of `--known` lists that cause or would list it. */
+  readonly entries: readonly { readonly id: string; readonly cause: string }[]
   /** The command that reproduces it. */
   readonly replay: string
-  /** The note with which the user has muted it. */
+  /** If it is tolerated, the user's note on it, which may be empty. */
   readonly known?: string | undefined
   /** Where its files were kept. */
   readonly directory?: string | undefined

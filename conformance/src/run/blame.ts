@@ -8,8 +8,8 @@ import { findFailingControl, hasExactControls } from '../faults/controls.ts'
 import { emptyTrial, type FaultMode, type Target, type Trial, type Verdict } from '../faults/fault-mode.ts'
 import { inFreshProcesses, usesFreshProcesses } from '../faults/storage-process.ts'
 import { describeEffect, describeSymptom, identifySymptom } from '../faults/symptoms.ts'
-import { bugOf, explanationsOf, findingId, severityOf } from './findings.ts'
-import { isKnownBug, type KnownFindings, matchKnown } from './known-findings.ts'
+import { bugOf, explanationsOf, severityOf } from './findings.ts'
+import { type KnownFindings, matchKnown } from './known-findings.ts'
 
 /** A race may strike in most runs. Rechecks are cheap, so there are enough to see it miss. */
 const rechecks = 10
@@ -45,12 +45,12 @@ export class Blame {
     const { violation } = found
     if (violation === undefined || violation.isHang) return found
     const isExact = await hasExactControls(this.#target, found)
-    const trial = isExact ? found : this.#asUnproven(found)
+    const trial = isExact ? found : { ...found, mayNeedNoFault: true }
     const key = `${bugOf(trial)} ${severityOf(trial)} ${isExact}`
     if (this.#confirmed.has(key)) return (await this.#blameControl(trial, key)) ?? trial
     if (this.#erratic.has(key)) return this.#asErratic(trial)
-    // A finding that the user has listed must keep its ID, even in a run in which it does not repeat.
-    const isKnown = isKnownBug(this.#known, this.#target, bugOf(matchKnown(trial, this.#known)) as string)
+    // A known finding must keep its cause, even in a run in which it does not repeat.
+    const isKnown = matchKnown(trial, this.#known, this.#target).knownAs !== undefined
     const { recheck, needsNoRerun } = trial
     // Chance can play a part in the calls after a crash.
     if (!isKnown && recheck && !(await failsEachTime(trial, recheck, rechecks)))
@@ -59,7 +59,11 @@ export class Blame {
     if (control !== undefined) return control
     // It can also play a part in the run that has left the files. These checks come last, because they cost
     // most.
-    if (!isKnown && !needsNoRerun && !(await failsEachTime(trial, () => this.#rerun(trial), reruns))) {
+    if (
+      !isKnown &&
+      !needsNoRerun &&
+      !(await failsEachTime(trial, () => this.#rerun(trial), reruns))
+    ) {
       if (trial.cause === undefined) this.#erratic.add(key)
       return await this.#blameChance(trial)
     }
@@ -73,14 +77,6 @@ export class Blame {
     }
     this.#confirmed.add(key)
     return trial
-  }
-
-  /** Lets a failure count for a bug that needs no fault, unless that would tolerate what may be another bug. */
-  #asUnproven(trial: Trial): Trial {
-    const bug = bugOf({ ...emptyTrial, violation: trial.violation }) as string
-    if (!isKnownBug(this.#known, this.#target, bug)) return { ...trial, mayNeedNoFault: true }
-    const warning = `"${trial.cause}" may be the known finding ${findingId(this.#target, bug)}, in a state that only a fault can leave`
-    return { ...trial, warning }
   }
 
   /** Returns the trial to report instead, if the store fails in the same way without a fault. */
@@ -127,7 +123,7 @@ export class Blame {
       ...evidenceOf(trial),
       isErratic: true,
       cause: `${describeSymptom(violation)} that depends on chance, as in a race${alternative}`,
-      remedy: mayNeedReuse ? undefined : 'race',
+      remedy: 'race',
       bug,
       explainedBy: [bugOf(trial) as string, ...explanationsOf(trial), ...(mayNeedReuse ? [reuseBug] : [])],
     }

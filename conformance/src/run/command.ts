@@ -4,6 +4,7 @@ import { availableParallelism, release } from 'node:os'
 import { dirname, relative, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { AdapterError, commandUrl } from '../adapters/index.ts'
+import type { Adapter } from '../core/adapter.ts'
 import { adoptChildren } from '../core/cleanup.ts'
 import { IncompleteError } from '../core/incomplete-error.ts'
 import { faultModes, type Target } from '../faults/index.ts'
@@ -25,71 +26,88 @@ import {
   skipSlowJob,
 } from './built-in-stores.ts'
 import { checkAdapter, noFaultsMode } from './check-adapter.ts'
-import { type KnownFindings, readKnownFindings } from './known-findings.ts'
-import { CommandLineError, help, type Options, parseOptions, toModuleUrl } from './options.ts'
-import { describeShortRun, type Job, loadTargets, planJobs } from './plan.ts'
+import { emptyKnownFile, type KnownFile, readKnownFile, writeKnownFile } from './known-findings.ts'
+import {
+  applySettings,
+  CommandLineError,
+  exitCodes,
+  help,
+  type Options,
+  parseOptions,
+  stopSignals,
+  toModuleUrl,
+} from './options.ts'
+import { describeShortRun, describeUnrecordedModes, type Job, loadTargets, planJobs } from './plan.ts'
 import { replay } from './replay.ts'
 import type { JobOptions } from './run.ts'
 import { Schedule } from './schedule.ts'
-
-const exitCodes = { passed: 0, failed: 1, incomplete: 3 }
+import { describeUnreached } from './unreached.ts'
+import { describeAbsent, explainNewCauses, keepOccurring, updateKnownFile } from './update-known.ts'
 
 const print = (text: string): void => void process.stdout.write(`${text}\n`)
 
 async function main(args: readonly string[]): Promise<number> {
-  const options = parseOptions(args)
-  const information = findInformation(options)
-  if (information !== undefined) {
-    print(information)
+  const given = parseOptions(args)
+  if (given.help || given.version) {
+    print(given.help ? help : readVersion())
     return 0
+  }
+  const updatedFile = given['update-known'] ? given.known : undefined
+  const hasFile = given.known !== undefined && (updatedFile === undefined || existsSync(updatedFile))
+  const knownFile = hasFile ? readKnownFile(given.known as string) : emptyKnownFile
+  const options = applySettings(given, knownFile.settings)
+  createOutputDirectories(options)
+  if (updatedFile !== undefined) {
+    const status = await updateKnownFile(updatedFile, options, args)
+    return typeof status === 'number' ? status : await new Promise(() => dieOf(status))
   }
   if (options.timeout !== undefined) process.env['HOLDFAST_TIMEOUT_SECONDS'] = String(options.timeout)
   adoptChildren()
-  createOutputDirectories(options)
-  const known = readKnownFindings(options.known)
+  const plan = await planRun(options)
+  const report = (results: readonly TestResult[]) => writeReports(results, options, plan, knownFile)
   // A command names only a kind, which several built-in stores share.
   const optionsFor = ({ adapterUrl }: Target) =>
     options.isBuiltIn ? { ...options, adapter: relative('.', fileURLToPath(adapterUrl)) } : options
-  const results = await run(options, { ...options, known, optionsFor })
-  writeReports(results, options, known)
+  const results = await run(plan, options, { ...options, known: knownFile.known, optionsFor }, report)
+  report(results)
   return exitCodes[verdictOf(results)]
-}
-
-/** Returns the text to print instead of running tests, if the arguments ask for one. */
-function findInformation(options: Options): string | undefined {
-  if (options.help) return help
-  return options.version ? readVersion() : undefined
 }
 
 const readVersion = (): string =>
   JSON.parse(readFileSync(new URL('../../package.json', import.meta.url), 'utf8')).version
 
-async function run(options: Options, jobOptions: JobOptions): Promise<TestResult[]> {
-  const { jobs, baselines } = await listJobs(options)
-  if (options.replay !== undefined) return [await replay(options.replay, [...jobs, ...baselines], jobOptions)]
+/** @param onInterrupt Receives the results so far, before the process dies of a signal. */
+async function run(
+  { jobs, faultFreeJobs }: Plan,
+  options: Options,
+  jobOptions: JobOptions,
+  onInterrupt: (results: readonly TestResult[]) => void,
+): Promise<TestResult[]> {
+  if (options.replay !== undefined)
+    return [await replay(options.replay, [...jobs, ...faultFreeJobs], jobOptions)]
   print(
     `Running ${formatCount(jobs.filter(({ isSkipped }) => !isSkipped).length, 'test')} with seed ${options.seed}`,
   )
   const schedule = new Schedule(jobOptions)
   const resultOf = (job: Job): TestResult => schedule.resultOf(job)
   const listResults = (): TestResult[] => [
-    ...baselines
+    ...faultFreeJobs
       .map(resultOf)
       .filter(({ findings, outcome }) => findings.length > 0 || outcome === 'incomplete'),
     ...jobs.map(resultOf),
   ]
   // Keep listening while the reports are written, because under npx a Ctrl-C arrives twice.
-  for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const)
+  for (const signal of stopSignals)
     process.on(signal, () => {
       schedule.cancel(`${signal} interrupted the run`)
-      writeReports(listResults(), options, jobOptions.known)
+      onInterrupt(listResults())
       // The adapter may have its own listeners.
       process.removeAllListeners(signal)
       process.stdout.write('', () => dieOf(signal))
     })
-  await schedule.run(baselines)
-  if (baselines.some((job) => resultOf(job).outcome === 'failed'))
-    schedule.cancel('the store fails without any fault. Fix that first, or list the finding in --known')
+  await schedule.run(faultFreeJobs)
+  if (faultFreeJobs.some((job) => resultOf(job).outcome === 'failed'))
+    schedule.cancel('the store fails without any fault. Fix that first, or tolerate it with --update-known')
   await schedule.run(jobs)
   return listResults()
 }
@@ -102,11 +120,13 @@ function dieOf(signal: NodeJS.Signals): void {
 }
 
 /** Runs before the tests, so that a mistyped path does not waste their results. */
-function createOutputDirectories({ junit, json, html, keep }: Options): void {
-  for (const file of [junit, json, html])
+function createOutputDirectories(options: Options): void {
+  const { junit, json, html, keep, known } = options
+  const files = [junit, json, html, options['update-known'] || options['prune-known'] ? known : undefined]
+  for (const file of files)
     if (file !== undefined && existsSync(file) && statSync(file).isDirectory())
       throw new CommandLineError(`Cannot write to ${file}: it is a directory. Name a file`)
-  for (const directory of [...[junit, json, html].map((file) => file && dirname(file)), keep])
+  for (const directory of [...files.map((file) => file && dirname(file)), keep])
     try {
       if (directory === undefined) continue
       mkdirSync(directory, { recursive: true })
@@ -118,8 +138,16 @@ function createOutputDirectories({ junit, json, html, keep }: Options): void {
 
 const isSample = (options: Options): boolean => options.isBuiltIn && !options['all-combinations']
 
-/** The baselines run first, without faults. */
-async function listJobs(options: Options): Promise<{ jobs: Job[]; baselines: Job[] }> {
+interface Plan {
+  readonly jobs: readonly Job[]
+  /** These run first. */
+  readonly faultFreeJobs: readonly Job[]
+  /** The user's adapter, unless the run tests an unmodified program or Holdfast's own stores. */
+  readonly adapter?: Adapter | undefined
+  readonly warnings: readonly string[]
+}
+
+async function planRun(options: Options): Promise<Plan> {
   const { workload, check, setup, volatile: volatileFiles, filesystem: fileSystem, isBuiltIn } = options
   if (workload !== undefined && check !== undefined) {
     const mode = workloadMode({ workload, check, setup, volatileFiles, dataDirectories: options.data })
@@ -131,9 +159,20 @@ async function listJobs(options: Options): Promise<{ jobs: Job[]; baselines: Job
       recorder: 'strace',
     } as const
     const obstacle = straceProblem()
-    return { jobs: [{ ...target, mode, obstacle, needsStrace: obstacle !== undefined }], baselines: [] }
+    const job = { ...target, mode, obstacle, needsStrace: obstacle !== undefined }
+    return { jobs: [job], faultFreeJobs: [], warnings: [] }
   }
-  const all = await loadTargets(await resolveAdapterUrls(options), { fileSystem, recorder: options.recorder })
+  const url =
+    options.command === undefined
+      ? options.adapter && toModuleUrl(options.adapter)
+      : await commandUrl(options.command)
+  const adapter = url === undefined ? undefined : await checkAdapter(url)
+  if (adapter?.missingCalls?.length)
+    print(`Optional calls that the adapter lacks: ${adapter.missingCalls.join(', ')}`)
+  const all = await loadTargets(url === undefined ? builtInAdapterUrls : [url], {
+    fileSystem,
+    recorder: options.recorder,
+  })
   const targets = all
     .filter(({ kind }) => options.kind?.includes(kind) ?? true)
     .filter((target) => !isSample(options) || !repeatsLayers(target))
@@ -144,23 +183,10 @@ async function listJobs(options: Options): Promise<{ jobs: Job[]; baselines: Job
   const jobs = await planJobs(targets, selection)
   return {
     jobs: isSample(options) ? jobs.map(skipSlowJob) : jobs,
-    baselines: isBuiltIn ? [] : targets.map((target) => ({ ...target, mode: noFaultsMode })),
+    faultFreeJobs: isBuiltIn ? [] : targets.map((target) => ({ ...target, mode: noFaultsMode })),
+    adapter,
+    warnings: await describeUnrecordedModes(targets, selection),
   }
-}
-
-async function resolveAdapterUrls({ adapter, command }: Options): Promise<readonly string[]> {
-  const url = command === undefined ? adapter && toModuleUrl(adapter) : await commandUrl(command)
-  if (url === undefined) return builtInAdapterUrls
-  const { missingCalls = [] } = await checkAdapter(url)
-  if (missingCalls.length > 0) print(`Optional calls that the adapter lacks: ${missingCalls.join(', ')}`)
-  return [url]
-}
-
-/** Lists the known findings that did not occur. A run that was cut short cannot tell. */
-function findAbsent(known: KnownFindings, results: readonly TestResult[]): string[] {
-  if (results.some(({ reason, outcome }) => reason !== undefined && outcome !== 'skipped')) return []
-  const seen = results.flatMap(({ findings }) => findings.map(({ id }) => id))
-  return Object.keys(known).filter((id) => !seen.includes(id))
 }
 
 const describeHost = ({ seed, effort, filesystem = 'posix' }: Options): RunReport['host'] => ({
@@ -173,19 +199,39 @@ const describeHost = ({ seed, effort, filesystem = 'posix' }: Options): RunRepor
   system: `${process.platform} ${release()} ${process.arch}`,
 })
 
-function writeReports(results: readonly TestResult[], options: Options, known: KnownFindings): void {
-  const warnings = findAbsent(known, results).map(
-    (id) => `known finding ${id} did not occur. If it is fixed, remove it from ${options.known}`,
-  )
+/**
+ * Says which known findings did not occur, and removes them if the user has asked for that. Only a run that has
+ * passed can tell, because a new finding can hide a known one.
+ */
+function handleAbsentFindings(results: readonly TestResult[], options: Options, file: KnownFile): string[] {
+  const isPruning = options['prune-known']
+  if (verdictOf(results) !== 'passed')
+    return isPruning ? [`Nothing was removed from ${options.known}, because the run did not pass`] : []
+  const known = keepOccurring(file.known, results)
+  const absent = describeAbsent(file.known, known)
+  if (absent === '' || options.replay !== undefined) return []
+  if (!isPruning)
+    return [`Known, but did not occur: ${absent}. If you have fixed that, run with --prune-known`]
+  writeKnownFile(options.known as string, { ...file, known })
+  return [`Removed from ${options.known}: ${absent}`]
+}
+
+function writeReports(results: readonly TestResult[], options: Options, plan: Plan, file: KnownFile): void {
+  const { adapter, warnings } = plan
+  const notes = [
+    ...(adapter === undefined ? [] : describeUnreached(adapter, results)),
+    ...explainNewCauses(file.known, results),
+    ...handleAbsentFindings(results, options, file),
+  ]
   const isShort = options.effort < 1 && !options.workload && !options.replay
   const shortRun = isShort ? [describeShortRun(options.effort, adviseOption('--effort 1'))] : []
-  const report = { results, warnings: [...warnings, ...shortRun], host: describeHost(options) }
+  const report = { results, warnings: [...warnings, ...shortRun], notes, host: describeHost(options) }
   // The report files always have the full account of what was not tested.
   const isBrief = isSample(options) && verdictOf(results) === 'passed'
   print(`\n${isBrief ? formatText({ ...report, warnings }, describeSample()) : formatText(report)}`)
   for (const [name, write] of Object.entries(writers)) {
-    const file = options[name as keyof typeof writers]
-    if (file !== undefined) writeFileSync(file, write(report))
+    const path = options[name as keyof typeof writers]
+    if (path !== undefined) writeFileSync(path, write(report))
   }
   if (options.html !== undefined) print(`HTML report: ${resolve(options.html)}`)
 }

@@ -1,7 +1,7 @@
 /** Exposes the crash tests to test runners such as `node:test` and Vitest. */
 import type { Finding } from '../report/index.ts'
-import { checkKnownFindings } from './known-findings.ts'
-import { CommandLineError, parseFileSystem, parsePositive, parseRecorder } from './options.ts'
+import { emptyKnownFile, readKnownFile } from './known-findings.ts'
+import { CommandLineError, parseFileSystem, parsePositive, parseRecorder, parseSeed } from './options.ts'
 
 export interface CrashTest {
   /** The fault mode and storage kind, such as `power-loss log`. */
@@ -22,8 +22,11 @@ export interface CrashTestOptions {
    * sees native addons, worker threads and other processes. Default: `node`, unless the store uses one of those.
    */
   readonly recorder?: 'node' | 'strace' | undefined
-  /** Findings to tolerate: a note for each finding ID or `/pattern/`. Default: none. */
-  readonly known?: Readonly<Record<string, string>> | undefined
+  /**
+   * The path or URL of a baseline that `holdfast-conformance --known FILE --update-known` has written. The tests
+   * tolerate its causes, and its settings replace the defaults of the other options. Default: none.
+   */
+  readonly known?: string | URL | undefined
   /** The seed for generating histories, from 0 to 2^32 - 1. Default: 1. */
   readonly seed?: number | undefined
 }
@@ -33,41 +36,62 @@ export interface CrashTestOptions {
  * you call `run` on each. They cannot all pass unless durability was tested.
  *
  * @param adapterUrl The URL of a module whose default export is the adapter. Child processes import it too.
- * @throws If an option or fault mode is unknown, or the adapter is invalid.
+ * @throws If an option or fault mode is unknown, or the adapter or the file of known findings is invalid.
  */
 export async function listCrashTests(
   adapterUrl: URL | string,
   options: CrashTestOptions = {},
 ): Promise<CrashTest[]> {
-  const { effort = 1, seed = 1, known = {}, faultModes: names, fileSystem, recorder, ...unknown } = options
+  const { known: path, ...given } = options
+  if (path !== undefined && typeof path !== 'string' && !(path instanceof URL))
+    throw new CommandLineError(
+      'Invalid option known: expected the path or URL of a file that --update-known has written',
+    )
+  const { settings, known } = path === undefined ? emptyKnownFile : readKnownFile(path)
+  const {
+    effort = settings.effort ?? 1,
+    seed = settings.seed ?? 1,
+    fileSystem = settings.filesystem,
+    recorder = settings.recorder,
+    faultModes,
+    ...unknown
+  } = given
   for (const name of Object.keys(unknown))
     throw new CommandLineError(
       `Unknown option "${name}": expected faultModes, fileSystem, recorder, effort, seed or known`,
     )
-  checkKnownFindings(known)
   parsePositive('effort', String(effort))
+  parseSeed('seed', String(seed))
   parseFileSystem('fileSystem', fileSystem)
   parseRecorder('recorder', recorder)
   // Load the runner late, because every child process imports this module through its adapter.
   const { formatAnnouncement, formatProblems, formatWarning } = await import('../report/index.ts')
   const { checkAdapter, noFaultsMode } = await import('./check-adapter.ts')
-  const { describeShortRun, loadTargets, planJobs } = await import('./plan.ts')
+  const { describeShortRun, describeUnrecordedModes, loadTargets, planJobs } = await import('./plan.ts')
   const { runJob, toTestResult } = await import('./run.ts')
-  await checkAdapter(String(adapterUrl))
+  const { describeUnreached } = await import('./unreached.ts')
+  const { explainNewCauses } = await import('./update-known.ts')
+  const adapter = await checkAdapter(String(adapterUrl))
   const targets = await loadTargets([String(adapterUrl)], { fileSystem, recorder })
-  const jobs = await planJobs(targets, { fault: names })
+  const selection = { fault: faultModes, recordedFaults: settings.faults }
+  const jobs = await planJobs(targets, selection)
   const optionsFor = () => ({ adapter: String(adapterUrl), filesystem: fileSystem, recorder })
   const jobOptions = { seed, effort, known, optionsFor }
-  const baselines = await Promise.all(
+  const faultFreeResults = await Promise.all(
     targets.map((target) => runJob({ ...target, mode: noFaultsMode }, jobOptions)),
   )
-  if (effort < 1) process.stderr.write(`Warning: ${describeShortRun(effort)}\n`)
+  const warnings = [
+    ...(await describeUnrecordedModes(targets, selection)),
+    ...(effort < 1 ? [describeShortRun(effort)] : []),
+  ]
+  for (const warning of warnings) process.stderr.write(`Warning: ${warning}\n`)
+  const printedNotes = new Set<string>()
   return jobs
     .filter(({ isSkipped }) => !isSkipped)
     .map((job) => ({
       name: `${job.mode.name} ${job.kind}`,
       async run() {
-        const failed = baselines.find(
+        const failed = faultFreeResults.find(
           ({ kind, outcome }) => kind === job.kind && (outcome === 'failed' || outcome === 'incomplete'),
         )
         // The runner's timeout may end the test before it can throw.
@@ -76,7 +100,15 @@ export async function listCrashTests(
         const onWarning = (warning: string) =>
           process.stderr.write(formatWarning(toTestResult(job, []), warning))
         const result = failed ?? (await runJob(job, { ...jobOptions, onFinding, onWarning }))
-        if (result.outcome !== 'passed' && result.outcome !== 'known') throw new Error(formatProblems(result))
+        if (result.outcome !== 'passed' && result.outcome !== 'known')
+          throw new Error(
+            [formatProblems(result), ...explainNewCauses(known, [result]), `Seed ${seed}.`].join('\n\n'),
+          )
+        for (const note of describeUnreached(adapter, [result])) {
+          if (!printedNotes.has(note))
+            process.stderr.write(`Note for ${result.storage} (${result.id}): ${note}\n`)
+          printedNotes.add(note)
+        }
       },
     }))
 }

@@ -13,6 +13,8 @@ export interface Failure {
   readonly severity: number
   /** Their distinct causes. */
   readonly causes: ReadonlySet<string>
+  /** Each distinct pair of a bug and a cause among them, as the known findings list it. */
+  readonly entries: ReadonlyMap<string, { readonly bug: string; readonly cause: string }>
 }
 
 export const causeOf = ({ cause, violation }: Trial): string | undefined =>
@@ -73,12 +75,14 @@ export function severityOf(trial: Trial): number {
 
 /** Keeps trials with different explanations apart, because another bug may explain only some of them. */
 export function addFailure(failures: Map<string, Failure>, trial: Trial): void {
-  const key = JSON.stringify([bugOf(trial), explanationsOf(trial)])
+  const [bug, cause] = [bugOf(trial) as string, causeOf(trial) as string]
+  const key = JSON.stringify([bug, explanationsOf(trial)])
   const added = {
     trial,
     occurrences: 1,
     severity: severityOf(trial),
-    causes: new Set([causeOf(trial) as string]),
+    causes: new Set([cause]),
+    entries: new Map([[JSON.stringify([bug, cause]), { bug, cause }]]),
   }
   failures.set(key, combine(added, failures.get(key)))
 }
@@ -94,6 +98,7 @@ function combine(added: Failure, earlier: Failure | undefined): Failure {
     occurrences: earlier.occurrences + added.occurrences,
     severity: Math.max(earlier.severity, added.severity),
     causes: new Set([...earlier.causes, ...added.causes]),
+    entries: new Map([...earlier.entries, ...added.entries]),
   }
 }
 

@@ -1,47 +1,122 @@
-import { readFileSync } from 'node:fs'
+/**
+ * The file of `--known`, which is a baseline: the causes that earlier runs have found, and the settings that found
+ * them. It tolerates exactly those causes.
+ *
+ *     {
+ *       "version": 1,
+ *       "run": { "seed": 1, "effort": 1, "filesystem": "posix", "recorder": "node", "faults": ["power-loss"] },
+ *       "1a2b3c4d": { "note": "a link", "causes": ["set leaves its write to store/db unsynced"] },
+ *       "/bad header/": "a note"
+ *     }
+ */
+import { readFileSync, renameSync, writeFileSync } from 'node:fs'
 import type { Target, Trial } from '../faults/fault-mode.ts'
-import { causeOf, findingId } from './findings.ts'
-import { CommandLineError } from './options.ts'
+import { bugOf, causeOf, findingId } from './findings.ts'
+import {
+  CommandLineError,
+  parseFileSystem,
+  parsePositive,
+  parseRecorder,
+  parseSeed,
+  type RunSettings,
+} from './options.ts'
 
-/** A note for each tolerated finding, keyed by its ID or by a regular expression between slashes. */
-export type KnownFindings = Readonly<Record<string, string>>
+export interface KnownEntry {
+  /** The user's note, which may be empty. */
+  readonly note: string
+  /** The causes that an ID tolerates. A pattern has none. */
+  readonly causes: readonly string[]
+}
 
-const toPattern = (key: string): RegExp | undefined =>
-  /^\/.+\/$/.test(key) ? new RegExp(key.slice(1, -1)) : undefined
+/** Keyed by the ID of a finding, or by a regular expression between slashes. */
+export type KnownFindings = Readonly<Record<string, KnownEntry>>
 
-/** Returns the first pattern that matches one of `texts`. */
-const findKnownPattern = (known: KnownFindings, ...texts: string[]): string | undefined =>
-  Object.keys(known).find((key) => texts.some((text) => toPattern(key)?.test(text)))
+export interface KnownFile {
+  readonly settings: RunSettings
+  readonly known: KnownFindings
+}
+
+export const emptyKnownFile: KnownFile = { settings: {}, known: {} }
+
+const formatVersion = 1
+
+const isPattern = (key: string): boolean => /^\/.+\/$/.test(key)
+
+const toPattern = (key: string): RegExp => new RegExp(key.slice(1, -1))
 
 /**
- * Sets `knownAs` if the violation matches a pattern among the known findings. Each trial is matched
- * separately, so that a pattern never mutes a trial that merely has the same finding ID as a matching one.
+ * Sets `knownAs` if the violation matches a pattern, or if its cause is listed under its ID. Each trial is matched
+ * before it is merged with others, so that no entry tolerates a trial that merely belongs to the same finding.
  */
-export const matchKnown = (trial: Trial, known: KnownFindings): Trial => ({
-  ...trial,
-  knownAs: trial.violation && findKnownPattern(known, trial.violation.text, causeOf(trial) as string),
-})
-
-/** Checks whether `bug` is a known pattern, or has a known ID. */
-export const isKnownBug = (known: KnownFindings, target: Target, bug: string): boolean =>
-  bug in known || findingId(target, bug) in known
-
-/** @throws If `known` does not map finding IDs and patterns to strings. */
-export function checkKnownFindings(known: KnownFindings): KnownFindings {
-  for (const [key, note] of Object.entries(known))
-    if (!(/^[\da-f]{8}$/.test(key) || toPattern(key)) || typeof note !== 'string')
-      throw new CommandLineError(
-        `"${key}" is not a finding ID or a /pattern/ with a note, such as { "1a2b3c4d": "reason or link" }`,
-      )
-  return known
+export function matchKnown(trial: Trial, known: KnownFindings, target: Target): Trial {
+  const { violation, needsReuse } = trial
+  if (violation === undefined) return trial
+  const cause = causeOf(trial) as string
+  const matches = (key: string) => [violation.text, cause].some((text) => toPattern(key).test(text))
+  const id = findingId(target, bugOf(trial) as string)
+  // The entry for a reused process tolerates nothing but makes the test use fresh ones, so its symptom is irrelevant.
+  const isListed = known[id]?.causes.some((listed) => needsReuse || listed === cause)
+  const pattern = Object.keys(known).filter(isPattern).find(matches)
+  return { ...trial, knownAs: pattern ?? (isListed ? id : undefined) }
 }
 
 /** @throws {CommandLineError} If the file is unreadable or invalid. */
-export function readKnownFindings(file: string | undefined): KnownFindings {
-  if (file === undefined) return {}
+export function readKnownFile(file: string | URL): KnownFile {
   try {
-    return checkKnownFindings(JSON.parse(readFileSync(file, 'utf8')))
+    const content = parseObject('the file', JSON.parse(readFileSync(file, 'utf8')))
+    const { version = formatVersion, run = {}, ...entries } = content
+    if (version !== formatVersion) throw new Error(`it has version ${version}, expected ${formatVersion}`)
+    const known = Object.entries(entries).map(([key, value]) => [key, parseEntry(key, value)])
+    return { settings: parseSettings(run), known: Object.fromEntries(known) }
   } catch (cause) {
-    throw new CommandLineError(`Cannot read ${file}: ${(cause as Error).message}`, { cause })
+    const { code, message } = cause as NodeJS.ErrnoException
+    const advice = code === 'ENOENT' ? '. To create it, run the command with --known FILE --update-known' : ''
+    throw new CommandLineError(`Cannot read ${file}: ${message}${advice}`, { cause })
   }
 }
+
+/** Replaces the file with a rename, so that an interrupted write cannot lose the user's notes. */
+export function writeKnownFile(file: string, { settings, known }: KnownFile): void {
+  const entries = Object.entries(known).map(([key, entry]) => [key, isPattern(key) ? entry.note : entry])
+  const content = { version: formatVersion, run: settings, ...Object.fromEntries(entries) }
+  writeFileSync(`${file}.new`, Buffer.from(`${JSON.stringify(content, undefined, 2)}\n`), { flush: true })
+  renameSync(`${file}.new`, file)
+}
+
+/** A note alone is also valid for an ID. It tolerates nothing until `--update-known` adds the causes. */
+function parseEntry(key: string, value: unknown): KnownEntry {
+  if (isPattern(key)) {
+    toPattern(key)
+    if (typeof value !== 'string') throw new Error(`the value of the pattern ${key} must be a note in quotes`)
+  } else if (!/^[\da-f]{8}$/.test(key)) {
+    throw new Error(`"${key}" is not "version", "run", the ID of a finding or a /pattern/`)
+  }
+  if (typeof value === 'string') return { note: value, causes: [] }
+  const { note = '', causes, ...unknown } = parseObject(key, value)
+  if (typeof note !== 'string' || !isStrings(causes) || Object.keys(unknown).length > 0)
+    throw new Error(`the value of ${key} must look like { "note": "a link", "causes": ["..."] }`)
+  return { note, causes }
+}
+
+function parseSettings(run: unknown): RunSettings {
+  const { seed, effort, filesystem, recorder, faults, ...unknown } = parseObject('"run"', run)
+  for (const name of Object.keys(unknown))
+    throw new Error(`"run" has "${name}": expected seed, effort, filesystem, recorder or faults`)
+  if (faults !== undefined && !isStrings(faults)) throw new Error('"faults" must be a list of fault modes')
+  const text = (value: unknown) => (value === undefined ? undefined : String(value))
+  return {
+    seed: parseSeed('seed', text(seed)),
+    effort: parsePositive('effort', text(effort)),
+    filesystem: parseFileSystem('filesystem', text(filesystem)),
+    recorder: parseRecorder('recorder', text(recorder)),
+    faults,
+  }
+}
+
+function parseObject(name: string, value: unknown): Record<string, unknown> {
+  if (typeof value === 'object' && value !== null && !Array.isArray(value)) return { ...value }
+  throw new Error(`${name} must be a JSON object`)
+}
+
+const isStrings = (value: unknown): value is string[] =>
+  Array.isArray(value) && value.every((item) => typeof item === 'string')

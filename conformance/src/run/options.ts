@@ -12,6 +12,11 @@ import type { RecorderName } from '../faults/fault-mode.ts'
 /** Invalid command-line usage. Results in exit code 2. */
 export class CommandLineError extends Error {}
 
+export const exitCodes = { passed: 0, failed: 1, incomplete: 3 } as const
+
+/** The signals that interrupt a run. */
+export const stopSignals = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const
+
 export const help = `Usage: holdfast-conformance [ADAPTER] [options]
        holdfast-conformance --workload COMMAND --check COMMAND [options]
 
@@ -30,7 +35,9 @@ default export is defineAdapter({ ... }). Without it, Holdfast's own stores are 
   --seed N            seed for generating histories (default: random, printed in the summary)
   --bail              stop at the first new finding
   --replay TOKEN      reproduce a failure from the token in its report
-  --known FILE        JSON file of findings to tolerate, such as { "1a2b3c4d": "link", "/bad header/": "link" }
+  --known FILE        tolerate the causes in this baseline, and use its seed and other settings by default
+  --update-known      create that file or add the new findings to it, and repeat until a run passes
+  --prune-known       remove from that file what did not occur in a run that passes
   --keep DIRECTORY    keep the files of each finding
   --junit FILE        write a JUnit XML report
   --json FILE         write a JSON report
@@ -62,7 +69,35 @@ const unrepeatableOptions = [
   'recorder',
 ]
 
-export type Options = ReturnType<typeof parseOptions>
+/** Each writes the file of `--known`, from a whole run. Pruning also needs the run that the file records. */
+const excludedOptions = {
+  'update-known': ['prune-known', 'replay', 'bail', 'kind'],
+  'prune-known': ['replay', 'bail', 'kind', 'seed', 'effort', 'filesystem', 'recorder', 'fault', 'skip'],
+}
+
+/** What decides the findings of a run. The file of `--known` records it. */
+export interface RunSettings {
+  readonly seed?: number | undefined
+  readonly effort?: number | undefined
+  readonly filesystem?: FileSystemModel | undefined
+  readonly recorder?: RecorderName | undefined
+  readonly faults?: readonly string[] | undefined
+}
+
+export type Options = ReturnType<typeof applySettings>
+
+/** Takes the options that were not given from `recorded`, or else from the defaults. */
+export function applySettings(given: ReturnType<typeof parseOptions>, recorded: RunSettings) {
+  return {
+    ...given,
+    seed: given.seed ?? recorded.seed ?? Math.floor(Math.random() * 2 ** 32),
+    effort: given.effort ?? recorded.effort ?? (given.isBuiltIn ? 0.05 : 1),
+    filesystem: given.filesystem ?? recorded.filesystem,
+    // An unmodified program has only one recorder, and its replay command must not name that.
+    recorder: given.workload === undefined ? (given.recorder ?? recorded.recorder) : undefined,
+    recordedFaults: recorded.faults,
+  }
+}
 
 /** @throws {CommandLineError} If the arguments are invalid. */
 export function parseOptions(args: readonly string[]) {
@@ -89,15 +124,22 @@ export function parseOptions(args: readonly string[]) {
   for (const name of isProgram ? ['fault', 'skip', 'kind', 'recorder'] : programOptions)
     if (name in values)
       throw new CommandLineError(`--${name} ${isProgram ? 'excludes' : 'requires'} --workload`)
+  const isGiven = (name: string) => tokens.some((token) => token.kind === 'option' && token.name === name)
+  for (const [name, excluded] of Object.entries(excludedOptions).filter(([name]) => isGiven(name))) {
+    if (isBuiltIn || values.known === undefined)
+      throw new CommandLineError(`--${name} requires a store and --known FILE`)
+    const other = excluded.find(isGiven)
+    if (other !== undefined) throw new CommandLineError(`--${name} excludes --${other}. Leave that out`)
+  }
   return {
     ...values,
     adapter: positionals[0],
     isBuiltIn,
     filesystem: parseFileSystem('--filesystem', values.filesystem),
     recorder: parseRecorder('--recorder', values.recorder),
-    effort: parsePositive('--effort', values.effort) ?? (isBuiltIn ? 0.05 : 1),
+    effort: parsePositive('--effort', values.effort),
     timeout: parsePositive('--timeout', values.timeout),
-    seed: parseIntegerOption('seed', values.seed, Math.floor(Math.random() * 2 ** 32)),
+    seed: parseSeed('--seed', values.seed),
   }
 }
 
@@ -124,6 +166,8 @@ function parse(args: readonly string[]) {
         bail: flag,
         replay: text,
         known: text,
+        'update-known': flag,
+        'prune-known': flag,
         keep: text,
         junit: text,
         json: text,
@@ -142,10 +186,10 @@ function parse(args: readonly string[]) {
   }
 }
 
-function parseIntegerOption(name: string, text: string | undefined, fallback: number): number {
-  const number = Number(text ?? fallback)
-  if (Number.isSafeInteger(number) && number >= 0) return number
-  throw new CommandLineError(`Invalid --${name} "${text}": expected a non-negative integer`)
+export function parseSeed(name: string, text: string | undefined): number | undefined {
+  if (text === undefined) return undefined
+  if (/^\d+$/.test(text) && Number.isSafeInteger(Number(text))) return Number(text)
+  throw new CommandLineError(`Invalid ${name} "${text}": expected a non-negative integer`)
 }
 
 export function parsePositive(name: string, text: string | undefined): number | undefined {

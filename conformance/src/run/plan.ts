@@ -23,8 +23,10 @@ export interface Job extends NamedTarget {
 }
 
 interface Selection {
-  /** The modes to run. Default: those that apply. */
+  /** The modes to run. Default: `recordedFaults`. */
   readonly fault?: readonly string[] | undefined
+  /** The modes that the file of `--known` lists. Default: those that apply. */
+  readonly recordedFaults?: readonly string[] | undefined
   readonly skip?: readonly string[] | undefined
   /** Whether this is the run without an adapter, which does not require strace. */
   readonly isBuiltIn?: boolean
@@ -55,7 +57,7 @@ export function findFaultMode(name: string): FaultMode {
 
 /** Orders the jobs by mode, most effective first. A plan that never cuts the power cannot pass. */
 export async function planJobs(targets: readonly NamedTarget[], selection: Selection): Promise<Job[]> {
-  const named = selection.fault?.map(findFaultMode)
+  const named = (selection.fault ?? selection.recordedFaults)?.map(findFaultMode)
   const skipped = selection.skip?.map(findFaultMode) ?? []
   const choices = new Map<string, RecorderChoice>()
 
@@ -74,13 +76,18 @@ export async function planJobs(targets: readonly NamedTarget[], selection: Selec
     return (await createJob(powerLossMode, job)).obstacle !== undefined
   }
 
+  async function isSkipped(job: Job, row: readonly Job[]): Promise<boolean> {
+    if (named === undefined) return !(await runsByDefault(job))
+    // A mode is recorded even if it applies to only some of the store's kinds.
+    const applies = ({ obstacle, needsStrace }: Job) => obstacle === undefined || needsStrace
+    return selection.fault === undefined && !applies(job) && row.some(applies)
+  }
+
   const jobs: Job[] = []
   for (const mode of (named ?? faultModes).filter((mode) => !skipped.includes(mode))) {
     const row: Job[] = []
-    for (const target of targets) {
-      const job = await createJob(mode, target)
-      row.push({ ...job, isSkipped: named === undefined && !(await runsByDefault(job)) })
-    }
+    for (const target of targets) row.push(await createJob(mode, target))
+    for (const [at, job] of row.entries()) row[at] = { ...job, isSkipped: await isSkipped(job, row) }
     if (row.some(({ isSkipped }) => !isSkipped)) jobs.push(...row)
   }
   if (jobs.some(({ mode }) => mode.cutsPower)) return jobs
@@ -89,6 +96,24 @@ export async function planJobs(targets: readonly NamedTarget[], selection: Selec
     jobs.push({ ...target, mode: powerLossMode, obstacle: `durability was not tested, because ${reason}` })
   }
   return jobs
+}
+
+/** Names the modes that would run, if the file of `--known` did not list others. An adapter may have changed since. */
+export async function describeUnrecordedModes(
+  targets: readonly Target[],
+  { fault, recordedFaults, skip = [] }: Selection,
+): Promise<string[]> {
+  if (fault !== undefined || recordedFaults === undefined) return []
+  const warnings: string[] = []
+  for (const mode of faultModes) {
+    if (mode === inProcessMode || [...recordedFaults, ...skip].includes(mode.name)) continue
+    const skipReasons = await Promise.all(targets.map((target) => mode.skipReason(target)))
+    if (skipReasons.includes(undefined))
+      warnings.push(
+        `${mode.name} did not run, because the file of known findings does not list it in "faults"`,
+      )
+  }
+  return warnings
 }
 
 /** Says what the fault modes leave out at an effort below 1. */

@@ -26,7 +26,7 @@ export async function replay(token: string, jobs: readonly Job[], options: JobOp
   for (let attempts = 1; attempts < maxAttempts * options.effort && trial.violation === undefined; attempts++)
     trial = await job.mode.replay(job, parsed.steps, parsed.faultParams)
   trial = await new Blame(job.mode, job, options.known).check(trial)
-  const shrunk = await shrinkTrial(job.mode, job, matchKnown(trial, options.known), 0, options.known)
+  const shrunk = await shrinkTrial(job.mode, job, matchKnown(trial, options.known, job), 0, options.known)
   const result = toTestResult(job, toFindings(job, shrunk, token, options))
   if (trial.violation === undefined && Object.keys(trial.counts).length === 0)
     return {

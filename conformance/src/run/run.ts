@@ -9,8 +9,8 @@ import { inFreshProcesses } from '../faults/storage-process.ts'
 import { compareFindings, type Finding, type TestResult } from '../report/index.ts'
 import { saveDisk, storeName } from '../trace/disk-image.ts'
 import { reuseBug } from './blame.ts'
-import { bugOf, causeOf, explanationsOf, findingId, mergeFailures, severityOf } from './findings.ts'
-import { isKnownBug, type KnownFindings } from './known-findings.ts'
+import { bugOf, causeOf, type Failure, findingId, mergeFailures, severityOf } from './findings.ts'
+import type { KnownFindings } from './known-findings.ts'
 import { formatContainerCommand, formatReplayCommand, type StoreOptions } from './options.ts'
 import type { Job } from './plan.ts'
 import { type Search, searchForViolations, shrinkTrial } from './search.ts'
@@ -45,11 +45,10 @@ export async function runJob(job: Job, options: JobOptions): Promise<TestResult>
     const advice = job.needsStrace ? adviseStrace(job, options) : ''
     return { ...result, outcome: 'incomplete', reason: job.obstacle + advice }
   }
-  const isKnown = (bug: string): boolean => isKnownBug(options.known, job, bug)
-  const isNew = (trial: Trial): boolean =>
-    trial.violation !== undefined && ![bugOf(trial) as string, ...explanationsOf(trial)].some(isKnown)
+  const isNew = ({ violation, knownAs }: Trial): boolean => violation !== undefined && knownAs === undefined
+  const isReuseKnown = Boolean(options.known[findingId(job, reuseBug)]?.causes.length)
   const mayBeKnownReuse = (trial: Trial): boolean =>
-    trial.needsReuse ? !isNew(trial) : isKnown(reuseBug) && explanationsOf(trial).includes(reuseBug)
+    trial.needsReuse ? !isNew(trial) : isReuseKnown && trial.explainedBy?.includes(reuseBug) === true
   const announced = new Set<string | undefined>()
   const search = await searchForViolations(mode, job, {
     seed: options.seed,
@@ -57,7 +56,7 @@ export async function runJob(job: Job, options: JobOptions): Promise<TestResult>
     known: options.known,
     onProgress(search, trial) {
       options.onProgress?.(search, () =>
-        summarize(job, { ...search, failures: mergeFailures(search.failures) }, options, startedAt),
+        summarize(job, search, mergeFailures(search.failures), options, startedAt),
       )
       if (trial.warning !== undefined && !announced.has(trial.warning)) options.onWarning?.(trial.warning)
       announced.add(trial.warning)
@@ -88,11 +87,11 @@ export async function runJob(job: Job, options: JobOptions): Promise<TestResult>
   }
   const failures = mergeFailures(search.failures)
   for (const [bug, failure] of failures) {
-    const attempts = isKnown(bug) ? 0 : (mode.shrinkAttempts * options.effort) / failures.size
+    const attempts = isNew(failure.trial) ? (mode.shrinkAttempts * options.effort) / failures.size : 0
     const trial = await shrinkTrial(failure.trial.mode ?? mode, job, failure.trial, attempts, options.known)
     failures.set(bug, { ...failure, trial })
   }
-  return summarize(job, { ...search, failures }, options, startedAt)
+  return summarize(job, search, failures, options, startedAt)
 }
 
 const adviseStrace = (job: Job, options: JobOptions): string =>
@@ -102,15 +101,25 @@ const adviseStrace = (job: Job, options: JobOptions): string =>
 const tokenOf = ({ mode, kind }: Job, trial: Trial): string =>
   formatToken({ ...trial, mode: (trial.mode ?? mode).name, kind })
 
-function summarize(job: Job, search: Search, options: JobOptions, startedAt: number): TestResult {
-  const { counts, warnings, incomplete, needsStrace, failures } = search
-  const findings = [...failures.values()].flatMap(({ trial, occurrences, severity, causes }) => {
+function summarize(
+  job: Job,
+  search: Search,
+  failures: ReadonlyMap<string, Failure>,
+  options: JobOptions,
+  startedAt: number,
+): TestResult {
+  const { counts, warnings, incomplete, needsStrace } = search
+  const findings = [...failures.values()].flatMap(({ trial, occurrences, severity, causes, entries }) => {
     const related = [...causes].filter((cause) => cause !== causeOf(trial)).sort()
     return toFindings(job, trial, tokenOf(job, trial), options).map((finding) => ({
       ...finding,
       occurrences,
       severity,
       related,
+      entries: Array.from(entries.values(), ({ bug, cause }) => ({
+        id: trial.knownAs ?? findingId(job, bug),
+        cause,
+      })),
     }))
   })
   const result = {
@@ -129,13 +138,15 @@ export function toFindings(target: Target, trial: Trial, token: string, options:
   const { violation, trace, timeline, disk, isStrictPosix = false } = trial
   if (violation === undefined) return []
   const id = trial.knownAs ?? findingId(target, bugOf(trial) as string)
+  const cause = causeOf(trial) as string
   const finding: Finding = {
     id,
-    cause: causeOf(trial) as string,
+    cause,
     remedy: trial.remedy && remedies[trial.remedy],
     severity: severityOf(trial),
     fileSystems: isStrictPosix ? ['posix'] : ['posix', 'ext4'],
     related: [],
+    entries: [{ id, cause }],
     occurrences: 1,
     violation: {
       rule: violation.rule,
@@ -146,7 +157,7 @@ export function toFindings(target: Target, trial: Trial, token: string, options:
     },
     trace,
     timeline,
-    known: options.known[id],
+    known: trial.knownAs && options.known[trial.knownAs]?.note,
     replay: formatReplayCommand(options.optionsFor(target), token),
   }
   if (options.keep === undefined || disk === undefined) return [finding]

@@ -31,8 +31,8 @@ interface SearchOptions {
 
 const reuseAdvice =
   'the test stopped because the store keeps state, such as a cache, from one directory to the next. ' +
-  'Clear that state when the store opens. Or list the finding in --known, which gives each history a fresh ' +
-  'process and is slow'
+  'Clear that state when the store opens. Or tolerate the finding with --update-known, which gives each history a ' +
+  'fresh process and is slow'
 
 const maxRounds = 8
 /** The replay of a longer history counts as several attempts. */
@@ -56,7 +56,7 @@ export async function searchForViolations(
   let hangs = 0
   try {
     for await (const found of trials()) {
-      const trial = matchKnown(await blame.check(found), options.known)
+      const trial = matchKnown(await blame.check(found), options.known, target)
       addTrial(search, trial)
       options.onProgress?.(search, trial)
       if (trial.violation?.isHang) hangs += 1
@@ -110,7 +110,7 @@ export async function shrinkTrial(
       const trial = await unlessIncomplete(mode.replay(target, steps, shortest.faultParams))
       if (!trial || bugOf(trial) !== bugOf(failing)) return false
       if (gravityOf(trial) < gravityOf(failing) || severityOf(trial) < severityOf(failing)) return false
-      if (matchKnown(trial, known).knownAs !== undefined) return false
+      if (matchKnown(trial, known, target).knownAs !== undefined) return false
       shortest = { ...trial, mode }
       return true
     },

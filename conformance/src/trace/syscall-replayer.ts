@@ -56,7 +56,14 @@ export const syscallEffects: ReadonlyMap<string, SyscallEffect> = new Map(
 export const isWritableMapping = ({ name, args }: TracedCall): boolean =>
   name === 'mmap' && /PROT_WRITE/.test(`${args[2]}`) && /MAP_SHARED/.test(`${args[3]}`)
 
+/** What a call can do to a whole file. */
+export const fileOperations = ['created', 'renamed', 'deleted', 'truncated'] as const
+
+export type FileOperation = (typeof fileOperations)[number]
+
 export interface SyscallReplayerOptions {
+  /** Called only if a file has really changed, so not for an `O_CREAT` of an existing file, for example. */
+  readonly onFileOperation?: (operation: FileOperation) => void
   /** The directory to model, as an absolute path without symlinks. Paths outside it are ignored. */
   readonly root: string
   /** The initial contents of `root`. */
@@ -175,8 +182,10 @@ export class SyscallReplayer {
   #files = new Map<string, OpenFile>()
   /** Unfinished calls by thread. Any part of an unfinished write may already be on disk. */
   readonly #inFlight = new Map<number, Write | Sync>()
+  readonly #onFileOperation: SyscallReplayerOptions['onFileOperation']
 
   constructor(options: SyscallReplayerOptions) {
+    this.#onFileOperation = options.onFileOperation
     this.#layout = new Layout(options.root, options.mounts)
     this.#disk = options.disk
     this.#volatileFiles = options.volatileFiles
@@ -398,9 +407,15 @@ export class SyscallReplayer {
     const { file, explicitOffset, bytes, isSynced } = write
     const { changeCount } = this.#disk
     const offset = offsetOf(write, this.#disk)
+    const written = bytes.subarray(0, count)
     this.lastWriteEnd = offset + count
     if (explicitOffset === undefined) file.position = offset + count
-    this.#disk = this.#disk.write(file.node, offset, bytes.subarray(0, count), formatWrite(write, offset))
+    this.#disk = this.#disk.write(
+      file.node,
+      offset,
+      written,
+      formatWrite({ ...write, bytes: written }, offset),
+    )
     if (isSynced)
       this.#disk = this.#disk.flush(({ number }) => number >= changeCount, {
         node: file.node,
@@ -458,8 +473,9 @@ export class SyscallReplayer {
         if (from !== undefined) this.#create(call, from, new Directory(), text)
         break
       case 'remove':
-        if (from?.node !== undefined)
-          this.#disk = this.#disk.setName(from.directory, from.name, undefined, text)
+        if (from?.node === undefined) break
+        if (this.#disk.contentOf(from.node)) this.#onFileOperation?.('deleted')
+        this.#disk = this.#disk.setName(from.directory, from.name, undefined, text)
         break
       case 'rename':
       case 'link':
@@ -481,8 +497,10 @@ export class SyscallReplayer {
       this.#disk = disk
       this.#setInitialPermissions(call, unlinked)
       node = unlinked
-    } else if (location !== undefined && node === undefined && flags.includes('O_CREAT'))
+    } else if (location !== undefined && node === undefined && flags.includes('O_CREAT')) {
       node = this.#create(call, location, new Content(), text)
+      this.#onFileOperation?.('created')
+    }
     // The file is unknown if a kill hid the result of its creation. The descriptor's last use must not apply.
     if (node === undefined) return void this.#files.delete(`${descriptor}`)
     if (flags.includes('O_TRUNC')) this.#resize(node, 0, text)
@@ -540,7 +558,9 @@ export class SyscallReplayer {
   }
 
   #resize(node: Inode | undefined, size: number, text: string): void {
-    if (node !== undefined && this.#disk.contentOf(node)) this.#disk = this.#disk.truncate(node, size, text)
+    if (node === undefined || !this.#disk.contentOf(node)) return
+    if (size < this.#fileSize(node)) this.#onFileOperation?.('truncated')
+    this.#disk = this.#disk.truncate(node, size, text)
   }
 
   #allocate({ args }: TracedCall, text: string): void {
@@ -598,6 +618,7 @@ export class SyscallReplayer {
       from?.node ?? (args[1] === '""' ? this.#fileAt(args[0]) : this.#files.get(`${descriptor}`))?.node
     const text = `${name} ${from?.path ?? 'an unnamed file'} to ${to?.path ?? 'elsewhere'}`
     const isMove = name.startsWith('rename') && from !== undefined
+    if (isMove || to !== undefined) this.#onFileOperation?.(isMove ? 'renamed' : 'created')
     if (to === undefined) {
       if (isMove) this.#disk = this.#disk.setName(from.directory, from.name, undefined, text)
     } else if (node === undefined) this.unsupported ??= `moves ${to.path} in from outside its directory`

@@ -6,7 +6,7 @@ import { describe, expect, test } from 'vitest'
 import { testSeed } from '../../../test/support/property-parameters.ts'
 import { temporaryDirectory } from '../../../test/support/temporary-directory.ts'
 import { distinctFindings } from '../../src/report/test-result.ts'
-import { crashTest, projectPath } from '../support/command.ts'
+import { crashTest, known, knownPattern, projectPath, racePattern } from '../support/command.ts'
 import { recorders } from '../support/find.ts'
 
 const json = (query: string): string => new URL(`../stores/planted-json.mjs?${query}`, import.meta.url).href
@@ -35,12 +35,10 @@ describe('an uncaught error', () => {
 
   test.each(recorders)('keeps its stack, also if %s records the store', (recorder) => {
     const adapter = [json('with=uncaught-bug'), `--recorder=${recorder}`, ...shortRun]
-    const known = join(temporaryDirectory(), 'known.json')
     const { findings, output } = crashTest(adapter)
     expect(output).toMatch(/Violation: .* path.flush is not a function\n.*\n +at .*flushLater .*planted-json/)
     // With the finding listed, the run goes on to record the store.
-    writeFileSync(known, JSON.stringify({ [`${findings[0]?.id}`]: 'reported' }))
-    expect(crashTest([...adapter, '--known', known]).results.at(-1)?.findings).toMatchObject([
+    expect(crashTest([...adapter, known(findings)]).results.at(-1)?.findings).toMatchObject([
       { id: findings[0]?.id, violation: { stack: expect.stringContaining('flushLater') } },
     ])
   })
@@ -65,15 +63,12 @@ test('a missing sync is one finding, although the store refuses calls after an e
 
 test('a race that strikes after recoveries is one finding, which blames no fault', () => {
   // Listed, so that it cannot cancel the run by striking in the first history.
-  const known = join(temporaryDirectory(), 'known.json')
-  writeFileSync(known, JSON.stringify({ '35e44cad': 'wrong data without a fault' }))
   const args = [
     json('with=no-queue&pauses=0.03'),
     '--fault=power-loss',
     '--effort=0.15',
     seed,
-    '--known',
-    known,
+    knownPattern(racePattern),
   ]
   const { status, output, findings } = crashTest(args)
   expect(status, output).toBe(0)

@@ -1,27 +1,24 @@
 /** Checks findings, exit codes and reports end to end, on a segmented log with planted bugs. */
 import { execFileSync } from 'node:child_process'
-import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { readdirSync, readFileSync } from 'node:fs'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { temporaryDirectory } from '../../../test/support/temporary-directory.ts'
 import { commandUrl } from '../../dist/adapters/index.js'
 import { listCrashTests } from '../../dist/index.js'
-import { crashTest, projectPath } from '../support/command.ts'
+import { crashTest, known, projectPath } from '../support/command.ts'
 import { powerLoss, store } from '../support/python.ts'
 
 test('mutes only the known finding, and keeps and replays the new one', () => {
   const directory = temporaryDirectory()
-  const known = join(directory, 'known.json')
   const { findings } = powerLoss('no-directory-sync')
   expect(findings).toMatchObject([
     { fileSystems: ['posix'], cause: 'no directory sync after the creation of store/#.log during append' },
   ])
-  writeFileSync(known, JSON.stringify({ [`${findings[0]?.id}`]: 'reported' }))
-  expect(powerLoss('no-directory-sync', '--known', known, '--seed', '2').results).toMatchObject([
+  expect(powerLoss('no-directory-sync', known(findings), '--seed', '2').results).toMatchObject([
     { outcome: 'known' },
   ])
 
-  const both = powerLoss('no-directory-sync no-sync', '--known', known, '--keep', directory)
+  const both = powerLoss('no-directory-sync no-sync', known(findings), '--keep', directory)
   const added = both.findings.find(({ cause }) => cause === 'append leaves its write to store/#.log unsynced')
   expect([both.status, added?.fileSystems]).toEqual([1, ['posix', 'ext4']])
   expect(readdirSync(`${added?.directory}`)).toContain('0.log')

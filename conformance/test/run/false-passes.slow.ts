@@ -1,9 +1,6 @@
 /** Checks that a run passes only if it has tested the store. */
-import { writeFileSync } from 'node:fs'
-import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
-import { temporaryDirectory } from '../../../test/support/temporary-directory.ts'
-import { crashTest } from '../support/command.ts'
+import { crashTest, knownPattern } from '../support/command.ts'
 import { recorders } from '../support/find.ts'
 
 const lifecycle = (feature: string): string =>
@@ -31,11 +28,8 @@ describe('a close after an I/O error', () => {
 })
 
 describe('a known finding', () => {
-  function tolerating(pattern: string, ...args: string[]) {
-    const known = join(temporaryDirectory(), 'known.json')
-    writeFileSync(known, JSON.stringify({ [pattern]: 'reported' }))
-    return crashTest([...args, '--known', known, '--effort', '0.05'])
-  }
+  const tolerating = (pattern: string, ...args: string[]) =>
+    crashTest([...args, knownPattern(pattern), '--effort', '0.05'])
   const neverReopened = {
     outcome: 'incomplete',
     reason: expect.stringContaining('no restarts after a write'),

@@ -1,9 +1,6 @@
 /** Checks that each bug is one finding, that the worst comes first, and that the right fault is blamed. */
-import { writeFileSync } from 'node:fs'
-import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { temporaryDirectory } from '../../../test/support/temporary-directory.ts'
-import { crashTest, projectPath } from '../support/command.ts'
+import { crashTest, known, projectPath } from '../support/command.ts'
 import { python, store } from '../support/python.ts'
 
 const workload = (setup: string, program: string, check: string, ...args: string[]) =>
@@ -106,15 +103,12 @@ test('reports one finding for a store with a file for each key', () => {
 })
 
 test.each(['create-in-place', 'format-in-place'])('a known %s hides no bug with the same error', (bug) => {
-  const known = join(temporaryDirectory(), 'known.json')
   const { findings } = files(bug)
   expect(findings).toHaveLength(1)
-  writeFileSync(known, JSON.stringify({ [`${findings[0]?.id}`]: 'harmless' }))
-  expect(files(`${bug} set-in-place`, '--known', known).status).toBe(1)
+  expect(files(`${bug} set-in-place`, known(findings)).status).toBe(1)
 })
 
 test('a known lazy delete does not hide a lazy set', () => {
-  const known = join(temporaryDirectory(), 'known.json')
   const journal = (query: string, ...args: string[]) =>
     crashTest([
       new URL(`../stores/planted-journal.mjs?${query}`, import.meta.url).href,
@@ -124,8 +118,7 @@ test('a known lazy delete does not hide a lazy set', () => {
     ])
   const { findings } = journal('bug=lazy-delete')
   expect(findings).toHaveLength(1)
-  writeFileSync(known, JSON.stringify({ [`${findings[0]?.id}`]: 'by design' }))
-  expect(journal('bug=lazy-delete&bug=lazy-set', '--known', known).status).toBe(1)
+  expect(journal('bug=lazy-delete&bug=lazy-set', known(findings)).status).toBe(1)
 })
 
 test('a replay that reaches no fault does not pass', () => {

@@ -1,7 +1,7 @@
 /** Checks what a CI gate relies on: stable IDs, patterns, and exit codes for what was not tested. */
 import { expect, test } from 'vitest'
 import { testSeed } from '../../../test/support/property-parameters.ts'
-import { crashTest, known } from '../support/command.ts'
+import { crashTest, known, knownPattern, racePattern } from '../support/command.ts'
 import { store } from '../support/python.ts'
 
 const first = Math.abs(testSeed)
@@ -65,15 +65,15 @@ test.each(['pauses=0.01', 'pauses=0.3', 'pauses=0.03&with=checksum'])(
       adapter(`json.mjs?with=no-queue&${query}`),
       '--effort=0.1',
       `${seeds[0]}`,
-      known('35e44cad'),
+      knownPattern(racePattern),
     ])
-    expect(idsOf(run), run.output).toEqual(['35e44cad'])
+    expect(idsOf(run), run.output).toEqual([racePattern])
   },
 )
 
 test('a known race does not hide an error that depends on chance', () => {
   const store = adapter('json.mjs?with=no-queue&pauses=0.3&with=uncaught-bug&accidents=0.01')
-  const { status, output } = powerLoss(store, known('35e44cad'))
+  const { status, output } = powerLoss(store, knownPattern(racePattern))
   expect([status, output]).toEqual([1, expect.stringContaining('path.flush is not a function')])
 })
 
@@ -88,40 +88,40 @@ test('the timeline shows the recovery, if the store fails only after it', () => 
 })
 
 test('a pattern tolerates the violations that it matches, and no others', () => {
-  const pattern = known('/SyntaxError/')
+  const pattern = knownPattern('/SyntaxError/')
   const alone = powerLoss(journal('close-without-sync'), pattern)
   expect([alone.status, alone.findings.map(({ id }) => id)]).toEqual([0, ['/SyntaxError/']])
   expect(alone.output).not.toContain('did not occur')
   expect(powerLoss(journal('close-without-sync&bug=lazy-set'), pattern, '--bail').status).toBe(1)
-  expect(powerLoss(journal('close-without-sync'), known('/store.keys/'), '--bail').status).toBe(1)
-  expect(powerLoss(journal('none'), known('/(/')).status).toBe(2)
+  expect(powerLoss(journal('close-without-sync'), knownPattern('/store.keys/'), '--bail').status).toBe(1)
+  expect(powerLoss(journal('none'), knownPattern('/(/')).status).toBe(2)
 })
 
 test('a known error that delete ignores does not hide one that set ignores', () => {
   const options = ['--fault=io-errors', '--effort=0.15']
-  const ids = crashTest([journal('delete-ignores-error'), ...options]).findings.map(({ id }) => id)
-  expect(ids).toHaveLength(1)
+  const listed = crashTest([journal('delete-ignores-error'), ...options]).findings
+  expect(listed).toHaveLength(1)
   const both = journal('delete-ignores-error&bug=set-ignores-error')
-  expect(crashTest([both, ...options, '--bail', known(...ids)]).status).toBe(1)
+  expect(crashTest([both, ...options, '--bail', known(listed)]).status).toBe(1)
 })
 
 test('a known directory sync that delete skips does not hide one that set skips', () => {
-  const ids = powerLoss(blobs('lazy-rename-in-delete')).findings.map(({ id }) => id)
-  expect(ids).toHaveLength(1)
+  const listed = powerLoss(blobs('lazy-rename-in-delete')).findings
+  expect(listed).toHaveLength(1)
   const both = blobs('lazy-rename-in-delete&bug=lazy-rename-in-set')
-  expect(powerLoss(both, '--bail', known(...ids)).status).toBe(1)
+  expect(powerLoss(both, '--bail', known(listed)).status).toBe(1)
 })
 
 test('a known failure to recover from a torn record does not hide an ignored short write', () => {
   const options = ['--fault=io-errors', '--effort=0.2']
-  const ids = crashTest([journal('rejects-torn-tail'), ...options]).findings.map(({ id }) => id)
-  expect(ids).not.toEqual([])
+  const listed = crashTest([journal('rejects-torn-tail'), ...options]).findings
+  expect(listed).not.toEqual([])
   const { findings } = crashTest([
     journal('rejects-torn-tail&bug=ignores-short-write'),
     ...options,
-    known(...ids),
+    known(listed),
   ])
-  expect(findings.filter(({ id }) => !ids.includes(id))).toContainEqual(
+  expect(findings.filter(({ known }) => known === undefined)).toContainEqual(
     expect.objectContaining({ cause: expect.stringContaining('after a short write') }),
   )
 })
@@ -141,7 +141,7 @@ test.each([...seeds, '--seed=771205'])(
 )
 
 test('a short run says so if a known bug keeps it from its large value', () => {
-  const { results } = powerLoss(journal('rejects-long-keys'), known('/key is too long/'))
+  const { results } = powerLoss(journal('rejects-long-keys'), knownPattern('/key is too long/'))
   expect(results.at(-1)?.warnings).toContain(
     'a large value was not tested, because its history fails before it',
   )

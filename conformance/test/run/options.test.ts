@@ -24,3 +24,14 @@ test('collects repeatable options, and lets a later seed replace an earlier one'
   const args = [...program, '--volatile', 'a', '--volatile', 'b', '--seed', '1', '--seed', '2']
   expect(parseOptions(args)).toMatchObject({ volatile: ['a', 'b'], seed: 2 })
 })
+
+test.each([
+  [['--update-known', '--known=a'], 'requires a store and --known FILE'],
+  [['a.ts', '--prune-known'], 'requires a store and --known FILE'],
+  [['a.ts', '--known=a', '--update-known', '--bail'], '--update-known excludes --bail'],
+  [['a.ts', '--known=a', '--update-known', '--prune-known'], '--update-known excludes --prune-known'],
+  [['a.ts', '--known=a', '--prune-known', '--seed=2'], '--prune-known excludes --seed'],
+  [['a.ts', '--seed='], 'Invalid --seed ""'],
+])('refuses %j', (args, message) => {
+  expect(() => parseOptions(args)).toThrow(message)
+})

@@ -2,7 +2,7 @@
 import { describe, expect, test } from 'vitest'
 import { testSeed } from '../../../test/support/property-parameters.ts'
 import { casesToRun } from '../../../test/support/repetitions.ts'
-import { crashTest, known } from '../support/command.ts'
+import { crashTest, known, knownPattern, writeKnown } from '../support/command.ts'
 
 const seed = `--seed=${Math.abs(testSeed)}`
 const withFeatures = (features: string): string => features.replaceAll(/(\S+) ?/g, '&with=$1')
@@ -19,9 +19,8 @@ const runEntries = (kind: string, features: string, ...args: string[]) =>
 const powerLoss = ['--fault=power-loss', '--effort=0.2']
 
 test('a known loss that needs no crash hides no loss that does', () => {
-  const [finding] = runEntries('log', 'lossy-close', '--fault=in-process', '--bail').findings
-  const listed = known(`${finding?.id}`)
-  const alone = runEntries('log', 'lossy-close', ...powerLoss, listed)
+  const listed = `--known=${writeKnown({})}`
+  const alone = runEntries('log', 'lossy-close', ...powerLoss, listed, '--update-known')
   expect(alone.status, alone.output).toBe(0)
   for (const bug of ['no-directory-sync', 'fragile-batch']) {
     const both = runEntries('log', `lossy-close ${bug}`, ...powerLoss, '--bail', listed)
@@ -43,7 +42,7 @@ describe.each(casesToRun(['raft', 'log', 'paxos'], (kind) => kind !== 'raft'))('
       { violation: { text: expect.stringMatching(/^entry \d+ is .* trimIsHint$/) } },
     ])
     const id = `${findings[0]?.id}`
-    const lossy = run('lazy-trim no-directory-sync', ...powerLoss, known(id))
+    const lossy = run('lazy-trim no-directory-sync', ...powerLoss, known(findings))
     expect([lossy.status, lossy.findings[0]?.cause, lossy.findings.at(-1)?.id], lossy.output).toEqual([
       1,
       expect.stringContaining('no directory sync'),
@@ -74,7 +73,7 @@ describe('after an I/O error', () => {
     expect(findings, output).toHaveLength(1)
     const causes = findings.flatMap(({ cause, related }) => [cause, ...related]).join('\n')
     for (const call of ['failed write', 'failed sync', 'failed rename']) expect(causes).toContain(call)
-    expect(run('marks-failure marks-rename', '--effort=0.2', known(`${findings[0]?.id}`)).status).toBe(1)
+    expect(run('marks-failure marks-rename', '--effort=0.2', known(findings)).status).toBe(1)
   })
 
   test('a harmful close is one finding, also without simulateCrash', () => {
@@ -100,7 +99,7 @@ describe('after an I/O error', () => {
   })
 
   test('a known hang passes, once the other call sites have had their errors', () => {
-    const { status, output } = run('hanging-rename', '--effort=0.2', '--timeout=2', known('/a hang/'))
+    const { status, output } = run('hanging-rename', '--effort=0.2', '--timeout=2', knownPattern('/a hang/'))
     expect([status, output]).toEqual([0, expect.stringContaining('1 known')])
   })
 })
@@ -112,7 +111,7 @@ test('a test stops after four hangs, and cannot pass', () => {
     '--fault=power-loss',
     '--timeout=2',
     seed,
-    known('/a hang/'),
+    knownPattern('/a hang/'),
   ])
   expect([status, output]).toEqual([3, expect.stringContaining('the store hung 4 times')])
 })

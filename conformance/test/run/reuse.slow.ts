@@ -1,9 +1,6 @@
 /** Checks that state which survives in a reused process is not taken for a crash bug or a race. */
-import { writeFileSync } from 'node:fs'
-import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { temporaryDirectory } from '../../../test/support/temporary-directory.ts'
-import { crashTest } from '../support/command.ts'
+import { crashTest, known } from '../support/command.ts'
 import { recorders } from '../support/find.ts'
 
 const slots = (query: string): string => new URL(`../stores/planted-slots.mjs?${query}`, import.meta.url).href
@@ -20,15 +17,13 @@ test.each([
   const args = [slots(`bug=${bug}`), `--fault=${mode}`, `--recorder=${recorder}`, '--effort=0.1']
   const { status, findings, output } = crashTest(args)
   expect(findings, output).toMatchObject([reuse])
-  expect([status, output]).toEqual([1, expect.stringContaining('list the finding in --known')])
+  expect([status, output]).toEqual([1, expect.stringContaining('tolerate the finding with --update-known')])
 })
 
 test('a store whose reuse is known is tested in fresh processes', () => {
   const args = ['--fault=power-loss', '--effort=0.001', '--bail']
-  const [finding] = crashTest([slots('bug=global-cache'), ...args]).findings
-  const known = join(temporaryDirectory(), 'known.json')
-  writeFileSync(known, JSON.stringify({ [`${finding?.id}`]: 'one store in each process' }))
-  const { status, output, results } = crashTest([slots('bug=global-cache'), ...args, `--known=${known}`])
+  const { findings } = crashTest([slots('bug=global-cache'), ...args])
+  const { status, output, results } = crashTest([slots('bug=global-cache'), ...args, known(findings)])
   expect(status, output).toBe(0)
   expect(results.at(-1)).toMatchObject({ outcome: 'known', findings: [reuse] })
   expect(results.at(-1)?.counts['second crashes']).toBeGreaterThan(0)

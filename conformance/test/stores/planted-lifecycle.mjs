@@ -32,6 +32,18 @@ const failed = new Set()
 
 const hang = () => new Promise(() => undefined)
 
+/** It has no digits, because a cause leaves numbers out. */
+const wordOfThisRun = `${process.ppid}`.replaceAll(/\d/g, (digit) => 'ghijklmnop'[digit])
+
+function list(directory) {
+  try {
+    return fs.readdirSync(directory)
+  } catch (error) {
+    if (has('ignores-listing-error')) return []
+    throw error
+  }
+}
+
 function load(path) {
   try {
     return JSON.parse(fs.readFileSync(path, 'utf8'))
@@ -51,9 +63,11 @@ export default defineAdapter({
   maxValueBytes: 100,
   open(directory) {
     if (has('stale-lock')) fs.mkdirSync(join(directory, 'lock'))
+    if (has('pid-file')) fs.writeFileSync(join(directory, 'pid'), `${process.pid}`)
+    if (has('random-error')) throw new Error(`the store is ${wordOfThisRun}`)
     sync(directory)
     const path = join(directory, 'db')
-    const names = fs.readdirSync(directory)
+    const names = list(directory)
     for (const mark of ['damaged', 'misnamed'])
       if (names.includes(mark)) throw new Error(`the store is ${mark}`)
     if (has('hanging-recovery') && names.includes('db.new')) return hang()
@@ -87,6 +101,7 @@ export default defineAdapter({
     if (has('throwing-close')) checkUsable({ hasFailed })
     if (hasFailed && has('erasing-close')) fs.writeFileSync(path, '{}')
     if (hasFailed && has('hanging-close')) await hang()
+    if (has('pid-file')) fs.unlinkSync(join(directory, 'pid'))
     if (has('stale-lock')) fs.rmdirSync(join(directory, 'lock'))
   },
   ...(!has('no-simulated-crash') && { simulateCrash() {} }),

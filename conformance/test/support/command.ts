@@ -4,25 +4,46 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { temporaryDirectory } from '../../../test/support/temporary-directory.ts'
-import type { TestResult } from '../../src/report/index.ts'
+import { groupBy } from '../../src/core/group-by.ts'
+import type { Finding, TestResult } from '../../src/report/index.ts'
 
 export const projectPath = (path: string): string =>
   fileURLToPath(new URL(`../../../${path}`, import.meta.url))
 
-export function crashTest(args: readonly string[], env = process.env) {
+/** Runs the command with the seed 1, unless `args` has another. */
+export const crashTest = (args: readonly string[], env = process.env) =>
+  runCommand(['--seed', '1', ...args], env)
+
+export function runCommand(args: readonly string[], env = process.env) {
   const report = join(temporaryDirectory(), 'report.json')
-  const command = [projectPath('conformance/dist/run/main.js'), '--seed', '1', '--json', report, ...args]
+  const command = [projectPath('conformance/dist/run/main.js'), '--json', report, ...args]
   const { status, stdout, stderr } = spawnSync(process.execPath, command, { encoding: 'utf8', env })
   if (status === 70) throw new Error(stderr)
   const results: TestResult[] = status === 2 ? [] : JSON.parse(readFileSync(report, 'utf8')).results
   return { status, output: stdout + stderr, results, findings: results.flatMap(({ findings }) => findings) }
 }
 
-/** Returns the option that tolerates these finding IDs and patterns. */
-export function known(...keys: string[]): string {
+/** Writes a file for `--known`, and returns its path. */
+export function writeKnown(content: object): string {
   const file = join(temporaryDirectory(), 'known.json')
-  writeFileSync(file, JSON.stringify(Object.fromEntries(keys.map((key) => [key, 'a note']))))
-  return `--known=${file}`
+  writeFileSync(file, JSON.stringify(content))
+  return file
+}
+
+/** Returns the option that tolerates what a pattern matches. */
+export const knownPattern = (pattern: string): string => `--known=${writeKnown({ [pattern]: 'a note' })}`
+
+/** Matches the loss that a race causes, whether or not the tests see that it depends on chance. */
+export const racePattern = '/^(missing|wrong) data($| that depends on chance)/'
+
+/** Returns the option that tolerates the causes of these findings, as one run of `--update-known` would. */
+export function known(findings: readonly Finding[]): string {
+  const byId = groupBy(
+    findings.flatMap(({ entries }) => entries),
+    ({ id }) => id,
+  )
+  const entries = Array.from(byId, ([id, group]) => [id, { causes: group.map(({ cause }) => cause) }])
+  return `--known=${writeKnown(Object.fromEntries(entries))}`
 }
 
 /** Zombies do not count, because a container may have no process that reaps them. */

@@ -1,14 +1,22 @@
-/** Says what a recording leaves untested, and what slows the tests down. */
+/** Says what a recording has reached, what it leaves untested, and what slows the tests down. */
 import { loadAdapter } from '../core/adapter.ts'
 import { isInRunDirectory } from '../core/cleanup.ts'
 import { describeMappingLimits } from '../trace/mapped-files.ts'
+import { type FileOperation, fileOperations } from '../trace/syscall-replayer.ts'
 import { emptyTrial, type Trial } from './fault-mode.ts'
 import type { Recording } from './recording.ts'
 
 /** The first outside file of each adapter. It stands for the others, so that there is only one warning. */
 const outsideFiles = new Map<string, string>()
 
-export async function* warnAbout(recording: Recording): AsyncGenerator<Trial> {
+export const fileCounter = (operation: FileOperation): string => `files ${operation} while in use`
+
+export async function* reportCoverage(recording: Recording): AsyncGenerator<Trial> {
+  const counts = fileOperations.map((wanted) => [
+    fileCounter(wanted),
+    recording.fileOperations.filter((operation) => operation === wanted).length,
+  ])
+  yield { ...emptyTrial, counts: Object.fromEntries(counts) }
   const { scenario, tracer, recorder, leftover } = recording
   const { mappedPath } = recorder.replayer
   const outsideFile = await findOutsideFile(recording)

@@ -1,0 +1,132 @@
+/** Compares the file of `--known` with what a run has found, and adds to it or removes from it. */
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { existsSync, readFileSync, rmSync } from 'node:fs'
+import { join } from 'node:path'
+import { fileURLToPath } from 'node:url'
+import { loaderFlags } from '../core/loader-flags.ts'
+import { withScratchDirectory } from '../core/scratch.ts'
+import { type Finding, formatCount, modeOf, type RunReport, type TestResult } from '../report/index.ts'
+import { noFaultsMode } from './check-adapter.ts'
+import { emptyKnownFile, type KnownFindings, readKnownFile, writeKnownFile } from './known-findings.ts'
+import { exitCodes, type Options, type RunSettings, stopSignals } from './options.ts'
+
+const maxRuns = 10
+
+const findingsOf = (results: readonly TestResult[]): Finding[] => results.flatMap(({ findings }) => findings)
+
+const countCauses = (known: KnownFindings): number =>
+  Object.values(known).flatMap(({ causes }) => causes).length
+
+/**
+ * Adds the findings of a run to `file`, and repeats that until a run passes. One run is not enough, because a known
+ * finding lets the tests go further, and a store with threads fails differently each time.
+ *
+ * @param args The arguments of the command.
+ * @returns The exit code of the last run, or the signal that has stopped it.
+ */
+export function updateKnownFile(
+  file: string,
+  options: Options,
+  args: readonly string[],
+): Promise<number | NodeJS.Signals> {
+  if (!existsSync(file)) writeKnownFile(file, emptyKnownFile)
+  return withScratchDirectory(async (directory) => {
+    const report = options.json ?? join(directory, 'report.json')
+    const others = args.filter((word) => word !== '--update-known')
+    for (let run = 1; run <= maxRuns; run++) {
+      rmSync(report, { force: true })
+      const status = await runCommand(['--seed', `${options.seed}`, '--json', report, ...others])
+      if ((status !== exitCodes.passed && status !== exitCodes.failed) || !existsSync(report)) return status
+      const { results }: RunReport = JSON.parse(readFileSync(report, 'utf8'))
+      // Read the file again, because the user may have written notes during the run.
+      const before = readKnownFile(file).known
+      const known = addFindings(before, results)
+      writeKnownFile(file, { settings: settingsOf(options, results), known })
+      if (status === exitCodes.passed) {
+        process.stdout.write(`${file} is up to date, with ${formatCount(countCauses(known), 'cause')}.\n`)
+        return status
+      }
+      const added = formatCount(countCauses(known) - countCauses(before), 'cause')
+      process.stdout.write(`Added ${added} to ${file} in run ${run} of at most ${maxRuns}.\n\n`)
+    }
+    process.stdout.write(
+      `Each of ${maxRuns} runs had new causes. If they differ only in a detail, such as the name of a file, ` +
+        `add a /pattern/ for them to ${file}. Otherwise, repeat the command.\n`,
+    )
+    return exitCodes.failed
+  })
+}
+
+/** Each run has a process of its own, as it will in CI, because a process keeps recordings and stores for reuse. */
+async function runCommand(args: readonly string[]): Promise<number | NodeJS.Signals> {
+  const main = fileURLToPath(new URL('./main.js', import.meta.url))
+  const child = spawn(process.execPath, [...loaderFlags, main, ...args], { stdio: 'inherit' })
+  const forward = (signal: NodeJS.Signals) => child.kill(signal)
+  for (const signal of stopSignals) process.on(signal, forward)
+  const [code, signal] = await once(child, 'exit')
+  for (const signal of stopSignals) process.off(signal, forward)
+  return code ?? signal
+}
+
+function addFindings(known: KnownFindings, results: readonly TestResult[]): KnownFindings {
+  const updated = { ...known }
+  for (const finding of findingsOf(results).filter((finding) => finding.known === undefined))
+    for (const { id, cause } of finding.entries) {
+      const { note, causes } = updated[id] ?? { note: '', causes: [] }
+      updated[id] = { note, causes: [...new Set([...causes, cause])].sort() }
+    }
+  return updated
+}
+
+function settingsOf(
+  { seed, effort, filesystem = 'posix', recorder }: Options,
+  results: readonly TestResult[],
+): RunSettings {
+  // A test that was cancelled might still have switched to strace.
+  const used = results.flatMap(({ outcome, recorder }) =>
+    outcome === 'cancelled' ? [] : (recorder?.name ?? []),
+  )
+  const faults = [...new Set(results.map(modeOf))].filter((name) => name !== noFaultsMode.name)
+  return {
+    seed,
+    effort,
+    filesystem,
+    recorder: used.includes('strace') ? 'strace' : (used[0] ?? recorder),
+    faults,
+  }
+}
+
+/** Returns `known` without the entries and causes that the run has not seen. */
+export function keepOccurring(known: KnownFindings, results: readonly TestResult[]): KnownFindings {
+  const seen = findingsOf(results).flatMap(({ entries }) => entries)
+  const kept = Object.entries(known).flatMap(([key, { note, causes }]) => {
+    const occurring = seen.filter(({ id }) => id === key).map(({ cause }) => cause)
+    const listed = causes.filter((cause) => occurring.includes(cause))
+    // See `matchKnown` for the entry that occurs without one of its causes.
+    return occurring.length === 0 ? [] : [[key, { note, causes: listed.length > 0 ? listed : causes }]]
+  })
+  return Object.fromEntries(kept)
+}
+
+/** Lists what `kept` lacks of `known`, as in `1a2b3c4d, 2 of the 3 causes of 5e6f7a8b`. */
+export function describeAbsent(known: KnownFindings, kept: KnownFindings): string {
+  const absent = Object.entries(known).flatMap(([key, { causes }]) => {
+    const left = kept[key]?.causes.length
+    if (left === undefined) return key
+    return left === causes.length ? [] : `${causes.length - left} of the ${causes.length} causes of ${key}`
+  })
+  return absent.join(', ')
+}
+
+/** Explains each new finding whose ID is listed, because it would otherwise look like a false alarm. */
+export function explainNewCauses(known: KnownFindings, results: readonly TestResult[]): string[] {
+  const ids = findingsOf(results).flatMap(({ id, known: note }) => (note === undefined ? id : []))
+  return [...new Set(ids)]
+    .filter((id) => id in known)
+    .map(
+      (id) =>
+        `${id} is a known ID, but the cause above is not listed for it, so it may be another bug. ` +
+        'To tolerate that cause too, run the command with --update-known',
+    )
+}

@@ -1,0 +1,59 @@
+/** Checks the file of `--known`. `baseline.slow.ts` tests it with real runs. */
+import { join } from 'node:path'
+import { expect, test } from 'vitest'
+import { temporaryDirectory } from '../../../test/support/temporary-directory.ts'
+import { emptyTrial, type Trial } from '../../src/faults/fault-mode.ts'
+import { bugOf, findingId } from '../../src/run/findings.ts'
+import { matchKnown, readKnownFile, writeKnownFile } from '../../src/run/known-findings.ts'
+import { CommandLineError } from '../../src/run/options.ts'
+import { writeKnown } from '../support/command.ts'
+
+test('reads what it has written', () => {
+  const file = join(temporaryDirectory(), 'known.json')
+  const content = {
+    settings: { seed: 0, effort: 0.5, filesystem: 'ext4', recorder: 'node', faults: ['io-errors'] },
+    known: { '12345678': { note: '', causes: ['a'] }, '/b/': { note: 'mine', causes: [] } },
+  } as const
+  writeKnownFile(file, content)
+  expect(readKnownFile(file)).toEqual(content)
+})
+
+test.each([
+  [[], 'must be a JSON object'],
+  [{ version: 2 }, 'has version 2, expected 1'],
+  [{ seed: 1 }, '"seed" is not "version", "run", the ID of a finding or a /pattern/'],
+  [{ run: { sead: 1 } }, '"run" has "sead"'],
+  [{ run: { seed: -1 } }, 'Invalid seed "-1"'],
+  [{ run: { faults: 'power-loss' } }, '"faults" must be a list'],
+  [{ '1a2b3c4d': { cause: ['a'] } }, 'the value of 1a2b3c4d must look like'],
+  [{ '1a2b3c4d': { causes: ['a'], notes: 'would be lost' } }, 'the value of 1a2b3c4d must look like'],
+  [{ '/(/': 'a note' }, 'Invalid regular expression'],
+  [{ '/a/': { causes: [] } }, 'must be a note'],
+])('refuses %j', (content, message) => {
+  const read = () => readKnownFile(writeKnown(content))
+  expect(read).toThrow(CommandLineError)
+  expect(read).toThrow(message)
+})
+
+test('says how to create a missing file', () => {
+  expect(() => readKnownFile(join(temporaryDirectory(), 'known.json'))).toThrow('--update-known')
+})
+
+const target = { kind: 'log', adapterUrl: '' } as const
+const harmless: Trial = {
+  ...emptyTrial,
+  cause: 'no directory sync',
+  bug: 'a name',
+  isBeforeData: true,
+  violation: { rule: 'lost', text: 'entry 1 is missing' },
+}
+const id = findingId(target, bugOf(harmless) as string)
+
+test.each<[string, Partial<Trial>, string | undefined]>([
+  ['tolerates its cause', {}, id],
+  ['does not tolerate another cause with its ID', { cause: 'a failed read' }, undefined],
+  ['does not tolerate its cause once that loses data', { isBeforeData: false }, undefined],
+])('an entry %s', (_, change, knownAs) => {
+  const known = { [id]: { note: '', causes: ['no directory sync'] } }
+  expect(matchKnown({ ...harmless, ...change }, known, target).knownAs).toBe(knownAs)
+})

@@ -17,6 +17,10 @@ export function formatModelCall(call: unknown): string {
   return kind === undefined ? `{ ${args.join(', ')} }` : `${kind}(${args.join(', ')})`
 }
 
+/** Checks whether a line of a trace is a call that has met no fault, and has not failed. */
+export const isPlainCall = (line: string): boolean =>
+  /^\w+\(.*\)( returned| was acknowledged as durable)?$/.test(line) && !line.includes(' (')
+
 const stops = { close: 'close', crash: 'crash', abandon: 'abandon the store' } as const
 
 /** Returns one line per step, including its outcome. */

@@ -1,6 +1,7 @@
 /** A self-contained HTML report with no scripts or external resources. It opens with the ranked findings. */
 import { escapeMarkup } from './escape-markup.ts'
 import { formatEvidence, headlineOf } from './failure.ts'
+import { formatHistory, isLong } from './history.ts'
 import {
   formatCount,
   formatVerdict,
@@ -124,18 +125,18 @@ const formatTags = ({ known, fileSystems }: Finding): string =>
 function formatSection(reported: Reported, rank: number): string {
   const { result, finding } = reported
   const { id, cause, remedy, known, occurrences, related, timeline } = finding
-  const lines = [
-    cause,
-    ...(remedy === undefined ? [] : [`Help: ${remedy}`]),
-    ...related.map((text) => `Related: ${text}`),
-    ...(known === undefined ? [] : [`Known: ${known}`]),
-  ]
+  const asBlock = (lines: readonly string[]) => `<pre>${escapeMarkup(lines.join('\n'))}</pre>`
+  const labeled = (label: string, text: string | undefined) =>
+    text ? `<p><b>${label}:</b> ${escapeMarkup(text)}</p>` : ''
   return `<section id="finding-${id}">
 <h3>${rank + 1}. ${formatTitle(reported)}</h3>
 <small>Finding ${id}, seen ${formatCount(occurrences, 'time')} in ${escapeMarkup(result.id)}</small> ${formatTags(finding)}
-<p>${lines.map(escapeMarkup).join('<br>')}</p>
+<p>${escapeMarkup(cause)}</p>
+${labeled('Help', remedy)}${labeled('Known', known)}
 ${timeline === undefined ? '' : drawTimeline(timeline)}
-<pre>${escapeMarkup(formatEvidence(finding).join('\n'))}</pre>
+${asBlock(formatEvidence(finding))}
+${isLong(finding) ? `<details><summary>Every step</summary>${asBlock(formatHistory(finding, 'whole'))}</details>` : ''}
+${related.map((text) => labeled('Related', text)).join('\n')}
 </section>`
 }
 

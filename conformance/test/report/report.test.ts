@@ -26,6 +26,8 @@ const passed: TestResult = {
 const lost: Finding = {
   id: '1a2b3c4d',
   cause: 'append leaves its write unsynced',
+  remedy: 'Sync the <file>.',
+  entries: [],
   severity: 15,
   occurrences: 1,
   fileSystems: ['posix', 'ext4'],
@@ -53,22 +55,38 @@ const minor: Finding = {
 const failed: TestResult = { ...passed, outcome: 'failed', findings: [lost] }
 const powerLoss: TestResult = { ...passed, id: 'power-loss log', counts: { 'crash states': 44 } }
 
-const reportOf = (...results: TestResult[]): RunReport => ({ results, warnings: [], host: { seed: '1' } })
+const reportOf = (...results: TestResult[]): RunReport => ({
+  results,
+  warnings: [],
+  notes: [],
+  host: { seed: '1' },
+})
 
-test('formats a failure with its calls, crash point, violation and replay command', () => {
+test('formats a failure with its cause, remedy, history and replay command', () => {
   expect(formatProblems(failed)).toBe(`mine: acknowledged data was lost (io-errors log)
   Finding 1a2b3c4d: append leaves its write unsynced
-  Related: trim leaves its write unsynced
-  File systems: posix, ext4
+  Help: Sync the <file>.
   1. append(A) returned
   2. append(B) returned
   3. power failure
+       lost: write <store>/log
   Violation: entry 1 is missing, expected B
+  Sizes in bytes: B = 5000, the others = 16
   Replay: npx holdfast-conformance ./mine.mjs --replay io-errors:log:0.1
-  B is 5000 bytes
-  Unsynced at the power failure:
-     lost: write <store>/log`)
+  File systems: posix, ext4
+  Related: trim leaves its write unsynced`)
 })
+
+test.each(Object.entries({ text: formatText, ...writers }))(
+  'the %s report has remedies and notes',
+  (_, write) => {
+    const report = write({ ...reportOf(failed), notes: ['never renamed a file'] })
+    expect(report).toMatch(/Sync the (<|&lt;)file/)
+    expect(report).toContain('never renamed a file')
+    const unexplained = { ...failed, findings: [{ ...lost, remedy: undefined }] }
+    expect(write(reportOf(unexplained))).not.toMatch(/Help|remedy/)
+  },
+)
 
 test('prints one table of stores and fault modes, then the notes and the verdict', () => {
   const report = reportOf(
@@ -243,8 +261,59 @@ test('round-trips steps and fault parameters through a replay token', () => {
   expect(parseToken('power-loss:log')).toBeUndefined()
 })
 
-test('shows the step that wrote the lost value, however long ago', () => {
-  const trace = Array.from({ length: 500 }, (_, at) => `append(v${at + 1}.0:5000) returned`)
-  const text = formatProblems({ ...failed, findings: [{ ...lost, trace }] })
-  expect(text).toMatch(/expected A\n.*Earlier:\n {2}2\. append\(A\) returned$/s)
+describe('a long history', () => {
+  const appends = Array.from({ length: 500 }, (_, at) => `append(v${at + 1}.0:${5001 - at}) returned`)
+  const trace = [
+    ...appends
+      .with(100, `append(${'v101.0:16, '.repeat(99)}v101.1:16) (fsync store/log fails with EIO) threw Error`)
+      .with(200, 'trim(3) returned')
+      .with(300, 'trim(3) returned'),
+    'power failure',
+    'restart',
+    'lost: unlink store/0.log',
+  ]
+  const trim = { kind: 'call', text: 'trim(3)', phase: 'trim', firstChange: 0 } as const
+  const timeline = [
+    trim,
+    trim,
+    { ...trim, kind: 'directory', text: 'unlink store/0.log', fate: 'lost' },
+  ] as const
+  const result = { ...failed, findings: [{ ...lost, trace, timeline }] }
+
+  test('keeps its order, and shows only the faults, the lost value, the call that lost a change and the end', () => {
+    const lines = formatProblems(result).split('\n  ')
+    expect(lines.slice(3, -4)).toEqual([
+      '1. append(A) returned',
+      '2. append(B) returned',
+      '3-99. (97 more calls)',
+      '100. append(C) returned',
+      expect.stringMatching(
+        /^101\. append\(D, .* \.\.\. .*E\) \(fsync store\/log fails with EIO\) threw Error$/,
+      ),
+      '102-300. (199 more calls)',
+      '301. trim(3) returned',
+      '302-499. (198 more calls)',
+      '500. append(F) returned',
+      '501. power failure',
+      '     lost: unlink store/0.log',
+      '502. restart',
+      'Violation: entry 1 is missing, expected B',
+      'Sizes in bytes: A = 5001, B = 5000, C = 4902, F = 4502, the others = 16',
+    ])
+  })
+
+  test('is complete in the HTML report', () => {
+    const [, whole = ''] = writers.html(reportOf(result)).split('Every step')
+    expect(whole.match(/\b\d+(?=\. (append|trim|power|restart))/g)?.map(Number)).toEqual(
+      Array.from({ length: 502 }, (_, at) => at + 1),
+    )
+  })
+})
+
+test('gives only a few of many sizes, among them that of the lost value', () => {
+  const values = Array.from({ length: 30 }, (_, at) => `v1.${at}:${6000 + at}`)
+  const trace = [`append(${values.join(', ')}) returned`, 'append(v2.0:5000) returned']
+  expect(formatProblems({ ...failed, findings: [{ ...lost, trace }] })).toContain(
+    'Sizes in bytes: Z = 6025, A1 = 6026, B1 = 6027, C1 = 6028, D1 = 6029, E1 = 5000, the others up to 6024\n',
+  )
 })

@@ -329,6 +329,8 @@ class SimulatedRun {
       this.#coverage.ioErrors += 1
       this.#isFaulted = true
     }
+    if (fault?.kind === 'short' && (syscall === 'read' || syscall === 'write'))
+      this.#note(`  ${syscall} ${path} is cut short`)
     return fault
   }
 

@@ -62,7 +62,7 @@ export class Blame {
     if (
       !isKnown &&
       !needsNoRerun &&
-      !(await failsEachTime(trial, () => this.#rerun(trial), reruns))
+      !(await failsEachTime(trial, () => this.#rerun(trial), countReruns(trial)))
     ) {
       if (trial.cause === undefined) this.#erratic.add(key)
       return await this.#blameChance(trial)
@@ -173,6 +173,15 @@ async function isAlways(run: Repeat, isExpected: (verdict: Verdict) => boolean):
     if (verdict === undefined || !isExpected(verdict)) return false
   }
   return true
+}
+
+/**
+ * On a busy machine, overlapping calls often finish in the same wrong order, and so lose the same value in half of
+ * all runs. A few reruns would not show that as a race. A history without a fault has no events, and may overlap too.
+ */
+function countReruns({ violation, events }: Trial): number {
+  const mayOverlap = events?.some(({ kind }) => kind === 'part-durable') ?? true
+  return mayOverlap && violation?.item !== undefined ? rechecks : reruns
 }
 
 async function failsEachTime(trial: Trial, run: Repeat, count: number): Promise<boolean> {

@@ -38,6 +38,8 @@ export interface IoError {
   readonly isReading: boolean
   /** Whether the step that met it ended as if nothing had happened. */
   readonly isIgnored: boolean
+  /** Whether a call has timed out. The violation may instead name the error of a call that overlapped it. */
+  readonly hasHung: boolean
   /** The numbers of the changes that the step would have synced without the error. */
   readonly missedSyncs: ReadonlySet<number>
 }
@@ -70,6 +72,8 @@ export interface Crash {
 /** The number of checks that may be spent on restoring single changes. */
 const maxShrinkChecks = 40
 
+type Acceptor = (violation: Violation, survivors: Survivors) => boolean
+
 /** A crash state on which the store fails. It shrinks as lost changes turn out not to matter. */
 class FailingState {
   survivors: Survivors
@@ -93,12 +97,12 @@ class FailingState {
 
   /**
    * Tries the crash state in which `changes` survive too. Switches to that state if the store still fails on
-   * it, and `accepts` returns true for the new violation.
+   * it, and `accepts` returns true for the new violation and state.
    */
   async restore(
     changes: readonly DiskChange[],
     model: FileSystemModel = this.model,
-    accepts: (violation: Violation) => boolean = () => true,
+    accepts: Acceptor = () => true,
   ): Promise<void> {
     const kept = this.crash.point.disk.complete(withChanges(this.survivors, changes), model)
     const isSame = this.lost.every(({ number }) =>
@@ -123,15 +127,11 @@ class FailingState {
     await this.#switchIfFailing(kept, 'ext4', (violation) => describeSymptom(violation) === symptom)
   }
 
-  async #switchIfFailing(
-    survivors: Survivors,
-    model: FileSystemModel,
-    accepts: (violation: Violation) => boolean,
-  ): Promise<void> {
+  async #switchIfFailing(survivors: Survivors, model: FileSystemModel, accepts: Acceptor): Promise<void> {
     // Every further check would wait for the timeout again.
     if (this.verdict.violation?.isHang) return
     const verdict = await checkState(this.crash, survivors)
-    if (verdict.violation === undefined || !accepts(verdict.violation)) return
+    if (verdict.violation === undefined || !accepts(verdict.violation, survivors)) return
     // A harmless habit of the store, which shows in every state, must not take the place of a loss.
     if (isMilder(verdict.violation, this.verdict.violation as Violation)) return
     this.survivors = survivors
@@ -182,17 +182,26 @@ export async function diagnose(crash: Crash, survivors: Survivors): Promise<Verd
 const hasMissedSync = ({ earlierKill, error }: Crash, { number }: DiskChange): boolean =>
   [earlierKill, error].some((fault) => fault?.missedSyncs.has(number))
 
-/** Restores ever smaller runs of the lost changes, for as long as the effect stays the same. */
+/**
+ * Restores ever smaller runs of the lost changes, for as long as the effect stays the same. The cause names the first
+ * lost change, so that must stay the same kind of change too, or the history would contradict the cause.
+ */
 async function shrinkLosses(state: FailingState): Promise<Verdict> {
   const effect = describeEffect(state.verdict.violation as Violation)
-  const hasSameEffect = (violation: Violation): boolean => describeEffect(violation) === effect
+  const describeFirstLoss = (survivors: Survivors): string | undefined => {
+    const first = state.pending.find(({ number }) => survivors.get(number) !== 'whole')
+    return first && describeChange(state.crash, first)
+  }
+  const blamed = describeFirstLoss(state.survivors)
+  const isSameBug: Acceptor = (violation, survivors) =>
+    describeEffect(violation) === effect && describeFirstLoss(survivors) === blamed
   let checks = 0
   for (let size = Math.floor(state.lost.length / 2); size > 0; size = Math.floor(size / 2))
     for (let end = state.lost.length; end > 0 && checks < maxShrinkChecks; end -= size) {
       const run = state.lost.slice(Math.max(0, end - size), end)
       if (run.length === state.lost.length) break
       checks += 1
-      await state.restore(run, state.model, hasSameEffect)
+      await state.restore(run, state.model, isSameBug)
     }
   return describeState(state)
 }
@@ -297,24 +306,29 @@ async function findCause(
  * shutdown.
  */
 async function isCausedByClose(state: FailingState): Promise<boolean> {
-  for (const { before, after } of state.crash.point.closes)
-    if (after !== before && (await failsAt(state, after))) return !(await failsAt(state, before))
+  for (const { before, after } of state.crash.point.closes) {
+    if (after === before || !(await failsAt(state, after))) continue
+    // A close may only change the symptom, as when its marker lets the store report a loss that was silent before.
+    const earlier = await findViolationAt(state, before)
+    return earlier === undefined || isMilder(earlier, state.verdict.violation as Violation)
+  }
   return false
 }
 
-/**
- * Checks whether a power failure at an earlier `point` causes the violation too, by losing the same changes.
- */
-async function failsAt(
-  { crash, lost, survivors, verdict }: FailingState,
+/** Checks whether a power failure at an earlier `point` causes the violation too, by losing the same changes. */
+const failsAt = async (state: FailingState, point: Crash['point']): Promise<boolean> =>
+  isAlike(await findViolationAt(state, point), state.verdict.violation as Violation)
+
+/** Returns the effect of losing the same changes at an earlier `point`, if any of them is unsynced there. */
+async function findViolationAt(
+  { crash, lost, survivors }: FailingState,
   point: Crash['point'],
-): Promise<boolean> {
+): Promise<Violation | undefined> {
   const numbers = new Set(lost.map(({ number }) => number))
   const pending = point.disk.pending()
   const others = pending.filter(({ number }) => !numbers.has(number))
-  if (others.length === pending.length) return false
-  const { violation } = await checkState({ ...crash, point }, withChanges(survivors, others))
-  return isAlike(violation, verdict.violation as Violation)
+  if (others.length === pending.length) return undefined
+  return (await checkState({ ...crash, point }, withChanges(survivors, others))).violation
 }
 
 /**
@@ -415,7 +429,7 @@ export function blameError(violation: Violation, error: IoError, isRoutine: Rout
   const bugs = places.map((place) => `${identifyOutcome(violation)} after an I/O error ${place}`)
   return {
     cause: `${describeEffect(violation)} after a ${operation} of ${file} during ${phase}`,
-    remedy: violation.isHang ? 'hang after an error' : remedyForError(error),
+    remedy: violation.isHang || error.hasHung ? 'hang after an error' : remedyForError(error),
     bug: bugs[0],
     explainedBy: bugs,
     needsIoError: true,
@@ -423,7 +437,9 @@ export function blameError(violation: Violation, error: IoError, isRoutine: Rout
 }
 
 function remedyForError({ operation, isReading, isIgnored }: IoError): Remedy {
-  if (!isIgnored) return operation === 'failed sync' ? 'failed sync' : 'failed step'
+  // Reporting a failed sync is not enough, so a store that ignores one needs the same advice.
+  if (operation === 'failed sync') return 'failed sync'
+  if (!isIgnored) return 'failed step'
   if (isReading) return 'ignored read error'
   return operation === 'short write' ? 'ignored short write' : 'ignored error'
 }

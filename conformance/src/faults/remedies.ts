@@ -14,7 +14,7 @@ export const remedies = {
     'When opening, sync the files that the store recovers and their directory.',
   'unsynced close':
     'After a clean close, the store trusts a file that a power failure can still undo. ' +
-    'In close, sync that file before recording that the shutdown was clean.',
+    'In close, sync that file before renaming it or recording that the shutdown was clean.',
   'torn write':
     'A crash can leave any part of an unsynced write, so give each record a checksum, and when opening, ' +
     'truncate the log at the first bad record and sync it. ' +
@@ -33,12 +33,12 @@ export const remedies = {
     'A write can store only some of its bytes without an error, for example on a full disk. ' +
     'Check the count that it returns, and write the rest in a loop.',
   'ignored error':
-    'The call succeeded although a system call failed. Throw the error instead, ' +
-    'and never retry a failed sync, because the second one can succeed without writing anything.',
+    'The call succeeded although a system call failed. ' +
+    'Throw the error instead, and refuse all calls until the store is reopened.',
   'failed sync':
     'After a failed sync, Linux keeps the data readable but never writes it, so syncing again does not help, ' +
-    'even after a restart. Refuse all calls until the store is reopened, and when opening, write the last ' +
-    'records again and then sync their file and its directory.',
+    'even after a restart. Throw the error and refuse all calls until the store is reopened; when opening, ' +
+    'write the last records again, and then sync their file and its directory.',
   'failed step':
     'A call that fails halfway can leave the files and the memory of the store in disagreement. ' +
     'Refuse all calls until the store is reopened, and recover from the files as after a crash.',

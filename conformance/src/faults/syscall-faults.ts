@@ -7,7 +7,7 @@ import { loadSubject } from '../core/adapter.ts'
 import { type Source, seeded } from '../core/draw.ts'
 import { groupBy } from '../core/group-by.ts'
 import { IncompleteError } from '../core/incomplete-error.ts'
-import { isClose, type Violation } from '../core/oracle.ts'
+import { isClose, isHang, type Violation } from '../core/oracle.ts'
 import { inParallel } from '../core/parallel.ts'
 import { choicesForAction } from '../core/run.ts'
 import type { RunRequest } from './child.ts'
@@ -95,6 +95,7 @@ async function* checkAftermath(
       phase,
       isReading,
       isIgnored: run.hasIgnoredFault === true,
+      hasHung: run.events.some(isHang),
       missedSyncs,
     }
   }

@@ -1,6 +1,6 @@
 /**
  * Crash tests for storage engines. Wrap a store with {@link defineAdapter}, then run `npx
- * holdfast-conformance ./my-adapter.mjs`.
+ * holdfast-conformance ./my-adapter.ts`.
  * @module holdfast-conformance
  */
 

@@ -75,14 +75,15 @@ describe('the toolkit and the crash tests', () => {
 
   test("find the bug of the guide's first adapter", () => {
     const directory = temporaryDirectory(project)
-    for (const name of ['my-adapter.ts', 'save.ts'])
+    for (const name of ['my-adapter.ts', 'log.ts'])
       writeFileSync(
         join(directory, name),
-        examples('docs/conformance.md').find(({ file }) => file === name)?.code ?? '',
+        examples('docs/conformance.md')
+          .find(({ file }) => file === name)
+          ?.code.replace(/.*Delete this line.*/, '') ?? '',
       )
-    if (!stripsTypes) shell(project, 'npm install tsx')
-    const [command] = /^npx holdfast-conformance .*/m.exec(read('README.md')) ?? []
-    const { stdout } = shell(directory, `${stripsTypes ? '' : "NODE_OPTIONS='--import tsx'"} ${command}`, 1)
+    const [command = ''] = /^npx holdfast-conformance .*/m.exec(read('README.md')) ?? []
+    const { stdout } = shell(directory, command, 1)
     expect(stdout).toContain('Replay:')
     expect(readdirSync(directory)).toContain('findings.html')
   })

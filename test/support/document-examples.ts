@@ -70,7 +70,7 @@ export function newProject(): string {
   symlinkSync(join(root, 'conformance'), join(directory, 'node_modules', 'holdfast-conformance'))
   symlinkSync(join(root, 'cluster'), join(directory, 'node_modules', 'holdfast-cluster'))
   writeFileSync(join(directory, 'package.json'), '{ "type": "module" }')
-  for (const peer of ['@opentelemetry', '@types', 'fast-check', 'p-limit', 'prom-client']) {
+  for (const peer of ['@opentelemetry', '@types', 'fast-check', 'p-limit', 'prom-client', 'vitest']) {
     symlinkSync(join(root, 'node_modules', peer), join(directory, 'node_modules', peer))
   }
   return directory

@@ -1,56 +1,91 @@
-/** Follows the tutorial in docs/conformance.md by writing its code blocks to files and running them. */
+/** Follows docs/conformance.md by writing its code blocks to files as they are, and running them. */
 import { spawnSync } from 'node:child_process'
-import { writeFileSync } from 'node:fs'
+import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { examples, newProject, read, root, toJavaScript } from '../../../test/support/document-examples.ts'
+import { examples, newProject, read, root } from '../../../test/support/document-examples.ts'
+import { testSeed } from '../../../test/support/property-parameters.ts'
 
 const page = 'docs/conformance.md'
 
-/** The files are compiled, so their names change wherever they appear. */
-const renamed = (text: string): string => text.replace(/\.ts\b/g, '.js')
+/** Returns the first block of the page whose text starts like `pattern`. */
+const block = (pattern: string): string =>
+  new RegExp(`^\`\`\`.*\\n(${pattern}[^]*?)^\`\`\`$`, 'm').exec(read(page))?.[1] ?? `no block with ${pattern}`
 
-/** The tutorial needs Node.js alone, so strace must be out of reach. */
-const env = { ...process.env, PATH: '/nowhere' }
-
-/** Creates a project with the page's files, and returns a function that runs Node there. */
-function project(store: 'naive' | 'fixed'): (...args: string[]) => string {
-  const cwd = newProject()
-  // The page has two versions of the store, and the one that is written last counts.
-  for (const { file = '', code } of store === 'fixed' ? examples(page) : examples(page).toReversed())
-    writeFileSync(join(cwd, renamed(file)), renamed(toJavaScript(code)))
-  return (...args) => {
-    const { status, stdout, stderr } = spawnSync(process.execPath, args, { cwd, env, encoding: 'utf8' })
-    return `${stdout}${stderr}exit code ${status}`
-  }
+/** The page needs Node.js alone, so strace must be out of reach. */
+const env = { PATH: '/nowhere', NO_COLOR: '1' }
+const programs: Readonly<Record<string, string>> = {
+  'holdfast-conformance': join(root, 'conformance/dist/run/main.js'),
+  vitest: join(root, 'node_modules/vitest/vitest.mjs'),
 }
 
-const command = join(root, 'conformance/dist/run/main.js')
-const powerLoss = ['--fault', 'power-loss', '--seed', '1', '--effort']
+/** Creates a project with the page's files. Its `npx` runs a command line of the page, with further options. */
+function project(edit = (code: string) => code) {
+  const cwd = newProject()
+  for (const { file = '', code } of examples(page)) writeFileSync(join(cwd, file), edit(code))
+  function npx(command: string, ...options: string[]): string {
+    const [, name = '', ...args] = command.trim().split(' ')
+    const words = [programs[name] ?? name, ...args, ...options]
+    const { status, stdout, stderr } = spawnSync(process.execPath, words, { cwd, env, encoding: 'utf8' })
+    return `${stdout}${stderr}exit code ${status}`
+  }
+  return { cwd, npx }
+}
 
-test('the naive store fails as documented, and its token reproduces the failure', () => {
-  const run = project('naive')
-  const output = run(command, './my-adapter.js', ...powerLoss, '0.2')
-  const [, report = 'none'] = /^Its findings include:\n\n```\n(.*?)^```$/ms.exec(renamed(read(page))) ?? []
-  // Which history shows the finding first depends on the seed.
-  expect(output).toContain(report.split('\n').slice(0, 3).join('\n'))
-  expect(output).toMatch(/exit code 1$/)
-  const [, token = ''] = /--replay (\S+)/.exec(report) ?? []
-  expect(run(command, './my-adapter.js', '--replay', token)).toContain(report)
-})
+const withoutSync = (code: string): string => code.replace(/.*Delete this line.*/, '')
+const [fixedSeed = '', randomSeed = ''] = block('on:').match(/(?<=run: )npx .*/g) ?? []
+const command = 'npx holdfast-conformance ./my-adapter.ts'
+const powerLoss = ['--fault=power-loss', '--seed=1', '--effort=0.1']
 
-test('the fixed store passes', () => {
-  expect(project('fixed')(command, './my-adapter.js', '--seed', '1', '--effort', '0.1')).toMatch(
+test('the log passes both jobs of the workflow, and reaches a new segment', () => {
+  const { npx } = project()
+  const output = npx(fixedSeed)
+  expect(output).toMatch(/Tests +2 passed.*exit code 0$/s)
+  expect(output.match(/the store never .*? a file/g)).toEqual([
+    'the store never renamed, deleted, or truncated a file',
+  ])
+  expect(npx(randomSeed.replace('"$RANDOM"', `${Math.abs(testSeed)}`), '--effort=0.1')).toMatch(
     /exit code 0$/,
   )
 })
 
-test('the test runner fails with the report', () => {
-  const output = project('naive')('--test', '--test-name-pattern=power-loss', 'crash.test.js')
-  expect(output).toContain('open failed')
+test('without its sync, the log fails as documented, also in the test runner', () => {
+  const { npx } = project((code) =>
+    withoutSync(code).replace('import.meta.url))', 'import.meta.url), { effort: 0.1 })'),
+  )
+  const report = block('my log: ')
+  const [, replay = ''] = /Replay: (.*)/.exec(report) ?? []
+  expect(npx(replay)).toContain(report)
+  // Which history shows the finding first depends on the effort.
+  const output = npx(fixedSeed, '-t', 'power-loss')
+  expect(output).toContain(report.split('\n').slice(0, 3).join('\n'))
   expect(output).toMatch(/exit code 1$/)
 })
 
+test('if its adapter ignores segmentBytes, that log passes with the documented note', () => {
+  const { npx } = project((code) => withoutSync(code).replace('(directory, segmentBytes)', '(directory)'))
+  const output = npx(command, ...powerLoss)
+  expect(output).toContain(block('note '))
+  expect(output).toMatch(/exit code 0$/)
+})
+
+test('the command writes the documented baseline for that log', () => {
+  const { cwd, npx } = project(withoutSync)
+  expect(npx(block(`${command} --known`), '--seed=1', '--effort=0.1')).toMatch(/exit code 0$/)
+  const written = readFileSync(join(cwd, 'known.json'), 'utf8')
+  const documented = block('{')
+    .replace(/"a link.*"/, '""')
+    .replace('"effort": 1', '"effort": 0.1')
+  expect(JSON.parse(written)).toEqual(JSON.parse(documented))
+})
+
+test('the key-value store fails, and the report says how to replace a file', () => {
+  const output = project().npx('npx holdfast-conformance ./json-adapter.ts', ...powerLoss)
+  expect(output).toMatch(/Help: .* Never rewrite a file in place.*exit code 1$/s)
+})
+
 test('the adapter for a LogStore passes', () => {
-  expect(project('fixed')(command, './log-adapter.js', ...powerLoss, '0.1')).toMatch(/exit code 0$/)
+  expect(project().npx('npx holdfast-conformance ./holdfast-adapter.ts', ...powerLoss)).toMatch(
+    /exit code 0$/,
+  )
 })

@@ -40,10 +40,10 @@ export {
 } from '../base/files/index.ts'
 export {
   causesOf,
+  checkBytes,
   checkDirectory,
   checkFunction,
   checkIndex,
-  checkLength,
   checkObject,
   checkOptions,
   checkPositive,

@@ -1,5 +1,6 @@
 /** Argument validation shared by the public APIs. */
 import { inspect } from 'node:util'
+import { isUint8Array } from 'node:util/types'
 import { InvalidArgumentError } from './errors.ts'
 
 /** @param expected A description of a valid value, such as "a function". */
@@ -173,19 +174,35 @@ export const lengthOf: (this: Uint8Array) => number = Object.getOwnPropertyDescr
 )?.get as (this: Uint8Array) => number
 
 /**
- * `getBinaryFast` of lmdb-js overrides the `length` of one large Buffer. A copy would also take the rest of that
- * Buffer, which holds the results of earlier reads.
+ * Checks that the application has passed a Uint8Array, of any realm. It also refuses two kinds of array:
  *
- * @throws {InvalidArgumentError} If `bytes` claims a length that it does not have.
+ * - An array whose buffer has been transferred has the length 0, and would pass for an empty value.
+ * - `getBinaryFast` of lmdb-js overrides the `length` of one large Buffer. A copy would also take the rest of
+ *   that Buffer, which holds the results of earlier reads.
+ *
+ * @param expected A description of a valid value, for the error message.
+ * @throws {InvalidArgumentError} If `value` is not a Uint8Array, is detached, or claims a false length.
  */
-export function checkLength(argument: string, bytes: Uint8Array): void {
-  if (bytes.length === lengthOf.call(bytes) || isDetached(bytes)) return
+export function checkBytes(
+  argument: string,
+  value: unknown,
+  expected = 'a Uint8Array',
+): asserts value is Uint8Array {
+  if (!isUint8Array(value)) throw invalidArgument(argument, expected, value)
+  const length = lengthOf.call(value)
+  if (length === 0 && isDetached(value)) throw detachedError(argument)
+  if (value.length === length) return
   const message = `Invalid ${argument}: its length is overridden. Pass bytes.subarray(0, bytes.length)`
   throw new InvalidArgumentError(argument, message)
 }
 
-/** Returns a copy of a caller's bytes, with memory of its own. Throws like {@link checkLength}. */
-export function copyBytes(argument: string, bytes: Uint8Array): Uint8Array {
-  checkLength(argument, bytes)
-  return new Uint8Array(bytes)
+export function detachedError(argument: string): InvalidArgumentError {
+  const message = `Invalid ${argument}: its buffer is detached. Copy the bytes before transferring the buffer`
+  return new InvalidArgumentError(argument, message)
+}
+
+/** Returns a copy of a caller's bytes, with memory of its own. Throws like {@link checkBytes}. */
+export function copyBytes(argument: string, value: unknown, expected?: string): Uint8Array {
+  checkBytes(argument, value, expected)
+  return new Uint8Array(value)
 }

@@ -1,7 +1,7 @@
 /** Reads the data of a snapshot from any kind of source, so that a store can give up on a stalled peer. */
 import { Readable } from 'node:stream'
 import { isUint8Array } from 'node:util/types'
-import { checkLength, copyBytes, invalidArgument } from './arguments.ts'
+import { checkBytes, copyBytes, invalidArgument } from './arguments.ts'
 import { InvalidArgumentError } from './errors.ts'
 
 /**
@@ -112,8 +112,7 @@ export class SourceReader implements AsyncIterable<Uint8Array> {
     }
     this.#mayBeUsedUp &&= result.done === true
     if (result.done) return result
-    if (!isUint8Array(result.value)) throw invalidArgument('data', expected, result.value)
-    checkLength('data', result.value)
+    checkBytes('data', result.value, expected)
     this.#receivedBytes += result.value.length
     return result as IteratorResult<Uint8Array>
   }

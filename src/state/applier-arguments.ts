@@ -74,6 +74,5 @@ export function copyCompactOptions(options: ApplierCompactOptions): ApplierCompa
   checkFields('membership', membership, ['index', 'bytes'])
   const { index, bytes } = membership
   checkIndex('membership.index', index)
-  if (!isUint8Array(bytes)) throw invalidArgument('membership.bytes', 'a Uint8Array', bytes)
   return { keepPrevious, signal, membership: { index, bytes: copyBytes('membership.bytes', bytes) } }
 }

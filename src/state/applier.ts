@@ -10,8 +10,8 @@ import { type Codec, createTransientCborCodec, Slab } from '../base/codec/index.
 import {
   ClosedError,
   CorruptionError,
+  checkBytes,
   checkIndex,
-  checkLength,
   checkOptions,
   checkSynchronous,
   HoldfastError,
@@ -197,8 +197,7 @@ export class Applier<C, R> {
     if (command === undefined) throw invalidArgument('command', 'a value', command)
     try {
       const bytes = checkSynchronous('codec.encode', this.#codec.encode(command))
-      if (!isUint8Array(bytes)) throw invalidArgument('codec.encode()', 'a Uint8Array', bytes)
-      checkLength('codec.encode()', bytes)
+      checkBytes('codec.encode()', bytes)
       if (entryHeaderBytes + bytes.length > maxEntryDataBytes)
         throw new RangeError(
           `it has ${bytes.length} bytes, expected at most ${maxEntryDataBytes - entryHeaderBytes}`,

@@ -1,9 +1,9 @@
 /** A replicated key-value store. See `cluster/docs/guide.md`. */
 
 import { join } from 'node:path'
-import { isUint8Array } from 'node:util/types'
 import { CorruptionError, InvalidArgumentError, PoisonedError } from 'holdfast'
 import {
+  checkBytes,
   checkDirectory,
   checkIndex,
   checkObject,
@@ -303,9 +303,6 @@ function conditionFields(key: KeyValueData, options: ConditionOptions) {
 function toBytes(argument: string, data: KeyValueData): Buffer {
   // UTF-8 replaces every lone surrogate with U+FFFD, so different strings would become the same key.
   if (typeof data === 'string' && data.isWellFormed()) return privateSlab.encode(data)
-  if (isUint8Array(data)) return privateSlab.copy(data)
-  throw new InvalidArgumentError(
-    argument,
-    `Invalid ${argument}: expected a well-formed string or a Uint8Array, got ${formatValue(data)}`,
-  )
+  checkBytes(argument, data, 'a well-formed string or a Uint8Array')
+  return privateSlab.copy(data)
 }

@@ -6,9 +6,8 @@
  */
 
 import assert from 'node:assert/strict'
-import { isUint8Array } from 'node:util/types'
 import { createCborCodec, FormatVersionError } from 'holdfast'
-import { checkSynchronous, copyBytes, invalidArgument, minRevisionJump, privateSlab } from 'holdfast/internal'
+import { checkSynchronous, copyBytes, minRevisionJump, privateSlab } from 'holdfast/internal'
 import type { Position } from 'holdfast/state-machine'
 import { decodeEnvelope, type Envelope } from './envelope.ts'
 import { KeyWindow } from './idempotency.ts'
@@ -162,8 +161,7 @@ export class ControlState {
     if (index <= (this.#membership?.index ?? 0)) return undefined
     const bytes = this.#settings.reduceMembership(this.#membership?.bytes, new Uint8Array(change), index)
     if (checkSynchronous('reduceMembership', bytes) === undefined) return undefined
-    if (!isUint8Array(bytes)) throw invalidArgument('reduceMembership()', 'a Uint8Array or undefined', bytes)
-    this.#membership = { index, bytes: copyBytes('reduceMembership()', bytes) }
+    this.#membership = { index, bytes: copyBytes('reduceMembership()', bytes, 'a Uint8Array or undefined') }
     return this.#membership
   }
 }

@@ -1,6 +1,6 @@
 /** Validates the values that a state machine returns. */
 import { isUint8Array } from 'node:util/types'
-import { checkLength, copyBytes, formatValue, isThenable, SourceReader } from 'holdfast/internal'
+import { checkBytes, copyBytes, formatValue, isThenable, SourceReader } from 'holdfast/internal'
 import type { MachineSnapshot, Position, StateMachine } from 'holdfast/state-machine'
 import { findFatalCause, isRecoverable, MachineSnapshotError, toMachineFailure } from './errors.ts'
 import type { BatchMachine, MachineImage } from './machine.ts'
@@ -65,8 +65,7 @@ export async function* readImage(
     // An array is pinned or has been copied, and cannot lose chunks to another reader.
     if (!Array.isArray(data)) source = new SourceReader(data)
     for await (const chunk of source ?? data) {
-      if (!isUint8Array(chunk)) throw new TypeError('snapshot data must consist of Uint8Array chunks')
-      checkLength('snapshot data', chunk)
+      checkBytes('snapshot data', chunk, 'Uint8Array chunks')
       yield chunk
     }
     source?.assertNotUsedUp()

@@ -1,5 +1,4 @@
 import { randomInt } from 'node:crypto'
-import { isUint8Array } from 'node:util/types'
 import { type Codec, InvalidArgumentError } from 'holdfast'
 import type { FailpointRegistry } from 'holdfast/failpoints'
 import {
@@ -12,7 +11,6 @@ import {
   createTransientCborCodec,
   formatValue,
   hitNeverInDoubt,
-  invalidArgument,
   resolveFailpoints,
   silentObserver,
 } from 'holdfast/internal'
@@ -220,6 +218,5 @@ export function resolveReplicaOptions(options: ReplicaOptions<unknown, unknown>)
 
 function copyInitialMembership({ index, bytes }: ReplicaMembership): ReplicaMembership {
   checkIndex('initialMembership.index', index)
-  if (!isUint8Array(bytes)) throw invalidArgument('initialMembership.bytes', 'a Uint8Array', bytes)
   return { index, bytes: copyBytes('initialMembership.bytes', bytes) }
 }

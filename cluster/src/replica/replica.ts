@@ -1,7 +1,6 @@
 /** Joins a consensus log with a state machine. See `docs/state-machines.md`. */
 
 import assert from 'node:assert/strict'
-import { isUint8Array } from 'node:util/types'
 import {
   ClosedError,
   InvalidArgumentError,
@@ -11,12 +10,12 @@ import {
   UnavailableError,
 } from 'holdfast'
 import {
+  checkBytes,
   checkIndex,
   checkOptions,
   checkSynchronous,
   copyBytes,
   formatValue,
-  invalidArgument,
   messageOf,
   notify,
   privateSlab,
@@ -214,7 +213,6 @@ export class Replica<C, R> {
   /** Proposes a membership change, and resolves with whether it was accepted. Fails like {@link propose}. */
   async proposeMembership(change: Uint8Array, signal?: AbortSignal): Promise<boolean> {
     this.#assertOpen()
-    if (!isUint8Array(change)) throw invalidArgument('change', 'a Uint8Array', change)
     const payload = copyBytes('change', change)
     return (await this.#proposals.add('config', { payload, key: undefined }, signal)) === true
   }
@@ -269,6 +267,7 @@ export class Replica<C, R> {
    */
   admit(entry: Uint8Array, append: AppendEntry): boolean {
     this.#assertOpen()
+    checkBytes('entry', entry)
     return this.#leadership?.admit(this.#loop.control, entry, append) ?? false
   }
 
@@ -368,6 +367,7 @@ export class Replica<C, R> {
    */
   receiveSnapshot(offer: Uint8Array): IncomingSnapshot & LogId {
     this.#assertOpen()
+    checkBytes('offer', offer)
     const { name, clusterId, hitNeverInDoubt } = this.#settings
     const info = decodeSnapshotOffer(offer, name)
     const { id, index, term, bytes } = info
@@ -448,7 +448,7 @@ export class Replica<C, R> {
     const { codec } = this.#settings
     try {
       const payload = checkSynchronous('codec.encode', codec.encode(command))
-      if (!isUint8Array(payload)) throw new TypeError('the codec must return a Uint8Array')
+      checkBytes('codec.encode()', payload)
       if (payload.length > maxCommandBytes)
         throw new RangeError(`it has ${payload.length} bytes, but the limit is ${maxCommandBytes}`)
       // A codec may return the caller's buffer or reuse its own.

@@ -5,6 +5,7 @@
 
 import { SnapshotError } from 'holdfast'
 import {
+  checkBytes,
   createSnapshotWriter,
   decodeSnapshotMetadata,
   encodeSnapshotMetadata,
@@ -96,6 +97,7 @@ export class SnapshotReceiver {
       offset: partial.offset,
       write: async (chunk) => {
         assertCurrent()
+        checkBytes('chunk', chunk)
         partial.offset += chunk.length
         await writeChunk(writer, chunk)
       },

@@ -1,7 +1,7 @@
 /** One instance of the application's state machine, with its own wall clock. */
 import { isUint8Array } from 'node:util/types'
 import { type Codec, createCborCodec, type FileSystem } from 'holdfast'
-import { isThenable, makeDirectoryDurable, Path } from 'holdfast/internal'
+import { checkBytes, isThenable, makeDirectoryDurable, Path } from 'holdfast/internal'
 import { createDate } from 'holdfast/internal/simulation'
 import type { CommittedCommand, MachineSnapshot, Position } from 'holdfast/state-machine'
 import type { BatchMachine } from '../replica/index.ts'
@@ -94,7 +94,7 @@ export class TestedMachine {
 export async function concatChunks(data: MachineSnapshot['data']): Promise<Buffer> {
   const chunks: Buffer[] = []
   for await (const chunk of isUint8Array(data) ? [data] : data) {
-    if (!isUint8Array(chunk)) throw new TypeError('snapshot data must consist of Uint8Array chunks')
+    checkBytes('snapshot data', chunk, 'Uint8Array chunks')
     chunks.push(Buffer.from(chunk))
   }
   return Buffer.concat(chunks)

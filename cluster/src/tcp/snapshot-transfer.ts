@@ -1,6 +1,7 @@
 /** Resumable snapshot transfer. Each transfer has its own connection, so that it does not block messages. */
 import type { Socket } from 'node:net'
 import { pipeline } from 'node:stream/promises'
+import { checkBytes } from 'holdfast/internal'
 import type { IncomingSnapshot } from 'holdfast/internal/simulation'
 import type { Connection } from './dial.ts'
 import { keepaliveFrame, nextFrame, toFrame } from './frames.ts'
@@ -29,6 +30,7 @@ export async function sendData(
 async function* toFrames(chunks: AsyncIterable<Uint8Array>, bytes: number): AsyncGenerator<Uint8Array> {
   let sent = 0
   for await (const chunk of chunks) {
+    checkBytes('snapshot data', chunk, 'Uint8Array chunks')
     sent += chunk.length
     yield toFrame(chunk)
   }

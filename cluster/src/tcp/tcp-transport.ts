@@ -12,7 +12,7 @@ import { randomUUID } from 'node:crypto'
 import type { Socket } from 'node:net'
 import { TLSSocket } from 'node:tls'
 import { InvalidArgumentError } from 'holdfast'
-import { checkOptions, messageOf } from 'holdfast/internal'
+import { checkBytes, checkOptions, messageOf } from 'holdfast/internal'
 import type { PeerAddress, TransportMember, TransportReceiver } from 'holdfast/internal/simulation'
 import type { MemberTransport } from '../base/index.ts'
 import { checkAdvertisedAddress, parseAddress } from './address.ts'
@@ -144,6 +144,7 @@ class SocketTransport implements TcpTransport {
   }
 
   send(to: readonly number[], chunks: readonly Uint8Array[]): void {
+    for (const chunk of chunks) checkBytes('chunks', chunk)
     const frame = toSharedFrame(chunks)
     for (const id of to) {
       if (frame.payloadBytes <= maxMessageBytes) this.#peers.get(id)?.outbox.send(frame)
@@ -157,6 +158,7 @@ class SocketTransport implements TcpTransport {
     bytes: number,
     read: (from: number) => AsyncIterable<Uint8Array>,
   ): Promise<void> {
+    checkBytes('message', message)
     const peer = this.#peers.get(to)
     if (peer === undefined) throw new Error(`Cannot send a snapshot to unknown member ${to}`)
     const hello = this.#hello(to, bytes)

@@ -8,7 +8,7 @@
  * rest from a slab.
  */
 import { markAsUntransferable } from 'node:worker_threads'
-import { checkLength } from '../index.ts'
+import { checkBytes } from '../index.ts'
 
 const slabBytes = 8192
 const minUnsharedBytes = slabBytes / 2
@@ -36,7 +36,7 @@ export class Slab {
   }
 
   copy(bytes: Uint8Array): Buffer {
-    checkLength('bytes', bytes)
+    checkBytes('bytes', bytes)
     const copy = this.allocate(bytes.length)
     copy.set(bytes)
     return copy

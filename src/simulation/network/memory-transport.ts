@@ -5,6 +5,7 @@
  * node receives messages only from the peers that it has dialed, and sends only to those that dial it.
  */
 import { Slab } from '../../base/codec/index.ts'
+import { checkBytes } from '../../base/index.ts'
 import type { PeerAddress, Transport, TransportMember, TransportReceiver } from './transport.ts'
 
 /** Not the private slab, because a receiver owns its messages. */
@@ -62,6 +63,7 @@ export class MemoryTransport implements Transport {
   }
 
   send(to: readonly number[], chunks: readonly Uint8Array[]): void {
+    for (const chunk of chunks) checkBytes('chunks', chunk)
     for (const id of to) {
       const peer = this.#subscribers.get(id)
       if (peer === undefined || !this.#feeds(peer)) continue

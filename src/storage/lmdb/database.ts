@@ -3,15 +3,13 @@
  * a transaction of its {@link LmdbEnvironment}.
  */
 import { AssertionError } from 'node:assert/strict'
-import { isUint8Array } from 'node:util/types'
 import {
   ClosedError,
   CorruptionError,
+  checkBytes,
   checkFields,
-  checkLength,
   InvalidArgumentError,
   invalidArgument,
-  isDetached,
 } from '../../base/index.ts'
 import { isInvalidLength, toCorruptionError } from './lmdb-errors.ts'
 import type { NativeDatabase, NativeTransaction } from './native.ts'
@@ -85,13 +83,7 @@ export class LmdbDatabase {
   /** Sets `key` in the current write transaction. */
   put(key: Uint8Array, value: Uint8Array): void {
     checkKey('key', key)
-    if (!isUint8Array(value)) throw invalidArgument('value', 'a Uint8Array', value)
-    checkLength('value', value)
-    if (value.length === 0 && isDetached(value))
-      throw new InvalidArgumentError(
-        'value',
-        'Invalid value: its buffer is detached. Pass bytes that have their own memory',
-      )
+    checkBytes('value', value)
     const database = this.#database
     this.#beforeWrite(key.length + value.length)
     if (!database.putSync(key, value))
@@ -247,8 +239,7 @@ export class LmdbDatabase {
  * key.
  */
 function checkKey(argument: string, key: unknown, minBytes = 1): void {
-  if (!isUint8Array(key)) throw invalidArgument(argument, 'a Uint8Array, such as Buffer.from(text)', key)
-  checkLength(argument, key)
+  checkBytes(argument, key, 'a Uint8Array, such as Buffer.from(text)')
   if (key.length >= minBytes && key.length <= maxKeyBytes) return
   throw invalidArgument(argument, `a length of ${minBytes} to ${maxKeyBytes} bytes`, key.length)
 }

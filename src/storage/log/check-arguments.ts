@@ -1,15 +1,7 @@
 /** Validates the arguments of the log's public methods, so that the layers below can trust them. */
-import { types } from 'node:util'
-import {
-  checkFields,
-  checkIndex,
-  checkLength,
-  formatValue,
-  InvalidArgumentError,
-  isDetached,
-} from '../../base/index.ts'
+import { checkBytes, checkFields, checkIndex, formatValue, InvalidArgumentError } from '../../base/index.ts'
 import type { LogOp } from './log-store.ts'
-import { detachedError, maxLogValueBytes, PackedEntries, tooLargeError } from './packed-entries.ts'
+import { maxLogValueBytes, PackedEntries, tooLargeError } from './packed-entries.ts'
 import { checkNotReserved } from './reserved-keys.ts'
 
 /** Longest metadata key, in bytes of UTF-8. */
@@ -114,14 +106,6 @@ function passesFastCheck(value: unknown): boolean {
 }
 
 function checkValue(argument: string, value: unknown): void {
-  // Avoid instanceof, because it rejects arrays from other realms.
-  if (!types.isUint8Array(value)) {
-    throw new InvalidArgumentError(
-      argument,
-      `Invalid ${argument} ${formatValue(value)}: expected a Uint8Array`,
-    )
-  }
-  checkLength(argument, value)
-  if (value.length === 0 && isDetached(value)) throw detachedError(argument)
+  checkBytes(argument, value)
   if (value.length > maxLogValueBytes) throw tooLargeError(argument, value.length)
 }

@@ -6,7 +6,7 @@
  * a journal's records, in which each entry follows its length as a little-endian u32. So a journal needs no work
  * for each entry.
  */
-import { checkLength, InvalidArgumentError, lengthOf } from '../../base/index.ts'
+import { checkBytes, detachedError, InvalidArgumentError, lengthOf } from '../../base/index.ts'
 import { maxCommitBytes } from '../journal/index.ts'
 import type { AppendOp, DeferrableOp, LogOp, ReplaceSuffixOp } from './log-store.ts'
 
@@ -105,7 +105,7 @@ export class EntryPacker {
   add(data: Uint8Array, headerBytes = 0): number {
     const dataBytes = lengthOf.call(data)
     // Format the argument name only on the slow path.
-    if (data.length !== dataBytes) checkLength(this.#nextName, data)
+    if (data.length !== dataBytes) checkBytes(this.#nextName, data)
     const length = headerBytes + dataBytes
     if (length > maxLogValueBytes) throw tooLargeError(this.#nextName, length)
     this.#totalBytes += length
@@ -207,11 +207,6 @@ export function unpackOp(op: PackedOp): LogOp {
 
 export function tooLargeError(argument: string, bytes: number): InvalidArgumentError {
   const message = `Cannot store ${argument} of ${bytes} bytes: expected at most ${maxLogValueBytes} bytes`
-  return new InvalidArgumentError(argument, message)
-}
-
-export function detachedError(argument: string): InvalidArgumentError {
-  const message = `Cannot store ${argument}: its buffer is detached. Copy the bytes before transferring the buffer`
   return new InvalidArgumentError(argument, message)
 }
 

@@ -2,8 +2,8 @@
 import { isUint8Array } from 'node:util/types'
 import { type Codec, privateSlab, readU32, readU64, writeU32, writeU64 } from '../../../base/codec/index.ts'
 import {
+  checkBytes,
   checkIndex,
-  checkLength,
   findUnknownField,
   formatValue,
   InvalidArgumentError,
@@ -112,7 +112,7 @@ function checkField(command: CommandFields, name: FieldName, rule: Shape[FieldNa
   if (field === undefined && (rule === undefined || rule === 'optional')) return
   if (field === null && rule === 'nullable') return
   if (rule === undefined) throw invalid(`${command.kind} does not accept ${name}`)
-  if (isUint8Array(field)) checkLength(name, field)
+  if (isUint8Array(field)) checkBytes(name, field)
   if (isNumberField(name) ? typeof field === 'number' : isUint8Array(field)) return
   throw invalid(
     `${name} must be a ${isNumberField(name) ? 'number' : 'Uint8Array'}, got ${formatValue(field)}`,

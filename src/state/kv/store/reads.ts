@@ -1,8 +1,7 @@
 /** Point reads and range scans. They skip expired rows and return bytes that the caller owns. */
-import { isUint8Array } from 'node:util/types'
 import {
   checkBoolean,
-  checkLength,
+  checkBytes,
   checkOptions,
   formatValue,
   InvalidArgumentError,
@@ -16,13 +15,6 @@ const defaultPageBytes = 4 * 1024 * 1024
 const rowsPerRead = 1024
 const bytesPerRead = 1024 * 1024
 
-/** @throws {InvalidArgumentError} If `key` is not a Uint8Array. */
-export function checkKey(argument: string, key: unknown): asserts key is Uint8Array {
-  if (!isUint8Array(key))
-    throw new InvalidArgumentError(argument, `Invalid ${argument} ${formatValue(key)}: expected a Uint8Array`)
-  checkLength(argument, key)
-}
-
 /** @throws {InvalidArgumentError} If `limit` is not a positive safe integer. */
 export function checkLimit(limit: unknown, argument = 'limit'): asserts limit is number {
   if (Number.isSafeInteger(limit) && (limit as number) >= 1) return
@@ -33,7 +25,7 @@ export function checkLimit(limit: unknown, argument = 'limit'): asserts limit is
 }
 
 export function readValue(state: StateReader, key: Uint8Array): ReadValue | undefined {
-  checkKey('key', key)
+  checkBytes('key', key)
   const row = storedRow(state, key)
   return row !== undefined && isVisible(row, state.applied.time) ? toReadValue(row) : undefined
 }
@@ -101,10 +93,10 @@ export function asBuffer({ buffer, byteOffset, length }: Uint8Array): Buffer {
 }
 
 function toRowRange({ gte, lt, prefix }: ScanOptions): RowRange {
-  if (gte !== undefined) checkKey('gte', gte)
-  if (lt !== undefined) checkKey('lt', lt)
+  if (gte !== undefined) checkBytes('gte', gte)
+  if (lt !== undefined) checkBytes('lt', lt)
   if (prefix === undefined) return { from: gte, to: lt }
-  checkKey('prefix', prefix)
+  checkBytes('prefix', prefix)
   return { from: maxKey(gte, prefix), to: minKey(lt, prefixUpperBound(prefix)) }
 }
 

@@ -1,9 +1,10 @@
 /** Expiry and size queries, evaluated at the state's replicated clock. */
 
+import { checkBytes } from '../../../base/index.ts'
 import type { StateReader } from '../backend.ts'
 import { isVisible, type StoredCounts } from '../commands/values.ts'
 import type { ExpiryView, StateSize } from '../types.ts'
-import { asBuffer, checkKey, checkLimit, storedRow } from './reads.ts'
+import { asBuffer, checkLimit, storedRow } from './reads.ts'
 
 interface CountedState extends StateReader {
   counts(): StoredCounts
@@ -26,7 +27,7 @@ export class StoredExpiries implements ExpiryView {
   }
 
   expireAt(key: Uint8Array): number | undefined {
-    checkKey('key', key)
+    checkBytes('key', key)
     return this.#read((state) => {
       const row = storedRow(state, key)
       return row !== undefined && isVisible(row, state.applied.time) ? row.expireAt : undefined
@@ -34,7 +35,7 @@ export class StoredExpiries implements ExpiryView {
   }
 
   isExpired(key: Uint8Array): boolean {
-    checkKey('key', key)
+    checkBytes('key', key)
     return this.#read((state) => {
       const row = storedRow(state, key)
       return row !== undefined && !isVisible(row, state.applied.time)

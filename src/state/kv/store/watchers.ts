@@ -1,9 +1,9 @@
 /** Delivers changes to consumers without ever making a write wait for them. */
-import { checkOptions, checkPositive, invalidArgument } from '../../../base/index.ts'
+import { checkBytes, checkOptions, checkPositive, invalidArgument } from '../../../base/index.ts'
 import type { StateReader } from '../backend.ts'
 import type { BatchPlan, KeyChange } from '../commands/plan-batch.ts'
 import type { ReadValue } from '../types.ts'
-import { asBuffer, checkKey, scanState, toReadValue } from './reads.ts'
+import { asBuffer, scanState, toReadValue } from './reads.ts'
 
 /** A key with its value and metadata. The buffers belong to the caller. */
 export interface KeyValueEntry extends ReadValue {
@@ -53,7 +53,7 @@ export class Watchers {
     prefix: Uint8Array,
     options: WatchOptions,
   ): AsyncGenerator<WatchEvent, void, undefined> {
-    checkKey('prefix', prefix)
+    checkBytes('prefix', prefix)
     checkOptions(options, ['signal', 'maxBufferBytes'])
     const { signal, maxBufferBytes = 16 * 1024 * 1024 } = options
     checkPositive('maxBufferBytes', maxBufferBytes)

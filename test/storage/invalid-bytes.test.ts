@@ -1,7 +1,4 @@
-/**
- * `getBinaryFast` of lmdb-js returns one large Buffer, whose `length` it overrides with that of the value. A copy
- * takes the whole Buffer, with what earlier reads have left in it.
- */
+/** Every public call that takes bytes refuses an array that it would store or look up wrongly. */
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { SimulatedDisk } from '../../src/api/disk.ts'
 import { bytesCodec, createCborCodec, MemoryLog } from '../../src/api/holdfast.ts'
@@ -11,12 +8,17 @@ import { PaxosStorage } from '../../src/api/paxos.ts'
 import { RaftStorage } from '../../src/api/raft.ts'
 import { Applier } from '../../src/api/state-machine.ts'
 import { Slab } from '../../src/base/codec/index.ts'
+import { MemoryNetwork } from '../../src/simulation/network/index.ts'
 import { fileAdapter, startStore } from '../state/kv/adapters.ts'
 import { fastDirectory } from '../support/temporary-directory.ts'
 
 const first = { index: 1, term: 1 }
 const state = Uint8Array.of(1)
 
+/**
+ * `getBinaryFast` of lmdb-js returns one large Buffer, whose `length` it overrides with that of the value. A copy
+ * takes the whole Buffer, with what earlier reads have left in it.
+ */
 function claiming(length: number): Uint8Array {
   return Object.defineProperty(new TextEncoder().encode('value, and an old secret'), 'length', {
     value: length,
@@ -80,11 +82,22 @@ const uses: Record<string, (bytes: Uint8Array) => unknown> = {
   'the prefix of a watch': async (prefix) => (await startStore(fileAdapter)).watch(prefix).next(),
   'a key of an LMDB database': (key) => inTransaction((database) => database.put(key, state)),
   'a value of an LMDB database': (value) => inTransaction((database) => database.put(state, value)),
-  'a command or a key that the cluster keeps': (bytes) => new Slab().copy(bytes),
+  'a message on a memory network': (bytes) => new MemoryNetwork().transport().send([2], [bytes]),
+  'bytes that are copied into a slab': (bytes) => new Slab().copy(bytes),
 }
 
 describe.for([5, 100])('an array of 24 bytes that claims to have %i', (length) => {
   test.for(Object.entries(uses))('is refused as %s', async ([, use]) => {
     await expect(async () => await use(claiming(length))).rejects.toThrow(/length is overridden/)
+  })
+})
+
+describe('an array whose buffer has been transferred', () => {
+  // The CBOR library refuses such an array itself, with an error of its own.
+  const { 'a part of a CBOR value': _, ...checkedUses } = uses
+  test.for(Object.entries(checkedUses))('is refused as %s', async ([, use]) => {
+    const bytes = new Uint8Array(24)
+    structuredClone(bytes.buffer, { transfer: [bytes.buffer] })
+    await expect(async () => await use(bytes)).rejects.toThrow(/is detached/)
   })
 })

@@ -10,22 +10,30 @@
 import { markAsUntransferable } from 'node:worker_threads'
 import { checkBytes } from '../index.ts'
 
-const slabBytes = 8192
-const minUnsharedBytes = slabBytes / 2
-
 /**
  * Like Node's pool, but with fewer users. A separate allocation would dominate the cost of a small buffer.
  */
 export class Slab {
   #memory = Buffer.alloc(0)
   #usedBytes = 0
+  readonly #slabBytes: number
+  readonly #minUnsharedBytes: number
+
+  /**
+   * @param slabBytes The size of each block of shared memory.
+   * @param minUnsharedBytes From this length on, a buffer gets memory of its own. At most `slabBytes`.
+   */
+  constructor(slabBytes = 8192, minUnsharedBytes = 4096) {
+    this.#slabBytes = slabBytes
+    this.#minUnsharedBytes = minUnsharedBytes
+  }
 
   /** Returns `length` uninitialized bytes. They are never reused. */
   allocate(length: number): Buffer {
-    if (length >= minUnsharedBytes) return Buffer.allocUnsafeSlow(length)
+    if (length >= this.#minUnsharedBytes) return Buffer.allocUnsafeSlow(length)
     // Detached memory has length 0, so it is replaced too.
     if (this.#usedBytes + length >= this.#memory.length) {
-      this.#memory = Buffer.allocUnsafeSlow(slabBytes)
+      this.#memory = Buffer.allocUnsafeSlow(this.#slabBytes)
       this.#usedBytes = 0
       markAsUntransferable(this.#memory.buffer)
     }

@@ -5,6 +5,8 @@ import { Outbox } from './outbox.ts'
 const minBackoffMs = 50
 /** Must stay below one second, the shortest time that a sole founder listens for an existing cluster. */
 const maxBackoffMs = 500
+/** A link that breaks sooner counts as a failed attempt, although its handshake has succeeded. */
+const minStableMs = 1000
 /** Consecutive failures tolerated without a warning. A few are normal while a peer starts or restarts. */
 const unreportedFailures = 3
 
@@ -27,7 +29,11 @@ export class Peer {
   readonly #options: PeerOptions
   readonly #closing = new AbortController()
   #processId: string | undefined
+  /** The attempts that have ended since the last handshake. */
   #failures = 0
+  /** The last backoff, and the process that last called {@link wake}. A stable link resets both. */
+  #backoffMs = minBackoffMs
+  #wokenBy: string | undefined
   #cancelBackoff = () => {}
   #incoming: { socket: Socket; ended: Promise<void> } | undefined
 
@@ -47,8 +53,14 @@ export class Peer {
     return this.#closing.signal
   }
 
-  /** Ends the current backoff early. Called when the peer is known to be up. */
-  wake(): void {
+  /**
+   * Ends the current backoff early, because the peer's process `processId` has dialed this member and so is
+   * up. Each process may do that once until a link is stable. Otherwise two members whose links keep breaking
+   * would wake each other without pause.
+   */
+  wake(processId: string): void {
+    if (processId === this.#wokenBy) return
+    this.#wokenBy = processId
     this.#cancelBackoff()
   }
 
@@ -76,19 +88,25 @@ export class Peer {
         if (!this.signal.aborted) this.#options.report(error, this.#failures >= unreportedFailures)
       }
       this.#failures += 1
-      if (!this.signal.aborted)
-        await this.#backOff(Math.min(maxBackoffMs, minBackoffMs * 2 ** this.#failures))
+      this.#backoffMs = Math.min(maxBackoffMs, 2 * this.#backoffMs)
+      if (!this.signal.aborted) await this.#backOff(this.#backoffMs)
     }
   }
 
   async #receive(): Promise<void> {
+    let connectedAtMs = Number.POSITIVE_INFINITY
     try {
       await this.#options.listen(this.signal, (processId) => {
+        connectedAtMs = performance.now()
         this.#processId = processId
         this.#failures = 0
       })
     } finally {
       this.#processId = undefined
+      if (performance.now() - connectedAtMs >= minStableMs) {
+        this.#backoffMs = minBackoffMs
+        this.#wokenBy = undefined
+      }
     }
     throw new Error('connection closed by peer')
   }

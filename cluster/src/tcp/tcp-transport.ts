@@ -257,7 +257,7 @@ class SocketTransport implements TcpTransport {
       const peer = this.#admit(hello, socket)
       isStranger = false
       limit.maxPayloadBytes = maxMessageBytes
-      if (hello.snapshotBytes === undefined) this.#attachOutbox(hello.from, peer, socket)
+      if (hello.snapshotBytes === undefined) this.#attachOutbox(hello, peer, socket)
       else await this.#receiveSnapshot(peer, hello, { socket, frames })
     } catch (error) {
       const warnings = isStranger ? this.#strangerWarnings : this.#warnings
@@ -284,11 +284,11 @@ class SocketTransport implements TcpTransport {
     return peer
   }
 
-  #attachOutbox(id: number, peer: Peer, socket: Socket): void {
+  #attachOutbox({ from, processId }: Hello, peer: Peer, socket: Socket): void {
     socket.write(this.#reply(0))
     peer.outbox.connect(socket)
-    peer.wake()
-    this.#receiver.connected?.(id)
+    peer.wake(processId)
+    this.#receiver.connected?.(from)
   }
 
   #receiveSnapshot(

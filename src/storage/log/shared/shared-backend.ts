@@ -3,11 +3,11 @@ import { type Durability, PoisonedError } from '../../../base/index.ts'
 import type { Journal } from '../../journal/index.ts'
 import type { BackendStats, FlushFailure, LogWrites } from '../backend.ts'
 import type { CommitWriter } from '../commits/commit-writer.ts'
-import { ContentBackend, type ContentBackendDeps } from '../commits/content-backend.ts'
+import { ReadingBackend, type ReadingBackendDeps } from '../commits/reading-backend.ts'
 import type { LogState } from './log-state.ts'
 import type { SharedWriter } from './shared-writer.ts'
 
-interface SharedBackendDeps extends ContentBackendDeps {
+interface SharedBackendDeps extends ReadingBackendDeps {
   readonly log: LogState
   readonly journal: Journal
   readonly shared: SharedWriter
@@ -24,7 +24,7 @@ export function assertNotPoisoned({ failure }: Journal, log: string, operation: 
   throw new PoisonedError(log, operation, failure.cause, advice)
 }
 
-export class SharedBackend extends ContentBackend {
+export class SharedBackend extends ReadingBackend {
   readonly #deps: SharedBackendDeps
 
   constructor(deps: SharedBackendDeps) {

@@ -10,7 +10,7 @@ import {
   SegmentReader,
   segmentName,
 } from '../../journal/index.ts'
-import { ContentBackend } from '../commits/content-backend.ts'
+import { ReadingBackend } from '../commits/reading-backend.ts'
 import { pinValues, sizesOf } from '../commits/view-files.ts'
 import type { LogView } from '../log-store.ts'
 import { StoredLog } from '../stored-log.ts'
@@ -118,7 +118,7 @@ function pinJournal(pins: PinnedFiles, onLoss: (description: string) => void): S
         content: content.readable(log),
         sizes: () => sizes,
       }
-      return new StoredLog(new ContentBackend(deps))
+      return new StoredLog(new ReadingBackend(deps))
     },
     close() {
       reader.release()

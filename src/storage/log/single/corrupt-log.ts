@@ -14,8 +14,8 @@ import {
 } from '../../journal/index.ts'
 import { afterAppend, type LogBounds, nextIndex } from '../bounds.ts'
 import { decodeChange } from '../commits/change.ts'
-import { ContentBackend } from '../commits/content-backend.ts'
 import { readPart } from '../commits/entry-records.ts'
+import { ReadingBackend } from '../commits/reading-backend.ts'
 import { ValueFiles } from '../commits/value-files.ts'
 import type { LogView } from '../log-store.ts'
 import { StoredLog } from '../stored-log.ts'
@@ -45,7 +45,7 @@ export function openCorruptLog(directory: Path): CorruptLog {
   const id = identifyJournal(directory)?.journalId.toString('hex') ?? ''
   const values = new ValueFiles(directory, log)
   return {
-    view: new StoredLog(new ContentBackend({ name: log, id, directory, content, values, sizes, release })),
+    view: new StoredLog(new ReadingBackend({ name: log, id, directory, content, values, sizes, release })),
     lostCommits,
   }
 }

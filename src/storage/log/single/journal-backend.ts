@@ -7,19 +7,19 @@ import { type Journal, PendingCommits, recordBytes } from '../../journal/index.t
 import { type BackendStats, type FlushFailure, firstChangedIndex, type LogWrites } from '../backend.ts'
 import { encodeChange, type LogChange } from '../commits/change.ts'
 import { CommitWriter } from '../commits/commit-writer.ts'
-import { ContentBackend, type ContentBackendDeps } from '../commits/content-backend.ts'
 import { type RecordPart, splitIntoRecords, writePart } from '../commits/entry-records.ts'
+import { ReadingBackend, type ReadingBackendDeps } from '../commits/reading-backend.ts'
 import { requiredReserveBytes } from '../commits/summary-budget.ts'
 import { indexRowBytes } from './entry-index.ts'
 import type { LogContent, ObsoleteFiles } from './log-content.ts'
 
-interface JournalBackendDeps extends Omit<ContentBackendDeps, 'sizes'> {
+interface JournalBackendDeps extends Omit<ReadingBackendDeps, 'sizes'> {
   readonly content: LogContent
   readonly journal: Journal
   readonly failpoints: FailpointRegistry | undefined
 }
 
-export class JournalBackend extends ContentBackend {
+export class JournalBackend extends ReadingBackend {
   readonly #deps: JournalBackendDeps
   readonly #writer: CommitWriter
   readonly #pending = new PendingCommits()

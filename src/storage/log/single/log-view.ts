@@ -11,7 +11,7 @@ import {
   segmentName,
 } from '../../journal/index.ts'
 import { isFile } from '../commits/change.ts'
-import { ContentBackend } from '../commits/content-backend.ts'
+import { ReadingBackend } from '../commits/reading-backend.ts'
 import { pinValues, sizesOf } from '../commits/view-files.ts'
 import type { LogView } from '../log-store.ts'
 import { StoredLog } from '../stored-log.ts'
@@ -71,7 +71,7 @@ function pinLog(pins: PinnedFiles, log: string): CheckableLogView {
   for (const sequence of needed)
     if (!pins.pin(segmentName(sequence))) throw segmentCorruption(log, sequence, 'is missing')
   const sizes = sizesOf(found, needed)
-  const backend = new ContentBackend({
+  const backend = new ReadingBackend({
     name: log,
     id: journalId.toString('hex'),
     directory,

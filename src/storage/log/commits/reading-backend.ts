@@ -1,4 +1,7 @@
-/** The read-only backend of a journal-backed log. Views use it directly, and `JournalBackend` adds writes. */
+/**
+ * The reads of a log in a journal. A view uses this backend directly, and so refuses every write.
+ * `JournalBackend` and `SharedBackend` extend it with their writes.
+ */
 
 import { knownFreeBytes, type Path } from '../../../base/files/index.ts'
 import type { DiscardedTail, Durability } from '../../../base/index.ts'
@@ -19,7 +22,7 @@ export interface ReadableContent {
   entriesFrom(index: number, to: number): Uint8Array[]
 }
 
-export interface ContentBackendDeps {
+export interface ReadingBackendDeps {
   readonly name: string
   readonly id: string
   readonly directory: Path
@@ -31,13 +34,13 @@ export interface ContentBackendDeps {
   readonly sizes: () => { readonly fileBytes: number; readonly usedBytes: number }
 }
 
-export class ContentBackend implements LogBackend {
+export class ReadingBackend implements LogBackend {
   readonly name: string
   readonly id: string
-  readonly #deps: ContentBackendDeps
+  readonly #deps: ReadingBackendDeps
   protected isEnded = false
 
-  constructor(deps: ContentBackendDeps) {
+  constructor(deps: ReadingBackendDeps) {
     this.name = deps.name
     this.id = deps.id
     this.#deps = deps

@@ -41,7 +41,8 @@ export function checkMachine<C, R>(machine: StateMachine<C, R>): void {
   if (machine.codec !== undefined) checkCodec('machine.codec', machine.codec)
   if (machine.disk !== undefined)
     for (const name of ['open', 'close'] as const) checkFunction(`machine.disk.${name}`, machine.disk?.[name])
-  // A machine that was written for `holdfast-cluster` may have dropped the rules of version 1.
+  // An applier runs every machine as version 1. A machine that was written for `holdfast-cluster` declares
+  // with `minVersion` that it no longer has the rules of the earlier versions.
   const { minVersion = 1 } = machine as { readonly minVersion?: unknown }
   if (minVersion !== 1)
     throw invalidArgument('machine.minVersion', '1, which is the version that an Applier applies', minVersion)

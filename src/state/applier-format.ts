@@ -136,7 +136,10 @@ function hasHeader(data: Uint8Array, bytes: number): boolean {
   return versionOf(data) === formatVersion && data.length >= bytes
 }
 
-/** Skipping the data instead would make this replica diverge from one that can read it. */
+/**
+ * Returns the error for data that this applier cannot read. Such data must not be skipped, or this replica
+ * would diverge from one that can read it.
+ */
 function unknownFormatError(log: string, subject: string, method: string, data: Uint8Array): Error {
   if (!isUint8Array(data)) return invalidArgument('data', `a Uint8Array in ${subject}`, data)
   const version = versionOf(data)

@@ -282,7 +282,8 @@ export class Applier<C, R> {
     const { snapshots } = this.#storage
     const copy = snapshots.checkWrite(() => copyCompactOptions(options))
     const uncommitted = snapshots.checkWrite(() => this.#uncommittedEntryOf(copy.membership))
-    // `installSnapshot` cannot run in this turn, so it does not cause a restore while the image is open.
+    // Installing a snapshot leads to a restore, which must not happen while an image of the machine is open.
+    // Compactions and installations take turns, so capture the image within this compaction's turn.
     return await this.#access.inSnapshotTurn(async (compact) => {
       const { written } = await this.#inTurn(async () => {
         if (this.#awaitsRestore) {
@@ -399,7 +400,8 @@ export class Applier<C, R> {
       return stored
     } catch (cause) {
       if (!(cause instanceof CorruptionError) || disk.discard === undefined) throw cause
-      // This throws if no intact snapshot covers the purged entries. The damaged state is then their last copy.
+      // The error below advises discarding the state. If no intact snapshot covers the purged entries, the
+      // damaged state is their last copy, and that advice would lose them. `recover` throws in that case.
       await this.#storage.recover()
       const advice =
         'Check the snapshots and the log with "holdfast verify". If they are intact, they can rebuild the state: ' +
@@ -557,7 +559,7 @@ export class Applier<C, R> {
     try {
       await image?.release?.()
     } catch (error) {
-      // The outcome of the snapshot stands.
+      // Only the cleanup has failed. Throwing would hide whether the snapshot itself was written.
       this.#storage.snapshots.reportFailure(error, 'clean_up')
     }
   }
@@ -645,7 +647,10 @@ interface Batch {
   readonly logBytes: number
 }
 
-/** A generator or a stream over the live state is the usual idiom of Node.js, so that is what is assumed. */
+/**
+ * Returns whether the machine must pause while its snapshot is read. Bytes and arrays are copied at once. A
+ * generator or a stream usually reads the live state, so that is assumed unless it declares `isPinned`.
+ */
 function readsLiveState({ data, isPinned }: MachineSnapshot): boolean {
   return isPinned !== true && !isUint8Array(data) && !Array.isArray(data)
 }

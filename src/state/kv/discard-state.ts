@@ -70,7 +70,9 @@ export function isUnfinishedState(directory: Path): boolean {
 }
 
 function deleteFiles(directory: Path, lock: OwnerLock): void {
-  // A mark that is visible may not be durable, so it is always written again. The lock file may be new.
+  // The mark in the lock file must be durable before any file is deleted. One that an earlier attempt has
+  // left may be only in the page cache, so write it again. Flush the directory too, in case the lock file is
+  // new.
   lock.recordDiscarded(true)
   flushDirectorySync(directory)
   for (const name of directory.names())

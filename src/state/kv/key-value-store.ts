@@ -93,7 +93,8 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
         await this.#renew(this.#closeCalls)
       this.#owner = owner
       await this.start()
-      // Check again, because the caller may have started the store already.
+      // Opening the state compares it with its owner. But if the caller had already started the store, that
+      // happened before there was an owner.
       this.#checkOwner()
       return this.applied()
     },
@@ -104,7 +105,8 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
       await Promise.allSettled([this.#opening, this.#closing])
       const { name, directory } = this.#backend
       discardState({ name, directory, allowUnlocked: this.#settings.allowUnlocked })
-      // `open` starts over by itself only if an owner has called it before.
+      // After a discard, the next open needs a new backend. `open` creates one only if the store has had an
+      // owner, so for any other store, create it here.
       if (this.#owner === undefined) await this.#renew(closeCalls)
     },
   }

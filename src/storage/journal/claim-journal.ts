@@ -60,7 +60,7 @@ interface ClaimOptions {
 export function claimJournal(directory: Path, options: ClaimOptions): OwnerLock {
   const { create, allowUnlocked } = options
   assertJournalExists(directory, options, create)
-  // For a directory that exists, `flushStore` flushes the parents.
+  // The path of the directory must be durable. For a directory that exists, `flushStore` sees to that below.
   if (create && directory.stat()?.kind !== 'directory') makeDirectoryDurable(directory)
   const lock = OwnerLock.acquire(directory, { allowUnlocked })
   try {

@@ -51,7 +51,8 @@ export class PendingCommits {
       this.#newerIndex = Math.min(this.#newerIndex, index)
       return
     }
-    // Groups become durable in order. So even a third group would only count as pending for longer than it is.
+    // Only two groups are tracked, so the earlier commits are merged under the later of their groups. Groups
+    // become durable in order, so a commit can only count as pending for too long, which is safe.
     this.#olderIndex = this.lowestIndex
     this.#older = this.#newer
     this.#newerIndex = index

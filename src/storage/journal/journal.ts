@@ -226,7 +226,8 @@ export class Journal {
         report: (operation, cause) => this.#report(operation, cause),
       })
       if (lock.store === undefined) {
-        // The id can also be missing from a store with data, which must open even on a full disk.
+        // A lock file without an ID usually means a new journal. But a store with data can lack the ID too,
+        // and must open even on a full disk. So a failure of these steps does not fail the open.
         bestEffort(
           () => this.#allocator.prepareSync(),
           (error) => report('allocate', error),
@@ -570,9 +571,11 @@ export class Journal {
   #nextFile(request: SegmentRequest, durability: Durability): Pick<OpenSegment, 'file' | 'fileBytes'> {
     const allocator = this.#allocator
     const fileBytes = allocator.plannedBytes(request.preferredBytes)
-    // Otherwise the allocator's next file belongs to an earlier segment, which is still waiting for it.
+    // The allocator provides files in the order of the segments. If the tail is still waiting for its file,
+    // the allocator's next file belongs to an earlier segment than the new one.
     const isNext = this.#tail.file !== undefined
-    // The flush must begin with the referenced files, so the segment may not take the descriptors that they need.
+    // A flush makes the referenced files durable before it writes any segment, and needs descriptors for
+    // that. A segment that is opened now could take the last ones, and would keep them until it is written.
     const mayOpen = durability === 'background' && isNext && !this.#options.files?.undurable().length
     if (mayOpen && allocator.isReady(fileBytes)) return allocator.take(request)
     // If an allocation fails in the background, it is too late to use a reserve file instead. So a vote
@@ -643,7 +646,8 @@ export class Journal {
       this.add(segmentSummary.length, 'last', (_, at) => buffer.set(segmentSummary, at))
       if (file !== undefined) this.#allocator.prepare()
     } catch (cause) {
-      // The allocator has moved on, so another attempt would get the file of the following segment.
+      // The allocator has already handed out this segment's file, so another attempt would get the file of
+      // the following segment. The rotation cannot be repeated, and therefore poisons the journal.
       this.fail(cause)
       if (file !== this.#tail.file) file?.close()
       throw cause

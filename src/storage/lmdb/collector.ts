@@ -192,7 +192,8 @@ export class Collector {
   #findGarbage(name: string, log: string, loan: Loan, maxWeight: number): Deletion | undefined {
     const [catalog, { database }] = [this.#catalog, loan]
     const record = catalog.get(name)
-    // The pages of an outdated tree may belong to other logs by now, so they must not be freed again.
+    // A damaged page number can lead to an outdated tree of the log, whose pages may belong to other logs by
+    // now. Deleting from it would free them again. `readBounds` throws for such a tree.
     const bounds = readBounds(database, log, record?.commitSequence)
     const isRemoved = record?.kind === 'removed log'
     // A removed log keeps its bounds record until its database is dropped, because `readBounds` above needs

@@ -20,7 +20,10 @@ export function firstChangedIndex(before: LogBounds, { truncateFrom, runs }: Log
   return Math.min(nextIndex(before), truncateFrom, runs[0]?.from ?? truncateFrom)
 }
 
-/** Excludes an injected `ENOSPC`, which a retry would hide from the test that armed it. */
+/**
+ * Returns whether a full disk has rejected a write, so that the caller may free space and retry. An injected
+ * `ENOSPC` does not count, because the retry would hide it from the test that armed it.
+ */
 export function isDiskFull(error: unknown): boolean {
   if (!(error instanceof WriteFailedError) || error.cause instanceof InjectedFailure) return false
   return error.reason === 'no_space' && !error.inDoubt

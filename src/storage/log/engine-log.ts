@@ -31,7 +31,10 @@ interface DecodeContext {
   readonly actualBytes?: number
 }
 
-/** Every node runs the same codec, so the usual advice would have the operator rebuild all of them. */
+/**
+ * The usual advice for corruption is to rebuild the node. But every node runs the same codec, so if the codec
+ * is at fault, the operator would rebuild all of them.
+ */
 const codecAdvice =
   'The bytes passed their checksum, so check the codec first. Rebuild this node only if its peers can decode ' +
   'the same value with the same codec'
@@ -40,7 +43,10 @@ export class EngineLog {
   readonly log: LabeledLog
   readonly #failpoints: FailpointRegistry
   readonly #sites: EngineSites
-  /** The failpoints follow the checks of a write. So a write from their callbacks could be undone by the outer one. */
+  /**
+   * Refuses a write from a failpoint's callback. A failpoint is hit after its write has been checked and
+   * planned, so that write would not know of the callback's, and could undo it.
+   */
   readonly #guard: WriteGuard
   /** The kind that the first write must record. Opening writes nothing, so that it also works on a view. */
   #unrecordedKind: Protocol | undefined

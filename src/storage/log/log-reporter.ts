@@ -64,7 +64,8 @@ export function reportNamedLogFailure(
   { directory, ...context }: Pick<CloseEvent, 'log' | 'readFreeBytes'> & { readonly directory: string },
   error: unknown,
 ): unknown {
-  // The log may have been removed. Nothing would ever reopen it or drop its series, so it must not get any.
+  // A failure that is reported under a log's name creates series in the metrics, which stay until that log is
+  // reopened or removed. After these errors the log may not exist, so report them under the container.
   if (error instanceof LogNotFoundError || error instanceof PoisonedError)
     return reportFailure(observer, { log: directory, store: 'environment', operation, error })
   if (operation === 'open') return reportOpenFailure(observer, { ...context, store: 'log' }, error)

@@ -58,7 +58,8 @@ export class StoredCodec<T> {
    * @throws {InvalidArgumentError} If `value` is `undefined`, or the codec throws or does not return bytes.
    */
   encode(value: T, nameAt: (position: number) => string, position = 0): Uint8Array {
-    // CBOR would store it, and so turn a missing argument, a misspelled property or a hole into an entry.
+    // `undefined` usually comes from a missing argument, a misspelled property or a hole in an array. CBOR
+    // can encode it, and would turn that mistake into an entry.
     if (value === undefined) throw invalidArgument(nameAt(position), 'a value to store', value)
     try {
       const bytes = this.#codec.encode(value)

@@ -206,7 +206,8 @@ function writesEntries(stored: StoredPaxos, op: Ops[number]): boolean {
 function checkDecidedStopsign(stored: StoredPaxos, ops: Ops, nextIndex: number): void {
   const decided = stored.decidedIdx > stored.nextIndex ? stored.encodedStopsign() : undefined
   if (decided === undefined) return
-  // The stored promise cannot tell which configuration has ended, because the next leader may have raised it already.
+  // The stop sign has ended the configuration of the accepted round. The promise does not identify that
+  // configuration, because a leader of the next one may already have raised it.
   const endedConfigId =
     stored.acceptedRound()?.configId ?? (decodeStopSign(decided)?.nextConfig.configurationId ?? 0) - 1
   const isLater = (ballot: Ballot | undefined): boolean =>

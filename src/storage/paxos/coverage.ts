@@ -56,7 +56,9 @@ function snapshotIdxAfter(
 ): number | undefined {
   const change = ops.findLast((op) => op.kind === 'setSnapshot')
   const setsIndex = ops.some((op) => op.kind === 'setCompactedIdx')
-  // A trim counts even if it removes nothing, or the snapshot of a repeated compaction would cover the next one.
+  // A new snapshot covers whatever the next trim removes. If an engine repeats a compaction, that trim
+  // removes nothing. It must count all the same, or the snapshot would later cover entries that it does not
+  // contain.
   const usesSnapshot = compactedIdx > stored.compactedIdx || ops.some((op) => op.kind === 'trim')
   if (change === undefined ? !usesSnapshot : change.snapshot === undefined) return undefined
   if (change !== undefined && setsIndex) return compactedIdx

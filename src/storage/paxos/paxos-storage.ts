@@ -513,7 +513,11 @@ export class PaxosStorage<T, S = unknown> {
     return this.#snapshotCalls
   }
 
-  /** An unused snapshot of {@link setSnapshot} would take the index of the file that the next write trims to. */
+  /**
+   * Call it before a trim that a snapshot file covers. A snapshot of {@link setSnapshot} gets its index from
+   * the next trim (see `coverage.ts`), and would then seem to cover as much as the file. An empty trim fixes
+   * its index first.
+   */
   #useUpSnapshot(): void {
     if (this.#isStrict && this.#snapshotIdx() === unknownSnapshotIdx) this.trim(0)
   }
@@ -910,7 +914,10 @@ export class PaxosStorage<T, S = unknown> {
     const key = paxosMetaKeys.snapshotIdx
     if (index !== undefined) return [writeReserved(key, encodeIndex(index))]
     const has = (kind: PaxosOp<T, S>['kind']): boolean => ops.some((op) => op.kind === kind)
-    // The record goes with its snapshot. Without `strict`, a compaction also ends the time in which it is unused.
+    // No index is recorded by this write, so delete a record that it makes wrong. That is the case if it
+    // replaces or clears the snapshot. It is also the case if the record says that no compaction has used the
+    // snapshot yet, and this write is such a compaction, for which a storage without `strict` computes no
+    // index.
     const isOutdated = has('setSnapshot')
       ? this.#log.getMeta(key) !== undefined
       : !this.#isStrict &&
@@ -1071,7 +1078,7 @@ export class PaxosStorage<T, S = unknown> {
     const actualBytes = bytes.length
     try {
       const snapshot = this.#snapshotCodec.decode(bytes)
-      // The engine would conclude that no snapshot is stored.
+      // `getSnapshot` returns `undefined` if no snapshot is stored, so the engine would take this for none.
       if (snapshot === undefined) throw new TypeError('it returned undefined')
       return snapshot
     } catch (cause) {

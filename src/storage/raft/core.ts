@@ -117,7 +117,8 @@ export class RaftCore<T> {
       changed = change(before)
       this.checkChange?.(changed)
       ops = this.#translate(before, changed, packer)
-      // The change was planned for an earlier state, and could undo a vote that has been acknowledged since.
+      // A codec or a getter has made another write since this change was planned. Writing the outdated plan
+      // could undo that write, such as a vote that has already been acknowledged.
       if (this.#startedWrites !== startedWrites)
         throw new InvalidArgumentError(
           'entries',
@@ -200,7 +201,8 @@ export class RaftCore<T> {
       ops.push(writeReserved(raftMetaKeys.commit, encodeNumber(hardState.commit)))
     if (boundary !== before.boundary || terms !== before.terms)
       ops.push(writeReserved(raftMetaKeys.logMetadata, encodeRaftLogMetadata(state)))
-    // Removing the entry at the boundary too keeps the log's `durableIndex` below it until this write is durable.
+    // The snapshot replaces the whole log, including any entry at its own index. Remove that entry too, or
+    // the log's `durableIndex` would count it, and the snapshot would seem durable before this write is.
     if (discardsLog)
       ops.push({ kind: 'replaceSuffix', from: boundary.index, entries: this.#pack([], packer) })
     const begin = boundary.index + 1

@@ -37,7 +37,10 @@ export function membershipOf(
   if (isUint8Array(stored?.bytes)) return copyBytes('stateMachine.membership()', stored.bytes)
   if (stored !== undefined)
     throw invalidArgument('stateMachine.membership()', '{ bytes } or undefined', stored)
-  // A state that is empty, or that stores its members, may be older than the first membership.
+  // The machine supplies no members, which is a mistake if a snapshot shows that there were some at `index`.
+  // A later snapshot does not show that, because the first members may have been set after `index`. But a
+  // machine that has applied entries and has no `membership` method can never supply them, so any snapshot
+  // counts against it.
   const through = index === 0 || machine.membership ? index : Number.POSITIVE_INFINITY
   const proof = snapshots?.listWithoutFlush().find((info) => info.index <= through && info.membership?.length)
   if (proof === undefined) return undefined

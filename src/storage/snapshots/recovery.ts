@@ -209,7 +209,8 @@ export function reportRecoveryFailure(
 /** @param canRebuild Whether the log and the snapshots can replace the state. Otherwise the state is the only copy. */
 function assertWithinLog(log: LogTermView, { index, term }: LogId, canRebuild: boolean): void {
   const { name, lastIndex } = log
-  // The files cannot tell this cause from the loss of acknowledged entries, so recovery refuses both.
+  // A state that is ahead of its log has two possible causes: the engine applied entries too early, or the
+  // log has lost acknowledged entries. The files look the same, so recovery refuses both, and names both.
   const appliedTooEarly =
     'A crash leaves this if the engine applied entries before its own log had made them durable. In that case, ' +
     (canRebuild

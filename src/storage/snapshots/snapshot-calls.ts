@@ -134,7 +134,7 @@ export class SnapshotCalls {
         if (previous === undefined || previous.index < meta.index) {
           await this.#keepOnly(previous, meta.index)
           written = await this.#writeLocal(meta, source)
-          // Nothing would remain to fall back on.
+          // Without `keepPrevious`, the new snapshot is about to become the only one, so read it back first.
           if (!keepPrevious) await snapshots.verify(written.id)
         }
         if (!keepPrevious) await this.#keepOnly(written ?? previous, meta.index)
@@ -174,8 +174,8 @@ export class SnapshotCalls {
     try {
       return await snapshots.writeFrom(source, meta, { operation: 'create' })
     } catch (error) {
-      // Unlike a peer's connection, this source is part of the node, and the log grows for as long as it
-      // fails.
+      // The store does not report a failure of its source, which may be a peer's connection. But this source
+      // is the node's own state, and the log grows for as long as it fails, so the operator must see it.
       if (source.failure !== undefined) snapshots.reportFailure(error)
       throw error
     }
@@ -189,8 +189,8 @@ export class SnapshotCalls {
     this.#checkMembership(meta)
     await installation.prepare?.()
     const previous = await this.#verifyPrevious(source)
-    // If the transfer fails, a state on disk that has resumed from before that snapshot still needs its
-    // entries.
+    // A state machine on disk may be behind the previous snapshot. If the transfer fails, that machine still
+    // needs the entries in between, so purge only if it has reached the snapshot.
     await this.#keepOnly(previous, this.#log.durableApplied()?.index ?? meta.index)
     const received = await snapshots.writeFrom(source, meta, { operation: 'install' })
     let isInstalled = false
@@ -200,8 +200,9 @@ export class SnapshotCalls {
       isInstalled = true
       return received
     } finally {
-      // The caller keeps its state, so no later call may purge through this snapshot. The store refuses to
-      // remove one that the log may depend on, and reports a failure itself.
+      // If the snapshot was not installed, the caller does not load it. Remove it, or a later call could
+      // purge entries through it that the caller has yet to apply. The store refuses to remove a snapshot
+      // that the log may depend on, and reports a failure itself.
       if (!isInstalled) await snapshots.remove(received.id).catch(() => undefined)
     }
   }

@@ -26,7 +26,10 @@ export class SnapshotContext {
   readonly #defaultName: string
   #log: (Instruments & { readonly id: string }) | undefined
   #failpoints: FailpointRegistry
-  /** Work that a close has ended is no failure, and a report would return a removed log to the metrics. */
+  /**
+   * Once set, no failure is reported. Work that a close has ended has not failed. And if the log has been
+   * removed since, a report would create its series in the metrics again.
+   */
   isClosed = false
 
   constructor({ name, failpoints, observer }: Instruments, defaultName: string) {

@@ -301,7 +301,8 @@ export class SnapshotStore {
       this.#sources.add(source)
       return await use(source)
     } catch (error) {
-      // Nothing reports a failed listing, although here it keeps a snapshot from being written.
+      // A failed listing of the snapshots is normally only thrown. Here it keeps a snapshot from being
+      // written, so report it too.
       if (error instanceof ReadFailedError) this.reportFailure(error)
       // A stream wraps the reason for which it was ended.
       const { aborted, reason } = source.signal
@@ -711,7 +712,8 @@ export class SnapshotStore {
     for (const found of this.inspectAll()) {
       if (this.#isPurged(found.id) || kept.length === count) obsolete.unshift(found.id)
       else if (!('error' in found) && this.#isUsable(found)) kept.push(found.id)
-      // Spare the newest ones, because a leader's snapshot is incompatible until its term is saved.
+      // Remove an unusable snapshot only if a newer one is kept. The newest may be a leader's snapshot, which
+      // is incompatible only until its term is saved.
       else if (kept.length > 0 && !('error' in found && mayBeIntact(found.error))) obsolete.unshift(found.id)
     }
     return { obsolete, survivor: kept[0] }

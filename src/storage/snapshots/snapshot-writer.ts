@@ -64,7 +64,8 @@ export class SnapshotWriter extends Writable {
     this.#ended = new Promise((resolve) => {
       this.#end = resolve
     })
-    // Node only emits the error of a write after the end, although the snapshot then lacks that chunk.
+    // After a write that follows `end()`, Node emits an error, but does not destroy the stream. The snapshot
+    // would then be published without that chunk.
     this.on('error', (error) => this.destroy(error))
   }
 
@@ -164,7 +165,8 @@ export class SnapshotWriter extends Writable {
     this.#cause = error
     this.#releaseHolds.abort()
     const problem = this.#discard()
-    // Only `abort` passes this error on.
+    // Only `abort` throws a failure of the cleanup. In every other case, it would go unnoticed without a
+    // report.
     if (problem !== undefined) this.#deps.context.reportFailure(problem, 'clean_up')
     void this.#staged.close().then(() => {
       this.#end(problem)

@@ -116,7 +116,8 @@ export class CheckpointFiles {
     } catch (cause) {
       if (hasCode(cause, 'ENOENT'))
         throw new CorruptionError(location, `${location.file} is missing`, { cause })
-      // The recovery point has the current format version, so the file cannot have another.
+      // A checkpoint has the format version of the recovery point that names it, and that version has been
+      // accepted. So an unknown version in the file is corruption, and not the work of a newer release.
       if (cause instanceof SnapshotError || cause instanceof FormatVersionError)
         throw new CorruptionError(location, `${location.file} is truncated or has a checksum mismatch`, {
           cause,

@@ -125,7 +125,8 @@ export class BufferedBackend implements StateBackend {
     try {
       this.#change(changes, after)
     } catch (cause) {
-      // The timer or `close` would otherwise flush a part of the batch.
+      // The buffer may now hold a part of the batch. Fail the backend, or the timer or `close` would flush
+      // it.
       this.#failure = toInDoubtError({ log: this.name, operation: 'apply' }, cause)
       throw this.#failure
     }
@@ -134,7 +135,8 @@ export class BufferedBackend implements StateBackend {
   }
 
   async collect(expiries: readonly ExpiryEntry[]): Promise<void> {
-    // Leave the rest of the buffer to writes, in case flushes fail on a full disk.
+    // While flushes fail, as on a full disk, the buffer fills up to its backpressure limit, and writes then
+    // fail too. Collection must not use up that room, so it waits for a flush at the first threshold.
     if (this.#reachesThreshold(1)) await this.#flush()
     await this.stage({ rows: new Map(), after: this.applied, collected: expiries })
   }

@@ -191,7 +191,8 @@ export class LmdbTables {
   /** Returns the payload of a frame, as a view into `stored`. */
   #verify(database: LmdbDatabase, key: Uint8Array, stored: Uint8Array): Uint8Array {
     const { payload, error } = decodeFrameInPlace(key, stored)
-    // An unknown frame version is corruption too, because the environment's marker has the current one.
+    // A newer release would also have raised the version in the environment's marker, which has been
+    // accepted. So an unknown version of a frame is corruption too.
     if (error !== undefined)
       throw this.#corrupt(`${this.#describe(database, key)} has ${formatFrameError(error)}`)
     return payload

@@ -79,7 +79,8 @@ export function resolveHome<Options extends StateMachineOptions>(
   }
   if (!home?.logStore || typeof home.stateDirectory !== 'string')
     throw invalidArgument('home', 'a RaftStorage, a PaxosStorage or the path of a directory', home)
-  // With it, `start` would create a state that belongs to no log, and that this storage could then never use.
+  // A state records the ID of its log when it is created, and only `disk.open` supplies that ID. With
+  // `create`, `start` would create a state without it, which this storage could then never use.
   if (options.create === true)
     throw new InvalidArgumentError(
       'create',

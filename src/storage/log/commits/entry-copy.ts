@@ -13,7 +13,10 @@ export interface VerifiedRecord {
   readonly bytes: Buffer
 }
 
-/** Consecutive entries below `to`. An entry that replaces one of them belongs to another object. */
+/**
+ * Consecutive entries below `to`. A replaced suffix gets a new range object, so a record that is kept for the
+ * same object is never outdated.
+ */
 interface Range {
   readonly to: number
 }

@@ -40,7 +40,8 @@ export class GroupDirectories {
     const names = this.#parent.names()
     this.#removedIds = names.filter((id) => content.statusOf(id) === 'removed')
     this.#liveIds = names.filter((id) => content.statusOf(id) === 'live')
-    // A log is durable before it gets a directory. The next new log would take this ID, and with it these files.
+    // A log is durable before it gets a directory. So a directory with an ID that has not been given out
+    // shows that the journal is older than its `groups`. A new log would get that ID, and adopt those files.
     const future = names.find((id) => content.statusOf(id) === 'future')
     if (future !== undefined) throw outdatedJournalError(journal, future)
   }

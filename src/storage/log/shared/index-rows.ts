@@ -93,7 +93,10 @@ export function scanSegment(stored: SegmentBytes, end: number): Scan {
   return { rows: rows.bytes, isDamaged: intactBytes !== end }
 }
 
-/** Returns whether the stored index `rows` disagrees with a scan. It rightly lists the records that are damaged. */
+/**
+ * Returns whether the stored index `rows` disagrees with a scan. A scan skips damaged records, whereas a
+ * correct index still lists them. So in a damaged segment, the index only has to include the scanned rows.
+ */
 export function isWrongIndex(rows: Buffer, scan: Scan): boolean {
   if (!scan.isDamaged) return !rows.equals(scan.rows)
   let scanned = 0

@@ -139,10 +139,13 @@ export function discardIndexesIfWrong(content: SharedContent, journal: Journal, 
     end: journal.endOf(sequence),
     isMissing: false,
   }))
-  // The journal may already have started the next tail, and would then no longer refuse to free this one.
+  // The scan may find segments without live entries, which are freed below. The tail must not be among them.
+  // `journal.free` ignores only the journal's own tail, and the journal may have started a new one that
+  // `segments` does not know yet. So consider only what `segments` has as sealed now.
   const sealed = [...segments.sealed.keys()]
   const loss = apply(content, stored, search(content, stored, scan))
-  // The reads of lost entries report them.
+  // After a loss, nothing is freed. The loss is not reported here, because each read of a lost entry reports
+  // it.
   if (loss === undefined) for (const number of sealed) if (!segments.sealed.has(number)) journal.free(number)
   return true
 }

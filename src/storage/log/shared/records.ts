@@ -72,9 +72,11 @@ export function peekEntries(
 }
 
 /**
- * Returns a view of the live entries of `record`, which starts with the length prefix of the first. Returns `undefined`
- * if the record is corrupt. Its location may come from an index, so its label must name exactly those entries too.
- * Otherwise a copy could have fewer than its original, which it replaces.
+ * Returns a view of the live entries of `record`, which starts with the length prefix of the first. Returns
+ * `undefined` if the record is corrupt, or does not hold exactly the live entries that `record` lists.
+ *
+ * `record` may come from a wrong index, and list too few entries. A rewrite would then copy only those, and
+ * free the original with the rest.
  *
  * @param live The log and the range that `record` belongs to.
  */

@@ -69,9 +69,9 @@ export class Rewriter {
   }
 
   /**
-   * Call it at the end of any other commit than those of {@link keepPace}. A vote takes no step, but it fills a
-   * segment that one entry can keep alive. So the next such commit makes up for it, with enough steps to search two
-   * segments at most.
+   * Call it at the end of a commit that adds and removes no entries, such as a vote. Such a commit takes no
+   * rewrite step. But it fills a segment, which a single live entry can then keep from being freed. So the
+   * next call of {@link keepPace} takes the steps for these bytes too, at most enough to search two segments.
    */
   noteWritten(bytes: number): void {
     this.#writtenBytes = Math.min(this.#writtenBytes + bytes, this.#deps.journal.reserveBytes / 2)
@@ -177,7 +177,8 @@ export class Rewriter {
    */
   #rewriteIntoReserve(victims: readonly Segment[]): boolean {
     const { journal, records, writer } = this.#deps
-    // A small segment at the front must not keep the others from being rewritten, nor a large one the small ones.
+    // A batch is taken from the front of the list. A segment there may free too little, or have too many live
+    // entries, although a batch without it would work. So also try the large and the small segments alone.
     const isSmall = ({ fileBytes }: Segment): boolean => fileBytes < journal.reserveBytes
     const batch =
       this.#batchForReserve(victims) ??
@@ -247,7 +248,8 @@ export class Rewriter {
       }
       for (const { victim, end } of found) victim.rewrittenTo = end
     } catch (cause) {
-      // The records of the next commit would complete this one, whose originals may already be freed.
+      // This commit is unfinished, but the originals of its copies may already have been freed. It cannot be
+      // undone, and the records of the next commit would pass for its end. So poison the journal.
       journal.fail(cause)
       throw cause
     }

@@ -284,7 +284,8 @@ export class SharedJournal {
     }
     const hasFailed = journal.failure !== undefined
     notify(() => observer?.onClose?.({ ...context, hasFailed, readFreeBytes: this.#readFreeBytes }))
-    // The first log may have been refused without effect, before the journal gave up the same commits.
+    // Closing a log can fail without effect, and closing the journal can then lose the same commits. The
+    // caller must learn of that loss, so prefer an error that is in doubt to the first one.
     if (errors.length > 0)
       throw errors.find((error) => error instanceof WriteFailedError && error.inDoubt) ?? errors[0]
   }

@@ -224,8 +224,11 @@ export class SharedWriter {
   }
 
   /**
-   * Large values leave the summary again with their next write, so they do not count against `share`. Otherwise the
-   * first new log after a full disk would enlarge the segments for good, and let more such values in the next time.
+   * Returns the size of reserve file in which a summary of `budget` bytes takes at most `share`.
+   *
+   * On a full disk, a large value may be stored in the summary instead of a file, until its next write. Such
+   * values do not count against `share`. Otherwise the first new log after a full disk would enlarge the
+   * segments for good, and the larger segments would admit more such values the next time.
    */
   #reserveBytesToGrow(budget: number, share: number): number {
     return Math.max((budget - this.#deps.content.overflowBytes) / share, budget / (11 / 16))

@@ -64,7 +64,8 @@ export class EntryReader {
   hasWrongIndex(range: Readonly<EntryRange>): boolean {
     const stored = this.#readIndex(range)
     if (stored === undefined || stored.equals(this.#scan(range))) return false
-    // A scan omits corrupt records, which the index rightly lists.
+    // A scan omits corrupt records, whereas a correct index still lists them. So the difference shows that
+    // the index is wrong only if all records are intact.
     const { sequence, startOffset, endOffset } = range
     const segment = this.#readSegment(sequence, startOffset, endOffset)
     let intactBytes = 0

@@ -22,8 +22,9 @@ async function transcript(example: string, signal: AbortSignal): Promise<string[
 engineTest(
   'the SQLite example applies a retry once, resumes, and restores a lost database',
   async ({ signal }) => {
-    if (!existsSync('cluster/examples/sqlite/node_modules'))
-      await execute('npm', ['run', 'example:cluster-install-sqlite'], { signal })
+    const folder = 'cluster/examples/sqlite'
+    if (!existsSync(`${folder}/node_modules`))
+      await execute('npm', ['install', '--prefix', folder, '--no-package-lock', '--no-audit'], { signal })
     expect(await transcript('sqlite', signal)).toEqual([
       'Paid invoice 1 with transfer 3',
       'A retry on member 2 returns transfer 3',

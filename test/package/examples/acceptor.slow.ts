@@ -47,7 +47,7 @@ function copyExample(unawaited?: string): string {
 
 test.each([
   // Without the build, which would replace files that other tests are loading.
-  ['with npm run example', () => shell(root, `npx ${scripts.example.split(' && ').at(-1)}`)],
+  ['with npm run example', () => shell(root, `npx ${scripts.example.split(' && ').at(-1)} acceptor`)],
   ['in a copy', () => shell(copyExample(), 'npx vitest run')],
 ])('its tests pass %s', (_, run) => {
   const { status, output } = run()

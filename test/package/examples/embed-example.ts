@@ -7,5 +7,13 @@ export const execute = promisify(execFile)
 export const example = resolve('examples/embed')
 
 export async function installExample(): Promise<void> {
-  if (!existsSync(join(example, 'node_modules'))) await execute('npm', ['run', 'example:install-embed'])
+  if (existsSync(join(example, 'node_modules'))) return
+  await execute('npm', [
+    'install',
+    '--prefix',
+    example,
+    '--ignore-scripts',
+    '--no-package-lock',
+    '--no-audit',
+  ])
 }

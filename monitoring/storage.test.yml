@@ -401,3 +401,21 @@ tests:
         eval_time: 33m
         exp_samples:
           - { labels: '{alertname="HoldfastUnreachable"}', value: 1 }
+  - name: the query in docs/metrics.md counts the first failure, which increase() alone misses
+    interval: 1m
+    input_series:
+      - series: 'holdfast_failures_total{log="orders"}'
+        values: _x10 1x10
+    promql_expr_test:
+      - expr: increase(holdfast_failures_total[5m])
+        eval_time: 12m
+        exp_samples:
+          - { labels: '{log="orders"}', value: 0 }
+      - expr: &failures (holdfast_failures_total unless holdfast_failures_total offset 5m) or increase(holdfast_failures_total[5m])
+        eval_time: 12m
+        exp_samples:
+          - { labels: 'holdfast_failures_total{log="orders"}', value: 1 }
+      - expr: *failures
+        eval_time: 18m
+        exp_samples:
+          - { labels: '{log="orders"}', value: 0 }

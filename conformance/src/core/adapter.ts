@@ -78,7 +78,9 @@ export function loadAdapter(adapterUrl: string): Promise<Adapter> {
 async function importAdapter(adapterUrl: string): Promise<Adapter> {
   if (!/^[^?]*\.[cm]?ts$/.test(adapterUrl)) return (await import(adapterUrl)).default
   const { createJiti } = await import('jiti')
-  return await createJiti(adapterUrl, { tsconfigPaths: true }).import(adapterUrl, { default: true })
+  // The default interop caches each export, so that an `export let` would never change for its importers.
+  const jiti = createJiti(adapterUrl, { tsconfigPaths: true, interopDefault: false })
+  return await jiti.import(adapterUrl, { default: true })
 }
 
 export async function loadSubject(kind: Kind, adapterUrl: string): Promise<AnySubject> {

@@ -271,8 +271,8 @@ async function findCause(
       explainedBy: [...explainedBy, `interrupted ${change} ${placeOf(phase)}`],
     }
   }
+  const interrupted = `${describeEffect(violation)} after an interrupted ${change} during ${phase}`
   if (first.kind === 'name') {
-    const cause = `no directory sync after the ${change} during ${phase}`
     const bugs = places.map((place) => `${change} ${place}`)
     explainedBy.unshift(...bugs)
     const path = directoryOf(first)
@@ -280,6 +280,10 @@ async function findCause(
     const bug = point.marks().some((other) => other.kind === 'sync' && other.path === path)
       ? bugs[0]
       : `any ${change.split(' ', 1)} in ${point.roles.ofPath(path)}`
+    // If the power fails right after the change, the store has had no chance to sync it.
+    if (mark === point.marks().at(-1) && !point.isAcknowledgement)
+      return { cause: interrupted, remedy: 'interrupted steps', bug, explainedBy }
+    const cause = `no directory sync after the ${change} during ${phase}`
     return { cause, remedy: 'unsynced directory', bug, explainedBy }
   }
   if (await isCausedByClose(state))
@@ -292,9 +296,7 @@ async function findCause(
   // A call that never syncs this file would also explain the violation, so list that bug in `explainedBy`.
   for (const place of places)
     explainedBy.unshift(`unsynced ${point.roles.ofChange(first)} ${place}`, `unsynced ${change} ${place}`)
-  const cause = isAcknowledged
-    ? `${phase} leaves its ${change} unsynced`
-    : `${describeEffect(violation)} after an interrupted ${change} during ${phase}`
+  const cause = isAcknowledged ? `${phase} leaves its ${change} unsynced` : interrupted
   const bug = isAcknowledged ? `unsynced ${change} ${places[0]}` : `interrupted ${change} ${placeOf(phase)}`
   const remedy = isAcknowledged ? 'unsynced file' : 'torn write'
   return { cause, remedy, bug, explainedBy, isUnsynced: isAcknowledged }
@@ -349,10 +351,18 @@ async function blameKill(crash: Crash, violation: Violation): Promise<Diagnosis>
   const place = start.isAcknowledgement ? `in ${start.phase}` : placeOf(start.phase)
   const bug = isError(violation) ? identifyError(violation, trigger) : `${name} ${trigger} ${place}`
   const cause = `${symptom} after a ${start.stop} that follows ${trigger} during ${start.phase}`
-  const remedy = start.isAcknowledgement ? 'early return' : 'interrupted steps'
+  const remedy = remedyForKill(start)
   // If the store has acknowledged no data yet, use the general ID. Several bugs may then share that ID, but
   // tolerating it cannot hide a loss of data.
   return crash.hasData ? { cause, remedy, bug } : { cause, remedy, bug: general, explainedBy: [bug] }
+}
+
+/** @param start The first point at which a kill fails. */
+function remedyForKill(start: Crash['point']): Remedy | undefined {
+  if (!start.isAcknowledgement) return 'interrupted steps'
+  // If the call has written something, either it has left out a part, or the recovery does not read all of it.
+  const latest = start.marks().findLast(({ kind }) => kind === 'call' || kind === 'write')
+  return latest?.kind === 'call' ? 'early return' : undefined
 }
 
 /** An error that names its file needs no trigger, which may be an unrelated change by another thread. */

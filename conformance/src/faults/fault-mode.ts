@@ -76,6 +76,12 @@ export interface Verdict extends Diagnosis {
   readonly keep?: ((root: string) => void) | undefined
 }
 
+/** A cause as the file of `--known` lists it, under the ID of its bug or under a pattern. */
+export interface Entry {
+  readonly id: string
+  readonly cause: string
+}
+
 /** One unit of work, such as a history or a crash state. */
 export interface Trial extends Verdict {
   readonly steps: readonly StepChoices[]
@@ -90,6 +96,8 @@ export interface Trial extends Verdict {
   readonly rerun?: () => Promise<Verdict | undefined>
   /** The ID or the pattern among the known findings that tolerates the violation. */
   readonly knownAs?: string | undefined
+  /** Every entry of the known findings that tolerates it, including that one. */
+  readonly knownEntries?: readonly Entry[] | undefined
   /** A gap in the coverage, or advice. It does not fail the test. */
   readonly warning?: string | undefined
   /** Why its history could not be checked. The test goes on, but cannot pass. */

@@ -1,6 +1,6 @@
 /** The data behind every report: one result per fault mode and storage kind. */
 import type { FileSystemModel } from 'holdfast/internal/disk'
-import type { RecorderName, Trial } from '../faults/fault-mode.ts'
+import type { Entry, RecorderName, Trial } from '../faults/fault-mode.ts'
 
 export interface TestResult {
   /** A fault mode and kind (`power-loss log`). */
@@ -54,8 +54,8 @@ export interface Finding extends Pick<Trial, 'trace' | 'timeline'> {
   readonly fileSystems: readonly FileSystemModel[]
   /** Other causes that this one explains. */
   readonly related: readonly string[]
-  /** Each of its causes, with the key under which the file of `--known` lists that cause or would list it. */
-  readonly entries: readonly { readonly id: string; readonly cause: string }[]
+  /** The entries in the file of `--known` that tolerate it, or that would. */
+  readonly entries: readonly Entry[]
   /** The command that reproduces it. */
   readonly replay: string
   /** If it is tolerated, the user's note on it, which may be empty. */

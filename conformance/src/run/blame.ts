@@ -118,11 +118,14 @@ export class Blame {
     const violation = trial.violation as Violation
     const bug = identifySymptom(violation)
     const mayNeedReuse = this.#occursFresh.get(bug) === false
-    const alternative = mayNeedReuse ? ', or on an earlier history: no fresh process has repeated it' : ''
+    const cause = `${describeSymptom(violation)} that depends on chance, as in a race`
     return {
       ...evidenceOf(trial),
       isErratic: true,
-      cause: `${describeSymptom(violation)} that depends on chance, as in a race${alternative}`,
+      cause,
+      warning: mayNeedReuse
+        ? `no fresh process has repeated "${cause}", so it may depend on an earlier history`
+        : undefined,
       remedy: 'race',
       bug,
       explainedBy: [bugOf(trial) as string, ...explanationsOf(trial), ...(mayNeedReuse ? [reuseBug] : [])],

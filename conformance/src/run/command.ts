@@ -26,7 +26,7 @@ import {
   skipSlowJob,
 } from './built-in-stores.ts'
 import { checkAdapter, noFaultsMode } from './check-adapter.ts'
-import { emptyKnownFile, type KnownFile, readKnownFile, writeKnownFile } from './known-findings.ts'
+import { emptyKnownFile, type KnownFindings, readKnownFile } from './known-findings.ts'
 import {
   applySettings,
   CommandLineError,
@@ -42,7 +42,13 @@ import { replay } from './replay.ts'
 import type { JobOptions } from './run.ts'
 import { Schedule } from './schedule.ts'
 import { describeUnreached } from './unreached.ts'
-import { describeAbsent, explainNewCauses, keepOccurring, updateKnownFile } from './update-known.ts'
+import {
+  describeAbsent,
+  explainNewCauses,
+  findAbsent,
+  pruneKnownFile,
+  updateKnownFile,
+} from './update-known.ts'
 
 const print = (text: string): void => void process.stdout.write(`${text}\n`)
 
@@ -54,8 +60,8 @@ async function main(args: readonly string[]): Promise<number> {
   }
   const updatedFile = given['update-known'] ? given.known : undefined
   const hasFile = given.known !== undefined && (updatedFile === undefined || existsSync(updatedFile))
-  const knownFile = hasFile ? readKnownFile(given.known as string) : emptyKnownFile
-  const options = applySettings(given, knownFile.settings)
+  const { settings, known } = hasFile ? readKnownFile(given.known as string) : emptyKnownFile
+  const options = applySettings(given, settings)
   createOutputDirectories(options)
   if (updatedFile !== undefined) {
     const status = await updateKnownFile(updatedFile, options, args)
@@ -64,11 +70,11 @@ async function main(args: readonly string[]): Promise<number> {
   if (options.timeout !== undefined) process.env['HOLDFAST_TIMEOUT_SECONDS'] = String(options.timeout)
   adoptChildren()
   const plan = await planRun(options)
-  const report = (results: readonly TestResult[]) => writeReports(results, options, plan, knownFile)
+  const report = (results: readonly TestResult[]) => writeReports(results, options, plan, known)
   // A command names only a kind, which several built-in stores share.
   const optionsFor = ({ adapterUrl }: Target) =>
     options.isBuiltIn ? { ...options, adapter: relative('.', fileURLToPath(adapterUrl)) } : options
-  const results = await run(plan, options, { ...options, known: knownFile.known, optionsFor }, report)
+  const results = await run(plan, options, { ...options, known, optionsFor }, report)
   report(results)
   return exitCodes[verdictOf(results)]
 }
@@ -203,25 +209,33 @@ const describeHost = ({ seed, effort, filesystem = 'posix' }: Options): RunRepor
  * Says which known findings did not occur, and removes them if the user has asked for that. Only a run that has
  * passed can tell, because a new finding can hide a known one.
  */
-function handleAbsentFindings(results: readonly TestResult[], options: Options, file: KnownFile): string[] {
+function handleAbsentFindings(
+  results: readonly TestResult[],
+  options: Options,
+  known: KnownFindings,
+): string[] {
   const isPruning = options['prune-known']
   if (verdictOf(results) !== 'passed')
     return isPruning ? [`Nothing was removed from ${options.known}, because the run did not pass`] : []
-  const known = keepOccurring(file.known, results)
-  const absent = describeAbsent(file.known, known)
-  if (absent === '' || options.replay !== undefined) return []
-  if (!isPruning)
-    return [`Known, but did not occur: ${absent}. If you have fixed that, run with --prune-known`]
-  writeKnownFile(options.known as string, { ...file, known })
-  return [`Removed from ${options.known}: ${absent}`]
+  const absent = findAbsent(known, results)
+  if (absent.size === 0 || options.replay !== undefined) return []
+  const list = describeAbsent(known, absent)
+  if (!isPruning) return [`Known, but did not occur: ${list}. If you have fixed that, run with --prune-known`]
+  pruneKnownFile(options.known as string, absent)
+  return [`Removed from ${options.known}: ${list}`]
 }
 
-function writeReports(results: readonly TestResult[], options: Options, plan: Plan, file: KnownFile): void {
+function writeReports(
+  results: readonly TestResult[],
+  options: Options,
+  plan: Plan,
+  known: KnownFindings,
+): void {
   const { adapter, warnings } = plan
   const notes = [
     ...(adapter === undefined ? [] : describeUnreached(adapter, results)),
-    ...explainNewCauses(file.known, results),
-    ...handleAbsentFindings(results, options, file),
+    ...explainNewCauses(known, results),
+    ...handleAbsentFindings(results, options, known),
   ]
   const isShort = options.effort < 1 && !options.workload && !options.replay
   const shortRun = isShort ? [describeShortRun(options.effort, adviseOption('--effort 1'))] : []

@@ -85,7 +85,6 @@ export async function listCrashTests(
     ...(effort < 1 ? [describeShortRun(effort)] : []),
   ]
   for (const warning of warnings) process.stderr.write(`Warning: ${warning}\n`)
-  const printedNotes = new Set<string>()
   return jobs
     .filter(({ isSkipped }) => !isSkipped)
     .map((job) => ({
@@ -104,11 +103,10 @@ export async function listCrashTests(
           throw new Error(
             [formatProblems(result), ...explainNewCauses(known, [result]), `Seed ${seed}.`].join('\n\n'),
           )
-        for (const note of describeUnreached(adapter, [result])) {
-          if (!printedNotes.has(note))
+        // The first test that records calls reaches the most. The others would repeat its note, or contradict it.
+        if (job.mode === jobs.find(({ mode }) => mode.needsRecorder)?.mode)
+          for (const note of describeUnreached(adapter, [result]))
             process.stderr.write(`Note for ${result.storage} (${result.id}): ${note}\n`)
-          printedNotes.add(note)
-        }
       },
     }))
 }

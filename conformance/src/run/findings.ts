@@ -1,7 +1,7 @@
 /** Merges the failing trials of a test into one group for each bug, and ranks the groups. */
 import { createHash } from 'node:crypto'
 import type { Violation } from '../core/oracle.ts'
-import type { Target, Trial } from '../faults/fault-mode.ts'
+import type { Entry, Target, Trial } from '../faults/fault-mode.ts'
 import { describeSymptom, harmOf, harms, identifySymptom, isError, keepsData } from '../faults/symptoms.ts'
 
 /** The trials that show one bug. */
@@ -13,8 +13,8 @@ export interface Failure {
   readonly severity: number
   /** Their distinct causes. */
   readonly causes: ReadonlySet<string>
-  /** Each distinct pair of a bug and a cause among them, as the known findings list it. */
-  readonly entries: ReadonlyMap<string, { readonly bug: string; readonly cause: string }>
+  /** Their distinct entries, keyed by their text. See {@link entriesOf}. */
+  readonly entries: ReadonlyMap<string, Entry>
 }
 
 export const causeOf = ({ cause, violation }: Trial): string | undefined =>
@@ -55,6 +55,16 @@ export function explanationsOf(trial: Trial): readonly string[] {
 export const findingId = ({ kind }: Target, bug: string): string =>
   createHash('sha1').update(`${kind} ${bug}`).digest('hex').slice(0, 8)
 
+/** Returns the entries that tolerate a failing trial, or else the one that would. */
+export function entriesOf(trial: Trial, target: Target): readonly Entry[] {
+  // The cause of a missing sync does not name its effect. A tolerated error must not hide a silent loss.
+  const suffix =
+    trial.remedy?.startsWith('unsynced') && isError(trial.violation as Violation) ? ', with an error' : ''
+  return (
+    trial.knownEntries ?? [{ id: findingId(target, bugOf(trial) as string), cause: causeOf(trial) + suffix }]
+  )
+}
+
 const isDataAtStake = ({ violation, isBeforeData }: Trial): boolean =>
   !isBeforeData && harmOf(violation as Violation) === harms.other
 
@@ -74,15 +84,14 @@ export function severityOf(trial: Trial): number {
 }
 
 /** Keeps trials with different explanations apart, because another bug may explain only some of them. */
-export function addFailure(failures: Map<string, Failure>, trial: Trial): void {
-  const [bug, cause] = [bugOf(trial) as string, causeOf(trial) as string]
-  const key = JSON.stringify([bug, explanationsOf(trial)])
+export function addFailure(failures: Map<string, Failure>, trial: Trial, target: Target): void {
+  const key = JSON.stringify([bugOf(trial), explanationsOf(trial)])
   const added = {
     trial,
     occurrences: 1,
     severity: severityOf(trial),
-    causes: new Set([cause]),
-    entries: new Map([[JSON.stringify([bug, cause]), { bug, cause }]]),
+    causes: new Set([causeOf(trial) as string]),
+    entries: new Map(entriesOf(trial, target).map((entry) => [JSON.stringify(entry), entry])),
   }
   failures.set(key, combine(added, failures.get(key)))
 }

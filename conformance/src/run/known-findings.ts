@@ -10,8 +10,8 @@
  *     }
  */
 import { readFileSync, renameSync, writeFileSync } from 'node:fs'
-import type { Target, Trial } from '../faults/fault-mode.ts'
-import { bugOf, causeOf, findingId } from './findings.ts'
+import type { Entry, Target, Trial } from '../faults/fault-mode.ts'
+import { causeOf, entriesOf } from './findings.ts'
 import {
   CommandLineError,
   parseFileSystem,
@@ -52,12 +52,16 @@ export function matchKnown(trial: Trial, known: KnownFindings, target: Target): 
   const { violation, needsReuse } = trial
   if (violation === undefined) return trial
   const cause = causeOf(trial) as string
-  const matches = (key: string) => [violation.text, cause].some((text) => toPattern(key).test(text))
-  const id = findingId(target, bugOf(trial) as string)
+  const patterns = Object.keys(known)
+    .filter((key) => isPattern(key) && [violation.text, cause].some((text) => toPattern(key).test(text)))
+    .map((id) => ({ id, cause }))
+  const own = entriesOf(trial, target)[0] as Entry
   // The entry for a reused process tolerates nothing but makes the test use fresh ones, so its symptom is irrelevant.
-  const isListed = known[id]?.causes.some((listed) => needsReuse || listed === cause)
-  const pattern = Object.keys(known).filter(isPattern).find(matches)
-  return { ...trial, knownAs: pattern ?? (isListed ? id : undefined) }
+  const listed = (known[own.id]?.causes ?? [])
+    .filter((text) => needsReuse || text === cause || text === own.cause)
+    .map((text) => ({ id: own.id, cause: text }))
+  const knownEntries = [...patterns, ...listed]
+  return knownEntries.length === 0 ? trial : { ...trial, knownAs: knownEntries[0]?.id, knownEntries }
 }
 
 /** @throws {CommandLineError} If the file is unreadable or invalid. */
@@ -79,7 +83,9 @@ export function readKnownFile(file: string | URL): KnownFile {
 export function writeKnownFile(file: string, { settings, known }: KnownFile): void {
   const entries = Object.entries(known).map(([key, entry]) => [key, isPattern(key) ? entry.note : entry])
   const content = { version: formatVersion, run: settings, ...Object.fromEntries(entries) }
-  writeFileSync(`${file}.new`, Buffer.from(`${JSON.stringify(content, undefined, 2)}\n`), { flush: true })
+  // Without a list of the keys, an ID that consists of digits would come first.
+  const keys = ['version', 'run', ...Object.keys(settings), 'note', 'causes', ...Object.keys(known)]
+  writeFileSync(`${file}.new`, Buffer.from(`${JSON.stringify(content, keys, 2)}\n`), { flush: true })
   renameSync(`${file}.new`, file)
 }
 

@@ -9,7 +9,7 @@ import { inFreshProcesses } from '../faults/storage-process.ts'
 import { compareFindings, type Finding, type TestResult } from '../report/index.ts'
 import { saveDisk, storeName } from '../trace/disk-image.ts'
 import { reuseBug } from './blame.ts'
-import { bugOf, causeOf, type Failure, findingId, mergeFailures, severityOf } from './findings.ts'
+import { bugOf, causeOf, entriesOf, type Failure, findingId, mergeFailures, severityOf } from './findings.ts'
 import type { KnownFindings } from './known-findings.ts'
 import { formatContainerCommand, formatReplayCommand, type StoreOptions } from './options.ts'
 import type { Job } from './plan.ts'
@@ -116,10 +116,7 @@ function summarize(
       occurrences,
       severity,
       related,
-      entries: Array.from(entries.values(), ({ bug, cause }) => ({
-        id: trial.knownAs ?? findingId(job, bug),
-        cause,
-      })),
+      entries: [...entries.values()],
     }))
   })
   const result = {
@@ -138,15 +135,14 @@ export function toFindings(target: Target, trial: Trial, token: string, options:
   const { violation, trace, timeline, disk, isStrictPosix = false } = trial
   if (violation === undefined) return []
   const id = trial.knownAs ?? findingId(target, bugOf(trial) as string)
-  const cause = causeOf(trial) as string
   const finding: Finding = {
     id,
-    cause,
+    cause: causeOf(trial) as string,
     remedy: trial.remedy && remedies[trial.remedy],
     severity: severityOf(trial),
     fileSystems: isStrictPosix ? ['posix'] : ['posix', 'ext4'],
     related: [],
-    entries: [{ id, cause }],
+    entries: entriesOf(trial, target),
     occurrences: 1,
     violation: {
       rule: violation.rule,

@@ -57,7 +57,7 @@ export async function searchForViolations(
   try {
     for await (const found of trials()) {
       const trial = matchKnown(await blame.check(found), options.known, target)
-      addTrial(search, trial)
+      addTrial(search, trial, target)
       options.onProgress?.(search, trial)
       if (trial.violation?.isHang) hangs += 1
       if (hangs === maxHangs)
@@ -80,7 +80,7 @@ export async function searchForViolations(
   }
 }
 
-function addTrial(search: Search, trial: Trial): void {
+function addTrial(search: Search, trial: Trial, target: Target): void {
   const { counts, warnings, failures } = search
   for (const [name, count] of Object.entries(trial.counts)) counts[name] = (counts[name] ?? 0) + count
   if (trial.warning !== undefined && !warnings.includes(trial.warning)) warnings.push(trial.warning)
@@ -89,7 +89,7 @@ function addTrial(search: Search, trial: Trial): void {
   // Blame the adapter only if no fault was injected, because corrupt data can also cause a malformed reply.
   const { adapterProblem } = trial.violation
   if (trial.cause === undefined && adapterProblem !== undefined) throw new AdapterError(adapterProblem)
-  addFailure(failures, trial)
+  addFailure(failures, trial, target)
 }
 
 /** Spends up to `attempts` replays on a shorter history with the same bug. Then shrinks its lost writes. */

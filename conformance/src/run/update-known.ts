@@ -4,6 +4,8 @@ import { once } from 'node:events'
 import { existsSync, readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { isDeepStrictEqual } from 'node:util'
+import { groupBy } from '../core/group-by.ts'
 import { loaderFlags } from '../core/loader-flags.ts'
 import { withScratchDirectory } from '../core/scratch.ts'
 import { type Finding, formatCount, modeOf, type RunReport, type TestResult } from '../report/index.ts'
@@ -40,14 +42,22 @@ export function updateKnownFile(
       if ((status !== exitCodes.passed && status !== exitCodes.failed) || !existsSync(report)) return status
       const { results }: RunReport = JSON.parse(readFileSync(report, 'utf8'))
       // Read the file again, because the user may have written notes during the run.
-      const before = readKnownFile(file).known
-      const known = addFindings(before, results)
-      writeKnownFile(file, { settings: settingsOf(options, results), known })
+      const before = readKnownFile(file)
+      const known = addFindings(before.known, results)
+      const used = settingsOf(options, results)
+      // An option must not weaken every later run, so settings are recorded only once.
+      const recorded = Object.entries(before.settings).filter(([, value]) => value !== undefined)
+      const settings = { ...used, ...Object.fromEntries(recorded) }
+      writeKnownFile(file, { settings, known })
       if (status === exitCodes.passed) {
         process.stdout.write(`${file} is up to date, with ${formatCount(countCauses(known), 'cause')}.\n`)
+        if (!isDeepStrictEqual(settings, used))
+          process.stdout.write(
+            'It keeps its own settings, not those of this run. To change them, edit "run" in it.\n',
+          )
         return status
       }
-      const added = formatCount(countCauses(known) - countCauses(before), 'cause')
+      const added = formatCount(countCauses(known) - countCauses(before.known), 'cause')
       process.stdout.write(`Added ${added} to ${file} in run ${run} of at most ${maxRuns}.\n\n`)
     }
     process.stdout.write(
@@ -97,26 +107,41 @@ function settingsOf(
   }
 }
 
-/** Returns `known` without the entries and causes that the run has not seen. */
-export function keepOccurring(known: KnownFindings, results: readonly TestResult[]): KnownFindings {
-  const seen = findingsOf(results).flatMap(({ entries }) => entries)
-  const kept = Object.entries(known).flatMap(([key, { note, causes }]) => {
-    const occurring = seen.filter(({ id }) => id === key).map(({ cause }) => cause)
-    const listed = causes.filter((cause) => occurring.includes(cause))
-    // See `matchKnown` for the entry that occurs without one of its causes.
-    return occurring.length === 0 ? [] : [[key, { note, causes: listed.length > 0 ? listed : causes }]]
-  })
-  return Object.fromEntries(kept)
+/** Returns the keys that the run has not seen, or not with all of their causes, and those causes. */
+export function findAbsent(
+  known: KnownFindings,
+  results: readonly TestResult[],
+): Map<string, readonly string[]> {
+  const seen = groupBy(
+    findingsOf(results).flatMap(({ entries }) => entries),
+    ({ id }) => id,
+  )
+  const absent = new Map<string, readonly string[]>()
+  for (const [key, { causes }] of Object.entries(known)) {
+    const missing = causes.filter((listed) => !seen.get(key)?.some(({ cause }) => cause === listed))
+    if (missing.length > 0 || !seen.has(key)) absent.set(key, missing)
+  }
+  return absent
 }
 
-/** Lists what `kept` lacks of `known`, as in `1a2b3c4d, 2 of the 3 causes of 5e6f7a8b`. */
-export function describeAbsent(known: KnownFindings, kept: KnownFindings): string {
-  const absent = Object.entries(known).flatMap(([key, { causes }]) => {
-    const left = kept[key]?.causes.length
-    if (left === undefined) return key
-    return left === causes.length ? [] : `${causes.length - left} of the ${causes.length} causes of ${key}`
+/** Describes the result of {@link findAbsent}, as in `1a2b3c4d, 2 of the 3 causes of 5e6f7a8b`. */
+export const describeAbsent = (
+  known: KnownFindings,
+  absent: ReadonlyMap<string, readonly string[]>,
+): string =>
+  Array.from(absent, ([key, { length }]) => {
+    const total = known[key]?.causes.length
+    return length === total ? key : `${length} of the ${total} causes of ${key}`
+  }).join(', ')
+
+/** Reads the file again, because the user may have edited it during the run. */
+export function pruneKnownFile(file: string, absent: ReadonlyMap<string, readonly string[]>): void {
+  const { settings, known } = readKnownFile(file)
+  const kept = Object.entries(known).flatMap(([key, { note, causes }]) => {
+    const left = causes.filter((cause) => !absent.get(key)?.includes(cause))
+    return absent.has(key) && left.length === 0 ? [] : [[key, { note, causes: left }]]
   })
-  return absent.join(', ')
+  writeKnownFile(file, { settings, known: Object.fromEntries(kept) })
 }
 
 /** Explains each new finding whose ID is listed, because it would otherwise look like a false alarm. */

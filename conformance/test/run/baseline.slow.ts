@@ -63,7 +63,9 @@ test('records its settings, which the command and a test runner then use', async
   expect(output).toMatch(
     /^warning +io-errors did not run, because the file of known findings does not list it/m,
   )
-  expect(runCommand([lazy, `--known=${file}`, '--seed=7']).output).toContain('Seed 7.')
+  const weaker = runCommand([lazy, `--known=${file}`, '--update-known', '--seed=7', '--effort=0.01'])
+  expect(weaker.output).toMatch(/Seed 7\..*It keeps its own settings/s)
+  expect(readJson(file).run).toEqual(run)
 
   const write = vi.spyOn(process.stderr, 'write').mockReturnValue(true)
   const tests = await listCrashTests(lazy, { known: file })

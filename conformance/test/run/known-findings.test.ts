@@ -1,11 +1,12 @@
 /** Checks the file of `--known`. `baseline.slow.ts` tests it with real runs. */
 import { join } from 'node:path'
-import { expect, test } from 'vitest'
+import { describe, expect, test } from 'vitest'
 import { temporaryDirectory } from '../../../test/support/temporary-directory.ts'
 import { emptyTrial, type Trial } from '../../src/faults/fault-mode.ts'
-import { bugOf, findingId } from '../../src/run/findings.ts'
+import { bugOf, entriesOf, findingId } from '../../src/run/findings.ts'
 import { matchKnown, readKnownFile, writeKnownFile } from '../../src/run/known-findings.ts'
 import { CommandLineError } from '../../src/run/options.ts'
+import { pruneKnownFile } from '../../src/run/update-known.ts'
 import { writeKnown } from '../support/command.ts'
 
 test('reads what it has written', () => {
@@ -56,4 +57,42 @@ test.each<[string, Partial<Trial>, string | undefined]>([
 ])('an entry %s', (_, change, knownAs) => {
   const known = { [id]: { note: '', causes: ['no directory sync'] } }
   expect(matchKnown({ ...harmless, ...change }, known, target).knownAs).toBe(knownAs)
+})
+
+describe('for a missing sync, whose cause names no effect,', () => {
+  const silent: Trial = { ...harmless, remedy: 'unsynced directory' }
+  const reported: Trial = { ...silent, violation: { rule: 'unusable', source: 'open', text: 'open failed' } }
+  const listing = (trial: Trial) => ({
+    [id]: { note: '', causes: entriesOf(trial, target).map(({ cause }) => cause) },
+  })
+
+  test.each([
+    ['a known error tolerates itself', reported, reported, id],
+    ['a known error does not tolerate a silent loss', reported, silent, undefined],
+    ['a known loss tolerates an error', silent, reported, id],
+  ])('%s', (_, listed, found, knownAs) => {
+    expect(matchKnown(found, listing(listed), target).knownAs).toBe(knownAs)
+  })
+})
+
+test('every entry that matches counts as having occurred', () => {
+  const pattern = { note: '', causes: [] }
+  const known = { '/sync/': pattern, '/missing/': pattern, [id]: { note: '', causes: ['no directory sync'] } }
+  const entries = entriesOf(matchKnown(harmless, known, target), target)
+  expect(entries.map((entry) => entry.id)).toEqual(['/sync/', '/missing/', id])
+})
+
+test('pruning keeps what the user has written during the run', () => {
+  const file = writeKnown({ '1a2b3c4d': { note: 'new', causes: ['a', 'b'] }, '/gone/': '', '/new/': 'new' })
+  pruneKnownFile(
+    file,
+    new Map([
+      ['1a2b3c4d', ['a']],
+      ['/gone/', []],
+    ]),
+  )
+  expect(readKnownFile(file).known).toEqual({
+    '1a2b3c4d': { note: 'new', causes: ['b'] },
+    '/new/': { note: 'new', causes: [] },
+  })
 })

@@ -75,6 +75,19 @@ describe.each(['module', 'commonjs', undefined])('in a package of the type %s', 
   })
 })
 
+test('an exported variable changes for its importers, as in JavaScript', () => {
+  const directory = dirname(project().ordinary)
+  writeFileSync(
+    join(directory, 'flag.ts'),
+    'export let isSet = false\nexport const set = () => { isSet = true }',
+  )
+  writeFileSync(
+    join(directory, 'live.ts'),
+    "import { isSet, set } from './flag.js'\nif (!isSet) set()\nthrow new Error(`isSet is ` + isSet)",
+  )
+  expect(node(main, join(directory, 'live.ts')).stderr).toContain('isSet is true')
+})
+
 test.each([
   ['advises a rename if a JavaScript adapter imports TypeScript', 'store.js', true],
   ['does not advise that for any other missing import', 'typo.js', false],

@@ -129,6 +129,18 @@ test('a close is not blamed for a sync that append lacks, although it changes th
   ).not.toContain(remedies['unsynced close'])
 })
 
+test('a store that writes and syncs in time is not told to do so, if its recovery loses data', () => {
+  const { status, findings, output } = runBroken(
+    keyValue(['--fault=power-loss', '--effort=0.05'], 'recovery-drops-key'),
+  )
+  expect(status, output).toBe(1)
+  for (const wrong of ['early return', 'unsynced directory'] as const)
+    expect(
+      findings.map(({ remedy }) => remedy),
+      output,
+    ).not.toContain(remedies[wrong])
+})
+
 test('a failure whose cause is not known has no remedy', () => {
   const { status, findings, output } = runBroken(keyValue(powerLoss, 'garbles-values'))
   expect(status, output).toBe(1)

@@ -23,6 +23,7 @@ export type KeyValueBug =
   | 'clears-values'
   | 'promises-to-detect-corruption'
   | 'garbles-values'
+  | 'recovery-drops-key'
 
 const bugs = process.env['BUGS']?.split(' ') ?? []
 const has = (bug: KeyValueBug): boolean => bugs.includes(bug)
@@ -69,12 +70,14 @@ class Store {
     this.#directory = directory
     this.#path = join(directory, 'values.json')
     this.#lock = join(directory, 'lock')
+    const hasCrashed = fs.readdirSync(directory).includes('lock')
     // A real store would first check that the owner of the lock is dead.
     if (!has('keeps-stale-lock')) fs.rmSync(this.#lock, { force: true })
     fs.closeSync(fs.openSync(this.#lock, 'wx'))
     sync(directory)
     if (has('clears-values')) for (const key of Object.keys(this.#values)) delete this.#values[key]
     Object.assign(this.#values, load(this.#path))
+    if (hasCrashed && has('recovery-drops-key')) delete this.#values[Object.keys(this.#values).at(-1) ?? '']
   }
 
   #save(bytes: Buffer, syncsFile = !has('no-file-sync')): void {

@@ -42,13 +42,7 @@ import { replay } from './replay.ts'
 import type { JobOptions } from './run.ts'
 import { Schedule } from './schedule.ts'
 import { describeUnreached } from './unreached.ts'
-import {
-  describeAbsent,
-  explainNewCauses,
-  findAbsent,
-  pruneKnownFile,
-  updateKnownFile,
-} from './update-known.ts'
+import { explainNewCauses, noteAbsent, pruneKnownFile, updateKnownFile } from './update-known.ts'
 
 const print = (text: string): void => void process.stdout.write(`${text}\n`)
 
@@ -205,24 +199,13 @@ const describeHost = ({ seed, effort, filesystem = 'posix' }: Options): RunRepor
   system: `${process.platform} ${release()} ${process.arch}`,
 })
 
-/**
- * Says which known findings did not occur, and removes them if the user has asked for that. Only a run that has
- * passed can tell, because a new finding can hide a known one.
- */
 function handleAbsentFindings(
   results: readonly TestResult[],
   options: Options,
   known: KnownFindings,
 ): string[] {
-  const isPruning = options['prune-known']
-  if (verdictOf(results) !== 'passed')
-    return isPruning ? [`Nothing was removed from ${options.known}, because the run did not pass`] : []
-  const absent = findAbsent(known, results)
-  if (absent.size === 0 || options.replay !== undefined) return []
-  const list = describeAbsent(known, absent)
-  if (!isPruning) return [`Known, but did not occur: ${list}. If you have fixed that, run with --prune-known`]
-  pruneKnownFile(options.known as string, absent)
-  return [`Removed from ${options.known}: ${list}`]
+  if (options.known === undefined || options.replay !== undefined) return []
+  return options['prune-known'] ? pruneKnownFile(options.known, known, results) : noteAbsent(known, results)
 }
 
 function writeReports(

@@ -1,5 +1,5 @@
 /** Exposes the crash tests to test runners such as `node:test` and Vitest. */
-import type { Finding } from '../report/index.ts'
+import type { Finding, TestResult } from '../report/index.ts'
 import { emptyKnownFile, readKnownFile } from './known-findings.ts'
 import { CommandLineError, parseFileSystem, parsePositive, parseRecorder, parseSeed } from './options.ts'
 
@@ -70,7 +70,7 @@ export async function listCrashTests(
   const { describeShortRun, describeUnrecordedModes, loadTargets, planJobs } = await import('./plan.ts')
   const { runJob, toTestResult } = await import('./run.ts')
   const { describeUnreached } = await import('./unreached.ts')
-  const { explainNewCauses } = await import('./update-known.ts')
+  const { explainNewCauses, noteAbsent } = await import('./update-known.ts')
   const adapter = await checkAdapter(String(adapterUrl))
   const targets = await loadTargets([String(adapterUrl)], { fileSystem, recorder })
   const selection = { fault: faultModes, recordedFaults: settings.faults }
@@ -85,28 +85,30 @@ export async function listCrashTests(
     ...(effort < 1 ? [describeShortRun(effort)] : []),
   ]
   for (const warning of warnings) process.stderr.write(`Warning: ${warning}\n`)
-  return jobs
-    .filter(({ isSkipped }) => !isSkipped)
-    .map((job) => ({
-      name: `${job.mode.name} ${job.kind}`,
-      async run() {
-        const failed = faultFreeResults.find(
-          ({ kind, outcome }) => kind === job.kind && (outcome === 'failed' || outcome === 'incomplete'),
+  const runnable = jobs.filter(({ isSkipped }) => !isSkipped)
+  const passed = new Map<object, TestResult>()
+  return runnable.map((job) => ({
+    name: `${job.mode.name} ${job.kind}`,
+    async run() {
+      const failed = faultFreeResults.find(
+        ({ kind, outcome }) => kind === job.kind && (outcome === 'failed' || outcome === 'incomplete'),
+      )
+      // The runner's timeout may end the test before it can throw.
+      const onFinding = (finding: Finding) =>
+        process.stderr.write(formatAnnouncement(toTestResult(job, []), finding))
+      const onWarning = (warning: string) =>
+        process.stderr.write(formatWarning(toTestResult(job, []), warning))
+      const result = failed ?? (await runJob(job, { ...jobOptions, onFinding, onWarning }))
+      if (result.outcome !== 'passed' && result.outcome !== 'known')
+        throw new Error(
+          [formatProblems(result), ...explainNewCauses(known, [result]), `Seed ${seed}.`].join('\n\n'),
         )
-        // The runner's timeout may end the test before it can throw.
-        const onFinding = (finding: Finding) =>
-          process.stderr.write(formatAnnouncement(toTestResult(job, []), finding))
-        const onWarning = (warning: string) =>
-          process.stderr.write(formatWarning(toTestResult(job, []), warning))
-        const result = failed ?? (await runJob(job, { ...jobOptions, onFinding, onWarning }))
-        if (result.outcome !== 'passed' && result.outcome !== 'known')
-          throw new Error(
-            [formatProblems(result), ...explainNewCauses(known, [result]), `Seed ${seed}.`].join('\n\n'),
-          )
-        // The first test that records calls reaches the most. The others would repeat its note, or contradict it.
-        if (job.mode === jobs.find(({ mode }) => mode.needsRecorder)?.mode)
-          for (const note of describeUnreached(adapter, [result]))
-            process.stderr.write(`Note for ${result.storage} (${result.id}): ${note}\n`)
-      },
-    }))
+      passed.set(job, result)
+      // Only all tests together can tell what the run has not reached.
+      if (passed.size < runnable.length) return
+      const results = [...faultFreeResults, ...passed.values()]
+      for (const note of [...describeUnreached(adapter, results), ...noteAbsent(known, results)])
+        process.stderr.write(`Note: ${note}\n`)
+    },
+  }))
 }

@@ -95,12 +95,14 @@ function parseEntry(key: string, value: unknown): KnownEntry {
     toPattern(key)
     if (typeof value !== 'string') throw new Error(`the value of the pattern ${key} must be a note in quotes`)
   } else if (!/^[\da-f]{8}$/.test(key)) {
-    throw new Error(`"${key}" is not "version", "run", the ID of a finding or a /pattern/`)
+    throw new Error(`"${key}" is not "version", "run", the ID of a finding or a /pattern/ without flags`)
   }
   if (typeof value === 'string') return { note: value, causes: [] }
   const { note = '', causes, ...unknown } = parseObject(key, value)
   if (typeof note !== 'string' || !isStrings(causes) || Object.keys(unknown).length > 0)
-    throw new Error(`the value of ${key} must look like { "note": "a link", "causes": ["..."] }`)
+    throw new Error(
+      `the value of ${key} must look like { "note": "a link", "causes": ["..."] }, without other keys`,
+    )
   return { note, causes }
 }
 

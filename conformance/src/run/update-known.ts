@@ -8,7 +8,14 @@ import { isDeepStrictEqual } from 'node:util'
 import { groupBy } from '../core/group-by.ts'
 import { loaderFlags } from '../core/loader-flags.ts'
 import { withScratchDirectory } from '../core/scratch.ts'
-import { type Finding, formatCount, modeOf, type RunReport, type TestResult } from '../report/index.ts'
+import {
+  type Finding,
+  formatCount,
+  modeOf,
+  type RunReport,
+  type TestResult,
+  verdictOf,
+} from '../report/index.ts'
 import { noFaultsMode } from './check-adapter.ts'
 import { emptyKnownFile, type KnownFindings, readKnownFile, writeKnownFile } from './known-findings.ts'
 import { exitCodes, type Options, type RunSettings, stopSignals } from './options.ts'
@@ -107,11 +114,10 @@ function settingsOf(
   }
 }
 
-/** Returns the keys that the run has not seen, or not with all of their causes, and those causes. */
-export function findAbsent(
-  known: KnownFindings,
-  results: readonly TestResult[],
-): Map<string, readonly string[]> {
+/** The keys that a run has not seen, or not with all of their causes, and those causes. */
+type Absent = ReadonlyMap<string, readonly string[]>
+
+function findAbsent(known: KnownFindings, results: readonly TestResult[]): Absent {
   const seen = groupBy(
     findingsOf(results).flatMap(({ entries }) => entries),
     ({ id }) => id,
@@ -124,24 +130,39 @@ export function findAbsent(
   return absent
 }
 
-/** Describes the result of {@link findAbsent}, as in `1a2b3c4d, 2 of the 3 causes of 5e6f7a8b`. */
-export const describeAbsent = (
-  known: KnownFindings,
-  absent: ReadonlyMap<string, readonly string[]>,
-): string =>
+/** Returns a list such as `1a2b3c4d, 2 of the 3 causes of 5e6f7a8b`. */
+const describeAbsent = (known: KnownFindings, absent: Absent): string =>
   Array.from(absent, ([key, { length }]) => {
     const total = known[key]?.causes.length
     return length === total ? key : `${length} of the ${total} causes of ${key}`
   }).join(', ')
 
-/** Reads the file again, because the user may have edited it during the run. */
-export function pruneKnownFile(file: string, absent: ReadonlyMap<string, readonly string[]>): void {
-  const { settings, known } = readKnownFile(file)
-  const kept = Object.entries(known).flatMap(([key, { note, causes }]) => {
+/** Says which known findings did not occur. Only a run that has passed can tell, because a new one can hide them. */
+export function noteAbsent(known: KnownFindings, results: readonly TestResult[]): string[] {
+  const absent = findAbsent(known, results)
+  if (absent.size === 0 || verdictOf(results) !== 'passed') return []
+  return [
+    `Known, but did not occur: ${describeAbsent(known, absent)}. If you have fixed that, run the command with --prune-known`,
+  ]
+}
+
+/**
+ * Removes from `file` what did not occur, and returns the notes that say so.
+ *
+ * @param known What the file had when the run started. The user may have edited it since, and those edits are kept.
+ */
+export function pruneKnownFile(file: string, known: KnownFindings, results: readonly TestResult[]): string[] {
+  if (verdictOf(results) !== 'passed')
+    return [`Nothing was removed from ${file}, because the run did not pass`]
+  const absent = findAbsent(known, results)
+  if (absent.size === 0) return []
+  const current = readKnownFile(file)
+  const kept = Object.entries(current.known).flatMap(([key, { note, causes }]) => {
     const left = causes.filter((cause) => !absent.get(key)?.includes(cause))
     return absent.has(key) && left.length === 0 ? [] : [[key, { note, causes: left }]]
   })
-  writeKnownFile(file, { settings, known: Object.fromEntries(kept) })
+  writeKnownFile(file, { ...current, known: Object.fromEntries(kept) })
+  return [`Removed from ${file}: ${describeAbsent(known, absent)}`]
 }
 
 /** Explains each new finding whose ID is listed, because it would otherwise look like a false alarm. */

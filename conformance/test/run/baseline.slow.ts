@@ -72,6 +72,8 @@ test('records its settings, which the command and a test runner then use', async
   expect(tests.map(({ name }) => name)).toEqual(['power-loss key-value'])
   await tests[0]?.run()
   expect(write.mock.calls.join('')).toContain('io-errors did not run')
+  await (await listCrashTests(store('json'), { known: file }))[0]?.run()
+  expect(write.mock.calls.join('')).toContain('Known, but did not occur')
   const [other] = await listCrashTests(store('json', 'uncaught-bug'), { known: file })
   await expect(other?.run()).rejects.toThrow(`Seed ${run.seed}.`)
   await expect(listCrashTests(lazy, { known: { '/a/': 'b' } as never })).rejects.toThrow('expected the path')

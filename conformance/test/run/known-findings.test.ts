@@ -84,13 +84,9 @@ test('every entry that matches counts as having occurred', () => {
 
 test('pruning keeps what the user has written during the run', () => {
   const file = writeKnown({ '1a2b3c4d': { note: 'new', causes: ['a', 'b'] }, '/gone/': '', '/new/': 'new' })
-  pruneKnownFile(
-    file,
-    new Map([
-      ['1a2b3c4d', ['a']],
-      ['/gone/', []],
-    ]),
-  )
+  const atStart = { '1a2b3c4d': { note: 'old', causes: ['a'] }, '/gone/': { note: '', causes: [] } }
+  const test = { id: 'power-loss log', storage: 'mine', kind: 'log', counts: {}, seconds: 0 }
+  pruneKnownFile(file, atStart, [{ ...test, outcome: 'passed', findings: [], warnings: [] }])
   expect(readKnownFile(file).known).toEqual({
     '1a2b3c4d': { note: 'new', causes: ['b'] },
     '/new/': { note: 'new', causes: [] },

@@ -28,6 +28,8 @@ export interface Violation extends ErrorFacts, Pick<Mismatch, 'item' | 'excess'>
   readonly source?: ErrorSource | undefined
   /** The exit status with which a program's checker rejected the state, such as `code 1`. */
   readonly checkerStatus?: string | undefined
+  /** For data that is missing or wrong, whether the history has calls that overlapped. */
+  readonly followsOverlap?: boolean | undefined
 }
 
 /** One step of a history. */
@@ -430,7 +432,10 @@ export class Oracle {
       seen?.some((observed) => observed[name] === value) ??
       !(`${value}`.includes('unrecognized') || (/^v\d/.test(`${value}`) && current.has(value)))
     const states = candidates.map(({ state }) => state)
-    this.violation ??= describeMismatch(this.#subject, states, found, mayHaveExisted)
+    this.violation ??= {
+      ...describeMismatch(this.#subject, states, found, mayHaveExisted),
+      followsOverlap: this.events.some(({ kind }) => kind === 'part-durable'),
+    }
   }
 
   #reportWrongResult(source: ErrorSource, label: string, result: CallResult, expected: CallResult): void {

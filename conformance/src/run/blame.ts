@@ -126,7 +126,8 @@ export class Blame {
       warning: mayNeedReuse
         ? `no fresh process has repeated "${cause}", so it may depend on an earlier history`
         : undefined,
-      remedy: 'race',
+      // Without overlapping calls, the chance comes from the store's own threads, which the tests cannot see.
+      remedy: violation.followsOverlap ? 'race' : undefined,
       bug,
       explainedBy: [bugOf(trial) as string, ...explanationsOf(trial), ...(mayNeedReuse ? [reuseBug] : [])],
     }
@@ -180,12 +181,10 @@ async function isAlways(run: Repeat, isExpected: (verdict: Verdict) => boolean):
 
 /**
  * On a busy machine, overlapping calls often finish in the same wrong order, and so lose the same value in half of
- * all runs. A few reruns would not show that as a race. A history without a fault has no events, and may overlap too.
+ * all runs. A few reruns would not show that as a race. Those with an I/O error are too slow to make more of them.
  */
-function countReruns({ violation, events }: Trial): number {
-  const mayOverlap = events?.some(({ kind }) => kind === 'part-durable') ?? true
-  return mayOverlap && violation?.item !== undefined ? rechecks : reruns
-}
+const countReruns = ({ violation, needsIoError }: Trial): number =>
+  violation?.followsOverlap && !needsIoError ? rechecks : reruns
 
 async function failsEachTime(trial: Trial, run: Repeat, count: number): Promise<boolean> {
   // The message of an error may quote something that varies, such as the name of a file.

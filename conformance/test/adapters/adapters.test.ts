@@ -126,7 +126,12 @@ test('entries that are missing from the middle of a log count as lost', () => {
   const subject = subjectOf({})
   const oracle = new Oracle(subject, { first: 0, entries: ['a', 'b', 'c'], trimmed: [] })
   oracle.record({ kind: 'opened', observed: subject.observe({ first: 0, entries: ['a', 'c'] }) })
-  expect(oracle.violation).toEqual({ rule: 'lost', text: 'entry 1 is c, expected b', item: 'entry 1' })
+  expect(oracle.violation).toEqual({
+    followsOverlap: false,
+    rule: 'lost',
+    text: 'entry 1 is c, expected b',
+    item: 'entry 1',
+  })
 })
 
 test.each([1, 2, 500])('the ordinary choice %i does not reach an extreme after shrinking', (choice) => {

@@ -1,7 +1,7 @@
 /** A real race takes these paths too rarely for a test, so the outcome of each repetition is scripted. */
 import { expect, test } from 'vitest'
-import { Blame } from '../../dist/run/blame.js'
 import { emptyTrial, type Target, type Trial } from '../../src/faults/fault-mode.ts'
+import { Blame } from '../../src/run/blame.ts'
 import { noFaultsMode } from '../../src/run/check-adapter.ts'
 
 const target: Target = {
@@ -38,11 +38,20 @@ test('blames a race that happens to strike the same key in three reruns, with ot
 })
 
 test('blames a race of overlapping calls, although it loses the same value in three reruns', async () => {
-  const lost: Trial = { ...failure, violation: { rule: 'lost', item: 'key a', text: 'key a is missing' } }
+  const violation = { rule: 'lost', item: 'key a', text: 'key a is missing', followsOverlap: true } as const
+  const lost: Trial = { ...failure, violation }
   const outcomes = [lost, lost, lost, emptyTrial]
-  const events = [{ kind: 'part-durable', at: 0, part: 0 }] as const
-  const trial = { ...lost, events, rerun: async () => outcomes.shift() ?? lost }
-  const adapterUrl = new URL('../stores/planted-json.mjs', import.meta.url).href
-  const blame = new Blame(noFaultsMode, { kind: 'key-value', adapterUrl }, {})
-  expect((await blame.check(trial)).cause).toContain('depends on chance')
+  const trial = { ...lost, rerun: async () => outcomes.shift() ?? lost }
+  expect(await new Blame(noFaultsMode, target, {}).check(trial)).toMatchObject({
+    isErratic: true,
+    remedy: 'race',
+  })
+})
+
+test('has no remedy for a failure by chance, if no calls overlap', async () => {
+  const trial = { ...failure, remedy: 'interrupted steps', rerun: passes } as const
+  expect(await new Blame(noFaultsMode, target, {}).check(trial)).toMatchObject({
+    isErratic: true,
+    remedy: undefined,
+  })
 })

@@ -72,8 +72,8 @@ export function loadAdapter(adapterUrl: string): Promise<Adapter> {
 
 /**
  * Node.js 20 cannot load TypeScript, and later versions reject an enum, and do not find `store.ts` for
- * `import './store.js'`. jiti can, and it needs no thread or process, which the `node` recorder would take for the
- * store's. It would drop the query of a URL, so such a URL is left to Node.js.
+ * `import './store.js'`. jiti can, and it needs no thread or process, which the `node` recorder would take
+ * for the store's. It would drop the query of a URL, so such a URL is left to Node.js.
  */
 async function importAdapter(adapterUrl: string): Promise<Adapter> {
   if (!/^[^?]*\.[cm]?ts$/.test(adapterUrl)) return (await import(adapterUrl)).default

@@ -183,8 +183,9 @@ const hasMissedSync = ({ earlierKill, error }: Crash, { number }: DiskChange): b
   [earlierKill, error].some((fault) => fault?.missedSyncs.has(number))
 
 /**
- * Restores ever smaller runs of the lost changes, for as long as the effect stays the same. The cause names the first
- * lost change, so that must stay the same kind of change too, or the history would contradict the cause.
+ * Restores ever smaller runs of the lost changes, for as long as the effect stays the same. The cause names
+ * the first lost change, so that must stay the same kind of change too, or the history would contradict the
+ * cause.
  */
 async function shrinkLosses(state: FailingState): Promise<Verdict> {
   const effect = describeEffect(state.verdict.violation as Violation)
@@ -310,14 +311,17 @@ async function findCause(
 async function isCausedByClose(state: FailingState): Promise<boolean> {
   for (const { before, after } of state.crash.point.closes) {
     if (after === before || !(await failsAt(state, after))) continue
-    // A close may only change the symptom, as when its marker lets the store report a loss that was silent before.
+    // A close may only change the symptom, as when its marker lets the store report a loss that was silent
+    // before.
     const earlier = await findViolationAt(state, before)
     return earlier === undefined || isMilder(earlier, state.verdict.violation as Violation)
   }
   return false
 }
 
-/** Checks whether a power failure at an earlier `point` causes the violation too, by losing the same changes. */
+/**
+ * Checks whether a power failure at an earlier `point` causes the violation too, by losing the same changes.
+ */
 const failsAt = async (state: FailingState, point: Crash['point']): Promise<boolean> =>
   isAlike(await findViolationAt(state, point), state.verdict.violation as Violation)
 
@@ -360,7 +364,8 @@ async function blameKill(crash: Crash, violation: Violation): Promise<Diagnosis>
 /** @param start The first point at which a kill fails. */
 function remedyForKill(start: Crash['point']): Remedy | undefined {
   if (!start.isAcknowledgement) return 'interrupted steps'
-  // If the call has written something, either it has left out a part, or the recovery does not read all of it.
+  // If the call has written something, either it has left out a part, or the recovery does not read all of
+  // it.
   const latest = start.marks().findLast(({ kind }) => kind === 'call' || kind === 'write')
   return latest?.kind === 'call' ? 'early return' : undefined
 }

@@ -97,8 +97,8 @@ export class Recording {
   /** The calls that met an injected fault. */
   readonly faults: StoreSyscall[] = []
   /**
-   * What the store has done to whole files between its first write and its close. That first write does not count,
-   * because many stores create their first file only then.
+   * What the store has done to whole files between its first write and its close. That first write does not
+   * count, because many stores create their first file only then.
    */
   readonly fileOperations: FileOperation[] = []
   /** The events of the finished run. */
@@ -306,7 +306,8 @@ export class Recording {
     this.faults.push(syscall)
     this.recorder.mark('fault', text, path)
     this.#onEvent({ kind: 'faulted', text })
-    // The recorder has already made a crash point for what the faulty call has left, whose history needs the fault too.
+    // The recorder has already made a crash point for what the faulty call has left, whose history needs the
+    // fault too.
     for (const { promises } of this.recorder.points.slice(syscall.pointsBefore))
       promises.oracle.record({ kind: 'faulted', text })
   }

@@ -1,6 +1,6 @@
 /**
- * The usual fix for each kind of cause that a diagnosis can name. A failure whose cause is not known has none.
- * `test/run/remedies.slow.ts` follows each of them in a small store.
+ * The usual fix for each kind of cause that a diagnosis can name. A failure whose cause is not known has
+ * none. `test/run/remedies.slow.ts` follows each of them in a small store.
  */
 export const remedies = {
   'unsynced file':

@@ -47,8 +47,9 @@ export function formatHistory(finding: Finding, extent: 'brief' | 'whole'): stri
 }
 
 /**
- * Returns for each step whether it matters: every fault, error and restart, the call before each of those, the calls
- * with the values that the violation names, the call that made the first lost change, and the last steps.
+ * Returns for each step whether it matters: every fault, error and restart, the call before each of those,
+ * the calls with the values that the violation names, the call that made the first lost change, and the last
+ * steps.
  */
 function findKeySteps(steps: readonly string[], finding: Finding): boolean[] {
   const named = valuesIn(finding.violation.text)
@@ -99,7 +100,10 @@ const sizeOf = (value: string): number => Number(value.split(':')[1])
 const letterOf = (at: number): string =>
   `${String.fromCharCode(65 + (at % 26))}${at < 26 ? '' : Math.floor(at / 26)}`
 
-/** Of more than `maxCount` unusual sizes, gives those of the values that the violation names, and then the largest. */
+/**
+ * Of more than `maxCount` unusual sizes, gives those of the values that the violation names, and then the
+ * largest.
+ */
 function formatSizes(values: readonly string[], named: readonly string[], maxCount: number): string[] {
   const chosen = values
     .filter((value) => sizeOf(value) !== usualValueBytes)

@@ -1,6 +1,6 @@
 /**
- * A JUnit XML report with one test case per result. Warnings are the standard error of their test or suite, and notes
- * are the standard output of the suite.
+ * A JUnit XML report with one test case per result. Warnings are the standard error of their test or suite,
+ * and notes are the standard output of the suite.
  */
 import { escapeMarkup } from './escape-markup.ts'
 import { formatProblems } from './failure.ts'

@@ -7,7 +7,9 @@ export interface RunReport {
   readonly results: readonly TestResult[]
   /** Warnings that belong to no single test. */
   readonly warnings: readonly string[]
-  /** What the user should know although nothing is wrong, such as the operations that no history has reached. */
+  /**
+   * What the user should know although nothing is wrong, such as the operations that no history has reached.
+   */
   readonly notes: readonly string[]
   /** Properties of the test environment, such as the seed, Node version and operating system. */
   readonly host: Readonly<Record<string, string>>

@@ -180,8 +180,9 @@ async function isAlways(run: Repeat, isExpected: (verdict: Verdict) => boolean):
 }
 
 /**
- * On a busy machine, overlapping calls often finish in the same wrong order, and so lose the same value in half of
- * all runs. A few reruns would not show that as a race. Those with an I/O error are too slow to make more of them.
+ * On a busy machine, overlapping calls often finish in the same wrong order, and so lose the same value in
+ * half of all runs. A few reruns would not show that as a race. Those with an I/O error are too slow to make
+ * more of them.
  */
 const countReruns = ({ violation, needsIoError }: Trial): number =>
   violation?.followsOverlap && !needsIoError ? rechecks : reruns

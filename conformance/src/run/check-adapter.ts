@@ -11,7 +11,10 @@ import { runInChild, StorageProcess } from '../faults/storage-process.ts'
 const typeScriptAdvice = 'To import TypeScript, an adapter must have a name that ends in .ts, without a query'
 const loaderAdvice = 'If it needs a loader, pass that to Node.js with --import, which child processes inherit'
 
-/** Checks whether Node.js has failed on a TypeScript file, or on an import that names one by its compiled name. */
+/**
+ * Checks whether Node.js has failed on a TypeScript file, or on an import that names one by its compiled
+ * name.
+ */
 function importsTypeScript({ code, url }: NodeJS.ErrnoException & { url?: string }): boolean {
   if (/UNKNOWN_FILE_EXTENSION|UNSUPPORTED_.*TYPE/.test(`${code}`)) return true
   if (code !== 'ERR_MODULE_NOT_FOUND' || url === undefined) return false

@@ -23,8 +23,8 @@ export interface CrashTestOptions {
    */
   readonly recorder?: 'node' | 'strace' | undefined
   /**
-   * The path or URL of a baseline that `holdfast-conformance --known FILE --update-known` has written. The tests
-   * tolerate its causes, and its settings replace the defaults of the other options. Default: none.
+   * The path or URL of a baseline that `holdfast-conformance --known FILE --update-known` has written. The
+   * tests tolerate its causes, and its settings replace the defaults of the other options. Default: none.
    */
   readonly known?: string | URL | undefined
   /** The seed for generating histories, from 0 to 2^32 - 1. Default: 1. */

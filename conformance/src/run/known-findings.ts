@@ -1,6 +1,6 @@
 /**
- * The file of `--known`, which is a baseline: the causes that earlier runs have found, and the settings that found
- * them. It tolerates exactly those causes.
+ * The file of `--known`, which is a baseline: the causes that earlier runs have found, and the settings that
+ * found them. It tolerates exactly those causes.
  *
  *     {
  *       "version": 1,
@@ -45,8 +45,9 @@ const isPattern = (key: string): boolean => /^\/.+\/$/.test(key)
 const toPattern = (key: string): RegExp => new RegExp(key.slice(1, -1))
 
 /**
- * Sets `knownAs` if the violation matches a pattern, or if its cause is listed under its ID. Each trial is matched
- * before it is merged with others, so that no entry tolerates a trial that merely belongs to the same finding.
+ * Sets `knownAs` if the violation matches a pattern, or if its cause is listed under its ID. Each trial is
+ * matched before it is merged with others, so that no entry tolerates a trial that merely belongs to the same
+ * finding.
  */
 export function matchKnown(trial: Trial, known: KnownFindings, target: Target): Trial {
   const { violation, needsReuse } = trial
@@ -56,7 +57,8 @@ export function matchKnown(trial: Trial, known: KnownFindings, target: Target): 
     .filter((key) => isPattern(key) && [violation.text, cause].some((text) => toPattern(key).test(text)))
     .map((id) => ({ id, cause }))
   const own = entriesOf(trial, target)[0] as Entry
-  // The entry for a reused process tolerates nothing but makes the test use fresh ones, so its symptom is irrelevant.
+  // The entry for a reused process tolerates nothing but makes the test use fresh ones, so its symptom is
+  // irrelevant.
   const listed = (known[own.id]?.causes ?? [])
     .filter((text) => needsReuse || text === cause || text === own.cause)
     .map((text) => ({ id: own.id, cause: text }))

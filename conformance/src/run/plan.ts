@@ -98,7 +98,10 @@ export async function planJobs(targets: readonly NamedTarget[], selection: Selec
   return jobs
 }
 
-/** Names the modes that would run, if the file of `--known` did not list others. An adapter may have changed since. */
+/**
+ * Names the modes that would run, if the file of `--known` did not list others. An adapter may have changed
+ * since.
+ */
 export async function describeUnrecordedModes(
   targets: readonly Target[],
   { fault, recordedFaults, skip = [] }: Selection,

@@ -6,7 +6,9 @@ import { type FileOperation, fileOperations } from '../trace/syscall-replayer.ts
 
 const anyOf = new Intl.ListFormat('en', { type: 'disjunction' })
 
-/** Returns one line, or none if the run has reached every operation, has recorded no calls or has not passed. */
+/**
+ * Returns one line, or none if the run has reached every operation, has recorded no calls or has not passed.
+ */
 export function describeUnreached({ missingCalls = [] }: Adapter, results: readonly TestResult[]): string[] {
   const unreached = fileOperations.filter((operation) => {
     const counts = results.flatMap(({ counts }) => counts[fileCounter(operation)] ?? [])

@@ -28,8 +28,8 @@ const countCauses = (known: KnownFindings): number =>
   Object.values(known).flatMap(({ causes }) => causes).length
 
 /**
- * Adds the findings of a run to `file`, and repeats that until a run passes. One run is not enough, because a known
- * finding lets the tests go further, and a store with threads fails differently each time.
+ * Adds the findings of a run to `file`, and repeats that until a run passes. One run is not enough, because a
+ * known finding lets the tests go further, and a store with threads fails differently each time.
  *
  * @param args The arguments of the command.
  * @returns The exit code of the last run, or the signal that has stopped it.
@@ -75,7 +75,10 @@ export function updateKnownFile(
   })
 }
 
-/** Each run has a process of its own, as it will in CI, because a process keeps recordings and stores for reuse. */
+/**
+ * Each run has a process of its own, as it will in CI, because a process keeps recordings and stores for
+ * reuse.
+ */
 async function runCommand(args: readonly string[]): Promise<number | NodeJS.Signals> {
   const main = fileURLToPath(new URL('./main.js', import.meta.url))
   const child = spawn(process.execPath, [...loaderFlags, main, ...args], { stdio: 'inherit' })
@@ -137,7 +140,10 @@ const describeAbsent = (known: KnownFindings, absent: Absent): string =>
     return length === total ? key : `${length} of the ${total} causes of ${key}`
   }).join(', ')
 
-/** Says which known findings did not occur. Only a run that has passed can tell, because a new one can hide them. */
+/**
+ * Says which known findings did not occur. Only a run that has passed can tell, because a new one can hide
+ * them.
+ */
 export function noteAbsent(known: KnownFindings, results: readonly TestResult[]): string[] {
   const absent = findAbsent(known, results)
   if (absent.size === 0 || verdictOf(results) !== 'passed') return []
@@ -149,7 +155,8 @@ export function noteAbsent(known: KnownFindings, results: readonly TestResult[])
 /**
  * Removes from `file` what did not occur, and returns the notes that say so.
  *
- * @param known What the file had when the run started. The user may have edited it since, and those edits are kept.
+ * @param known What the file had when the run started. The user may have edited it since, and those edits are
+ * kept.
  */
 export function pruneKnownFile(file: string, known: KnownFindings, results: readonly TestResult[]): string[] {
   if (verdictOf(results) !== 'passed')

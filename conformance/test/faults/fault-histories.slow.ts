@@ -11,8 +11,8 @@ const store = (name: string): string => new URL(`../stores/${name}`, import.meta
 const holdfastLog = new URL('../../dist/holdfast/stores/log.js', import.meta.url).href
 
 /**
- * Checks trials until `describeFault` has named each of `kinds`, and the history of its trial has matched the pattern
- * of that kind. It fails at the first history that does not match.
+ * Checks trials until `describeFault` has named each of `kinds`, and the history of its trial has matched the
+ * pattern of that kind. It fails at the first history that does not match.
  */
 async function expectFaults(
   mode: string,

@@ -19,7 +19,9 @@ const programs: Readonly<Record<string, string>> = {
   vitest: join(root, 'node_modules/vitest/vitest.mjs'),
 }
 
-/** Creates a project with the page's files. Its `npx` runs a command line of the page, with further options. */
+/**
+ * Creates a project with the page's files. Its `npx` runs a command line of the page, with further options.
+ */
 function project(edit = (code: string) => code) {
   const cwd = newProject()
   for (const { file = '', code } of examples(page)) writeFileSync(join(cwd, file), edit(code))

@@ -1,4 +1,6 @@
-/** A key-value store that makes every kind of system call, and never opens again once one of them has failed. */
+/**
+ * A key-value store that makes every kind of system call, and never opens again once one of them has failed.
+ */
 import fs from 'node:fs'
 import { join } from 'node:path'
 import { defineAdapter } from '../../dist/index.js'

@@ -1,6 +1,6 @@
 /**
- * A correct key-value store, which replaces one file on every change. The variable BUGS lists bugs, each of which
- * takes away the code that one remedy asks for.
+ * A correct key-value store, which replaces one file on every change. The variable BUGS lists bugs, each of
+ * which takes away the code that one remedy asks for.
  */
 import fs from 'node:fs'
 import { join } from 'node:path'

@@ -1,8 +1,9 @@
 /**
- * A correct append-only log. The variable BUGS lists bugs, each of which takes away the code that one remedy asks for.
+ * A correct append-only log. The variable BUGS lists bugs, each of which takes away the code that one remedy
+ * asks for.
  *
- * Each append is one record, a line with a checksum. A clean close leaves the number of records in the file `clean`,
- * which lets the next open tell corruption from a torn write.
+ * Each append is one record, a line with a checksum. A clean close leaves the number of records in the file
+ * `clean`, which lets the next open tell corruption from a torn write.
  */
 import fs from 'node:fs'
 import { join } from 'node:path'

@@ -33,7 +33,8 @@ export class Slab {
     if (length >= this.#minUnsharedBytes) return Buffer.allocUnsafeSlow(length)
     // Detached memory has length 0, so it is replaced too.
     if (this.#usedBytes + length >= this.#memory.length) {
-      this.#memory = Buffer.allocUnsafeSlow(this.#slabBytes)
+      // Whoever gets a part can read all of the block, as `structuredClone` does, so it must hold no old data.
+      this.#memory = Buffer.alloc(this.#slabBytes)
       this.#usedBytes = 0
       markAsUntransferable(this.#memory.buffer)
     }

@@ -80,6 +80,8 @@ class FailingState {
   verdict: Verdict
   /** Becomes `ext4` once the state is one that ext4 allows. It then stays such a state. */
   model: FileSystemModel = 'posix'
+  /** Whether this state or an earlier one has failed without an error. */
+  hasLostSilently: boolean
   readonly crash: Crash
   readonly pending: readonly DiskChange[]
 
@@ -88,6 +90,7 @@ class FailingState {
     this.pending = crash.point.disk.pending()
     this.survivors = survivors
     this.verdict = verdict
+    this.hasLostSilently = !isError(verdict.violation as Violation)
   }
 
   /** The changes that are lost or torn. */
@@ -137,6 +140,7 @@ class FailingState {
     this.survivors = survivors
     this.verdict = verdict
     this.model = model
+    this.hasLostSilently ||= !isError(verdict.violation)
   }
 }
 
@@ -169,6 +173,7 @@ export async function diagnose(crash: Crash, survivors: Survivors): Promise<Verd
   const diagnosis = {
     ...(await findCause(state, acknowledgedPhase)),
     needsLoss: state.lost.length > 0,
+    hasLostSilently: state.hasLostSilently,
     isBeforeData: !crash.hasData,
     isStrictPosix: state.model === 'posix',
     recheck: () => checkState(crash, state.survivors),

@@ -58,8 +58,7 @@ export const findingId = ({ kind }: Target, bug: string): string =>
 /** Returns the entries that tolerate a failing trial, or else the one that would. */
 export function entriesOf(trial: Trial, target: Target): readonly Entry[] {
   // The cause of a missing sync does not name its effect. A tolerated error must not hide a silent loss.
-  const suffix =
-    trial.remedy?.startsWith('unsynced') && isError(trial.violation as Violation) ? ', with an error' : ''
+  const suffix = trial.remedy?.startsWith('unsynced') && !trial.hasLostSilently ? ', with an error' : ''
   return (
     trial.knownEntries ?? [{ id: findingId(target, bugOf(trial) as string), cause: causeOf(trial) + suffix }]
   )

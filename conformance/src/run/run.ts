@@ -46,9 +46,12 @@ export async function runJob(job: Job, options: JobOptions): Promise<TestResult>
     return { ...result, outcome: 'incomplete', reason: job.obstacle + advice }
   }
   const isNew = ({ violation, knownAs }: Trial): boolean => violation !== undefined && knownAs === undefined
-  const isReuseKnown = Boolean(options.known[findingId(job, reuseBug)]?.causes.length)
+  const reuseId = findingId(job, reuseBug)
+  const reuseEntries = options.known[reuseId]?.causes.map((cause) => ({ id: reuseId, cause })) ?? []
   const mayBeKnownReuse = (trial: Trial): boolean =>
-    trial.needsReuse ? !isNew(trial) : isReuseKnown && trial.explainedBy?.includes(reuseBug) === true
+    trial.needsReuse
+      ? !isNew(trial)
+      : reuseEntries.length > 0 && trial.explainedBy?.includes(reuseBug) === true
   const announced = new Set<string | undefined>()
   const search = await searchForViolations(mode, job, {
     seed: options.seed,
@@ -81,8 +84,9 @@ export async function runJob(job: Job, options: JobOptions): Promise<TestResult>
   if (reuse !== undefined) {
     // Start again, because the reuse may have spoiled any history so far.
     const fresh = await inFreshProcesses(() => runJob(job, options))
-    if (!reuse.needsReuse) return fresh
-    const findings = [...fresh.findings, ...toFindings(job, reuse, tokenOf(job, reuse), options)]
+    // Even if the reuse was only suspected, its entry has been used, and must not look absent.
+    const known = reuse.needsReuse ? reuse : { ...reuse, knownAs: reuseId, knownEntries: reuseEntries }
+    const findings = [...fresh.findings, ...toFindings(job, known, tokenOf(job, known), options)]
     return { ...fresh, findings, outcome: fresh.outcome === 'passed' ? 'known' : fresh.outcome }
   }
   const failures = mergeFailures(search.failures)

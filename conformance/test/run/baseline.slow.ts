@@ -45,6 +45,12 @@ test('a known loss after one failed call does not tolerate a loss after another'
   expect(output).toContain(`${added?.id} is a known ID, but the cause above is not listed for it`)
 })
 
+test('a silent loss is listed as one, although a simpler crash state only keeps the store from opening', () => {
+  const { findings, output } = runCommand([store('twins'), ...shortRun])
+  const causes = findings.flatMap(({ entries }) => entries.map(({ cause }) => cause))
+  expect(causes, output).toContainEqual(expect.stringMatching(/^set leaves its write to \S+ unsynced$/))
+})
+
 test('records its settings, which the command and a test runner then use', async () => {
   const file = join(temporaryDirectory(), 'new/known.json')
   const settings = ['--fault=power-loss', '--effort=0.02', '--filesystem=ext4']

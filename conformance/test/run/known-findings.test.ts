@@ -2,11 +2,15 @@
 import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
 import { temporaryDirectory } from '../../../test/support/temporary-directory.ts'
-import { emptyTrial, type Trial } from '../../src/faults/fault-mode.ts'
+import { emptyTrial, type FaultMode, type Trial } from '../../src/faults/fault-mode.ts'
+import { usesFreshProcesses } from '../../src/faults/storage-process.ts'
+import { reuseBug } from '../../src/run/blame.ts'
+import { noFaultsMode } from '../../src/run/check-adapter.ts'
 import { bugOf, entriesOf, findingId } from '../../src/run/findings.ts'
 import { matchKnown, readKnownFile, writeKnownFile } from '../../src/run/known-findings.ts'
 import { CommandLineError } from '../../src/run/options.ts'
-import { pruneKnownFile } from '../../src/run/update-known.ts'
+import { runJob } from '../../src/run/run.ts'
+import { noteAbsent, pruneKnownFile } from '../../src/run/update-known.ts'
 import { writeKnown } from '../support/command.ts'
 
 test('reads what it has written', () => {
@@ -60,8 +64,12 @@ test.each<[string, Partial<Trial>, string | undefined]>([
 })
 
 describe('for a missing sync, whose cause names no effect,', () => {
-  const silent: Trial = { ...harmless, remedy: 'unsynced directory' }
-  const reported: Trial = { ...silent, violation: { rule: 'unusable', source: 'open', text: 'open failed' } }
+  const silent: Trial = { ...harmless, remedy: 'unsynced directory', hasLostSilently: true }
+  const reported: Trial = {
+    ...silent,
+    hasLostSilently: false,
+    violation: { rule: 'unusable', source: 'open', text: 'open failed' },
+  }
   const listing = (trial: Trial) => ({
     [id]: { note: '', causes: entriesOf(trial, target).map(({ cause }) => cause) },
   })
@@ -91,4 +99,24 @@ test('pruning keeps what the user has written during the run', () => {
     '1a2b3c4d': { note: 'new', causes: ['b'] },
     '/new/': { note: 'new', causes: [] },
   })
+})
+
+test('the entry for a reused process has occurred, if a suspicion has made the test use fresh ones', async () => {
+  const checked = { ...emptyTrial, counts: { histories: 1 } }
+  const mode: FaultMode = {
+    ...noFaultsMode,
+    async *trials() {
+      yield usesFreshProcesses()
+        ? checked
+        : { ...checked, violation: harmless.violation, rerun: async () => emptyTrial }
+    },
+  }
+  const known = {
+    [findingId(target, reuseBug)]: { note: '', causes: ['wrong data only in a reused process'] },
+  }
+  const result = await runJob(
+    { ...target, storage: 'mine', mode },
+    { seed: 1, effort: 1, known, optionsFor: () => ({}) },
+  )
+  expect([result.outcome, noteAbsent(known, [result])]).toEqual(['known', []])
 })

@@ -121,6 +121,7 @@ class Store {
     await this.#queue
     if (!this.#hasFailed) this.#save(Buffer.from(JSON.stringify(this.#values)), !has('no-sync-in-close'))
     fs.unlinkSync(this.#lock)
+    sync(this.#directory)
   }
 }
 

@@ -55,10 +55,12 @@ export function explanationsOf(trial: Trial): readonly string[] {
 export const findingId = ({ kind }: Target, bug: string): string =>
   createHash('sha1').update(`${kind} ${bug}`).digest('hex').slice(0, 8)
 
+export const errorSuffix = ', with an error'
+
 /** Returns the entries that tolerate a failing trial, or else the one that would. */
 export function entriesOf(trial: Trial, target: Target): readonly Entry[] {
   // The cause of a missing sync does not name its effect. A tolerated error must not hide a silent loss.
-  const suffix = trial.remedy?.startsWith('unsynced') && !trial.hasLostSilently ? ', with an error' : ''
+  const suffix = trial.remedy?.startsWith('unsynced') && !trial.hasLostSilently ? errorSuffix : ''
   return (
     trial.knownEntries ?? [{ id: findingId(target, bugOf(trial) as string), cause: causeOf(trial) + suffix }]
   )

@@ -17,6 +17,7 @@ import {
   verdictOf,
 } from '../report/index.ts'
 import { noFaultsMode } from './check-adapter.ts'
+import { errorSuffix } from './findings.ts'
 import { emptyKnownFile, type KnownFindings, readKnownFile, writeKnownFile } from './known-findings.ts'
 import { exitCodes, type Options, type RunSettings, stopSignals } from './options.ts'
 
@@ -91,11 +92,15 @@ async function runCommand(args: readonly string[]): Promise<number | NodeJS.Sign
 
 function addFindings(known: KnownFindings, results: readonly TestResult[]): KnownFindings {
   const updated = { ...known }
-  for (const finding of findingsOf(results).filter((finding) => finding.known === undefined))
-    for (const { id, cause } of finding.entries) {
-      const { note, causes } = updated[id] ?? { note: '', causes: [] }
-      updated[id] = { note, causes: [...new Set([...causes, cause])].sort() }
-    }
+  const entries = findingsOf(results).flatMap((finding) =>
+    finding.known === undefined ? finding.entries : [],
+  )
+  // A cause also tolerates its variant with an error, which is longer, and so is skipped if both are found.
+  for (const { id, cause } of entries.sort((a, b) => a.cause.length - b.cause.length)) {
+    const { note, causes } = updated[id] ?? { note: '', causes: [] }
+    if (!causes.some((listed) => cause === listed || cause === listed + errorSuffix))
+      updated[id] = { note, causes: [...causes, cause].sort() }
+  }
   return updated
 }
 

@@ -60,27 +60,24 @@ test.each(packages.slice(1))('%s needs exactly this version of the toolkit', (na
   expect(manifestOf(name).peerDependencies.holdfast).toBe(version)
 })
 
-test.each(packages.slice(1))(
-  '%s installs without a registry, and asks for the tarball of the toolkit',
-  (name) => {
-    const cwd = temporaryDirectory()
-    writeFileSync(join(cwd, 'package.json'), '{}')
-    // With an empty cache, any download fails.
-    execFileSync(
-      'npm',
-      ['install', '--offline', '--cache', temporaryDirectory(), join(project, tarball(name))],
-      { cwd },
-    )
-    expect(existsSync(join(cwd, 'node_modules/holdfast'))).toBe(false)
-    expect(
-      spawnSync(join(cwd, 'node_modules/.bin', name), ['--help'], { cwd, encoding: 'utf8' }),
-    ).toMatchObject({
-      status: 3,
-      stdout: '',
-      stderr: expect.stringContaining(`"npm install ./vendor/${tarball('holdfast')}"`),
-    })
-  },
-)
+test.each(packages.slice(1))('%s does not download the toolkit, but asks for its tarball', (name) => {
+  const cwd = temporaryDirectory()
+  writeFileSync(join(cwd, 'package.json'), '{}')
+  // With an empty cache, any download fails, so the dependencies other than the toolkit come from folders.
+  const folders = Object.keys(manifestOf(name).dependencies ?? {}).map((other) =>
+    join(root, 'node_modules', other),
+  )
+  const options = ['--offline', '--ignore-scripts', '--cache', temporaryDirectory()]
+  execFileSync('npm', ['install', ...options, ...folders, join(project, tarball(name))], { cwd })
+  expect(existsSync(join(cwd, 'node_modules/holdfast'))).toBe(false)
+  expect(
+    spawnSync(join(cwd, 'node_modules/.bin', name), ['--help'], { cwd, encoding: 'utf8' }),
+  ).toMatchObject({
+    status: 3,
+    stdout: '',
+    stderr: expect.stringContaining(`"npm install ./vendor/${tarball('holdfast')}"`),
+  })
+})
 
 test.each([
   ['README.md', ['holdfast']],

@@ -28,6 +28,8 @@ const secondCrashes = ['--fault=power-loss', '--effort=0.45', '--bail']
 /** For a bug that has several findings, of which the worst must name it. */
 const allFindings = ['--fault=power-loss', '--effort=0.02']
 const ioErrors = ['--fault=io-errors', '--effort=0.3', '--bail']
+/** A shorter run tries only some of the calls that open a store. */
+const everyError = ['--fault=io-errors', '--bail']
 const hangs = ['--fault=io-errors', '--effort=0.05', '--timeout=2', '--bail']
 // A run cannot pass without a power failure.
 const corruption = ['--skip=io-errors', '--effort=0.1', '--bail']
@@ -54,7 +56,7 @@ const cases: Record<Remedy, readonly [Case, ...Case[]]> = {
     keyValue(allFindings, 'rewrites-in-place'),
   ],
   'early return': [keyValue(powerLoss, 'saves-only-in-close')],
-  'ignored read error': [keyValue(ioErrors, 'ignores-read-error')],
+  'ignored read error': [keyValue(everyError, 'ignores-read-error')],
   'ignored short write': [log(ioErrors, 'no-write-loop')],
   'ignored error': [log(ioErrors, 'ignores-failed-write', 'goes-on-after-failed-write')],
   'failed sync': [

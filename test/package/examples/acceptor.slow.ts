@@ -29,7 +29,7 @@ beforeAll(() => {
     const tarball = join(project, `${name}-${version}.tgz`)
     execFileSync('tar', ['xzf', tarball, '-C', installed(name), '--strip-components=1'])
   }
-  for (const name of [...Object.keys(dependencies), 'vitest', 'fast-check', 'prom-client', 'tsx'])
+  for (const name of [...Object.keys(dependencies), 'jiti', 'vitest', 'fast-check', 'prom-client'])
     fs.symlinkSync(join(root, 'node_modules', name), installed(name))
   fs.cpSync(join(root, 'node_modules/.bin'), installed('.bin'), { recursive: true, verbatimSymlinks: true })
   return () => fs.rmSync(project, { recursive: true })

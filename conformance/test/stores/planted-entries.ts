@@ -5,6 +5,7 @@
 import fs from 'node:fs'
 import { join } from 'node:path'
 import { defineAdapter } from '../../dist/index.js'
+import { withFile } from './with-file.mjs'
 
 const query = new URL(import.meta.url).searchParams
 const kind = query.get('kind') as 'log' | 'raft' | 'paxos'
@@ -16,14 +17,7 @@ interface State {
   readonly isInBatch?: boolean
 }
 
-function sync(path: string): void {
-  const descriptor = fs.openSync(path, 'r')
-  try {
-    fs.fsyncSync(descriptor)
-  } finally {
-    fs.closeSync(descriptor)
-  }
-}
+const sync = (path: string): void => withFile(path, 'r', fs.fsyncSync)
 
 const trimmed = (state: State, upTo: number): State => ({
   ...state,

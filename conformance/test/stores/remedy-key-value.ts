@@ -6,6 +6,7 @@ import fs from 'node:fs'
 import { join } from 'node:path'
 import { setImmediate } from 'node:timers/promises'
 import { defineAdapter } from '../../dist/index.js'
+import { withFile } from './with-file.mjs'
 
 export type KeyValueBug =
   | 'no-file-sync'
@@ -32,14 +33,7 @@ type Values = Record<string, string>
 
 const globalValues: Values = {}
 
-function sync(path: string): void {
-  const descriptor = fs.openSync(path, 'r')
-  try {
-    fs.fsyncSync(descriptor)
-  } finally {
-    fs.closeSync(descriptor)
-  }
-}
+const sync = (path: string): void => withFile(path, 'r', fs.fsyncSync)
 
 function load(path: string): Values {
   try {

@@ -9,6 +9,7 @@ import fs from 'node:fs'
 import { join } from 'node:path'
 import { crc32 } from 'node:zlib'
 import { defineAdapter } from '../../dist/index.js'
+import { withFile } from './with-file.mjs'
 
 export type LogBug =
   | 'no-sync-in-append'
@@ -36,15 +37,6 @@ const has = (bug: LogBug): boolean => bugs.includes(bug)
 /** So few that every other append starts a segment. */
 const recordsPerSegment = 2
 const checksumLength = 8
-
-function withFile(path: string, flags: string, body: (descriptor: number) => void): void {
-  const descriptor = fs.openSync(path, flags)
-  try {
-    body(descriptor)
-  } finally {
-    fs.closeSync(descriptor)
-  }
-}
 
 const sync = (path: string): void => withFile(path, 'r', fs.fsyncSync)
 

@@ -1,0 +1,1 @@
+export function withFile(path: string, flags: string, body: (descriptor: number) => void): void

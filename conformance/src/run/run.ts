@@ -9,7 +9,7 @@ import { inFreshProcesses } from '../faults/storage-process.ts'
 import { compareFindings, type Finding, type TestResult } from '../report/index.ts'
 import { saveDisk, storeName } from '../trace/disk-image.ts'
 import { reuseBug } from './blame.ts'
-import { bugOf, causeOf, entriesOf, type Failure, findingId, mergeFailures, severityOf } from './findings.ts'
+import { bugOf, causeOf, entriesOf, findingId, mergeFailures, severityOf } from './findings.ts'
 import type { KnownFindings } from './known-findings.ts'
 import { formatContainerCommand, formatReplayCommand, type StoreOptions } from './options.ts'
 import type { Job } from './plan.ts'
@@ -59,7 +59,7 @@ export async function runJob(job: Job, options: JobOptions): Promise<TestResult>
     known: options.known,
     onProgress(search, trial) {
       options.onProgress?.(search, () =>
-        summarize(job, search, mergeFailures(search.failures), options, startedAt),
+        summarize(job, { ...search, failures: mergeFailures(search.failures) }, options, startedAt),
       )
       if (trial.warning !== undefined && !announced.has(trial.warning)) options.onWarning?.(trial.warning)
       announced.add(trial.warning)
@@ -95,7 +95,7 @@ export async function runJob(job: Job, options: JobOptions): Promise<TestResult>
     const trial = await shrinkTrial(failure.trial.mode ?? mode, job, failure.trial, attempts, options.known)
     failures.set(bug, { ...failure, trial })
   }
-  return summarize(job, search, failures, options, startedAt)
+  return summarize(job, { ...search, failures }, options, startedAt)
 }
 
 const adviseStrace = (job: Job, options: JobOptions): string =>
@@ -105,14 +105,8 @@ const adviseStrace = (job: Job, options: JobOptions): string =>
 const tokenOf = ({ mode, kind }: Job, trial: Trial): string =>
   formatToken({ ...trial, mode: (trial.mode ?? mode).name, kind })
 
-function summarize(
-  job: Job,
-  search: Search,
-  failures: ReadonlyMap<string, Failure>,
-  options: JobOptions,
-  startedAt: number,
-): TestResult {
-  const { counts, warnings, incomplete, needsStrace } = search
+function summarize(job: Job, search: Search, options: JobOptions, startedAt: number): TestResult {
+  const { counts, warnings, incomplete, needsStrace, failures } = search
   const findings = [...failures.values()].flatMap(({ trial, occurrences, severity, causes, entries }) => {
     const related = [...causes].filter((cause) => cause !== causeOf(trial)).sort()
     return toFindings(job, trial, tokenOf(job, trial), options).map((finding) => ({

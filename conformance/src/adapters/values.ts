@@ -1,7 +1,7 @@
 /** Converts between the value names in models and the strings that adapters exchange. Validates replies. */
 import { inspect } from 'node:util'
 import type { Draw } from '../core/draw.ts'
-import { largeValueBytes, noiseFor, valueSize } from '../core/values.ts'
+import { largeValueBytes, noiseFor, smallValueBytes, valueSize } from '../core/values.ts'
 import { AdapterError } from './adapter-error.ts'
 import type { Fields } from './calls.ts'
 
@@ -24,7 +24,7 @@ type Json = Readonly<Record<string, unknown>>
 export function drawValue(draw: Draw, label: string, options: ValueOptions, bulkBytes: number): string {
   const { minValueBytes = 0, maxValueBytes = defaultMaxValueBytes } = options
   const sizes = {
-    small: () => 16,
+    small: () => smallValueBytes,
     sector: () => draw.backFrom(514, 66),
     page: () => draw.backFrom(4098, 66),
     any: () => draw.between(17, 9000),

@@ -5,7 +5,9 @@ import type { Draw } from './draw.ts'
 /** Overflows a typical write buffer twice, so that its record takes several system calls. */
 export const largeValueBytes = 150_000
 
-const sizes = { small: 16, page: 5_000, large: largeValueBytes, empty: 0 } as const
+export const smallValueBytes = 16
+
+const sizes = { small: smallValueBytes, page: 5_000, large: largeValueBytes, empty: 0 } as const
 
 /** Draws a value name. `v12.0:16` is value 0 of step 12, 16 bytes long. The empty value has an empty name. */
 export function valueName(draw: Draw, step: number, at = 0): string {

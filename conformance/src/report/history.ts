@@ -1,12 +1,12 @@
 /** Formats the history of a finding, in the order in which it happened, and the violation at its end. */
 import { isPlainCall } from '../core/format-events.ts'
+import { smallValueBytes } from '../core/values.ts'
 import type { Finding } from './test-result.ts'
 
 /** Of a longer history, a brief report shows only the steps that matter. */
 const maxBriefSteps = 12
 const lastSteps = 3
 const maxBriefSizes = 6
-const usualValueBytes = 16
 const maxChanges = 14
 const maxLineLength = 400
 const valuePattern = /\bv\d+\.\d+:\d+/g
@@ -106,7 +106,7 @@ const letterOf = (at: number): string =>
  */
 function formatSizes(values: readonly string[], named: readonly string[], maxCount: number): string[] {
   const chosen = values
-    .filter((value) => sizeOf(value) !== usualValueBytes)
+    .filter((value) => sizeOf(value) !== smallValueBytes)
     .sort((a, b) => Number(named.includes(b)) - Number(named.includes(a)) || sizeOf(b) - sizeOf(a))
     .slice(0, maxCount)
   if (chosen.length === 0) return []

@@ -8,7 +8,10 @@ const folder = 'test/package/formats/fixtures'
 /** It predates the first release. Its seals have no indexes, and it has no store of an `Applier`. */
 export const fixtureWithoutIndexes = 'without-indexes.json.gz'
 
-/** That one, and one for each release. */
+/** The fixtures that were recorded before Paxos storage stored what the snapshot in its log covers. */
+export const fixturesWithoutSnapshotIdx = [fixtureWithoutIndexes, '0.1.0.json.gz']
+
+/** Those, and one for each later change of a format. */
 export const fixtures = readdirSync(folder)
 
 /** Extracts one file or directory of a fixture, and returns its path. */

@@ -21,7 +21,7 @@ import { PaxosStorage } from '../../../src/storage/paxos/index.ts'
 import { RaftStorage } from '../../../src/storage/raft/index.ts'
 import { SnapshotStore } from '../../../src/storage/snapshots/index.ts'
 import { sealsOf } from '../../support/seals.ts'
-import { extract, fixtures, fixtureWithoutIndexes } from './extract.ts'
+import { extract, fixtures, fixturesWithoutSnapshotIdx, fixtureWithoutIndexes } from './extract.ts'
 
 const text = (bytes: Uint8Array | undefined) => Buffer.from(bytes ?? []).toString()
 
@@ -205,6 +205,26 @@ describe.each(fixtures.filter((fixture) => fixture !== fixtureWithoutIndexes))(
       const values = ['in-snapshot', 'in-log'].map((key) => text(machine.get(Buffer.from(key))?.value))
       expect(values).toEqual(['at 1000', 'at 2000'])
       await expect(applier.compact()).rejects.toThrow('entry 2 changes the members')
+    })
+  },
+)
+
+describe.each(fixtures.filter((fixture) => !fixturesWithoutSnapshotIdx.includes(fixture)))(
+  'the Paxos storage of %s',
+  (fixture) => {
+    test('lets a snapshot that no write has used cover the next trim, and no later one', () => {
+      using storage = PaxosStorage.open(extract(fixture, 'paxos-unused-snapshot'))
+      storage.trim(3)
+      expect(storage.getSnapshot()).toBe('abc')
+      expect(() => storage.trim(4)).toThrow('cover only the first 3 entries')
+    })
+
+    test('recovers from the file that has replaced the snapshot in its log', async () => {
+      using storage = PaxosStorage.open(extract(fixture, 'paxos-snapshot-file'))
+      const { snapshot, replayFrom, membership } = await storage.recover()
+      expect([replayFrom, text(membership), storage.getSuffix(3)]).toEqual([3, 'members', ['d']])
+      expect(text(await buffer(storage.snapshots.open(snapshot?.id ?? '')))).toBe('abc')
+      expect(() => storage.getSnapshot()).toThrow('it covers 1 entries, but the log begins at index 3')
     })
   },
 )

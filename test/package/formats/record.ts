@@ -159,6 +159,30 @@ async function recordApplier(): Promise<void> {
   await applier.close()
 }
 
+/** In both stores, the snapshot in the log covers something else than the entries that have been trimmed. */
+async function recordPaxosSnapshots(): Promise<void> {
+  const ballot = { configId: 1, n: 2, priority: 3, pid: 4 }
+  const openCompacted = (directory: string) => {
+    const storage = PaxosStorage.open<string, string>(directory, create)
+    storage.writeAtomically([
+      { kind: 'setPromise', ballot },
+      { kind: 'setAcceptedRound', ballot },
+      { kind: 'appendEntries', entries: ['a', 'b', 'c', 'd'] },
+      { kind: 'setDecidedIdx', index: 4 },
+      { kind: 'setSnapshot', snapshot: 'a' },
+      { kind: 'setCompactedIdx', index: 1 },
+      { kind: 'trim', upTo: 1 },
+    ])
+    return storage
+  }
+  using unused = openCompacted('paxos-unused-snapshot')
+  unused.setSnapshot('abc')
+
+  using replaced = openCompacted('paxos-snapshot-file')
+  const meta = { upTo: 3, membership: Buffer.from('members') }
+  await replaced.compact(meta, Buffer.from('abc'), { keepPrevious: false })
+}
+
 async function recordKeyValue(backend: 'file' | 'lmdb'): Promise<void> {
   const transport = new MemoryNetwork().transport()
   const member = { directory: `raft-${backend}`, id: 1, members: { 1: 'a:1' } }
@@ -331,6 +355,7 @@ try {
   recordSharedJournal()
   await recordSnapshots()
   await recordApplier()
+  await recordPaxosSnapshots()
   await recordKeyValue('file')
   await recordKeyValue('lmdb')
   await recordBackup()

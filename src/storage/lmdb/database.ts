@@ -3,6 +3,7 @@
  * a transaction of its {@link LmdbEnvironment}.
  */
 import { AssertionError } from 'node:assert/strict'
+import { privateSlab } from '../../base/codec/index.ts'
 import {
   ClosedError,
   CorruptionError,
@@ -86,7 +87,9 @@ export class LmdbDatabase {
     checkBytes('value', value)
     const database = this.#database
     this.#beforeWrite(key.length + value.length)
-    if (!database.putSync(key, value))
+    // lmdb-js reads a value through its address, which it gets wrong for a SharedArrayBuffer. It also
+    // refuses an array of another realm.
+    if (!database.putSync(key, privateSlab.copy(value)))
       throw new CorruptionError({ log: this.#name }, 'LMDB found no place in its tree for a key')
   }
 

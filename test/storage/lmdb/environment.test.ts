@@ -1,4 +1,5 @@
 /** The calls with which an application keeps its own data beside its logs. */
+import { runInNewContext } from 'node:vm'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { FailpointRegistry } from '../../../failpoints/index.ts'
 import { type LmdbDatabase, LmdbEnvironment, openLmdbLogIn } from '../../../src/api/lmdb.ts'
@@ -24,6 +25,30 @@ test('transact() aborts a callback that returns a promise, and ignores any other
   expect(database.count()).toBe(0)
   environment.transact(() => [a, b].map((key) => database.put(key, key)))
   expect(database.count()).toBe(2)
+})
+
+const unusualArrays: Record<string, (length: number) => Uint8Array> = {
+  'in shared memory': (length) => new Uint8Array(new SharedArrayBuffer(length + 1), 1),
+  'of another realm': (length) => runInNewContext(`new Uint8Array(${length})`),
+}
+
+describe.for(Object.entries(unusualArrays))('an array %s', ([, allocate]) => {
+  test.for([0, 4, 100_000])('is stored with its %i bytes, in a database and in a log', async (length) => {
+    using environment = LmdbEnvironment.open(fastDirectory(), create)
+    const database = environment.openDatabase('state', create) ?? expect.unreachable()
+    const log = openLmdbLogIn(environment, 'log', create)
+    const value = allocate(length).fill(97)
+    environment.transact(() => database.put(allocate(1).fill(1), value))
+    const ops = [
+      { kind: 'append', entries: [value] },
+      { kind: 'setMeta', key: 'a', value },
+    ] as const
+    log.writeSync(ops)
+    await log.write(ops)
+    const stored = [database.get(a), ...log.read(0, 2), log.getMeta('a')]
+    const decoder = new TextDecoder()
+    expect(stored.map((bytes) => bytes && decoder.decode(bytes))).toEqual(Array(4).fill('a'.repeat(length)))
+  })
 })
 
 test('a database hands out only copies', () => {

@@ -80,8 +80,6 @@ class FailingState {
   verdict: Verdict
   /** Becomes `ext4` once the state is one that ext4 allows. It then stays such a state. */
   model: FileSystemModel = 'posix'
-  /** Whether this state or an earlier one has failed without an error. */
-  hasLostSilently: boolean
   readonly crash: Crash
   readonly pending: readonly DiskChange[]
 
@@ -90,7 +88,6 @@ class FailingState {
     this.pending = crash.point.disk.pending()
     this.survivors = survivors
     this.verdict = verdict
-    this.hasLostSilently = !isError(verdict.violation as Violation)
   }
 
   /** The changes that are lost or torn. */
@@ -131,16 +128,19 @@ class FailingState {
   }
 
   async #switchIfFailing(survivors: Survivors, model: FileSystemModel, accepts: Acceptor): Promise<void> {
+    const current = this.verdict.violation as Violation
     // Every further check would wait for the timeout again.
-    if (this.verdict.violation?.isHang) return
+    if (current.isHang) return
     const verdict = await checkState(this.crash, survivors)
     if (verdict.violation === undefined || !accepts(verdict.violation, survivors)) return
     // A harmless habit of the store, which shows in every state, must not take the place of a loss.
-    if (isMilder(verdict.violation, this.verdict.violation as Violation)) return
+    if (isMilder(verdict.violation, current)) return
+    // An error must not take the place of wrong data either. It may be another bug, which the baseline
+    // tolerates.
+    if (isError(verdict.violation) && !isError(current)) return
     this.survivors = survivors
     this.verdict = verdict
     this.model = model
-    this.hasLostSilently ||= !isError(verdict.violation)
   }
 }
 
@@ -170,10 +170,10 @@ export async function diagnose(crash: Crash, survivors: Survivors): Promise<Verd
   // Try ext4 again, because it may allow the state now that fewer changes are lost.
   await state.restore([], 'ext4')
   if (state.model === 'posix') await state.loseLaterChanges()
+  const blamed = await findBlamedChange(state, [...groups.values()])
   const diagnosis = {
-    ...(await findCause(state, acknowledgedPhase)),
+    ...(await findCause(state, blamed, acknowledgedPhase)),
     needsLoss: state.lost.length > 0,
-    hasLostSilently: state.hasLostSilently,
     isBeforeData: !crash.hasData,
     isStrictPosix: state.model === 'posix',
     recheck: () => checkState(crash, state.survivors),
@@ -183,14 +183,36 @@ export async function diagnose(crash: Crash, survivors: Survivors): Promise<Verd
   return { ...describeState(state), ...diagnosis, shrinkLosses: () => shrinkLosses(state) }
 }
 
+/**
+ * Returns the lost change that the cause names, which is usually the first. But wrong data may need a loss
+ * only because the store would otherwise report an error. For example, a store that cannot remove a stale
+ * lock file opens only if that file is lost too. Syncing such a change would fix nothing, so it is blamed last.
+ */
+async function findBlamedChange(
+  { crash, lost, survivors, verdict }: FailingState,
+  groups: readonly DiskChange[][],
+): Promise<DiskChange | undefined> {
+  const isLost = new Set(lost)
+  const candidates = groups
+    .map((group) => group.filter((change) => isLost.has(change)))
+    .filter(({ length }) => length > 0)
+  if (candidates.length < 2 || isError(verdict.violation as Violation)) return lost[0]
+  for (const group of candidates) {
+    const kept = crash.point.disk.complete(withChanges(survivors, group), 'posix')
+    const { violation } = await checkState(crash, kept)
+    if (violation === undefined || !isError(violation)) return group[0]
+  }
+  return lost[0]
+}
+
 /** Checks whether a change is unsynced only because an earlier fault has cut its call short. */
 const hasMissedSync = ({ earlierKill, error }: Crash, { number }: DiskChange): boolean =>
   [earlierKill, error].some((fault) => fault?.missedSyncs.has(number))
 
 /**
- * Restores ever smaller runs of the lost changes, for as long as the effect stays the same. The cause names
- * the first lost change, so that must stay the same kind of change too, or the history would contradict the
- * cause.
+ * Restores ever smaller runs of the lost changes, for as long as the effect stays the same. The cause usually
+ * names the first lost change, so that must stay the same kind of change too, or the history would contradict
+ * the cause.
  */
 async function shrinkLosses(state: FailingState): Promise<Verdict> {
   const effect = describeEffect(state.verdict.violation as Violation)
@@ -239,37 +261,37 @@ function describeState({ crash, pending, lost, survivors, verdict }: FailingStat
 
 async function findCause(
   state: FailingState,
+  blamed: DiskChange | undefined,
   acknowledgedPhase: (change: DiskChange) => string | undefined,
 ): Promise<Diagnosis> {
   const { crash, lost, verdict } = state
   const { point, error } = crash
   const violation = verdict.violation as Violation
-  const [first] = lost
   const isLostByError = ({ hasFailed, number }: DiskChange) => hasFailed || error?.missedSyncs.has(number)
-  if (error !== undefined && (first === undefined || lost.some(isLostByError)))
+  if (error !== undefined && (blamed === undefined || lost.some(isLostByError)))
     return blameError(violation, error, await crash.findRoutineFiles())
   if (violation.isHang) return { cause: `a hang after a crash during ${point.phase}`, bug: 'a hang' }
-  if (first === undefined) return await blameKill(crash, violation)
-  const change = describeChange(crash, first)
-  const mark = markOf(point.marks(), first)
+  if (blamed === undefined) return await blameKill(crash, violation)
+  const change = describeChange(crash, blamed)
+  const mark = markOf(point.marks(), blamed)
   const phase = mark?.phase ?? point.phase
   const isRoutine = (await crash.findRoutineFiles())(
     point.roles.ofPath(mark?.path ?? ''),
-    first.kind === 'name',
+    blamed.kind === 'name',
   )
   const places = placesOf(phase, isRoutine)
   const isAcknowledged =
-    crash.hasData && acknowledgedPhase(first) !== undefined && !hasMissedSync(crash, first)
+    crash.hasData && acknowledgedPhase(blamed) !== undefined && !hasMissedSync(crash, blamed)
   // A store that cannot even be killed during a change also fails when a power failure interrupts it.
   const explainedBy =
-    (!isAcknowledged || first.kind === 'name') && isError(violation)
+    (!isAcknowledged || blamed.kind === 'name') && isError(violation)
       ? [identifyError(violation, describeTrigger(point, mark)), describeSymptom(violation)]
       : []
   const { earlierKill } = crash
   // If the same loss does harm without the restart, the store cannot handle an interrupted change at all.
-  if (earlierKill?.missedSyncs.has(first.number) && !(await failsAt(state, earlierKill.point))) {
+  if (earlierKill?.missedSyncs.has(blamed.number) && !(await failsAt(state, earlierKill.point))) {
     // One sync of a directory covers all of its names.
-    const path = first.kind === 'name' ? directoryOf(first) : (mark?.path ?? '')
+    const path = blamed.kind === 'name' ? directoryOf(blamed) : (mark?.path ?? '')
     return {
       cause: `recovery does not sync the ${change} after a ${earlierKill.point.stop} during ${phase}`,
       remedy: 'unsynced recovery',
@@ -278,10 +300,10 @@ async function findCause(
     }
   }
   const interrupted = `${describeEffect(violation)} after an interrupted ${change} during ${phase}`
-  if (first.kind === 'name') {
+  if (blamed.kind === 'name') {
     const bugs = places.map((place) => `${change} ${place}`)
     explainedBy.unshift(...bugs)
-    const path = directoryOf(first)
+    const path = directoryOf(blamed)
     // If the directory has never been synced, it is chance which of its names is missed first.
     const bug = point.marks().some((other) => other.kind === 'sync' && other.path === path)
       ? bugs[0]
@@ -301,7 +323,7 @@ async function findCause(
     }
   // A call that never syncs this file would also explain the violation, so list that bug in `explainedBy`.
   for (const place of places)
-    explainedBy.unshift(`unsynced ${point.roles.ofChange(first)} ${place}`, `unsynced ${change} ${place}`)
+    explainedBy.unshift(`unsynced ${point.roles.ofChange(blamed)} ${place}`, `unsynced ${change} ${place}`)
   const cause = isAcknowledged ? `${phase} leaves its ${change} unsynced` : interrupted
   const bug = isAcknowledged ? `unsynced ${change} ${places[0]}` : `interrupted ${change} ${placeOf(phase)}`
   const remedy = isAcknowledged ? 'unsynced file' : 'torn write'

@@ -40,10 +40,6 @@ export interface Diagnosis {
   readonly needsReuse?: boolean | undefined
   /** Whether a call was acknowledged before its change to a file's content was synced. */
   readonly isUnsynced?: boolean | undefined
-  /**
-   * Whether a crash state has lost data without an error, although the simplest one that fails may report it.
-   */
-  readonly hasLostSilently?: boolean | undefined
   /** Whether the violation needs a change to be lost or torn. */
   readonly needsLoss?: boolean | undefined
   /** Whether the store had acknowledged nothing yet. */

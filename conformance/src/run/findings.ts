@@ -60,7 +60,8 @@ export const errorSuffix = ', with an error'
 /** Returns the entries that tolerate a failing trial, or else the one that would. */
 export function entriesOf(trial: Trial, target: Target): readonly Entry[] {
   // The cause of a missing sync does not name its effect. A tolerated error must not hide a silent loss.
-  const suffix = trial.remedy?.startsWith('unsynced') && !trial.hasLostSilently ? errorSuffix : ''
+  const isReported = trial.remedy?.startsWith('unsynced') && isError(trial.violation as Violation)
+  const suffix = isReported ? errorSuffix : ''
   return (
     trial.knownEntries ?? [{ id: findingId(target, bugOf(trial) as string), cause: causeOf(trial) + suffix }]
   )

@@ -51,6 +51,16 @@ test('a silent loss is listed as one, although a simpler crash state only keeps 
   expect(causes, output).toContainEqual(expect.stringMatching(/^set leaves its write to \S+ unsynced$/))
 })
 
+test('a known stale lock does not tolerate a loss that shows only if the lock is lost too', () => {
+  const locked = new URL('../stores/planted-locked.mjs', import.meta.url).href
+  const file = writeKnown({ '/the store is locked/': 'my note' })
+  const written = runCommand([locked, `--known=${file}`, '--update-known', ...shortRun, '--effort=0.1'])
+  expect(written.status, written.output).toBe(0)
+  const { status, output, findings } = runCommand([`${locked}?lazy`, `--known=${file}`])
+  const added = findings.filter(({ known }) => known === undefined).map(({ cause }) => cause)
+  expect([status, added], output).toEqual([1, ['set leaves its write to store/data unsynced']])
+})
+
 test('records its settings, which the command and a test runner then use', async () => {
   const file = join(temporaryDirectory(), 'new/known.json')
   const settings = ['--fault=power-loss', '--effort=0.02', '--filesystem=ext4']

@@ -64,10 +64,9 @@ test.each<[string, Partial<Trial>, string | undefined]>([
 })
 
 describe('for a missing sync, whose cause names no effect,', () => {
-  const silent: Trial = { ...harmless, remedy: 'unsynced directory', hasLostSilently: true }
+  const silent: Trial = { ...harmless, remedy: 'unsynced directory' }
   const reported: Trial = {
     ...silent,
-    hasLostSilently: false,
     violation: { rule: 'unusable', source: 'open', text: 'open failed' },
   }
   const listing = (trial: Trial) => ({

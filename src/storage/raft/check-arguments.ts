@@ -124,11 +124,11 @@ export function checkTermOrder(argument: string, previous: LogId, next: LogId): 
 }
 
 export function checkHardState(state: unknown): asserts state is HardStateInput {
-  checkFields('state', state, hardStateFields)
+  checkFields('hardState', state, hardStateFields)
   const { currentTerm, votedFor, commit } = state as Partial<HardStateInput>
-  checkTerm('state.currentTerm', currentTerm)
-  if (votedFor !== undefined && votedFor !== null) checkServerId('state.votedFor', votedFor)
-  if (commit !== undefined) checkIndex('state.commit', commit)
+  checkTerm('hardState.currentTerm', currentTerm)
+  if (votedFor !== undefined && votedFor !== null) checkServerId('hardState.votedFor', votedFor)
+  if (commit !== undefined) checkIndex('hardState.commit', commit)
 }
 
 function checkServerId(argument: string, id: unknown): asserts id is ServerId {

@@ -75,7 +75,7 @@ export function withCommitIndex(state: RaftState, index: number): RaftState {
   const { lastIndex, log, hardState = { currentTerm: 0, votedFor: undefined } } = state
   if (index > lastIndex) {
     throw new InvalidArgumentError(
-      'state.commit',
+      'hardState.commit',
       `Cannot save commit index ${index} on log "${log}", which ends at ${lastIndex}. ` +
         'Use the minimum of the leader commit index and the local last index',
     )

@@ -144,7 +144,7 @@ class SocketTransport implements TcpTransport {
   }
 
   send(to: readonly number[], chunks: readonly Uint8Array[]): void {
-    for (const chunk of chunks) checkBytes('chunks', chunk)
+    for (const chunk of chunks) checkBytes('chunks', chunk, 'an array of Uint8Array')
     const frame = toSharedFrame(chunks)
     for (const id of to) {
       if (frame.payloadBytes <= maxMessageBytes) this.#peers.get(id)?.outbox.send(frame)

@@ -63,7 +63,7 @@ export class MemoryTransport implements Transport {
   }
 
   send(to: readonly number[], chunks: readonly Uint8Array[]): void {
-    for (const chunk of chunks) checkBytes('chunks', chunk)
+    for (const chunk of chunks) checkBytes('chunks', chunk, 'an array of Uint8Array')
     for (const id of to) {
       const peer = this.#subscribers.get(id)
       if (peer === undefined || !this.#feeds(peer)) continue

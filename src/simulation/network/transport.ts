@@ -20,7 +20,8 @@ export interface Transport {
   /** Throws `InvalidArgumentError` if no peer could connect to `address`. Default: any string is valid. */
   checkAddress?(address: string): void
   /**
-   * Queues or drops a message for each of the nodes `to`. Never blocks or throws.
+   * Queues or drops a message for each of the nodes `to`. It never blocks, and throws only if `chunks` is
+   * not an array of bytes.
    *
    * @param chunks The message in parts, which {@link TransportReceiver.message} receives joined, in a buffer of its
    *   own. They never change, so the transport may keep them. They are shared with the log, so it must not change

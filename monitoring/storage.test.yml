@@ -411,11 +411,23 @@ tests:
         eval_time: 12m
         exp_samples:
           - { labels: '{log="orders"}', value: 0 }
-      - expr: &failures (holdfast_failures_total unless holdfast_failures_total offset 5m) or increase(holdfast_failures_total[5m])
+      - expr: &failures >-
+          (holdfast_failures_total unless last_over_time(holdfast_failures_total[5m] offset 5m))
+          or increase(holdfast_failures_total[5m])
         eval_time: 12m
         exp_samples:
           - { labels: 'holdfast_failures_total{log="orders"}', value: 1 }
       - expr: *failures
         eval_time: 18m
+        exp_samples:
+          - { labels: '{log="orders"}', value: 0 }
+  - name: that query does not take old failures for new ones after a failed scrape
+    interval: 1m
+    input_series:
+      - series: 'holdfast_failures_total{log="orders"}'
+        values: 500x9 stale 500x10
+    promql_expr_test:
+      - expr: *failures
+        eval_time: 15m
         exp_samples:
           - { labels: '{log="orders"}', value: 0 }

@@ -21,7 +21,7 @@ export interface Transport {
   checkAddress?(address: string): void
   /**
    * Queues or drops a message for each of the nodes `to`. It never blocks, and throws only if `chunks` is
-   * not an array of bytes.
+   * not an array of `Uint8Array`.
    *
    * @param chunks The message in parts, which {@link TransportReceiver.message} receives joined, in a buffer of its
    *   own. They never change, so the transport may keep them. They are shared with the log, so it must not change

@@ -26,6 +26,7 @@ import {
   isMilder,
   keepsData,
   loss,
+  mayHide,
 } from './symptoms.ts'
 
 /** An injected I/O error. */
@@ -135,9 +136,8 @@ class FailingState {
     if (verdict.violation === undefined || !accepts(verdict.violation, survivors)) return
     // A harmless habit of the store, which shows in every state, must not take the place of a loss.
     if (isMilder(verdict.violation, current)) return
-    // An error must not take the place of wrong data either. It may be another bug, which the baseline
-    // tolerates.
-    if (isError(verdict.violation) && !isError(current)) return
+    // The same holds for another bug, which the baseline may tolerate.
+    if (mayHide(verdict.violation, current)) return
     this.survivors = survivors
     this.verdict = verdict
     this.model = model
@@ -169,8 +169,8 @@ export async function diagnose(crash: Crash, survivors: Survivors): Promise<Verd
     if (state.lost.some((change) => !group.has(change))) await state.restore([...group])
   // Try ext4 again, because it may allow the state now that fewer changes are lost.
   await state.restore([], 'ext4')
-  if (state.model === 'posix') await state.loseLaterChanges()
   const blamed = await findBlamedChange(state, [...groups.values()])
+  if (state.model === 'posix') await state.loseLaterChanges()
   const diagnosis = {
     ...(await findCause(state, blamed, acknowledgedPhase)),
     needsLoss: state.lost.length > 0,
@@ -184,23 +184,27 @@ export async function diagnose(crash: Crash, survivors: Survivors): Promise<Verd
 }
 
 /**
- * Returns the lost change that the cause names, which is usually the first. But wrong data may need a loss
- * only because the store would otherwise report an error. For example, a store that cannot remove a stale
- * lock file opens only if that file is lost too. Syncing such a change would fix nothing, so it is blamed last.
+ * Returns the lost change that the cause names, which is usually the first. But a loss may be needed only to
+ * get past another bug: a store that cannot remove a stale lock file shows its wrong data only if that file
+ * is lost too. So prefer a change with which the violation goes away, and no other takes its place.
  */
 async function findBlamedChange(
   { crash, lost, survivors, verdict }: FailingState,
   groups: readonly DiskChange[][],
 ): Promise<DiskChange | undefined> {
+  const current = verdict.violation as Violation
   const isLost = new Set(lost)
   const candidates = groups
     .map((group) => group.filter((change) => isLost.has(change)))
     .filter(({ length }) => length > 0)
-  if (candidates.length < 2 || isError(verdict.violation as Violation)) return lost[0]
+  if (candidates.length < 2 || isError(current)) return lost[0]
+  let failing = survivors
   for (const group of candidates) {
-    const kept = crash.point.disk.complete(withChanges(survivors, group), 'posix')
+    const kept = crash.point.disk.complete(withChanges(failing, group), 'posix')
     const { violation } = await checkState(crash, kept)
-    if (violation === undefined || !isError(violation)) return group[0]
+    if (violation === undefined || isMilder(violation, current)) return group[0]
+    // The state may have several losses that are each enough, because on ext4 none can be restored alone.
+    if (!mayHide(violation, current)) failing = kept
   }
   return lost[0]
 }

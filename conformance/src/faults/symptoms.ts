@@ -49,6 +49,13 @@ export const harmOf = ({ excess }: Violation): number =>
 export const isMilder = (one: Violation, other: Violation): boolean =>
   harmOf(one) < harmOf(other) || (keepsData(one) && isLoss(other))
 
+/**
+ * Checks whether `one` may be another bug, which stops the store or its checker before `other` can show. An
+ * example is the error for a stale lock file. A checker can tell its failures apart only by its exit status.
+ */
+export const mayHide = (one: Violation, other: Violation): boolean =>
+  (isError(one) && !isError(other)) || one.checkerStatus !== other.checkerStatus
+
 export const isAlike = (one: Violation | undefined, other: Violation): one is Violation =>
   one !== undefined && identifySymptom(one) === identifySymptom(other)
 

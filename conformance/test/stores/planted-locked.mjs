@@ -33,7 +33,7 @@ export default defineAdapter({
     if (fs.existsSync(lock)) throw new Error('the store is locked')
     withFile(path, 'a', fs.fsyncSync)
     withFile(directory, 'r', fs.fsyncSync)
-    fs.writeFileSync(lock, '')
+    fs.writeFileSync(lock, '1234\n')
     const { values, bytes } = load(path)
     withFile(path, 'r+', (file) => {
       fs.ftruncateSync(file, bytes)

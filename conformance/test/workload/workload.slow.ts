@@ -1,6 +1,7 @@
 /** Checks `--workload`, and through it the model of each way to write and sync a file. */
 import { expect, test } from 'vitest'
-import { crashTest } from '../support/command.ts'
+import { testSeed } from '../../../test/support/property-parameters.ts'
+import { crashTest, runCommand, writeKnown } from '../support/command.ts'
 import { python } from '../support/python.ts'
 
 test('gives the checker the output of a workload that reopens /dev/stdout', () => {
@@ -13,6 +14,28 @@ test('gives the checker the output of a workload that reopens /dev/stdout', () =
     '0.05',
   ])
   expect(status, output).toBe(0)
+})
+
+test('a known stale lock does not tolerate a loss that the checker reports with another exit code', () => {
+  const common = [
+    `--known=${writeKnown({})}`,
+    '--effort=0.1',
+    '--setup=touch data',
+    '--check=[ -e lock ] && exit 2; [ $(wc -l) -le $(wc -l < data) ]',
+  ]
+  const workload = (sync: string) =>
+    `--workload=: > lock; for n in 1 2 3; do echo $n >> data; ${sync} echo $n; done; sync data; rm lock; sync .`
+  const written = runCommand([
+    ...common,
+    workload('sync data;'),
+    `--seed=${Math.abs(testSeed)}`,
+    '--update-known',
+  ])
+  expect(written.status, written.output).toBe(0)
+  const { status, output, findings } = runCommand([...common, workload('')])
+  const added = findings.filter(({ known }) => known === undefined).map(({ cause }) => cause)
+  expect(status, output).toBe(1)
+  expect(added, output).toContain('the workload leaves its write to store/data unsynced')
 })
 
 /** Runs Python code that must durably change the file `data` from "old" to "new". */

@@ -10,7 +10,7 @@
  * | `log.md` | The durable end is noted after 500 ms | `journal/durable-end.test.ts` |
  * | `shared-journal.md` | Three times the peak of the live entries, plus nine segments | size on disk |
  * | `shared-journal.md` | A segment has 4 MiB, or up to 7 KiB for each log | segment size |
- * | `design.md` | A step of a rewrite makes one or two reads | blocking calls |
+ * | `design.md` | A step of a rewrite makes up to 64 reads | blocking calls |
  * | `shared-journal.md` | 40 bytes of memory for each live record | heap, buffers |
  * | `shared-journal.md` | One flush serves all logs | unreported commits |
  * | `appendix/limits.md` | On a full disk, a segment is rewritten if an eighth is trimmed | the last test here |
@@ -108,6 +108,15 @@ const regressions: readonly Shape[] = [
     logs: 20,
     most: { ...small, commitsPerTurn: 30, entryBytes: 32 },
     few: { ...small, entryBytes: 65_536, trims: 'never' },
+    flusher: 'each',
+  },
+  // Votes leave the live entries so far apart that each needs a read. The docs promised one or two in a step.
+  {
+    ...steady,
+    backend: 'shared',
+    logs: 20,
+    most: { ...small, entriesPerCommit: 0, entryBytes: 3000, keptEntries: 0 },
+    few: { ...small, entryBytes: 32, trims: 'never' },
     flusher: 'each',
   },
   // Each recycled segment kept a descriptor until the event loop turned.

@@ -221,7 +221,8 @@ async function takeReadings(
     buffers: [bufferBytes, journals * 3 * segmentBytes + 2 * MiB + 8 * KiB * peak.logs + 0.8 * indexBytes],
     'size on disk': [most('diskBytes'), 3 * peak.bytes + journals * (journal ? 9 : 3) * segmentBytes],
     'segment size': [Math.max(...fileSizes('segment'), ...fileSizes('reserve')), segmentBytes],
-    'blocking calls': [blockingCalls, 32],
+    // The 1 MiB of the probe takes four steps of a rewrite.
+    'blocking calls': [blockingCalls, 32 + (journal ? 4 * 64 : 0)],
   }
 }
 

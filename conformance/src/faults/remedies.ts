@@ -20,7 +20,7 @@ export const remedies = {
     'truncate the log at the first bad record and sync it. ' +
     'To replace data, write and sync a new copy first, and only then switch to it, as with a rename.',
   'interrupted steps':
-    'A kill can stop the store between any two system calls, so opening must handle what each of them leaves, ' +
+    'A crash can stop the store between any two system calls, so opening must handle what each of them leaves, ' +
     'such as an empty file or a stale lock. ' +
     'Never rewrite a file in place: write and sync a new file, rename it over the old one, and sync the directory.',
   'early return':

@@ -106,11 +106,16 @@ class Operator {
     expect(await member.exited, member.stderr).toBe(78)
   }
 
+  /** Waits until the cluster answers requests, as an operator does between two steps. */
+  async expectProgress(): Promise<void> {
+    const { length } = this.load.history
+    await eventually(() => expect(this.load.history.length).toBeGreaterThan(length + 20))
+  }
+
   async #serve(id: number): Promise<void> {
     await this.#deployment.ready(id)
     this.load.backends.add(this.#deployment.process(id))
-    const { length } = this.load.history
-    await eventually(() => expect(this.load.history.length).toBeGreaterThan(length + 20))
+    await this.expectProgress()
   }
 }
 
@@ -140,6 +145,8 @@ forEachProtocol((protocol, test) => {
     await operator.add(6, 5, killed.options.address)
     const ca = `${old.ca}${next.ca}`
     for (const tls of [{ ...old, ca }, { ...next, ca }, next]) await deployment.installTls(tls)
+    // The last step can cause an election. A member that closes during one rejects its pending calls.
+    await operator.expectProgress()
     for (const id of [1, 2, 3, 5, 6]) await operator.restart(id)
     let ids = [1, 2, 3, 5, 6]
     while (ids.length > 1) {

@@ -160,16 +160,14 @@ export async function diagnose(crash: Crash, survivors: Survivors): Promise<Verd
   const lastAcknowledgement = marks.findLast(({ kind }) => kind === 'acknowledgement')
   const acknowledgedPhase = (change: DiskChange): string | undefined =>
     change.number < (lastAcknowledgement?.firstChange ?? 0) ? markOf(marks, change)?.phase : undefined
-  const groups = groupBy(
-    state.lost,
-    (change) =>
-      `${describeChange(crash, change)} ${acknowledgedPhase(change)} ${hasMissedSync(crash, change)}`,
-  )
+  const kindOf = (change: DiskChange): string =>
+    `${describeChange(crash, change)} ${acknowledgedPhase(change)} ${hasMissedSync(crash, change)}`
+  const groups = groupBy(state.lost, kindOf)
   for (const group of Array.from(groups.values(), (changes) => new Set(changes)).reverse())
     if (state.lost.some((change) => !group.has(change))) await state.restore([...group])
   // Try ext4 again, because it may allow the state now that fewer changes are lost.
   await state.restore([], 'ext4')
-  const blamed = await findBlamedChange(state, [...groups.values()])
+  const blamed = await findBlamedChange(state, kindOf)
   if (state.model === 'posix') await state.loseLaterChanges()
   const diagnosis = {
     ...(await findCause(state, blamed, acknowledgedPhase)),
@@ -190,16 +188,13 @@ export async function diagnose(crash: Crash, survivors: Survivors): Promise<Verd
  */
 async function findBlamedChange(
   { crash, lost, survivors, verdict }: FailingState,
-  groups: readonly DiskChange[][],
+  kindOf: (change: DiskChange) => string,
 ): Promise<DiskChange | undefined> {
   const current = verdict.violation as Violation
-  const isLost = new Set(lost)
-  const candidates = groups
-    .map((group) => group.filter((change) => isLost.has(change)))
-    .filter(({ length }) => length > 0)
-  if (candidates.length < 2 || isError(current)) return lost[0]
+  const groups = groupBy(lost, kindOf)
+  if (groups.size < 2 || isError(current)) return lost[0]
   let failing = survivors
-  for (const group of candidates) {
+  for (const group of groups.values()) {
     const kept = crash.point.disk.complete(withChanges(failing, group), 'posix')
     const { violation } = await checkState(crash, kept)
     if (violation === undefined || isMilder(violation, current)) return group[0]

@@ -52,11 +52,12 @@ test('a silent loss is listed as one, although a simpler crash state only keeps 
 })
 
 test('a known stale lock does not tolerate a loss that shows only if the lock is lost too', () => {
-  const locked = new URL('../stores/planted-locked.mjs', import.meta.url).href
+  const locked = new URL('../stores/planted-locked.ts', import.meta.url).href
   const file = writeKnown({ '/the store is locked/': 'my note' })
   const written = runCommand([locked, `--known=${file}`, '--update-known', ...shortRun, '--effort=0.1'])
   expect(written.status, written.output).toBe(0)
-  const { status, output, findings } = runCommand([`${locked}?lazy`, `--known=${file}`])
+  const lazyEnv = { ...process.env, BUGS: 'lazy' }
+  const { status, output, findings } = runCommand([locked, `--known=${file}`], lazyEnv)
   const added = findings.filter(({ known }) => known === undefined).map(({ cause }) => cause)
   expect([status, added], output).toEqual([1, ['set leaves its write to store/data unsynced']])
 })

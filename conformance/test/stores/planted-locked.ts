@@ -1,17 +1,17 @@
 /**
  * A key-value store that appends to one file, and never removes the lock file that a crash has left. A power
- * failure can lose that file, and the store then opens. With `?lazy`, `set` also does not sync.
+ * failure can lose that file, and the store then opens. With `BUGS=lazy`, `set` also does not sync.
  */
 import fs from 'node:fs'
 import { join } from 'node:path'
 import { defineAdapter } from '../../dist/index.js'
 import { withFile } from './with-file.mjs'
 
-const isLazy = new URL(import.meta.url).searchParams.has('lazy')
+const isLazy = process.env['BUGS'] === 'lazy'
 
 /** Returns the values of the intact lines, and the size of those lines. */
-function load(path) {
-  const values = {}
+function load(path: string) {
+  const values: Record<string, string> = {}
   let bytes = 0
   for (const line of fs.readFileSync(path, 'utf8').split('\n').slice(0, -1)) {
     try {

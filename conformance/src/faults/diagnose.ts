@@ -184,7 +184,8 @@ export async function diagnose(crash: Crash, survivors: Survivors): Promise<Verd
 /**
  * Returns the lost change that the cause names, which is usually the first. But a loss may be needed only to
  * get past another bug: a store that cannot remove a stale lock file shows its wrong data only if that file
- * is lost too. So prefer a change with which the violation goes away, and no other takes its place.
+ * is lost too. So prefer a change whose survival ends the violation, unless the store then fails as it does
+ * after a kill, which loses nothing.
  */
 async function findBlamedChange(
   { crash, lost, survivors, verdict }: FailingState,
@@ -192,7 +193,8 @@ async function findBlamedChange(
 ): Promise<DiskChange | undefined> {
   const current = verdict.violation as Violation
   const groups = groupBy(lost, kindOf)
-  if (groups.size < 2 || isError(current)) return lost[0]
+  if (groups.size < 2 || current.isHang) return lost[0]
+  const { violation: afterKill } = await checkState(crash, withChanges(survivors, lost))
   let failing = survivors
   for (const group of groups.values()) {
     const kept = crash.point.disk.complete(withChanges(failing, group), 'posix')
@@ -200,6 +202,7 @@ async function findBlamedChange(
     if (violation === undefined || isMilder(violation, current)) return group[0]
     // The state may have several losses that are each enough, because on ext4 none can be restored alone.
     if (!mayHide(violation, current)) failing = kept
+    else if (afterKill === undefined || mayHide(violation, afterKill)) return group[0]
   }
   return lost[0]
 }

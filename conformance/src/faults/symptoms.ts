@@ -51,10 +51,11 @@ export const isMilder = (one: Violation, other: Violation): boolean =>
 
 /**
  * Checks whether `one` may be another bug, which stops the store or its checker before `other` can show. An
- * example is the error for a stale lock file. A checker can tell its failures apart only by its exit status.
+ * example is the error for a stale lock file. Errors are told apart by their messages, and the failures of a
+ * checker by its exit status.
  */
 export const mayHide = (one: Violation, other: Violation): boolean =>
-  (isError(one) && !isError(other)) || one.checkerStatus !== other.checkerStatus
+  (isError(one) || one.checkerStatus !== undefined) && describeSymptom(one) !== describeSymptom(other)
 
 export const isAlike = (one: Violation | undefined, other: Violation): one is Violation =>
   one !== undefined && identifySymptom(one) === identifySymptom(other)

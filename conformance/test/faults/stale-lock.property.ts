@@ -1,0 +1,79 @@
+/** Diagnoses scripted crashes of a store that has two bugs, of which the first can hide the second. */
+import fc from 'fast-check'
+import { type DiskState, rootInode } from 'holdfast/internal/disk'
+import { expect, test } from 'vitest'
+import { propertyParameters } from '../../../test/support/property-parameters.ts'
+import type { Violation } from '../../src/core/oracle.ts'
+import { diagnose } from '../../src/faults/diagnose.ts'
+import { recordScript } from '../support/scripted-trace.ts'
+
+const error = (text: string): Violation => ({ rule: 'unusable', source: 'open', text })
+const rejection = (code: number): Violation => ({ rule: 'unusable', text: '', checkerStatus: `code ${code}` })
+
+/** How the store fails on a stale lock, and the ways in which it may fail on a lost write. */
+const symptoms = {
+  adapter: {
+    lock: error('locked'),
+    losses: [{ rule: 'lost', text: '' }, error('corrupt'), error('too short')],
+  },
+  checker: { lock: rejection(2), losses: [rejection(1), rejection(3), rejection(4)] },
+} satisfies Record<string, { lock: Violation; losses: Violation[] }>
+
+/** The store needs `a` and `b`, and never reads `notes`. */
+const files = ['a', 'b', 'notes']
+const unsynced = ['create lock', ...files.map((file) => `write ${file} 0 data`)]
+
+const crashes = fc.record({
+  kind: fc.constantFrom('adapter' as const, 'checker' as const),
+  /** The calls that the store has not synced, in their order. */
+  calls: fc.shuffledSubarray(unsynced, { minLength: unsynced.length }),
+  /** The files whose writes are lost. The lock file is always lost. */
+  lost: fc.subarray(files).filter((names) => names.includes('a') || names.includes('b')),
+  /** The index of the symptom if only `a` is empty, if only `b` is, and if both are. */
+  effects: fc.tuple(fc.nat(2), fc.nat(2), fc.nat(2)),
+})
+
+type ScriptedCrash = typeof crashes extends fc.Arbitrary<infer T> ? T : never
+
+function violationOf({ kind, effects }: ScriptedCrash, disk: DiskState): Violation | undefined {
+  const names = disk.namesIn(rootInode)
+  if (names.get('lock') !== undefined) return symptoms[kind].lock
+  const isEmpty = (file: string) => disk.contentOf(names.get(file) ?? rootInode)?.size === 0
+  const [onlyA, onlyB, both] = effects.map((index) => symptoms[kind].losses[index])
+  if (isEmpty('a')) return isEmpty('b') ? both : onlyA
+  return isEmpty('b') ? onlyB : undefined
+}
+
+async function expectLossToBeBlamed(crash: ScriptedCrash) {
+  const script = [...files.map((file) => `create ${file}`), 'sync', ...crash.calls]
+  const point = recordScript(script).addPoint('end', false)
+  const kept = files.filter((file) => !crash.lost.includes(file))
+  const survivors = point.disk.pending().filter(({ text }) => kept.some((file) => text.includes(` ${file},`)))
+  const { violation, cause } = await diagnose(
+    {
+      point,
+      hasData: true,
+      survivesKill: async () => false,
+      findRoutineFiles: async () => () => false,
+      check: async (disk) => ({ violation: violationOf(crash, disk), trace: [] }),
+    },
+    new Map(survivors.map(({ number }) => [number, 'whole'])),
+  )
+  expect(symptoms[crash.kind].losses).toContain(violation)
+  expect(crash.lost.filter((file) => file !== 'notes')).toContain(cause?.match(/write to (\S+)/)?.[1])
+}
+
+test.each<[string, ScriptedCrash]>([
+  [
+    'an error is not shrunk to that of the lock',
+    { kind: 'adapter', calls: unsynced, lost: ['b'], effects: [0, 1, 0] },
+  ],
+  [
+    'the lock is not blamed if each of two losses changes the exit status',
+    { kind: 'checker', calls: unsynced, lost: ['a', 'b'], effects: [1, 1, 0] },
+  ],
+])('%s', (_, crash) => expectLossToBeBlamed(crash))
+
+test('a loss behind a stale lock keeps its symptom, and is blamed on a write that matters', async () => {
+  await fc.assert(fc.asyncProperty(crashes, expectLossToBeBlamed), propertyParameters(200))
+})

@@ -20,6 +20,7 @@ import type { Remedy } from './remedies.ts'
 import {
   describeEffect,
   describeSymptom,
+  hasSameSymptom,
   identifySymptom,
   isAlike,
   isError,
@@ -81,6 +82,8 @@ class FailingState {
   verdict: Verdict
   /** Becomes `ext4` once the state is one that ext4 allows. It then stays such a state. */
   model: FileSystemModel = 'posix'
+  /** The changes whose loss only gets the store past another bug. See {@link findBypass}. */
+  bypass: readonly DiskChange[] = []
   readonly crash: Crash
   readonly pending: readonly DiskChange[]
 
@@ -124,8 +127,8 @@ class FailingState {
     const earlier = this.pending.filter(({ number }) => number < first.number)
     const kept = this.crash.point.disk.complete(withChanges(new Map(), earlier), 'ext4')
     if (kept.has(first.number)) return
-    const symptom = describeSymptom(this.verdict.violation as Violation)
-    await this.#switchIfFailing(kept, 'ext4', (violation) => describeSymptom(violation) === symptom)
+    const current = this.verdict.violation as Violation
+    await this.#switchIfFailing(kept, 'ext4', (violation) => hasSameSymptom(violation, current))
   }
 
   async #switchIfFailing(survivors: Survivors, model: FileSystemModel, accepts: Acceptor): Promise<void> {
@@ -138,6 +141,7 @@ class FailingState {
     if (isMilder(verdict.violation, current)) return
     // The same holds for another bug, which the baseline may tolerate.
     if (mayHide(verdict.violation, current)) return
+    if (this.bypass.length > 0 && !hasSameSymptom(verdict.violation, current)) return
     this.survivors = survivors
     this.verdict = verdict
     this.model = model
@@ -154,14 +158,15 @@ export async function diagnose(crash: Crash, survivors: Survivors): Promise<Verd
   const verdict = await checkState(crash, survivors)
   if (verdict.violation === undefined) return verdict
   const state = new FailingState(crash, survivors, verdict)
-  await state.restore(state.lost)
-  await state.restore([], 'ext4')
   const marks = crash.point.marks()
   const lastAcknowledgement = marks.findLast(({ kind }) => kind === 'acknowledgement')
   const acknowledgedPhase = (change: DiskChange): string | undefined =>
     change.number < (lastAcknowledgement?.firstChange ?? 0) ? markOf(marks, change)?.phase : undefined
   const kindOf = (change: DiskChange): string =>
     `${describeChange(crash, change)} ${acknowledgedPhase(change)} ${hasMissedSync(crash, change)}`
+  state.bypass = await findBypass(state, kindOf)
+  await state.restore(state.lost)
+  await state.restore([], 'ext4')
   const groups = groupBy(state.lost, kindOf)
   for (const group of Array.from(groups.values(), (changes) => new Set(changes)).reverse())
     if (state.lost.some((change) => !group.has(change))) await state.restore([...group])
@@ -182,19 +187,40 @@ export async function diagnose(crash: Crash, survivors: Survivors): Promise<Verd
 }
 
 /**
- * Returns the lost change that the cause names, which is usually the first. But a loss may be needed only to
- * get past another bug: a store that cannot remove a stale lock file shows its wrong data only if that file
- * is lost too. So prefer a change whose survival ends the violation, unless the store then fails as it does
- * after a kill, which loses nothing.
+ * Returns the changes whose loss only gets the store past another bug. For example, a store that cannot
+ * remove a stale lock file fails after a kill, and reaches its data only if that file is lost. If the store
+ * works when nothing else is lost, the violation must come from a second bug.
+ */
+async function findBypass(
+  { crash, lost, survivors, verdict }: FailingState,
+  kindOf: (change: DiskChange) => string,
+): Promise<DiskChange[]> {
+  const current = verdict.violation as Violation
+  const groups = groupBy(lost, kindOf)
+  if (groups.size < 2 || current.isHang) return []
+  const { violation: afterKill } = await checkState(crash, withChanges(survivors, lost))
+  if (afterKill === undefined || afterKill.isHang || hasSameSymptom(afterKill, current)) return []
+  for (const group of groups.values()) {
+    const others = lost.filter((change) => !group.includes(change))
+    const kept = crash.point.disk.complete(withChanges(survivors, others), 'posix')
+    if ((await checkState(crash, kept)).violation === undefined) return group
+  }
+  return []
+}
+
+/**
+ * Returns the lost change that the cause names, which is usually the first. But the state may still lose
+ * changes that do not matter, because ext4 or the symptom has kept them from being restored. So prefer a
+ * change whose survival ends the violation.
  */
 async function findBlamedChange(
-  { crash, lost, survivors, verdict }: FailingState,
+  { crash, lost, bypass, survivors, verdict }: FailingState,
   kindOf: (change: DiskChange) => string,
 ): Promise<DiskChange | undefined> {
   const current = verdict.violation as Violation
-  const groups = groupBy(lost, kindOf)
-  if (groups.size < 2 || current.isHang) return lost[0]
-  const { violation: afterKill } = await checkState(crash, withChanges(survivors, lost))
+  const suspects = lost.filter((change) => !bypass.includes(change))
+  const groups = groupBy(suspects, kindOf)
+  if (groups.size < 2 || current.isHang) return suspects[0]
   let failing = survivors
   for (const group of groups.values()) {
     const kept = crash.point.disk.complete(withChanges(failing, group), 'posix')
@@ -202,9 +228,8 @@ async function findBlamedChange(
     if (violation === undefined || isMilder(violation, current)) return group[0]
     // The state may have several losses that are each enough, because on ext4 none can be restored alone.
     if (!mayHide(violation, current)) failing = kept
-    else if (afterKill === undefined || mayHide(violation, afterKill)) return group[0]
   }
-  return lost[0]
+  return suspects.find(({ number }) => failing.get(number) !== 'whole') ?? suspects[0]
 }
 
 /** Checks whether a change is unsynced only because an earlier fault has cut its call short. */

@@ -27,6 +27,9 @@ export function describeSymptom(violation: Violation): string {
   return `"${generalizeMessage(text)}"`
 }
 
+export const hasSameSymptom = (one: Violation, other: Violation): boolean =>
+  describeSymptom(one) === describeSymptom(other)
+
 export const loss = 'missing or wrong data'
 
 /** Like {@link describeSymptom}, but for comparisons. One lost write can leave a key missing or stale. */
@@ -51,11 +54,10 @@ export const isMilder = (one: Violation, other: Violation): boolean =>
 
 /**
  * Checks whether `one` may be another bug, which stops the store or its checker before `other` can show. An
- * example is the error for a stale lock file. Errors are told apart by their messages, and the failures of a
- * checker by its exit status.
+ * example is the error for a stale lock file. A checker can tell its failures apart only by its exit status.
  */
 export const mayHide = (one: Violation, other: Violation): boolean =>
-  (isError(one) || one.checkerStatus !== undefined) && describeSymptom(one) !== describeSymptom(other)
+  (isError(one) && !isError(other)) || one.checkerStatus !== other.checkerStatus
 
 export const isAlike = (one: Violation | undefined, other: Violation): one is Violation =>
   one !== undefined && identifySymptom(one) === identifySymptom(other)

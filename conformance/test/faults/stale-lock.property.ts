@@ -10,24 +10,29 @@ import { recordScript } from '../support/scripted-trace.ts'
 const error = (text: string): Violation => ({ rule: 'unusable', source: 'open', text })
 const rejection = (code: number): Violation => ({ rule: 'unusable', text: '', checkerStatus: `code ${code}` })
 
-/** How the store fails on a stale lock, and the ways in which it may fail on a lost write. */
+/** How the store fails on a stale lock, on one without its process ID, and on a lost write. */
 const symptoms = {
   adapter: {
     lock: error('locked'),
+    emptyLock: error('locked by an unknown process'),
     losses: [{ rule: 'lost', text: '' }, error('corrupt'), error('too short')],
   },
-  checker: { lock: rejection(2), losses: [rejection(1), rejection(3), rejection(4)] },
-} satisfies Record<string, { lock: Violation; losses: Violation[] }>
+  checker: {
+    lock: rejection(2),
+    emptyLock: rejection(2),
+    losses: [rejection(1), rejection(3), rejection(4)],
+  },
+} satisfies Record<string, { lock: Violation; emptyLock: Violation; losses: Violation[] }>
 
 /** The store needs `a` and `b`, and never reads `notes`. */
 const files = ['a', 'b', 'notes']
-const unsynced = ['create lock', ...files.map((file) => `write ${file} 0 data`)]
+const unsynced = ['lock', ...files]
 
 const crashes = fc.record({
   kind: fc.constantFrom('adapter' as const, 'checker' as const),
-  /** The calls that the store has not synced, in their order. */
-  calls: fc.shuffledSubarray(unsynced, { minLength: unsynced.length }),
-  /** The files whose writes are lost. The lock file is always lost. */
+  /** The order in which the store has written the files, without a sync. */
+  order: fc.shuffledSubarray(unsynced, { minLength: unsynced.length }),
+  /** The files whose writes are lost. The write to the lock file is always lost. */
   lost: fc.subarray(files).filter((names) => names.includes('a') || names.includes('b')),
   /** The index of the symptom if only `a` is empty, if only `b` is, and if both are. */
   effects: fc.tuple(fc.nat(2), fc.nat(2), fc.nat(2)),
@@ -37,19 +42,26 @@ type ScriptedCrash = typeof crashes extends fc.Arbitrary<infer T> ? T : never
 
 function violationOf({ kind, effects }: ScriptedCrash, disk: DiskState): Violation | undefined {
   const names = disk.namesIn(rootInode)
-  if (names.get('lock') !== undefined) return symptoms[kind].lock
   const isEmpty = (file: string) => disk.contentOf(names.get(file) ?? rootInode)?.size === 0
+  if (names.get('lock') !== undefined) return symptoms[kind][isEmpty('lock') ? 'emptyLock' : 'lock']
   const [onlyA, onlyB, both] = effects.map((index) => symptoms[kind].losses[index])
   if (isEmpty('a')) return isEmpty('b') ? both : onlyA
   return isEmpty('b') ? onlyB : undefined
 }
 
-async function expectLossToBeBlamed(crash: ScriptedCrash) {
-  const script = [...files.map((file) => `create ${file}`), 'sync', ...crash.calls]
-  const point = recordScript(script).addPoint('end', false)
+function diagnoseCrash(crash: ScriptedCrash, lockFile: 'lost' | 'empty') {
+  const writes = crash.order.flatMap((file) => [`create ${file}`, `write ${file} 0 data`])
+  const point = recordScript([...files.map((file) => `create ${file}`), 'sync', ...writes]).addPoint(
+    'end',
+    false,
+  )
   const kept = files.filter((file) => !crash.lost.includes(file))
-  const survivors = point.disk.pending().filter(({ text }) => kept.some((file) => text.includes(` ${file},`)))
-  const { violation, cause } = await diagnose(
+  const survivors = point.disk
+    .pending()
+    .filter(({ kind, text }) =>
+      kind === 'name' ? lockFile === 'empty' : kept.some((file) => text.includes(` ${file},`)),
+    )
+  return diagnose(
     {
       point,
       hasData: true,
@@ -59,6 +71,10 @@ async function expectLossToBeBlamed(crash: ScriptedCrash) {
     },
     new Map(survivors.map(({ number }) => [number, 'whole'])),
   )
+}
+
+async function expectLossToBeBlamed(crash: ScriptedCrash) {
+  const { violation, cause } = await diagnoseCrash(crash, 'lost')
   expect(symptoms[crash.kind].losses).toContain(violation)
   expect(crash.lost.filter((file) => file !== 'notes')).toContain(cause?.match(/write to (\S+)/)?.[1])
 }
@@ -66,14 +82,21 @@ async function expectLossToBeBlamed(crash: ScriptedCrash) {
 test.each<[string, ScriptedCrash]>([
   [
     'an error is not shrunk to that of the lock',
-    { kind: 'adapter', calls: unsynced, lost: ['b'], effects: [0, 1, 0] },
+    { kind: 'adapter', order: unsynced, lost: ['b'], effects: [0, 1, 0] },
   ],
   [
     'the lock is not blamed if each of two losses changes the exit status',
-    { kind: 'checker', calls: unsynced, lost: ['a', 'b'], effects: [1, 1, 0] },
+    { kind: 'checker', order: unsynced, lost: ['a', 'b'], effects: [1, 1, 0] },
   ],
 ])('%s', (_, crash) => expectLossToBeBlamed(crash))
 
 test('a loss behind a stale lock keeps its symptom, and is blamed on a write that matters', async () => {
   await fc.assert(fc.asyncProperty(crashes, expectLossToBeBlamed), propertyParameters(200))
+})
+
+test('a stale lock that has lost its content is blamed on the kill, and not on a missing sync', async () => {
+  const property = fc.asyncProperty(crashes, async (crash) => {
+    expect((await diagnoseCrash(crash, 'empty')).cause).toMatch(/ after a kill /)
+  })
+  await fc.assert(property, propertyParameters(50))
 })

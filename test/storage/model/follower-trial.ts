@@ -16,6 +16,7 @@ import { expect, test } from 'vitest'
 import { createRandom } from '../../../failpoints/index.ts'
 import type { DiskCall, SimulatedDisk } from '../../../src/api/disk.ts'
 import { HoldfastError, PurgeRefusedError, ReplicaMismatchError } from '../../../src/api/holdfast.ts'
+import { TimeSlice } from '../../../src/base/index.ts'
 import { modelDisk } from '../../support/model-disk.ts'
 import { propertyParameters } from '../../support/property-parameters.ts'
 import { casesToRun, isFullRun } from '../../support/repetitions.ts'
@@ -88,6 +89,8 @@ export function testFollower<
 
   for (const { name, scenario, at, machine, journal } of selected)
     test(`${protocol.name} survives every fault in ${name} (${machine}, ${journal} journal)`, async (context) => {
+      // A yield that depends on the real clock would change the system calls from one run to the next.
+      context.onTestFinished(TimeSlice.suspend())
       const setup = {
         machine,
         journal,

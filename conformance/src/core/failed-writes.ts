@@ -32,8 +32,13 @@ export interface PastCall {
   readonly durableParts: readonly number[]
 }
 
-/** The combinations multiply with each failed call. The first limit bounds the memory, and the second the time. */
-const limits = { keptStates: 200_000, examinedStates: 5_000_000 }
+/**
+ * The combinations multiply with each failed call. The numbers of states bound the memory and the time for a
+ * short history. A long history has large states, so it reaches the limit on their bytes much earlier.
+ */
+const limits = { keptStates: 200_000, examinedStates: 5_000_000, comparedBytes: 2 ** 31 }
+
+type Spend = (limit: keyof typeof limits, amount: number) => void
 
 /**
  * Lists the states that a restart may produce, given every combination of outcomes of the failed calls.
@@ -50,15 +55,19 @@ export function statesAfterFailedWrites(
 ): readonly unknown[] {
   let latest = starts
   let recoverable = latest
-  let [kept, examined] = [0, 0]
-  function count(states: readonly unknown[], total = states.length): readonly unknown[] {
-    kept += states.length
-    examined += total
-    if (kept <= limits.keptStates && examined <= limits.examinedStates) return states
+  const spent = { keptStates: 0, examinedStates: 0, comparedBytes: 0 }
+  const spend: Spend = (limit, amount) => {
+    spent[limit] += amount
+    if (spent[limit] <= limits[limit]) return
     throw new TooLargeError(
       'a history was not tested, because the store recovered an unexpected state, and its failed writes have too ' +
         'many possible outcomes to tell whether they explain it',
     )
+  }
+  function count(states: readonly unknown[], total = states.length): readonly unknown[] {
+    spend('keptStates', states.length)
+    spend('examinedStates', total)
+    return states
   }
   for (const [position, { call, before, outcome, durableParts }] of calls.entries()) {
     const visible = subject.apply(before, call)
@@ -78,15 +87,21 @@ export function statesAfterFailedWrites(
     else if (isDeepStrictEqual(visible.state, before))
       latest = [...latest, ...applied.filter((state, at) => !isDeepStrictEqual(state, compatible[at]))]
     else latest = applied
-    latest = distinct(latest)
+    latest = distinct(latest, spend)
     recoverable =
-      outcome === 'durable' || hasDurablePart ? latest : distinct([...recoverable, ...partial, ...applied])
+      outcome === 'durable' || hasDurablePart
+        ? latest
+        : distinct([...recoverable, ...partial, ...applied], spend)
   }
   return recoverable
 }
 
 /** Most combinations of outcomes lead to the same few states. Equal states that differ in key order stay apart. */
-function distinct(states: readonly unknown[]): readonly unknown[] {
-  const identify = (state: unknown) => createHash('sha256').update(serialize(state)).digest('base64')
+function distinct(states: readonly unknown[], spend: Spend): readonly unknown[] {
+  function identify(state: unknown): string {
+    const bytes = serialize(state)
+    spend('comparedBytes', bytes.length)
+    return createHash('sha256').update(bytes).digest('base64')
+  }
   return [...new Map(states.map((state) => [identify(state), state])).values()]
 }

@@ -3,7 +3,10 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { temporaryDirectory } from '../../../test/support/temporary-directory.ts'
+import { statesAfterFailedWrites } from '../../src/core/failed-writes.ts'
+import { TooLargeError } from '../../src/core/incomplete-error.ts'
 import { escapeText } from '../../src/trace/traced-call.ts'
+import { adapterSubject } from '../support/adapter-subject.ts'
 import { crashTest } from '../support/command.ts'
 import { recorders } from '../support/find.ts'
 import { python } from '../support/python.ts'
@@ -66,4 +69,20 @@ test('ends a recording whose calls do not', () => {
   const call = { thread: 1, name: 'read', args: [`3<${escapeText('/data/f')}>`], result: '0' }
   for (let count = 0; count < 500_000; count++) recorder.apply(call)
   expect(() => recorder.apply(call)).toThrow('the limit of 500,000 system calls, at f')
+})
+
+test('gives up on the outcomes of a few failed writes if each outcome is large', () => {
+  // As large as the state of a long history with 50,000 keys.
+  const before = [['large', 'x'.repeat(1_000_000)]]
+  const failures = Array.from({ length: 12 }, (_, at) => ({
+    at,
+    call: { kind: 'set', values: { [`k${at}`]: 'new' } },
+    before,
+    outcome: 'unknown' as const,
+    durableParts: [],
+  }))
+  const list = (count: number) =>
+    statesAfterFailedWrites(adapterSubject('key-value'), [before], failures.slice(0, count))
+  expect(list(4)).toHaveLength(16)
+  expect(() => list(12)).toThrow(TooLargeError)
 })

@@ -204,6 +204,12 @@ class MemberProcess implements HostProcess {
     return this.#isClosing || this.#hasFailed ? undefined : this.#member?.run
   }
 
+  /** The member's status while it waits for a peer's snapshot to replace its damaged data. */
+  get repairStatus(): MemberStatus | undefined {
+    const status = this.#member?.status
+    return status?.state === 'repairing' ? status : undefined
+  }
+
   get #isAlive(): boolean {
     return this.#host.process === this
   }

@@ -115,14 +115,15 @@ export class Operator {
       return false
     }
     for (const host of hosts.values()) {
-      const { status } = host
+      const status = host.status ?? host.process?.repairStatus
       if (host.id in members || status === undefined) continue
       // A removed member must stop by itself, provided that it can still find most of the voters that it knows.
       const others = entriesById(status.members).filter(
         ([id]) => id !== host.id && !status.learners.includes(id),
       )
       const witnesses = others.filter(([id, address]) => members[id] === address)
-      if (status.applied === 0 || witnesses.length <= others.length / 2) host.retire()
+      const hasNeverJoined = status.applied === 0 && status.state !== 'repairing'
+      if (hasNeverJoined || witnesses.length <= others.length / 2) host.retire()
     }
     return learners.length === 0 && hosts.size === Object.keys(members).length
   }

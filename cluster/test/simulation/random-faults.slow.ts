@@ -40,6 +40,12 @@ forEachProtocol((protocol, test) => {
       expect(uncovered).toEqual([])
     })
 
+  if (protocol === 'raft')
+    test('the operator stops a damaged member whose removal no majority can confirm', async () => {
+      // Bits flip in member 2, and then members 2 and 3 are removed. Only member 1 is left to tell member 2.
+      expect(await runSimulationScript(['--seed=925405353', '--seeds=1'])).toContain('failures: 0,')
+    })
+
   test('a seed takes the same course every time', async () => {
     const output = await runSimulationScript([
       `--protocol=${protocol}`,

@@ -203,7 +203,8 @@ async function findBypass(
   for (const group of groups.values()) {
     const others = lost.filter((change) => !group.includes(change))
     const kept = crash.point.disk.complete(withChanges(survivors, others), 'posix')
-    if ((await checkState(crash, kept)).violation === undefined) return group
+    const { violation } = await checkState(crash, kept)
+    if (violation === undefined || isMilder(violation, current)) return group
   }
   return []
 }
@@ -226,6 +227,8 @@ async function findBlamedChange(
     const kept = crash.point.disk.complete(withChanges(failing, group), 'posix')
     const { violation } = await checkState(crash, kept)
     if (violation === undefined || isMilder(violation, current)) return group[0]
+    // Behind a bypass the symptom is kept, so the cause must name the loss that has this symptom.
+    if (bypass.length > 0 && !hasSameSymptom(violation, current)) return group[0]
     // The state may have several losses that are each enough, because on ext4 none can be restored alone.
     if (!mayHide(violation, current)) failing = kept
   }

@@ -36,17 +36,20 @@ const crashes = fc.record({
   lost: fc.subarray(files).filter((names) => names.includes('a') || names.includes('b')),
   /** The index of the symptom if only `a` is empty, if only `b` is, and if both are. */
   effects: fc.tuple(fc.nat(2), fc.nat(2), fc.nat(2)),
+  /** Whether trimmed entries return whenever the store opens, which is milder than any loss. */
+  hasHabit: fc.boolean(),
 })
 
 type ScriptedCrash = typeof crashes extends fc.Arbitrary<infer T> ? T : never
 
-function violationOf({ kind, effects }: ScriptedCrash, disk: DiskState): Violation | undefined {
+function violationOf({ kind, effects, hasHabit }: ScriptedCrash, disk: DiskState): Violation | undefined {
   const names = disk.namesIn(rootInode)
   const isEmpty = (file: string) => disk.contentOf(names.get(file) ?? rootInode)?.size === 0
   if (names.get('lock') !== undefined) return symptoms[kind][isEmpty('lock') ? 'emptyLock' : 'lock']
   const [onlyA, onlyB, both] = effects.map((index) => symptoms[kind].losses[index])
   if (isEmpty('a')) return isEmpty('b') ? both : onlyA
-  return isEmpty('b') ? onlyB : undefined
+  if (isEmpty('b')) return onlyB
+  return hasHabit && kind === 'adapter' ? { rule: 'lost', text: '', excess: 'trimmed' } : undefined
 }
 
 function diagnoseCrash(crash: ScriptedCrash, lockFile: 'lost' | 'empty') {
@@ -76,17 +79,32 @@ function diagnoseCrash(crash: ScriptedCrash, lockFile: 'lost' | 'empty') {
 async function expectLossToBeBlamed(crash: ScriptedCrash) {
   const { violation, cause } = await diagnoseCrash(crash, 'lost')
   expect(symptoms[crash.kind].losses).toContain(violation)
-  expect(crash.lost.filter((file) => file !== 'notes')).toContain(cause?.match(/write to (\S+)/)?.[1])
+  const blamed = cause?.match(/write to (\S+)/)?.[1]
+  expect(crash.lost.filter((file) => file !== 'notes')).toContain(blamed)
+  // If the loss of only one file explains the symptom, that file must get the blame.
+  const explaining = ['a', 'b'].filter(
+    (file, at) =>
+      crash.lost.includes(file) && symptoms[crash.kind].losses[crash.effects[at] ?? 0] === violation,
+  )
+  if (explaining.length === 1) expect(blamed).toBe(explaining[0])
 }
 
 test.each<[string, ScriptedCrash]>([
   [
     'an error is not shrunk to that of the lock',
-    { kind: 'adapter', order: unsynced, lost: ['b'], effects: [0, 1, 0] },
+    { kind: 'adapter', order: unsynced, lost: ['b'], effects: [0, 1, 0], hasHabit: false },
   ],
   [
     'the lock is not blamed if each of two losses changes the exit status',
-    { kind: 'checker', order: unsynced, lost: ['a', 'b'], effects: [1, 1, 0] },
+    { kind: 'checker', order: unsynced, lost: ['a', 'b'], effects: [1, 1, 0], hasHabit: false },
+  ],
+  [
+    'a harmless habit does not let the lock hide an error',
+    { kind: 'adapter', order: unsynced, lost: ['a'], effects: [1, 1, 1], hasHabit: true },
+  ],
+  [
+    'the error of one file is not blamed on another',
+    { kind: 'adapter', order: unsynced, lost: files, effects: [1, 2, 1], hasHabit: false },
   ],
 ])('%s', (_, crash) => expectLossToBeBlamed(crash))
 

@@ -1,6 +1,6 @@
 /**
- * Crash tests for storage engines. Wrap a store with {@link defineAdapter}, then run `npx
- * holdfast-conformance ./my-adapter.ts`.
+ * Crash tests for storage engines. Wrap a store with {@link defineAdapter}, then run
+ * `npx --no-install holdfast-conformance ./my-adapter.ts`.
  * @module holdfast-conformance
  */
 

@@ -19,12 +19,12 @@ import {
 import { runWithEdits, type SourceEdit } from '../support/mutation.ts'
 import { testSeed } from '../support/property-parameters.ts'
 
-/** Extracts the `npx holdfast` commands from shell blocks. */
+/** Extracts the `npx --no-install holdfast` commands from shell blocks. */
 function commands(name: string): string[] {
   const blocks = read(name).matchAll(/^```sh\n(.*?)^```$/gms)
   return Array.from(blocks, ([, code = '']) => code.split('\n'))
     .flat()
-    .filter((line) => line.startsWith('npx holdfast '))
+    .filter((line) => line.startsWith('npx --no-install holdfast '))
 }
 
 const tsc = join(root, 'node_modules/@typescript/native/bin/tsc')
@@ -100,9 +100,9 @@ test.for(runnable)('runs example %s %i', ([name, , code], { skip }) => {
 
 test('runs the commands in docs/cli.md in order', () => {
   const script = commands('docs/cli.md').join('\n')
-  expect(script).toContain('npx holdfast init')
+  expect(script).toContain('npx --no-install holdfast init')
   // Stub npx, because it takes a second to start.
-  const npx = `npx() { shift; node '${root}/dist/src/cli/main.js' "$@"; }\n`
+  const npx = `npx() { shift 2; node '${root}/dist/src/cli/main.js' "$@"; }\n`
   const { status, stderr } = spawnSync('sh', ['-ec', npx + script], { cwd: newProject(), encoding: 'utf8' })
   // `init` warns if the temporary directory is on tmpfs or overlayfs.
   const errors = stderr.replace(/^holdfast: warning: .*\n/gm, '')

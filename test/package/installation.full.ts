@@ -82,7 +82,7 @@ describe('the toolkit and the crash tests', () => {
           .find(({ file }) => file === name)
           ?.code.replace(/.*Delete this line.*/, '') ?? '',
       )
-    const [command = ''] = /^npx holdfast-conformance .*/m.exec(read('README.md')) ?? []
+    const [command = ''] = /^npx --no-install holdfast-conformance .*/m.exec(read('README.md')) ?? []
     const { stdout } = shell(directory, command, 1)
     expect(stdout).toContain('Replay:')
     expect(readdirSync(directory)).toContain('findings.html')

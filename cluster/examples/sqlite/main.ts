@@ -59,7 +59,7 @@ async function start(id: number) {
   return { member, report }
 }
 
-// In production, run `npx holdfast init` once per member instead.
+// In production, run `npx --no-install holdfast init` once per member instead.
 for (const id of [1, 2, 3]) RaftStorage.open(join(home, `node-${id}`), { create: true }).close()
 let [first, second, third] = await Promise.all([start(1), start(2), start(3)])
 const transfer = ({ member }: typeof first, amount: unknown, idempotencyKey: string) =>

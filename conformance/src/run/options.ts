@@ -216,7 +216,8 @@ function formatCommand(options: StoreOptions, more: readonly string[], isForWind
   const flags = names.flatMap((name) =>
     [options[name] ?? []].flat().flatMap((value) => [`--${name}`, `${value}`]),
   )
-  const words = ['holdfast-conformance', options.adapter ?? [], flags, more].flat()
+  // Without --no-install, npx would fetch and run the unrelated package of that name.
+  const words = ['--no-install', 'holdfast-conformance', options.adapter ?? [], flags, more].flat()
   const loaders = loaderFlags.map((flag) => (/[\s"]/.test(flag) ? JSON.stringify(flag) : flag))
   const nodeOptions = options.adapter && [process.env['NODE_OPTIONS'], ...loaders].join(' ').trim()
   if (isForWindows) {

@@ -34,7 +34,7 @@ The line protocol lets you crash-test a store written in any language. Wrap the 
 requests from standard input and writes replies to standard output, in order, one JSON object per line.
 
 \`\`\`sh
-npx holdfast-conformance --command 'python3 log.py'
+npx --no-install holdfast-conformance --command 'python3 log.py'
 \`\`\`
 
 \`\`\`
@@ -80,7 +80,7 @@ ${example('../../scripts/third-party/go/raft-wal/main.go')}
 go mod edit -replace holdfast/conformance=./node_modules/holdfast-conformance/go
 go mod tidy
 go build -o adapter ./crashtest
-npx holdfast-conformance --command ./adapter
+npx --no-install holdfast-conformance --command ./adapter
 \`\`\`
 
 The \`kvstore\` package tests any key-value store. Give yours the methods of \`kvstore.Store\`, as the adapter for

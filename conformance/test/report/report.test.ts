@@ -42,7 +42,7 @@ const lost: Finding = {
     'power failure',
     'lost: write <store>/log',
   ],
-  replay: 'npx holdfast-conformance ./mine.mjs --replay io-errors:log:0.1',
+  replay: 'npx --no-install holdfast-conformance ./mine.mjs --replay io-errors:log:0.1',
 }
 const minor: Finding = {
   ...lost,
@@ -72,7 +72,7 @@ test('formats a failure with its cause, remedy, history and replay command', () 
        lost: write <store>/log
   Violation: entry 1 is missing, expected B
   Sizes in bytes: B = 5000, the others = 16
-  Replay: npx holdfast-conformance ./mine.mjs --replay io-errors:log:0.1
+  Replay: npx --no-install holdfast-conformance ./mine.mjs --replay io-errors:log:0.1
   File systems: posix, ext4
   Related: trim leaves its write unsynced`)
 })

@@ -115,7 +115,7 @@ test('replays a finding on the store that had it', async () => {
       ],
     ])
   const output = await run('--kind=log', '--fault=in-process', '--seed=1')
-  const [, replay = ''] = /Replay: .*npx holdfast-conformance (.*)/.exec(output) ?? []
+  const [, replay = ''] = /Replay: .*npx --no-install holdfast-conformance (.*)/.exec(output) ?? []
   expect(replay, output).toContain('lmdb-log.js')
   expect(await run(...replay.split(' '))).toContain('FAILED: 1 finding')
 })

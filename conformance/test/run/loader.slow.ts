@@ -40,7 +40,7 @@ test('child processes and the replay command use the loader', () => {
   const cause = 'set leaves its write to store/journal unsynced'
   expect(stdout).toContain(cause)
   const [, replay = ''] = /Replay: (.*)/.exec(stdout) ?? []
-  const command = replay.replace('npx holdfast-conformance', `node '${main}'`)
+  const command = replay.replace('npx --no-install holdfast-conformance', `node '${main}'`)
   expect(spawnSync(command, { shell: true, encoding: 'utf8' }).stdout).toContain(cause)
 })
 

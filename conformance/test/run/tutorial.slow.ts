@@ -26,7 +26,10 @@ function project(edit = (code: string) => code) {
   const cwd = newProject()
   for (const { file = '', code } of examples(page)) writeFileSync(join(cwd, file), edit(code))
   function npx(command: string, ...options: string[]): string {
-    const [, name = '', ...args] = command.trim().split(' ')
+    const [name = '', ...args] = command
+      .trim()
+      .replace(/^npx (--no-install )?/, '')
+      .split(' ')
     const words = [programs[name] ?? name, ...args, ...options]
     const { status, stdout, stderr } = spawnSync(process.execPath, words, { cwd, env, encoding: 'utf8' })
     return `${stdout}${stderr}exit code ${status}`
@@ -36,7 +39,7 @@ function project(edit = (code: string) => code) {
 
 const withoutSync = (code: string): string => code.replace(/.*Delete this line.*/, '')
 const [fixedSeed = '', randomSeed = ''] = block('on:').match(/(?<=run: )npx .*/g) ?? []
-const command = 'npx holdfast-conformance ./my-adapter.ts'
+const command = 'npx --no-install holdfast-conformance ./my-adapter.ts'
 const powerLoss = ['--fault=power-loss', '--seed=1', '--effort=0.1']
 
 test('the log passes both jobs of the workflow, and reaches a new segment', () => {
@@ -82,12 +85,12 @@ test('the command writes the documented baseline for that log', () => {
 })
 
 test('the key-value store fails, and the report says how to replace a file', () => {
-  const output = project().npx('npx holdfast-conformance ./json-adapter.ts', ...powerLoss)
+  const output = project().npx('npx --no-install holdfast-conformance ./json-adapter.ts', ...powerLoss)
   expect(output).toMatch(/Help: .* Never rewrite a file in place.*exit code 1$/s)
 })
 
 test('the adapter for a LogStore passes', () => {
-  expect(project().npx('npx holdfast-conformance ./holdfast-adapter.ts', ...powerLoss)).toMatch(
+  expect(project().npx('npx --no-install holdfast-conformance ./holdfast-adapter.ts', ...powerLoss)).toMatch(
     /exit code 0$/,
   )
 })

@@ -15,7 +15,7 @@ export function runRecipe(heading: string, effort: number, change?: readonly [st
     throw new Error(`The recipe "${heading}" does not contain: ${change[0]}`)
   const script = change === undefined ? recipe : recipe.replace(...change)
   const main = projectPath('conformance/dist/run/main.js')
-  const npx = `npx() { shift; node '${main}' --effort ${effort} "$@"; }`
+  const npx = `npx() { shift 2; node '${main}' --effort ${effort} "$@"; }`
   const { status, stdout, stderr } = spawnSync('/bin/sh', ['-c', `${npx}\n${script}`], {
     cwd: temporaryDirectory(),
     encoding: 'utf8',

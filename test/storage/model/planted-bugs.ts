@@ -260,13 +260,13 @@ export const plantedBugs: ModelBugs = {
   ],
   'stale read cursor': [
     reads,
-    'src/storage/log/commits/entry-copy.ts',
+    'src/storage/log/commits/last-record.ts',
     'record?.range !== range',
     'record === undefined',
   ],
   'entries are views of the read buffer': [
     reads,
-    'src/storage/log/commits/entry-copy.ts',
+    'src/storage/log/commits/last-record.ts',
     'this.#slab.copy(bytes.subarray(',
     '(bytes.subarray(',
   ],

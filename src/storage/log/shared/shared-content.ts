@@ -18,7 +18,7 @@ import {
 } from '../../journal/index.ts'
 import { emptyBounds } from '../bounds.ts'
 import { decodeChange, isFile, type LogChange, type ValueFile } from '../commits/change.ts'
-import { EntryCopier, type VerifiedRecord } from '../commits/entry-copy.ts'
+import { EntryCopier, type VerifiedRecord } from '../commits/last-record.ts'
 import { type RecordPart, readPart, toPart } from '../commits/entry-records.ts'
 import type { ReadableContent } from '../commits/reading-backend.ts'
 import { rangeBudget } from '../commits/summary-budget.ts'

@@ -12,7 +12,7 @@ import {
   segmentCorruption,
   uncheckedBodyBytes,
 } from '../../journal/index.ts'
-import { EntryCopier, type VerifiedRecord } from '../commits/entry-copy.ts'
+import { EntryCopier, type VerifiedRecord } from '../commits/last-record.ts'
 import { uncheckedPart } from '../commits/entry-records.ts'
 import { type EntryRange, LostEntriesError, lostSequence, SparseIndex } from './entry-index.ts'
 

@@ -68,6 +68,7 @@ export class CompactedError extends HoldfastError {
   readonly code = 'HOLDFAST_COMPACTED'
   readonly reason = 'invalid'
   readonly index: number
+  /** The index at which the entries continue. Unless the log has a gap, that is its first index. */
   readonly firstIndex: number
   readonly compactedIndex: number
 

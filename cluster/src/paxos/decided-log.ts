@@ -187,9 +187,8 @@ export class DecidedLog {
 
   #read(from: number, to: number, maxBytes: number): Uint8Array[] {
     const limit = Math.min(to, from + Math.ceil(maxBytes / entryOverheadBytes))
-    const entries = this.storage.logStore.read(from, limit, { maxBytes })
-    assert(entries.length > 0, 'the log holds every entry from its start on')
-    return entries
+    assert(from < limit, 'the range is not empty')
+    return this.storage.logStore.read(from, limit, { maxBytes })
   }
 
   #endConfiguration(

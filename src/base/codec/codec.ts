@@ -46,7 +46,8 @@ export function createCborCodec<T>(): Codec<T> {
 /** Like {@link createCborCodec}, but `encode` returns a view of a buffer that cbor-x shares. Copy it at once. */
 export function createTransientCborCodec<T>(): Codec<T> {
   const encoder = new Encoder({ useRecords: false })
-  const decoder = new Decoder({ useRecords: false })
+  // By default, the byte strings of a value would share one buffer, and transferring one would empty the others.
+  const decoder = new Decoder({ useRecords: false, copyBuffers: true })
 
   // cbor-x strips a leading U+FEFF from some strings, depending on their length. Give each affected string a
   // second one to strip.

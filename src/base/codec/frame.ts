@@ -67,17 +67,17 @@ export function decodeFrame(key: Uint8Array, frame: Uint8Array, salt = 0): Frame
 /**
  * Decodes like {@link decodeFrame}, but without copying. Do not modify `frame` while the payload is in use.
  */
-export function decodeFrameInPlace(key: Uint8Array, frame: Uint8Array): FrameResult {
+export function decodeFrameInPlace(key: Uint8Array, frame: Uint8Array, salt = 0): FrameResult {
   return frame.length < frameOverheadBytes
     ? truncated(frame)
-    : checkFrame(key, frame, frame.subarray(frameOverheadBytes))
+    : checkFrame(key, frame, frame.subarray(frameOverheadBytes), salt)
 }
 
 function truncated({ length }: Uint8Array): FrameResult {
   return { error: { kind: 'truncated', expectedBytes: frameOverheadBytes, actualBytes: length } }
 }
 
-function checkFrame(key: Uint8Array, frame: Uint8Array, payload: Uint8Array, salt = 0): FrameResult {
+function checkFrame(key: Uint8Array, frame: Uint8Array, payload: Uint8Array, salt: number): FrameResult {
   const version = frame[0] ?? 0
   const stored = (readU32(frame, 1) ^ salt) >>> 0
   const computed = checksum(frameVersion, key, payload)

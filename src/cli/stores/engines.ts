@@ -4,7 +4,7 @@ import { createCborCodec } from '../../base/codec/index.ts'
 import type { LogId } from '../../base/index.ts'
 import { CorruptionError } from '../../base/index.ts'
 import type { LogEntry, LogView } from '../../storage/log/index.ts'
-import { kindKey, readCodecName } from '../../storage/log/index.ts'
+import { kindKey, readCodecName, storedEntries } from '../../storage/log/index.ts'
 import { PaxosStorage, paxosMetaKeys as paxosKeys } from '../../storage/paxos/index.ts'
 import {
   committedIndex,
@@ -218,7 +218,7 @@ const entriesPerStep = 1000
 function newestConfig(view: LogView, decodeContent: (entry: LogEntry) => Item): Item | undefined {
   for (let to = view.nextIndex; to > view.firstIndex; to -= entriesPerStep) {
     let found: Item | undefined
-    for (const { index, value } of view.entries(Math.max(0, to - entriesPerStep), to))
+    for (const { index, value } of storedEntries(view, Math.max(0, to - entriesPerStep), to))
       if (decodeEntryHeader(value)?.kind === 'config') {
         const { data, decoder } = decodeContent({ index, value })
         found = { index, data, decoder }

@@ -1,6 +1,6 @@
 import { CorruptionError } from '../../base/index.ts'
 import type { LogEntry, LogView } from '../../storage/log/index.ts'
-import { LostEntriesError } from '../../storage/log/index.ts'
+import { LostEntriesError, storedEntries } from '../../storage/log/index.ts'
 import type { EngineAdapter } from './engines.ts'
 import type { IndexRange } from './store.ts'
 
@@ -38,7 +38,7 @@ function readNext(
   to: number,
 ): LogEntry | CorruptionError | undefined {
   try {
-    const [entry] = view.entries(from, to)
+    const [entry] = storedEntries(view, from, to)
     if (entry !== undefined) engine.validate(entry)
     return entry
   } catch (error) {

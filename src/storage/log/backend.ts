@@ -69,8 +69,8 @@ export interface LogBackend {
   loadBounds(): LogBounds
 
   /**
-   * Returns a checksum-verified copy of the entry at `index`, or an empty array if there is none. Copies of the next
-   * entries below `to` follow, as far as they are stored together with it.
+   * Returns the checksum-verified entry at `index`, or an empty array if there is none. The next entries below `to`
+   * follow, as far as they are stored together with it. Any later call may overwrite them, so copy them at once.
    * @throws {CorruptionError} If the entry is corrupt.
    */
   entriesFrom(index: number, to: number): Uint8Array[]

@@ -24,6 +24,7 @@ import type { DeferrableOp, LabeledLog, LogOp, LogStore } from './log-store.ts'
 import { type PackedOp, unpackOp } from './packed-entries.ts'
 import { readKind, recordKind } from './reserved-keys.ts'
 import { StoredLog } from './stored-log.ts'
+import type { EntryCopier } from './visible-entries.ts'
 
 /** Error context for a value that cannot be decoded. */
 interface DecodeContext {
@@ -102,6 +103,11 @@ export class EngineLog {
   reportRejection(operation: string, error: unknown, parts?: readonly string[]): unknown {
     const batch = parts?.length ? [...parts] : [operation]
     return reportFailure(this.log.observer, { log: this.log.name, store: 'log', operation, batch, error })
+  }
+
+  /** Reads like `LogStore.read`, but lets `copy` choose what to copy from each entry. */
+  read<T>(from: number, to: number, maxBytes: number, copy: EntryCopier<T>): T[] {
+    return StoredLog.readWith(this.log, from, to, { maxBytes }, copy)
   }
 
   /**

@@ -84,7 +84,7 @@ export type AuditFinding =
  * - After the log is closed, all methods except `close` and `abort` throw `ClosedError`.
  * - A write throws `InvalidArgumentError` for an invalid argument, and `WriteFailedError` for an I/O error.
  *   The log is then unchanged, unless the error has `inDoubt` set.
- * - A read throws `ReadFailedError` for an I/O error.
+ * - A read throws `ReadFailedError` for an I/O error. Each array that it returns has a buffer of its own.
  * - A write in doubt poisons the log: all methods except `close`, `abort` and `stats` then throw
  *   `PoisonedError`. Reopen the log to learn the outcome.
  */
@@ -170,16 +170,20 @@ export interface LogStore {
   get(index: number): Uint8Array | undefined
 
   /**
-   * Returns copies of the entries in `[from, to)`, or an empty array if any of them is absent. Only
-   * {@link ReadLimit.maxBytes} can shorten the result to a prefix.
+   * Returns copies of the entries in `[from, to)`. Only {@link ReadLimit.maxBytes} can shorten the result to a
+   * prefix.
+   * @throws {CompactedError} If an entry is trimmed, or lies in a gap below the compacted index.
+   * @throws {UnavailableError} If the range reaches beyond `nextIndex`.
    * @throws {CorruptionError} If an entry is corrupt.
    */
   read(from: number, to: number, limit?: ReadLimit): Uint8Array[]
 
   /**
-   * Iterates over the entries in `[from, to)`, by default the entire log, skipping holes. The iterator is
-   * live: it sees writes made during the iteration.
-   * @throws {CorruptionError} When the iterator reaches a corrupt entry.
+   * Iterates over the entries in `[from, to)`. The iterator is live: it sees writes made during the iteration.
+   *
+   * @param from Default: none. The iterator then yields the entries that exist, and skips all others.
+   * @param to Default: the end of the log.
+   * @throws The errors of {@link read}, when the iterator reaches a missing or corrupt entry.
    */
   entries(from?: number, to?: number): IterableIterator<LogEntry>
 

@@ -38,7 +38,7 @@ import type {
 } from './log-store.ts'
 import { EntryPacker, type PackedOp } from './packed-entries.ts'
 import { type PendingChanges, type PlanCounts, planOps } from './plan.ts'
-import { VisibleEntries } from './visible-entries.ts'
+import { copyEntry, type EntryCopier, VisibleEntries } from './visible-entries.ts'
 
 /** Options that every log backend accepts. */
 export interface StoredLogOptions {
@@ -343,31 +343,54 @@ export class StoredLog implements LogStore {
   }
 
   read(from: number, to: number, limit: ReadLimit = {}): Uint8Array[] {
+    return this.#read(from, to, limit, copyEntry)
+  }
+
+  /**
+   * Returns `log.read(from, to, limit).map(copy)`. It skips the copies of `read`, unless the application has wrapped
+   * the log or replaced that method.
+   * @internal
+   */
+  static readWith<T>(log: LogStore, from: number, to: number, limit: ReadLimit, copy: EntryCopier<T>): T[] {
+    return #backend in log && log.read === ownMethods.read
+      ? log.#read(from, to, limit, copy)
+      : log.read(from, to, limit).map(copy)
+  }
+
+  #read<T>(from: number, to: number, limit: ReadLimit, copy: EntryCopier<T>): T[] {
     this.#assertUsable('read entries')
     checkIndex('from', from)
     checkIndex('to', to)
     checkOptions(limit, ['maxBytes'])
     const { maxBytes = Number.POSITIVE_INFINITY } = limit
     checkMaxBytes(maxBytes)
-    return this.#entries.read(from, to, maxBytes)
+    return this.#entries.read(from, to, maxBytes, copy)
   }
 
-  entries(from = 0, to: number = Number.MAX_SAFE_INTEGER): IterableIterator<LogEntry> {
+  entries(from?: number, to?: number): IterableIterator<LogEntry> {
     this.#assertUsable('iterate over entries')
-    checkIndex('from', from)
-    checkIndex('to', to)
-    return this.#iterate(from, to)
+    if (from !== undefined) checkIndex('from', from)
+    if (to !== undefined) checkIndex('to', to)
+    return from === undefined ? this.#iterateStored(to) : this.#iterateRange(from, to)
   }
 
-  *#iterate(from: number, to: number): IterableIterator<LogEntry> {
-    let at = from
-    for (;;) {
+  // Both iterators look up each entry separately, because the caller may write to the log between two of them.
+
+  *#iterateStored(to = Number.POSITIVE_INFINITY): IterableIterator<LogEntry> {
+    for (let from = 0; ; ) {
       this.#assertUsable('iterate over entries')
-      // Look up each entry separately, because the caller may write to the log between iterations.
-      const entry = this.#entries.next(at, to)
-      if (entry === undefined) return
-      at = entry.index + 1
-      yield entry
+      const index = this.#entries.firstPresent(from)
+      if (index === undefined || index >= to) return
+      from = index + 1
+      yield this.#entries.at(index)
+    }
+  }
+
+  *#iterateRange(from: number, to: number | undefined): IterableIterator<LogEntry> {
+    for (let index = from; ; index++) {
+      this.#assertUsable('iterate over entries')
+      if (to === undefined ? index === this.nextIndex : index >= to) return
+      yield this.#entries.at(index)
     }
   }
 
@@ -491,7 +514,8 @@ export class StoredLog implements LogStore {
   }
 }
 
-const ownMethods = { stage: StoredLog.prototype.stage, writeSync: StoredLog.prototype.writeSync }
+const { read, stage, writeSync } = StoredLog.prototype
+const ownMethods = { read, stage, writeSync }
 
 /** The log and its caller never share a buffer. */
 function copyOptionalBytes(bytes: Uint8Array | undefined): Uint8Array | undefined {

@@ -1,8 +1,8 @@
 /** Reads a backend's entries within the log's bounds, so that deferred trims take effect at once. */
 import assert from 'node:assert/strict'
-import { CorruptionError } from '../../base/index.ts'
+import { CompactedError, CorruptionError, UnavailableError } from '../../base/index.ts'
 import type { LogBackend } from './backend.ts'
-import type { LogBounds } from './bounds.ts'
+import { compactedIndex, type LogBounds, nextIndex } from './bounds.ts'
 import type { LogEntry } from './log-store.ts'
 
 /** Number of indexes fetched per backend call when scanning for holes. */
@@ -10,6 +10,12 @@ const holeScanBatchSize = 256
 
 /** Wraps a read that starts at `index` with the read failpoint and error reporting. */
 type ReadWrapper = <T>(index: number, body: () => T) => T
+
+/** Copies what it needs from the bytes of an entry, which the next read may overwrite. */
+export type EntryCopier<T> = (bytes: Uint8Array) => T
+
+/** Returns a plain `Uint8Array` that is alone in its buffer, so that it can be transferred or cloned. */
+export const copyEntry: EntryCopier<Uint8Array> = (bytes) => new Uint8Array(bytes)
 
 export class VisibleEntries {
   readonly #backend: LogBackend
@@ -27,18 +33,21 @@ export class VisibleEntries {
   get(index: number): Uint8Array | undefined {
     const { first, denseFrom, end } = this.#bounds()
     if (index < first || index >= end) return undefined
-    return this.#runRead(index, () => this.#readStored(index, index + 1, denseFrom)[0])
+    const [stored] = this.#runRead(index, () => this.#readStored(index, index + 1, denseFrom))
+    return stored && copyEntry(stored)
   }
 
   /**
-   * Returns the entries in `[from, to)`, or an empty array if any is absent. Stops at `maxBytes`, but always
-   * includes the first entry.
+   * Returns the entries in `[from, to)`. Stops at `maxBytes`, but always includes the first entry.
+   * @throws {CompactedError | UnavailableError} If any entry of the range is absent.
    */
-  read(from: number, to: number, maxBytes: number): Uint8Array[] {
-    const { first, denseFrom, end } = this.#bounds()
-    if (from >= to || from < first || to > end || this.#hasHole(from, to)) return []
+  read<T>(from: number, to: number, maxBytes: number, copy: EntryCopier<T>): T[] {
+    if (from >= to) return []
+    const missing = this.#firstMissing(from, to)
+    if (missing !== undefined) throw this.#missingError(missing)
+    const { denseFrom } = this.#bounds()
     return this.#runRead(from, () => {
-      const values: Uint8Array[] = []
+      const values: T[] = []
       let bytes = 0
       while (from + values.length < to) {
         const stored = this.#readStored(from + values.length, to, denseFrom)
@@ -46,7 +55,7 @@ export class VisibleEntries {
         for (const value of stored) {
           bytes += value.length
           const fits = bytes <= maxBytes
-          if (fits || values.length === 0) values.push(value)
+          if (fits || values.length === 0) values.push(copy(value))
           if (!fits) return values
         }
       }
@@ -54,13 +63,17 @@ export class VisibleEntries {
     })
   }
 
-  /** Returns the first entry in `[from, to)`, if any. */
-  next(from: number, to: number): LogEntry | undefined {
-    const { first, end } = this.#bounds()
-    const [index] = this.#presentIndexes(Math.max(from, first), Math.min(to, end), 1)
-    if (index === undefined) return undefined
+  /** @throws {CompactedError | UnavailableError} If the entry is absent. */
+  at(index: number): LogEntry {
     const value = this.get(index)
-    return value && { index, value }
+    if (value === undefined) throw this.#missingError(index)
+    return { index, value }
+  }
+
+  /** Returns the first index at or above `from` that has an entry, if any. */
+  firstPresent(from: number): number | undefined {
+    const { first, end } = this.#bounds()
+    return this.#presentIndexes(Math.max(from, first), end, 1)[0]
   }
 
   count(): number {
@@ -89,14 +102,36 @@ export class VisibleEntries {
     return indexes
   }
 
-  #hasHole(from: number, to: number): boolean {
-    const sparseTo = Math.min(to, this.#bounds().denseFrom)
-    let expected = from
-    while (expected < sparseTo) {
+  /** Returns the first index in `[from, to)` that has no entry, if any. */
+  #firstMissing(from: number, to: number): number | undefined {
+    const { first, denseFrom, end } = this.#bounds()
+    if (from < first) return from
+    const sparseTo = Math.min(to, denseFrom)
+    for (let expected = from; expected < sparseTo; ) {
       const batch = this.#presentIndexes(expected, sparseTo, holeScanBatchSize)
-      if (batch.length === 0) return true
-      for (const index of batch) if (index !== expected++) return true
+      if (batch.length === 0) return expected
+      for (const index of batch) {
+        if (index !== expected) return expected
+        expected += 1
+      }
     }
-    return false
+    return to > end ? Math.max(from, end) : undefined
+  }
+
+  #missingError(index: number): CompactedError | UnavailableError {
+    const bounds = this.#bounds()
+    const end = nextIndex(bounds)
+    const action = `Cannot read entry ${index} of log "${this.#backend.name}"`
+    if (index >= end)
+      return new UnavailableError(
+        { index, lastIndex: end - 1 },
+        `${action}: the log ends before index ${end}. Read no further than nextIndex`,
+      )
+    const firstIndex = this.firstPresent(index) ?? end
+    return new CompactedError(
+      { index, firstIndex, compactedIndex: compactedIndex(bounds) },
+      `${action}: it is trimmed or compacted, and the log continues at index ${firstIndex}. ` +
+        'Restore a snapshot that covers the entries in between, or call entries() without a start to skip them',
+    )
   }
 }

@@ -45,6 +45,7 @@ import {
   StoredCodec,
   sharedLogOptionNames,
   stateDirectoryIn,
+  storedEntries,
   writeReserved,
 } from '../log/index.ts'
 import {
@@ -612,9 +613,18 @@ export class PaxosStorage<T, S = unknown> {
    */
   getEntries(from: number, to: number): T[] {
     this.#engineLog.assertReadable(from)
-    const stored = this.#log.read(from, to)
+    const stored = this.#readOrNothing(from, to)
     if (this.#isStrict) this.#checkRead(from, to, stored.length)
     return stored.map((bytes, offset) => this.#decodeEntry(from + offset, bytes))
+  }
+
+  #readOrNothing(from: number, to: number): Uint8Array[] {
+    try {
+      return this.#log.read(from, to)
+    } catch (error) {
+      if (error instanceof CompactedError || error instanceof UnavailableError) return []
+      throw error
+    }
   }
 
   /**
@@ -628,7 +638,9 @@ export class PaxosStorage<T, S = unknown> {
     this.#refuseExtra('getSuffix(from)', extra)
     if (this.#isStrict) checkIndex('from', from)
     this.#engineLog.assertReadable(from)
-    const entries = Array.from(this.#log.entries(from), ({ index, value }) => this.#decodeEntry(index, value))
+    const entries = Array.from(storedEntries(this.#log, from), ({ index, value }) =>
+      this.#decodeEntry(index, value),
+    )
     if (this.#isStrict && from < this.nextIndex) this.#checkRead(from, this.nextIndex, entries.length)
     return entries
   }

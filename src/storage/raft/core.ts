@@ -11,13 +11,13 @@ import {
 import type { LabeledLog, LogStore, PackedEntries, PackedOp } from '../log/index.ts'
 import { EngineLog, EntryPacker, StoredCodec, writeReserved } from '../log/index.ts'
 import {
-  decodeEntryHeader,
+  copyStoredEntry,
   type EntryHeader,
-  entryData,
   entryFormatVersion,
-  isBareNoop,
+  entryOverheadBytes,
   packEntry,
   type RaftEntry,
+  type StoredEntry,
 } from './entry.ts'
 import { committedIndex, type RaftChange, type RaftState, termAt } from './raft-state.ts'
 import {
@@ -155,35 +155,34 @@ export class RaftCore<T> {
   /** Reads the entries in `[low, high)`, up to `maxBytes`. The caller must check that the range exists. */
   entries(low: number, high: number, maxBytes: number): RaftEntry<T>[] {
     const { state } = this
-    return this.log.read(low, high, { maxBytes }).map((bytes, offset) => {
+    return this.#engineLog.read(low, high, maxBytes, copyStoredEntry).map((stored, offset) => {
       const index = low + offset
-      const { term, kind, tag } = this.#verifyHeader(state, index, bytes)
-      if (isBareNoop(bytes)) return { index, term, kind: 'noop', ...(tag !== undefined && { tag }) }
-      const data = checkSynchronous('codec.decode', this.#decode(index, bytes))
+      const { term, kind, tag } = this.#verifyHeader(state, index, stored)
+      if (stored.data === undefined) return { index, term, kind: 'noop', ...(tag !== undefined && { tag }) }
+      const data = checkSynchronous('codec.decode', this.#decode(index, stored.data))
       return tag === undefined ? { index, term, kind, data } : { index, term, kind, tag, data }
     })
   }
 
-  #decode(index: number, bytes: Uint8Array): T {
+  #decode(index: number, data: Uint8Array): T {
+    const bytes = entryOverheadBytes + data.length
     try {
-      return this.#codec.decode(entryData(bytes))
+      return this.#codec.decode(data)
     } catch (cause) {
-      throw this.#engineLog.reportCodecFailure({ index }, `entry ${index} (${bytes.length} bytes)`, cause)
+      throw this.#engineLog.reportCodecFailure({ index }, `entry ${index} (${bytes} bytes)`, cause)
     }
   }
 
-  #verifyHeader(state: RaftState, index: number, bytes: Uint8Array): EntryHeader {
-    const version = bytes[0] ?? 0
+  #verifyHeader(state: RaftState, index: number, { version, bytes, header }: StoredEntry): EntryHeader {
     if (version > entryFormatVersion)
       throw new FormatVersionError(this.log.name, version, entryFormatVersion, `entry ${index}`)
-    const header = decodeEntryHeader(bytes)
     const term = termAt(state, index)
     if (header?.term === term) return header
     const detail =
       header === undefined
-        ? `entry ${index} (${bytes.length} bytes) is not a valid Raft entry`
+        ? `entry ${index} (${bytes} bytes) is not a valid Raft entry`
         : `entry ${index} has term ${header.term}, expected ${term}`
-    throw this.#engineLog.reportCorruption({ index, actualBytes: bytes.length }, detail)
+    throw this.#engineLog.reportCorruption({ index, actualBytes: bytes }, detail)
   }
 
   /** Converts a state change to log operations. */

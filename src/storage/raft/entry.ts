@@ -80,3 +80,18 @@ export function entryData(bytes: Uint8Array): Uint8Array {
 export function isBareNoop(bytes: Uint8Array): boolean {
   return bytes[offsets.kind] === bareNoop && bytes.length === entryOverheadBytes
 }
+
+/** An encoded entry, taken apart but not verified. */
+export interface StoredEntry {
+  readonly version: number
+  /** The size of the whole entry. */
+  readonly bytes: number
+  readonly header: EntryHeader | undefined
+  /** A copy of the data with a buffer of its own, or `undefined` for a `noop` without data. */
+  readonly data: Uint8Array | undefined
+}
+
+export function copyStoredEntry(bytes: Uint8Array): StoredEntry {
+  const data = isBareNoop(bytes) ? undefined : new Uint8Array(entryData(bytes))
+  return { version: bytes[0] ?? 0, bytes: bytes.length, header: decodeEntryHeader(bytes), data }
+}

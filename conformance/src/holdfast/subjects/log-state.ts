@@ -103,6 +103,14 @@ export function readLog(
   return cutoff < 0 ? found : found.slice(0, cutoff)
 }
 
+/** Returns the error for the first missing entry in `[from, to)`, if one is missing. */
+export function refusalOfRead(log: ModelLog, from: number, to: number): string | undefined {
+  let missing = from
+  for (const { index } of log.entries) if (index === missing) missing += 1
+  if (missing >= to) return undefined
+  return missing < modelNextIndex(log) ? 'CompactedError' : 'UnavailableError'
+}
+
 export function observeModelLog(log: ModelLog): ObservedState {
   return {
     firstIndex: modelFirstIndex(log),

@@ -32,6 +32,7 @@ import {
   type Op,
   observeModelLog,
   readLog,
+  refusalOfRead,
 } from './log-state.ts'
 
 export type { ModelLog, Op } from './log-state.ts'
@@ -144,10 +145,14 @@ function logModel(): Model<ModelLog, LogCall> {
       if (call.kind === 'flush') return { ...unchanged(undefined), isDurable: true }
       if (call.kind === 'openAgain') return { ...unchanged(undefined), result: { threw: 'LogLockedError' } }
       if (call.kind === 'stats') return unchanged(log.entries.length)
-      if (call.kind === 'entries')
-        return unchanged(log.entries.filter(({ index }) => index >= call.from && index < call.to))
       if (call.kind === 'get') return unchanged(readLog(log, call.index, call.index + 1)[0])
-      if (call.kind === 'read') return unchanged(readLog(log, call.from, call.to, call.maxBytes))
+      if (call.kind === 'entries' || call.kind === 'read') {
+        const threw = refusalOfRead(log, call.from, call.to)
+        if (threw !== undefined) return { state: log, result: { threw }, isDurable: false }
+        return call.kind === 'read'
+          ? unchanged(readLog(log, call.from, call.to, call.maxBytes))
+          : unchanged(log.entries.filter(({ index }) => index >= call.from && index < call.to))
+      }
       const state = applyOps(log, call.ops)
       if (typeof state === 'string') return { state: log, result: { threw: state }, isDurable: false }
       return { state, result: { returned: undefined }, isDurable: call.kind !== 'defer' }

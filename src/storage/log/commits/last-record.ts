@@ -1,10 +1,5 @@
-/** Hands out the entries of verified records, for a single log and for a shared journal. */
-import { markAsUntransferable } from 'node:worker_threads'
-import { Slab } from '../../../base/codec/index.ts'
+/** Finds the entries of verified records, for a single log and for a shared journal. */
 import { lengthBytes, maxChunkBytes, readLength, skipEntries } from '../packed-entries.ts'
-
-/** From this size on, an entry owns its memory, as a `Buffer` does. */
-const minUnsharedBytes = 4096
 
 /** The entries `[from, to)` of a record. `bytes` starts with the length prefix of the first. */
 export interface VerifiedRecord {
@@ -22,18 +17,17 @@ interface Range {
 }
 
 /** Keeps the record that was read last, so that it is fetched and verified once, however its entries are requested. */
-export class EntryCopier {
-  /** Each store has its own, so that a caller who detaches an entry harms no other. */
-  readonly #slab = new Slab()
+export class LastRecord {
   #last: (VerifiedRecord & { readonly range: Range }) | undefined
-  /** Holds the bytes of {@link #last}, out of the reach of callers and of later reads. */
+  /** Holds the bytes of {@link #last}, out of the reach of later reads from the segment. */
   #buffer: Buffer | undefined
   /** An entry of that record, or its end, and the offset of its length prefix. A sequential read continues here. */
   #nextIndex = 0
   #nextOffset = 0
 
   /**
-   * Returns copies of entry `from` of `range`, and of the entries below `to` that follow it in its record.
+   * Returns entry `from` of `range`, and the entries below `to` that follow it in its record. The next read may
+   * overwrite them.
    * @param fetch Reads and verifies that record. A later read may overwrite the result.
    */
   read(range: Range, from: number, to: number, fetch: () => VerifiedRecord): Uint8Array[] {
@@ -41,7 +35,7 @@ export class EntryCopier {
     if (record?.range !== range || from < record.from || from >= record.to) {
       const fetched = fetch()
       // A longer record holds one large entry.
-      if (fetched.bytes.length > maxChunkBytes) return this.#copy(fetched.bytes, 0, fetched.bytes.length, 1)
+      if (fetched.bytes.length > maxChunkBytes) return entriesAt(fetched.bytes, 0, 1)
       record = this.#keep(range, fetched)
     }
     const { bytes } = record
@@ -49,7 +43,7 @@ export class EntryCopier {
     const start = from === this.#nextIndex ? this.#nextOffset : skipEntries(bytes, 0, from - record.from)
     this.#nextOffset = skipEntries(bytes, start, count)
     this.#nextIndex = from + count
-    return this.#copy(bytes, start, this.#nextOffset, count)
+    return entriesAt(bytes, start, count)
   }
 
   /** Drops the record and its memory. */
@@ -66,27 +60,16 @@ export class EntryCopier {
     this.#nextOffset = 0
     return this.#last
   }
+}
 
-  /**
-   * Copies the `count` entries in `[start, end)` of `bytes` with one allocation. Returns plain Uint8Arrays, because
-   * `Buffer#slice` unexpectedly shares memory.
-   */
-  #copy(bytes: Buffer, start: number, end: number, count: number): Uint8Array[] {
-    const {
-      buffer,
-      byteOffset,
-      length: copyBytes,
-    } = this.#slab.copy(bytes.subarray(start + lengthBytes, end))
-    const { byteLength } = buffer
-    // Transferring one entry to a worker would empty the others. A slab is protected in the same way.
-    if (count > 1 && byteLength === copyBytes) markAsUntransferable(buffer)
-    const entries: Uint8Array[] = []
-    for (let at = 0; entries.length < count; ) {
-      const length = readLength(bytes, start + at)
-      const entry = new Uint8Array(buffer, byteOffset + at, length)
-      entries.push(length >= minUnsharedBytes && length < byteLength ? entry.slice() : entry)
-      at += lengthBytes + length
-    }
-    return entries
+/** Returns views of the `count` entries from offset `start` of `bytes` on. */
+function entriesAt(bytes: Buffer, start: number, count: number): Uint8Array[] {
+  const { buffer, byteOffset } = bytes
+  const entries: Uint8Array[] = []
+  for (let at = start; entries.length < count; ) {
+    const length = readLength(bytes, at)
+    entries.push(new Uint8Array(buffer, byteOffset + at + lengthBytes, length))
+    at += lengthBytes + length
   }
+  return entries
 }

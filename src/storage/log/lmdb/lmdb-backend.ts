@@ -6,7 +6,7 @@
  */
 import assert from 'node:assert/strict'
 import type { FailpointRegistry } from '../../../../failpoints/index.ts'
-import { decodeFrame, frameOverheadBytes } from '../../../base/codec/index.ts'
+import { decodeFrameInPlace, frameOverheadBytes } from '../../../base/codec/index.ts'
 import {
   ClosedError,
   CorruptionError,
@@ -187,7 +187,7 @@ export class LmdbBackend implements LogBackend {
     const { end, integrity } = this.#bounds
     const [index, frame] = [end - 1, this.#peekLastFrame(this.#bounds)]
     if (frame === undefined || digestOf(frame) === integrity.lastDigest) return
-    if (decodeFrame(entryKey(index), frame, integrity.salt).error === undefined)
+    if (decodeFrameInPlace(entryKey(index), frame, integrity.salt).error === undefined)
       throw new CorruptionError({ log: this.name, index }, `entry ${index} is an outdated version`)
   }
 
@@ -245,7 +245,8 @@ export class LmdbBackend implements LogBackend {
         { log: this.name },
         `metadata "${key}" is missing or has an unexpected checksum`,
       )
-    if (frame !== undefined) return this.#load(metaKey(key), undefined, `metadata "${key}"`, frame)
+    const value = frame && this.#load(metaKey(key), undefined, `metadata "${key}"`, frame)
+    if (value !== undefined) return new Uint8Array(value)
     this.#assertKeysIntact()
     return undefined
   }
@@ -559,6 +560,7 @@ export class LmdbBackend implements LogBackend {
     return digestOf(entries.get(bounds.end - 1) ?? this.#peekLastFrame(bounds))
   }
 
+  /** Returns a verified payload, which the next call into LMDB may overwrite. */
   #load(
     key: Uint8Array,
     index: number | undefined,
@@ -566,7 +568,7 @@ export class LmdbBackend implements LogBackend {
     frame = peekFrame(this.#deps.database, key),
   ): Uint8Array | undefined {
     if (frame === undefined) return undefined
-    const { payload, error } = decodeFrame(key, frame, this.#bounds.integrity.salt)
+    const { payload, error } = decodeFrameInPlace(key, frame, this.#bounds.integrity.salt)
     if (error === undefined) return payload
     throw toFrameError({ log: this.name, index, description }, frame.length, error)
   }

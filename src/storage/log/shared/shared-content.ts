@@ -18,8 +18,8 @@ import {
 } from '../../journal/index.ts'
 import { emptyBounds } from '../bounds.ts'
 import { decodeChange, isFile, type LogChange, type ValueFile } from '../commits/change.ts'
-import { EntryCopier, type VerifiedRecord } from '../commits/last-record.ts'
 import { type RecordPart, readPart, toPart } from '../commits/entry-records.ts'
+import { LastRecord, type VerifiedRecord } from '../commits/last-record.ts'
 import type { ReadableContent } from '../commits/reading-backend.ts'
 import { rangeBudget } from '../commits/summary-budget.ts'
 import { skipEntries } from '../packed-entries.ts'
@@ -62,7 +62,7 @@ export class SharedContent {
   readonly unmeasured: Set<LogState> = new Set()
   readonly #idPrefix: string
   readonly #deps: SharedContentDeps
-  readonly #copier = new EntryCopier()
+  readonly #lastRecord = new LastRecord()
   readonly #byName = new Map<string, LogState>()
   readonly #byId = new Map<number, LogState>()
   #nextId: number
@@ -212,7 +212,7 @@ export class SharedContent {
   #entriesFrom(log: LogState, index: number, to: number): Uint8Array[] {
     const range = log.rangeFrom(index)
     if (range === undefined || index < range.from) return []
-    return this.#copier.read(range, index, to, () => this.#recordAt(log, index))
+    return this.#lastRecord.read(range, index, to, () => this.#recordAt(log, index))
   }
 
   #recordAt(log: LogState, index: number): VerifiedRecord {

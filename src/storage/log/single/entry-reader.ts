@@ -12,8 +12,8 @@ import {
   segmentCorruption,
   uncheckedBodyBytes,
 } from '../../journal/index.ts'
-import { EntryCopier, type VerifiedRecord } from '../commits/last-record.ts'
 import { uncheckedPart } from '../commits/entry-records.ts'
+import { LastRecord, type VerifiedRecord } from '../commits/last-record.ts'
 import { type EntryRange, LostEntriesError, lostSequence, SparseIndex } from './entry-index.ts'
 
 /** Consecutive records of one range. */
@@ -38,7 +38,7 @@ export class EntryReader {
   readonly #readSegment: ReadSegment
   readonly #sealed: ReadonlyMap<number, SealedSegment>
   readonly #sparseIndexes = new WeakMap<Readonly<EntryRange>, SparseIndex>()
-  readonly #copier = new EntryCopier()
+  readonly #lastRecord = new LastRecord()
   /** The last record read, so that sequential reads need no search. */
   #cursor: Position | undefined
 
@@ -77,15 +77,15 @@ export class EntryReader {
   /** Invalidates the read cursor. Required before a segment's buffer is reused. */
   resetReadCursor(): void {
     this.#cursor = undefined
-    this.#copier.clear()
+    this.#lastRecord.clear()
   }
 
   /**
-   * Returns copies of entry `index`, which must lie in `range`, and of the entries below `to` that follow it in its record.
+   * Returns entry `index`, which must lie in `range`, and the entries below `to` that follow it in its record.
    * @throws {CorruptionError} If that record is corrupt or missing.
    */
   read(range: Readonly<EntryRange>, index: number, to: number): Uint8Array[] {
-    return this.#copier.read(range, index, to, () => {
+    return this.#lastRecord.read(range, index, to, () => {
       this.#cursor =
         this.#searchNearCursor(range, index) ?? this.#find(range, index, index === this.#cursor?.to)
       return this.#cursor

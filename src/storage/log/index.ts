@@ -43,3 +43,4 @@ export { type OpenLogOptions, openLog, openLogOptionNames } from './single/open-
 export { checkCodec, readCodecName, StoredCodec } from './stored-codec.ts'
 export { storedEntries } from './stored-entries.ts'
 export type { StoredLog, StoredLogOptions } from './stored-log.ts'
+export { UndeliveredRejection } from './undelivered-rejection.ts'

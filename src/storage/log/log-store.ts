@@ -126,6 +126,9 @@ export interface LogStore {
    * visible at once, and durable when the promise resolves. The bytes are copied, so the caller may reuse its
    * buffers. Equivalent to {@link stage} followed by {@link flush}.
    *
+   * If a write that would have moved `nextIndex` is rejected, all writes of entries throw `WriteFailedError` until
+   * its promise is awaited, because their entries would get other indexes than the caller expects.
+   *
    * @throws {CompactedError} If a `replaceSuffix` starts at a trimmed or compacted index.
    * @throws {LogGapError} If a `replaceSuffix` with entries starts beyond `nextIndex`.
    */

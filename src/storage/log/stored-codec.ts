@@ -2,6 +2,7 @@
  * A codec whose name is stored with the first value that it encodes. Another codec would misread those
  * values, or report a healthy log as corrupt.
  */
+import { isDeepStrictEqual } from 'node:util'
 import { isUint8Array } from 'node:util/types'
 import type { Codec } from '../../base/codec/index.ts'
 import {
@@ -78,6 +79,25 @@ export class StoredCodec<T> {
 
   decode(bytes: Uint8Array): T {
     return this.#codec.decode(bytes)
+  }
+
+  /**
+   * Returns whether two encodings stand for the same value. A codec may encode one value in several ways, as CBOR
+   * does for the properties of an object in another order. No bytes equal an empty `Uint8Array`.
+   *
+   * @param encoded The result of {@link encode}.
+   */
+  isSameValue(stored: Uint8Array, encoded: Uint8Array): boolean {
+    if (Buffer.compare(stored, encoded) === 0) return true
+    try {
+      // The codec owns what it decodes, and may reuse the buffer of `encoded` when it is called again.
+      const copies = [new Uint8Array(stored), new Uint8Array(encoded)]
+      const [a, b] = copies.map((bytes) => (bytes.length === 0 ? bytes : this.#codec.decode(bytes)))
+      return isDeepStrictEqual(a, b)
+    } catch {
+      // Nothing shows that they are the same. A read of the stored entry reports the codec's error.
+      return false
+    }
   }
 }
 

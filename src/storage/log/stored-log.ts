@@ -38,6 +38,7 @@ import type {
 } from './log-store.ts'
 import { EntryPacker, type PackedOp } from './packed-entries.ts'
 import { type PendingChanges, type PlanCounts, planOps } from './plan.ts'
+import { UndeliveredRejection } from './undelivered-rejection.ts'
 import { copyEntry, type EntryCopier, VisibleEntries } from './visible-entries.ts'
 
 /** Options that every log backend accepts. */
@@ -60,6 +61,7 @@ export class StoredLog implements LogStore {
   readonly #readFreeBytes: CloseEvent['readFreeBytes']
   readonly #entries: VisibleEntries
   readonly #guard: WriteGuard
+  readonly #undelivered = new UndeliveredRejection()
   /** The bounds of the last commit that the backend accepted. */
   #staged: LogBounds
   /** What readers see: the result of applying the deferred operations to `#staged`. */
@@ -165,10 +167,14 @@ export class StoredLog implements LogStore {
     return !this.#isDurable
   }
 
-  async write(ops: readonly LogOp[]): Promise<void> {
-    const label = labelOf('write', ops)
-    this.#write(ops, 'background', label)
-    await this.flush(label)
+  write(ops: readonly LogOp[]): Promise<void> {
+    try {
+      const label = labelOf('write', ops)
+      this.#write(ops, 'background', label)
+      return Promise.resolve(this.flush(label))
+    } catch (error) {
+      return mayMoveEnd(ops) ? this.#undelivered.reject(error) : Promise.reject(error)
+    }
   }
 
   writeSync(ops: readonly LogOp[]): void
@@ -317,6 +323,7 @@ export class StoredLog implements LogStore {
   #stage(ops: readonly PackedOp[], operation: string, durability: Durability): PlanCounts | undefined {
     const plan = planOps(this.#visible, ops)
     const { bounds, runs, meta } = plan
+    if (runs.length > 0) this.#undelivered.assertNone(this.name, operation)
     assert(logBounds.isValidBounds(bounds), 'the bounds of the log are ordered')
     const hasChanges = runs.length > 0 || meta.size > 0 || !logBounds.boundsEqual(bounds, this.#staged)
     try {
@@ -516,6 +523,13 @@ export class StoredLog implements LogStore {
 
 const { read, stage, writeSync } = StoredLog.prototype
 const ownMethods = { read, stage, writeSync }
+
+const kindsThatKeepEnd: readonly unknown[] = ['setMeta', 'deleteMeta', 'trim']
+
+/** Returns whether `ops`, which may be invalid, could have been meant to change the index of the next entry. */
+function mayMoveEnd(ops: readonly LogOp[]): boolean {
+  return !Array.isArray(ops) || !ops.every((op) => kindsThatKeepEnd.includes(op?.kind))
+}
 
 /** The log and its caller never share a buffer. */
 function copyOptionalBytes(bytes: Uint8Array | undefined): Uint8Array | undefined {

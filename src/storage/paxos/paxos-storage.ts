@@ -29,6 +29,7 @@ import {
   ReplicaMismatchError,
   UnavailableError,
   WriteFailedError,
+  whenAwaited,
 } from '../../base/index.ts'
 import type { LabeledLog, LogStore, OpenLogOptions, PackedEntries, PackedOp } from '../log/index.ts'
 import {
@@ -149,6 +150,14 @@ interface Failure {
   readonly error: unknown
 }
 
+interface Batch {
+  hasWritten?: true
+  /** The error of its first failed write. */
+  failure?: Failure
+  /** Resolves when the caller of a failed batch has begun to wait for it. */
+  awaited?: Promise<void>
+}
+
 /**
  * The persistent state of a node of Multi-Paxos with one ballot for its whole log, such as OmniPaxos: entries of
  * type `T`, ballots, and either snapshot files or a snapshot of type `S`.
@@ -177,9 +186,9 @@ export class PaxosStorage<T, S = unknown> {
   #snapshotCalls: SnapshotCalls | undefined
   #stateMachine: PaxosDurableState | undefined
   #home: Path | undefined
-  /** The running `batch()` callback, with the error of its first failed write. */
-  #batch: { hasWritten?: true; failure?: Failure } | undefined
-  /** The failure of a batch that has not rejected yet, so that its caller may not know. */
+  /** The running `batch()` callback. */
+  #batch: Batch | undefined
+  /** The failure of a batch whose rejection has not reached its caller yet. */
   #undeliveredFailure: Failure | undefined
   /** Resolves once the latest batch has its outcome. */
   #lastBatch: Promise<unknown> | undefined
@@ -762,21 +771,27 @@ export class PaxosStorage<T, S = unknown> {
    * entries, or trims decided ones, needs no flush of its own.
    *
    * Once a write of the batch has failed, its later writes throw the same error, because an entry would take the
-   * index of a rejected one. Until the batch has rejected, so do all other writes except `setPromise`.
-   * A batch without writes then rejects too, because its engine may answer for the rejected write.
+   * index of a rejected one. Until the batch has rejected and is awaited, so do all other writes except
+   * `setPromise`. A batch without writes then rejects too, because its engine may answer for the rejected write.
    *
    * @param work Synchronous callback in which the engine handles messages and proposals.
    * @returns The result of `work`, once the writes are durable.
    * @throws The error of the first failed write, or else the error thrown by `work`. The writes before it
    *   are not undone. Discard the engine instance and start a new one from this store.
    */
-  async batch<R>(work: () => R): Promise<R> {
+  batch<R>(work: () => R): Promise<R> {
+    const batch = this.#batch ?? {}
+    const outcome = this.#runBatch(batch, work)
+    if (batch.failure !== undefined) batch.awaited = whenAwaited(outcome)
+    return outcome
+  }
+
+  async #runBatch<R>(batch: Batch, work: () => R): Promise<R> {
     const refuse = (message: string) =>
       this.#engineLog.reportRejection('batch', new InvalidArgumentError('work', message))
     if (typeof work !== 'function')
       throw refuse(`Invalid batch callback ${formatValue(work)}: expected a function`)
     const outer = this.#batch
-    const batch = outer ?? {}
     this.#batch = batch
     try {
       const result = work()
@@ -797,7 +812,9 @@ export class PaxosStorage<T, S = unknown> {
         await finished
       } finally {
         if (outer === undefined && batch.failure === this.#undeliveredFailure)
-          this.#undeliveredFailure = undefined
+          void batch.awaited?.then(() => {
+            this.#undeliveredFailure = undefined
+          })
       }
     }
   }
@@ -956,7 +973,7 @@ export class PaxosStorage<T, S = unknown> {
           const stored = this.#log.get(from + position)
           return (
             stored !== undefined &&
-            Buffer.compare(stored, this.#entryCodec.encode(entry as T, nameOfEntry, position)) !== 0
+            !this.#entryCodec.isSameValue(stored, this.#entryCodec.encode(entry as T, nameOfEntry, position))
           )
         }),
     }

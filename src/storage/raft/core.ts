@@ -9,12 +9,13 @@ import {
   raftEngineSites,
 } from '../../base/index.ts'
 import type { LabeledLog, LogStore, PackedEntries, PackedOp } from '../log/index.ts'
-import { EngineLog, EntryPacker, StoredCodec, writeReserved } from '../log/index.ts'
+import { EngineLog, EntryPacker, StoredCodec, UndeliveredRejection, writeReserved } from '../log/index.ts'
 import {
   copyStoredEntry,
   type EntryHeader,
   entryFormatVersion,
   entryOverheadBytes,
+  noData,
   packEntry,
   type RaftEntry,
   type StoredEntry,
@@ -32,6 +33,14 @@ import {
   type RaftLogMetadata,
   raftMetaKeys,
 } from './records.ts'
+import {
+  assertNotCommitting,
+  findStaleEntry,
+  type RequestedWrite,
+  type StaleEntry,
+  staleEntryAfter,
+  supersedes,
+} from './stale-entry.ts'
 
 /** Options of the `RaftStorage` constructor. */
 export interface RaftStorageOptions<T> {
@@ -46,6 +55,7 @@ export class RaftCore<T> {
   readonly log: LabeledLog
   /** Throws to refuse a write. */
   checkChange: ((change: RaftChange<unknown>) => void) | undefined
+  readonly undelivered: UndeliveredRejection = new UndeliveredRejection()
   readonly #engineLog: EngineLog
   readonly #codec: StoredCodec<T>
   readonly #coveredIndex: (state: RaftState) => number
@@ -53,6 +63,7 @@ export class RaftCore<T> {
   #state: RaftState | undefined
   /** Stands in for {@link durable} while the entry at the purge boundary is not durable. */
   #durableBelowBoundary = noLogId
+  #stale: StaleEntry | undefined
   #startedWrites = 0
   #runningWrites = 0
 
@@ -101,21 +112,28 @@ export class RaftCore<T> {
    * Validates, plans and writes a change. It is visible on return.
    *
    * @param change Returns the next state, or throws if the arguments are invalid.
+   * @param requested The caller's arguments, if the change may replace entries.
    */
   write(
     operation: RaftOperation,
     change: (state: RaftState) => RaftChange<T>,
     durability: Durability = 'blocking',
+    requested?: RequestedWrite,
   ): void {
     const packer = EntryPacker.acquire()
+    let before: RaftState | undefined
     let changed: RaftChange<T>
+    let stale: StaleEntry | undefined
     let ops: PackedOp[]
     let parts: readonly RaftOperation[] | undefined
     try {
       const startedWrites = this.#startedWrites
-      const before = this.state
+      before = this.state
       changed = change(before)
+      if (changed.suffix?.entries.length) this.undelivered.assertNone(before.log, operation)
+      stale = this.#stale && staleEntryAfter(this.#stale, changed)
       this.checkChange?.(changed)
+      if (changed.repeated !== undefined) this.#checkRepeats(before, changed.repeated)
       ops = this.#translate(before, changed, packer)
       // A codec or a getter has made another write since this change was planned. Writing the outdated plan
       // could undo that write, such as a vote that has already been acknowledged.
@@ -133,18 +151,58 @@ export class RaftCore<T> {
       if (operation === 'save') parts = partsOfSave(before, changed)
     } catch (error) {
       packer.release()
+      if (before !== undefined) this.#noteRejection(before, requested, error)
       throw this.#engineLog.reportRejection(operation, error)
     }
+    const staleBefore = this.#stale
+    this.#stale = stale
     const number = ++this.#startedWrites
     this.#state = undefined
     this.#runningWrites += 1
     try {
       this.#engineLog.write(operation, durability, ops, parts)
+    } catch (error) {
+      this.#stale = staleBefore
+      this.#noteRejection(before, requested, error)
+      throw error
     } finally {
       this.#runningWrites -= 1
       packer.release()
     }
     if (number === this.#startedWrites && this.#runningWrites === 0) this.#state = changed.state
+  }
+
+  /** @throws {InvalidArgumentError} If a rejected write should have replaced an entry at or below `index`. */
+  assertMayBeCommitted(argument: string, index: number): void {
+    if (this.#stale !== undefined) assertNotCommitting(this.log.name, this.#stale, argument, index)
+  }
+
+  #noteRejection(state: RaftState, requested: RequestedWrite | undefined, error: unknown): void {
+    const found = findStaleEntry(state, requested, error)
+    if (found === undefined || !supersedes(found, this.#stale)) return
+    try {
+      this.checkChange?.({ state, suffix: { from: found.index, entries: [] } })
+      this.#stale = found
+    } catch {
+      // The applier knows that the entry is committed, so it is the rejected write that was wrong.
+    }
+  }
+
+  /** @throws {InvalidArgumentError} If an entry differs from the stored one, which has its index and term. */
+  #checkRepeats(state: RaftState, repeated: readonly RaftEntry<T>[]): void {
+    for (const entry of repeated) {
+      const { index, term, kind, tag = 0 } = entry
+      const [stored] = this.#engineLog.read(index, index + 1, 0, copyStoredEntry) as [StoredEntry]
+      const header = this.#verifyHeader(state, index, stored)
+      const data = this.#encode(entry, nameOfRepeat, index) ?? noData
+      const isSameHeader = header.kind === kind && (header.tag ?? 0) === tag
+      if (isSameHeader && this.#codec.isSameValue(stored.data ?? noData, data)) continue
+      throw new InvalidArgumentError(
+        'entries',
+        `Cannot save entry ${index} of term ${term}: log "${state.log}" has a different entry with that index and term. ` +
+          'A leader must give each new entry the index lastIndex + 1, and save it with no await in between',
+      )
+    }
   }
 
   /** Hits the read failpoint. */
@@ -225,11 +283,14 @@ export class RaftCore<T> {
   #pack(entries: readonly RaftEntry<T>[], packer: EntryPacker): PackedEntries {
     for (let position = 0; position < entries.length; position++) {
       const entry = entries[position] as RaftEntry<T>
-      const { data } = entry
-      const isBare = data === undefined && entry.kind === 'noop'
-      packEntry(packer, entry, isBare ? undefined : this.#codec.encode(data as T, nameOfData, position))
+      packEntry(packer, entry, this.#encode(entry, nameOfData, position))
     }
     return packer.finish()
+  }
+
+  /** Returns `undefined` for a `noop` without data. */
+  #encode({ kind, data }: RaftEntry<T>, nameAt: (at: number) => string, at: number): Uint8Array | undefined {
+    return data === undefined && kind === 'noop' ? undefined : this.#codec.encode(data as T, nameAt, at)
   }
 
   #readHardState(): HardState | undefined {
@@ -267,6 +328,7 @@ export class RaftCore<T> {
 }
 
 const nameOfData = (position: number): string => `entries[${position}].data`
+const nameOfRepeat = (index: number): string => `the data of entry ${index}`
 
 const onlyAppend: readonly RaftOperation[] = ['append']
 

@@ -44,7 +44,7 @@ const kindBytes: Readonly<Record<EntryKind, number>> = { command: 1, noop: 2, co
 /** The kind byte of a `noop` without data. */
 const bareNoop = 4
 
-const noData = new Uint8Array(0)
+export const noData: Uint8Array = new Uint8Array(0)
 
 /** Encodes an entry, and adds it to `packer`. */
 export function packEntry(

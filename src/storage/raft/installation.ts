@@ -21,7 +21,7 @@ export function planInstallation<T>(core: RaftCore<T>, info: LeaderSnapshot): In
     operation: 'save_hard_state' | 'install_snapshot',
     change: Parameters<RaftCore<T>['write']>[1],
   ): Promise<void> {
-    core.write(operation, change, 'background')
+    core.write(operation, change, 'background', { snapshot: meta })
     await core.log.flush({ operation })
   }
   return {

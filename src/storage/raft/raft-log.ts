@@ -15,6 +15,8 @@ import {
   planPurge,
   planReplaceSuffix,
   purgedIndexError,
+  type RaftChange,
+  type RaftState,
   termAt,
 } from './raft-state.ts'
 
@@ -87,13 +89,18 @@ export class RaftLog<T = Uint8Array> {
    *
    * @throws {InvalidArgumentError} If indexes are not consecutive, terms decrease, a committed entry would be
    *   replaced, or a term exceeds the saved term. Save the hard state first, or use `RaftStorage.save`.
+   * @throws {InvalidArgumentError} If an entry has the index and term of a stored one, but another kind, tag or
+   *   data. Data is the same if its bytes are, or if they decode to deeply equal values.
+   * @throws {InvalidArgumentError} If the entries follow one that a rejected write should have replaced. That ends
+   *   when the entry is replaced, or when the saved term exceeds the term of that write.
    * @throws {LogGapError} If the first entry is past `lastIndex + 1`.
    */
   appendSync(entries: readonly RaftEntry<T>[]): void {
-    this.#core.write('append', (state) => {
+    const change = (state: RaftState): RaftChange<T> => {
       checkEntries(entries)
       return planAppend(state, entries)
-    })
+    }
+    this.#core.write('append', change, 'blocking', { entries })
   }
 
   /**
@@ -105,7 +112,7 @@ export class RaftLog<T = Uint8Array> {
    * @throws The same errors as {@link appendSync}.
    */
   replaceSuffixSync(from: number, entries: readonly RaftEntry<T>[]): void {
-    this.#core.write('replace_suffix', (state) => {
+    const change = (state: RaftState): RaftChange<T> => {
       checkRaftIndex('from', from)
       checkEntries(entries)
       const [first] = entries
@@ -117,7 +124,8 @@ export class RaftLog<T = Uint8Array> {
       }
       // Copy the array, because a codec could change it before it is written.
       return planReplaceSuffix(state, { from, entries: entries.slice() })
-    })
+    }
+    this.#core.write('replace_suffix', change, 'blocking', { entries })
   }
 
   /**

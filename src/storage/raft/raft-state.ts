@@ -39,6 +39,8 @@ export interface RaftChange<T> {
   readonly suffix?: Suffix<T> | undefined
   /** Whether a snapshot replaces the whole log, because the log does not contain its last entry. */
   readonly discardsLog?: boolean | undefined
+  /** Entries that are not written, because the log has their index and term. They must equal the stored ones. */
+  readonly repeated?: readonly RaftEntry<T>[] | undefined
 }
 
 /** Returns the term at `index`, which must be in `[boundary.index, lastIndex]`. */
@@ -92,9 +94,13 @@ export function planAppend<T>(state: RaftState, batch: readonly RaftEntry<T>[]):
   const [first] = entries
   if (first === undefined) return { state }
   assertContinues(state, first)
-  const position = first.index > state.lastIndex ? 0 : findFirstNew(state, entries)
+  if (first.index > state.lastIndex)
+    return planReplaceSuffix(state, { from: first.index, entries: entries.slice() })
+  const position = findFirstNew(state, entries)
   const from = entries[position]?.index
-  return from === undefined ? { state } : planReplaceSuffix(state, { from, entries: entries.slice(position) })
+  if (from === undefined) return { state, repeated: entries }
+  const change = planReplaceSuffix(state, { from, entries: entries.slice(position) })
+  return { ...change, repeated: entries.slice(0, position) }
 }
 
 /** Replaces all entries at or above `suffix.from`. */

@@ -338,9 +338,13 @@ export class RaftStorage<T = Uint8Array> {
    *
    * An omitted or lower commit index leaves the saved one unchanged.
    *
+   * If a save of entries or of a snapshot is rejected, all writes of entries throw `WriteFailedError` until its
+   * promise is awaited.
+   *
    * @throws {HardStateRegressionError} If the term decreases, or a vote is changed or withdrawn within a
    *   term. Continue from {@link hardState}.
-   * @throws {InvalidArgumentError} If the commit index is past the end of the log.
+   * @throws {InvalidArgumentError} If the commit index is past the end of the log, or reaches an entry that a
+   *   rejected write should have replaced.
    * @throws {InvalidArgumentError} If `snapshot` has a term above the saved one, or conflicts with a
    *   committed entry.
    * @throws {InvalidArgumentError} If the storage has an `Applier`, and the write replaces an entry that it
@@ -353,17 +357,17 @@ export class RaftStorage<T = Uint8Array> {
     // An async function would cost another promise, and keep the entries alive until the flush.
     try {
       refuseExtraArgument(extra)
-      this.#core.write('save', (state) => planSave(state, changes), 'background')
+      this.#core.write('save', (state) => planSave(state, changes), 'background', changes)
       return Promise.resolve(this.#core.log.flush(saveLabel))
     } catch (error) {
-      return Promise.reject(error)
+      return mayMoveEnd(changes) ? this.#core.undelivered.reject(error) : Promise.reject(error)
     }
   }
 
   /** Saves like {@link save}, but blocks until the changes are durable. */
   saveSync(changes: RaftSave<T>, extra?: never): void {
     refuseExtraArgument(extra)
-    this.#core.write('save', (state) => planSave(state, changes))
+    this.#core.write('save', (state) => planSave(state, changes), 'blocking', changes)
   }
 
   /**
@@ -445,6 +449,7 @@ export class RaftStorage<T = Uint8Array> {
 
   #checkIsInLog({ index, term }: LogId): void {
     const stored = this.log.term(index)
+    this.#core.assertMayBeCommitted('meta.index', index)
     if (stored === term) return
     throw new SnapshotError(
       { snapshot: undefined, kind: 'mismatch' },
@@ -559,12 +564,20 @@ function planSave<T>(before: RaftState, changes: RaftSave<T>): RaftChange<T> {
   const { hardState, snapshot, entries = [] } = changes
   const voted = hardState === undefined ? before : withVote(before, hardState)
   const installed: RaftChange<T> = snapshot === undefined ? { state: voted } : planInstall(voted, snapshot)
-  const { state, suffix } = planAppend(installed.state, entries)
+  const { state, suffix, repeated } = planAppend(installed.state, entries)
   return {
     state: hardState?.commit === undefined ? state : withCommitIndex(state, hardState.commit),
     suffix,
     discardsLog: installed.discardsLog,
+    repeated,
   }
+}
+
+/** Returns whether `changes`, which may be invalid, could have been meant to do more than save a hard state. */
+function mayMoveEnd(changes: RaftSave<unknown>): boolean {
+  return Object.entries(Object(changes)).some(
+    ([field, value]) => field !== 'hardState' && value !== undefined && Object(value).length !== 0,
+  )
 }
 
 /** Other Raft logs take the vote and the entries as two arguments. Ignoring one would acknowledge it unwritten. */

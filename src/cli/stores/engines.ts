@@ -3,7 +3,7 @@
 import { createCborCodec } from '../../base/codec/index.ts'
 import type { LogId } from '../../base/index.ts'
 import { CorruptionError } from '../../base/index.ts'
-import type { LogEntry, LogView } from '../../storage/log/index.ts'
+import type { LogEntry, LogView, StoredLog } from '../../storage/log/index.ts'
 import { kindKey, readCodecName, storedEntries } from '../../storage/log/index.ts'
 import { PaxosStorage, paxosMetaKeys as paxosKeys } from '../../storage/paxos/index.ts'
 import {
@@ -55,7 +55,7 @@ export interface EngineAdapter {
 
 /** @throws {InconclusiveError} If the log has recorded a kind that this version does not know. */
 export function openEngine(
-  view: LogView,
+  view: StoredLog,
   isCorrupt: boolean,
   records: EngineRecords | undefined,
 ): EngineAdapter {
@@ -162,7 +162,7 @@ function termsOfEntries(view: LogView): LogId[] {
   return terms
 }
 
-function paxos(view: LogView, records: EngineRecords | undefined): EngineAdapter {
+function paxos(view: StoredLog, records: EngineRecords | undefined): EngineAdapter {
   // The tools never decode with the application's codecs, so they only need to present the stored names.
   const named = (key: string) => ({ ...cbor, name: readCodecName(view, key) })
   const storage = new PaxosStorage(

@@ -8,6 +8,7 @@ import {
   openCheckableLogView,
   openCorruptLog,
   reservedPrefix,
+  type StoredLog,
 } from '../../storage/log/index.ts'
 import { openLmdbLogView } from '../../storage/log/lmdb/index.ts'
 import { paxosMetaKeys } from '../../storage/paxos/index.ts'
@@ -40,7 +41,7 @@ export class LogOnDisk implements Store {
   readonly #backend: 'journal' | 'lmdb'
 
   constructor(
-    view: LogView,
+    view: StoredLog,
     backend: 'journal' | 'lmdb',
     extension: ToolExtension | undefined,
     { openErrors = [], checkIndexes = () => [] }: Partial<Pick<Store, 'openErrors' | 'checkIndexes'>> = {},

@@ -26,7 +26,7 @@ import { SimulatedDisk } from '../../disk/index.ts'
 import {
   groupsDirectoryName,
   type LogStore,
-  openLogView,
+  openCheckableLogView,
   openSharedJournalView,
   readCodecName,
 } from '../../storage/log/index.ts'
@@ -238,7 +238,7 @@ function openView(location: string, fileSystem: SimulatedDisk): { log: LogStore;
   const [, directory = location, name] = /^(.*)#([^#]+)$/s.exec(location) ?? []
   const journal = new Path(directory, fileSystem)
   if (name === undefined || !findStoreKinds(journal).includes('shared journal'))
-    return { log: openLogView(location, { fileSystem }), home: location }
+    return { log: openCheckableLogView(new Path(location, fileSystem)).view, home: location }
   const log = openSharedJournalView(journal).openLog(name)
   return { log, home: join(directory, groupsDirectoryName, log.id) }
 }

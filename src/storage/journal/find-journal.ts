@@ -37,6 +37,11 @@ export interface FoundJournal {
   readonly end: number
   /** The offset up to which the tail was durable when its last commit was written. */
   readonly durableBefore: number
+  /**
+   * The offset up to which the tail is known to be durable, by its last commit or by the lock file. The commits after
+   * it may be only in the page cache.
+   */
+  readonly provenEnd: number
   /** The offset up to which the tail may contain headers of torn records. */
   readonly tornEnd: number
   /** The equivalent of `tornEnd` for the next segment's file, or 0 if it has no torn records. */
@@ -120,6 +125,7 @@ export function findJournal(
     ...tail,
     journalId,
     sequence,
+    provenEnd: Math.max(tail.durableBefore, sequence === durableSequence ? durableOffset : 0),
     reserveBytes: header?.reserveBytes,
     nextTornEnd: next?.tornEnd ?? 0,
     discardedTail: discarded.bytes > 0 ? discarded : undefined,

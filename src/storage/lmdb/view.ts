@@ -50,6 +50,8 @@ export class LmdbView {
   readonly directory: string
   readonly isPoisoned = false
   readonly catalog: Catalog
+  /** Whether the owner has recorded that the last transaction of the copy is durable. */
+  readonly isProvenDurable: boolean
   readonly #root: NativeRoot
   readonly #copyDirectory: string
   #isClosed = false
@@ -82,6 +84,8 @@ export class LmdbView {
       // Delete the copy while it is open, so that it is not left behind even if the process is killed.
       if (canDeleteOpenCopy) removeCopy(copyDirectory)
       this.catalog = new Catalog(directory, this.#root, lock, 'logs')
+      const [provenTransaction = 0] = readLockFile(new Path(directory)).durableEnd ?? []
+      this.isProvenDurable = this.#root.env.info().lastTxnId <= provenTransaction
     } catch (error) {
       this.close()
       throw toCorruptionError(directory, error)

@@ -1,5 +1,11 @@
 /** Interface between `StoredLog` and its storage engine, which is a journal or LMDB. */
-import { type DiscardedTail, type Durability, InjectedFailure, WriteFailedError } from '../../base/index.ts'
+import {
+  type DiscardedTail,
+  type Durability,
+  InjectedFailure,
+  InvalidArgumentError,
+  WriteFailedError,
+} from '../../base/index.ts'
 import { type LogBounds, nextIndex } from './bounds.ts'
 import type { AuditFinding, LogStats } from './log-store.ts'
 import type { PackedEntries } from './packed-entries.ts'
@@ -29,6 +35,12 @@ export function isDiskFull(error: unknown): boolean {
   return error.reason === 'no_space' && !error.inDoubt
 }
 
+/** Returns the error for a write to a view, which only a program without type checks can make. */
+export function viewWriteError(log: string, operation: string): InvalidArgumentError {
+  const message = `Cannot ${operation}: "${log}" is a read-only view. Only the owner of the log can write, so use openLog`
+  return new InvalidArgumentError('operation', message)
+}
+
 /** Consecutive entries starting at index `from`. */
 export interface EntryRun {
   readonly from: number
@@ -54,6 +66,8 @@ export interface LogBackend {
   readonly isPoisoned: boolean
   /** The lowest index that a crash could remove or change, or `Infinity` if all commits are durable. */
   readonly undurableFrom: number
+  /** In a view, the lowest index that a crash could remove or change, for all that the files can prove. */
+  readonly unprovenFrom?: number | undefined
   readonly discardedTail?: DiscardedTail | undefined
 
   /** Returns whether `meta` is certain to fit into a later commit, even if the disk is full by then. */

@@ -215,7 +215,16 @@ export interface LogStore {
 }
 
 /** A read-only, point-in-time view of a log. */
-export interface LogView extends LogStore {
+export interface LogView
+  extends Omit<
+    LogStore,
+    'write' | 'writeSync' | 'stage' | 'defer' | 'flush' | 'flushSync' | 'hasPendingWrites'
+  > {
+  /**
+   * The index below which the entries of the view are known to survive a power failure. It equals `nextIndex` if the
+   * log was closed. Otherwise it can lag behind the owner's by the writes of about the last 500 ms.
+   */
+  readonly durableIndex: number
   /** Returns all metadata keys, sorted. */
   metaKeys(): string[]
 }

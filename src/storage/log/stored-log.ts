@@ -159,7 +159,7 @@ export class StoredLog implements LogStore {
     this.#assertUsable('read the durable index')
     // A deferred `setCompactedIndex` can move the end of the log in either direction.
     const end = Math.min(logBounds.nextIndex(this.#visible.bounds), logBounds.nextIndex(this.#staged))
-    return Math.min(end, this.#backend.undurableFrom)
+    return Math.min(end, this.#backend.unprovenFrom ?? this.#backend.undurableFrom)
   }
 
   get hasPendingWrites(): boolean {

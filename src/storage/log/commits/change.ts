@@ -10,9 +10,9 @@
  *                the key
  *                the inline value, or the u64 file number and u32 CRC-32
  */
-import type { LogBounds } from '../bounds.ts'
+import { type LogBounds, nextIndex } from '../bounds.ts'
 import { writeWord } from '../packed-entries.ts'
-import { readIndex, writeIndex } from './entry-records.ts'
+import { readIndex, readPart, writeIndex } from './entry-records.ts'
 
 /** A metadata value, either inline or in a file. Files avoid rewriting large values in every segment. */
 export type MetaValue = Uint8Array | ValueFile
@@ -107,6 +107,13 @@ export function decodeChange(bytes: Buffer): LogChange & { readonly end: number 
     at = keyEnd + (isInFile ? fileBytes : length)
   }
   return { bounds: { first, denseFrom, end, floor }, truncateFrom, meta, end: at }
+}
+
+/** Returns the lowest index that differs, or is missing, if the record `body` that follows `before` is lost. */
+export function firstIndexChangedBy(before: LogBounds, body: Buffer): number {
+  const { change, from, count } = readPart(body)
+  const truncateFrom = change === undefined ? nothingTruncated : decodeChange(change).truncateFrom
+  return Math.min(nextIndex(before), truncateFrom, count > 0 ? from : nothingTruncated)
 }
 
 export function isFile(value: MetaValue | undefined): value is ValueFile {

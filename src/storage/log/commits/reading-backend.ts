@@ -5,8 +5,14 @@
 
 import { knownFreeBytes, type Path } from '../../../base/files/index.ts'
 import type { DiscardedTail, Durability } from '../../../base/index.ts'
-import { ClosedError, partitionPoint, WriteFailedError } from '../../../base/index.ts'
-import type { BackendStats, FlushFailure, LogBackend, LogWrites } from '../backend.ts'
+import { ClosedError, partitionPoint } from '../../../base/index.ts'
+import {
+  type BackendStats,
+  type FlushFailure,
+  type LogBackend,
+  type LogWrites,
+  viewWriteError,
+} from '../backend.ts'
 import type { LogBounds } from '../bounds.ts'
 import type { AuditFinding } from '../log-store.ts'
 import type { MetaValue } from './change.ts'
@@ -29,6 +35,8 @@ export interface ReadingBackendDeps {
   readonly content: ReadableContent
   readonly values: ValueFiles
   readonly discardedTail?: DiscardedTail | undefined
+  /** See `LogBackend.unprovenFrom`. */
+  readonly unprovenFrom?: number | undefined
   /** Called when the backend is closed. */
   readonly release?: () => void
   readonly sizes: () => { readonly fileBytes: number; readonly usedBytes: number }
@@ -52,6 +60,10 @@ export class ReadingBackend implements LogBackend {
 
   get undurableFrom(): number {
     return Number.POSITIVE_INFINITY
+  }
+
+  get unprovenFrom(): number | undefined {
+    return this.#deps.unprovenFrom
   }
 
   get discardedTail(): DiscardedTail | undefined {
@@ -102,8 +114,7 @@ export class ReadingBackend implements LogBackend {
   }
 
   stage(_writes: LogWrites, operation: string, _durability: Durability): void {
-    const cause = new Error('this is a read-only view of the log')
-    throw new WriteFailedError({ log: this.name, operation, cause, reason: 'read_only', inDoubt: false })
+    throw viewWriteError(this.name, operation)
   }
 
   flushSync(_operation: string): void {}

@@ -50,7 +50,13 @@ import {
   writeEntryKey,
 } from '../../lmdb/index.ts'
 import { describeReadError } from '../audit.ts'
-import type { BackendStats, FlushFailure, LogBackend, LogWrites } from '../backend.ts'
+import {
+  type BackendStats,
+  type FlushFailure,
+  type LogBackend,
+  type LogWrites,
+  viewWriteError,
+} from '../backend.ts'
 import { emptyBounds, isValidBounds, type LogBounds } from '../bounds.ts'
 import type { AuditFinding } from '../log-store.ts'
 import { Batch } from './batch.ts'
@@ -211,6 +217,12 @@ export class LmdbBackend implements LogBackend {
     return this.#staged?.batch.undurableFrom ?? Number.POSITIVE_INFINITY
   }
 
+  /** LMDB does not record what its last transaction has changed. */
+  get unprovenFrom(): number | undefined {
+    const { environment } = this.#deps
+    return environment instanceof LmdbEnvironment || environment.isProvenDurable ? undefined : 0
+  }
+
   assertUsable(operation: string): void {
     if (this.#isReleased) throw new ClosedError('store', this.name, { operation })
     this.#deps.environment.assertUsable(this.name, operation)
@@ -293,10 +305,7 @@ export class LmdbBackend implements LogBackend {
 
   stage(writes: LogWrites, operation: string, durability: Durability): void {
     const { environment } = this.#deps
-    if (!(environment instanceof LmdbEnvironment)) {
-      const cause = new Error('the view is read-only')
-      throw new WriteFailedError({ log: this.name, operation, cause, reason: 'read_only', inDoubt: false })
-    }
+    if (!(environment instanceof LmdbEnvironment)) throw viewWriteError(this.name, operation)
     const transaction = { log: this.name, operation, sites: this.#sites }
     if (durability === 'background') {
       const staged = this.#staged ?? this.#createStaged(environment)

@@ -17,7 +17,13 @@ import {
   segmentName,
 } from '../../journal/index.ts'
 import { emptyBounds } from '../bounds.ts'
-import { decodeChange, isFile, type LogChange, type ValueFile } from '../commits/change.ts'
+import {
+  decodeChange,
+  firstIndexChangedBy,
+  isFile,
+  type LogChange,
+  type ValueFile,
+} from '../commits/change.ts'
 import { type RecordPart, readPart, toPart } from '../commits/entry-records.ts'
 import { LastRecord, type VerifiedRecord } from '../commits/last-record.ts'
 import type { ReadableContent } from '../commits/reading-backend.ts'
@@ -54,6 +60,8 @@ interface SharedContentDeps {
   readonly free: (sequence: number) => void
   /** See `discardIndexesIfWrong`. A view uses no index, and does not need it. */
   readonly discardIndexesIfWrong?: (segment: Segment) => boolean
+  /** Receives the first index that each record of the tail changes which is not known to be durable. */
+  readonly onUnproven?: (log: LogState, index: number) => void
 }
 
 export class SharedContent {
@@ -73,7 +81,10 @@ export class SharedContent {
    * Replays the tail on top of its summary. No entry can be read until `locateEntries` has run.
    * @throws {FormatVersionError} If another version wrote the summary.
    */
-  constructor({ journalId, sequence, segment, segmentSummary }: FoundJournal, deps: SharedContentDeps) {
+  constructor(
+    { journalId, sequence, segment, segmentSummary, provenEnd }: FoundJournal,
+    deps: SharedContentDeps,
+  ) {
     this.#deps = deps
     this.#idPrefix = `${journalId.toString('hex')}-`
     this.segments = new Segments(createSegment(sequence, segment.bytes.length), deps.free)
@@ -87,11 +98,11 @@ export class SharedContent {
       this.add(log)
       at += end
     }
-    for (const { records } of commitsFrom(segment, segmentSummary.end))
-      for (const { body } of records) if (body.length > 0) this.#replay(body)
+    for (const { records, last } of commitsFrom(segment, segmentSummary.end))
+      for (const { body } of records) if (body.length > 0) this.#replay(body, last.end <= provenEnd)
   }
 
-  #replay(body: Buffer): void {
+  #replay(body: Buffer, isProven: boolean): void {
     const { kind, logId } = readLabel(body)
     const { change, from, count } = readPart(body.subarray(labelBytes))
     if (kind === 'create') this.add(new LogState(logId, String(change)))
@@ -99,6 +110,7 @@ export class SharedContent {
     assert(log !== undefined, 'a record belongs to a log that exists')
     if (kind === 'remove') this.remove(log)
     if (kind !== 'write') return
+    if (!isProven) this.#deps.onUnproven?.(log, firstIndexChangedBy(log.bounds, body.subarray(labelBytes)))
     if (change !== undefined) this.change(log, decodeChange(change))
     this.addEntries(log, from, from + count)
   }

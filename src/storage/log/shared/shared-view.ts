@@ -12,7 +12,6 @@ import {
 } from '../../journal/index.ts'
 import { ReadingBackend } from '../commits/reading-backend.ts'
 import { pinValues, sizesOf } from '../commits/view-files.ts'
-import type { LogView } from '../log-store.ts'
 import { StoredLog } from '../stored-log.ts'
 import { locateEntries } from './locate-entries.ts'
 import { type IdStatus, SharedContent } from './shared-content.ts'
@@ -24,7 +23,7 @@ export interface SharedJournalView {
   readonly wrongIndexes: readonly string[]
   statusOf(id: string): IdStatus
   /** @throws {LogNotFoundError} If the log does not exist. */
-  openLog(name: string): LogView
+  openLog(name: string): StoredLog
   /** Ends the view and its logs. Idempotent. */
   close(): void
 }
@@ -84,11 +83,13 @@ function pinJournal(pins: PinnedFiles, onLoss: (description: string) => void): S
   const found = findJournal(directory, identity)
   const { older, refusal } = pinSegments(pins, found.segmentSummary.sealed.keys())
   const reader = new SegmentReader(directory, found.journalId)
+  const unprovenFrom = new Map<number, number>()
   const content = new SharedContent(found, {
     name: identity.log,
     readSegment: (sequence, from, to) =>
       sequence === found.sequence ? found.segment : reader.read(sequence, from, to),
     free: () => undefined,
+    onUnproven: ({ id }, index) => unprovenFrom.set(id, Math.min(index, unprovenFrom.get(id) ?? index)),
   })
   const losses: string[] = []
   const values = pinValues(pins, identity.log, content.valueFiles, ({ detail }) => losses.push(detail))
@@ -115,6 +116,7 @@ function pinJournal(pins: PinnedFiles, onLoss: (description: string) => void): S
         directory,
         values,
         discardedTail,
+        unprovenFrom: unprovenFrom.get(log.id),
         content: content.readable(log),
         sizes: () => sizes,
       }

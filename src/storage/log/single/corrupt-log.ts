@@ -17,14 +17,13 @@ import { decodeChange } from '../commits/change.ts'
 import { readPart } from '../commits/entry-records.ts'
 import { ReadingBackend } from '../commits/reading-backend.ts'
 import { ValueFiles } from '../commits/value-files.ts'
-import type { LogView } from '../log-store.ts'
 import { StoredLog } from '../stored-log.ts'
 import { type EntryRange, lostSequence } from './entry-index.ts'
 import { emptyLogSummary, encodeLogSummary, LogContent } from './log-content.ts'
 
 export interface CorruptLog {
   /** A view with the original bounds, as far as known. Reading a lost entry throws `CorruptionError`. */
-  readonly view: LogView
+  readonly view: StoredLog
   /** The regions that held commits with unknown effects. */
   readonly lostCommits: readonly CorruptionError[]
 }
@@ -44,10 +43,8 @@ export function openCorruptLog(directory: Path): CorruptLog {
   const sizes = () => ({ fileBytes: total('fileBytes'), usedBytes: total('end') })
   const id = identifyJournal(directory)?.journalId.toString('hex') ?? ''
   const values = new ValueFiles(directory, log)
-  return {
-    view: new StoredLog(new ReadingBackend({ name: log, id, directory, content, values, sizes, release })),
-    lostCommits,
-  }
+  const deps = { name: log, id, directory, content, values, sizes, release, unprovenFrom: 0 }
+  return { view: new StoredLog(new ReadingBackend(deps)), lostCommits }
 }
 
 function replaySalvaged(directory: Path) {

@@ -17,6 +17,7 @@ import { afterAppend, boundsEqual, emptyBounds, type LogBounds } from '../bounds
 import {
   decodeChange,
   encodeChange,
+  firstIndexChangedBy,
   type LogChange,
   type MetaValue,
   nothingTruncated,
@@ -171,11 +172,24 @@ export class LogContent {
   }
 }
 
-/** Rebuilds the content by replaying the tail segment's commits on top of its summary. */
-export function recoverLogContent(log: string, readSegment: ReadSegment, found: FoundJournal): LogContent {
+/**
+ * Rebuilds the content by replaying the tail segment's commits on top of its summary.
+ * @param onUnproven Receives the first index that each record changes which is not known to be durable.
+ */
+export function recoverLogContent(
+  log: string,
+  readSegment: ReadSegment,
+  found: FoundJournal,
+  onUnproven?: (index: number) => void,
+): LogContent {
   const { body, sealed, end } = found.segmentSummary
   const content = new LogContent(log, readSegment, body, sealed)
-  for (const commit of commitsFrom(found.segment, end)) content.replay(found.sequence, commit)
+  for (const commit of commitsFrom(found.segment, end)) {
+    if (commit.last.end > found.provenEnd)
+      for (const { body } of commit.records)
+        if (body.length > 0) onUnproven?.(firstIndexChangedBy(content.bounds, body))
+    content.replay(found.sequence, commit)
+  }
   return content
 }
 

@@ -25,7 +25,6 @@ export interface LogViewOptions extends FileSystemOptions {
 
 /**
  * Opens a point-in-time view of the log in `directory`. It needs only read access and never blocks the owner.
- * Writes throw `WriteFailedError` with reason `read_only`.
  *
  * Close the view promptly, because the disk space of trimmed segments is not freed while it has them open.
  * The view holds one file descriptor per segment, but uses at most half of the process's spare descriptors.
@@ -43,7 +42,7 @@ export function openLogView(directory: string, options: LogViewOptions = {}): Lo
 }
 
 export interface CheckableLogView {
-  readonly view: LogView
+  readonly view: StoredLog
   /** Makes the view locate its entries by scanning, and describes the indexes that disagree with that scan. */
   checkIndexes(): string[]
 }
@@ -61,7 +60,10 @@ function pinLog(pins: PinnedFiles, log: string): CheckableLogView {
   const reader = new SegmentReader(directory, journalId)
   const readSegment: ReadSegment = (sequence, from, to) =>
     sequence === tail ? segment : reader.read(sequence, from, to)
-  const content = recoverLogContent(log, readSegment, found)
+  let unprovenFrom = Number.POSITIVE_INFINITY
+  const content = recoverLogContent(log, readSegment, found, (index) => {
+    unprovenFrom = Math.min(unprovenFrom, index)
+  })
   const needed = [...content.entries.sequences].filter((sequence) => sequence !== tail)
   // Pin the value files before the segments, because the number of pins is limited. Any commit can replace a
   // value file, whereas a purge starts with the oldest segments.
@@ -78,6 +80,7 @@ function pinLog(pins: PinnedFiles, log: string): CheckableLogView {
     content,
     values,
     discardedTail,
+    unprovenFrom,
     sizes: () => sizes,
     release() {
       reader.release()

@@ -90,9 +90,9 @@ export async function startNode(options: NodeOptions) {
 
   async function compact() {
     newBytes = 0
-    const { at, data, release } = await machine.snapshot()
+    const { at, data, isPinned, release } = await machine.snapshot()
     const written = await storage
-      .compact({ upTo: at.index, control: Buffer.from(JSON.stringify(at)) }, data)
+      .compact({ upTo: at.index, control: Buffer.from(JSON.stringify(at)) }, data, { isPinned })
       .finally(release)
     snapshotBytes = written?.bytes ?? snapshotBytes
   }

@@ -10,6 +10,11 @@ import { InvalidArgumentError } from './errors.ts'
  */
 export type ByteSource = Uint8Array | Iterable<Uint8Array> | AsyncIterable<Uint8Array>
 
+/** Returns whether `source` is read after the call that takes it has returned. Bytes and arrays are copied at once. */
+export function isReadLater(source: ByteSource): boolean {
+  return !isUint8Array(source) && !Array.isArray(source)
+}
+
 interface Chunks {
   next(): IteratorResult<unknown> | Promise<IteratorResult<unknown>>
   close(): unknown
@@ -27,7 +32,7 @@ export class SourceReader implements AsyncIterable<Uint8Array> {
   /** The bytes that a Node stream has given to any reader since we took it, and those that have reached us. */
   #emittedBytes = 0
   #receivedBytes = 0
-  #mayBeUsedUp: boolean
+  #hasChunk = false
   #failure: { readonly error: unknown } | undefined
   #rejectRead: ((reason: unknown) => void) | undefined
 
@@ -41,7 +46,6 @@ export class SourceReader implements AsyncIterable<Uint8Array> {
     const stream: Readable = Object(source)
     // This also covers Web streams.
     this.#wasReadBefore = Readable.isDisturbed(stream)
-    this.#mayBeUsedUp = !Array.isArray(chunks)
     this.#chunks = chunksOf(Array.isArray(chunks) ? chunks.map(copyChunk) : chunks)
     // Only a Node stream has this property. The listener would make any other stream flow past us.
     if (stream.readableDidRead === false)
@@ -75,7 +79,7 @@ export class SourceReader implements AsyncIterable<Uint8Array> {
   /**
    * Call it at the end of the data, unless a checksum shows whether that was complete.
    * @throws {InvalidArgumentError} If another reader has taken chunks from a Node stream or a Web stream, or if
-   *   a stream or an iterator has had no chunk. The rest would pass for the whole state.
+   *   the source has had no chunk. The rest would pass for the whole state.
    */
   assertNotUsedUp(): void {
     if (this.#wasReadBefore || this.#emittedBytes > this.#receivedBytes)
@@ -84,10 +88,10 @@ export class SourceReader implements AsyncIterable<Uint8Array> {
         'Invalid data: some of its chunks have gone to another reader. Pass a new stream that nothing else reads. ' +
           'If you have read a header on purpose, pass the sha256 of the rest',
       )
-    if (!this.#mayBeUsedUp) return
+    if (this.#hasChunk) return
     const message =
-      'Invalid data: it has no chunks, like a stream or an iterator that has been read before. Pass a new source. ' +
-      'For an empty state, pass or yield an empty Uint8Array'
+      'Invalid data: it has no chunks, like a stream or an iterator that has been read before, or an array that is ' +
+      'filled after a missing await. Pass a new, complete source. For an empty state, pass or yield an empty Uint8Array'
     throw new InvalidArgumentError('data', message)
   }
 
@@ -110,8 +114,8 @@ export class SourceReader implements AsyncIterable<Uint8Array> {
       if (!this.signal.aborted) this.#failure = { error }
       throw error
     }
-    this.#mayBeUsedUp &&= result.done === true
     if (result.done) return result
+    this.#hasChunk = true
     checkBytes('data', result.value, expected)
     this.#receivedBytes += result.value.length
     return result as IteratorResult<Uint8Array>

@@ -36,7 +36,8 @@ export async function takeImage(
 /** Copies bytes and arrays, which may be part of the live state. What is invalid is left to {@link readImage}. */
 export function pinIfPossible(image: MachineImage): MachineImage {
   const { data, isPinned, isRepeatable } = Object(image) as MachineImage
-  const chunks = isUint8Array(data) ? [data] : data
+  // Take the chunks that an array has now, because a forgotten `await` can add more while it is read.
+  const chunks = Array.isArray(data) ? [...data] : isUint8Array(data) ? [data] : data
   const release = () => image?.release?.()
   if (isPinned === true || isRepeatable === true)
     return { data: chunks, isPinned: true, isRepeatable, release }
@@ -62,8 +63,8 @@ export async function* readImage(
         'save must return an iterable of Uint8Array chunks, or snapshot must return one as { data }, ' +
           `but the data is ${formatValue(image.data)}`,
       )
-    // An array is pinned or has been copied, and cannot lose chunks to another reader.
-    if (!Array.isArray(data)) source = new SourceReader(data)
+    // The reader would copy an array again. One with chunks needs none of its checks.
+    if (!Array.isArray(data) || data.length === 0) source = new SourceReader(data)
     for await (const chunk of source ?? data) {
       checkBytes('snapshot data', chunk, 'Uint8Array chunks')
       yield chunk

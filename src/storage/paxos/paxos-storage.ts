@@ -403,9 +403,9 @@ export class PaxosStorage<T, S = unknown> {
    * then writes a snapshot of the local state. The disk thus holds at most two. It never trims beyond
    * `meta.upTo`. Everything is durable when the promise resolves.
    *
-   * Calls of this method and of {@link installSnapshot} run one at a time. **`data` is read when the turn of
-   * this call has come**, so a stream or an iterator must not read a state that still changes. Bytes, and an
-   * array of them, are copied at once. Do not await the call in the loop that sends heartbeats.
+   * Calls of this method and of {@link installSnapshot} run one at a time. Bytes, and an array of them, are copied at
+   * once. A stream or an iterator is read when the turn of this call has come, so it needs `options.isPinned`. Do
+   * not await the call in the loop that sends heartbeats.
    *
    * @param meta The number of entries that `data` reflects, and the members after them if they can change.
    * @param data The call closes it, provided that the storage has {@link snapshots}. If it fails, its error is
@@ -413,8 +413,9 @@ export class PaxosStorage<T, S = unknown> {
    * @returns The new snapshot, or `undefined` if an intact snapshot or a trim has already reached `meta.upTo`.
    * @throws {UnavailableError} If `meta.upTo` is beyond the end of the log. A stop sign does not count.
    * @throws {InvalidArgumentError} If `meta` has an `index`, covers undecided entries, or has no `membership`
-   *   although a stored snapshot has one. Also if `data` is a stream or an iterator that has no chunk, was passed
-   *   to an earlier call, or has lost chunks to another reader, or if the storage has no {@link snapshots}.
+   *   although a stored snapshot has one. Also if `data` has no chunk, or is a stream or an iterator that is not
+   *   declared pinned, was passed to an earlier call, or has lost chunks to another reader. Also if the storage has
+   *   no {@link snapshots}.
    * @throws {SnapshotError} With kind `closed` after `close()`. If `keepPrevious` is false, with kind `corrupt`
    *   if the new snapshot is not read back intact.
    * @throws {WriteFailedError | ReadFailedError} Unless it is in doubt, the storage remains usable. Try again

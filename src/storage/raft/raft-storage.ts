@@ -424,9 +424,9 @@ export class RaftStorage<T = Uint8Array> {
    * state. The disk thus holds at most two. It never purges beyond `meta.index`. Everything is durable when
    * the promise resolves.
    *
-   * Calls of this method and of {@link installSnapshot} run one at a time. **`data` is read when the turn of
-   * this call has come**, so a stream or an iterator must not read a state that still changes. Bytes, and an
-   * array of them, are copied at once. Do not await the call in the loop that sends heartbeats.
+   * Calls of this method and of {@link installSnapshot} run one at a time. Bytes, and an array of them, are copied at
+   * once. A stream or an iterator is read when the turn of this call has come, so it needs `options.isPinned`. Do
+   * not await the call in the loop that sends heartbeats.
    *
    * @param meta Index and term of the last entry that `data` reflects, and the members at that entry if they
    *   can change.
@@ -437,9 +437,9 @@ export class RaftStorage<T = Uint8Array> {
    *   after `close()`. If `keepPrevious` is false, with kind `corrupt` if the new snapshot is not read
    *   back intact.
    * @throws {UnavailableError} If the index is past the end of the log.
-   * @throws {InvalidArgumentError} If `data` is a stream or an iterator that has no chunk, was passed to an
-   *   earlier call, or has lost chunks to another reader. Also if `meta` has no `membership` although a stored
-   *   snapshot has one, or if the storage has an `Applier`. Call its `compact` then.
+   * @throws {InvalidArgumentError} If `data` has no chunk. Also if it is a stream or an iterator that is not
+   *   declared pinned, was passed to an earlier call, or has lost chunks to another reader. Also if `meta` has no
+   *   `membership` although a stored snapshot has one, or if the storage has an `Applier`. Call its `compact` then.
    * @throws {WriteFailedError | ReadFailedError} Unless it is in doubt, the storage remains usable. Try again
    *   later.
    */

@@ -17,6 +17,7 @@ import {
   checkBoolean,
   checkOptions,
   InvalidArgumentError,
+  isReadLater,
   type LogId,
   Mutex,
   type SourceReader,
@@ -41,6 +42,11 @@ export interface CompactOptions extends InstallSnapshotOptions {
    * `false` to read the new snapshot back, purge through it, and delete the previous one. Default: true.
    */
   readonly keepPrevious?: boolean | undefined
+  /**
+   * Declares that a stream or an iterator reads a copy or a pinned view of the state, which later entries do not
+   * change. Such a source is read after the call has returned, so it is refused without this. Default: false.
+   */
+  readonly isPinned?: boolean | undefined
 }
 
 /** What the calls need from the storage of a protocol. */
@@ -100,12 +106,15 @@ export class SnapshotCalls {
 
   /**
    * Runs `task` in a turn of its own, for a caller that captures its state only once nothing can hold it up.
+   * That caller also keeps the state from changing while it is read.
    */
   inTurn<R>(task: (compact: Compact) => Promise<R>, signal?: AbortSignal): Promise<R> {
     const turnsOfTask = new Mutex()
     return this.#turns.run(
       () =>
-        task((meta, data, options = {}) => this.#compact(() => copyMeta(meta), data, options, turnsOfTask)),
+        task((meta, data, options) =>
+          this.#compact(() => copyMeta(meta), data, { ...options, isPinned: true }, turnsOfTask),
+        ),
       signal,
     )
   }
@@ -119,9 +128,11 @@ export class SnapshotCalls {
     const snapshots = this.#snapshots
     return snapshots.withSource(data, options, async (source) => {
       const { meta, keepPrevious } = snapshots.checkWrite(() => {
-        checkOptions(options, ['keepPrevious', 'signal'])
-        const { keepPrevious = true } = options
+        checkOptions(options, ['keepPrevious', 'isPinned', 'signal'])
+        const { keepPrevious = true, isPinned = false } = options
         checkBoolean('keepPrevious', keepPrevious)
+        checkBoolean('isPinned', isPinned)
+        if (!isPinned && isReadLater(data)) throw unpinnedSourceError()
         return { meta: readMeta(), keepPrevious }
       })
       return await turns.run(async () => {
@@ -234,4 +245,13 @@ export class SnapshotCalls {
     snapshots.reportFailure(error)
     throw error
   }
+}
+
+function unpinnedSourceError(): InvalidArgumentError {
+  return new InvalidArgumentError(
+    'data',
+    'Invalid data: a stream or an iterator is read after compact() has returned, so the snapshot could include ' +
+      'later entries, which a restart would apply twice. Pass bytes or an array of them. If the source reads a copy ' +
+      'or a pinned view of the state, pass the option { isPinned: true }',
+  )
 }

@@ -341,11 +341,13 @@ export class WriteFailedError extends HoldfastError {
     reason: FailureReason
     inDoubt: boolean
     cause: unknown
+    /** @internal */
+    remedy?: string
   }) {
     const causeMessage = messageOf(context.cause)
     const outcome = context.inDoubt
       ? 'the write may or may not be on disk, so the store is poisoned. Close and reopen it, then check its contents'
-      : `this write had no effect${remedies[context.reason] ?? ' and the store remains usable'}`
+      : `this write had no effect${context.remedy ?? remedies[context.reason] ?? ' and the store remains usable'}`
     const action = context.operation === 'open' ? 'open log' : `${context.operation} on log`
     super(`Cannot ${action} "${context.log}" (${context.reason}: ${causeMessage}): ${outcome}`, {
       cause: context.cause,

@@ -51,19 +51,15 @@ const log: Bugs = {
   ],
   'a read beyond the end returns a partial result': [
     'src/storage/log/visible-entries.ts',
-    'from < first || to > end ||',
-    'from < first ||',
+    'const missing = this.#firstMissing(from, to)',
+    'to = Math.min(to, this.#bounds().end); const missing = this.#firstMissing(from, to)',
   ],
   'maxBytes excludes an entry that fits exactly': [
     'src/storage/log/visible-entries.ts',
     'bytes <= maxBytes',
     'bytes < maxBytes',
   ],
-  'a read skips over a gap': [
-    'src/storage/log/visible-entries.ts',
-    'while (expected < sparseTo)',
-    'while (false)',
-  ],
+  'a read skips over a gap': ['src/storage/log/visible-entries.ts', 'expected < sparseTo;', 'false;'],
 }
 
 /** Bugs specific to the file-based log. */

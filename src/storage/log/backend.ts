@@ -1,11 +1,5 @@
 /** Interface between `StoredLog` and its storage engine, which is a journal or LMDB. */
-import {
-  type DiscardedTail,
-  type Durability,
-  InjectedFailure,
-  InvalidArgumentError,
-  WriteFailedError,
-} from '../../base/index.ts'
+import { type DiscardedTail, type Durability, InjectedFailure, WriteFailedError } from '../../base/index.ts'
 import { type LogBounds, nextIndex } from './bounds.ts'
 import type { AuditFinding, LogStats } from './log-store.ts'
 import type { PackedEntries } from './packed-entries.ts'
@@ -36,9 +30,10 @@ export function isDiskFull(error: unknown): boolean {
 }
 
 /** Returns the error for a write to a view, which only a program without type checks can make. */
-export function viewWriteError(log: string, operation: string): InvalidArgumentError {
-  const message = `Cannot ${operation}: "${log}" is a read-only view. Only the owner of the log can write, so use openLog`
-  return new InvalidArgumentError('operation', message)
+export function viewWriteError(log: string, operation: string): WriteFailedError {
+  const cause = new Error('this is a read-only view of the log')
+  const remedy = '. Only the owner of a log can write, so use the result of openLog'
+  return new WriteFailedError({ log, operation, cause, reason: 'read_only', inDoubt: false, remedy })
 }
 
 /** Consecutive entries starting at index `from`. */

@@ -11,7 +11,7 @@
  * 6. The compacted index never decreases. It passes the decided index only together with a snapshot.
  * 7. Only decided or compacted entries are trimmed. The snapshot that covers them is never cleared, and is
  *    not replaced by an older one. A snapshot's age is known only if the same write sets the compacted index.
- * 8. Within one accepted round, the log only grows, and only a decided entry takes the place of another.
+ * 8. Within one accepted round, the log only grows.
  * 9. After a higher promise, the accepted round takes no more entries, except decided ones.
  * 10. No write starts beyond the end of the log.
  *
@@ -147,9 +147,9 @@ function checkKeepsPromise(stored: StoredPaxos, action: string, ballot: Ballot):
  * and with a higher promise it has told the next leader too. Each of them relies on that answer:
  *
  * ```text
- *                              new entries                other entries             a shorter log
- *   promise = accepted round   accepted                   only if all are decided   refused
- *   promise > accepted round   only if all are decided    only if all are decided   only if a decided entry differs
+ *                              new entries                a shorter log
+ *   promise = accepted round   accepted                   refused
+ *   promise > accepted round   only if all are decided    only if a decided entry contradicts the log
  * ```
  *
  * An engine that never stores an accepted round keeps its ballots in its entries, and is not checked.
@@ -175,22 +175,14 @@ function checkEntriesOfRound(stored: StoredPaxos, ops: Ops, nextIndex: number, d
         `the new leader would not know of them. Ignore the messages of rounds below getPromise(). ${newRoundAdvice}`,
     )
 
-  const replacesEntry = (): boolean =>
-    ops.some((op) => op.kind === 'appendOnPrefix' && stored.conflictsWith(op.from, op.entries))
   const storedLength = acceptedIndex(stored.nextIndex, stored.encodedStopsign())
-  if (length >= storedLength) {
-    if (decidesAll || !replacesEntry()) return
-    throw new InvalidArgumentError(
-      'entries',
-      `Cannot replace an entry of log "${stored.log}" with a different one within round ${formatBallot(accepted)}: ` +
-        `a quorum may have chosen it. A leader must propose only one entry for each index. ${newRoundAdvice}`,
-    )
-  }
+  if (length >= storedLength) return
   // A stop sign that the write puts at the end of a shorter log takes the place of an entry.
   const isContradicted =
     decidesAll &&
     compareBallots(promiseAfter(ops), accepted) > 0 &&
-    ((stopsign !== undefined && ops.some((op) => op.kind === 'setStopsign')) || replacesEntry())
+    ((stopsign !== undefined && ops.some((op) => op.kind === 'setStopsign')) ||
+      ops.some((op) => op.kind === 'appendOnPrefix' && stored.conflictsWith(op.from, op.entries)))
   if (isContradicted) return
   throw new InvalidArgumentError(
     'entries',

@@ -132,8 +132,9 @@ export class SnapshotCalls {
         const { keepPrevious = true, isPinned = false } = options
         checkBoolean('keepPrevious', keepPrevious)
         checkBoolean('isPinned', isPinned)
+        const meta = readMeta()
         if (!isPinned && isReadLater(data)) throw unpinnedSourceError()
-        return { meta: readMeta(), keepPrevious }
+        return { meta, keepPrevious }
       })
       return await turns.run(async () => {
         // A leader's snapshot may have been installed while this call waited.

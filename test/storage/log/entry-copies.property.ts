@@ -1,21 +1,12 @@
-/** Both journals return views of one copy for each record. Each entry must behave as if it were a copy of its own. */
+/** A backend lends the bytes of its entries, so whatever a caller gets must be a copy with a buffer of its own. */
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { SimulatedDisk } from '../../../src/api/disk.ts'
-import { type LogStore, openLog, openSharedLog, SharedJournal } from '../../../src/api/holdfast.ts'
+import { createCborCodec, openSharedLog, SharedJournal } from '../../../src/api/holdfast.ts'
+import { PaxosStorage } from '../../../src/api/paxos.ts'
+import { MemorySnapshotStore, RaftStorage } from '../../../src/api/raft.ts'
+import { logBackends } from '../../support/log-backends.ts'
 import { propertyParameters } from '../../support/property-parameters.ts'
-import { thrownBy } from '../../support/thrown-by.ts'
-
-const backends: Record<string, (fileSystem: SimulatedDisk) => { log: LogStore; owner: Disposable }> = {
-  'a journal'(fileSystem) {
-    const log = openLog('/log', { fileSystem, create: true })
-    return { log, owner: log }
-  },
-  'a shared journal'(fileSystem) {
-    const journal = SharedJournal.open('/log', { fileSystem, create: true })
-    return { log: openSharedLog(journal, 'a', { create: true }), owner: journal }
-  },
-}
 
 const commit = fc.record({
   kind: fc.constant('commit'),
@@ -31,11 +22,13 @@ const read = fc.record({
   use: fc.constantFrom('keep', 'change', 'transfer'),
 })
 
-describe.for(Object.entries(backends))('%s', ([, open]) => {
+const ownsMemory = (bytes?: Uint8Array) => bytes !== undefined && bytes.buffer.byteLength === bytes.length
+
+describe.for(Object.entries(logBackends))('%s', ([, open]) => {
   test('changing or transferring an entry affects no other entry and no later read', () => {
     const history = fc.array(fc.oneof(commit, read, read), { maxLength: 40, size: 'max' })
     const property = fc.property(history, (steps) => {
-      const { log, owner } = open(new SimulatedDisk())
+      const { log, owner } = open()
       using _ = owner
       const stored: Buffer[] = []
       const kept: [actual: Uint8Array, expected: Buffer][] = []
@@ -51,27 +44,48 @@ describe.for(Object.entries(backends))('%s', ([, open]) => {
         const from = Math.min(Math.max(0, position + step.offset), stored.length)
         position = Math.min(from + step.count, stored.length)
         const entries = log.read(from, position)
-        expect(entries).toHaveLength(position - from)
+        expect(entries.filter(ownsMemory)).toHaveLength(position - from)
         for (const [at, entry] of entries.entries()) kept.push([entry, stored[from + at] as Buffer])
         if (entries.length === 0 || step.use === 'keep') continue
         const [last, expected] = kept.pop() as [Uint8Array, Buffer]
         expect(expected.equals(last)).toBe(true)
         if (step.use === 'change') last.fill(0xff)
-        // If it is shared, Node.js 20 copies the buffer, and later versions refuse to transfer it.
-        else thrownBy(() => structuredClone(last, { transfer: [last.buffer as ArrayBuffer] }))
+        else structuredClone(last, { transfer: [last.buffer as ArrayBuffer] })
       }
       expect(kept.findIndex(([actual, expected]) => !expected.equals(actual))).toBe(-1)
     })
     fc.assert(property, propertyParameters(60))
   })
 
-  test('small entries share their memory, and an entry of 4 KiB owns it', () => {
-    const { log, owner } = open(new SimulatedDisk())
+  test('every other read of a log returns memory of its own', () => {
+    const { log, owner } = open()
     using _ = owner
-    for (const size of [256, 4096])
-      log.writeSync([{ kind: 'append', entries: Array(1000).fill(Buffer.alloc(size)) }])
-    expect(new Set(log.read(0, 1000).map(({ buffer }) => buffer)).size).toBeLessThan(30)
-    expect(new Set(log.read(1000, 2000).map(({ buffer }) => buffer.byteLength))).toEqual(new Set([4096]))
+    log.writeSync([
+      { kind: 'append', entries: [Buffer.of(1), Buffer.of(2)] },
+      { kind: 'setMeta', key: 'a', value: Buffer.of(3) },
+    ])
+    const values = [log.get(0), log.getMeta('a'), ...Array.from(log.entries(), ({ value }) => value)]
+    expect(values.map(ownsMemory)).toEqual([true, true, true, true])
+  })
+
+  test.for([false, true])('the data of Raft owns its memory (wrapped log: %s)', (isWrapped) => {
+    const { log, owner } = open()
+    using _ = owner
+    if (isWrapped) log.read = log.read.bind(log)
+    const storage = new RaftStorage({ log, snapshots: new MemorySnapshotStore() })
+    storage.log.appendSync(
+      [1, 2].map((index) => ({ index, term: 0, kind: 'command', data: Buffer.of(index) })),
+    )
+    const data = storage.log.entries(1, 3).map(({ data }) => new Uint8Array(data?.buffer ?? []))
+    expect(data).toEqual([Uint8Array.of(1), Uint8Array.of(2)])
+  })
+
+  test('each byte array in a CBOR entry owns its memory', () => {
+    const { log, owner } = open()
+    using _ = owner
+    const storage = new PaxosStorage({ log }, { entryCodec: createCborCodec<Uint8Array[]>() })
+    storage.appendEntry([Uint8Array.of(1), Buffer.of(2)])
+    expect(storage.getSuffix(0).flat().map(ownsMemory)).toEqual([true, true])
   })
 })
 

@@ -270,6 +270,7 @@ export class PaxosFollower extends BaseFollower<PaxosLeader, Acknowledged, RareP
         const { members } = this.setup.leader.at(at.index)
         const meta = { upTo: at.index, membership: members, control: encodePosition(at) }
         await storage.compact(meta, this.source(image.data, transfer), {
+          isPinned: true,
           keepPrevious,
           signal: transfer.signal,
         })

@@ -78,7 +78,7 @@ export class PaxosLeader {
       position = await applyEntries(subject, position, [entry])
       const image = await machine.snapshot(position)
       const meta = { upTo, membership: members, control: encodePosition(position) }
-      const info = await storage.compact(meta, image.data)
+      const info = await storage.compact(meta, image.data, { isPinned: true })
       await image.release?.()
       assert(info !== undefined)
       const data = await buffer(storage.snapshots.open(info.id))

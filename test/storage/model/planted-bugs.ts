@@ -44,9 +44,45 @@ const raftInstallation = 'src/storage/raft/installation.ts'
 const paxosChecks = 'src/storage/paxos/check-operations.ts'
 const paxosCoverage = 'src/storage/paxos/coverage.ts'
 const applier = 'src/state/applier.ts'
+const pipelined = (writer: string) => ['rejected-writes', `no entry of ${writer} takes`] as const
+const carelessFollower = ['rejected-writes', 'ignores rejections'] as const
+const staleEntry = 'src/storage/raft/stale-entry.ts'
+const view = (backend: string) => ['views', `a view of ${backend} calls`] as const
 
 export const plantedBugs: ModelBugs = {
   // Each of these reverts the fix of a real bug.
+  'an append follows a rejected one': [
+    pipelined('a plain log'),
+    'src/storage/log/stored-log.ts',
+    'if (runs.length > 0) this.#undelivered',
+    'if (false) this.#undelivered',
+  ],
+  'a save follows a rejected one': [
+    pipelined('Raft'),
+    'src/storage/raft/core.ts',
+    'if (changed.suffix?.entries.length) this.undelivered',
+    'if (false) this.undelivered',
+  ],
+  'a rejection counts as delivered before anyone awaits it': [
+    pipelined('Paxos'),
+    'src/base/when-awaited.ts',
+    'void nextTurn().then(resolve)',
+    'resolve()',
+  ],
+  'entries follow a stale one': [carelessFollower, staleEntry, 'if (suffix?.entries.length)', 'if (false)'],
+  'a stale entry is committed': [carelessFollower, staleEntry, 'if (index >= stale.index)', 'if (false)'],
+  'a view calls every entry durable': [
+    view('a journal'),
+    'src/storage/log/single/log-content.ts',
+    'if (commit.last.end > found.provenEnd)',
+    'if (false)',
+  ],
+  'a view of a shared journal calls every entry durable': [
+    view('a shared journal'),
+    'src/storage/log/shared/shared-content.ts',
+    'last.end <= provenEnd',
+    'true',
+  ],
   'a Paxos batch goes on after a failed system call': [
     paxos,
     'src/storage/paxos/paxos-storage.ts',
@@ -266,9 +302,9 @@ export const plantedBugs: ModelBugs = {
   ],
   'entries are views of the read buffer': [
     reads,
-    'src/storage/log/commits/last-record.ts',
-    'this.#slab.copy(bytes.subarray(',
-    '(bytes.subarray(',
+    'src/storage/log/visible-entries.ts',
+    '(bytes) => new Uint8Array(bytes)',
+    '(bytes) => bytes',
   ],
   'copied files keep their shared blocks': [
     fullDisk,

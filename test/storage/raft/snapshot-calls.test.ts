@@ -16,6 +16,7 @@ import { fastDirectory } from '../../support/temporary-directory.ts'
 import { commands } from './fixtures.ts'
 
 const state = Buffer.from('state')
+const pinned = { isPinned: true }
 const at = (index: number, term = 1) => ({ index, term })
 const leaders = (index: number, term = 2) => ({ index, term, sha256: sha256Of(state) })
 
@@ -141,7 +142,9 @@ describe('compact', () => {
   test('throws the error of its source, and reports it', async () => {
     const { storage, layout, failures } = createNode()
     const error = new Error('A bug in the encoder')
-    await expect(storage.compact(at(1), createSource('an iterator', ['a'], error).data)).rejects.toBe(error)
+    await expect(storage.compact(at(1), createSource('an iterator', ['a'], error).data, pinned)).rejects.toBe(
+      error,
+    )
     expect(layout().snapshots).toEqual([])
     expect(failures).toMatchObject([{ operation: 'snapshot', error }])
   })
@@ -151,7 +154,7 @@ describe('compact', () => {
     await storage.compact(at(1), state)
     let progress = 0
     const stream = Readable.from([state, state]).on('data', ({ length }) => (progress += length))
-    expect([await storage.compact(at(2), stream), progress]).toMatchObject([{ bytes: 10 }, 10])
+    expect([await storage.compact(at(2), stream, pinned), progress]).toMatchObject([{ bytes: 10 }, 10])
   })
 
   test('reports one failure, whichever descriptor it lacks', async () => {
@@ -328,7 +331,7 @@ describe('both calls', () => {
     const [stalled, waiting] = [createSource('a Node stream', ['st'], 'stalls'), new PassThrough()]
     const [first, second] = [new AbortController(), new AbortController()]
     const installing = storage.installSnapshot(leaders(8), stalled.data, { signal: first.signal })
-    const cancelled = storage.compact(at(2), waiting, { signal: second.signal })
+    const cancelled = storage.compact(at(2), waiting, { ...pinned, signal: second.signal })
     const next = storage.installSnapshot(leaders(9, 3), state)
     const obsolete = storage.compact(at(3), state)
     await stalled.drained
@@ -364,7 +367,7 @@ describe('both calls', () => {
     ]
     const outcomes = Promise.allSettled([
       storage.installSnapshot(leaders(9), running.data),
-      storage.compact(at(1), waiting.data),
+      storage.compact(at(1), waiting.data, pinned),
     ])
     await running.drained
     storage.close()

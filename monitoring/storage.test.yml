@@ -401,33 +401,25 @@ tests:
         eval_time: 33m
         exp_samples:
           - { labels: '{alertname="HoldfastUnreachable"}', value: 1 }
-  - name: the query in docs/metrics.md counts the first failure, which increase() alone misses
+  - name: the query in docs/metrics.md fires for five minutes after a single failure, despite a failed scrape
     interval: 1m
     input_series:
-      - series: 'holdfast_failures_total{log="orders"}'
-        values: _x10 1x10
+      - series: 'holdfast_failures_total{reason="io"}'
+        values: 0x9 1x9 stale 1x10
+      - series: 'holdfast_failures_total{reason="no_space"}'
+        values: 0x19 stale 0x10
     promql_expr_test:
-      - expr: increase(holdfast_failures_total[5m])
-        eval_time: 12m
-        exp_samples:
-          - { labels: '{log="orders"}', value: 0 }
       - expr: &failures >-
-          (holdfast_failures_total unless last_over_time(holdfast_failures_total[5m] offset 5m))
-          or increase(holdfast_failures_total[5m])
+          count by (reason) (increase(holdfast_failures_total[5m]) > 0)
+        eval_time: 9m
+        exp_samples: []
+      - expr: *failures
         eval_time: 12m
         exp_samples:
-          - { labels: 'holdfast_failures_total{log="orders"}', value: 1 }
+          - { labels: '{reason="io"}', value: 1 }
       - expr: *failures
-        eval_time: 18m
-        exp_samples:
-          - { labels: '{log="orders"}', value: 0 }
-  - name: that query does not take old failures for new ones after a failed scrape
-    interval: 1m
-    input_series:
-      - series: 'holdfast_failures_total{log="orders"}'
-        values: 500x9 stale 500x10
-    promql_expr_test:
+        eval_time: 16m
+        exp_samples: []
       - expr: *failures
-        eval_time: 15m
-        exp_samples:
-          - { labels: '{log="orders"}', value: 0 }
+        eval_time: 23m
+        exp_samples: []

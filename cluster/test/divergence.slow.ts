@@ -62,7 +62,7 @@ forEachProtocol((protocol, test) => {
       ).rejects.toThrow(StateDivergedError)
       const scraped = await registry.metrics()
       expect(scraped).toContain('holdfast_failed{log="node",store="member"} 1')
-      expect(scraped).toMatch(/^holdfast_failures_total\{.*reason="corrupt".*\} 1$/m)
+      expect(scraped).toMatch(/^holdfast_log_failures_total\{.*reason="corrupt".*\} 1$/m)
     },
   )
 

@@ -86,7 +86,7 @@ forEachProtocol((protocol, test) => {
     expect([series.get(`member_has_quorum{${log}}`), series.get(`member_voters{${log}}`)]).toStrictEqual([
       0, 3,
     ])
-    expect(series.get(`failures_total{${log},op="apply",reason="other"}`)).toBe(1)
+    expect(series.get(`log_failures_total{${log},op="apply",reason="other"}`)).toBe(1)
     expect([...series.keys()].filter((name) => name.includes('op="consensus"'))).toStrictEqual([])
   })
 

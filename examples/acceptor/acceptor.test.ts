@@ -142,7 +142,7 @@ test('a failed write shows in the next scrape', async () => {
   await expect(new Acceptor(log).prepare(ballot(1))).rejects.toThrow(WriteFailedError)
 
   expect(await registry.metrics()).toContain(
-    'holdfast_failures_total{log="acceptor",op="set_promise",reason="no_space"} 1\n',
+    'holdfast_log_failures_total{log="acceptor",op="set_promise",reason="no_space"} 1\n',
   )
 })
 

@@ -1,11 +1,13 @@
 /** The parts from which the tables of metrics are built. */
+import type { FailureReason } from '../base/index.ts'
 import type { MetricAggregator } from './engine-component.ts'
 import type { AnyOperationEvent, LogCounters, LogStores } from './log-counters.ts'
 import type { StoreTracker } from './store-tracker.ts'
 
 export type Sample = readonly [labels: Readonly<Record<string, string>>, value: number]
 
-export type Collect = (logs: readonly LogCounters[]) => Sample[]
+/** @param failures The failures of all stores so far, by reason. Unlike `logs`, it includes those that are gone. */
+export type Collect = (logs: readonly LogCounters[], failures: ReadonlyMap<FailureReason, number>) => Sample[]
 
 export interface MetricDefinition {
   /** The name without the prefix. */

@@ -6,6 +6,8 @@ import {
   type Completed,
   checkBoolean,
   checkOptions,
+  type FailureReason,
+  failureReasons,
   InvalidArgumentError,
   invalidArgument,
   type Opened,
@@ -48,8 +50,8 @@ export interface MetricsOptions {
 export interface MetricsObserver extends StoreObserver<Opened<string, unknown>, Completed<string>> {
   /**
    * Drops the series of a store that the application has closed and deleted, which clears its alerts. This
-   * call is needed because Holdfast cannot distinguish a deleted store from a lost volume. With
-   * `perLog: false`, the store's failures remain counted in the totals.
+   * call is needed because Holdfast cannot distinguish a deleted store from a lost volume. The store's failures
+   * remain counted in `failures_total`, and with `perLog: false` also in `log_failures_total`.
    *
    * @param store The store's `name` option, or else its directory. A directory also stands for all stores in it that
    *   have no name.
@@ -99,6 +101,8 @@ export function createMetrics(options: MetricsOptions): MetricsObserver {
 class LogMetrics {
   readonly #prefix: string
   readonly #counters = new Map<string, LogCounters>()
+  /** Prometheus sees an increase only between two samples, so every reason has a count before its first failure. */
+  readonly #failures = new Map<FailureReason, number>(failureReasons.map((reason) => [reason, 0]))
   readonly #components = new Map<string, EngineComponent>()
   /** The components that have been warned about. */
   readonly #unlisted = new Set<string>()
@@ -151,7 +155,10 @@ class LogMetrics {
         this.#warnIfUnlisted(event.store)
       },
       onClose: (event) => this.#countersFor(label ?? event.log).recordClose(event),
-      onFailure: (event) => this.#countersFor(label ?? event.log).recordFailure(event),
+      onFailure: (event) => {
+        this.#failures.set(event.reason, (this.#failures.get(event.reason) ?? 0) + 1)
+        this.#countersFor(label ?? event.log).recordFailure(event)
+      },
       onOperation: (event) => {
         this.#countersFor(label ?? event.log).recordOperation(event)
         for (const { histogram, observes } of this.#histograms)
@@ -214,7 +221,8 @@ class LogMetrics {
       ...options,
       collect: () => {
         metric.reset()
-        for (const [labels, value] of collect?.(this.#exportedLogs()) ?? []) metric.inc(labels, value)
+        for (const [labels, value] of collect?.(this.#exportedLogs(), this.#failures) ?? [])
+          metric.inc(labels, value)
       },
     })
     return metric

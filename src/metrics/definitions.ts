@@ -30,8 +30,13 @@ export const metricDefinitions: readonly MetricDefinition[] = [
       ),
   },
   {
-    ...counter('failures_total', ['log', 'op', 'reason']),
-    help: 'Failures by operation and error.reason. A series appears at its first failure and remains until its store is removed or forgotten.',
+    ...counter('failures_total', ['reason']),
+    help: 'Failures of all stores by error.reason. Every series starts at 0 and never falls, even if a store is removed or forgotten.',
+    collect: (_logs, failures) => Array.from(failures, ([reason, count]): Sample => [{ reason }, count]),
+  },
+  {
+    ...counter('log_failures_total', ['log', 'op', 'reason']),
+    help: 'Failures by log, operation and error.reason. A series appears at its first failure and remains until its store is removed or forgotten.',
     collect: collectFailures(({ count }) => count),
   },
   {
@@ -68,13 +73,13 @@ export const metricDefinitions: readonly MetricDefinition[] = [
   },
   {
     ...counter('discarded_tails_total'),
-    help: 'Recoveries that discarded a torn write at the end of a journal. Absent until the first one.',
-    collect: collectPerLog(({ discardedTails }) => discardedTails || undefined),
+    help: 'Recoveries that discarded a torn write at the end of a journal. A shared journal has one series for all its logs.',
+    collect: collectPerLog((counters) => (hasOwnFiles(counters) ? counters.discardedTails : undefined)),
   },
   {
     ...counter('discarded_tail_bytes_total'),
     help: 'Lower bound on the bytes of torn writes discarded by recovery.',
-    collect: collectPerLog(({ discardedTailBytes }) => discardedTailBytes || undefined),
+    collect: collectPerLog((counters) => (hasOwnFiles(counters) ? counters.discardedTailBytes : undefined)),
   },
   logGauge({
     name: 'first_index',
@@ -170,6 +175,11 @@ const startedAt = Math.round(performance.timeOrigin / 1000)
 
 function hasLog({ stores }: LogCounters): boolean {
   return stores.log.wasOpened
+}
+
+/** A log in a shared journal or an LMDB environment is recovered with its container, but its state is not. */
+function hasOwnFiles({ log, location, stores }: LogCounters): boolean {
+  return stores.environment.wasOpened || stores.state.wasOpened || (stores.log.wasOpened && log === location)
 }
 
 function collectFailures(read: (failures: FailureCounter) => number | undefined): Collect {

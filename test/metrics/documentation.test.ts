@@ -21,8 +21,8 @@ test('docs/errors.md lists every failure reason', () => {
 })
 
 test('the query for recent failures in docs/metrics.md is the one that promtool tests', () => {
-  const [query] = /^\(holdfast_failures_total .*$/m.exec(text('docs/metrics.md')) ?? []
-  expect(text('monitoring/storage.test.yml')).toContain(`${query}\n`)
+  const [query] = /^increase\(holdfast_failures_total.*$/m.exec(text('docs/metrics.md')) ?? []
+  expect(text('monitoring/storage.test.yml')).toContain(`(${query})\n`)
 })
 
 testTable('docs/appendix/metrics.md', metricDefinitions)

@@ -44,7 +44,9 @@ async function expectVisibleFailure(query: Query): Promise<void> {
   // By the sixth failure, the store has been closed during several scrapes. Allocations in the background
   // fail much earlier, so they do not count.
   await soon(async () =>
-    expect(await query('holdfast_failures_total{reason="no_space", op!="allocate"} >= 6')).not.toEqual([]),
+    expect(await query('holdfast_log_failures_total{reason="no_space", op!="allocate"} >= 6')).not.toEqual(
+      [],
+    ),
   )
   for (const { title } of storagePanels) expect(await shown(query, title), title).toBeDefined()
   expect(await shown(query, 'Failing stores')).toBe(1)

@@ -7,8 +7,8 @@ import { userProject } from '../support/document-examples.ts'
 import { startNode } from './embedder.ts'
 
 test.each([
-  ['EIO', /^holdfast_failures_total\{.*reason="io".*\} 2$/m],
-  ['ENOSPC', /^holdfast_failures_total\{.*reason="no_space".*\} 2$/m],
+  ['EIO', /^holdfast_log_failures_total\{.*reason="io".*\} 2$/m],
+  ['ENOSPC', /^holdfast_log_failures_total\{.*reason="no_space".*\} 2$/m],
 ])(
   'reopens after each %s, resumes after the last acknowledgment and keeps the count',
   async (code, count) => {
@@ -39,7 +39,7 @@ test('stays up if the store is still locked after a failure', async () => {
     lockingEngine,
   )
   await node.prints('run 1\nrun 2\n')
-  await node.exports(/^holdfast_failures_total\{.*reason="io".*\} 1$/m)
+  await node.exports(/^holdfast_log_failures_total\{.*reason="io".*\} 1$/m)
 })
 
 test('reports a missing store until its volume is mounted', async () => {
@@ -57,7 +57,7 @@ test('keeps serving metrics if the store is corrupt', async () => {
   for (const entry of readdirSync(join(project, 'node-1'), { withFileTypes: true }))
     if (entry.isFile()) writeFileSync(join(project, 'node-1', entry.name), Buffer.alloc(8192, 'x'))
   const node = await startNode(project)
-  await node.exports(/^holdfast_failures_total\{.*reason="corrupt".*\} 1$/m)
+  await node.exports(/^holdfast_log_failures_total\{.*reason="corrupt".*\} 1$/m)
   await node.exports(/^holdfast_failed\{.*\} 1$/m)
 })
 
@@ -72,6 +72,6 @@ test('keeps serving metrics if the snapshot that covers the purged entries is lo
   for (const id of readdirSync(join(project, 'node-1/snapshots'), { withFileTypes: true }))
     if (id.isDirectory()) rmSync(join(project, 'node-1/snapshots', id.name), { recursive: true })
   const node = await startNode(project)
-  await node.exports(/^holdfast_failures_total\{.*op="open".*\} 1$/m)
+  await node.exports(/^holdfast_log_failures_total\{.*op="open".*\} 1$/m)
   await node.exports(/^holdfast_failed\{.*\} 1$/m)
 })

@@ -184,9 +184,15 @@ test.each(Object.entries(stores))('%s: each failed call changes the scrape', asy
       )
       return series.reduce((sum, [, value]) => sum + value, 0)
     }
+    /** Like `increase()` in Prometheus, it ignores a series that the earlier scrape lacks. */
+    const increaseSince = async (earlier: ReadonlyMap<string, number>, { reason }: HoldfastError) => {
+      const series = `failures_total{reason="${reason}"}`
+      const value = (await scrape(registry)).get(series) ?? 0
+      return value - (earlier.get(series) ?? value)
+    }
     /** Returns whether the call succeeded. */
     const attempt = async (call: () => unknown): Promise<boolean> => {
-      const before = await total('failures_total')
+      const [before, scraped] = [await total('log_failures_total'), await scrape(registry)]
       try {
         await call()
         return true
@@ -197,7 +203,10 @@ test.each(Object.entries(stores))('%s: each failed call changes the scrape', asy
         // A store that has failed earlier refuses calls, and is exported as failed for as long.
         if (error.code === 'HOLDFAST_POISONED' || error.code === 'HOLDFAST_CLOSED')
           expect(await total('failed'), error.message).toBeGreaterThan(0)
-        else expect(await total('failures_total'), error.message).toBeGreaterThan(before)
+        else {
+          expect(await total('log_failures_total'), error.message).toBeGreaterThan(before)
+          expect(await increaseSince(scraped, error), error.message).toBeGreaterThan(0)
+        }
         return false
       }
     }

@@ -2,10 +2,11 @@
 
 import { rmSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
+import * as fc from 'fast-check'
 import { Registry } from 'prom-client'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { FailpointRegistry } from '../../failpoints/index.ts'
-import { ReadFailedError } from '../../src/base/index.ts'
+import { failureReasons, ReadFailedError } from '../../src/base/index.ts'
 import { createMetrics } from '../../src/metrics/index.ts'
 import { FileStateMachine } from '../../src/state/kv/index.ts'
 import { LmdbEnvironment } from '../../src/storage/lmdb/index.ts'
@@ -14,6 +15,7 @@ import { openLmdbLog, openLmdbLogIn, removeLmdbLog } from '../../src/storage/log
 import { RaftStorage } from '../../src/storage/raft/index.ts'
 import { SnapshotStore } from '../../src/storage/snapshots/index.ts'
 import { needs } from '../support/needs.ts'
+import { propertyParameters } from '../support/property-parameters.ts'
 import { temporaryDirectory } from '../support/temporary-directory.ts'
 import { openEvent, writeEvent } from './events.ts'
 import { failuresIn, scrape, seriesWith, valueIn } from './scrape.ts'
@@ -202,11 +204,44 @@ test('a successful snapshot clears the age of the last snapshot failure', async 
   store.close()
 })
 
-test('failure series are absent until the first failure', async () => {
+test('the counters of failures start at 0 if their labels are known', async () => {
   const { registry, observer } = createFixture()
   observer.onOpen?.(openEvent('orders'))
-  expect(await seriesWith(registry, 'failure')).toStrictEqual([])
+  expect([...(await scrape(registry))].filter(([name]) => /failure|discarded/.test(name))).toStrictEqual([
+    ...failureReasons.map((reason) => [`failures_total{reason="${reason}"}`, 0]),
+    ['discarded_tails_total{log="orders"}', 0],
+    ['discarded_tail_bytes_total{log="orders"}', 0],
+  ])
 })
+
+test.each([true, false])(
+  'failures_total counts each failure once, and never falls (perLog: %s)',
+  async (perLog) => {
+    const step = fc.record({
+      action: fc.constantFrom('fail', 'forget', 'remove'),
+      log: fc.constantFrom('a', 'b'),
+      reason: fc.constantFrom(...failureReasons),
+    })
+    const property = fc.asyncProperty(fc.array(step), async (steps) => {
+      const registry = new Registry()
+      const observer = createMetrics({ registry, perLog })
+      const failed: string[] = []
+      for (const { action, log, reason } of steps) {
+        if (action === 'forget') observer.forget(log)
+        else if (action === 'remove') observer.onRemove?.({ log })
+        else {
+          const batch = ['save_hard_state', 'append']
+          observer.onFailure?.({ log, store: 'log', operation: 'save', batch, reason, error: new Error() })
+          failed.push(reason)
+        }
+        const series = await scrape(registry)
+        for (const each of failureReasons)
+          expect(series.get(`failures_total{reason="${each}"}`)).toBe(failed.filter((r) => r === each).length)
+      }
+    })
+    await fc.assert(property, propertyParameters(30))
+  },
+)
 
 describe.each([true, false])('a log that is gone (perLog: %s)', (perLog) => {
   const failedSeries = async (registry: Registry) =>

@@ -67,11 +67,16 @@ test('the bridge exports what a scrape shows, and drops the series of a forgotte
     const { exported, scraped }: { exported: MetricData[]; scraped: string } = JSON.parse(line)
     const series = await parse(exported.flatMap(toLines).join('\n'))
     expect(series).toEqual(await parse(scraped))
-    seen.push([series['failed{log="orders",store="log"}'], series['commit_duration_seconds_count']])
+    const names = [
+      'failed{log="orders",store="log"}',
+      'commit_duration_seconds_count',
+      'failures_total{reason="io"}',
+    ]
+    seen.push(names.map((name) => series[name]))
   }
   expect(seen).toEqual([
-    [undefined, 0],
-    [1, 3],
-    [undefined, 3],
+    [undefined, 0, 0],
+    [1, 3, 1],
+    [undefined, 3, 1],
   ])
 })

@@ -30,7 +30,7 @@ export async function seriesWith(registry: Scraped, text: string): Promise<strin
 /** Returns the failure counters, sorted, as `count op reason`. */
 export async function failuresIn(registry: Scraped): Promise<string[]> {
   const found = [...(await scrape(registry))].flatMap(([name, count]) => {
-    const [, op, reason] = /^failures_total\{log="[^"]+",op="(\w+)",reason="(\w+)"/.exec(name) ?? []
+    const [, op, reason] = /^log_failures_total\{log="[^"]+",op="(\w+)",reason="(\w+)"/.exec(name) ?? []
     return op === undefined ? [] : [`${count} ${op} ${reason}`]
   })
   return found.sort()

@@ -39,6 +39,20 @@ test('one log with state machine, replica and snapshots has at most 60 series', 
   expect(await valueIn(registry, 'replica_lag_entries{log="log"}')).toBe(0)
 })
 
+test('a member exports its counters of failures at 0', async () => {
+  const { registry, observer } = createFixture()
+  const stats = () => ({ role: 'follower', snapshotSendFailures: 0 })
+  observer.onOpen?.({ log: 'log', store: 'member', stats })
+  const series = await scrape(registry)
+  for (const name of [
+    'snapshot_send_failures_total{log="log"}',
+    'repairs_total{log="log"}',
+    'proposals_total{log="log",outcome="not_committed"}',
+    'proposals_total{log="log",outcome="unknown"}',
+  ])
+    expect(series.get(name), name).toBe(0)
+})
+
 test('a failed member keeps its series, and its counters continue after a reopen', async () => {
   const { registry, options } = createFixture()
   const member = { log: 'log', store: 'member' } as const

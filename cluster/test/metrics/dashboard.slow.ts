@@ -111,7 +111,7 @@ describe.skipIf(spawnSync('promtool', ['--version']).status !== 0)('with promtoo
     const series = {
       [`holdfast_start_time_seconds{${target(1)}}`]: '1x70',
       [`holdfast_failed{${store(1)}, store="log"}`]: '0x70',
-      [`holdfast_failures_total${failure}`]: counts,
+      [`holdfast_log_failures_total${failure}`]: counts,
       [`holdfast_last_failure_age_seconds${failure}`]: ages,
     }
     expectSums(series, 70, [

@@ -106,7 +106,7 @@ export async function survivesFullDisk(
   // The journal allocates space ahead, so the first writes may still succeed.
   await soon(async () => {
     await cluster.write(1, 'x'.repeat(500_000))
-    expect(await cluster.query('holdfast_failures_total{reason="no_space"} >= 4')).not.toEqual([])
+    expect(await cluster.query('holdfast_log_failures_total{reason="no_space"} >= 4')).not.toEqual([])
   })
   await cluster.fires('HoldfastStoreFailing 2')
   await cluster.probes(2, '503 failed')

@@ -27,7 +27,9 @@ forProtocol('raft', (protocol, test) => {
 
     // The store is now marked as stale, so the next process cannot open it. SIGTERM cuts its wait short.
     cluster.start(3, { LINGER_SECONDS: '3600' })
-    await soon(async () => expect(await cluster.query('holdfast_failures_total{op="open"}')).not.toEqual([]))
+    await soon(async () =>
+      expect(await cluster.query('holdfast_log_failures_total{op="open"}')).not.toEqual([]),
+    )
     await cluster.probes(3, '503 not-open')
     deployment.process(3).signal('SIGTERM')
     expect(await deployment.process(3).exited).toBe(78)

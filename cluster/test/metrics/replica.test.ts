@@ -97,18 +97,20 @@ test('exports the reason for a stall and a failed snapshot, and stays failed aft
   const { replica, failpoints, clock, append, commit, value } = await openLeader()
   failpoints.arm('replica.apply.before', '1*return(ENOSPC)')
   const stalled = commit('a')
-  expect(await vi.waitUntil(() => value('failures_total', 'op="apply",reason="no_space"'), 60_000)).toBe(1)
+  expect(await vi.waitUntil(() => value('log_failures_total', 'op="apply",reason="no_space"'), 60_000)).toBe(
+    1,
+  )
   expect([await value('replica_lag_entries'), await value('failed', 'store="replica"')]).toEqual([1, 0])
   clock.now += 1000
   replica.tick()
   await stalled
   failpoints.arm('replica.snapshot.before', '1*return(ENOSPC)')
   await expect(replica.takeSnapshot()).rejects.toThrow()
-  expect(await value('failures_total', 'op="snapshot",reason="no_space"')).toBe(1)
+  expect(await value('log_failures_total', 'op="snapshot",reason="no_space"')).toBe(1)
   append(Uint8Array.of(0))
   await expect(replica.read(2, () => undefined)).rejects.toThrow()
   await replica.close()
-  expect(await value('failures_total', 'op="apply",reason="corrupt"')).toBe(1)
+  expect(await value('log_failures_total', 'op="apply",reason="corrupt"')).toBe(1)
   expect(await value('failed', 'store="replica"')).toBe(1)
 })
 
@@ -122,6 +124,9 @@ test.each([true, false])('counts an install once (succeeds: %s)', async (succeed
   const incoming = replica.receiveSnapshot(sender.replica.sendSnapshot()?.offer as Uint8Array)
   await incoming.finish()
   await Promise.allSettled([replica.install(incoming)])
-  const counts = [await value('installs_total'), await value('failures_total', 'op="install",reason="other"')]
+  const counts = [
+    await value('installs_total'),
+    await value('log_failures_total', 'op="install",reason="other"'),
+  ]
   expect(counts).toEqual(succeeds ? [1, undefined] : [0, 1])
 })

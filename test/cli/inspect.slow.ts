@@ -1,4 +1,5 @@
 /** Tests the read-only commands: inspect, verify and dump. */
+import { execFileSync } from 'node:child_process'
 import {
   chmodSync,
   cpSync,
@@ -92,7 +93,7 @@ test('verify accepts an LMDB state machine by its own directory or its generatio
 })
 
 testAsNobody(
-  'another user can inspect, verify and dump a running node without changing it (needs a world-readable checkout)',
+  'another user who is given read access can inspect, verify and dump a running node without changing it (needs a world-readable checkout)',
   async () => {
     const { directory, takeSnapshot, machine, add, close } = await startNode({
       directory: join(worldReadableDirectory(), 'node-1'),
@@ -101,6 +102,7 @@ testAsNobody(
     await takeSnapshot()
     await add(1)
     await machine.flush()
+    execFileSync('chmod', ['-R', 'go+rX', directory])
     const before = readFiles(directory)
     const results = await Promise.all(
       ['inspect', 'verify', 'dump'].map((command) => run([command, directory], { isNobody: true })),

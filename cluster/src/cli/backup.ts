@@ -32,8 +32,6 @@ const snapshotTimeoutMs = 3_600_000
 const maxAttempts = 10
 
 export async function backup(from: string, to: string, options: BackupOptions): Promise<ExitCode> {
-  // The file holds the whole state, without the protection of the member's directory.
-  process.umask(0o077)
   const written = await withProgress((progress) =>
     createBackup(new Path(from), new Path(to), options, progress),
   )

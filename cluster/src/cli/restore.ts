@@ -33,8 +33,6 @@ export async function restore(
         'To replace a member, add an empty one with a new id. If the cluster or its quorum is lost, stop its remaining ' +
         'members, and repeat this command with --new-cluster on one host only',
     )
-  // A survivor's directory may hold secrets, and an existing target may be open to everyone.
-  process.umask(0o077)
   const { origin, position, warnings } = await withProgress((progress) =>
     restoreStore(new Path(from), new Path(to), { externalState, progress }),
   )
@@ -70,8 +68,6 @@ export async function restoreStore(
   const isNew = !target.exists()
   if (!isNew && (target.stat()?.kind !== 'directory' || target.names().some((name) => name !== 'lost+found')))
     throw new CliUsageError(`${target} is not an empty directory: specify a new or empty one`)
-  makeDirectoryDurable(target.parent)
-  if (isNew) target.mkdir(0o700)
   makeDirectoryDurable(target)
   const staging = target.join(unfinishedRestoreName)
   staging.mkdir()

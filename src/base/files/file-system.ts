@@ -36,7 +36,7 @@ export interface FileSystem {
  *   block. Opening or reading fails with `EINVAL` where this is not supported.
  * - `write`: an existing file, read-write.
  * - `write-durable`: like `write`, and each write is durable when it completes (`O_DSYNC`).
- * - `create`: like `write`, and creates the file if it is missing.
+ * - `create`: like `write`, and creates the file if it is missing. A new file has mode 0600.
  * - `create-new`: like `create`, and fails with `EEXIST` if the file exists.
  * - `directory`: a directory, in order to flush it.
  */

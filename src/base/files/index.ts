@@ -25,6 +25,7 @@ export {
   unfinishedRestoreName,
 } from './lock-file.ts'
 export { makeDirectoryDurable } from './make-directory-durable.ts'
+export { privateFileMode } from './modes.ts'
 export { isDsyncDurable, nodeFileSystem } from './node-file-system.ts'
 export { numberedName, parseNumberedNames } from './numbered-name.ts'
 export { findOwner, OwnerLock, openAsWriter, thisProcess } from './owner-lock.ts'

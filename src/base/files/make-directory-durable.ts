@@ -1,10 +1,13 @@
 import { hasCode, InvalidArgumentError } from '../index.ts'
 import { bestEffort } from './file-system.ts'
 import { flushDirectorySync } from './flush.ts'
+import { lockFileName } from './lock-file.ts'
+import { privateDirectoryMode } from './modes.ts'
 import type { Path } from './path.ts'
 
 /**
- * Durably creates a directory and its missing parents.
+ * Durably creates a private directory and its missing parents. Other users may need those parents, so their
+ * mode is left to the umask, unless they are part of a store, like the `groups` of a shared journal.
  *
  * Each level is flushed before the next is created. A killed process therefore leaves at most the deepest
  * level unflushed, and the next call flushes that one again.
@@ -28,7 +31,14 @@ export function makeDirectoryDurable(path: Path): void {
     // A directory inside an unreadable parent was not created by this function.
     if (!hasCode(error, 'EACCES', 'EPERM')) throw error
   }
-  for (const directory of missing) createLevel(directory, path)
+  const parentMode = missing.length > 1 && isInStore(existing) ? privateDirectoryMode : 0o777
+  for (const directory of missing)
+    createLevel(directory, directory === path ? privateDirectoryMode : parentMode, path)
+}
+
+function isInStore(directory: Path): boolean {
+  if (directory.join(lockFileName).exists()) return true
+  return directory.parent.absolute !== directory.absolute && isInStore(directory.parent)
 }
 
 function isDirectory(path: Path, requested: Path): boolean {
@@ -37,9 +47,9 @@ function isDirectory(path: Path, requested: Path): boolean {
   return stats !== undefined
 }
 
-function createLevel(directory: Path, requested: Path): void {
+function createLevel(directory: Path, mode: number, requested: Path): void {
   try {
-    directory.mkdir()
+    directory.mkdir(mode)
   } catch (error) {
     if (!hasCode(error, 'EEXIST')) throw error
     // Either another process created it, or it is a dangling symbolic link.

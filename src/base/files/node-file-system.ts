@@ -2,6 +2,7 @@ import * as fs from 'node:fs'
 import { promisify } from 'node:util'
 import { hasCode } from '../index.ts'
 import type { FileStats, FileSystem, LockMode, OpenFile, OpenMode } from './file-system.ts'
+import { privateFileMode } from './modes.ts'
 import { loadLocks, locksUnavailable } from './native-locks.ts'
 import { fsyncDisabled } from './permission-model.ts'
 import { maxOpenFiles } from './process-limits.ts'
@@ -79,7 +80,7 @@ class NodeFile implements OpenFile {
   readonly #canFlush: boolean
 
   constructor(path: string, mode: OpenMode) {
-    this.#descriptor = fs.openSync(path, openFlags[mode])
+    this.#descriptor = fs.openSync(path, openFlags[mode], privateFileMode)
     this.#flushesWrites = mode === 'write-durable' && !isDsyncDurable
     // Windows cannot flush a directory; NTFS journals directory changes in order.
     this.#canFlush = !(isWindows && mode === 'directory')

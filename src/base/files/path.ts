@@ -1,6 +1,7 @@
 import { dirname, join, resolve } from 'node:path'
 import { DiskChangedError, hasCode, InvalidArgumentError } from '../index.ts'
 import type { DirectoryEntry, DiskSpace, FileStats, FileSystem, OpenFile, OpenMode } from './file-system.ts'
+import { privateDirectoryMode } from './modes.ts'
 import { nodeFileSystem } from './node-file-system.ts'
 
 /** A location on a particular {@link FileSystem}. All methods are synchronous. */
@@ -88,7 +89,7 @@ export class Path {
     return this.entries().map(({ name }) => name)
   }
 
-  mkdir(permissions?: number): void {
+  mkdir(permissions: number = privateDirectoryMode): void {
     this.fileSystem.mkdirSync(this.absolute, permissions)
   }
 

@@ -3,7 +3,7 @@
  * incomplete and do not compile in strict mode.
  */
 
-import { maxAddressSpace } from '../../base/files/index.ts'
+import { maxAddressSpace, privateFileMode } from '../../base/files/index.ts'
 import { FeatureDisabledError, messageOf, requireInstalled } from '../../base/index.ts'
 
 /** A read transaction, which provides a point-in-time view. */
@@ -129,6 +129,7 @@ export function openRoot(
   const options = {
     path: directory,
     noSubdir: false,
+    permissionsMode: privateFileMode,
     overlappingSync: false,
     maxDbs: (readOnly ? maxDatabasesOfView : maxDatabases) + internalHandles,
     maxFreeSpaceToLoad: maxLoadedFreeRanges[hasLargeValues ? 'large' : 'small'],

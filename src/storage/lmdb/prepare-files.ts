@@ -1,6 +1,6 @@
 /** Validates and prepares the files of an environment before LMDB opens them. */
 
-import { lstatSync, mkdirSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import { lstatSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import {
   claimBlocks,
@@ -11,6 +11,7 @@ import {
   makeDirectoryDurable,
   type OwnerLock,
   Path,
+  privateFileMode,
   publishFile,
   removeTree,
 } from '../../base/files/index.ts'
@@ -81,7 +82,7 @@ export function hasDataFile(directory: string): boolean {
  * Creates an empty data file in a staging directory and renames it into place, so that creation is atomic.
  */
 function createDataFile(directory: string, staging: string): void {
-  mkdirSync(staging)
+  new Path(staging).mkdir()
   resetReaderTable(staging)
   void openRoot(staging).close()
   try {
@@ -107,7 +108,7 @@ function resetReaderTable(directory: string): void {
     writeFileSync(path, empty, { flag: 'r+' })
   else {
     rmSync(path, { force: true })
-    writeFileSync(path, empty)
+    writeFileSync(path, empty, { mode: privateFileMode })
   }
 }
 

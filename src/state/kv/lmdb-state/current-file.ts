@@ -11,6 +11,7 @@ import {
   lockFileName,
   Path,
   parseCurrent,
+  privateFileMode,
   removeTree,
 } from '../../../base/files/index.ts'
 import { CorruptionError } from '../../../base/index.ts'
@@ -82,7 +83,7 @@ export function readCurrent(name: string, directory: string): number | undefined
 /** Writes CURRENT.new. The file and the generation's directory entry are both durable on return. */
 export function prepareCurrent(directory: string, number: number): void {
   const path = join(directory, newFileName)
-  writeFileSync(path, formatCurrent(generationName(number)))
+  writeFileSync(path, formatCurrent(generationName(number)), { mode: privateFileMode })
   flushFileSync(new Path(path))
   flushDirectorySync(new Path(directory))
 }

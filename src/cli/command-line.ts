@@ -2,6 +2,7 @@
 import { inspect } from 'node:util'
 import { Command, CommanderError, InvalidOptionArgumentError } from 'commander'
 import { checkOptions, messageOf } from '../base/index.ts'
+import { explainDeniedAccess } from './denied-access.ts'
 import { type ExitCode, exitCodeForError, exitCodes } from './exit-codes.ts'
 import type { ToolExtension } from './extension.ts'
 import { setProgramName, writeError } from './output.ts'
@@ -35,8 +36,8 @@ export interface CommandLineOptions {
 }
 
 const accessHelp = `
-inspect, verify and dump never write to <dir>. Any user with read access can run
-them, even while the node is running. Run the others as the node's user.`
+Run every command as the node's user, because a store is private to that user.
+inspect, verify and dump never write to <dir>, and work while the node is running.`
 
 const exitCodeHelp = `
 Exit codes:
@@ -124,7 +125,7 @@ function report(error: unknown): ExitCode {
   // Commander has printed its message. Its own code for a usage error is 1, which here means corruption.
   if (error instanceof CommanderError) return error.exitCode === 0 ? exitCodes.success : exitCodes.usage
   const code = exitCodeForError(error)
-  if (code !== exitCodes.internalError) writeError(messageOf(error))
+  if (code !== exitCodes.internalError) writeError(explainDeniedAccess(error) ?? messageOf(error))
   else
     for (const line of [...inspect(error).split('\n'), 'This is a bug. Please report it.']) writeError(line)
   return code

@@ -52,6 +52,8 @@ export function parseTimeoutMs(text: string): number {
 
 export async function ask(directory: string, request: AdminRequest): Promise<MemberStatus> {
   const { status, error } = await askMember(directory, request).catch((cause) => {
+    // The command line names the owner.
+    if (cause.code === 'EACCES') throw cause
     throw new InconclusiveError(
       `Cannot reach a member in ${directory}: ${messageOf(cause)}. Check that a member is running there, and use its user account`,
     )

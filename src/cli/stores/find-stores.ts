@@ -9,7 +9,7 @@ import {
   parseNumberedNames,
   unfinishedRestoreName,
 } from '../../base/files/index.ts'
-import { CorruptionError } from '../../base/index.ts'
+import { CorruptionError, LogNotFoundError } from '../../base/index.ts'
 import { generationName, listGenerations, readCurrent } from '../../state/kv/index.ts'
 import { isDataFile } from '../../storage/lmdb/index.ts'
 import {
@@ -27,7 +27,7 @@ import { findGroup, openInGroup } from './groups.ts'
 import { LogOnDisk, openFileLog, openLogInLmdb } from './log-store.ts'
 import { openSnapshots } from './snapshots-store.ts'
 import { openStateInFiles, openStateInLmdb } from './state-store.ts'
-import { emptyStore, isIntegrityError, type Store, tryRead } from './store.ts'
+import { emptyStore, type Store, tryRead } from './store.ts'
 import { type Listing, walkTree } from './walk-tree.ts'
 
 export interface StoreLocation {
@@ -181,7 +181,8 @@ function storesIn(
         open: (current) => openLogInLmdb(current.ofLmdb(directory), log, extension),
       }))
     } catch (error) {
-      if (isIntegrityError(error) || names.includes(lockFileName))
+      // Only a file that could be read is known to belong to another program.
+      if (!(error instanceof LogNotFoundError) || names.includes(lockFileName))
         return [{ ...at, role: 'log', hidesLogs: true, open: () => Promise.reject(error) }]
     }
   }

@@ -1,5 +1,5 @@
 /** Lists the directories that may hold stores, at any depth and through symbolic links. */
-import { join } from 'node:path'
+import { basename, join } from 'node:path'
 import {
   type DirectoryEntry,
   generationPattern,
@@ -10,6 +10,7 @@ import {
 import { hasCode } from '../../base/index.ts'
 import { isUnfinishedState } from '../../state/kv/index.ts'
 import { isTemporaryName } from '../../storage/journal/index.ts'
+import { groupsDirectoryName } from '../../storage/log/index.ts'
 import { parseSnapshotId, stripStateSuffix } from '../../storage/snapshots/index.ts'
 
 export interface Listing {
@@ -24,10 +25,11 @@ export interface Listing {
   readonly isUnfinished: boolean
 }
 
+const partNames = ['snapshots', 'state']
+
 export function walkTree(root: Path): Listing[] {
   const listings: Listing[] = []
   const visited = new Set<string>()
-  const denied: { readonly userId: number; readonly error: unknown }[] = []
   // Links come last, so that a directory with two names is found under its real one.
   const queues: Record<'directory' | 'other', string[]> = { directory: ['.'], other: [] }
   const next = (): string | undefined => queues.directory.shift() ?? queues.other.shift()
@@ -41,8 +43,7 @@ export function walkTree(root: Path): Listing[] {
       if (stats?.kind === 'directory')
         entries = directory.entries().sort((a, b) => (a.name < b.name ? -1 : 1))
     } catch (error) {
-      if (stats === undefined || !hasCode(error, 'EACCES')) throw error
-      denied.push({ userId: stats.userId, error })
+      if (relativePath === '.' || !hasCode(error, 'EACCES') || !isForeign(directory)) throw error
     }
     if (entries === undefined) continue
     visited.add(id)
@@ -56,17 +57,23 @@ export function walkTree(root: Path): Listing[] {
       if (entry.kind === 'file' || isOwn(entry) || entry.name === 'lost+found') continue
       const path = join(relativePath, entry.name)
       // These names identify the parts of a node, so they take precedence even as links.
-      if (entry.kind === 'other' && names.length > 0 && ['snapshots', 'state'].includes(entry.name))
+      if (entry.kind === 'other' && names.length > 0 && partNames.includes(entry.name))
         queues.directory.unshift(path)
       else queues[entry.kind].push(path)
     }
   }
-  // An unreadable directory may hide a store. Ignore it only if its owner owns none of the stores found.
-  for (const { userId, error } of denied) {
-    const owners = listings.flatMap(({ directory }) => directory.join(lockFileName).stat()?.userId ?? [])
-    if (owners.length === 0 || owners.includes(userId)) throw error
-  }
   return listings
+}
+
+/**
+ * Returns whether an unreadable directory can be skipped, although every store of another user is unreadable too.
+ * A store at the root of a volume shares it with directories of the system, such as `.Trashes`.
+ */
+function isForeign(directory: Path): boolean {
+  const name = basename(directory.absolute)
+  if ([...partNames, groupsDirectoryName].includes(name)) return false
+  const lock = directory.parent.join(lockFileName).stat()
+  return lock !== undefined && lock.userId !== directory.stat()?.userId
 }
 
 /** Returns whether Holdfast creates directory entries of this name and kind. */

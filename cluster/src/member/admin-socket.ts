@@ -4,22 +4,11 @@
  */
 import { createHash } from 'node:crypto'
 import { once } from 'node:events'
-import {
-  chmodSync,
-  closeSync,
-  mkdtempSync,
-  openSync,
-  realpathSync,
-  renameSync,
-  rmdirSync,
-  rmSync,
-  statSync,
-  unlinkSync,
-} from 'node:fs'
-import { connect, createServer, type Server, type Socket } from 'node:net'
-import { dirname, join, resolve } from 'node:path'
+import { chmodSync, closeSync, openSync, realpathSync, rmSync } from 'node:fs'
+import { connect, createServer, type Socket } from 'node:net'
+import { resolve } from 'node:path'
 import { HoldfastError, InvalidArgumentError } from 'holdfast'
-import { bestEffort, messageOf } from 'holdfast/internal'
+import { messageOf } from 'holdfast/internal'
 import type { MemberChange } from '../context/membership.ts'
 import type { MemberStatus } from './member-status.ts'
 import type { Supervisor } from './supervisor.ts'
@@ -47,49 +36,23 @@ type Administered = Pick<Supervisor<never, unknown>, 'status' | 'call'>
 /** Starts the server, and returns a function that stops it. The caller must hold the store's lock. */
 export async function serveAdminSocket(directory: string, member: Administered): Promise<() => void> {
   const { path, release } = locateSocket(directory)
-  const isFile = process.platform !== 'win32'
   const server = createServer((socket) => void serve(socket, member))
   server.maxConnections = maxConnections
   const stop = (): void => {
-    // Closing removes only the name under which the socket was created.
-    if (isFile && server.listening) bestEffort(() => unlinkSync(path))
     server.close()
     release()
   }
   try {
-    if (isFile) listenPrivately(server, path)
-    else server.listen({ path, exclusive: true })
+    const isFile = process.platform !== 'win32'
+    if (isFile) rmSync(path, { force: true })
+    server.listen({ path, exclusive: true })
+    if (isFile && server.listening) chmodSync(path, 0o600)
     await once(server, 'listening')
     server.on('error', (error) => process.emitWarning(error))
     return stop
   } catch (error) {
     stop()
     throw error
-  }
-}
-
-/**
- * A socket cannot be created with a mode, and the umask belongs to the whole process. Connecting needs write
- * permission, so under the usual umask a later `chmod` is safe. Otherwise the socket is created again in a private
- * directory. That is not the first choice, because a directory needs free space.
- */
-function listenPrivately(server: Server, path: string): void {
-  rmSync(path, { force: true })
-  if (!server.listen({ path, exclusive: true }).listening) return
-  const isExposed = (statSync(path).mode & 0o022) !== 0
-  chmodSync(path, 0o600)
-  if (!isExposed) return
-  // This also drops whoever has connected meanwhile.
-  server.close()
-  // The temporary path is no longer than `path`, so it is within the limit too.
-  const temporary = join(mkdtempSync(`${dirname(path)}/.s`), 's')
-  try {
-    if (!server.listen({ path: temporary, exclusive: true }).listening) return
-    chmodSync(temporary, 0o600)
-    renameSync(temporary, path)
-  } finally {
-    rmSync(temporary, { force: true })
-    rmdirSync(dirname(temporary))
   }
 }
 

@@ -20,7 +20,7 @@ type CreateMachine = (storage: RaftStorage) => StateMachine<Command, unknown>
 const idleMachine: CreateMachine = (storage) => ({
   codec: new FileStateMachine(storage).codec,
   applyBatch: (commands) => commands.map(() => undefined),
-  snapshot: () => ({ data: [] }),
+  snapshot: () => ({ data: [new Uint8Array()] }),
   restore() {},
 })
 

@@ -363,7 +363,7 @@ const remedies: Partial<Record<FailureReason, string>> = {
   no_space: '. Free disk space or inodes, or raise the limit, then retry',
   no_descriptors: '. Close other files or raise the limit on open files, then retry',
   map_full: '. Raise the address space limit, then retry',
-  read_only: '. Make the directory writable, then reopen the store',
+  read_only: '. Make the directory writable, or run as its owner, then reopen the store',
 }
 
 /**

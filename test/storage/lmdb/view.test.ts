@@ -53,6 +53,15 @@ describe('openLmdbLogView()', () => {
     expect(view.getMeta('decided')).toBeUndefined()
   })
 
+  test('calls all entries of a closed log durable', () => {
+    const directory = temporaryDirectory()
+    const log = openLmdbLog(directory, { create: true })
+    log.writeSync([{ kind: 'append', entries: [bytes('x')] }])
+    log.close()
+    using view = openView(directory)
+    expect(view.durableIndex).toBe(1)
+  })
+
   test('rejects writes with reason read_only, and writes nothing on close', () => {
     const directory = temporaryDirectory()
     openLmdbLog(directory, { create: true }).close()
@@ -60,6 +69,7 @@ describe('openLmdbLogView()', () => {
     const rejected = (): void => view.writeSync([{ kind: 'append', entries: [bytes('x')] }])
     expect(rejected).toThrow(WriteFailedError)
     expect(rejected).toThrow(expect.objectContaining({ reason: 'read_only', inDoubt: false }))
+    expect(rejected).toThrow('Only the owner of a log can write')
     view.close()
     expect(() => view.get(0)).toThrow(expect.objectContaining({ code: 'HOLDFAST_CLOSED' }))
     using log = openLmdbLog(directory)

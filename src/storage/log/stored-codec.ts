@@ -93,11 +93,22 @@ export class StoredCodec<T> {
       // The codec owns what it decodes, and may reuse the buffer of `encoded` when it is called again.
       const copies = [new Uint8Array(stored), new Uint8Array(encoded)]
       const [a, b] = copies.map((bytes) => (bytes.length === 0 ? bytes : this.#codec.decode(bytes)))
-      return isDeepStrictEqual(a, b)
+      return isDeepStrictEqual(a, b) && !this.#differInPrivate(a as T, b as T)
     } catch {
       // Nothing shows that they are the same. A read of the stored entry reports the codec's error.
       return false
     }
+  }
+
+  /**
+   * Deep equality ignores the private fields of a class, so only the codec can tell such values apart. It cannot if
+   * it encodes the same object differently each time, as with a nonce.
+   */
+  #differInPrivate(a: T, b: T): boolean {
+    const isPlainData = isDeepStrictEqual(a, structuredClone(a))
+    if (isPlainData) return false
+    const [first, again, other] = [a, a, b].map((value) => new Uint8Array(this.#codec.encode(value)))
+    return isDeepStrictEqual(first, again) && !isDeepStrictEqual(first, other)
   }
 }
 

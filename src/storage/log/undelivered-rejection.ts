@@ -15,6 +15,10 @@ import { messageOf, reasonOf, WriteFailedError, whenAwaited } from '../../base/i
 export class UndeliveredRejection {
   #failure: { readonly error: unknown } | undefined
 
+  get isHeld(): boolean {
+    return this.#failure !== undefined
+  }
+
   /** Returns the promise of a write that has failed with `error`, and holds that error until it is delivered. */
   reject(error: unknown): Promise<never> {
     const rejection = Promise.reject(error)

@@ -812,9 +812,9 @@ export class PaxosStorage<T, S = unknown> {
       try {
         await finished
       } finally {
-        if (outer === undefined && batch.failure === this.#undeliveredFailure)
+        if (outer === undefined)
           void batch.awaited?.then(() => {
-            this.#undeliveredFailure = undefined
+            if (batch.failure === this.#undeliveredFailure) this.#undeliveredFailure = undefined
           })
       }
     }

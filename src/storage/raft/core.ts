@@ -33,14 +33,7 @@ import {
   type RaftLogMetadata,
   raftMetaKeys,
 } from './records.ts'
-import {
-  assertNotCommitting,
-  findStaleEntry,
-  type RequestedWrite,
-  type StaleEntry,
-  staleEntryAfter,
-  supersedes,
-} from './stale-entry.ts'
+import { findStaleEntry, type RequestedWrite, StaleEntries } from './stale-entries.ts'
 
 /** Options of the `RaftStorage` constructor. */
 export interface RaftStorageOptions<T> {
@@ -56,6 +49,7 @@ export class RaftCore<T> {
   /** Throws to refuse a write. */
   checkChange: ((change: RaftChange<unknown>) => void) | undefined
   readonly undelivered: UndeliveredRejection = new UndeliveredRejection()
+  readonly #stale = new StaleEntries(() => this.undelivered.isHeld)
   readonly #engineLog: EngineLog
   readonly #codec: StoredCodec<T>
   readonly #coveredIndex: (state: RaftState) => number
@@ -63,7 +57,6 @@ export class RaftCore<T> {
   #state: RaftState | undefined
   /** Stands in for {@link durable} while the entry at the purge boundary is not durable. */
   #durableBelowBoundary = noLogId
-  #stale: StaleEntry | undefined
   #startedWrites = 0
   #runningWrites = 0
 
@@ -123,7 +116,6 @@ export class RaftCore<T> {
     const packer = EntryPacker.acquire()
     let before: RaftState | undefined
     let changed: RaftChange<T>
-    let stale: StaleEntry | undefined
     let ops: PackedOp[]
     let parts: readonly RaftOperation[] | undefined
     try {
@@ -131,7 +123,7 @@ export class RaftCore<T> {
       before = this.state
       changed = change(before)
       if (changed.suffix?.entries.length) this.undelivered.assertNone(before.log, operation)
-      stale = this.#stale && staleEntryAfter(this.#stale, changed)
+      this.#stale.checkChange(before, changed)
       this.checkChange?.(changed)
       if (changed.repeated !== undefined) this.#checkRepeats(before, changed.repeated)
       ops = this.#translate(before, changed, packer)
@@ -151,20 +143,17 @@ export class RaftCore<T> {
       if (operation === 'save') parts = partsOfSave(before, changed)
     } catch (error) {
       packer.release()
-      if (before !== undefined) this.#noteRejection(before, requested, error)
+      if (before !== undefined) this.#noteContradiction(before, requested)
       throw this.#engineLog.reportRejection(operation, error)
     }
-    const staleBefore = this.#stale
-    this.#stale = stale
+    // Do not wait for a rejection, because the observer hears of it first, and may write.
+    if (changed.discardsLog || (changed.suffix !== undefined && changed.suffix.from <= before.lastIndex))
+      this.#noteContradiction(before, requested)
     const number = ++this.#startedWrites
     this.#state = undefined
     this.#runningWrites += 1
     try {
       this.#engineLog.write(operation, durability, ops, parts)
-    } catch (error) {
-      this.#stale = staleBefore
-      this.#noteRejection(before, requested, error)
-      throw error
     } finally {
       this.#runningWrites -= 1
       packer.release()
@@ -174,15 +163,15 @@ export class RaftCore<T> {
 
   /** @throws {InvalidArgumentError} If a rejected write should have replaced an entry at or below `index`. */
   assertMayBeCommitted(argument: string, index: number): void {
-    if (this.#stale !== undefined) assertNotCommitting(this.log.name, this.#stale, argument, index)
+    this.#stale.checkCommit(this.state, argument, index)
   }
 
-  #noteRejection(state: RaftState, requested: RequestedWrite | undefined, error: unknown): void {
-    const found = findStaleEntry(state, requested, error)
-    if (found === undefined || !supersedes(found, this.#stale)) return
+  #noteContradiction(state: RaftState, requested: RequestedWrite | undefined): void {
+    const found = findStaleEntry(state, requested)
+    if (found === undefined) return
     try {
       this.checkChange?.({ state, suffix: { from: found.index, entries: [] } })
-      this.#stale = found
+      this.#stale.add(found)
     } catch {
       // The applier knows that the entry is committed, so it is the rejected write that was wrong.
     }

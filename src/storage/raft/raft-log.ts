@@ -90,7 +90,7 @@ export class RaftLog<T = Uint8Array> {
    * @throws {InvalidArgumentError} If indexes are not consecutive, terms decrease, a committed entry would be
    *   replaced, or a term exceeds the saved term. Save the hard state first, or use `RaftStorage.save`.
    * @throws {InvalidArgumentError} If an entry has the index and term of a stored one, but another kind, tag or
-   *   data. Data is the same if its bytes are, or if they decode to deeply equal values.
+   *   data. Data is the same if its bytes are, or if they decode to equal values.
    * @throws {InvalidArgumentError} If the entries follow one that a rejected write should have replaced. That ends
    *   when the entry is replaced, or when the saved term exceeds the term of that write.
    * @throws {LogGapError} If the first entry is past `lastIndex + 1`.

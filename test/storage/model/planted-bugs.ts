@@ -46,7 +46,7 @@ const paxosCoverage = 'src/storage/paxos/coverage.ts'
 const applier = 'src/state/applier.ts'
 const pipelined = (writer: string) => ['rejected-writes', `no entry of ${writer} takes`] as const
 const carelessFollower = ['rejected-writes', 'ignores rejections'] as const
-const staleEntry = 'src/storage/raft/stale-entry.ts'
+const staleEntry = 'src/storage/raft/stale-entries.ts'
 const view = (backend: string) => ['views', `a view of ${backend} calls`] as const
 
 export const plantedBugs: ModelBugs = {

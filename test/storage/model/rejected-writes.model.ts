@@ -4,6 +4,7 @@ import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { FailpointRegistry } from '../../../failpoints/index.ts'
 import { bytesCodec, type LogStore } from '../../../src/api/holdfast.ts'
+import { MemoryLog } from '../../../src/storage/log/index.ts'
 import { PaxosStorage } from '../../../src/storage/paxos/index.ts'
 import { RaftStorage } from '../../../src/storage/raft/index.ts'
 import { MemorySnapshotStore } from '../../../src/storage/snapshots/index.ts'
@@ -182,4 +183,15 @@ test('a rejection that nobody awaits stops entries only until the next turn', as
   await setImmediate()
   await append(Buffer.of(1))
   expect(log.nextIndex).toBe(1)
+})
+
+test('awaiting an old Paxos batch does not deliver the rejection of a newer one', async () => {
+  const { append, stored } = writers.Paxos(new MemoryLog())
+  const [first, second] = [append('text' as never), append(Buffer.of(1))]
+  await first.catch(() => undefined)
+  for (let tick = 0; tick < 20; tick++) await undefined
+  const retry = append('text' as never)
+  await second.catch(() => undefined)
+  await Promise.allSettled([append(Buffer.of(2)), retry])
+  expect(stored()).toEqual([])
 })

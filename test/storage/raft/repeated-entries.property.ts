@@ -2,7 +2,8 @@
 import { isDeepStrictEqual } from 'node:util'
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
-import { createCborCodec } from '../../../src/api/holdfast.ts'
+import { type Codec, createCborCodec } from '../../../src/api/holdfast.ts'
+import { MemoryLog } from '../../../src/storage/log/index.ts'
 import { type RaftEntry, RaftStorage } from '../../../src/storage/raft/index.ts'
 import { MemorySnapshotStore } from '../../../src/storage/snapshots/index.ts'
 import { logBackends } from '../../support/log-backends.ts'
@@ -54,4 +55,33 @@ test('with the default codec, no data equals empty data, and the blocking calls 
   const entries = [{ index: 2, term: 1, kind: 'noop', data: Buffer.of(0) } as const]
   expect(() => node.log.appendSync(entries)).toThrow('has a different entry')
   expect(() => node.saveSync({ entries })).toThrow('has a different entry')
+})
+
+test('compares values with private fields, and those of a codec with a nonce', () => {
+  class Payment {
+    readonly #amount: number
+    constructor(amount = 0) {
+      this.#amount = amount
+    }
+    get amount() {
+      return this.#amount
+    }
+  }
+  let nonce = 0
+  function open<T>(codec: Codec<T>) {
+    const deps = { log: new MemoryLog(), snapshots: new MemorySnapshotStore() }
+    const { log } = new RaftStorage<unknown>(deps, { codec })
+    return (data: T) => log.appendSync([{ index: 1, term: 0, kind: 'command', data }])
+  }
+  const pay = open<Payment>({ encode: ({ amount }) => Buffer.of(amount), decode: ([a]) => new Payment(a) })
+  const send = open<Buffer>({
+    encode: (bytes) => Buffer.of(nonce++, ...bytes),
+    decode: (bytes) => Buffer.from(bytes.slice(1)),
+  })
+  for (const _repeat of [1, 2]) {
+    pay(new Payment(1))
+    send(Buffer.of(1))
+  }
+  expect(() => pay(new Payment(2))).toThrow('has a different entry')
+  expect(() => send(Buffer.of(2))).toThrow('has a different entry')
 })

@@ -3,6 +3,7 @@ import { expect, test } from 'vitest'
 import { FailpointRegistry } from '../../../failpoints/index.ts'
 import { MemoryLog } from '../../../src/storage/log/index.ts'
 import type { RaftSave } from '../../../src/storage/raft/index.ts'
+import { thrownBy } from '../../support/thrown-by.ts'
 import { commands, MemoryNode, publish } from './fixtures.ts'
 
 const refusal = /entry 2 differs from that of the leader of term 2/
@@ -51,4 +52,42 @@ test('the message of an old leader makes no entry stale', () => {
   expect(() => node.saveSync(late)).toThrow('Reverting the term')
   node.saveSync({ hardState: { currentTerm: 2, votedFor: undefined, commit: 3 }, entries: commands(3, [2]) })
   expect(node.hardState?.commit).toBe(3)
+})
+
+test('a higher term does not commit a stale entry before the rejection is delivered', async () => {
+  const failpoints = new FailpointRegistry()
+  const node = new MemoryNode(new MemoryLog({ failpoints }))
+  node.saveSync({ hardState: { currentTerm: 2, votedFor: undefined }, entries: commands(1, [1, 1]) })
+  failpoints.arm('log.commit.before', '1*return(ENOSPC)')
+  const hardState = { currentTerm: 3, votedFor: 1 }
+  const saves = [{ entries: commands(2, [2]) }, { hardState }, { hardState: { ...hardState, commit: 2 } }]
+  const outcomes = await Promise.allSettled(saves.map((changes) => node.save(changes)))
+  expect(outcomes.map(({ status }) => status)).toEqual(['rejected', 'fulfilled', 'rejected'])
+  await node.save({ hardState: { ...hardState, commit: 2 } })
+})
+
+test('a rejection in a later term does not hide an earlier stale entry', async () => {
+  const node = await nodeAfter({ entries: commands(2, [2]) })
+  const later = { hardState: { currentTerm: 3, votedFor: undefined, commit: 9 }, entries: commands(3, [3]) }
+  expect(() => node.saveSync(later)).toThrow('Cannot save commit index 9')
+  expect(() => node.saveSync({ hardState: { currentTerm: 2, votedFor: 1, commit: 2 } })).toThrow(refusal)
+})
+
+test('an observer of the rejection cannot commit the stale entry, but can repeat the save', () => {
+  const failpoints = new FailpointRegistry()
+  const hardState = { currentTerm: 2, votedFor: undefined }
+  const errors: unknown[] = []
+  let isCalled = false
+  function onFailure() {
+    if (isCalled) return
+    isCalled = true
+    errors.push(thrownBy(() => node.saveSync({ hardState: { ...hardState, commit: 2 } })))
+    node.saveSync({ entries: commands(2, [2]) })
+  }
+  const node = new MemoryNode(new MemoryLog({ failpoints, observer: { onFailure } }))
+  node.saveSync({ hardState, entries: commands(1, [1, 1]) })
+  failpoints.arm('log.commit.before', '1*return(ENOSPC)')
+  expect(() => node.saveSync({ entries: commands(2, [2]) })).toThrow('no_space')
+  expect(`${errors}`).toMatch(refusal)
+  node.saveSync({ hardState: { ...hardState, commit: 3 }, entries: commands(3, [2]) })
 })

@@ -1,7 +1,7 @@
 /** The life of a cluster on TCP, for `test/support/detach-pool.ts`. */
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
-import { type KeyValue, openKeyValue } from 'holdfast-cluster'
+import { type KeyValue, openKeyValue, tcpTransport } from 'holdfast-cluster'
 
 const ids = [1, 2, 3]
 const textOf = (index: number): string => `value ${index}`.padEnd(index % 2 === 0 ? 20 : 1000)
@@ -15,6 +15,7 @@ export async function run(directory: string, protocol: 'raft' | 'paxos', port: s
       create: 'if-cluster-is-new',
       id,
       members,
+      transport: tcpTransport({ insecure: true }),
       protocol,
       backend: id === 1 ? 'lmdb' : 'file',
       snapshotAfterBytes: 4096,

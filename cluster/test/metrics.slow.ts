@@ -10,7 +10,7 @@ import { failuresIn, scrape } from '../../test/metrics/scrape.ts'
 import { freeAddress } from '../../test/support/free-ports.ts'
 import { initStore } from '../../test/support/init-store.ts'
 import { temporaryDirectory } from '../../test/support/temporary-directory.ts'
-import { openMember } from '../src/index.ts'
+import { openMember, tcpTransport } from '../src/index.ts'
 import { forEachProtocol } from './engines/engine-test.ts'
 import { type Put, Puts } from './puts.ts'
 import { caught } from './test-cluster.ts'
@@ -29,6 +29,7 @@ forEachProtocol((protocol, test) => {
         directory,
         id,
         members,
+        transport: tcpTransport({ insecure: true }),
         machine: new Puts(),
         cluster: 'shop',
         observer,
@@ -98,6 +99,7 @@ forEachProtocol((protocol, test) => {
       directory,
       id: 1,
       members: { 1: await freeAddress() },
+      transport: tcpTransport({ insecure: true }),
       machine: new Puts(),
       observer: createMetrics({ registry, components: clusterComponents }),
       failpoints,

@@ -5,7 +5,7 @@ import { expect, onTestFinished } from 'vitest'
 import { freeAddress } from '../../test/support/free-ports.ts'
 import { initStore } from '../../test/support/init-store.ts'
 import { temporaryDirectory } from '../../test/support/temporary-directory.ts'
-import { openKeyValue, openMember } from '../src/index.ts'
+import { openKeyValue, openMember, tcpTransport } from '../src/index.ts'
 import { run } from './cli/command.ts'
 import { forProtocol } from './engines/engine-test.ts'
 import { KeyValueProcess } from './key-value-process.ts'
@@ -70,7 +70,16 @@ async function restoredKeys({ options }: KeyValueProcess, backup: string): Promi
   const directory = join(temporaryDirectory(), 'restored')
   expect(await run(['restore', backup, directory, '--new-cluster'])).toMatchObject({ code: 0, stderr: '' })
   const members = { 11: await freeAddress() }
-  const kv = await openKeyValue({ protocol, backend, directory, id: 11, members, cluster: 'new', timeoutMs })
+  const kv = await openKeyValue({
+    protocol,
+    backend,
+    directory,
+    id: 11,
+    members,
+    transport: tcpTransport({ insecure: true }),
+    cluster: 'new',
+    timeoutMs,
+  })
   onTestFinished(() => kv.close())
   return (await kv.scan({ limit: 1_000_000, maxBytes: 2 ** 30 })).entries.map(({ key }) => `${key}`)
 }
@@ -91,6 +100,7 @@ forProtocol('raft', (protocol, test) => {
         directory: join(home, `${id}`),
         id,
         members,
+        transport: tcpTransport({ insecure: true }),
         address,
         cluster,
         machine,

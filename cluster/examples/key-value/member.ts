@@ -4,7 +4,13 @@ import { createServer, type IncomingMessage } from 'node:http'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { InvalidArgumentError } from 'holdfast'
-import { NotCommittedError, OutcomeUnknownError, openKeyValue, ResultLostError } from 'holdfast-cluster'
+import {
+  NotCommittedError,
+  OutcomeUnknownError,
+  openKeyValue,
+  ResultLostError,
+  tcpTransport,
+} from 'holdfast-cluster'
 import { refuseForeignRequest } from './same-origin.ts'
 
 type Reply = [status: number, body: object]
@@ -16,6 +22,8 @@ const kv = await openKeyValue({
   directory: join(import.meta.dirname, `data/node-${id}`),
   id,
   members: { 1: `127.0.0.1:${port + 11}`, 2: `127.0.0.1:${port + 12}`, 3: `127.0.0.1:${port + 13}` },
+  // For a demonstration only: any local user can join. In production, pass `tls`.
+  transport: tcpTransport({ insecure: true }),
   // A member that has lost its store still cannot rejoin with an empty one.
   create: 'if-cluster-is-new',
   // Members may use different backends.

@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { RaftStorage } from 'holdfast/raft'
-import { openMember } from 'holdfast-cluster'
+import { openMember, tcpTransport } from 'holdfast-cluster'
 import { type Application, SqliteMachine } from './sqlite-machine.ts'
 
 const port = Number(process.env['PORT'] ?? 8080)
@@ -45,6 +45,8 @@ async function start(id: number) {
     directory: join(home, `node-${id}`),
     id,
     members,
+    // For a demonstration only: any local user can join. In production, pass `tls`.
+    transport: tcpTransport({ insecure: true }),
     machine,
     timeoutMs: 60_000,
     observer: { onOperation: (event) => (commandCount += event.kind === 'apply' ? event.commands : 0) },

@@ -3,7 +3,7 @@ import { createServer, type IncomingMessage, type OutgoingHttpHeaders } from 'no
 import { inspect } from 'node:util'
 import { failpoints, serveFailpoints } from 'holdfast/failpoints'
 import { createMetrics } from 'holdfast/metrics'
-import { clusterComponents, openMember } from 'holdfast-cluster'
+import { clusterComponents, openMember, tcpTransport } from 'holdfast-cluster'
 import { Registry } from 'prom-client'
 import { Oracle } from './oracle.ts'
 import { founders, settingsOf } from './settings.ts'
@@ -23,6 +23,8 @@ const member = await openMember({
   address,
   cluster: 'oracle',
   members: Object.fromEntries(founders.map((founder) => [founder, settingsOf(founder).address])),
+  // For a demonstration only: any local user can join. In production, pass `tls`.
+  transport: tcpTransport({ insecure: true }),
   machine: oracle.machine,
   observer: createMetrics({ registry, components: clusterComponents }),
   // The state is one number, so frequent snapshots are cheap and keep the log short.

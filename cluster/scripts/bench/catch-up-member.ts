@@ -1,6 +1,6 @@
 // A member started by catch-up.ts. Its state is empty, so that only the log is measured.
 import { setTimeout as sleep } from 'node:timers/promises'
-import { type Member, openMember } from 'holdfast-cluster'
+import { type Member, openMember, tcpTransport } from 'holdfast-cluster'
 
 export type RequestKind = keyof typeof requests
 export type Report = typeof watch
@@ -8,6 +8,7 @@ type AnyMember = Member<unknown, unknown>
 
 const opening = openMember({
   ...JSON.parse(process.argv[2] ?? ''),
+  transport: tcpTransport({ insecure: true }),
   machine: { apply() {}, save: () => [], load() {} },
   // Keep the whole log, because a snapshot would spare the member from copying it.
   snapshotAfterBytes: 2 ** 40,

@@ -4,7 +4,7 @@ import { buffer } from 'node:stream/consumers'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { deserialize, serialize } from 'node:v8'
 import { openLog } from 'holdfast'
-import { openMember, type Protocol } from 'holdfast-cluster'
+import { openMember, type Protocol, tcpTransport } from 'holdfast-cluster'
 import { quantileOf } from '../../../scripts/bench/statistics.ts'
 
 export interface Load {
@@ -24,6 +24,7 @@ const member = await openMember({
   directory,
   id: Number(id),
   members: Object.fromEntries(addresses.split(',').map((address, at) => [at + 1, address])),
+  transport: tcpTransport({ insecure: true }),
   machine: {
     apply({ key, value }: { key: string; value: Uint8Array }) {
       // Copy the value out of the command, as the Go state machine does.

@@ -143,7 +143,7 @@ export interface KeyValue extends AsyncDisposable {
  * @throws {ReplicaMismatchError} If the state is ahead of the log.
  */
 export async function openKeyValue(options: KeyValueOptions): Promise<KeyValue> {
-  checkObject('options', options, '{ directory, id, members }')
+  checkObject('options', options, '{ directory, id, members, transport }')
   const { backend = 'file', ...memberOptions } = options
   const { directory, cluster = 'cluster', id, observer, failpoints, allowUnlocked } = memberOptions
   checkDirectory(directory)

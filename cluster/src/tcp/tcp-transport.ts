@@ -1,5 +1,5 @@
 /**
- * TCP transport with optional mutual TLS.
+ * TCP transport with mutual TLS, or on request without it.
  *
  * A member receives messages only on connections that it opened itself, to the addresses that it has chosen. A
  * process that is misconfigured with another member's id therefore cannot disturb a working connection.
@@ -12,7 +12,7 @@ import { randomUUID } from 'node:crypto'
 import type { Socket } from 'node:net'
 import { TLSSocket } from 'node:tls'
 import { InvalidArgumentError } from 'holdfast'
-import { checkBytes, checkOptions, messageOf } from 'holdfast/internal'
+import { checkBytes, checkOptions, invalidArgument, messageOf } from 'holdfast/internal'
 import type { PeerAddress, TransportMember, TransportReceiver } from 'holdfast/internal/simulation'
 import type { MemberTransport } from '../base/index.ts'
 import { checkAdvertisedAddress, parseAddress } from './address.ts'
@@ -44,28 +44,57 @@ class Warnings {
   }
 }
 
-/** Options of {@link tcpTransport}. */
+/** Options of {@link tcpTransport}. Exactly one of `tls` and `insecure: true` is required. */
 export interface TcpTransportOptions {
-  /** Credentials for mutual TLS. Without them, anyone with access to the port can impersonate a member. */
-  readonly tls?: TlsIdentity
+  /** Credentials for mutual TLS. */
+  readonly tls?: TlsIdentity | undefined
+  /**
+   * Uses plain TCP. Anyone who reaches the port can then impersonate a member, and read and change the state. On
+   * the loopback interface, that is every local user. Default: false.
+   */
+  readonly insecure?: boolean | undefined
 }
 
-/** A transport over TCP, with optional mutual TLS. */
+/** A transport over TCP. */
 export interface TcpTransport extends MemberTransport {
   /**
    * Replaces the credentials. An established connection stays open if the certificate that its peer presented
    * is signed by an authority in the new `ca`. All other connections are closed.
    *
    * @throws {InvalidArgumentError} If the credentials are malformed, the certificate is expired, not valid yet, not
-   *   signed by an authority in `ca`, or meant for another host or use, or the transport has no TLS. Nothing is changed.
+   *   signed by an authority in `ca`, or meant for another host or use, or the transport is insecure. Nothing is changed.
    */
   setTls(tls: TlsIdentity): void
 }
 
-/** Creates a TCP transport. It reports problems as process warnings named `HoldfastTransportWarning`. */
+/** The remedy for a member that has neither credentials nor the permission to run without them. */
+export const transportAdvice: string =
+  'Pass `transport: tcpTransport({ tls: { key, cert, ca } })`. If you trust everyone who can reach the port, ' +
+  'including every local user, you can pass `transport: tcpTransport({ insecure: true })` instead'
+
+/**
+ * Creates a TCP transport. It reports problems as process warnings named `HoldfastTransportWarning`.
+ *
+ * @throws {InvalidArgumentError} If the options have both or neither of `tls` and `insecure: true`, or the
+ *   credentials are malformed.
+ */
+export function tcpTransport(options: TcpTransportOptions): TcpTransport
 export function tcpTransport(options: TcpTransportOptions = {}): TcpTransport {
-  checkOptions(options, ['tls'])
-  return new SocketTransport(options.tls === undefined ? undefined : new Credentials(options.tls))
+  checkOptions(options, ['tls', 'insecure'])
+  const { tls, insecure = false } = options
+  // An environment variable would supply the string "false", which is truthy.
+  if (typeof insecure !== 'boolean') throw invalidArgument('insecure', 'a boolean', insecure)
+  if (tls === undefined && !insecure)
+    throw new InvalidArgumentError(
+      'tls',
+      `Cannot authenticate members: \`tls\` is undefined. ${transportAdvice}`,
+    )
+  if (tls !== undefined && insecure)
+    throw new InvalidArgumentError(
+      'insecure',
+      'Cannot use both `tls` and `insecure: true`. Remove one of them',
+    )
+  return new SocketTransport(tls === undefined ? undefined : new Credentials(tls))
 }
 
 class SocketTransport implements TcpTransport {
@@ -127,11 +156,11 @@ class SocketTransport implements TcpTransport {
     if (this.#credentials === undefined)
       throw new InvalidArgumentError(
         'tls',
-        'Cannot enable TLS on a running transport. Pass `tls` to tcpTransport()',
+        'Cannot enable TLS on an insecure transport. Restart the member with tcpTransport({ tls })',
       )
     const credentials = new Credentials(tls)
     credentials.assertAcceptable(this.#listener && this.#self.address)
-    this.#listener?.setTls(tls)
+    this.#listener?.setTls(credentials.tls)
     this.#credentials = credentials
     for (const socket of this.#tlsSockets) if (!credentials.hasSigned(socket)) socket.destroy()
   }

@@ -3,7 +3,7 @@ import { X509Certificate } from 'node:crypto'
 import type { Socket } from 'node:net'
 import { checkServerIdentity, createSecureContext, TLSSocket } from 'node:tls'
 import { InvalidArgumentError } from 'holdfast'
-import { messageOf } from 'holdfast/internal'
+import { checkObject, checkOptions, messageOf } from 'holdfast/internal'
 import { parseAddress } from './address.ts'
 
 /** TLS credentials of a member, in PEM format. */
@@ -29,25 +29,31 @@ const requiredUsages = ['1.3.6.1.5.5.7.3.1', '1.3.6.1.5.5.7.3.2']
 
 /** A {@link TlsIdentity} that is well-formed. */
 export class Credentials {
+  /**
+   * What to pass to TLS: the certificates that were parsed, encoded anew. OpenSSL silently skips the rest of a file
+   * that `cat` has joined from parts with a byte-order mark, or without a last line break.
+   */
   readonly tls: TlsIdentity
   /** When the first certificate of the chain expires, in Unix milliseconds. */
   readonly expiresAtMs: number
   readonly #own: Presented
   readonly #authorities: readonly X509Certificate[]
 
-  /** @throws {InvalidArgumentError} If a part is missing or malformed, or the key does not match. */
+  /** @throws {InvalidArgumentError} If a part is missing, unknown or malformed, or the key does not match. */
   constructor(tls: TlsIdentity) {
+    checkObject('tls', tls, '{ key, cert, ca }')
+    checkOptions(tls, ['key', 'cert', 'ca'])
     try {
       // Node accepts empty values, and without a CA it would trust the public ones.
       if (!tls.key?.length) throw new Error('the key is empty')
       this.#own = parseCertificates(tls.cert)
       this.#authorities = parseCertificates(tls.ca)
-      createSecureContext(tls)
+      this.tls = { key: String(tls.key), cert: this.#own.join(''), ca: this.#authorities.join('') }
+      createSecureContext(this.tls)
     } catch (cause) {
       const message = `Invalid TLS credentials: ${messageOf(cause)}. Pass a matching key, cert and ca in PEM format`
       throw new InvalidArgumentError('tls', message, { cause })
     }
-    this.tls = tls
     const expiries = this.#chainsOf(this.#own).map((chain) => Math.min(...chain.map(expiryOf)))
     this.expiresAtMs = expiries.length > 0 ? Math.max(...expiries) : expiryOf(this.#own[0])
   }
@@ -114,8 +120,9 @@ export class Credentials {
 }
 
 function parseCertificates(pem: string | Buffer): Presented {
+  // The end is optional, so that a certificate which is cut short fails to parse instead of being skipped.
   const [first = pem, ...others] =
-    String(pem).match(/-----BEGIN [^-]*CERTIFICATE-----[^-]*-----END [^-]*-----/g) ?? []
+    String(pem).match(/-----BEGIN [^-]*CERTIFICATE-----[^-]*(?:-----END [^-]*-----)?/g) ?? []
   return [new X509Certificate(first), ...others.map((text) => new X509Certificate(text))]
 }
 

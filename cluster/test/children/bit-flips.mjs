@@ -1,6 +1,6 @@
 /** A key-value member that tells its parent how often it has failed and repaired itself. */
 import { writeSync } from 'node:fs'
-import { openKeyValue } from 'holdfast-cluster'
+import { openKeyValue, tcpTransport } from 'holdfast-cluster'
 
 const { STATE_DIRECTORY, MEMBER_ID, FOUNDERS, ADDRESS, PROTOCOL, BACKEND } = process.env
 const counts = { failed: 0, repaired: 0 }
@@ -16,6 +16,7 @@ const opening = openKeyValue({
   directory: STATE_DIRECTORY,
   id: Number(MEMBER_ID),
   members: JSON.parse(FOUNDERS),
+  transport: tcpTransport({ insecure: true }),
   address: ADDRESS,
   create: 'if-cluster-is-new',
   timeoutMs: 5000,

@@ -8,7 +8,7 @@ let logStats
 
 /** Returns a TCP transport that loses everything while this member is isolated. */
 function isolatableTransport() {
-  const transport = tcpTransport()
+  const transport = tcpTransport({ insecure: true })
   const [start, send] = [transport.start.bind(transport), transport.send.bind(transport)]
   transport.send = (to, message) => void (isIsolated || send(to, message))
   transport.start = (self, receiver) =>

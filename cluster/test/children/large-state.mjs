@@ -1,7 +1,7 @@
 /** Transfers a large snapshot to a new member. Prints the size received and the peak RSS, both in MiB. */
 import { join } from 'node:path'
 import { RaftStorage } from 'holdfast/raft'
-import { openMember } from 'holdfast-cluster'
+import { openMember, tcpTransport } from 'holdfast-cluster'
 
 const [directory, stateMebibytes, address, otherAddress] = process.argv.slice(2)
 
@@ -24,6 +24,7 @@ async function open(id, listenAddress) {
     id,
     address: listenAddress,
     members: { 1: address },
+    transport: tcpTransport({ insecure: true }),
     machine,
     timeoutMs: 600_000,
   })

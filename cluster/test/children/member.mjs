@@ -1,7 +1,7 @@
 /** Member process for kill tests. Serves IPC requests from its parent and records every applied command. */
 import { createHash } from 'node:crypto'
 import { text } from 'node:stream/consumers'
-import { openMember } from 'holdfast-cluster'
+import { openMember, tcpTransport } from 'holdfast-cluster'
 
 const { STATE_DIRECTORY: directory, MEMBER_ID: id, FOUNDERS: members, ADDRESS: address } = process.env
 
@@ -14,6 +14,7 @@ const member = await openMember({
   directory,
   id: Number(id),
   members: JSON.parse(members),
+  transport: tcpTransport({ insecure: true }),
   address,
   machine: {
     apply({ number, key, value }) {

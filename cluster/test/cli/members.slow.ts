@@ -7,7 +7,7 @@ import { expect, onTestFinished } from 'vitest'
 import { freeAddress } from '../../../test/support/free-ports.ts'
 import { initStore } from '../../../test/support/init-store.ts'
 import { temporaryDirectory } from '../../../test/support/temporary-directory.ts'
-import { openMember } from '../../src/index.ts'
+import { openMember, tcpTransport } from '../../src/index.ts'
 import { forProtocol } from '../engines/engine-test.ts'
 import { Puts } from '../puts.ts'
 import { recordedWarnings } from '../tcp/transports.ts'
@@ -22,6 +22,7 @@ async function open(protocol: Protocol, members: Record<number, string>) {
     directory: initStore(directory),
     id: 1,
     members,
+    transport: tcpTransport({ insecure: true }),
     machine: new Puts(),
   })
   onTestFinished(() => member.close())

@@ -14,13 +14,14 @@ import { engineTest } from '../engines/engine-test.ts'
 const program = `
   import assert from 'node:assert/strict'
   import { setTimeout } from 'node:timers/promises'
-  import { openKeyValue } from 'holdfast-cluster'
+  import { openKeyValue, tcpTransport } from 'holdfast-cluster'
   const [address, step] = process.argv.slice(1)
   const events = []
   const kv = await openKeyValue({
     directory: 'member',
     id: 1,
     members: { 1: address },
+    transport: tcpTransport({ insecure: true }),
     backend: 'lmdb',
     timeoutMs: 60_000,
     onEvent: (event) => events.push(event),

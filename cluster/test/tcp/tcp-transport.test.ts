@@ -343,7 +343,8 @@ test('accepts a newer peer only if the protocol ranges overlap', () => {
 
 test.each(['10.0.0.1', '10.0.1:7001', '10.0.0.256:1', '0.0.0.0:1', '[::]:1', 'a:0', 'a:65536', 'a,b:1'])(
   'rejects the address %s',
-  (address) => expect(() => tcpTransport().checkAddress?.(address)).toThrow('Invalid member address'),
+  (address) =>
+    expect(() => tcpTransport({ insecure: true }).checkAddress?.(address)).toThrow('Invalid member address'),
 )
 
 test('accepts members during a flood of idle connections', async () => {

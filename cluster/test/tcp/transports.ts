@@ -35,7 +35,7 @@ export async function startMember(options: TestMemberOptions): Promise<TestMembe
     listen,
     tls,
   } = options
-  const transport = tcpTransport(tls && { tls })
+  const transport = tcpTransport({ tls, insecure: tls === undefined })
   onTestFinished(() => transport.close())
   const received: string[] = []
   const message = (from: number, bytes: Uint8Array) => received.push(`${from}: ${Buffer.from(bytes)}`)

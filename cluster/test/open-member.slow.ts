@@ -25,7 +25,14 @@ import { eventually } from '../../test/support/eventually.ts'
 import { freeAddress } from '../../test/support/free-ports.ts'
 import { initStore } from '../../test/support/init-store.ts'
 import { temporaryDirectory } from '../../test/support/temporary-directory.ts'
-import { askMember, MemberFailedError, type MemberOptions, openKeyValue, openMember } from '../src/index.ts'
+import {
+  askMember,
+  MemberFailedError,
+  type MemberOptions,
+  openKeyValue,
+  openMember,
+  tcpTransport,
+} from '../src/index.ts'
 import { clusterComponents } from '../src/metrics/index.ts'
 import { NoQuorumError } from '../src/replica/index.ts'
 import { engineTest, forEachProtocol, paxosTest } from './engines/engine-test.ts'
@@ -33,13 +40,14 @@ import { type Put, Puts } from './puts.ts'
 import { recordedWarnings } from './tcp/transports.ts'
 import { caught } from './test-cluster.ts'
 
-type Options = Omit<MemberOptions<Put, number>, 'machine'>
+type Options = Omit<MemberOptions<Put, number>, 'machine' | 'transport'> &
+  Partial<Pick<MemberOptions<Put, number>, 'transport'>>
 
 const put = { key: 'a', value: 'a' }
 
 async function open(options: Options) {
   const machine = new Puts()
-  const member = await openMember({ ...options, machine })
+  const member = await openMember({ transport: tcpTransport({ insecure: true }), ...options, machine })
   onTestFinished(() => member.close())
   return { member, machine }
 }
@@ -98,6 +106,22 @@ forEachProtocol((protocol, test) => {
     expect(await reopened.member.read(() => reopened.machine.values.get('more'))).toBe('b')
   })
 
+  test('a member that reopens with its old machine has the right state, and a new member refuses it', async () => {
+    const [root, machine] = [temporaryDirectory(), new Puts()]
+    const start = (name: string) => {
+      const transport = new MemoryNetwork().transport()
+      const directory = initStore(join(root, name))
+      return openMember({ protocol, directory, id: 1, members: { 1: 'a:1' }, machine, transport })
+    }
+    for (const count of [1, 2]) {
+      await using member = await start('first')
+      expect(await member.propose(put)).toBe(count)
+      await expect(start('second')).rejects.toThrow('another replica or member has it')
+    }
+    await expect(start('second')).rejects.toThrow('a second time')
+    expect(machine.count).toBe(2)
+  })
+
   for (const backend of ['file', 'lmdb'] as const)
     test(`a ${backend} key-value member outlives a failed write, and rejoins over TCP`, async () => {
       const directory = temporaryDirectory()
@@ -109,6 +133,7 @@ forEachProtocol((protocol, test) => {
           directory: join(directory, `${id}`),
           id,
           members,
+          transport: tcpTransport({ insecure: true }),
           backend,
           create: 'if-cluster-is-new',
           timeoutMs: 60_000,
@@ -260,10 +285,10 @@ forEachProtocol((protocol, test) => {
       spawnSync(process.execPath, args, { cwd, env: { PATH: cwd }, encoding: 'utf8' })
     expect(node('--import', 'tsx', 'scripts/build-engines.ts').status).toBe(0)
     const script = `
-    import { openMember, clusterComponents } from 'holdfast-cluster'
+    import { openMember, clusterComponents, tcpTransport } from 'holdfast-cluster'
     const machine = { apply() {}, save: () => [], load() {} }
     const options = { directory: 'node', id: 1, members: { 1: 'a:1', 2: 'b:1' }, create: 'if-cluster-is-new' }
-    await openMember({ ...options, protocol: '${protocol}', machine })`
+    await openMember({ ...options, protocol: '${protocol}', transport: tcpTransport({ insecure: true }), machine })`
     const advice = {
       raft: /FeatureDisabledError: .*Install Go/,
       paxos: /FeatureDisabledError: .*Install Rust.*wasm32-unknown-unknown/,

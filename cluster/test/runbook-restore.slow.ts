@@ -8,7 +8,13 @@ import { expect, onTestFinished, vi } from 'vitest'
 import { read } from '../../test/support/document-examples.ts'
 import { initStore } from '../../test/support/init-store.ts'
 import { temporaryDirectory } from '../../test/support/temporary-directory.ts'
-import { type KeyValue, MemoryNetwork, openKeyValue, type Protocol } from '../src/api/cluster.ts'
+import {
+  type KeyValue,
+  MemoryNetwork,
+  openKeyValue,
+  type Protocol,
+  ResultLostError,
+} from '../src/api/cluster.ts'
 import { run } from './cli/command.ts'
 import { forProtocol } from './engines/engine-test.ts'
 
@@ -45,6 +51,7 @@ function createSite(protocol: Protocol) {
       directory: initStore(path(id)),
       cluster: `founded-by-${founders[0]}`,
       members: Object.fromEntries(founders.map((founder) => [founder, `member-${founder}:1`])),
+      address: `member-${id}:1`,
       transport: network.transport(),
       onEvent() {},
       snapshotAfterBytes,
@@ -175,7 +182,7 @@ forProtocol('paxos', (protocol, test) => {
     },
   )
 
-  test('only the revisions after the jump are unique, and only a new idempotency key gets one', async () => {
+  test('a restored survivor hands out no result from before the jump, then or later', async () => {
     const site = createSite(protocol)
     const [leader, second, third] = await site.found()
     await write(leader, 'early', 1)
@@ -189,11 +196,27 @@ forProtocol('paxos', (protocol, test) => {
     expect(output).toContain('new idempotency key')
     // The entry keeps its revision, because nothing distinguishes it from one that was acknowledged.
     expect(await kv.get('lock')).toMatchObject({ modRevision: lostToken })
-    expect(await kv.put('lock', 'undecided', { idempotencyKey: 'lock' })).toMatchObject({
-      revision: lostToken,
-    })
+    const expectLostResult = (member: KeyValue) =>
+      expect(member.put('lock', 'undecided', { idempotencyKey: 'lock' })).rejects.toThrow(ResultLostError)
+    await expectLostResult(kv)
     const { revision } = await kv.put('lock', 'anew', { idempotencyKey: 'another' })
     expect(revision).toBeGreaterThan(lostToken + 1e9)
+
+    await kv.close()
+    const restarted = await site.open(11, [11])
+    await expectLostResult(restarted)
+    await restarted.member.snapshot()
+    const [joined] = await Promise.all([site.open(12, [11]), restarted.member.members.add(12, 'member-12:1')])
+    for (const member of [restarted, joined]) await expectLostResult(member)
+
+    await holdfast('backup', site.path(11), site.path('backup'), '--timeout', '100')
+    await Promise.all([restarted.close(), joined.close()])
+    await holdfast('restore', site.path('backup'), site.path(21), '--new-cluster')
+    const fromBackup = await site.open(21, [21])
+    await expectLostResult(fromBackup)
+    await expect(fromBackup.put('lock', 'anew', { idempotencyKey: 'another' })).rejects.toThrow(
+      ResultLostError,
+    )
   })
 
   test.each([

@@ -2,6 +2,7 @@
 
 import { InvalidArgumentError } from 'holdfast'
 import { checkFunction, checkObject, checkOptions, invalidArgument, messageOf } from 'holdfast/internal'
+import { FileStateMachine, LmdbStateMachine } from 'holdfast/kv'
 import { checkClusterName, type MemberTransport } from '../base/index.ts'
 import { warnOfProblem } from '../context/events.ts'
 import {
@@ -16,13 +17,14 @@ import {
 import type { MemberChange } from '../context/membership.ts'
 import type { CallOptions } from '../context/waits.ts'
 import {
+  type BatchMachine,
   type LeaderTask,
   type Machine,
   type ProposeOptions,
   systemRuntime,
   toStateMachine,
 } from '../replica/index.ts'
-import { tcpTransport } from '../tcp/index.ts'
+import { transportAdvice } from '../tcp/index.ts'
 import { serveAdminSocket } from './admin-socket.ts'
 import type { MemberStatus } from './member-status.ts'
 import { openStore } from './open-store.ts'
@@ -41,13 +43,17 @@ export interface MemberOptions<C, R> extends MemberTuning {
    * moved. A member that joins later is not listed here and sets {@link address} instead.
    */
   readonly members: Readonly<Record<number, string>>
+  /** The state machine. Each member needs an instance of its own. */
   readonly machine: Machine<C, R>
   /** Advertised address as `host:port`. Required if this member is not a founder, or has moved. */
   readonly address?: string | undefined
   /** Cluster name. Connections from other clusters are rejected. Default: `'cluster'`. */
   readonly cluster?: string | undefined
-  /** Transport between members. Default: TCP without TLS, which is safe only on a trusted network. */
-  readonly transport?: MemberTransport | undefined
+  /**
+   * Transport between members: `tcpTransport({ tls })`, or `tcpTransport({ insecure: true })` if you trust everyone
+   * who can reach the port. Each member needs its own.
+   */
+  readonly transport: MemberTransport
   /** Opens the store even where locks are unsupported. You must ensure a single owner. Default: false. */
   readonly allowUnlocked?: boolean | undefined
   /**
@@ -69,7 +75,8 @@ export interface Member<C, R> {
    *
    * @returns The result of `apply` on this member. By then the command is durable on a quorum.
    * @throws {InvalidArgumentError} If the command cannot be encoded or exceeds 4 MiB.
-   * @throws {NotCommittedError} If the command was not committed and never will be.
+   * @throws {NotCommittedError} If the command was not committed and never will be. That includes a command
+   *   that may start a TTL, while too few of the members' clocks agree on the time.
    * @throws {OutcomeUnknownError} If the command may be committed, now or later.
    * @throws {OverloadedError} If too many proposals are pending.
    * @throws {ResultLostError} If the command was applied but its result is no longer available.
@@ -156,6 +163,8 @@ export interface Member<C, R> {
  * Opens a cluster member and recovers its state from disk. If a peer can replace what is damaged or lost, it
  * resolves with a member that is `repairing`.
  *
+ * @throws {InvalidArgumentError} If an option is invalid, `transport` is missing, or `machine` is in use or holds a
+ *   state that no snapshot replaces.
  * @throws {LogNotFoundError} If `directory` has no store. For a new member, pass `create`, or run `holdfast init`
  *   if it is a sole founder. Otherwise, check that the disk is mounted. If the data is lost, remove the member and
  *   add one with a new id.
@@ -181,7 +190,12 @@ export async function openMember<C, R>(options: MemberOptions<C, R>): Promise<Me
   ])
   const { directory, id, address, cluster = 'cluster', onFailed = warn, onEvent = warnOfProblem } = options
   const machine = toStateMachine(options.machine)
-  const transport = options.transport ?? tcpTransport()
+  const { transport } = options
+  if (typeof transport?.start !== 'function')
+    throw new InvalidArgumentError(
+      'transport',
+      `Cannot open a member without a transport. ${transportAdvice}`,
+    )
   const members = checkMembers(options, transport)
   // Validate the remaining options before a store is created.
   const { protocol } = resolveMemberLimits(options)
@@ -201,6 +215,7 @@ export async function openMember<C, R>(options: MemberOptions<C, R>): Promise<Me
     machine,
     transport,
     runtime: systemRuntime,
+    mayStartTtl: (command) => mayStartTtl(machine, command),
     onFailed,
     onEvent(event) {
       if (event.kind === 'shutdown') stopped.abort()
@@ -209,6 +224,13 @@ export async function openMember<C, R>(options: MemberOptions<C, R>): Promise<Me
   })
   await drive(member, directory, stopped.signal)
   return toMember(member)
+}
+
+/** The commands of the key-value store are known. Any command of another machine with deadlines may set one. */
+function mayStartTtl<C, R>(machine: BatchMachine<C, R>, command: unknown): boolean {
+  if (machine instanceof FileStateMachine || machine instanceof LmdbStateMachine)
+    return (command as { readonly ttlMs?: unknown }).ttlMs !== undefined
+  return machine.nextDeadline !== undefined
 }
 
 /** Supplies the member with ticks and administrative requests until it has stopped. */

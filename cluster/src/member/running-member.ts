@@ -28,6 +28,7 @@ import { type CallOptions, Waits } from '../context/waits.ts'
 import { DivergenceDetector } from '../peers/divergence.ts'
 import { Peers } from '../peers/peers.ts'
 import { StallDetector } from '../peers/stall-detector.ts'
+import { confirmTime, isTimeConfirmed } from '../peers/time-lag.ts'
 import { trustedTime } from '../peers/wall-clock.ts'
 import { type LeaderTask, LeaderTasks, type ProposeOptions, type ReplicaRuntime } from '../replica/index.ts'
 import { CatchUp } from '../replication/catch-up.ts'
@@ -49,6 +50,8 @@ export interface MemberDeps extends MemberTuning {
   readonly store: ProtocolStore
   readonly transport: MemberTransport
   readonly runtime: ReplicaRuntime
+  /** Returns whether a command may start a TTL, and so must not be applied at a time that lags. Default: none does. */
+  readonly mayStartTtl?: ((command: unknown) => boolean) | undefined
   /** Called once when the run stops, with the error if it was not closed. The run then closes itself. */
   readonly onStopped: (error: unknown) => void
 }
@@ -107,6 +110,9 @@ export class RunningMember<C, R> implements TransportReceiver {
       onMembership: ({ bytes }) => this.#input(() => this.#setMembership(membershipCodec.decode(bytes))),
       limitPurge: (index, logBytes) => catchUp.limitPurge(index, logBytes),
       wallTime: () => trustedTime(context, peers),
+      needsConfirmedTime: (command) =>
+        deps.mayStartTtl?.(command) === true && !isTimeConfirmed(context, peers),
+      confirmTime: () => confirmTime(context, peers),
       onCompactionFailed: (error) => this.#emit({ kind: 'snapshot-failed', error }),
       onFailed: context.fail,
     })

@@ -4,18 +4,21 @@ import { votersOf } from '../context/membership.ts'
 import type { Peers } from './peers.ts'
 
 /** The largest difference at which a member still trusts its own clock. It also covers the delay of a report. */
-const maxOffsetMs = 2000
+export const maxOffsetMs = 2000
+
+/** Returns the known clocks of the voters, from the latest to the earliest. */
+export function voterTimes({ id, membership, runtime }: MemberContext, peers: Peers): number[] {
+  return votersOf(membership)
+    .flatMap((voter) => (voter === id ? runtime.wallTime() : (peers.wallTimeOf(voter) ?? [])))
+    .sort((a, b) => b - a)
+}
 
 /**
  * Returns the time that the clocks of a majority of the voters have reached, or `undefined` if too few are known.
  * A minority of wrong clocks therefore cannot move it ahead.
  */
-export function majorityTime({ id, membership, runtime }: MemberContext, peers: Peers): number | undefined {
-  const voters = votersOf(membership)
-  const times = voters.flatMap((voter) =>
-    voter === id ? runtime.wallTime() : (peers.wallTimeOf(voter) ?? []),
-  )
-  return times.sort((a, b) => b - a)[voters.length >> 1]
+export function majorityTime(context: MemberContext, peers: Peers): number | undefined {
+  return voterTimes(context, peers)[votersOf(context.membership).length >> 1]
 }
 
 /** Returns the Unix time to which replicated time may advance, or 0 if it is unknown. */

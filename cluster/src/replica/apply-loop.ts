@@ -5,11 +5,11 @@ import { checkSynchronous, nextTurn, notify } from 'holdfast/internal'
 import type { SnapshotInfo } from 'holdfast/raft'
 import type { CommittedCommand, Position } from 'holdfast/state-machine'
 import { Checksums, type StateChecksum } from './checksums.ts'
-import { CommandCopier } from './command-copier.ts'
 import { callMachine } from './compactor.ts'
 import type { ControlState, EntryEffect } from './control-state.ts'
 import { isRecoverable } from './errors.ts'
 import { withMinVersion } from './machine.ts'
+import { markMachineUsed } from './machine-claim.ts'
 import { checkBatchResults } from './machine-output.ts'
 import type { ReplicaSettings } from './options.ts'
 import { assertVersionSupported, matchingSnapshots, restoreSnapshot } from './recovery.ts'
@@ -44,7 +44,6 @@ export class ApplyLoop {
   readonly #settings: ReplicaSettings
   readonly #deps: ApplyLoopDeps
   readonly #checksums: Checksums
-  readonly #copier = new CommandCopier()
   readonly #tasks: Job[] = []
   #reads: (Job & { readonly index: number })[] = []
   #control: ControlState
@@ -205,6 +204,7 @@ export class ApplyLoop {
         await log.flush(through.index)
       for (const { position } of effects) assertVersionSupported(this.#settings, position)
       hitNeverInDoubt('replica.apply.before')
+      if (effects.length > 0) markMachineUsed(machine)
       this.#isMutating = true
       results = await callMachine(through.index, async () =>
         checkBatchResults(
@@ -241,7 +241,8 @@ export class ApplyLoop {
       envelope.proposals.forEach(({ payload }, offset) => {
         const revision = revisions[offset]
         if (!revision) return
-        const command = this.#settings.codec.decode(this.#copier.copy(payload))
+        // The machine owns its command, whereas the entry is shared with the messages to other members.
+        const command = this.#settings.codec.decode(new Uint8Array(payload))
         checkSynchronous('codec.decode', command)
         commands.push({ command, index, term, time, revision, version })
       })

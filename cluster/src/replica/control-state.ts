@@ -108,7 +108,7 @@ export class ControlState {
     return this.#logBytes
   }
 
-  /** Advances past the next entry. Returns `undefined` for an engine's own empty entry, or a revision jump. */
+  /** Advances past the next entry. Returns `undefined` for an engine's own empty entry. */
   advance({ index, term, data }: ReplicaEntry): EntryEffect | undefined {
     assert.equal(index, this.#position.index + 1, 'entries must be applied in order')
     let { time, revision, version } = this.#position
@@ -125,7 +125,7 @@ export class ControlState {
     if (envelope.minRevision !== undefined) {
       revision = Math.max(revision + minRevisionJump, envelope.minRevision)
       this.#position = { index, term, time, revision, version }
-      return undefined
+      return { envelope, status: 'new', position: this.#position, revisions: [], membership: undefined }
     }
     const revisions: number[] = []
     let membership: ReplicaMembership | undefined

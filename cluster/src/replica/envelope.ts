@@ -6,7 +6,7 @@
 
 import { createHash } from 'node:crypto'
 import { CorruptionError, FormatVersionError } from 'holdfast'
-import { checkIndex, privateSlab, readU32, readU64, writeU32, writeU64 } from 'holdfast/internal'
+import { checkIndex, readU32, readU64, writeU32, writeU64 } from 'holdfast/internal'
 
 const formatVersion = 1
 const offsets = {
@@ -72,7 +72,8 @@ export function digestKey(key: string): string {
 export function encodeEnvelope(envelope: Omit<Envelope, keyof LeaderStamp>): Uint8Array {
   let length = offsets.proposals
   for (const { payload, key } of envelope.proposals) length += 4 + (key?.length ?? 0) + payload.length
-  const bytes = privateSlab.allocate(length)
+  // The entry owns its memory, because it is passed to an engine, which may be the application's.
+  const bytes = Buffer.allocUnsafeSlow(length)
   bytes[0] = formatVersion
   bytes[offsets.isConfig] = Number(envelope.isConfig)
   stampEnvelope(bytes, { time: 0, agreedVersion: 0 })

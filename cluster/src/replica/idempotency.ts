@@ -1,4 +1,5 @@
 /** Deduplication by the caller's idempotency key. */
+import { copyResult } from './copy-result.ts'
 import { keyDigestBytes } from './envelope.ts'
 
 /** Number of most recent idempotency keys that are remembered. It is part of the replicated format. */
@@ -31,20 +32,26 @@ export class KeyWindow {
   }
 }
 
-/** Recent results by key digest, for answering retries. Local to one replica and never stored. */
+/**
+ * Recent results by key digest, for answering retries. Local to one replica and never stored. It keeps and returns
+ * copies, because each caller owns its result.
+ */
 export class ResultCache {
   readonly #results = new Map<string, { readonly value: unknown; readonly bytes: number }>()
   readonly #oldest = this.#results.keys()
   #bytes = 0
 
   get(key: string): { readonly value: unknown } | undefined {
-    return this.#results.get(key)
+    const result = this.#results.get(key)
+    return result && tryToCopy(result.value)
   }
 
   set(key: string, value: unknown): void {
     this.#delete(key)
     const bytes = 128 + estimateBytes(value)
-    this.#results.set(key, { value, bytes })
+    const copy = bytes <= maxResultBytes ? tryToCopy(value) : undefined
+    if (copy === undefined) return
+    this.#results.set(key, { value: copy.value, bytes })
     this.#bytes += bytes
     while (this.#bytes > maxResultBytes) this.#delete(this.#oldest.next().value as string)
   }
@@ -52,6 +59,15 @@ export class ResultCache {
   #delete(key: string): void {
     this.#bytes -= this.#results.get(key)?.bytes ?? 0
     this.#results.delete(key)
+  }
+}
+
+/** A result that is nested too deeply, or whose memory is detached, counts as lost and must not stop the replica. */
+function tryToCopy(value: unknown): { readonly value: unknown } | undefined {
+  try {
+    return { value: copyResult(value) }
+  } catch {
+    return undefined
   }
 }
 

@@ -1,7 +1,6 @@
 /** The duties of a replica during one term as leader: assigning time and versions, and dropping retries. */
 import { CorruptionError } from 'holdfast'
 import { checkSynchronous, messageOf } from 'holdfast/internal'
-import { CommandCopier } from './command-copier.ts'
 import type { ControlState } from './control-state.ts'
 import { decodeEnvelope, type Envelope, type EnvelopeId, stampEnvelope } from './envelope.ts'
 import type { ReplicaSettings } from './options.ts'
@@ -21,7 +20,6 @@ export class Leadership {
   readonly #wallTime: () => number
   /** The end of the log at the election. The control state is stale until it has been applied. */
   readonly #inheritedIndex: number
-  readonly #copier = new CommandCopier()
   /** Entries appended in this term and not yet applied. */
   readonly #inFlight = new Set<string>()
   /**
@@ -65,7 +63,8 @@ export class Leadership {
     if (envelope.session !== this.#session && !envelope.isConfig) this.#checkCommands(envelope)
     stampEnvelope(entry, { time: this.time(control), agreedVersion: this.nextVersion(control) })
     // Allow retries of membership changes, because engines silently drop one while another is pending.
-    if (envelope.isConfig) return checkSynchronous('append', append(entry, envelope.proposals[0]?.payload))
+    const [change] = envelope.isConfig ? envelope.proposals : []
+    if (change) return checkSynchronous('append', append(entry, new Uint8Array(change.payload)))
     if (!checkSynchronous('append', append(entry, undefined))) return false
     this.#inFlight.add(key)
     return true
@@ -82,7 +81,7 @@ export class Leadership {
   #checkCommands({ member, proposals }: Envelope): void {
     const { codec, name } = this.#settings
     try {
-      for (const { payload } of proposals) codec.decode(this.#copier.copy(payload))
+      for (const { payload } of proposals) codec.decode(new Uint8Array(payload))
     } catch (cause) {
       const detail = `a command from member ${member} cannot be decoded: ${messageOf(cause)}`
       throw new CorruptionError({ log: name }, detail, { cause })

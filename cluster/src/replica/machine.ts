@@ -74,6 +74,14 @@ export function withMinVersion(position: Position, { minVersion = 1 }: MachineTr
   return position.version < minVersion ? { ...position, version: minVersion } : position
 }
 
+/** The shorthand machines, by the full form that {@link toStateMachine} has made of them. */
+const shorthands = new WeakMap<object, object>()
+
+/** Returns the object from which {@link toStateMachine} has made `machine`. */
+export function applicationMachineOf(machine: object): object {
+  return shorthands.get(machine) ?? machine
+}
+
 /**
  * Validates `machine` and converts the shorthand form to the full one.
  *
@@ -103,7 +111,7 @@ export function toStateMachine<C, R>(machine: Machine<C, R>): BatchMachine<C, R>
     return full
   }
   checkMethods('machine', machine, ['apply', 'save', 'load'])
-  return {
+  const converted: BatchMachine<C, R> = {
     codec,
     version,
     minVersion,
@@ -115,6 +123,8 @@ export function toStateMachine<C, R>(machine: Machine<C, R>): BatchMachine<C, R>
     },
     restore: (data, at) => machine.load(data, at),
   }
+  shorthands.set(converted, machine)
+  return converted
 }
 
 async function applyEach<C, R>(

@@ -97,6 +97,18 @@ export interface ReplicaListener {
    */
   wallTime?(): number
   /**
+   * Called for each proposed command. Return true to keep it back until `confirmTime` has resolved.
+   *
+   * @internal
+   */
+  needsConfirmedTime?(command: unknown): boolean
+  /**
+   * Called once for each batch of such commands. If it rejects, they fail with `NotCommittedError`.
+   *
+   * @internal
+   */
+  confirmTime?(): Promise<void>
+  /**
    * Called when a snapshot or control record has failed without harm. The log is kept, and a compaction is
    * retried.
    */

@@ -16,8 +16,11 @@ const overheadBytes = 256
 /** Stands in for the result of a command that was applied earlier. */
 export const lostResult: unique symbol = Symbol('lost result')
 
-/** A barrier is an entry without proposals. It only advances the index and the time. */
-type BatchKind = 'commands' | 'config' | 'barrier'
+/**
+ * A barrier is an entry without proposals. It only advances the index and the time. A `held` batch has commands that
+ * may be sent only once the time is confirmed, and then becomes a batch of `commands`.
+ */
+type BatchKind = 'commands' | 'held' | 'config' | 'barrier'
 
 interface Waiter extends EncodedProposal {
   readonly resolve: (result: unknown) => void
@@ -27,7 +30,7 @@ interface Waiter extends EncodedProposal {
 }
 
 interface PendingBatch {
-  readonly kind: BatchKind
+  kind: BatchKind
   readonly createdAt: number
   waiters: Waiter[]
   bytes: number
@@ -41,6 +44,7 @@ export class Proposals {
   readonly #settings: ReplicaSettings
   readonly #session: number
   readonly #onDue: () => void
+  readonly #confirmTime: () => Promise<void>
   /** Batches that may be in the log, by ascending sequence number. */
   readonly #sent = new Map<number, PendingBatch>()
   /** Batches to send or retransmit. */
@@ -51,10 +55,11 @@ export class Proposals {
   #bytes = 0
   #sentBytes = 0
 
-  constructor(settings: ReplicaSettings, onDue: () => void) {
+  constructor(settings: ReplicaSettings, onDue: () => void, confirmTime: () => Promise<void>) {
     this.#settings = settings
     this.#session = settings.runtime.random()
     this.#onDue = onDue
+    this.#confirmTime = confirmTime
   }
 
   get session(): number {
@@ -74,7 +79,8 @@ export class Proposals {
       throw new NotCommittedError('it was aborted', { cause: signal.reason })
     }
     // Exempt membership changes and barriers, so that overload does not block operators or TTL expiry.
-    if (kind === 'commands' && this.#bytes > 0 && this.#bytes + bytes > maxPendingBytes) {
+    const isExempt = kind === 'config' || kind === 'barrier'
+    if (!isExempt && this.#bytes > 0 && this.#bytes + bytes > maxPendingBytes) {
       this.#report('not_committed', this.#settings.runtime.now())
       throw new OverloadedError(maxPendingBytes)
     }
@@ -87,6 +93,7 @@ export class Proposals {
       waiter = { payload, key, resolve, reject, submittedAt: this.#settings.runtime.now(), isSettled: false }
       batch.waiters.push(waiter)
     })
+    if (batch !== open && kind === 'held') this.#release(batch)
     if (batch !== open) this.#onDue()
     if (signal === undefined) return result
     const abort = (): void => this.#giveUp(batch, [waiter], 'it was aborted', signal.reason)
@@ -100,6 +107,7 @@ export class Proposals {
     const { id: member, minVersion, version: maxVersion, runtime } = this.#settings
     this.#open = {}
     for (const batch of this.#due) {
+      if (batch.kind === 'held') continue
       const previousId = batch.id
       if (previousId === undefined && batch.kind === 'commands' && this.#sentBytes >= maxSentBytes) continue
       if (previousId === undefined) batch.waiters = batch.waiters.filter(({ isSettled }) => !isSettled)
@@ -214,6 +222,18 @@ export class Proposals {
     this.#open[kind] = batch
     this.#due.add(batch)
     return batch
+  }
+
+  #release(batch: PendingBatch): void {
+    void this.#confirmTime().then(
+      () => {
+        batch.kind = 'commands'
+        if (this.#due.has(batch)) this.#onDue()
+      },
+      (error) => {
+        if (this.#due.has(batch)) this.#drop(batch, messageOf(error), error)
+      },
+    )
   }
 
   #markUnsent(batch: PendingBatch): void {

@@ -20,6 +20,7 @@ import {
   type ReplicaMembership,
 } from './control-state.ts'
 import { MachineVersionError, toMachineFailure } from './errors.ts'
+import { assertMachineUnused, markMachineUsed } from './machine-claim.ts'
 import type { ReplicaSettings } from './options.ts'
 import type { ReplicaEntry, ReplicaLog } from './replica-log.ts'
 
@@ -55,6 +56,7 @@ export function matchingSnapshots({ log, snapshots }: ReplicaSettings): ReplicaS
  * snapshot if necessary. If that fails, the machine is closed again.
  *
  * @throws {ReplicaMismatchError} If the machine does not match the log, or no snapshot closes a gap.
+ * @throws {InvalidArgumentError} If a machine in memory has been used, and no snapshot replaces its state.
  */
 export async function recoverMachine(settings: ReplicaSettings, owner: MachineOwner): Promise<ControlState> {
   const { log, snapshots, name, machine } = settings
@@ -84,7 +86,10 @@ export async function recoverMachine(settings: ReplicaSettings, owner: MachineOw
       }
       return await restoreSnapshot(settings, plan.snapshot as ReplicaSnapshot)
     }
-    if (stored === undefined) return new ControlState(settings)
+    if (stored === undefined) {
+      assertMachineUnused(machine)
+      return new ControlState(settings)
+    }
     const control = replayControlState(settings, {
       log,
       controlRecord,
@@ -195,6 +200,7 @@ export async function restoreSnapshot(
   const reader = settings.snapshots.open(snapshot.id)
   const chunks = reader[Symbol.asyncIterator]()
   try {
+    markMachineUsed(settings.machine)
     await restoreMachine(settings.machine, () => chunks.next(), at)
     return new ControlState(settings, record)
   } catch (error) {

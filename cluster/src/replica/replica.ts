@@ -36,6 +36,7 @@ import { digestKey } from './envelope.ts'
 import { isRecoverable, NoQuorumError, toMachineFailure } from './errors.ts'
 import { ResultCache } from './idempotency.ts'
 import { type AppendEntry, Leadership } from './leadership.ts'
+import { claimMachine } from './machine-claim.ts'
 import { readDeadline } from './machine-output.ts'
 import {
   type ReplicaListener,
@@ -52,10 +53,12 @@ import { decodeSnapshotOffer, type OutgoingSnapshot, SnapshotReceiver } from './
 export const maxCommandBytes: number = 4 * 1024 * 1024
 
 /**
- * Interval at which the leader writes the `uptime` clock to the log while a deadline is pending. It bounds
- * the elapsed time that is lost when the leader changes.
+ * Interval at which the leader writes its time to the log while a deadline is pending, unless the next leader could
+ * read that time from the wall clock. It bounds the elapsed time that is lost when the leader changes.
  */
 const uptimeIntervalMs = 1000
+/** How far the replicated time may be ahead of a wall clock that counts as correct. */
+const maxLeadMs = 5000
 
 /** Options for a proposal. */
 export interface ProposeOptions {
@@ -81,6 +84,7 @@ export class Replica<C, R> {
   readonly #compactor: Compactor
   readonly #proposals: Proposals
   readonly #receiver: SnapshotReceiver
+  readonly #releaseMachine: () => void
   #results = new ResultCache()
   #listener: ReplicaListener = {}
   #leadership: Leadership | undefined
@@ -94,7 +98,8 @@ export class Replica<C, R> {
    * Recovers the machine and applies all entries that the log knows to be committed. Start the engine
    * afterward, from {@link applied} and {@link membership}.
    *
-   * @throws {InvalidArgumentError} If an option is invalid or the machine lacks a method.
+   * @throws {InvalidArgumentError} If an option is invalid, the machine lacks a method, or another replica has it
+   *   open. Also if a replica has used this machine in memory before, and there is no snapshot to replace its state.
    * @throws {ReplicaMismatchError} If the machine's state belongs to another log, is ahead of this one, or is
    *   behind its start with no snapshot to close the gap.
    * @throws {MachineVersionError} If the machine does not implement the version in force.
@@ -104,6 +109,7 @@ export class Replica<C, R> {
   static async open<C, R>(options: ReplicaOptions<C, R>): Promise<Replica<C, R>> {
     const settings = resolveReplicaOptions(options as ReplicaOptions<unknown, unknown>)
     const { log, name, observer } = settings
+    const releaseMachine = claimMachine(settings.machine)
     let replica: Replica<C, R> | undefined
     let opened: { close(): unknown } | undefined
     try {
@@ -117,22 +123,28 @@ export class Replica<C, R> {
       settings.hitNeverInDoubt('replica.open.checked')
       discardLostControlRecord(settings, control.position.index)
       await log.flush(control.position.index)
-      replica = new Replica<C, R>(settings, control)
+      replica = new Replica<C, R>(settings, control, releaseMachine)
       opened = replica
       await replica.#catchUp()
       return replica
     } catch (error) {
       await Promise.allSettled([opened?.close()])
+      if (replica === undefined) releaseMachine()
       throw reportOpenFailure(observer, { log: name, store: 'replica' }, error)
     }
   }
 
-  private constructor(settings: ReplicaSettings, control: ControlState) {
+  private constructor(settings: ReplicaSettings, control: ControlState, releaseMachine: () => void) {
     const onFailed = (error: unknown): void => this.#fail(error)
     this.#settings = settings
+    this.#releaseMachine = releaseMachine
     this.#deadline = readDeadline(settings.machine, control.position.index)
     this.#receiver = new SnapshotReceiver(settings.snapshots)
-    this.#proposals = new Proposals(settings, () => this.#listener.onProposals?.())
+    this.#proposals = new Proposals(
+      settings,
+      () => this.#listener.onProposals?.(),
+      async () => this.#listener.confirmTime?.(),
+    )
     this.#compactor = new Compactor(settings, {
       appliedIndex: () => this.applied.index,
       exclusive: (task) => this.#loop.exclusive(task),
@@ -200,11 +212,9 @@ export class Replica<C, R> {
       this.#assertOpen()
       if (options !== undefined) checkProposeOptions(options)
       const key = options?.idempotencyKey && digestKey(options.idempotencyKey)
-      return this.#proposals.add(
-        'commands',
-        { payload: this.#encode(command), key },
-        options?.signal,
-      ) as Promise<R>
+      const payload = this.#encode(command)
+      const kind = this.#listener.needsConfirmedTime?.(command) ? 'held' : 'commands'
+      return this.#proposals.add(kind, { payload, key }, options?.signal) as Promise<R>
     } catch (error) {
       return Promise.reject(error)
     }
@@ -409,7 +419,7 @@ export class Replica<C, R> {
    * the snapshot store stay open. Idempotent.
    */
   close(): Promise<void> {
-    this.#closing ??= this.#close()
+    this.#closing ??= this.#close().finally(this.#releaseMachine)
     return this.#closing
   }
 
@@ -418,6 +428,7 @@ export class Replica<C, R> {
     if (this.#closing) return
     this.#closing = Promise.resolve()
     this.#stop()
+    this.#releaseMachine()
     this.#reportClose()
   }
 
@@ -475,12 +486,16 @@ export class Replica<C, R> {
     if (this.#leadership.nextVersion(control) > 0) return true
     if (this.#deadline === undefined) return false
     const now = this.#leadership.time(control)
-    return now >= this.#deadline || (clock === 'uptime' && now >= this.applied.time + uptimeIntervalMs)
+    const isOffWallClock = clock === 'uptime' || now > this.#wallTime() + maxLeadMs
+    return now >= this.#deadline || (isOffWallClock && now >= this.applied.time + uptimeIntervalMs)
   }
 
   #onBatch(effects: readonly EntryEffect[], results: readonly unknown[]): void {
     let next = 0
     for (const { envelope, status, revisions, membership } of effects) {
+      // The entries before a revision jump may include some that the old cluster has replaced. Their results have
+      // revisions that it gave to other commands, so a retry must not receive them.
+      if (envelope.minRevision !== undefined) this.#results = new ResultCache()
       this.#leadership?.applied(envelope)
       if (status === 'expired') this.#proposals.renew(envelope)
       if (status !== 'new') continue

@@ -9,7 +9,6 @@ import {
   createSnapshotWriter,
   decodeSnapshotMetadata,
   encodeSnapshotMetadata,
-  privateSlab,
   type SnapshotWriter,
 } from 'holdfast/internal'
 import type { IncomingSnapshot } from 'holdfast/internal/simulation'
@@ -30,11 +29,11 @@ export interface OutgoingSnapshot {
 export function offerSnapshot(info: SnapshotInfo, open: () => AsyncIterable<Uint8Array>): OutgoingSnapshot {
   return {
     info,
-    offer: privateSlab.concat([
-      Uint8Array.of(info.id.length),
-      Buffer.from(info.id),
-      encodeSnapshotMetadata(info),
-    ]),
+    // Each read returns memory of its own, because several transfers can share one `OutgoingSnapshot`.
+    get offer() {
+      const parts = [Uint8Array.of(info.id.length), Buffer.from(info.id), encodeSnapshotMetadata(info)]
+      return new Uint8Array(Buffer.concat(parts))
+    },
     async *read(offset) {
       // Read from the start even when resuming, so that the sender detects corruption of its own copy.
       let position = 0

@@ -115,7 +115,7 @@ forEachProtocol((protocol, test) => {
     const open = (id: number) =>
       openMember({
         ...optionsOf(id, [1, 2]),
-        machine: { apply() {}, save: () => [], load() {}, checksum: () => id },
+        machine: { apply() {}, save: () => [new Uint8Array()], load() {}, checksum: () => id },
         onEvent() {},
       })
     await using first = await open(1)
@@ -170,7 +170,7 @@ forEachProtocol((protocol, test) => {
           version: 2,
           minVersion: 2,
           apply: (_, { revision }) => revision,
-          save: () => [],
+          save: () => [new Uint8Array()],
           load() {},
         },
       })

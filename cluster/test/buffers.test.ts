@@ -27,7 +27,7 @@ forEachProtocol((protocol, test) => {
           command.fill(0)
           return 0
         }
-        const machine = { codec, apply, save: () => [], load: () => undefined }
+        const machine = { codec, apply, save: () => [new Uint8Array()], load: () => undefined }
         await cluster.add(id, { machine: machine as never, snapshotAfterBytes: 2 ** 30 })
       }
       const [leader, follower, slow] = await cluster.ready()

@@ -12,7 +12,7 @@ engineTest('partitions real members', async () => {
       directory: temporaryDirectory(),
       create: 'if-cluster-is-new',
       members: { 1: 'a:1', 2: 'b:1' },
-      machine: { apply: (command: string) => command, save: () => [], load: () => undefined },
+      machine: { apply: (command: string) => command, save: () => [new Uint8Array()], load: () => undefined },
       transport: network.transport(),
       timeoutMs: 100_000,
     })

@@ -286,7 +286,7 @@ forEachProtocol((protocol, test) => {
     expect(node('--import', 'tsx', 'scripts/build-engines.ts').status).toBe(0)
     const script = `
     import { openMember, clusterComponents, tcpTransport } from 'holdfast-cluster'
-    const machine = { apply() {}, save: () => [], load() {} }
+    const machine = { apply() {}, save: () => [new Uint8Array()], load() {} }
     const options = { directory: 'node', id: 1, members: { 1: 'a:1', 2: 'b:1' }, create: 'if-cluster-is-new' }
     await openMember({ ...options, protocol: '${protocol}', transport: tcpTransport({ insecure: true }), machine })`
     const advice = {

@@ -9,7 +9,7 @@ type AnyMember = Member<unknown, unknown>
 const opening = openMember({
   ...JSON.parse(process.argv[2] ?? ''),
   transport: tcpTransport({ insecure: true }),
-  machine: { apply() {}, save: () => [], load() {} },
+  machine: { apply() {}, save: () => [new Uint8Array()], load() {} },
   // Keep the whole log, because a snapshot would spare the member from copying it.
   snapshotAfterBytes: 2 ** 40,
   timeoutMs: 600_000,

@@ -75,7 +75,7 @@ test.each([{}, { entryCodec: bytesCodec }])(
     const storage = new PaxosStorage<Uint8Array>({ log: openLog(directory, { create: true }) }, options)
     storage.setPromise({ configId: 1, n: 1, priority: 0, pid: 1 })
     const snapshots = SnapshotStore.open(join(directory, 'snapshots'))
-    const machine = { apply() {}, save: () => [], load() {} }
+    const machine = { apply() {}, save: () => [new Uint8Array()], load() {} }
     await (await Replica.open({ log: paxosLog(storage), snapshots, machine })).close()
     const payloads = ['one', 'two'].map((text) => Buffer.from(text))
     storage.appendEntries([replicaEntry(1, payloads), replicaEntry(2, []), replicaEntry(3, []).fill(9, 0, 1)])

@@ -66,7 +66,7 @@ class MonitoredNode {
     const { disk: fileSystem, failpoints, observer } = this
     const options = { create: true, segmentBytes: 2 ** 19, fileSystem, failpoints, observer }
     this.#journal = SharedJournal.open('/node', options)
-    const machine = { apply: () => this.gate, save: () => [], load: () => undefined }
+    const machine = { apply: () => this.gate, save: () => [new Uint8Array()], load: () => undefined }
     this.groups = []
     for (let at = 0; at < logs; at++) {
       const storage = RaftStorage.openShared(this.#journal, `group-${at}`, { create: true })

@@ -38,9 +38,9 @@ class Lock {
   }
 }
 
-async function startCluster(protocol: Protocol, ids: readonly number[]) {
+async function startCluster(protocol: Protocol, ids: readonly number[], isGuarded = true) {
   const cluster = new TestCluster(protocol, ids, {
-    mayStartTtl: (command) => (command as Put).key === 'lock',
+    mayStartTtl: (command) => isGuarded && (command as Put).key === 'lock',
   })
   const machines = new Map<number, Lock>()
   const machineOf = (id: number) => ({ machine: machines.set(id, new Lock()).get(id) as Lock })
@@ -99,6 +99,19 @@ forEachProtocol((protocol, test) => {
     await cluster.ticks(10 * ticksPerSecond)
     expect(isLocked(other)).toBe(true)
     await cluster.ticks(3 * ticksPerSecond)
+    expect(isLocked(other)).toBe(false)
+  })
+
+  test('the return of a member ends a TTL that a slow clock has started unchecked', async () => {
+    const { cluster, nodes, start, lock, isLocked } = await startCluster(protocol, [1, 2, 3], false)
+    const [slow, other, third] = nodes
+    for (const node of nodes) node.powerOff()
+    for (const node of [other, third]) node.skewMs += hourMs
+    for (const node of [slow, other]) await start(node)
+    await lock(other)
+    expect(isLocked(other)).toBe(true)
+    await start(third)
+    await cluster.ticks(2 * ticksPerSecond)
     expect(isLocked(other)).toBe(false)
   })
 

@@ -184,7 +184,7 @@ forEachProtocol((protocol, test) => {
     rmSync(directory, { recursive: true })
 
     for (const start of [open, openKeyValue]) {
-      const error = await caught(start(options))
+      const error = await caught(start({ ...options, transport: new MemoryNetwork().transport() }))
       expect(error).toBeInstanceOf(LogNotFoundError)
       expect(String(error)).toContain('unless it is a sole founder')
     }

@@ -43,7 +43,7 @@ export async function restore(
     'Restore on this one host only, because each restored store starts a cluster of its own.',
     `Open it as the only founder, with a cluster name other than ${JSON.stringify(origin.cluster)}. Then add members with empty stores.`,
     'Never start a member of the old cluster again.',
-    'Have the clients take every lock anew, with new idempotency keys: only the revisions that follow the restore are unique.',
+    'Have the clients take every lock anew, with new idempotency keys: the lost members may have granted locks that this store lacks.',
   ])
   for (const warning of warnings) writeError(`warning: ${warning}`)
   return exitCodes.success

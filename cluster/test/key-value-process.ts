@@ -5,6 +5,9 @@ import { text } from 'node:stream/consumers'
 import { setTimeout } from 'node:timers/promises'
 import type { KeyValueOptions } from '../src/index.ts'
 
+/** The child process creates its own transport. */
+type ProcessOptions = Omit<KeyValueOptions, 'transport'>
+
 interface Reply<T> {
   readonly result?: T
   /** The error code, or `exited` if the process ended first. */
@@ -20,7 +23,7 @@ const retriable = [
 ]
 
 export class KeyValueProcess {
-  readonly options: KeyValueOptions
+  readonly options: ProcessOptions
   /** Resolves with the site at which the process was killed. Rejects if it ended for any other reason. */
   killedAt: Promise<string>
   readonly #waiting = new Map<number, (reply: Reply<never>) => void>()
@@ -29,7 +32,7 @@ export class KeyValueProcess {
   #calls = 0
 
   /** @param abort Kills the process and fails its requests. Triggered if the process ends unexpectedly. */
-  constructor(options: KeyValueOptions, abort: AbortController) {
+  constructor(options: ProcessOptions, abort: AbortController) {
     this.options = options
     this.#abort = abort
     this.killedAt = this.#start()

@@ -25,7 +25,7 @@ async function open(id, listenAddress) {
     address: listenAddress,
     members: { 1: address },
     transport: tcpTransport({ insecure: true }),
-    machine,
+    machine: { ...machine },
     timeoutMs: 600_000,
   })
 }

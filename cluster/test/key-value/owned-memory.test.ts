@@ -1,5 +1,5 @@
 import { expect } from 'vitest'
-import type { KeyValueEntry } from '../../src/index.ts'
+import type { KeyValueEntry } from '../../src/api/cluster.ts'
 import { engineTest } from '../engines/engine-test.ts'
 import { createCluster } from './key-value-cluster.ts'
 

@@ -75,7 +75,7 @@ class MonitoredNode {
       const replica = await Replica.open<string, void>({
         log: raftLog(storage),
         snapshots,
-        machine,
+        machine: { ...machine },
         observer,
       })
       replica.leaderChanged(true)

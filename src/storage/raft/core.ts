@@ -48,6 +48,8 @@ export class RaftCore<T> {
   readonly log: LabeledLog
   /** Throws to refuse a write. */
   checkChange: ((change: RaftChange<unknown>) => void) | undefined
+  /** Learns of each change that a write has made visible. */
+  noteChange: ((change: RaftChange<unknown>) => void) | undefined
   readonly undelivered: UndeliveredRejection = new UndeliveredRejection()
   readonly #stale = new StaleEntries(() => this.undelivered.isHeld)
   readonly #engineLog: EngineLog
@@ -159,6 +161,7 @@ export class RaftCore<T> {
       packer.release()
     }
     if (number === this.#startedWrites && this.#runningWrites === 0) this.#state = changed.state
+    this.noteChange?.(changed)
   }
 
   /** @throws {InvalidArgumentError} If a rejected write should have replaced an entry at or below `index`. */

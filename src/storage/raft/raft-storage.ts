@@ -126,6 +126,8 @@ export interface RaftSave<T> {
  */
 export interface ApplierChecks {
   checkChange(change: RaftChange<unknown>): void
+  /** Called once a checked change is visible. It must not throw. */
+  noteChange(change: RaftChange<unknown>): void
   /** @param head The first bytes of the data. */
   checkSnapshot(info: SnapshotInfo, head: Uint8Array): void
 }
@@ -308,6 +310,7 @@ export class RaftStorage<T = Uint8Array> {
     }
     this.#applier = checks
     this.#core.checkChange = checks.checkChange
+    this.#core.noteChange = checks.noteChange
     return {
       inSnapshotTurn: (task, signal) => this.#snapshotCalls.inTurn(task, signal),
       coveringSnapshot: () => this.#coveringSnapshot(this.#core.state),

@@ -73,7 +73,7 @@ const put = (key: string, value: string, ttlMs?: number) =>
 function tick({ node, machine }: Member) {
   void node.tick()
   // A key expires only when a command is applied. If this proposal fails, the next tick makes another.
-  if (node.status().isLeader && (machine.nextDeadline() ?? Number.POSITIVE_INFINITY) <= Date.now())
+  if (node.status().isLeader && (machine.nextDeadline() ?? Number.POSITIVE_INFINITY) <= node.now())
     node.propose({ kind: 'noop' }).catch(() => undefined)
 }
 

@@ -226,6 +226,7 @@ export async function startNode<C, R>(options: NodeOptions<C, R>) {
   return {
     propose,
     readBarrier,
+    now: () => applier.now(),
     tick() {
       ticksSinceCompaction += 1
       return input(() => engine.tick())

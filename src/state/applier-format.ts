@@ -55,8 +55,13 @@ export class Proposals {
 
   /** Returns the ID of an entry, unless another applier has encoded it. */
   idOf(data: Uint8Array): string | undefined {
-    for (let at = 0; at < originBytes; at++) if (data[offsets.id + at] !== this.#origin[at]) return undefined
+    if (!this.isOwn(data)) return undefined
     return Buffer.from(data.buffer, data.byteOffset).toString('hex', offsets.id, entryHeaderBytes)
+  }
+
+  isOwn(data: Uint8Array): boolean {
+    for (let at = 0; at < originBytes; at++) if (data[offsets.id + at] !== this.#origin[at]) return false
+    return true
   }
 }
 
@@ -69,6 +74,12 @@ export function checkIsEncoded(log: string, index: number, data: Uint8Array): vo
 export function readEntryTime(log: string, index: number, data: Uint8Array): number {
   if (!hasHeader(data, entryHeaderBytes)) throw unknownFormatError(log, `entry ${index}`, 'encode', data)
   return readU64(data, offsets.time)
+}
+
+/** Like {@link readEntryTime}, but returns 0 for an entry that is stored and cannot be applied yet. */
+export function peekEntryTime(data: Uint8Array): number {
+  const isKnown = data[0] === marker && data[1] === formatVersion && data.length >= entryHeaderBytes
+  return isKnown ? readU64(data, offsets.time) : 0
 }
 
 export interface SnapshotHeader extends LogId {

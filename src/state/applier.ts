@@ -6,7 +6,7 @@
  * entry after the snapshot again, and the machine does not have to store the members.
  */
 import { isUint8Array } from 'node:util/types'
-import { type Codec, createTransientCborCodec, Slab } from '../base/codec/index.ts'
+import { type Codec, createTransientCborCodec } from '../base/codec/index.ts'
 import {
   ClosedError,
   CorruptionError,
@@ -44,12 +44,14 @@ import {
   copyCompactOptions,
   minCompactionBytesOf,
 } from './applier-arguments.ts'
+import { ApplierClock } from './applier-clock.ts'
 import {
   checkIsEncoded,
   decodeSnapshotHeader,
   encodeSnapshotHeader,
   entryHeaderBytes,
   Proposals,
+  peekEntryTime,
   readEntryTime,
   snapshotHeaderBytes,
 } from './applier-format.ts'
@@ -75,7 +77,7 @@ export interface OpenedApplier<C, R> {
 
 /** Options of {@link Applier.encode}. */
 export interface EncodeOptions {
-  /** The time of the command, as an integer number of milliseconds. Default: `Date.now()`. */
+  /** The time of the command, as an integer number of milliseconds. Default: {@link Applier.now}. */
   readonly time?: number | undefined
 }
 
@@ -114,8 +116,7 @@ export class Applier<C, R> {
   readonly #machine: StateMachine<C, R>
   readonly #codec: Codec<C>
   readonly #proposals = new Proposals()
-  /** The machine owns its commands, so one that it detaches must not take those of another machine along. */
-  readonly #commandSlab = new Slab()
+  readonly #clock = new ApplierClock()
   readonly #turns = new Mutex()
   readonly #schedule: CompactionSchedule
   #runningCompactions = 0
@@ -136,6 +137,7 @@ export class Applier<C, R> {
     this.#schedule = new CompactionSchedule(minCompactionBytes)
     this.#access = storage.attachApplier({
       checkChange: (change) => this.#checkChange(change as RaftChange<Uint8Array>),
+      noteChange: (change) => this.#noteChange(change as RaftChange<Uint8Array>),
       checkSnapshot: (info, head) => void decodeSnapshotHeader(storage.name, info, head),
     })
     this.#machine = machine
@@ -183,7 +185,19 @@ export class Applier<C, R> {
   }
 
   /**
-   * Turns a command into the data of an entry, with the current time and a new ID. Nothing is deduplicated:
+   * Returns the time that {@link encode} gives a command, in milliseconds. On the leader, propose a command when it
+   * reaches the machine's `nextDeadline()`.
+   *
+   * It is `Date.now()`, unless that is behind the time in the log. It then runs on from the log's newest time by a
+   * monotonic clock. It counts anew at a start, and whenever an entry of another applier is saved, so it can go
+   * back. That can lengthen a TTL, but never shortens one.
+   */
+  now(): number {
+    return this.#clock.now()
+  }
+
+  /**
+   * Turns a command into the data of an entry, with the time of {@link now} and a new ID. Nothing is deduplicated:
    * data that the engine commits twice is applied twice.
    *
    * @throws {InvalidArgumentError} If the machine's codec cannot encode the command and decode it again, or
@@ -192,7 +206,7 @@ export class Applier<C, R> {
    */
   encode(command: C, options: EncodeOptions = {}): EncodedCommand {
     checkOptions(options, ['time'])
-    const { time = Date.now() } = options
+    const { time = this.now() } = options
     checkIndex('time', time)
     if (command === undefined) throw invalidArgument('command', 'a value', command)
     try {
@@ -382,11 +396,24 @@ export class Applier<C, R> {
         this.#moveTo(this.#readBatch(this.#committedIndex))
         if (slice.isOver) await slice.next()
       }
+      await this.#startClock()
       return recovery
     } catch (error) {
       // The node cannot start, although its log has opened.
       throw reportOpenFailure(logStore.observer, { log: name, store: 'log' }, error)
     }
+  }
+
+  /** A new leader stamps commands before it has applied its log, so the clock must know the rest of the log. */
+  async #startClock(): Promise<void> {
+    const { log } = this.#storage
+    for (let next = this.#at.index + 1, slice = new TimeSlice(); next <= log.lastIndex; ) {
+      const entries = log.entries(next, log.lastIndex + 1, { maxBytes: batchBytes })
+      this.#noteSaved(entries)
+      next += entries.length
+      if (slice.isOver) await slice.next()
+    }
+    this.#clock.countAnew()
   }
 
   async #openDisk(disk: MachineDisk): Promise<LogId> {
@@ -454,27 +481,23 @@ export class Applier<C, R> {
       // The clock of a new leader may be behind that of the last.
       time = Math.max(time, readEntryTime(name, index, entry.data))
       revision += 1
-      commands.push({
-        index,
-        term,
-        time,
-        revision,
-        version,
-        command: copyCommand(this.#commandSlab, entry.data),
-      })
+      commands.push({ index, term, time, revision, version, command: entry.data })
     }
     return { commands, through: { index, term, time, revision, version }, configIndex, logBytes }
   }
 
   #moveTo({ through, configIndex, logBytes }: Omit<Batch, 'commands'>): void {
     this.#at = through
+    this.#clock.noteApplied(through.time)
     this.#configIndex = configIndex
     this.#logBytes = logBytes
   }
 
   #decode({ index, command }: CommittedCommand<Uint8Array>): C {
     try {
-      return checkSynchronous('codec.decode', this.#codec.decode(command.subarray(entryHeaderBytes)))
+      // The codec may hand these bytes to the machine, so they get memory of their own.
+      const bytes = new Uint8Array(command.subarray(entryHeaderBytes))
+      return checkSynchronous('codec.decode', this.#codec.decode(bytes))
     } catch (cause) {
       const message =
         `Cannot apply entry ${index} of log "${this.#storage.name}": it has passed its checksum, but the machine's codec ` +
@@ -508,6 +531,7 @@ export class Applier<C, R> {
         await restoreMachine(this.#machine, next, { ...through })
       }
       this.#moveTo({ through, configIndex, logBytes: this.#logBytes })
+      this.#clock.countAnew()
       this.#schedule.noteSnapshot(this.#progress, snapshot.bytes)
     } finally {
       reader.destroy()
@@ -574,6 +598,27 @@ export class Applier<C, R> {
     }
     for (const entry of suffix?.entries ?? [])
       if (hasCommand(entry)) checkIsEncoded(name, entry.index, entry.data)
+  }
+
+  #noteChange({ suffix, discardsLog }: RaftChange<Uint8Array>): void {
+    if (discardsLog) {
+      this.#clock.noteRemoved(0)
+      this.#clock.countAnew()
+    }
+    if (suffix === undefined) return
+    this.#clock.noteRemoved(suffix.from)
+    this.#noteSaved(suffix.entries)
+  }
+
+  #noteSaved(entries: readonly RaftEntry[]): void {
+    let areOwn = true
+    for (const entry of entries) {
+      if (!hasCommand(entry)) continue
+      this.#clock.noteSaved(entry.index, peekEntryTime(entry.data))
+      areOwn &&= this.#proposals.isOwn(entry.data)
+    }
+    if (areOwn) this.#clock.catchUp()
+    else this.#clock.countAnew()
   }
 
   #checkIsSaved({ index, term }: LogId): void {
@@ -664,13 +709,4 @@ async function* prepend(header: Uint8Array, state: SourceReader): AsyncIterable<
   yield header
   yield* state
   state.assertNotUsedUp()
-}
-
-/**
- * A small entry shares its memory with those that the application reads from the same log. The application
- * may detach that memory while the machine holds the command.
- */
-function copyCommand(slab: Slab, data: Uint8Array): Uint8Array {
-  const { buffer, byteOffset, length } = slab.copyIfSmall(data)
-  return new Uint8Array(buffer, byteOffset, length)
 }

@@ -120,7 +120,7 @@ export interface StateMachine<C, R> {
   readonly disk?: MachineDisk | undefined
   /**
    * Returns the next replicated time at which the machine needs a batch, for example to expire a TTL. An `Applier`
-   * has no timers, so under one, your leader must propose a command at that time.
+   * has no timers, so under one, your leader must propose a command when `applier.now()` reaches that time.
    */
   nextDeadline?(): number | null | undefined
 }

@@ -1,8 +1,9 @@
 /** Examples of the applier's rules. `test/storage/model/follower.model.slow.ts` crashes it. */
 import { Readable } from 'node:stream'
 import { buffer, json, text } from 'node:stream/consumers'
-import { describe, expect, onTestFinished, test } from 'vitest'
+import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { FailpointRegistry } from '../../failpoints/index.ts'
+import { bytesCodec } from '../../src/base/codec/index.ts'
 import {
   type ByteSource,
   ClosedError,
@@ -23,6 +24,7 @@ import { type RaftEntry, RaftStorage } from '../../src/storage/raft/index.ts'
 import type { SnapshotInfo } from '../../src/storage/snapshots/index.ts'
 import { createSource, sha256Of } from '../support/byte-sources.ts'
 import { eventually } from '../support/eventually.ts'
+import { expectOwnMemory } from '../support/owned-memory.ts'
 import { fastDirectory } from '../support/temporary-directory.ts'
 
 /** Remembers each command with its position. The result of a command is its revision. */
@@ -114,14 +116,15 @@ describe('encode', () => {
   })
 })
 
-test('keys expire again after a command from the future, once the nodes add an offset to their clocks', async () => {
+test('keys expire on time after a command from the future', async () => {
+  vi.useFakeTimers({ toFake: ['Date', 'performance'] })
+  onTestFinished(() => void vi.useRealTimers())
   const { storage } = openStorage()
   const machine = new FileStateMachine(storage, { segmentBytes: 65_536 })
   await using applier = (await Applier.open(storage, machine)).applier
   const key = Buffer.from('lease')
   const lease = { kind: 'put', key, value: key, ttlMs: 1000 } as const
-  let [now, offsetMs] = [1e12, 0]
-  async function commit(command: Command, time = now + offsetMs) {
+  async function commit(command: Command, time?: number) {
     const entry = {
       ...at(storage.log.lastIndex + 1),
       kind: 'command',
@@ -132,21 +135,32 @@ test('keys expire again after a command from the future, once the nodes add an o
   }
   /** Does what the leader's timer does, and returns whether the lease is still held. */
   async function wait(durationMs: number) {
-    now += durationMs
-    if ((machine.nextDeadline() ?? Number.POSITIVE_INFINITY) <= now + offsetMs) await commit({ kind: 'noop' })
+    vi.advanceTimersByTime(durationMs)
+    if ((machine.nextDeadline() ?? Number.POSITIVE_INFINITY) <= applier.now()) await commit({ kind: 'noop' })
     return machine.get(key) !== undefined
   }
 
   await commit(lease)
-  await commit({ kind: 'noop' }, now + 365 * 86_400_000)
+  await commit({ kind: 'noop' }, Date.now() + 365 * 86_400_000)
   expect(await wait(0)).toBe(false)
   await commit(lease)
-  expect(await wait(86_400_000)).toBe(true)
+  expect([await wait(999), await wait(1)]).toEqual([true, false])
+})
 
-  offsetMs = applier.applied.time - now
-  expect([await wait(999), await wait(1)]).toEqual([true, false])
-  await commit(lease)
-  expect([await wait(999), await wait(1)]).toEqual([true, false])
+test('the data from encode, and each command that a machine gets, owns its memory', async () => {
+  const { storage } = openStorage()
+  const received: Uint8Array[] = []
+  const { applier } = await Applier.open<Uint8Array, number>(storage, {
+    codec: bytesCodec,
+    applyBatch: (commands) => commands.map(({ command }) => received.push(command)),
+    snapshot: () => ({ data: Buffer.alloc(0) }),
+    restore() {},
+  })
+  const encoded = [1, 2, 5000].map((bytes) => applier.encode(Buffer.alloc(bytes)).data)
+  const entries = encoded.map((data, offset) => ({ ...at(offset + 1), kind: 'command', data }) as const)
+  await storage.save({ hardState: { currentTerm: 1 }, entries })
+  expect(await applier.apply(at(3))).toHaveLength(3)
+  expectOwnMemory([...encoded, ...received])
 })
 
 describe('apply', () => {

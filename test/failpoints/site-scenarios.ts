@@ -8,6 +8,7 @@ import { openLmdbLog } from '../../src/storage/log/lmdb/index.ts'
 import { PaxosStorage } from '../../src/storage/paxos/index.ts'
 import { RaftStorage } from '../../src/storage/raft/index.ts'
 import { SnapshotStore } from '../../src/storage/snapshots/index.ts'
+import { applyNext } from '../support/apply-next.ts'
 import { temporaryDirectory } from '../support/temporary-directory.ts'
 
 /** A kind of store in a new directory. */
@@ -276,7 +277,7 @@ const snapshots = scenariosOf<SnapshotStore>(
   },
 )
 
-const put = (store: KeyValueStore, value = bytes) => store.execute([{ kind: 'put', key: bytes, value }])
+const put = (store: KeyValueStore, value = bytes) => applyNext(store, [{ kind: 'put', key: bytes, value }])
 const hasKey = (store: KeyValueStore) => store.get(bytes) !== undefined
 const putAndFlush = { act: (store: KeyValueStore) => put(store).then(() => store.flush()), hasChange: hasKey }
 const reset = {

@@ -10,6 +10,7 @@ import { MemoryLog, openLog } from '../../src/storage/log/index.ts'
 import { openLmdbLog } from '../../src/storage/log/lmdb/index.ts'
 import { type PaxosOp, PaxosStorage } from '../../src/storage/paxos/index.ts'
 import { RaftStorage } from '../../src/storage/raft/index.ts'
+import { applyNext } from '../support/apply-next.ts'
 import { temporaryDirectory } from '../support/temporary-directory.ts'
 import { failuresIn, valueIn } from './scrape.ts'
 
@@ -179,7 +180,7 @@ describe.each([
     const { machine, failpoints, failures, failed } = openStore()
     await machine.start()
     failpoints.arm(flushSite, '1*return(EIO)')
-    await machine.execute(put)
+    await applyNext(machine, put)
     await expect.poll(failures, { timeout: 60_000 }).toStrictEqual(['1 state_flush io'])
     expect(await failed('state')).toBe(isFatal)
     await Promise.allSettled([machine.execute(put), machine.flush()])

@@ -1,4 +1,4 @@
-/** The API shared by both backends. A mutex serializes writes, and reads are synchronous. */
+/** The API shared by both backends. A queue serializes writes, and reads are synchronous. */
 import { createHash } from 'node:crypto'
 import type { Codec } from '../../base/codec/index.ts'
 import { freeBytesReader } from '../../base/files/index.ts'
@@ -8,11 +8,11 @@ import {
   CorruptionError,
   checkBoolean,
   checkFields,
+  checkIndex,
   checkOptions,
   HoldfastError,
   IdentityMismatchError,
   invalidArgument,
-  Mutex,
   messageOf,
   notify,
   ReadFailedError,
@@ -43,10 +43,12 @@ import {
   type StateMachineOptions,
   type StateMachineSettings,
 } from './store/options.ts'
+import { ReadClock } from './store/read-clock.ts'
 import { checkLimit, readMany, readValue, scanState } from './store/reads.ts'
 import { StateWriter } from './store/state-writer.ts'
 import { findExpired, StoredExpiries, visibleSize } from './store/stored-expiries.ts'
 import { type WatchEvent, Watchers, type WatchOptions } from './store/watchers.ts'
+import { WriteQueue } from './store/write-queue.ts'
 import type {
   DigestOptions,
   ExpiryView,
@@ -114,13 +116,14 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
   readonly #settings: StateMachineSettings
   /** Aborted when the current backend starts to close. */
   #releaseHolds = new AbortController()
-  readonly #mutex = new Mutex()
+  readonly #queue = new WriteQueue(() => this.#writer.commit())
   readonly #watchers = new Watchers((error) => this.#reportReadError(error))
   /** Images and the sources of restores, which closing releases. */
   readonly #pins = new Set<{ release(): void }>()
   #backend: StateBackend
   #lifecycle: Lifecycle
   #writer: StateWriter
+  #clock = new ReadClock()
   /** The owner that opened this store, if any. */
   #owner: MachineOwner | undefined
   #opening: Promise<void> | undefined
@@ -232,18 +235,24 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
    * @throws {WriteFailedError} If `inDoubt` is set, the store fails. Otherwise nothing is applied.
    */
   applyBatch(commands: readonly BatchCommand[], through: StatePosition): Promise<readonly ApplyResult[]> {
-    return this.#mutex.run(() => {
+    return this.#queue.run(() => {
       this.#lifecycle.assertServing('apply')
+      this.#clock.noteCallersTime()
       return this.#apply(commands, through)
     })
   }
 
   /**
-   * Like {@link applyBatch}, but assigns the positions itself, for a store without a consensus log. Keys
-   * expire only when a call advances the time, which an empty list also does.
+   * Like {@link applyBatch}, but assigns the positions itself, for a store without a consensus log. The batch
+   * is durable when the promise resolves, and readable a little earlier. Concurrent calls share one flush.
    *
    * @param commands They are copied, so the caller may reuse its buffers at once.
-   * @param options `time` is in milliseconds. Default: `Date.now()`.
+   * @param options `time` is in milliseconds. Default: the system's clock. After a call with a `time`, or one of
+   *   `applyBatch`, reads no longer follow the system's clock until the store is reopened: a key then expires
+   *   only when a batch advances the time, which an empty list also does.
+   * @throws {WriteFailedError} If `inDoubt` is set, the store fails, and the batch may or may not survive. That is
+   *   so for every failed flush. Otherwise nothing is applied.
+   * @throws {ClosedError} After `close`, nothing is applied. After `abort`, the batch may or may not survive.
    * @throws {IdentityMismatchError} If the state belongs to a consensus log.
    */
   async execute(
@@ -254,8 +263,9 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
     checkCommandList(commands)
     checkOptions(options, ['time'])
     const copies = Array.from(commands, copyCommand)
-    const { time = Date.now() } = options
-    return await this.#mutex.run(() => {
+    const { time: callersTime } = options
+    if (callersTime !== undefined) checkIndex('time', callersTime)
+    return await this.#queue.runDurably(() => {
       this.#lifecycle.assertServing('execute')
       if (this.#isOwned)
         throw new IdentityMismatchError(
@@ -263,6 +273,8 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
           'it belongs to a consensus log. Propose the commands instead',
         )
       if (!this.#settings.isTtlEnabled) copies.forEach(checkNoTtl)
+      if (callersTime !== undefined) this.#clock.noteCallersTime()
+      const time = callersTime ?? this.#clock.timeOfBatch()
       const index = this.#backend.applied.index + 1
       let { term, revision } = this.#backend.applied
       const batch = copies.map((command) => ({ index, term, time, revision: ++revision, command }))
@@ -270,28 +282,29 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
     })
   }
 
-  /** Returns the earliest expiry time of any live key, or `undefined` if none has a TTL. */
+  /** Returns the earliest expiry time that no batch has reached yet, or `undefined` if there is none. */
   nextDeadline(): number | undefined {
     return this.#read('read the expiry index', () => this.#writer.nextDeadline())
   }
 
   /**
-   * Returns the value of `key`, or `undefined` if it is missing or expired.
+   * Returns the value of `key`, or `undefined` if it is missing or expired. Without an engine, this and all other
+   * reads use the later of the applied time and the system's clock, which never goes back while the store is open.
    *
    * @throws {CorruptionError} If the stored row is corrupt, or a row that could hide it.
    */
   get(key: Uint8Array): ReadValue | undefined {
-    return this.#read('get', (state) => readValue(state, key))
+    return this.#read('get', (state, time) => readValue(state, time, key))
   }
 
   /** Reads several keys at the same position. */
   getMulti(keys: readonly Uint8Array[]): GetMultiResult {
-    return this.#read('get', (state) => readMany(state, keys))
+    return this.#read('get', (state, time) => readMany(state, time, keys))
   }
 
   /** Returns one page of keys in byte order. */
   scan(options: ScanOptions): ScanResult {
-    return this.#read('scan', (state) => scanState(state, options))
+    return this.#read('scan', (state, time) => scanState(state, time, options))
   }
 
   /** Returns the size of the live data, in time proportional to the number of uncollected expired keys. */
@@ -448,7 +461,7 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
     if (this.state !== 'running' || this.#settings.collectPerApply === 0) return
     if (this.#backend.counts().expiringKeys === 0) return
     this.#cancelCollection ??= this.#backend.directory.fileSystem.clock.setTimer(delayMs, () => {
-      void this.#mutex.run(() => this.#collectStep())
+      void this.#queue.run(() => this.#collectStep())
     })
   }
 
@@ -473,13 +486,14 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
   async #renew(closeCalls: number): Promise<void> {
     const opening = this.#opening
     // Calls that were queued before an abort must not run on the new backend.
-    await Promise.allSettled([opening, this.#closing, this.#mutex.idle()])
+    await Promise.allSettled([opening, this.#closing, this.#queue.idle()])
     if (this.#closeCalls !== closeCalls) return
     // An overlapping call may be opening the store, or have opened it. Its backend then holds the lock.
     if (this.#opening !== opening || (this.state !== 'closed' && this.state !== 'created')) return
     this.#backend = this.#createBackend()
     this.#lifecycle = new Lifecycle(this.name)
     this.#writer = new StateWriter(this.#backend, this.#settings, this.#lifecycle, this.#watchers)
+    this.#clock = new ReadClock()
     this.#opening = undefined
     this.#closing = undefined
   }
@@ -535,7 +549,7 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
     await this.#opening?.catch(() => undefined)
     const hasThrown = this.state === 'failed'
     this.#markClosed()
-    await this.#mutex.idle()
+    await this.#queue.idle()
     try {
       await this.#backend.close()
     } catch (error) {
@@ -599,7 +613,7 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
 
   /** @param label The operation under which a failure is reported. */
   #exclusive<T>(operation: string, label: string | undefined, body: () => Promise<T>): Promise<T> {
-    return this.#mutex.run(async () => {
+    return this.#queue.run(async () => {
       this.#lifecycle.assertOpen(operation)
       try {
         return await body()
@@ -620,9 +634,9 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
     })
   }
 
-  #read<T>(operation: string, read: (state: StateBackend) => T): T {
+  #read<T>(operation: string, read: (state: StateBackend, time: number) => T): T {
     this.#lifecycle.assertServing(operation)
-    return this.#reporting(() => read(this.#backend))
+    return this.#reporting(() => read(this.#backend, this.#clock.timeOfRead(this.#backend)))
   }
 
   #reporting<T>(read: () => T): T {

@@ -58,17 +58,20 @@ export interface StateSize {
   readonly quotaBytes: number
 }
 
-/** Read access to the expiry index. Times are milliseconds on the replicated clock, not the local one. */
+/**
+ * Read access to the expiry index. Times are milliseconds on the replicated clock. A key can be garbage-collected
+ * once a batch has passed its expiry time. Without an engine, it expires for reads before that.
+ */
 export interface ExpiryView {
   /** Number of live keys that have a TTL. */
   readonly size: number
   /** Returns the expiry time of `key`, or `undefined` if it is missing, expired or has no TTL. */
   expireAt(key: Uint8Array): number | undefined
-  /** Returns whether `key` has expired and awaits garbage collection. */
+  /** Returns whether `key` has expired and is still stored. */
   isExpired(key: Uint8Array): boolean
-  /** Returns whether any expired key awaits garbage collection. */
+  /** Returns whether any expired key can be garbage-collected. */
   mayHaveExpired(): boolean
-  /** Returns copies of up to `limit` keys that await garbage collection, by expiry time and then key. */
+  /** Returns copies of up to `limit` keys that can be garbage-collected, by expiry time and then key. */
   expired(limit: number): Buffer[]
 }
 

@@ -1,6 +1,7 @@
 /** Tests writing the rows of a batch to LMDB. */
 import { expect, onTestFinished, test } from 'vitest'
 import { type Command, LmdbStateMachine } from '../../../src/state/kv/index.ts'
+import { applyNext } from '../../support/apply-next.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
 
 function putCommand(key: string, value: Uint8Array): Command {
@@ -20,7 +21,10 @@ test('preserves rows of varied lengths across a reopen', async () => {
   const lengths = Array.from({ length: 1_500 }, (_, index) => (index % 100 === 50 ? 40_000 : index % 97))
   const keyAt = (index: number): string => `key ${index}`
   const valueAt = (index: number): Buffer => Buffer.alloc(lengths[index] ?? 0, index)
-  await machine.execute(lengths.map((_, index) => putCommand(keyAt(index), valueAt(index))))
+  await applyNext(
+    machine,
+    lengths.map((_, index) => putCommand(keyAt(index), valueAt(index))),
+  )
   await machine.close()
   const reopened = await start(directory)
   const wrong = lengths.flatMap((_, index) =>
@@ -35,8 +39,14 @@ test('preserves rows of varied lengths across a reopen', async () => {
 test('preserves the value of a touched key when later entries read other rows', async () => {
   const machine = await start(temporaryDirectory())
   const names = Array.from({ length: 50 }, (_, index) => `name ${index}`)
-  await machine.execute(names.map((name) => putCommand(name, Buffer.from(name))))
-  await machine.execute(names.map((name) => ({ kind: 'touch', key: Buffer.from(name), ttlMs: 1000 })))
+  await applyNext(
+    machine,
+    names.map((name) => putCommand(name, Buffer.from(name))),
+  )
+  await applyNext(
+    machine,
+    names.map((name) => ({ kind: 'touch', key: Buffer.from(name), ttlMs: 1000 })),
+  )
   const values = names.map((name) => Buffer.from(machine.get(Buffer.from(name))?.value ?? []).toString())
   expect(values).toStrictEqual(names)
 })

@@ -1,6 +1,13 @@
 /** Every key and value that the store returns is a `Buffer` that belongs to the caller. */
 import { describe, expect, test } from 'vitest'
-import type { KeyValueStore } from '../../../src/state/kv/index.ts'
+import {
+  type Command,
+  decodeCommand,
+  encodeCommand,
+  type KeyValueStore,
+} from '../../../src/state/kv/index.ts'
+import { applyNext } from '../../support/apply-next.ts'
+import { expectOwnMemory } from '../../support/owned-memory.ts'
 import { backends, startStore } from './adapters.ts'
 
 const [a, b, gone] = [Buffer.from('a'), Buffer.from('b'), Buffer.from('gone')]
@@ -18,7 +25,8 @@ describe.each(backends)('$name', (adapter) => {
     'returns Buffers that the caller may overwrite, %s a flush',
     async (when) => {
       const store = await startStore(adapter, { collectPerApply: 0 })
-      await store.execute(
+      await applyNext(
+        store,
         [
           { kind: 'put', key: a, value: Buffer.from('5') },
           { kind: 'put', key: b, value: Buffer.from('6') },
@@ -26,7 +34,7 @@ describe.each(backends)('$name', (adapter) => {
         ],
         { time: 1 },
       )
-      await store.execute([], { time: 10 })
+      await applyNext(store, [], { time: 10 })
       if (when === 'after') await store.flush()
       const read = ['5', 'a', '5', 'b', 'b', '6', 'b']
       for (let round = 0; round < 2; round++) {
@@ -46,4 +54,41 @@ describe.each(backends)('$name', (adapter) => {
       expect((await store.collectExpired(9)).map(String)).toEqual(['gone'])
     },
   )
+
+  test.each(['before', 'after'])('returns Buffers that own their memory, %s a flush', async (when) => {
+    const store = await startStore(adapter, { collectPerApply: 0 })
+    const events = store.watch(Buffer.alloc(0))
+    await events.next()
+    await applyNext(store, [
+      { kind: 'put', key: a, value: Buffer.from('5') },
+      { kind: 'put', key: b, value: Buffer.alloc(5000) },
+      { kind: 'put', key: gone, value: a, ttlMs: 1 },
+    ])
+    await applyNext(store, [], { time: 10 })
+    if (when === 'after') await store.flush()
+    const { value: reset } = await store.watch(Buffer.alloc(0)).next()
+    const watched = reset?.kind === 'reset' ? reset.entries.flatMap(({ key, value }) => [key, value]) : []
+    for (let count = 0; count < 4; count++) {
+      const { value: event } = await events.next()
+      watched.push(...Object.values(event ?? {}).filter((field) => Buffer.isBuffer(field)))
+    }
+    expect(watched).toHaveLength(11)
+    expectOwnMemory([
+      ...readFrom(store),
+      ...store.getMulti([a, a, b]).values.map((read) => read?.value),
+      ...watched,
+      ...store.expiries.expired(9),
+      ...(await store.collectExpired(9)),
+    ])
+    expect(store.get(a)?.value.toString()).toBe('5')
+  })
+})
+
+test('an encoded command owns its memory, and so does each field of a decoded one', () => {
+  const cas: Command = { kind: 'cas', key: a, expected: b, value: gone }
+  const encoded = encodeCommand(cas)
+  const decoded = [encoded, new Uint8Array(encoded)].flatMap((bytes) => Object.values(decodeCommand(bytes)))
+  const fields = decoded.filter((field) => field instanceof Uint8Array)
+  expect(fields).toHaveLength(6)
+  expectOwnMemory([encoded, encodeCommand(cas), ...fields])
 })

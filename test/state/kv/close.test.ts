@@ -2,6 +2,7 @@
 import { describe, expect, test } from 'vitest'
 import { FailpointRegistry } from '../../../failpoints/index.ts'
 import type { FailureEvent } from '../../../src/base/index.ts'
+import { applyNext } from '../../support/apply-next.ts'
 import { fastDirectory } from '../../support/temporary-directory.ts'
 import { fileAdapter, lmdbAdapter, startStore } from './adapters.ts'
 import { bytes, put } from './file-state/fixtures.ts'
@@ -16,7 +17,7 @@ describe.each([
     const observer = { onFailure: (event: FailureEvent) => void failures.push(event) }
     const store = await startStore(adapter, { failpoints, observer }, directory)
     failpoints.arm(site, `return(${errno})`)
-    await store.execute([put('key', 'value')])
+    await applyNext(store, [put('key', 'value')])
     return { store, directory, failures }
   }
 

@@ -63,7 +63,7 @@ describe.each(backends)('from $name', (sender) => {
     const read = async (): Promise<boolean> => {
       const chunks: Buffer[] = []
       for await (const chunk of data) {
-        await source.execute(changes).then(() => source.flush())
+        await source.execute(changes)
         chunks.push(Buffer.from(chunk))
       }
       return Buffer.concat(chunks).equals(image)

@@ -14,6 +14,7 @@ import {
 import { BufferedBackend } from '../../../src/state/kv/lmdb-state/buffered-backend.ts'
 import { ExpiryWindow } from '../../../src/state/kv/lmdb-state/expiry-window.ts'
 import { LmdbTables } from '../../../src/state/kv/lmdb-state/tables.ts'
+import { applyNext } from '../../support/apply-next.ts'
 import { propertyParameters } from '../../support/property-parameters.ts'
 import { fastDirectory } from '../../support/temporary-directory.ts'
 import { backends, lmdbAdapter, startStore } from './adapters.ts'
@@ -28,9 +29,9 @@ const backlog = (store: KeyValueStore) => store.expiries.expired(Number.MAX_SAFE
 
 /** Leaves one live key, and `count` expired ones beyond the 64 that a batch collects. */
 async function expire(store: KeyValueStore, count: number): Promise<void> {
-  await store.execute([...puts('k', count + 64, () => 1), put('live', 9)], { time: 0 })
+  await applyNext(store, [...puts('k', count + 64, () => 1), put('live', 9)], { time: 0 })
   await store.flush()
-  await store.execute([], { time: 1 })
+  await applyNext(store, [], { time: 1 })
   await store.flush()
 }
 
@@ -73,13 +74,13 @@ test('LMDB reads a few index entries per write, in any pattern of TTLs', async (
   const property = fc.asyncProperty(pattern, async ({ renews, isTied, hasLock, hasBacklog, isWatched }) => {
     await using store = await startStore(lmdbAdapter, { collectPerApply: 1 }, fastDirectory())
     const leases = puts('k', keys, (at) => (isTied ? keys : at + 9))
-    await store.execute([...leases, ...puts('old', hasBacklog ? 2 * keys : 0, () => 1)], { time: 0 })
+    await applyNext(store, [...leases, ...puts('old', hasBacklog ? 2 * keys : 0, () => 1)], { time: 0 })
     await store.flush()
     if (isWatched) await store.watch(value).next()
     reads.mockClear()
     for (let at = 0; at < keys; at++) {
       const lock = hasLock && at % 3 === 0 ? [put('lock', 1)] : []
-      await store.execute([put(`${renews ? 'k' : 'new'}${at}`, 2 * keys), ...lock], { time: at })
+      await applyNext(store, [put(`${renews ? 'k' : 'new'}${at}`, 2 * keys), ...lock], { time: at })
       store.nextDeadline()
     }
     expect(reads.mock.calls.length).toBeLessThan(20)
@@ -113,14 +114,15 @@ describe.each(backends)('$name', (adapter) => {
           store = await startStore(adapter, {}, directory)
         } else if (event === 'restore') {
           await using source = await startStore(adapter, {}, fastDirectory())
-          await source.execute(
+          await applyNext(
+            source,
             puts('other', count + 64, () => 5),
             { time: 2 },
           )
           expect(store.nextDeadline()).toBe(9)
           await transfer(source, store)
           expect(store.nextDeadline()).toBe(7)
-          await store.execute([], { time: 7 })
+          await applyNext(store, [], { time: 7 })
         } else if (event !== 'batch') {
           if (event === 'stop') await store.stop()
           else failpoints.arm('state.collect', '1*return')
@@ -148,7 +150,7 @@ describe.each(backends)('$name', (adapter) => {
   test('does not examine the earlier TTLs of a batch for each write to a full store', async () => {
     const store = await startStore(adapter)
     const checks = vi.spyOn(values, 'isVisible')
-    await store.execute([{ kind: 'quota', quotaBytes: 500 }, ...puts('k', 200, () => 5)])
+    await applyNext(store, [{ kind: 'quota', quotaBytes: 500 }, ...puts('k', 200, () => 5)])
     expect(checks).toHaveBeenCalled()
     expect(checks.mock.calls.length).toBeLessThan(1000)
   })
@@ -192,15 +194,16 @@ test('on a full disk, collection leaves room in the write buffer of LMDB', async
   })
   await store.start()
   const keys = Array.from({ length: 5000 }, (_, at) => Buffer.from(`${at}`))
-  await store.execute(
+  await applyNext(
+    store,
     keys.map((key) => ({ kind: 'put', key, value: key, ttlMs: 1 })),
     { time: 1 },
   )
-  await store.execute([], { time: 10 })
+  await applyNext(store, [], { time: 10 })
   await store.flush()
   using _full = failpoints.arm('state.lmdb.commit.before', 'return(ENOSPC)')
   await expect(async () => {
     for (let step = 0; step < 10; step++) await store.collectExpired(500)
   }).rejects.toMatchObject({ reason: 'no_space' })
-  await store.execute([{ kind: 'delete', key: Buffer.from('a') }], { time: 10 })
+  await applyNext(store, [{ kind: 'delete', key: Buffer.from('a') }], { time: 10 })
 })

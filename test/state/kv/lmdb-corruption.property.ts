@@ -4,7 +4,7 @@ import { cpSync, readFileSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { buffer } from 'node:stream/consumers'
 import fc from 'fast-check'
-import { expect, test } from 'vitest'
+import { afterEach, beforeEach, expect, test, vi } from 'vitest'
 import { frameOverheadBytes } from '../../../src/base/codec/index.ts'
 import { CorruptionError } from '../../../src/base/index.ts'
 import { encodeExpiryKey } from '../../../src/state/kv/commands/expiry-key.ts'
@@ -34,6 +34,14 @@ const keys = Array.from({ length: 64 }, (_, at) => Buffer.from(`key ${String(at)
 const rows = keys
   .map((key, at) => ({ key, value: Buffer.alloc(valueBytes, at), ...(at % 2 === 1 && { ttlMs: 1000 + at }) }))
   .filter((_, at) => at % 8 > 0)
+
+// The rows were written at time 0, and reads follow the system's clock.
+beforeEach(() => {
+  vi.useFakeTimers({ toFake: ['Date'], now: 0 })
+})
+afterEach(() => {
+  vi.useRealTimers()
+})
 
 /** Returns the directory of a store whose data file has no old copies of a row. */
 async function createStore(): Promise<string> {

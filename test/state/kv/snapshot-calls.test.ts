@@ -8,6 +8,7 @@ import { describe, expect, test } from 'vitest'
 import { FailpointRegistry } from '../../../failpoints/index.ts'
 import { ClosedError, IdentityMismatchError } from '../../../src/base/index.ts'
 import { FileStateMachine, type KeyValueStore } from '../../../src/state/kv/index.ts'
+import { applyNext } from '../../support/apply-next.ts'
 import { fastDirectory } from '../../support/temporary-directory.ts'
 import { backends, fileAdapter, lmdbAdapter, startStore } from './adapters.ts'
 import { bytes, put } from './file-state/fixtures.ts'
@@ -91,7 +92,7 @@ describe.each(backends)('$name', (adapter) => {
 
   test('a snapshot cannot be read after its release', async () => {
     const store = await start()
-    await store.execute([put('a', 'earlier')])
+    await applyNext(store, [put('a', 'earlier')])
     const { data, release } = await store.snapshot()
     const reading = buffer(data)
     release()
@@ -136,7 +137,7 @@ describe.each(backends)('$name', (adapter) => {
   test('close() ends a stalled restore, and keeps the state', async () => {
     const directory = fastDirectory()
     const store = await start(directory)
-    await store.execute([put('a', 'kept')])
+    await applyNext(store, [put('a', 'kept')])
     const { source, outcome } = await stallRestore(store)
     await store.close()
     expect([await outcome, source.destroyed]).toEqual([expect.any(ClosedError), true])

@@ -1,6 +1,7 @@
 /** Behavior that both backends share. The conformance cases cover the semantics of commands. */
 import { describe, expect, test } from 'vitest'
 import { IdentityMismatchError, InvalidArgumentError } from '../../../src/base/index.ts'
+import { applyNext } from '../../support/apply-next.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
 import { backends, fileAdapter, lmdbAdapter, startStore } from './adapters.ts'
 import { bytes, nextBatch, put } from './file-state/fixtures.ts'
@@ -32,7 +33,7 @@ describe.each(backends)('$name', (adapter) => {
     const machine = await startStore(adapter, { collectPerApply: 0 })
     await machine.execute([put('k', 'v', 5)], { time: 0 })
     await machine.flush()
-    await machine.execute([], { time: 5 })
+    await applyNext(machine, [], { time: 5 })
     const { at, data } = await machine.snapshot()
     const other = await startStore(adapter)
     await other.restore(data, at)

@@ -20,6 +20,7 @@ import { FileStateMachine, LmdbStateMachine } from 'holdfast/kv'
 import { LmdbEnvironment, listLmdbLogs, openLmdbLogIn, removeLmdbLog } from 'holdfast/lmdb'
 import { type PaxosOp, PaxosStorage } from 'holdfast/paxos'
 import { open } from 'lmdb'
+import { applyNext } from '../../support/apply-next.ts'
 import { bytesOf, keyOf, keysAfter, keysOf, logAfter, type StoreKind, type Write } from './expected.ts'
 
 /** The writes of a store, of which the first `acknowledged` must have survived. */
@@ -223,7 +224,8 @@ async function openState(store: FileStateMachine | LmdbStateMachine): Promise<St
       return count
     },
     async write(name, write) {
-      await store.execute(
+      await applyNext(
+        store,
         keysOf(write).map((number) =>
           write.kind === 'put'
             ? { kind: 'put', key: keyOf(number), value: bytesOf(name, number, write.generation) }

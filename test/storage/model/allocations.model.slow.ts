@@ -23,6 +23,7 @@ import { FileStateMachine, type KeyValueStore, LmdbStateMachine } from '../../..
 import { openLmdbLog } from '../../../src/api/lmdb.ts'
 import { PaxosStorage } from '../../../src/api/paxos.ts'
 import { RaftStorage } from '../../../src/api/raft.ts'
+import { applyNext } from '../../support/apply-next.ts'
 import { FailingAllocations } from '../../support/failing-allocations.ts'
 import { modelDisk } from '../../support/model-disk.ts'
 import { propertyParameters } from '../../support/property-parameters.ts'
@@ -309,7 +310,8 @@ const keys = ['a', 'b', 'c'].map((key) => Buffer.from(key))
 const putAll = (bytes: number, fill: number) => async (store: KeyValueStore, place: Place) => {
   await becomeIdle(place)
   const value = Buffer.alloc(bytes, fill)
-  await store.execute(
+  await applyNext(
+    store,
     keys.map((key) => ({ kind: 'put', key, value })),
     { time: fill },
   )
@@ -329,6 +331,11 @@ const keyValueScript = {
     putAll(8000, 2),
     putAll(10, 3),
     (store) => store.flush(),
+    (store) =>
+      store.execute(
+        keys.map((key) => ({ kind: 'put', key, value: key })),
+        { time: 4 },
+      ),
   ] satisfies Step<KeyValueStore>[],
 }
 

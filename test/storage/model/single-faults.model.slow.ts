@@ -86,7 +86,7 @@ const subjects: Record<string, Subject> = {
       return {
         async write(at, value, variant) {
           await store.execute([{ kind: 'put', key: Uint8Array.of(at), value }])
-          await (variant & 1 ? store.checkpoint() : store.flush())
+          if (variant & 1) await store.checkpoint()
         },
         read: async (keys) => keys.map((at) => store.get(Uint8Array.of(at))?.value),
         close: () => store.close(),

@@ -129,7 +129,8 @@ export function encodeCommand(command: Command): Uint8Array {
   checkCommand(command)
   if (command.kind === 'malformed') throw invalidKind(command.kind)
   const fields = fieldNames.map((name) => (command as CommandFields)[name])
-  const bytes = Buffer.allocUnsafe(
+  // Not from Node's pool, because the caller owns the result. Every byte is written below.
+  const bytes = Buffer.allocUnsafeSlow(
     fields.reduce<number>((sum, field) => sum + fieldBytes(field), headerBytes),
   )
   let flags = 0
@@ -156,7 +157,7 @@ function fieldBytes(field: CommandFields[FieldName]): number {
 }
 
 /**
- * Decodes the output of {@link encodeCommand}. The returned keys and values are views into `bytes`.
+ * Decodes the output of {@link encodeCommand}. Each returned key and value has memory of its own.
  *
  * @throws {InvalidArgumentError} If the bytes are not a command.
  */
@@ -175,7 +176,8 @@ export function decodeCommand(bytes: Uint8Array): Command {
     if (isNumberField(name)) command[name] = readU64(bytes, from)
     else {
       offset += readU32(bytes, from)
-      command[name] = bytes.subarray(from + 4, offset)
+      // The `slice` of a Buffer would not copy.
+      command[name] = Uint8Array.prototype.slice.call(bytes, from + 4, offset)
     }
   }
   if (offset !== bytes.length) throw invalid(`it has ${bytes.length} bytes, expected ${offset}`)

@@ -1,4 +1,4 @@
-/** Point reads and range scans. They skip expired rows and return bytes that the caller owns. */
+/** Point reads and range scans. They skip the rows that are expired at `time`, and return bytes that the caller owns. */
 import {
   checkBoolean,
   checkBytes,
@@ -24,10 +24,10 @@ export function checkLimit(limit: unknown, argument = 'limit'): asserts limit is
   )
 }
 
-export function readValue(state: StateReader, key: Uint8Array): ReadValue | undefined {
+export function readValue(state: StateReader, time: number, key: Uint8Array): ReadValue | undefined {
   checkBytes('key', key)
   const row = storedRow(state, key)
-  return row !== undefined && isVisible(row, state.applied.time) ? toReadValue(row) : undefined
+  return row !== undefined && isVisible(row, time) ? toReadValue(row) : undefined
 }
 
 /** Returns the stored row, even if it has expired. Keys of invalid length never reach the backend. */
@@ -35,17 +35,17 @@ export function storedRow(state: StateReader, key: Uint8Array): Row | undefined 
   return key.length === 0 || key.length > maxKeyBytes ? undefined : state.row(key)
 }
 
-export function readMany(state: StateReader, keys: readonly Uint8Array[]): GetMultiResult {
+export function readMany(state: StateReader, time: number, keys: readonly Uint8Array[]): GetMultiResult {
   if (!Array.isArray(keys)) {
     throw new InvalidArgumentError(
       'keys',
       `Invalid keys ${formatValue(keys)}: expected an array of Uint8Arrays`,
     )
   }
-  return { values: Array.from(keys, (key) => readValue(state, key)), at: state.applied }
+  return { values: Array.from(keys, (key) => readValue(state, time, key)), at: state.applied }
 }
 
-export function scanState(state: StateReader, options: ScanOptions): ScanResult {
+export function scanState(state: StateReader, time: number, options: ScanOptions): ScanResult {
   checkOptions(options, ['limit', 'maxBytes', 'gte', 'lt', 'prefix', 'reverse'])
   checkLimit(options.limit)
   const { limit, maxBytes = defaultPageBytes, reverse = false } = options
@@ -54,7 +54,7 @@ export function scanState(state: StateReader, options: ScanOptions): ScanResult 
   const items: [Buffer, ReadValue][] = []
   let bytes = 0
   let next: Uint8Array | undefined
-  for (const row of visibleRows(state, { ...toRowRange(options), reverse }, limit + 1)) {
+  for (const row of visibleRows(state, time, { ...toRowRange(options), reverse }, limit + 1)) {
     bytes += row.key.length + row.value.length
     if (items.length === limit || (bytes > maxBytes && items.length > 0)) {
       const last = items.at(-1)?.[0] ?? row.key
@@ -69,10 +69,10 @@ export function scanState(state: StateReader, options: ScanOptions): ScanResult 
 /** Yields the unexpired rows in `range`. `expectedRows` limits the first read, to keep short scans cheap. */
 function* visibleRows(
   state: StateReader,
+  time: number,
   range: RowRange,
   expectedRows: number,
 ): Generator<Row, void, undefined> {
-  const { time } = state.applied
   let rest: RowRange | undefined = range
   for (let count = Math.min(expectedRows, rowsPerRead); rest !== undefined; count = rowsPerRead) {
     const rows: Row[] = state.rows(rest, { rows: count, bytes: bytesPerRead })

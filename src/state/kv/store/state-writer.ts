@@ -5,6 +5,7 @@ import {
   HoldfastError,
   hitNeverInDoubt,
   markReported,
+  PoisonedError,
   reasonOf,
   reportFailure,
   toInDoubtError,
@@ -59,6 +60,23 @@ export class StateWriter {
       const isCorrupt = error instanceof CorruptionError
       this.reportFailure(isCorrupt ? 'read' : 'apply', error)
       if (isCorrupt) this.#fail(error)
+      throw error
+    }
+  }
+
+  /**
+   * Flushes batches whose callers still wait for their results. Those batches are readable, and a later flush may
+   * store them. So every failure is in doubt, even that of a flush which has written nothing.
+   */
+  async commit(): Promise<void> {
+    const lifecycle = this.#lifecycle
+    try {
+      if (lifecycle.isAborted || lifecycle.state === 'failed') throw lifecycle.unavailableError('flush')
+      await this.guard('flush', () => this.#backend.flush())
+    } catch (failure) {
+      if (lifecycle.isAborted) throw lifecycle.unavailableError('flush')
+      const error = inDoubt(this.#backend.name, failure)
+      this.#fail(error)
       throw error
     }
   }
@@ -150,6 +168,13 @@ export class StateWriter {
     this.#lifecycle.fail(error)
     this.#watchers.invalidate()
   }
+}
+
+function inDoubt(log: string, failure: unknown): WriteFailedError {
+  const first = failure instanceof PoisonedError ? failure.cause : failure
+  // The message of a `WriteFailedError` states an outcome, which may be that the write had no effect.
+  const cause = first instanceof WriteFailedError ? first.cause : first
+  return new WriteFailedError({ log, operation: 'flush', reason: reasonOf(first), inDoubt: true, cause })
 }
 
 /** Returns the next expiry time after a batch, or `undefined` if it must be looked up again. */

@@ -1,4 +1,4 @@
-/** Expiry and size queries, evaluated at the state's replicated clock. */
+/** Expiry and size queries. */
 
 import { checkBytes } from '../../../base/index.ts'
 import type { StateReader } from '../backend.ts'
@@ -12,8 +12,8 @@ interface CountedState extends StateReader {
 
 const noLimit = Number.MAX_SAFE_INTEGER
 
-/** Runs a query on the current state, or throws if the store is not serving. */
-type ReadState = <T>(query: (state: CountedState) => T) => T
+/** Runs a query on the current state at the time of a read, or throws if the store is not serving. */
+type ReadState = <T>(query: (state: CountedState, time: number) => T) => T
 
 export class StoredExpiries implements ExpiryView {
   readonly #read: ReadState
@@ -28,17 +28,17 @@ export class StoredExpiries implements ExpiryView {
 
   expireAt(key: Uint8Array): number | undefined {
     checkBytes('key', key)
-    return this.#read((state) => {
+    return this.#read((state, time) => {
       const row = storedRow(state, key)
-      return row !== undefined && isVisible(row, state.applied.time) ? row.expireAt : undefined
+      return row !== undefined && isVisible(row, time) ? row.expireAt : undefined
     })
   }
 
   isExpired(key: Uint8Array): boolean {
     checkBytes('key', key)
-    return this.#read((state) => {
+    return this.#read((state, time) => {
       const row = storedRow(state, key)
-      return row !== undefined && !isVisible(row, state.applied.time)
+      return row !== undefined && !isVisible(row, time)
     })
   }
 
@@ -57,10 +57,10 @@ export function findExpired(state: StateReader, limit: number): ReturnType<State
   return state.expiries({ from: 0, to: state.applied.time + 1 }, limit)
 }
 
-/** Returns the stored totals minus the expired rows. */
-export function visibleSize(state: CountedState): StateSize {
+/** Returns the stored totals minus the rows that are expired at `time`. */
+export function visibleSize(state: CountedState, time: number): StateSize {
   const { keys, expiringKeys, bytes } = state.counts()
-  const expired = findExpired(state, noLimit)
+  const expired = state.expiries({ from: 0, to: time + 1 }, noLimit)
   const expiredBytes = expired.reduce(
     (sum, { key }) => sum + key.length + (state.row(key)?.value.length ?? 0),
     0,

@@ -133,7 +133,8 @@ class Watcher {
   take(state: StateReader): WatchEvent | undefined {
     if (this.#resetIndex === undefined) {
       const all = Number.MAX_SAFE_INTEGER
-      const { items, at } = scanState(state, { prefix: this.#prefix, limit: all, maxBytes: all })
+      const range = { prefix: this.#prefix, limit: all, maxBytes: all }
+      const { items, at } = scanState(state, state.applied.time, range)
       const entries = items.map((item) => toKeyValueEntry(...item))
       this.#resetIndex = at.index
       return { kind: 'reset', revision: at.revision, entries }

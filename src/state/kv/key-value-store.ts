@@ -25,7 +25,7 @@ import {
 } from '../../base/index.ts'
 import type { MachineDisk, MachineOwner, StateMachine } from '../index.ts'
 import type { BackendRecovery, StateBackend, StateBuilder, StateReader } from './backend.ts'
-import { type BatchCommand, checkCommandList, checkPosition } from './commands/check-batch.ts'
+import { type BatchCommand, checkCommandList, copyBatch, copyPosition } from './commands/check-batch.ts'
 import { type Command, checkNoTtl, copyCommand, createCommandCodec } from './commands/command.ts'
 import type { ApplyResult } from './commands/plan-batch.ts'
 import {
@@ -227,18 +227,24 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
    * call order. The changes become durable in the background or at the next {@link flush}.
    *
    * @param commands Revisions must be consecutive, apart from jumps of `minRevisionJump` or more. Indexes may
-   *   have gaps, and may repeat within the batch. Neither argument is copied, so leave them unchanged until the
-   *   promise settles.
+   *   have gaps, and may repeat within the batch. They are copied, so the caller may reuse its buffers at once.
    * @throws {InvalidArgumentError} If an argument has the wrong type, or the batch does not continue from
    *   {@link applied}. Nothing is applied.
    * @throws {CorruptionError} If a stored row is corrupt. Nothing is applied and the store fails.
    * @throws {WriteFailedError} If `inDoubt` is set, the store fails. Otherwise nothing is applied.
    */
   applyBatch(commands: readonly BatchCommand[], through: StatePosition): Promise<readonly ApplyResult[]> {
+    let batch: ReturnType<typeof copyBatch>
+    try {
+      batch = copyBatch(commands, through)
+    } catch (error) {
+      this.#reportFailure('apply', error)
+      return Promise.reject(error)
+    }
     return this.#queue.run(() => {
       this.#lifecycle.assertServing('apply')
       this.#clock.noteCallersTime()
-      return this.#apply(commands, through)
+      return this.#apply(...batch)
     })
   }
 
@@ -357,8 +363,7 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
     this.#pins.add(source)
     try {
       this.#lifecycle.assertOpen('restore')
-      checkPosition('at', at)
-      const position = { index: at.index, term: at.term, time: at.time, revision: at.revision }
+      const position = copyPosition('at', at)
       await this.#exclusive('restore', undefined, async () => {
         try {
           if (this.#isOwned) checkNotBackward(position, this.#backend.applied)

@@ -55,6 +55,19 @@ describe.each(backends)('$name', (adapter) => {
     },
   )
 
+  test('copies the arguments of applyBatch before the call returns', async () => {
+    const store = await startStore(adapter)
+    const through = { index: 1, term: 1, time: 0, revision: 1 }
+    const command = { kind: 'put', key: Buffer.from('a'), value: Buffer.from('5') } as const
+    const commands = [{ ...through, command }]
+    const applying = store.applyBatch(commands, through)
+    for (const bytes of [command.key, command.value]) bytes.fill(0)
+    commands.length = 0
+    through.index = 9
+    await applying
+    expect([store.get(a)?.value.toString(), store.applied().index]).toEqual(['5', 1])
+  })
+
   test.each(['before', 'after'])('returns Buffers that own their memory, %s a flush', async (when) => {
     const store = await startStore(adapter, { collectPerApply: 0 })
     const events = store.watch(Buffer.alloc(0))

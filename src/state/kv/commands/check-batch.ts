@@ -4,12 +4,26 @@
  */
 import { checkIndex, checkObject, formatValue, InvalidArgumentError } from '../../../base/index.ts'
 import { minRevisionJump } from '../../index.ts'
-import { type Command, checkCommand } from './command.ts'
+import { type Command, copyCommand } from './command.ts'
 import { positionFields, type StatePosition } from './values.ts'
 
-/** A command and its position. The store never modifies it, and reads it until `applyBatch` settles. */
+/** A command and its position. */
 export interface BatchCommand extends StatePosition {
   readonly command: Command
+}
+
+/** Checks the types in a batch, and returns a copy that shares nothing with it. */
+export function copyBatch(
+  commands: readonly BatchCommand[],
+  through: StatePosition,
+): [BatchCommand[], StatePosition] {
+  checkCommandList(commands)
+  const end = copyPosition('through', through)
+  const copies = Array.from(commands, (next) => {
+    const { index, term, time, revision } = copyPosition('commands', next)
+    return { index, term, time, revision, command: copyCommand(next.command) }
+  })
+  return [copies, end]
 }
 
 /** Checks that revisions continue from `applied`, and that indexes and terms are in order. */
@@ -18,12 +32,8 @@ export function checkBatch(
   through: StatePosition,
   applied: StatePosition,
 ): void {
-  checkCommandList(commands)
-  checkPosition('through', through)
   let previous = { ...applied, index: applied.index + 1 }
   for (const next of commands) {
-    checkPosition('commands', next)
-    checkCommand(next.command)
     checkFollows('commands', previous, next, previous.revision + 1)
     previous = next
   }
@@ -38,9 +48,11 @@ export function checkCommandList(commands: unknown): void {
     )
 }
 
-export function checkPosition(argument: string, position: StatePosition): void {
+export function copyPosition(argument: string, position: StatePosition): StatePosition {
   checkObject(argument, position, '{ index, term, time, revision }')
   for (const field of positionFields) checkIndex(field, position[field])
+  const { index, term, time, revision } = position
+  return { index, term, time, revision }
 }
 
 function checkFollows(

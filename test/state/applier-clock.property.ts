@@ -74,7 +74,7 @@ class Node {
   /** Makes `log` the log of this node. */
   save(term: number, log: readonly Stamped[]): void {
     const entries = log.slice(this.storage.log.purgeBoundary.index).map(({ entry }) => entry)
-    this.storage.saveSync({ hardState: { currentTerm: term }, entries })
+    this.storage.saveSync({ hardState: { currentTerm: term, votedFor: 1 }, entries })
     this.log = [...log]
   }
 
@@ -227,7 +227,10 @@ test('a clock that stays an hour behind never sets the time back', async () => {
 test('commands can still be encoded after one with the latest possible time', async () => {
   const { applier, storage } = await new Node().start()
   const { data } = applier.encode('lock', { time: Number.MAX_SAFE_INTEGER })
-  storage.saveSync({ hardState: { currentTerm: 1 }, entries: [{ index: 1, term: 1, kind: 'command', data }] })
+  storage.saveSync({
+    hardState: { currentTerm: 1, votedFor: 1 },
+    entries: [{ index: 1, term: 1, kind: 'command', data }],
+  })
   world.realMs += 5
   expect(applier.now()).toBe(Number.MAX_SAFE_INTEGER)
   expect(() => applier.encode('lock')).not.toThrow()

@@ -158,7 +158,7 @@ test('the data from encode, and each command that a machine gets, owns its memor
   })
   const encoded = [1, 2, 5000].map((bytes) => applier.encode(Buffer.alloc(bytes)).data)
   const entries = encoded.map((data, offset) => ({ ...at(offset + 1), kind: 'command', data }) as const)
-  await storage.save({ hardState: { currentTerm: 1 }, entries })
+  await storage.save({ hardState: { currentTerm: 1, votedFor: 1 }, entries })
   expect(await applier.apply(at(3))).toHaveLength(3)
   expectOwnMemory([...encoded, ...received])
 })

@@ -88,7 +88,7 @@ function isNumberField(name: FieldName): name is 'ttlMs' | 'quotaBytes' {
  * @throws {InvalidArgumentError} If the kind is unknown, or a field is unknown, missing, misplaced or of the
  *   wrong type.
  */
-export function checkCommand(command: CommandFields): asserts command is Command {
+function checkCommand(command: CommandFields): asserts command is Command {
   const shape = shapes.get(command?.kind)
   if (shape === undefined) throw invalidKind(command?.kind)
   for (const name of fieldNames) checkField(command, name, shape[name])

@@ -110,9 +110,22 @@ const step = fc.record({
   durationMs: duration,
 })
 
+/** A leader is cut off with an entry of its own. It follows a node that has just started, and may then lead again. */
+const failover = fc
+  .tuple(fc.nat(2), fc.nat(2), duration)
+  .map(([next, last, durationMs]) => [
+    { kind: 'restart', node: next, durationMs },
+    ...['propose', 'elect', 'propose'].map((kind) => ({ kind, node: next, durationMs: 0 })),
+    ...['replicate', 'elect'].map((kind) => ({ kind, node: last, durationMs: 0 })),
+  ])
+
 test('restarts and new leaders shorten no TTL, and the time of a leader keeps running', async () => {
   const unreached = new Set(['leader with unapplied entries', 'replaced entries', 'installed snapshot'])
-  const steps = fc.array(step, { minLength: 10, maxLength: 50, size: 'max' })
+  const steps = fc.array(fc.oneof({ weight: 8, arbitrary: step }, { weight: 1, arbitrary: failover }), {
+    minLength: 10,
+    maxLength: 30,
+    size: 'max',
+  })
   const property = fc.asyncProperty(fc.boolean(), steps, async (wasWrong, history) => {
     const nodes = await startNodes(3)
     let [leader, term, committed] = [nodes[0] as Node, 1, 1]
@@ -121,7 +134,7 @@ test('restarts and new leaders shorten no TTL, and the time of a leader keeps ru
     for (const node of nodes) if (node !== leader) await node.follow(term, leader)
     let before = { time: leader.applier.now(), realMs: world.realMs }
 
-    for (const { kind, node: number, durationMs } of history) {
+    for (const { kind, node: number, durationMs } of history.flat()) {
       const node = nodes[number] as Node
       const committedId = (leader.log[committed - 1] as Stamped).entry
       const hasCommitted = node.log[committed - 1]?.entry === committedId

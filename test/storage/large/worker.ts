@@ -16,11 +16,10 @@ import {
   SharedJournal,
   WriteFailedError,
 } from 'holdfast'
-import { FileStateMachine, LmdbStateMachine } from 'holdfast/kv'
+import { type BatchCommand, FileStateMachine, LmdbStateMachine } from 'holdfast/kv'
 import { LmdbEnvironment, listLmdbLogs, openLmdbLogIn, removeLmdbLog } from 'holdfast/lmdb'
 import { type PaxosOp, PaxosStorage } from 'holdfast/paxos'
 import { open } from 'lmdb'
-import { applyNext } from '../../support/apply-next.ts'
 import { bytesOf, keyOf, keysAfter, keysOf, logAfter, type StoreKind, type Write } from './expected.ts'
 
 /** The writes of a store, of which the first `acknowledged` must have survived. */
@@ -224,14 +223,19 @@ async function openState(store: FileStateMachine | LmdbStateMachine): Promise<St
       return count
     },
     async write(name, write) {
-      await applyNext(
-        store,
-        keysOf(write).map((number) =>
-          write.kind === 'put'
-            ? { kind: 'put', key: keyOf(number), value: bytesOf(name, number, write.generation) }
-            : { kind: 'delete', key: keyOf(number) },
-        ),
+      // Unlike `execute`, `applyBatch` leaves the flush to the background.
+      const { index, revision } = store.applied()
+      const after = (count: number) => ({ index: index + 1, term: 0, time: 0, revision: revision + count })
+      const batch = keysOf(write).map(
+        (number, at): BatchCommand => ({
+          ...after(at + 1),
+          command:
+            write.kind === 'put'
+              ? { kind: 'put', key: keyOf(number), value: bytesOf(name, number, write.generation) }
+              : { kind: 'delete', key: keyOf(number) },
+        }),
       )
+      await store.applyBatch(batch, after(batch.length))
       if (!write.isBlocking) return 'visible'
       return await store.flush().then(
         () => 'durable',

@@ -212,12 +212,6 @@ forProtocol('paxos', (protocol, test) => {
     await holdfast('backup', site.path(11), site.path('backup'), '--timeout', '100')
     await Promise.all([restarted.close(), joined.close()])
     await holdfast('restore', site.path('backup'), site.path(21), '--new-cluster')
-    await holdfast('restore', site.path(12), site.path(31), '--new-cluster')
-    for (const id of [21, 31])
-      await expect(site.open(id, [id])).rejects.toThrow(/could repeat.* again in \d+ s/)
-    const { now } = Date
-    const clock = vi.spyOn(Date, 'now').mockImplementation(() => now() + 17 * 60_000)
-    onTestFinished(() => clock.mockRestore())
     const fromBackup = await site.open(21, [21])
     await expectLostResult(fromBackup)
     await expect(fromBackup.put('lock', 'anew', { idempotencyKey: 'another' })).rejects.toThrow(

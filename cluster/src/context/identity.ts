@@ -11,7 +11,7 @@ import {
 } from 'holdfast'
 import { type Protocol, recordKind, writeReserved } from 'holdfast/internal'
 import type { MachineTraits } from '../replica/index.ts'
-import { encodeRevisionJump, lastRevision, type ReplicaRuntime } from '../replica/index.ts'
+import { encodeRevisionJump, type ReplicaRuntime } from '../replica/index.ts'
 import type { ProtocolStore } from './driver.ts'
 import { MemberRemovedError, StaleStoreError, StateDivergedError } from './errors.ts'
 import type { Clock } from './member-tuning.ts'
@@ -176,7 +176,7 @@ interface ClaimOptions extends Pick<MemberIdentity, 'cluster' | 'id' | 'clock'> 
  * @throws {FormatVersionError} If the cluster records have another format version.
  * @throws {IdentityMismatchError} If the store belongs to another member, cluster, protocol or program.
  * @throws {InvalidArgumentError} If the store has another `clock`, if a restored store is opened with the old
- *   cluster name or too soon after an earlier restore, or if this member is not its only initial member.
+ *   cluster name, or if this member is not its only initial member.
  * @throws {MemberRemovedError} If the member has learned of its removal.
  * @throws {StaleStoreError} If its peers have found the store to be stale.
  * @throws {StateDivergedError} If its state had diverged in an earlier run.
@@ -247,8 +247,7 @@ function prepareRestored(
       `\`members\` must list only member ${id}. Restore on one host only, because each restored store starts a cluster of its own. ` +
         'Delete any that you restored on other hosts, and add those members with empty stores once this one is running',
     )
-  const floor = revisionFloor(runtime.wallTime(), lastRevision(store.replicaLog, store.snapshots) ?? 0)
-  store.beginRestored(encodeRevisionJump(floor, machine.minVersion))
+  store.beginRestored(encodeRevisionJump(revisionFloor(runtime.wallTime()), machine.minVersion))
   // The new cluster may reuse the old member ids.
   store.logStore.writeSync([writeReserved(peerRecordsKey, undefined)])
 }

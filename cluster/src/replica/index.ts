@@ -36,13 +36,7 @@ export {
   resolveReplicaTuning,
   systemRuntime,
 } from './options.ts'
-export {
-  discardControlRecord,
-  lastRevision,
-  replayControlState,
-  replicaStoreIdKey,
-  storedMembership,
-} from './recovery.ts'
+export { discardControlRecord, replayControlState, replicaStoreIdKey, storedMembership } from './recovery.ts'
 export { maxCommandBytes, type ProposeOptions, Replica } from './replica.ts'
 export { paxosLog, type ReplicaEntry, type ReplicaLog, raftLog } from './replica-log.ts'
 export * from './snapshot-transfer.ts'

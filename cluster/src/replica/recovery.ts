@@ -122,49 +122,19 @@ export function discardControlRecord(log: ReplicaLog): void {
   log.metadata.defer([writeReserved(controlRecordKey, undefined)])
 }
 
-/** Returns the control records of the snapshots and the log, as far as they are readable. */
-function storedControlRecords(log: ReplicaLog, snapshots: SnapshotStore): ControlRecord[] {
+/**
+ * Returns the newest membership in the log's control record and the snapshots that are readable, without
+ * opening the machine. The log may hold later changes.
+ */
+export function storedMembership(log: ReplicaLog, snapshots: SnapshotStore): ReplicaMembership | undefined {
   const records = snapshots.list().map(({ control }) => control)
   try {
     records.push(log.metadata.getMeta(controlRecordKey))
   } catch (error) {
     if (!(error instanceof CorruptionError)) throw error
   }
-  return records.flatMap((bytes) => (bytes ? [decodeControlRecord(bytes, log.name)] : []))
-}
-
-/**
- * Returns the revision after the log's last entry, without opening the machine. Returns `undefined` if no control
- * record covers the purged entries.
- */
-export function lastRevision(log: ReplicaLog, snapshots: SnapshotStore): number | undefined {
-  const [record] = storedControlRecords(log, snapshots)
-    .filter(({ position }) => position.index >= log.purgeBoundary.index && log.contains(position))
-    .sort((a, b) => b.position.index - a.position.index)
-  if (record === undefined && log.purgeBoundary.index > 0) return undefined
-  const control = new ControlState(
-    { name: log.name, clusterId: '', initialMembership: undefined, reduceMembership: () => undefined },
-    record,
-  )
-  advanceThrough(control, log.lastIndex, (from, to) => log.entries(from, to, replayBytes))
-  return control.position.revision
-}
-
-function advanceThrough(control: ControlState, index: number, entries: Replay['entries']): void {
-  while (control.position.index < index) {
-    const from = control.position.index + 1
-    for (const entry of entries(from, index + 1)) control.advance(entry)
-    assert(control.position.index >= from, 'the log must contain every entry after its purge boundary')
-  }
-}
-
-/**
- * Returns the newest membership in the log's control record and the snapshots that are readable, without
- * opening the machine. The log may hold later changes.
- */
-export function storedMembership(log: ReplicaLog, snapshots: SnapshotStore): ReplicaMembership | undefined {
-  return storedControlRecords(log, snapshots)
-    .flatMap(({ membership }) => membership ?? [])
+  return records
+    .flatMap((bytes) => (bytes && decodeControlRecord(bytes, log.name).membership) ?? [])
     .sort((a, b) => b.index - a.index)[0]
 }
 
@@ -206,7 +176,11 @@ export function replayControlState(
     settings,
     records.find((record) => canReplay(log, record?.position, stored)),
   )
-  advanceThrough(control, stored.index, entries)
+  while (control.position.index < stored.index) {
+    const from = control.position.index + 1
+    for (const entry of entries(from, stored.index + 1)) control.advance(entry)
+    assert(control.position.index >= from, 'the log must contain every entry after its purge boundary')
+  }
   // Unrelated clusters often agree on an index and term, but hardly ever on the time as well.
   if (control.position.time !== stored.time) {
     const detail = `at index ${stored.index} the state machine has time ${stored.time}, but the log has time ${control.position.time}. Use the state directory of this node`

@@ -26,7 +26,7 @@ export interface ApplierOptions {
 }
 
 /** Options of `Applier.compact`. */
-export interface ApplierCompactOptions extends CompactOptions {
+export interface ApplierCompactOptions extends Omit<CompactOptions, 'isPinned'> {
   /**
    * The members in the engine's encoding, and an index at which they hold, such as the engine's applied index or
    * that of its last `config` entry. Required once the log has had a `config` entry, or a snapshot records members.

@@ -5,7 +5,6 @@
  * on disk already contains are only counted, for their time and revision. So the engine sees each `config`
  * entry after the snapshot again, and the machine does not have to store the members.
  */
-import { isUint8Array } from 'node:util/types'
 import { type Codec, createTransientCborCodec } from '../base/codec/index.ts'
 import {
   ClosedError,
@@ -17,6 +16,7 @@ import {
   HoldfastError,
   InvalidArgumentError,
   invalidArgument,
+  isReadLater,
   type LogId,
   Mutex,
   messageOf,
@@ -248,6 +248,7 @@ export class Applier<C, R> {
     const { index, term } = committed
     return await this.#inTurn(async () => {
       this.#checkIsSaved({ index, term })
+      this.#access.assertMayBeCommitted('committed', index)
       this.#committedIndex = Math.max(this.#committedIndex, index)
       try {
         return await this.#advanceTo(index)
@@ -697,7 +698,7 @@ interface Batch {
  * generator or a stream usually reads the live state, so that is assumed unless it declares `isPinned`.
  */
 function readsLiveState({ data, isPinned }: MachineSnapshot): boolean {
-  return isPinned !== true && !isUint8Array(data) && !Array.isArray(data)
+  return isPinned !== true && isReadLater(data)
 }
 
 /** etcd's raft begins a term with an empty entry of the ordinary kind. */

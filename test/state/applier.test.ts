@@ -536,7 +536,7 @@ describe('compact', () => {
   })
 
   test('keeps its outcome if the release of the image fails', async () => {
-    const snapshot = () => ({ data: [], release: () => Promise.reject(new Error('A bug')) })
+    const snapshot = () => ({ data: [new Uint8Array()], release: () => Promise.reject(new Error('A bug')) })
     const { applier, failures } = await start(Object.assign(new History(), { snapshot }))
     expect(await applier.compact()).toMatchObject({ index: 0 })
     expect(failures).toMatchObject([{ operation: 'clean_up' }])
@@ -728,5 +728,27 @@ describe.each(Object.entries({ FileStateMachine, LmdbStateMachine }))('%s on rea
     const rebuilt = await startNode(followers)
     await rebuilt.applier.apply(at(3))
     expect(rebuilt.keys()).toEqual(['a@1', 'b@3', 'lease@2'])
+  })
+})
+
+describe('after a rejected replacement', () => {
+  const hardState = { currentTerm: 2, votedFor: undefined }
+  const entries = [{ ...at(2, 2), kind: 'noop' } as const]
+
+  test('the stale entry is not applied, and the applier stays usable', async () => {
+    const { applier, storage, failpoints, append } = await start()
+    append('a', 'stale')
+    failpoints.arm('log.commit.before', '1*return(ENOSPC)')
+    await expect(storage.save({ hardState, entries })).rejects.toMatchObject({ reason: 'no_space' })
+    await expect(applier.apply(at(2))).rejects.toThrow('entry 2 differs from that of the leader')
+    await storage.save({ hardState, entries })
+    expect(await applier.apply(at(2, 2))).toMatchObject([at(1)])
+  })
+
+  test('an entry that is already applied does not count as stale', async () => {
+    const { applier, storage, append } = await start()
+    await applier.apply(append('a', 'b'))
+    await expect(storage.save({ hardState, entries })).rejects.toThrow('is committed')
+    expect(await applier.apply(append('c'))).toMatchObject([at(3)])
   })
 })

@@ -1,6 +1,6 @@
 // An on-disk state machine for SQLite. The database stores its applied position in the same transaction as
 // each batch, so a restarted member resumes from there instead of rebuilding the database.
-import { createReadStream } from 'node:fs'
+import { appendFileSync, createReadStream } from 'node:fs'
 import { open, rename, rm, writeFile } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import { inspect } from 'node:util'
@@ -11,6 +11,9 @@ type Args = Readonly<Record<string, unknown>>
 type Procedure = (database: Database.Database, args: Args, at: Position) => unknown
 type Call = { readonly procedure: string; readonly args: Args }
 type Result = { readonly value?: unknown; readonly error?: string }
+
+/** SQLite would create a database that every user can read. Its other files get the mode of the database. */
+const onlyForOwner = { mode: 0o600 }
 
 export interface Application {
   /** SQL that creates the tables of an empty database. */
@@ -66,6 +69,7 @@ export class SqliteMachine implements StateMachine<Call, Result> {
   async snapshot() {
     const copy = `${this.#path}.outgoing`
     await rm(copy, { force: true })
+    await writeFile(copy, '', onlyForOwner)
     await this.database.backup(copy)
     return {
       data: { [Symbol.asyncIterator]: () => createReadStream(copy)[Symbol.asyncIterator]() },
@@ -77,7 +81,7 @@ export class SqliteMachine implements StateMachine<Call, Result> {
   /** The image includes its applied position, so one rename replaces both atomically. */
   async restore(data: AsyncIterable<Uint8Array>) {
     const copy = `${this.#path}.incoming`
-    await writeFile(copy, data)
+    await writeFile(copy, data, onlyForOwner)
     await fsync(copy)
     // Remove the old write-ahead log durably first, or SQLite could replay it into the new file.
     this.database.pragma('journal_mode = DELETE')
@@ -89,6 +93,7 @@ export class SqliteMachine implements StateMachine<Call, Result> {
   }
 
   #connect() {
+    appendFileSync(this.#path, '', onlyForOwner)
     const database = new Database(this.#path)
     this.#database = database
     database.pragma('journal_mode = WAL')

@@ -10,7 +10,7 @@ import { freeAddress } from '../../../test/support/free-ports.ts'
 import { initStore } from '../../../test/support/init-store.ts'
 import { findExposed, modeOf, useUmask } from '../../../test/support/modes.ts'
 import { testAsNobody } from '../../../test/support/test-as-nobody.ts'
-import { openKeyValue } from '../../src/index.ts'
+import { openKeyValue, tcpTransport } from '../../src/index.ts'
 import { forProtocol } from '../engines/engine-test.ts'
 import { run } from './command.ts'
 
@@ -19,7 +19,16 @@ async function start(protocol: Protocol, backend: 'file' | 'lmdb') {
   const home = worldReadableDirectory()
   const [directory, backup] = [initStore(join(home, 'member')), join(home, 'backups', 'backup')]
   const members = { 1: await freeAddress() }
-  const kv = await openKeyValue({ protocol, backend, directory, id: 1, members, timeoutMs: 120_000 })
+  const transport = tcpTransport({ insecure: true })
+  const kv = await openKeyValue({
+    protocol,
+    backend,
+    directory,
+    id: 1,
+    members,
+    transport,
+    timeoutMs: 120_000,
+  })
   onTestFinished(() => kv.close())
   await kv.put('key', 'secret')
   expect(await run(['backup', directory, backup, '--timeout', '100'])).toMatchObject({ code: 0 })

@@ -137,6 +137,8 @@ export interface ApplierAccess {
   readonly inSnapshotTurn: SnapshotCalls['inTurn']
   /** Returns the newest snapshot that covers the purged entries, without verifying it. */
   coveringSnapshot(): SnapshotInfo | undefined
+  /** Throws if a rejected write should have replaced an entry at or below `index`. */
+  assertMayBeCommitted(argument: string, index: number): void
 }
 
 /** The log, hard state and snapshots of one Raft node, or of one group on a node with many. */
@@ -314,6 +316,7 @@ export class RaftStorage<T = Uint8Array> {
     return {
       inSnapshotTurn: (task, signal) => this.#snapshotCalls.inTurn(task, signal),
       coveringSnapshot: () => this.#coveringSnapshot(this.#core.state),
+      assertMayBeCommitted: (argument, index) => this.#core.assertMayBeCommitted(argument, index),
     }
   }
 

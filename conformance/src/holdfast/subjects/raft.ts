@@ -1,4 +1,5 @@
 /** Model and driver for the log and hard state of a Raft node. */
+import type { LogStore } from 'holdfast'
 import { type HardState, type LogId, MemorySnapshotStore, type RaftEntry, RaftStorage } from 'holdfast/raft'
 import type { Draw } from '../../core/draw.ts'
 import {
@@ -268,50 +269,75 @@ export function raftSubject(openLog: OpenLog): Subject<RaftState, Call> {
   return {
     ...raftModel,
     open(directory, failpoints, environment) {
-      const snapshots = new MemorySnapshotStore()
       const open = () => openLog(directory, { failpoints, ...environment })
-      return createDriver(openOnLog(open, (log) => new RaftStorage({ log, snapshots })))
+      return createDriver(openOnLog(open, assemble))
     },
   }
 }
 
-function createDriver(storage: RaftStorage): StoreDriver<Call> {
-  const { log } = storage
+function assemble(log: LogStore): RaftStorage {
+  const storage = new RaftStorage({ log, snapshots: new MemorySnapshotStore() })
   // Pretend that the state machine has applied every entry, so that any purge is allowed.
   storage.attachStateMachine({ durableApplied: () => ({ index: Number.MAX_SAFE_INTEGER, term: 0 }) })
+  return storage
+}
+
+function perform(storage: RaftStorage, call: Call): unknown {
+  const { log } = storage
+  switch (call.kind) {
+    case 'append':
+      return lend(toRaftEntries(call), (entries) => log.appendSync(entries))
+    case 'save':
+      return lend(toRaftSave(call), (changes) => storage.saveSync(changes))
+    case 'saveAsync':
+      return pendingUnlessRejected(lend(toRaftSave(call), (changes) => storage.save(changes)))
+    case 'truncate':
+      return log.truncateSync(call.from)
+    case 'entries':
+      return log.entries(call.low, call.high, { maxBytes: call.maxBytes }).map(toModelEntry).map(formatEntry)
+    case 'replaceSuffix':
+      return lend(toRaftEntries(call), (entries) => log.replaceSuffixSync(call.from, entries))
+    case 'match':
+      return consume(lend({ ...call.at }, (at) => log.match(at))).kind
+    case 'entry':
+      return [formatEntry(toModelEntry(log.entry(call.index)))]
+    case 'term':
+      return log.term(call.index)
+    case 'flush':
+      return storage.flushSync()
+    default:
+      return lend({ ...call.at }, (at) =>
+        call.kind === 'purge' ? log.purge(at) : storage.saveSync({ snapshot: at }),
+      )
+  }
+}
+
+/** Returns the first index that `call` writes, if it writes any. */
+function firstWrittenIndex(call: Call): number | undefined {
+  if (call.kind === 'installSnapshot') return call.at.index
+  return 'entries' in call ? call.entries[0]?.index : undefined
+}
+
+function createDriver(opened: RaftStorage): StoreDriver<Call> {
+  let storage = opened
+  /** Where the last write began, until it is known to be accepted. */
+  let unacceptedFrom: number | undefined
   return {
     perform(call) {
-      switch (call.kind) {
-        case 'append':
-          return lend(toRaftEntries(call), (entries) => log.appendSync(entries))
-        case 'save':
-          return lend(toRaftSave(call), (changes) => storage.saveSync(changes))
-        case 'saveAsync':
-          return pendingUnlessRejected(lend(toRaftSave(call), (changes) => storage.save(changes)))
-        case 'truncate':
-          return log.truncateSync(call.from)
-        case 'entries':
-          return log
-            .entries(call.low, call.high, { maxBytes: call.maxBytes })
-            .map(toModelEntry)
-            .map(formatEntry)
-        case 'replaceSuffix':
-          return lend(toRaftEntries(call), (entries) => log.replaceSuffixSync(call.from, entries))
-        case 'match':
-          return consume(lend({ ...call.at }, (at) => log.match(at))).kind
-        case 'entry':
-          return [formatEntry(toModelEntry(log.entry(call.index)))]
-        case 'term':
-          return log.term(call.index)
-        case 'flush':
-          return storage.flushSync()
-        default:
-          return lend({ ...call.at }, (at) =>
-            call.kind === 'purge' ? log.purge(at) : storage.saveSync({ snapshot: at }),
-          )
+      // After a rejected replacement, the storage insists on that write. But the model goes on from the stored log,
+      // like an engine that has restarted.
+      if (unacceptedFrom !== undefined && unacceptedFrom <= storage.log.lastIndex)
+        storage = assemble(storage.logStore)
+      unacceptedFrom = firstWrittenIndex(call)
+      const accept = (result: unknown): unknown => {
+        unacceptedFrom = undefined
+        return result
       }
+      const result = perform(storage, call)
+      return result instanceof Promise ? result.then(accept) : accept(result)
     },
     observe() {
+      const { log } = storage
       const { firstIndex, lastIndex } = log
       const [boundary, lastLogId] = consume([log.purgeBoundary, log.lastLogId, storage.durable] as const)
       const entries = log.entries(firstIndex, lastIndex + 1).map(toModelEntry)

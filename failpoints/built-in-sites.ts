@@ -155,7 +155,7 @@ export const builtInSites: readonly BuiltInSite[] = [
 
   site(
     'state.lmdb.commit.before',
-    'Before the transaction that stores applied batches. After a failure they stay pending.',
+    'Before the transaction that stores applied batches. After a failure they stay pending, but `execute` fails in doubt.',
     reportedAsFailed,
   ),
   site('state.lmdb.commit.write', 'In that transaction, before any page is written.', reportedAsFailed, {

@@ -76,7 +76,7 @@ describe.for(Object.entries(logBackends))('%s', ([, open]) => {
     storage.log.appendSync(
       [1, 2].map((index) => ({ index, term: 0, kind: 'command', data: Buffer.of(index) })),
     )
-    const data = storage.log.entries(1, 3).map(({ data }) => new Uint8Array(data?.buffer ?? []))
+    const data = storage.log.entries(1, 3).map(({ data }) => new Uint8Array(data?.buffer as ArrayBuffer))
     expect(data).toEqual([Uint8Array.of(1), Uint8Array.of(2)])
   })
 

@@ -82,7 +82,7 @@ describe.for(Object.entries(logBackends))('in %s', ([, open]) => {
             for (let tick = 0; tick < ticks; tick++) await undefined
           }
           // The handler of the first rejection may retry at once, although the later ones are not delivered yet.
-          const retry = () => writer.append(Buffer.from('retried'))
+          const retry = async () => void (await writer.append(Buffer.from('retried')))
           const retryAfter = async (write: Promise<unknown>) => {
             try {
               await write

@@ -33,7 +33,9 @@ describe.for(Object.entries(logBackends))('in %s', ([, open]) => {
       const expected: ReturnType<typeof meaningOf>[] = []
       for (const { back, contents } of saves) {
         const from = Math.max(0, expected.length - back)
-        const entries = contents.map((each, at) => ({ ...each, index: from + at + 1, term: 0 }))
+        const entries = contents.map(
+          (each, at) => ({ ...each, index: from + at + 1, term: 0 }) as RaftEntry<unknown>,
+        )
         const meanings = entries.map(meaningOf)
         const differs = meanings.some((each, at) => !isDeepStrictEqual(each, expected[from + at] ?? each))
         if (differs) await expect(storage.save({ entries })).rejects.toThrow('has a different entry')

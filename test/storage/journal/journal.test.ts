@@ -50,7 +50,7 @@ function createLog(count: number, closeMethod: 'close' | 'abort' = 'close'): str
   return directory
 }
 
-const texts = (log: LogStore): string[] =>
+const texts = (log: Pick<LogStore, 'entries'>): string[] =>
   Array.from(log.entries(), (entry) => Buffer.from(entry.value).toString())
 const expectedTexts = (from: number, to: number): string[] =>
   Array.from({ length: to - from }, (_, at) => value(from + at).toString())
@@ -409,6 +409,7 @@ describe('views and copies', () => {
     log.writeSync([{ kind: 'append', entries: [value(100)] }])
     expect(texts(view)).toEqual(expectedTexts(0, 100))
     expect(Object.keys(filesIn(directory))).toEqual(Object.keys(before))
+    // @ts-expect-error A view has no write methods.
     expect(() => view.writeSync([{ kind: 'trim', upTo: 1 }])).toThrow(WriteFailedError)
   })
 

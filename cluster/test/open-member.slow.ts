@@ -116,7 +116,7 @@ forEachProtocol((protocol, test) => {
     for (const count of [1, 2]) {
       await using member = await start('first')
       expect(await member.propose(put)).toBe(count)
-      await expect(start('second')).rejects.toThrow('another replica or member has it')
+      await expect(start('second')).rejects.toThrow('replica or member has it')
     }
     await expect(start('second')).rejects.toThrow('a second time')
     expect(machine.count).toBe(2)

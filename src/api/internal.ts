@@ -66,7 +66,13 @@ export {
   SourceReader,
   silentObserver,
 } from '../base/index.ts'
-export { minRevisionJump, restoreMachine } from '../state/index.ts'
+export {
+  assertMachineUnused,
+  claimMachine,
+  markMachineUsed,
+  minRevisionJump,
+  restoreMachine,
+} from '../state/index.ts'
 export { findLimitViolation } from '../state/kv/commands/apply.ts'
 export { watchStore } from '../state/kv/key-value-store.ts'
 export {
@@ -79,6 +85,7 @@ export type { ReadValue } from '../state/kv/types.ts'
 export { findJournal } from '../storage/journal/index.ts'
 export { journalLogSites, recordKind, writeReserved } from '../storage/log/index.ts'
 export { encodeStopSign } from '../storage/paxos/index.ts'
+export { assertMayBeCommitted } from '../storage/raft/raft-log.ts'
 export {
   canReplay,
   createSnapshotId,

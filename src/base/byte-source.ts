@@ -91,7 +91,7 @@ export class SourceReader implements AsyncIterable<Uint8Array> {
     if (this.#hasChunk) return
     const message =
       'Invalid data: it has no chunks, like a stream or an iterator that has been read before, or an array that is ' +
-      'filled after a missing await. Pass a new, complete source. For an empty state, pass or yield an empty Uint8Array'
+      'filled after a missing await. Pass a new source. For an empty state, pass or yield an empty Uint8Array'
     throw new InvalidArgumentError('data', message)
   }
 

@@ -56,6 +56,7 @@ import {
   snapshotHeaderBytes,
 } from './applier-format.ts'
 import { CompactionSchedule, entryCostBytes, type Progress } from './compaction-schedule.ts'
+import { assertMachineUnused, claimMachine, markMachineUsed } from './machine-claims.ts'
 import { restoreMachine } from './restore-machine.ts'
 import type {
   CommittedCommand,
@@ -99,13 +100,6 @@ export interface AppliedCommand<R> extends LogId {
 /** The entries that are read, and passed to the machine, at a time. */
 const batchBytes = 256 * 1024
 
-const openMachines = new WeakSet<object>()
-/**
- * The machines that an applier has changed. One in memory then no longer has the state before the first
- * entry.
- */
-const usedMachines = new WeakSet<object>()
-
 /**
  * Applies the log of a `RaftStorage` to a {@link StateMachine}, and takes and restores its snapshots. It
  * never overlaps two calls of the machine. `C` is the type of a command, and `R` that of its result.
@@ -114,6 +108,7 @@ export class Applier<C, R> {
   readonly #storage: RaftStorage
   readonly #access: ApplierAccess
   readonly #machine: StateMachine<C, R>
+  readonly #releaseMachine: () => void
   readonly #codec: Codec<C>
   readonly #proposals = new Proposals()
   readonly #clock = new ApplierClock()
@@ -135,11 +130,17 @@ export class Applier<C, R> {
   private constructor(storage: RaftStorage, machine: StateMachine<C, R>, minCompactionBytes: number) {
     this.#storage = storage
     this.#schedule = new CompactionSchedule(minCompactionBytes)
-    this.#access = storage.attachApplier({
-      checkChange: (change) => this.#checkChange(change as RaftChange<Uint8Array>),
-      noteChange: (change) => this.#noteChange(change as RaftChange<Uint8Array>),
-      checkSnapshot: (info, head) => void decodeSnapshotHeader(storage.name, info, head),
-    })
+    this.#releaseMachine = claimMachine(machine, 'Applier')
+    try {
+      this.#access = storage.attachApplier({
+        checkChange: (change) => this.#checkChange(change as RaftChange<Uint8Array>),
+        noteChange: (change) => this.#noteChange(change as RaftChange<Uint8Array>),
+        checkSnapshot: (info, head) => void decodeSnapshotHeader(storage.name, info, head),
+      })
+    } catch (error) {
+      this.#releaseMachine()
+      throw error
+    }
     this.#machine = machine
     this.#codec = machine.codec ?? createTransientCborCodec()
   }
@@ -164,13 +165,7 @@ export class Applier<C, R> {
   ): Promise<OpenedApplier<C, R>> {
     if (!(storage instanceof RaftStorage)) throw invalidArgument('storage', 'a RaftStorage', storage)
     checkMachine(machine)
-    if (openMachines.has(machine))
-      throw new InvalidArgumentError(
-        'machine',
-        'Cannot open the machine: another Applier has it. Create a new one',
-      )
     const applier = new Applier(storage, machine, minCompactionBytesOf(options))
-    openMachines.add(machine)
     try {
       return { applier, recovery: await applier.#recover() }
     } catch (error) {
@@ -190,7 +185,7 @@ export class Applier<C, R> {
    *
    * It is `Date.now()`, unless that is behind the time in the log. It then runs on from the log's newest time by a
    * monotonic clock. It counts anew at a start, and whenever an entry of another applier is saved, so it can go
-   * back. That can lengthen a TTL, but never shortens one.
+   * back. Counting anew can lengthen a TTL, but does not shorten one.
    */
   now(): number {
     return this.#clock.now()
@@ -248,7 +243,7 @@ export class Applier<C, R> {
     const { index, term } = committed
     return await this.#inTurn(async () => {
       this.#checkIsSaved({ index, term })
-      this.#access.assertMayBeCommitted('committed', index)
+      this.#storage.log.assertMayBeCommitted('committed', index)
       this.#committedIndex = Math.max(this.#committedIndex, index)
       try {
         return await this.#advanceTo(index)
@@ -345,7 +340,7 @@ export class Applier<C, R> {
       try {
         if (this.#isDiskOpen) await this.#machine.disk?.close()
       } finally {
-        openMachines.delete(this.#machine)
+        this.#releaseMachine()
       }
     }
   }
@@ -386,11 +381,7 @@ export class Applier<C, R> {
     const { snapshot } = recovery
     try {
       if (stored) this.#assertInLog(stored)
-      else if (usedMachines.has(this.#machine) && snapshot === undefined)
-        throw new InvalidArgumentError(
-          'machine',
-          'Cannot open a machine in memory a second time: it would apply its entries again. Create a new one',
-        )
+      else if (snapshot === undefined) assertMachineUnused(this.#machine)
       if (snapshot) await this.#load(snapshot, stored === undefined || stored.index < snapshot.index)
       this.#committedIndex = stored?.index ?? 0
       for (const slice = new TimeSlice(); this.#at.index < this.#committedIndex; ) {
@@ -455,7 +446,7 @@ export class Applier<C, R> {
     const batch = this.#readBatch(maxIndex)
     const ids = batch.commands.map(({ command }) => this.#proposals.idOf(command))
     const commands = batch.commands.map((entry) => ({ ...entry, command: this.#decode(entry) }))
-    usedMachines.add(this.#machine)
+    markMachineUsed(this.#machine)
     const returned = await this.#machine.applyBatch(commands, { ...batch.through })
     checkResults(returned, ids.length)
     this.#moveTo(batch)
@@ -528,7 +519,7 @@ export class Applier<C, R> {
         await this.#storage.flush()
         const pending = [first.subarray(snapshotHeaderBytes)].filter(({ length }) => length > 0)
         const next = async () => (pending.length > 0 ? { value: pending.pop() } : await chunks.next())
-        usedMachines.add(this.#machine)
+        markMachineUsed(this.#machine)
         await restoreMachine(this.#machine, next, { ...through })
       }
       this.#moveTo({ through, configIndex, logBytes: this.#logBytes })

@@ -2,5 +2,6 @@
 
 export * from './applier.ts'
 export type { ApplierCompactOptions, ApplierOptions } from './applier-arguments.ts'
+export * from './machine-claims.ts'
 export { restoreMachine } from './restore-machine.ts'
 export * from './state-machine.ts'

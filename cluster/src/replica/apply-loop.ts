@@ -1,15 +1,14 @@
 /** The single queue through which batches, restores, control records and reads reach the state machine. */
 import assert from 'node:assert/strict'
 import { reportFailure, SnapshotError } from 'holdfast'
-import { checkSynchronous, nextTurn, notify } from 'holdfast/internal'
+import { checkSynchronous, markMachineUsed, nextTurn, notify } from 'holdfast/internal'
 import type { SnapshotInfo } from 'holdfast/raft'
 import type { CommittedCommand, Position } from 'holdfast/state-machine'
 import { Checksums, type StateChecksum } from './checksums.ts'
 import { callMachine } from './compactor.ts'
 import type { ControlState, EntryEffect } from './control-state.ts'
 import { isRecoverable } from './errors.ts'
-import { withMinVersion } from './machine.ts'
-import { markMachineUsed } from './machine-claim.ts'
+import { applicationMachineOf, withMinVersion } from './machine.ts'
 import { checkBatchResults } from './machine-output.ts'
 import type { ReplicaSettings } from './options.ts'
 import { assertVersionSupported, matchingSnapshots, restoreSnapshot } from './recovery.ts'
@@ -204,7 +203,7 @@ export class ApplyLoop {
         await log.flush(through.index)
       for (const { position } of effects) assertVersionSupported(this.#settings, position)
       hitNeverInDoubt('replica.apply.before')
-      if (effects.length > 0) markMachineUsed(machine)
+      if (effects.length > 0) markMachineUsed(applicationMachineOf(machine))
       this.#isMutating = true
       results = await callMachine(through.index, async () =>
         checkBatchResults(

@@ -1,53 +1,75 @@
 /** Copies the result of a command, so that neither its callers nor the machine can change it for the others. */
 
+export interface ResultCopy {
+  readonly value: unknown
+  /** An estimate of the memory that the copy retains. */
+  readonly bytes: number
+}
+
 /**
  * Copies bytes, dates, arrays, maps, sets and plain objects, to any depth. Unlike `structuredClone`, it keeps a
- * `Buffer` a `Buffer`, and leaves out the memory around a view. An instance of any other class is returned as it is,
+ * `Buffer` a `Buffer`, and leaves out the memory around a view. An instance of any other class is kept as it is,
  * because a copy would lack its private state.
  *
- * @param copies The copy of each object that has been visited, because a result may be cyclic.
+ * Returns `undefined` if the result is larger than `maxBytes`, is nested too deeply, or has detached memory. It then
+ * counts as lost, which must not stop the replica.
  */
-export function copyResult(value: unknown, copies?: Map<object, unknown>): unknown {
-  if (typeof value !== 'object' || value === null) return value
+export function copyResult(result: unknown, maxBytes: number): ResultCopy | undefined {
+  /** The copy of each object that has been visited, because a result may be cyclic. */
+  const copies = new Map<object, unknown>()
+  let bytes = 0
+
+  function copy(value: unknown): unknown {
+    bytes += ownBytesOf(value)
+    if (bytes > maxBytes) throw new RangeError('The result is too large')
+    if (typeof value !== 'object' || value === null) return value
+    if (ArrayBuffer.isView(value) || value instanceof ArrayBuffer) return copyMemory(value)
+    if (copies.has(value)) return copies.get(value)
+    const target = emptyLike(value)
+    copies.set(value, target ?? value)
+    if (target instanceof Map)
+      for (const [key, item] of value as Map<unknown, unknown>) target.set(copy(key), copy(item))
+    if (target instanceof Set) for (const item of value as Set<unknown>) target.add(copy(item))
+    // The fields of an instance are only counted.
+    for (const [name, field] of Object.entries(value)) {
+      const item = copy(field)
+      if (target !== undefined)
+        Object.defineProperty(target, name, {
+          value: item,
+          writable: true,
+          enumerable: true,
+          configurable: true,
+        })
+    }
+    return target ?? value
+  }
+
+  try {
+    return { value: copy(result), bytes }
+  } catch {
+    return undefined
+  }
+}
+
+function ownBytesOf(value: unknown): number {
+  if (typeof value === 'string') return 2 * value.length
+  if (ArrayBuffer.isView(value) || value instanceof ArrayBuffer) return value.byteLength
+  return typeof value === 'object' && value !== null ? 32 : 8
+}
+
+function copyMemory(value: ArrayBufferView | ArrayBuffer): unknown {
   if (Buffer.isBuffer(value)) return Buffer.from(new Uint8Array(value).buffer)
   if (value instanceof DataView)
     return new DataView(value.buffer.slice(value.byteOffset, value.byteOffset + value.byteLength))
-  if (ArrayBuffer.isView(value) || value instanceof ArrayBuffer) return (value as Uint8Array).slice()
-  const visited = copies ?? new Map<object, unknown>()
-  if (visited.has(value)) return visited.get(value)
-  const copy = (item: unknown): unknown => copyResult(item, visited)
-  const remember = <T>(target: T): T => {
-    visited.set(value, target)
-    return target
-  }
+  return (value as Uint8Array).slice()
+}
+
+/** Returns the start of a copy, without its items, or `undefined` for an instance of another class. */
+function emptyLike(value: object): object | undefined {
   const prototype = Object.getPrototypeOf(value)
-  switch (prototype) {
-    case Date.prototype:
-      return new Date(value as Date)
-    case Map.prototype: {
-      const map = remember(new Map())
-      for (const [key, item] of value as Map<unknown, unknown>) map.set(copy(key), copy(item))
-      return map
-    }
-    case Set.prototype: {
-      const set = remember(new Set())
-      for (const item of value as Set<unknown>) set.add(copy(item))
-      return set
-    }
-    case Array.prototype: {
-      const array = remember<unknown[]>([])
-      for (const item of value as unknown[]) array.push(copy(item))
-      return array
-    }
-    case Object.prototype:
-    case null: {
-      const fields = remember<Record<string, unknown>>(
-        prototype === null ? Object.assign(Object.create(null), value) : { ...value },
-      )
-      for (const name of Object.keys(fields)) fields[name] = copy(fields[name])
-      return fields
-    }
-    default:
-      return value
-  }
+  if (prototype === Date.prototype) return new Date(value as Date)
+  if (prototype === Map.prototype) return new Map()
+  if (prototype === Set.prototype) return new Set()
+  if (prototype === Array.prototype) return new Array((value as unknown[]).length)
+  return prototype === Object.prototype || prototype === null ? Object.create(prototype) : undefined
 }

@@ -6,6 +6,7 @@ import { keyDigestBytes } from './envelope.ts'
 export const idempotencyWindow = 200_000
 
 const maxResultBytes = 16 * 1024 * 1024
+const overheadBytes = 128
 
 /** The digests of the most recent keys. Identical on every replica. */
 export class KeyWindow {
@@ -43,14 +44,14 @@ export class ResultCache {
 
   get(key: string): { readonly value: unknown } | undefined {
     const result = this.#results.get(key)
-    return result && tryToCopy(result.value)
+    return result && copyResult(result.value, maxResultBytes)
   }
 
   set(key: string, value: unknown): void {
     this.#delete(key)
-    const bytes = 128 + estimateBytes(value)
-    const copy = bytes <= maxResultBytes ? tryToCopy(value) : undefined
+    const copy = copyResult(value, maxResultBytes - overheadBytes)
     if (copy === undefined) return
+    const bytes = overheadBytes + copy.bytes
     this.#results.set(key, { value: copy.value, bytes })
     this.#bytes += bytes
     while (this.#bytes > maxResultBytes) this.#delete(this.#oldest.next().value as string)
@@ -60,24 +61,4 @@ export class ResultCache {
     this.#bytes -= this.#results.get(key)?.bytes ?? 0
     this.#results.delete(key)
   }
-}
-
-/** A result that is nested too deeply, or whose memory is detached, counts as lost and must not stop the replica. */
-function tryToCopy(value: unknown): { readonly value: unknown } | undefined {
-  try {
-    return { value: copyResult(value) }
-  } catch {
-    return undefined
-  }
-}
-
-/** Estimates the memory that a result retains. The depth is limited because results may be cyclic. */
-function estimateBytes(value: unknown, depth = 4): number {
-  if (typeof value === 'string') return 2 * value.length
-  if (ArrayBuffer.isView(value) || value instanceof ArrayBuffer) return value.byteLength
-  if (typeof value !== 'object' || value === null || depth === 0) return 8
-  let bytes = 32
-  for (const item of value instanceof Map || value instanceof Set ? value : Object.values(value))
-    bytes += estimateBytes(item, depth - 1)
-  return bytes
 }

@@ -256,7 +256,9 @@ export class Proposals {
     const wasSent = batch.id !== undefined
     const error = wasSent
       ? new OutcomeUnknownError(detail, { cause })
-      : new NotCommittedError(`no leader accepted it, and ${detail}`, { cause })
+      : new NotCommittedError(batch.kind === 'held' ? detail : `no leader accepted it, and ${detail}`, {
+          cause,
+        })
     for (const waiter of waiters) {
       if (waiter.isSettled) continue
       waiter.isSettled = true

@@ -2,9 +2,11 @@
 import assert from 'node:assert/strict'
 import { CorruptionError, HoldfastError, ReplicaMismatchError } from 'holdfast'
 import {
+  assertMachineUnused,
   canReplay,
   checkIndex,
   findStorageFailure,
+  markMachineUsed,
   planVerifiedRecovery,
   restoreMachine,
   writeReserved,
@@ -20,7 +22,7 @@ import {
   type ReplicaMembership,
 } from './control-state.ts'
 import { MachineVersionError, toMachineFailure } from './errors.ts'
-import { assertMachineUnused, markMachineUsed } from './machine-claim.ts'
+import { applicationMachineOf } from './machine.ts'
 import type { ReplicaSettings } from './options.ts'
 import type { ReplicaEntry, ReplicaLog } from './replica-log.ts'
 
@@ -87,7 +89,7 @@ export async function recoverMachine(settings: ReplicaSettings, owner: MachineOw
       return await restoreSnapshot(settings, plan.snapshot as ReplicaSnapshot)
     }
     if (stored === undefined) {
-      assertMachineUnused(machine)
+      assertMachineUnused(applicationMachineOf(machine))
       return new ControlState(settings)
     }
     const control = replayControlState(settings, {
@@ -200,7 +202,7 @@ export async function restoreSnapshot(
   const reader = settings.snapshots.open(snapshot.id)
   const chunks = reader[Symbol.asyncIterator]()
   try {
-    markMachineUsed(settings.machine)
+    markMachineUsed(applicationMachineOf(settings.machine))
     await restoreMachine(settings.machine, () => chunks.next(), at)
     return new ControlState(settings, record)
   } catch (error) {

@@ -1,7 +1,7 @@
 /** The replica's view of a consensus log, with adapters for Raft and Paxos storage. */
 
 import type { LogStore } from 'holdfast'
-import { describeTermlessLog } from 'holdfast/internal'
+import { assertMayBeCommitted, describeTermlessLog } from 'holdfast/internal'
 import type { PaxosStorage } from 'holdfast/paxos'
 import type { LogId, LogTermView, RaftStorage } from 'holdfast/raft'
 
@@ -23,6 +23,8 @@ export interface ReplicaLog extends LogTermView {
   readonly committedIndex: number
   /** Returns a non-empty prefix of the entries in `[from, to)`, of about `maxBytes` at most. */
   entries(from: number, to: number, maxBytes: number): readonly ReplicaEntry[]
+  /** Throws if the log knows that an entry through `index` differs from the leader's. */
+  checkCommitted?(index: number): void
   /** Raises the saved commit index to `committedIndex`, and makes it and all earlier writes durable. */
   flush(committedIndex: number): Promise<void>
   /** Makes the log start after a received snapshot. Durable after the next flush. */
@@ -58,6 +60,7 @@ export function raftLog(storage: RaftStorage): ReplicaLog {
         .entries(from, to, { maxBytes })
         .map((entry) => (entry.kind === 'noop' ? { ...entry, data: new Uint8Array() } : entry)),
     contains: (id) => log.match(id).kind === 'same',
+    checkCommitted: (index) => assertMayBeCommitted(log, index),
     async flush(commit) {
       const saved = storage.hardState
       await storage.save({ hardState: saved && { ...saved, commit } })

@@ -14,6 +14,7 @@ import {
   checkIndex,
   checkOptions,
   checkSynchronous,
+  claimMachine,
   copyBytes,
   formatValue,
   messageOf,
@@ -36,7 +37,7 @@ import { digestKey } from './envelope.ts'
 import { isRecoverable, NoQuorumError, toMachineFailure } from './errors.ts'
 import { ResultCache } from './idempotency.ts'
 import { type AppendEntry, Leadership } from './leadership.ts'
-import { claimMachine } from './machine-claim.ts'
+import { applicationMachineOf } from './machine.ts'
 import { readDeadline } from './machine-output.ts'
 import {
   type ReplicaListener,
@@ -109,7 +110,7 @@ export class Replica<C, R> {
   static async open<C, R>(options: ReplicaOptions<C, R>): Promise<Replica<C, R>> {
     const settings = resolveReplicaOptions(options as ReplicaOptions<unknown, unknown>)
     const { log, name, observer } = settings
-    const releaseMachine = claimMachine(settings.machine)
+    const releaseMachine = claimMachine(applicationMachineOf(settings.machine), 'replica or member')
     let replica: Replica<C, R> | undefined
     let opened: { close(): unknown } | undefined
     try {
@@ -294,6 +295,7 @@ export class Replica<C, R> {
    * Reports that the log's entries through `index` are committed. They are applied asynchronously.
    *
    * @throws {UnavailableError} If `index` is beyond the end of the log.
+   * @throws {InvalidArgumentError} If a rejected write should have replaced one of these entries.
    */
   committed(index: number): void {
     this.#assertOpen()
@@ -304,6 +306,7 @@ export class Replica<C, R> {
         { index, lastIndex },
         `Cannot commit index ${index}: log "${name}" ends at ${lastIndex}. Append the entries first`,
       )
+    this.#settings.log.checkCommitted?.(index)
     this.#loop.advance(index)
   }
 

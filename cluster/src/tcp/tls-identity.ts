@@ -43,15 +43,20 @@ export class Credentials {
   constructor(tls: TlsIdentity) {
     checkObject('tls', tls, '{ key, cert, ca }')
     checkOptions(tls, ['key', 'cert', 'ca'])
+    // Node accepts empty values, and without a CA it would trust the public ones.
+    for (const name of ['key', 'cert', 'ca'] as const)
+      if (!String(tls[name]).includes('-----BEGIN '))
+        throw new InvalidArgumentError(
+          'tls',
+          `Invalid TLS credentials: ${name} is missing or is not PEM. Pass the contents of its file, and not the path`,
+        )
     try {
-      // Node accepts empty values, and without a CA it would trust the public ones.
-      if (!tls.key?.length) throw new Error('the key is empty')
       this.#own = parseCertificates(tls.cert)
       this.#authorities = parseCertificates(tls.ca)
       this.tls = { key: String(tls.key), cert: this.#own.join(''), ca: this.#authorities.join('') }
       createSecureContext(this.tls)
     } catch (cause) {
-      const message = `Invalid TLS credentials: ${messageOf(cause)}. Pass a matching key, cert and ca in PEM format`
+      const message = `Invalid TLS credentials: ${messageOf(cause)}. Pass a matching key, cert and ca in PEM format, with no passphrase on the key`
       throw new InvalidArgumentError('tls', message, { cause })
     }
     const expiries = this.#chainsOf(this.#own).map((chain) => Math.min(...chain.map(expiryOf)))

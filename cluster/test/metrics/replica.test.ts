@@ -24,7 +24,7 @@ async function openLeader(traits: Partial<BatchMachine<string, string>> = {}) {
       clock.now += 250
       return commands.map(({ command }) => command)
     },
-    snapshot: () => ({ data: [] }),
+    snapshot: () => ({ data: [new Uint8Array()] }),
     restore() {},
     ...traits,
   }

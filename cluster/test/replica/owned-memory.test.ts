@@ -84,3 +84,12 @@ test('an engine may transfer entries, membership changes and snapshot offers', a
   await commit([])
   expect(await accepted).toBe(true)
 })
+
+test('the cache counts a result to any depth, and keeps the named fields of an array', () => {
+  const cache = new ResultCache()
+  const value = [[[[[[Buffer.alloc(2 ** 20)]]]]]]
+  for (let key = 0; key < 20; key++) cache.set(`${key}`, value)
+  expect([cache.get('0'), cache.get('19') !== undefined]).toEqual([undefined, true])
+  cache.set('match', /(?<letter>a)/.exec('a'))
+  expect(cache.get('match')?.value).toHaveProperty('groups.letter', 'a')
+})

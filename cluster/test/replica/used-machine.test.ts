@@ -43,7 +43,7 @@ describe.for([
     const withSnapshotOnly = await open(restored, logDisk)
     await withSnapshotOnly.replica.close()
     await expect(open(restored)).rejects.toThrow('a second time')
-    await expect(open(machine, withSnapshotOnly.logDisk)).rejects.toThrow('another replica or member has it')
+    await expect(open(machine, withSnapshotOnly.logDisk)).rejects.toThrow('replica or member has it')
     await replica.close()
     const reopened = await open(machine, withSnapshotOnly.logDisk)
     await reopened.run('b')

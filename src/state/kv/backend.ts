@@ -145,6 +145,8 @@ export interface StateBackend extends StateReader, Pick<PlanReader, 'borrowRow'>
    *   written.
    */
   stage(writes: StateWrites): void | Promise<void>
+  /** Waits for whatever the next `stage` would wait for. Fails like `stage`. */
+  waitForRoom?(): Promise<void>
   /** Deletes expired rows returned by `expiries`. Does not change `applied`. Fails like `stage`. */
   collect(expiries: readonly ExpiryEntry[]): void | Promise<void>
   counts(): StoredCounts

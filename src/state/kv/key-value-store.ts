@@ -243,8 +243,7 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
     }
     return this.#queue.run(() => {
       this.#lifecycle.assertServing('apply')
-      this.#clock.noteCallersTime()
-      return this.#apply(...batch)
+      return this.#apply(...batch, () => this.#clock.noteCallersTime())
     })
   }
 
@@ -271,7 +270,7 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
     const copies = Array.from(commands, copyCommand)
     const { time: callersTime } = options
     if (callersTime !== undefined) checkIndex('time', callersTime)
-    return await this.#queue.runDurably(() => {
+    return await this.#queue.runDurably(async () => {
       this.#lifecycle.assertServing('execute')
       if (this.#isOwned)
         throw new IdentityMismatchError(
@@ -279,6 +278,8 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
           'it belongs to a consensus log. Propose the commands instead',
         )
       if (!this.#settings.isTtlEnabled) copies.forEach(checkNoTtl)
+      // Reads go on meanwhile. If the batch took its time first, it could renew a key that a read has found expired.
+      await this.#writer.waitForRoom()
       if (callersTime !== undefined) this.#clock.noteCallersTime()
       const time = callersTime ?? this.#clock.timeOfBatch()
       const index = this.#backend.applied.index + 1
@@ -451,8 +452,12 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
     return this.#backend.storeId !== ''
   }
 
-  async #apply(commands: readonly BatchCommand[], through: StatePosition): Promise<readonly ApplyResult[]> {
-    const results = await this.#writer.apply(commands, through)
+  async #apply(
+    commands: readonly BatchCommand[],
+    through: StatePosition,
+    onChecked?: () => void,
+  ): Promise<readonly ApplyResult[]> {
+    const results = await this.#writer.apply(commands, through, onChecked)
     this.#scheduleCollection(collectAfterMs)
     return results
   }

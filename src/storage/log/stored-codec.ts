@@ -4,6 +4,7 @@
  */
 import { isDeepStrictEqual } from 'node:util'
 import { isUint8Array } from 'node:util/types'
+import { deserialize, serialize } from 'node:v8'
 import type { Codec } from '../../base/codec/index.ts'
 import {
   checkObject,
@@ -105,7 +106,8 @@ export class StoredCodec<T> {
    * it encodes the same object differently each time, as with a nonce.
    */
   #differInPrivate(a: T, b: T): boolean {
-    const isPlainData = isDeepStrictEqual(a, structuredClone(a))
+    // This copy keeps plain data as it is, also a `Buffer`, and turns an instance into a plain object.
+    const isPlainData = isDeepStrictEqual(a, deserialize(serialize(a)))
     if (isPlainData) return false
     const [first, again, other] = [a, a, b].map((value) => new Uint8Array(this.#codec.encode(value)))
     return isDeepStrictEqual(first, again) && !isDeepStrictEqual(first, other)

@@ -173,7 +173,7 @@ export class StoredLog implements LogStore {
       this.#write(ops, 'background', label)
       return Promise.resolve(this.flush(label))
     } catch (error) {
-      return mayMoveEnd(ops) ? this.#undelivered.reject(error) : Promise.reject(error)
+      return this.#undelivered.reject(error, mayMoveEnd(ops))
     }
   }
 
@@ -323,7 +323,7 @@ export class StoredLog implements LogStore {
   #stage(ops: readonly PackedOp[], operation: string, durability: Durability): PlanCounts | undefined {
     const plan = planOps(this.#visible, ops)
     const { bounds, runs, meta } = plan
-    if (runs.length > 0) this.#undelivered.assertNone(this.name, operation)
+    if (runs.length > 0) this.#undelivered.checkEntries(this.name, operation)
     assert(logBounds.isValidBounds(bounds), 'the bounds of the log are ordered')
     const hasChanges = runs.length > 0 || meta.size > 0 || !logBounds.boundsEqual(bounds, this.#staged)
     try {

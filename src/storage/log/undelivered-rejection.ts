@@ -1,5 +1,5 @@
 /**
- * Keeps entries from following a rejected write of which the caller does not know yet.
+ * Keeps writes from building on a rejected write of which the caller does not know yet.
  *
  * An asynchronous write is accepted or rejected before it returns, but its caller learns which only when it awaits
  * the promise. Until then it may start more writes, and their entries would take the place of the rejected ones:
@@ -10,35 +10,52 @@
  *   await Promise.all([a, b])         the rejection is delivered
  * ```
  */
-import { messageOf, reasonOf, WriteFailedError, whenAwaited } from '../../base/index.ts'
+import { reasonOf, WriteFailedError, whenAwaited } from '../../base/index.ts'
+
+interface Rejection {
+  readonly error: unknown
+}
 
 export class UndeliveredRejection {
-  #failure: { readonly error: unknown } | undefined
+  // Only the first of each kind is held. The writes that it has stopped must not stop a retry in turn.
+  #ofAnyWrite: Rejection | undefined
+  #ofEntries: Rejection | undefined
 
-  get isHeld(): boolean {
-    return this.#failure !== undefined
+  /** Whether entries are refused. */
+  get stopsEntries(): boolean {
+    return this.#ofEntries !== undefined
   }
 
-  /** Returns the promise of a write that has failed with `error`, and holds that error until it is delivered. */
-  reject(error: unknown): Promise<never> {
-    const rejection = Promise.reject(error)
-    // Only the first one counts. The writes that it has stopped must not stop a retry in turn.
-    if (this.#failure !== undefined) return rejection
-    this.#failure = { error }
-    void whenAwaited(rejection).then(() => {
-      this.#failure = undefined
-    })
-    return rejection
+  /**
+   * Returns the promise of a write that has failed with `error`, and holds that error until it is delivered.
+   * @param movesEnd Whether the write may have been meant to change the index of the next entry.
+   */
+  reject(error: unknown, movesEnd: boolean): Promise<never> {
+    const [promise, rejection] = [Promise.reject(error), { error }]
+    this.#ofAnyWrite ??= rejection
+    if (movesEnd) this.#ofEntries ??= rejection
+    if (this.#ofAnyWrite === rejection || this.#ofEntries === rejection)
+      void whenAwaited(promise).then(() => {
+        if (this.#ofAnyWrite === rejection) this.#ofAnyWrite = undefined
+        if (this.#ofEntries === rejection) this.#ofEntries = undefined
+      })
+    return promise
   }
 
-  /** @throws {WriteFailedError} With the `reason` of the held error, if there is one. */
-  assertNone(log: string, operation: string): void {
-    if (this.#failure === undefined) return
-    const { error } = this.#failure
-    const cause = new Error(
-      `its entries follow a rejected write that nobody has awaited yet. Repeat that write first. Its error was "${messageOf(error)}"`,
-      { cause: error },
-    )
-    throw new WriteFailedError({ log, operation, cause, reason: reasonOf(error), inDoubt: false })
+  /** @throws {WriteFailedError} If entries would take the place of rejected ones. */
+  checkEntries(log: string, operation: string): void {
+    if (this.#ofEntries !== undefined) throw refusal(log, operation, this.#ofEntries)
   }
+
+  /** @throws {WriteFailedError} If a call that only waits for the earlier writes would vouch for a rejected one. */
+  checkBarrier(log: string, operation: string): void {
+    const rejection = this.#ofAnyWrite ?? this.#ofEntries
+    if (rejection !== undefined) throw refusal(log, operation, rejection)
+  }
+}
+
+function refusal(log: string, operation: string, { error }: Rejection): WriteFailedError {
+  const cause = new Error('it follows a rejected write that nobody has awaited yet', { cause: error })
+  const remedy = '. Repeat that write first. Its own error says why it was rejected'
+  return new WriteFailedError({ log, operation, cause, reason: reasonOf(error), inDoubt: false, remedy })
 }

@@ -33,7 +33,7 @@ import {
   type RaftLogMetadata,
   raftMetaKeys,
 } from './records.ts'
-import { findStaleEntry, type RequestedWrite, StaleEntries } from './stale-entries.ts'
+import { type RequestedWrite, StaleEntries } from './stale-entries.ts'
 
 /** Options of the `RaftStorage` constructor. */
 export interface RaftStorageOptions<T> {
@@ -51,7 +51,7 @@ export class RaftCore<T> {
   /** Learns of each change that a write has made visible. */
   noteChange: ((change: RaftChange<unknown>) => void) | undefined
   readonly undelivered: UndeliveredRejection = new UndeliveredRejection()
-  readonly #stale = new StaleEntries(() => this.undelivered.isHeld)
+  readonly #stale = new StaleEntries(() => this.undelivered.stopsEntries)
   readonly #engineLog: EngineLog
   readonly #codec: StoredCodec<T>
   readonly #coveredIndex: (state: RaftState) => number
@@ -123,8 +123,9 @@ export class RaftCore<T> {
     try {
       const startedWrites = this.#startedWrites
       before = this.state
+      this.#stale.noteTerm(requested)
       changed = change(before)
-      if (changed.suffix?.entries.length) this.undelivered.assertNone(before.log, operation)
+      if (changed.suffix?.entries.length) this.undelivered.checkEntries(before.log, operation)
       this.#stale.checkChange(before, changed)
       this.checkChange?.(changed)
       if (changed.repeated !== undefined) this.#checkRepeats(before, changed.repeated)
@@ -170,7 +171,7 @@ export class RaftCore<T> {
   }
 
   #noteContradiction(state: RaftState, requested: RequestedWrite | undefined): void {
-    const found = findStaleEntry(state, requested)
+    const found = this.#stale.find(state, requested)
     if (found === undefined) return
     try {
       this.checkChange?.({ state, suffix: { from: found.index, entries: [] } })

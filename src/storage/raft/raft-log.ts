@@ -223,6 +223,11 @@ export class RaftLog<T = Uint8Array> {
     )
   }
 
+  /** @internal */
+  assertMayBeCommitted(argument: string, index: number): void {
+    this.#core.assertMayBeCommitted(argument, index)
+  }
+
   #idAt(index: number): LogId {
     return { index, term: termAt(this.#core.state, index) }
   }
@@ -238,4 +243,12 @@ export class RaftLog<T = Uint8Array> {
         'wait until the entry has been appended',
     )
   }
+}
+
+/**
+ * For the cluster, which cannot see internal members.
+ * @throws {InvalidArgumentError} If a rejected write should have replaced an entry at or below `index`.
+ */
+export function assertMayBeCommitted(log: RaftLog, index: number): void {
+  log.assertMayBeCommitted('index', index)
 }

@@ -137,8 +137,6 @@ export interface ApplierAccess {
   readonly inSnapshotTurn: SnapshotCalls['inTurn']
   /** Returns the newest snapshot that covers the purged entries, without verifying it. */
   coveringSnapshot(): SnapshotInfo | undefined
-  /** Throws if a rejected write should have replaced an entry at or below `index`. */
-  assertMayBeCommitted(argument: string, index: number): void
 }
 
 /** The log, hard state and snapshots of one Raft node, or of one group on a node with many. */
@@ -316,7 +314,6 @@ export class RaftStorage<T = Uint8Array> {
     return {
       inSnapshotTurn: (task, signal) => this.#snapshotCalls.inTurn(task, signal),
       coveringSnapshot: () => this.#coveringSnapshot(this.#core.state),
-      assertMayBeCommitted: (argument, index) => this.#core.assertMayBeCommitted(argument, index),
     }
   }
 
@@ -345,7 +342,7 @@ export class RaftStorage<T = Uint8Array> {
    * An omitted or lower commit index leaves the saved one unchanged.
    *
    * If a save of entries or of a snapshot is rejected, all writes of entries throw `WriteFailedError` until its
-   * promise is awaited.
+   * promise is awaited. After any rejected save, so does a save with nothing to write.
    *
    * @throws {HardStateRegressionError} If the term decreases, or a vote is changed or withdrawn within a
    *   term. Continue from {@link hardState}.
@@ -363,17 +360,25 @@ export class RaftStorage<T = Uint8Array> {
     // An async function would cost another promise, and keep the entries alive until the flush.
     try {
       refuseExtraArgument(extra)
-      this.#core.write('save', (state) => planSave(state, changes), 'background', changes)
+      this.#core.write('save', (state) => this.#planSave(state, changes), 'background', changes)
       return Promise.resolve(this.#core.log.flush(saveLabel))
     } catch (error) {
-      return mayMoveEnd(changes) ? this.#core.undelivered.reject(error) : Promise.reject(error)
+      return this.#core.undelivered.reject(error, mayMoveEnd(changes))
     }
   }
 
   /** Saves like {@link save}, but blocks until the changes are durable. */
   saveSync(changes: RaftSave<T>, extra?: never): void {
     refuseExtraArgument(extra)
-    this.#core.write('save', (state) => planSave(state, changes), 'blocking', changes)
+    this.#core.write('save', (state) => this.#planSave(state, changes), 'blocking', changes)
+  }
+
+  #planSave(state: RaftState, changes: RaftSave<T>): RaftChange<T> {
+    const change = planSave(state, changes)
+    // An engine makes such a save before it answers a repeated message, whose first copy may have been rejected.
+    if (changes.hardState === undefined && changes.snapshot === undefined && !changes.entries?.length)
+      this.#core.undelivered.checkBarrier(state.log, 'save')
+    return change
   }
 
   /**

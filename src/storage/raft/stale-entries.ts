@@ -26,17 +26,39 @@ export interface RequestedWrite {
 }
 
 /** A stored entry, and the term in which a write has contradicted it. */
-export interface StaleEntry extends LogId {
+interface StaleEntry extends LogId {
   readonly leaderTerm: number
 }
 
 export class StaleEntries {
   #entries: StaleEntry[] = []
+  /** The term that the engine has last asked to save. */
+  #engineTerm = 0
   readonly #isEngineUnaware: () => boolean
 
   /** @param isEngineUnaware Whether a rejection is undelivered. Until then, a higher term proves nothing. */
   constructor(isEngineUnaware: () => boolean) {
     this.#isEngineUnaware = isEngineUnaware
+  }
+
+  /** Call it for every write. The engine may save its term apart from its entries, and both may be rejected. */
+  noteTerm(write: RequestedWrite | undefined): void {
+    const term = write?.hardState?.currentTerm
+    if (Number.isSafeInteger(term)) this.#engineTerm = term as number
+  }
+
+  /** Returns the first uncommitted entry that `write` contradicts, unless the write is from an earlier term. */
+  find(state: RaftState, write: RequestedWrite | undefined): StaleEntry | undefined {
+    const { hardState, snapshot, entries } = write ?? {}
+    const ids = [snapshot, entries].flat().filter(isLogId)
+    const isConflict = ({ index, term }: LogId): boolean =>
+      index > state.boundary.index && index <= state.lastIndex && termAt(state, index) !== term
+    const index = ids.find(isConflict)?.index
+    if (index === undefined || index <= committedIndex(state)) return undefined
+    const savedTerm = state.hardState?.currentTerm ?? 0
+    const leaderTerm = hardState?.currentTerm ?? Math.max(savedTerm, this.#engineTerm, ids.at(-1)?.term ?? 0)
+    const isCurrent = Number.isSafeInteger(leaderTerm) && leaderTerm >= savedTerm
+    return isCurrent ? { index, term: termAt(state, index), leaderTerm } : undefined
   }
 
   /** It is forgotten once the log no longer has it, so it can be added before the write is tried. */
@@ -77,22 +99,6 @@ export class StaleEntries {
       index <= state.boundary.index || (index <= state.lastIndex && termAt(state, index) === term)
     return isKept && ((state.hardState?.currentTerm ?? 0) <= leaderTerm || this.#isEngineUnaware())
   }
-}
-
-/** Returns the first uncommitted entry that `write` contradicts, unless the write is from an earlier term. */
-export function findStaleEntry(state: RaftState, write: RequestedWrite | undefined): StaleEntry | undefined {
-  const { hardState, snapshot, entries } = write ?? {}
-  const ids = [snapshot, entries].flat().filter(isLogId)
-  const { index } =
-    ids.find(
-      ({ index, term }) =>
-        index > state.boundary.index && index <= state.lastIndex && termAt(state, index) !== term,
-    ) ?? {}
-  if (index === undefined || index <= committedIndex(state)) return undefined
-  const savedTerm = state.hardState?.currentTerm ?? 0
-  const leaderTerm = hardState?.currentTerm ?? Math.max(savedTerm, ids.at(-1)?.term ?? 0)
-  const isCurrent = Number.isSafeInteger(leaderTerm) && leaderTerm >= savedTerm
-  return isCurrent ? { index, term: termAt(state, index), leaderTerm } : undefined
 }
 
 function isLogId(value: Partial<LogId> | undefined): value is LogId {

@@ -267,10 +267,11 @@ export class SnapshotStore {
    * It changes no log and deletes no snapshot. Use `compact` or `installSnapshot` of Raft or Paxos storage,
    * except to replace a corrupt snapshot with a peer's copy.
    *
-   * @param data The call closes it. Each chunk is copied before the next is read.
+   * @param data The call closes it. A stream or an iterator is read after the call has returned. Each chunk is
+   *   copied before the next is read.
    * @throws {SnapshotError} With kind `corrupt` if the data does not have the expected SHA-256.
-   * @throws {InvalidArgumentError} If an earlier call has taken `data`. Without a `sha256`, also if it is a
-   *   stream or an iterator that has no chunk, or has lost chunks to another reader.
+   * @throws {InvalidArgumentError} If an earlier call has taken `data`. Without a `sha256`, also if it has
+   *   no chunk, or has lost chunks to another reader.
    * @throws {WriteFailedError} If a write or a flush fails. Unless it is in doubt, the store remains usable.
    * @throws Any error of `data`, such as that of a broken connection.
    */

@@ -1,4 +1,5 @@
 /** Without an engine, reads follow the system's clock. With one, or with the caller's own time, they never do. */
+import { scheduler } from 'node:timers/promises'
 import fc from 'fast-check'
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest'
 import type { KeyValueStore } from '../../../src/state/kv/index.ts'
@@ -124,10 +125,22 @@ describe.each(backends)('$name', (adapter) => {
     expectKeys(store, ['b'])
   })
 
+  test('a batch that waits for the disk does not renew a key that a read has found expired', async () => {
+    const store = await startStore(adapter)
+    await store.execute([lease])
+    void store.execute(Array.from({ length: 10_000 }, (_, at) => put(`key ${at}`, 'v')))
+    const touching = store.execute([{ kind: 'touch', key: bytes('a'), ttlMs: 60_000 }])
+    await scheduler.yield()
+    vi.setSystemTime(epochMs + 10)
+    const wasFound = store.get(bytes('a')) !== undefined
+    expect(await touching).toMatchObject([{ ok: wasFound }])
+  })
+
   test('a time that is refused changes nothing', async () => {
     const store = await startStore(adapter)
     await store.execute([lease])
     await expect(store.execute([], { time: -1 })).rejects.toThrow('time')
+    await expect(store.applyBatch([], { index: 0, term: 0, time: 0, revision: 0 })).rejects.toThrow()
     vi.setSystemTime(epochMs + 10)
     expectKeys(store, [])
     expect(store.expiries.isExpired(bytes('a'))).toBe(true)

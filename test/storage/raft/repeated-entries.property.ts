@@ -1,5 +1,6 @@
 /** An entry with a stored index and term is skipped only if it is the stored entry. */
 import { isDeepStrictEqual } from 'node:util'
+import { deserialize, serialize } from 'node:v8'
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { type Codec, createCborCodec } from '../../../src/api/holdfast.ts'
@@ -80,6 +81,9 @@ test('compares values with private fields, and those of a codec with a nonce', (
     encode: (bytes) => Buffer.of(nonce++, ...bytes),
     decode: (bytes) => Buffer.from(bytes.slice(1)),
   })
+  const put = open<object>({ encode: serialize, decode: deserialize })
+  put({ key: 1, value: Buffer.of(1) })
+  put({ value: Buffer.of(1), key: 1 })
   for (const _repeat of [1, 2]) {
     pay(new Payment(1))
     send(Buffer.of(1))

@@ -91,3 +91,23 @@ test('an observer of the rejection cannot commit the stale entry, but can repeat
   expect(`${errors}`).toMatch(refusal)
   node.saveSync({ hardState: { ...hardState, commit: 3 }, entries: commands(3, [2]) })
 })
+
+test('a term that was saved apart from the entries, and rejected too, counts as that of the write', async () => {
+  const failpoints = new FailpointRegistry()
+  const node = new MemoryNode(new MemoryLog({ failpoints }))
+  node.saveSync({ hardState: { currentTerm: 2, votedFor: undefined }, entries: commands(1, [1, 1]) })
+  const hardState = { currentTerm: 3, votedFor: undefined }
+  failpoints.arm('log.commit.before', '2*return(ENOSPC)')
+  await Promise.allSettled([node.save({ hardState }), node.save({ entries: commands(2, [2]) })])
+  await node.save({ hardState })
+  await expect(node.save({ entries: commands(3, [3]) })).rejects.toThrow('the leader of term 3')
+})
+
+test('a save with nothing to write does not vouch for a rejected vote', async () => {
+  const failpoints = new FailpointRegistry()
+  const node = new MemoryNode(new MemoryLog({ failpoints }))
+  failpoints.arm('log.commit.before', '1*return(ENOSPC)')
+  const saves = [node.save({ hardState: { currentTerm: 1, votedFor: 2 } }), node.save({})]
+  expect(await Promise.allSettled(saves)).toMatchObject(Array(2).fill({ reason: { reason: 'no_space' } }))
+  await node.save({})
+})

@@ -118,6 +118,10 @@ export class BufferedBackend implements StateBackend {
     return window.read(this.#layered, range, limit)
   }
 
+  async waitForRoom(): Promise<void> {
+    if (this.#failure === undefined && this.#reachesThreshold(backpressureFactor)) await this.#flush()
+  }
+
   async stage({ rows, after, collected }: Omit<StateWrites, 'encoded'>): Promise<void> {
     if (this.#failure !== undefined) throw this.#failure
     if (this.#reachesThreshold(backpressureFactor)) await this.#flush()

@@ -50,9 +50,25 @@ export class StateWriter {
     return this.#deadline === never ? undefined : this.#deadline
   }
 
-  async apply(commands: readonly BatchCommand[], through: StatePosition): Promise<readonly ApplyResult[]> {
+  /** Resolves when the next batch will change the state without waiting. */
+  async waitForRoom(): Promise<void> {
+    try {
+      await this.guard('apply', () => this.#backend.waitForRoom?.())
+    } catch (error) {
+      this.reportFailure('apply', error)
+      throw error
+    }
+  }
+
+  /** @param onChecked Called if the batch continues from the applied position, before it changes anything. */
+  async apply(
+    commands: readonly BatchCommand[],
+    through: StatePosition,
+    onChecked?: () => void,
+  ): Promise<readonly ApplyResult[]> {
     try {
       checkBatch(commands, through, this.#backend.applied)
+      onChecked?.()
       const plan = planBatch(this.#backend, commands, through, this.#watchers.isActive)
       await this.#write(plan)
       return plan.results

@@ -31,6 +31,7 @@ export interface LogViewOptions extends FileSystemOptions {
  * Any further segments are not held open. If the owner removes one of those, reading it throws
  * `ReadFailedError`, and you must open a new view.
  * @throws {LogNotFoundError} If the directory has no log.
+ * @throws {ReadFailedError} If a file cannot be read. A store is private, so run as the user of its owner.
  * @throws {IdentityMismatchError} If the directory holds another kind of store.
  * @throws {CorruptionError} If the last segment is corrupt, or a file is missing.
  * @throws {FormatVersionError} If the log has another format version.
@@ -38,7 +39,13 @@ export interface LogViewOptions extends FileSystemOptions {
 export function openLogView(directory: string, options: LogViewOptions = {}): LogView {
   checkStoreOptions(options, ['name', 'fileSystem'])
   checkDirectory(directory)
-  return openCheckableLogView(new Path(directory, options.fileSystem), options.name).view
+  const path = new Path(directory, options.fileSystem)
+  const { name = path.absolute } = options
+  try {
+    return openCheckableLogView(path, name).view
+  } catch (error) {
+    throw toReadError(name, error)
+  }
 }
 
 export interface CheckableLogView {

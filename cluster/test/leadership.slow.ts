@@ -1,10 +1,10 @@
 /** Handovers, stalls, and the limits that hold during them. */
 
-import { InvalidArgumentError } from 'holdfast'
+import { InvalidArgumentError, OverloadedError } from 'holdfast'
 import { expect, vi } from 'vitest'
 import { stepsPerTick } from '../../src/simulation/hosts/timeline.ts'
 import { MemberTimeoutError } from '../src/index.ts'
-import { NoQuorumError, OverloadedError } from '../src/replica/index.ts'
+import { NoQuorumError } from '../src/replica/index.ts'
 import { forEachProtocol } from './engines/engine-test.ts'
 import { caught, TestCluster } from './test-cluster.ts'
 

@@ -43,6 +43,7 @@ export {
   type OpenEvent,
   type Opened,
   type OperationEvent,
+  OverloadedError,
   PoisonedError,
   PurgeRefusedError,
   ReadFailedError,

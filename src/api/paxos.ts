@@ -1,18 +1,27 @@
 /**
- * The log, ballots and snapshots of a Multi-Paxos node, with the storage contract of OmniPaxos.
- * Start with {@link PaxosStorage}.
+ * The log, ballots and snapshots of a Multi-Paxos node. For an engine of your own, start with {@link Acceptor}.
+ * {@link PaxosStorage} has the storage contract of OmniPaxos.
  * @module holdfast/paxos
  */
 export {
+  type AcceptedMessage,
+  Acceptor,
+  type AcceptorDeps,
+  type AcceptorOptions,
   type Ballot,
+  type BehindMessage,
   type ClusterConfig,
   compareBallots,
+  type EntriesMessage,
   type FlexibleQuorum,
+  type MessageLimit,
+  type OpenAcceptorOptions,
   type OpenPaxosStorageOptions,
   type PaxosCommitOp,
   type PaxosDeferredOp,
   type PaxosDurableState,
   type PaxosLeaderSnapshot,
+  type PaxosMessage,
   type PaxosOp,
   type PaxosRecovery,
   type PaxosSnapshotInfo,
@@ -20,6 +29,9 @@ export {
   PaxosStorage,
   type PaxosStorageDeps,
   type PaxosStorageOptions,
+  type PrepareMessage,
+  type PromisedMessage,
+  type RefusedMessage,
   type StopSign,
   zeroBallot,
 } from '../storage/paxos/index.ts'

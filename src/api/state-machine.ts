@@ -1,6 +1,6 @@
 /**
  * The interface between a consensus engine and its state machine, {@link StateMachine}, and the
- * {@link Applier} that runs one on a Raft log.
+ * {@link Applier} that runs one on a Raft or Paxos log.
  * @module holdfast/state-machine
  */
 export {
@@ -16,6 +16,8 @@ export {
   type MachineOwner,
   type MachineSnapshot,
   type OpenedApplier,
+  type OpenedPaxosApplier,
+  type PaxosApplier,
   type Position,
   type StateMachine,
   type StoredPosition,

@@ -217,6 +217,17 @@ function formatVote({ currentTerm, votedFor }: TermAndVote): string {
   return `term ${currentTerm} with ${votedFor === undefined ? 'no vote' : `a vote for ${JSON.stringify(votedFor)}`}`
 }
 
+/** The request was rejected because too many are pending. It is safe to retry after a delay. */
+export class OverloadedError extends HoldfastError {
+  readonly code = 'HOLDFAST_OVERLOADED'
+  readonly reason = 'other'
+
+  /** @param option The name of the limit. */
+  constructor(maxPendingBytes: number, option = 'maxPendingBytes') {
+    super(`Pending requests would exceed ${option} (${maxPendingBytes}). Retry after a delay`)
+  }
+}
+
 /** The purge would remove entries that no snapshot or durable state covers. The log is unchanged. */
 export class PurgeRefusedError extends HoldfastError {
   readonly code = 'HOLDFAST_PURGE_REFUSED'

@@ -1,5 +1,6 @@
 /**
- * Keeps a state machine at a position of a Raft log. It has no files or timers, and starts nothing by itself.
+ * Keeps a state machine at a position of a Raft or Paxos log. It has no files or timers, and starts nothing by
+ * itself.
  *
  * Every start continues from the newest snapshot, as if the state were in memory. The entries that a machine
  * on disk already contains are only counted, for their time and revision. So the engine sees each `config`
@@ -26,16 +27,16 @@ import {
   SourceReader,
   TimeSlice,
 } from '../base/index.ts'
+import { Acceptor, type PaxosRecovery } from '../storage/paxos/index.ts'
 import {
-  type ApplierAccess,
   checkLogId,
   maxEntryDataBytes,
-  type RaftChange,
   type RaftEntry,
   type RaftRecovery,
   RaftStorage,
 } from '../storage/raft/index.ts'
 import type { SnapshotInfo } from '../storage/snapshots/index.ts'
+import { type AppliedLog, attachToAcceptor, attachToRaft, hasCommand } from './applied-log.ts'
 import {
   type ApplierCompactOptions,
   type ApplierOptions,
@@ -46,7 +47,6 @@ import {
 } from './applier-arguments.ts'
 import { ApplierClock } from './applier-clock.ts'
 import {
-  checkIsEncoded,
   decodeSnapshotHeader,
   encodeSnapshotHeader,
   entryHeaderBytes,
@@ -76,6 +76,16 @@ export interface OpenedApplier<C, R> {
   readonly recovery: RaftRecovery
 }
 
+/** The applier of an `Acceptor`. Its `apply` takes no argument. */
+export type PaxosApplier<C, R> = Applier<C, R, void>
+
+/** Result of {@link Applier.open} for an `Acceptor`. */
+export interface OpenedPaxosApplier<C, R> {
+  readonly applier: PaxosApplier<C, R>
+  /** What the recovery has found. Its `snapshot` is already restored. */
+  readonly recovery: Pick<PaxosRecovery, 'snapshot' | 'unusable' | 'discardedTail'>
+}
+
 /** Options of {@link Applier.encode}. */
 export interface EncodeOptions {
   /** The time of the command, as an integer number of milliseconds. Default: {@link Applier.now}. */
@@ -97,16 +107,15 @@ export interface AppliedCommand<R> extends LogId {
   readonly result: R
 }
 
-/** The entries that are read, and passed to the machine, at a time. */
-const batchBytes = 256 * 1024
-
 /**
- * Applies the log of a `RaftStorage` to a {@link StateMachine}, and takes and restores its snapshots. It
- * never overlaps two calls of the machine. `C` is the type of a command, and `R` that of its result.
+ * Applies the log of a `RaftStorage` or an `Acceptor` to a {@link StateMachine}, and takes and restores its
+ * snapshots. It never overlaps two calls of the machine. `C` is the type of a command, and `R` that of its result.
+ *
+ * Under Paxos, every term is 0, and an index counts entries: the entry `i` of the acceptor has the index `i + 1`.
  */
-export class Applier<C, R> {
-  readonly #storage: RaftStorage
-  readonly #access: ApplierAccess
+export class Applier<C, R, Committed = LogId> {
+  readonly #storage: RaftStorage | Acceptor
+  readonly #log: AppliedLog
   readonly #machine: StateMachine<C, R>
   readonly #releaseMachine: () => void
   readonly #codec: Codec<C>
@@ -127,16 +136,18 @@ export class Applier<C, R> {
   /** The error with which all further calls fail. */
   #stopped: { readonly error: unknown } | undefined
 
-  private constructor(storage: RaftStorage, machine: StateMachine<C, R>, minCompactionBytes: number) {
+  private constructor(
+    storage: RaftStorage | Acceptor,
+    machine: StateMachine<C, R>,
+    minCompactionBytes: number,
+  ) {
     this.#storage = storage
     this.#schedule = new CompactionSchedule(minCompactionBytes)
     this.#releaseMachine = claimMachine(machine, 'Applier')
     try {
-      this.#access = storage.attachApplier({
-        checkChange: (change) => this.#checkChange(change as RaftChange<Uint8Array>),
-        noteChange: (change) => this.#noteChange(change as RaftChange<Uint8Array>),
-        checkSnapshot: (info, head) => void decodeSnapshotHeader(storage.name, info, head),
-      })
+      const onSaved = (from: number, entries: readonly RaftEntry[]): void => this.#noteChange(from, entries)
+      this.#log =
+        storage instanceof Acceptor ? attachToAcceptor(storage, onSaved) : attachToRaft(storage, onSaved)
     } catch (error) {
       this.#releaseMachine()
       throw error
@@ -145,6 +156,12 @@ export class Applier<C, R> {
     this.#codec = machine.codec ?? createTransientCborCodec()
   }
 
+  /** Opens the applier of a Paxos node, as under Raft. The acceptor takes no write until the call has resolved. */
+  static open<C, R>(
+    acceptor: Acceptor,
+    machine: StateMachine<C, R>,
+    options?: ApplierOptions,
+  ): Promise<OpenedPaxosApplier<C, R>>
   /**
    * Opens `machine`, recovers `storage`, and restores the newest intact snapshot unless the machine already
    * contains it. That snapshot is read and verified in either case. The applier takes ownership of both
@@ -158,12 +175,18 @@ export class Applier<C, R> {
    *   closed then.
    * @throws Any error of `RaftStorage.recover`, or of the machine's `disk.open` or `restore`.
    */
-  static async open<C, R>(
+  static open<C, R>(
     storage: RaftStorage,
     machine: StateMachine<C, R>,
+    options?: ApplierOptions,
+  ): Promise<OpenedApplier<C, R>>
+  static async open<C, R>(
+    storage: RaftStorage | Acceptor,
+    machine: StateMachine<C, R>,
     options: ApplierOptions = {},
-  ): Promise<OpenedApplier<C, R>> {
-    if (!(storage instanceof RaftStorage)) throw invalidArgument('storage', 'a RaftStorage', storage)
+  ): Promise<unknown> {
+    if (!(storage instanceof RaftStorage || storage instanceof Acceptor))
+      throw invalidArgument('storage', 'a RaftStorage or an Acceptor', storage)
     checkMachine(machine)
     const applier = new Applier(storage, machine, minCompactionBytesOf(options))
     try {
@@ -230,7 +253,7 @@ export class Applier<C, R> {
    * It waits while a snapshot that is not pinned is written, so do not await it in the loop that sends heartbeats.
    *
    * @param committed The index and term of the entry. It must have been passed to `save`, or be covered by a
-   *   snapshot.
+   *   snapshot. Under Paxos there is no argument, and the call applies all that the acceptor knows to be decided.
    * @returns The results of the commands that this applier has encoded, in log order. A command that reaches
    *   the machine within a snapshot has no result.
    * @throws {InvalidArgumentError} If the log does not have `committed`. Nothing is applied, and the applier
@@ -238,12 +261,11 @@ export class Applier<C, R> {
    * @throws Any error of the log, the codec or the machine. All further calls then fail with it. Close the
    *   applier, and open the node again.
    */
-  async apply(committed: LogId): Promise<AppliedCommand<R>[]> {
-    checkLogId('committed', committed)
-    const { index, term } = committed
+  async apply(committed: Committed): Promise<AppliedCommand<R>[]> {
+    const { index, term } = this.#log.targetOf(committed)
     return await this.#inTurn(async () => {
       this.#checkIsSaved({ index, term })
-      this.#storage.log.assertMayBeCommitted('committed', index)
+      this.#log.markCommitted(index)
       this.#committedIndex = Math.max(this.#committedIndex, index)
       try {
         return await this.#advanceTo(index)
@@ -294,7 +316,7 @@ export class Applier<C, R> {
     const uncommitted = snapshots.checkWrite(() => this.#uncommittedEntryOf(copy.membership))
     // Installing a snapshot leads to a restore, which must not happen while an image of the machine is open.
     // Compactions and installations take turns, so capture the image within this compaction's turn.
-    return await this.#access.inSnapshotTurn(async (compact) => {
+    return await this.#log.inSnapshotTurn(async (compact) => {
       const { written } = await this.#inTurn(async () => {
         if (this.#awaitsRestore) {
           this.#schedule.noteSnapshot(this.#progress)
@@ -336,7 +358,7 @@ export class Applier<C, R> {
       this.#storage.close()
     } finally {
       // Wait until the last image is released, and the last batch is applied.
-      await this.#access.inSnapshotTurn(() => this.#turns.idle())
+      await this.#log.inSnapshotTurn(() => this.#turns.idle())
       try {
         if (this.#isDiskOpen) await this.#machine.disk?.close()
       } finally {
@@ -351,7 +373,7 @@ export class Applier<C, R> {
 
   /** Whether a leader's snapshot has been installed that the machine does not contain yet. */
   get #awaitsRestore(): boolean {
-    return this.#at.index < this.#storage.log.purgeBoundary.index
+    return this.#at.index < this.#log.purgedIndex()
   }
 
   #inTurn<T>(task: () => Promise<T>, signal?: AbortSignal): Promise<T> {
@@ -373,22 +395,23 @@ export class Applier<C, R> {
     return reportFailure(logStore.observer, { log: name, store: 'log', operation: 'apply', error })
   }
 
-  async #recover(): Promise<RaftRecovery> {
+  async #recover(): Promise<RaftRecovery | PaxosRecovery> {
     const { logStore, name } = this.#storage
     const { disk } = this.#machine
     const stored = disk && (await this.#openDisk(disk))
-    const recovery = await this.#storage.recover()
-    const { snapshot } = recovery
+    const { recovery, snapshot } = await this.#log.recover()
     try {
       if (stored) this.#assertInLog(stored)
       else if (snapshot === undefined) assertMachineUnused(this.#machine)
       if (snapshot) await this.#load(snapshot, stored === undefined || stored.index < snapshot.index)
       this.#committedIndex = stored?.index ?? 0
+      this.#log.markCommitted(this.#committedIndex)
       for (const slice = new TimeSlice(); this.#at.index < this.#committedIndex; ) {
         this.#moveTo(this.#readBatch(this.#committedIndex))
         if (slice.isOver) await slice.next()
       }
       await this.#startClock()
+      this.#log.start(this.#at.index)
       return recovery
     } catch (error) {
       // The node cannot start, although its log has opened.
@@ -398,9 +421,9 @@ export class Applier<C, R> {
 
   /** A new leader stamps commands before it has applied its log, so the clock must know the rest of the log. */
   async #startClock(): Promise<void> {
-    const { log } = this.#storage
-    for (let next = this.#at.index + 1, slice = new TimeSlice(); next <= log.lastIndex; ) {
-      const entries = log.entries(next, log.lastIndex + 1, { maxBytes: batchBytes })
+    const log = this.#log
+    for (let next = this.#at.index + 1, slice = new TimeSlice(); next <= log.lastIndex(); ) {
+      const entries = log.entries(next, log.lastIndex() + 1)
       this.#noteSaved(entries)
       next += entries.length
       if (slice.isOver) await slice.next()
@@ -421,7 +444,7 @@ export class Applier<C, R> {
       if (!(cause instanceof CorruptionError) || disk.discard === undefined) throw cause
       // The error below advises discarding the state. If no intact snapshot covers the purged entries, the
       // damaged state is their last copy, and that advice would lose them. `recover` throws in that case.
-      await this.#storage.recover()
+      await this.#log.recover()
       const advice =
         'Check the snapshots and the log with "holdfast verify". If they are intact, they can rebuild the state: ' +
         'await machine.disk.discard(), and open the node again'
@@ -432,7 +455,8 @@ export class Applier<C, R> {
   async #advanceTo(index: number): Promise<AppliedCommand<R>[]> {
     const results: AppliedCommand<R>[] = []
     // A state that became durable before its log would be ahead of the log after a crash.
-    if (index > this.#at.index && index > this.#storage.durable.index) await this.#storage.flush()
+    const durable = index > this.#at.index ? this.#log.whenDurable(index) : undefined
+    if (durable !== undefined) await durable
     for (const slice = new TimeSlice(); this.#at.index < index; ) {
       this.#assertRunning()
       if (this.#awaitsRestore) await this.#restoreInstalled()
@@ -458,13 +482,13 @@ export class Applier<C, R> {
 
   /** Reads the next entries up to `maxIndex`, and assigns their positions. */
   #readBatch(maxIndex: number): Batch {
-    const { log, name } = this.#storage
+    const { name } = this.#storage
     const { version } = this.#at
     let { index, term, time, revision } = this.#at
     let configIndex = this.#configIndex
     let logBytes = this.#logBytes
     const commands: CommittedCommand<Uint8Array>[] = []
-    for (const entry of log.entries(index + 1, maxIndex + 1, { maxBytes: batchBytes })) {
+    for (const entry of this.#log.entries(index + 1, maxIndex + 1)) {
       index = entry.index
       term = entry.term
       logBytes += (entry.data?.length ?? 0) + entryCostBytes
@@ -499,7 +523,7 @@ export class Applier<C, R> {
   }
 
   async #restoreInstalled(): Promise<void> {
-    const snapshot = this.#access.coveringSnapshot()
+    const snapshot = this.#log.coveringSnapshot()
     if (snapshot !== undefined) return await this.#load(snapshot, true)
     const detail = `the state machine has applied index ${this.#at.index}, and no intact snapshot covers the purged entries. Fetch a snapshot from a peer`
     throw new ReplicaMismatchError('gap', this.#storage.name, this.#at.index + 1, detail)
@@ -516,7 +540,7 @@ export class Applier<C, R> {
       const through = { ...position, version: 1 }
       if (needsRestore) {
         // The installation may not be durable yet, and the state must not get ahead of the log.
-        await this.#storage.flush()
+        await this.#storage.logStore.flush()
         const pending = [first.subarray(snapshotHeaderBytes)].filter(({ length }) => length > 0)
         const next = async () => (pending.length > 0 ? { value: pending.pop() } : await chunks.next())
         markMachineUsed(this.#machine)
@@ -580,26 +604,11 @@ export class Applier<C, R> {
     }
   }
 
-  #checkChange({ state, suffix, discardsLog }: RaftChange<Uint8Array>): void {
-    const { name } = this.#storage
-    // A snapshot that discards the log replaces the entry at its own index.
-    const from = discardsLog ? state.boundary.index : suffix?.from
-    if (from !== undefined && from <= this.#committedIndex) {
-      const message = `Cannot replace entry ${from} of log "${name}": its Applier has been told that entry ${this.#committedIndex} is committed. Apply only committed entries`
-      throw new InvalidArgumentError('entries', message)
-    }
-    for (const entry of suffix?.entries ?? [])
-      if (hasCommand(entry)) checkIsEncoded(name, entry.index, entry.data)
-  }
-
-  #noteChange({ suffix, discardsLog }: RaftChange<Uint8Array>): void {
-    if (discardsLog) {
-      this.#clock.noteRemoved(0)
-      this.#clock.countAnew()
-    }
-    if (suffix === undefined) return
-    this.#clock.noteRemoved(suffix.from)
-    this.#noteSaved(suffix.entries)
+  #noteChange(from: number, entries: readonly RaftEntry[]): void {
+    this.#clock.noteRemoved(from)
+    // The whole log has made way for the snapshot of another applier.
+    if (from === 0) this.#clock.countAnew()
+    this.#noteSaved(entries)
   }
 
   #noteSaved(entries: readonly RaftEntry[]): void {
@@ -614,18 +623,18 @@ export class Applier<C, R> {
   }
 
   #checkIsSaved({ index, term }: LogId): void {
-    const { log, name } = this.#storage
-    const { kind } = log.match({ index, term })
+    const [log, { name }] = [this.#log, this.#storage]
+    const kind = log.match({ index, term })
     if (kind === 'same' || kind === 'purged') return
-    const found = kind === 'beyond' ? `ends at index ${log.lastIndex}` : `has term ${log.term(index)} there`
+    const found = kind === 'beyond' ? `ends at index ${log.lastIndex()}` : `has term ${log.term(index)} there`
     const message = `Cannot apply entry ${index} of term ${term}: log "${name}" ${found}. Nothing was applied. Pass it to save, or await installSnapshot, first`
     throw new InvalidArgumentError('committed', message)
   }
 
   /** @throws {ReplicaMismatchError} If the log has lost or replaced an entry that the machine has applied. */
   #assertInLog({ index, term }: LogId): void {
-    const { log, name } = this.#storage
-    const { kind } = log.match({ index, term })
+    const { name } = this.#storage
+    const kind = this.#log.match({ index, term })
     if (kind === 'same' || kind === 'purged') return
     const detail =
       `the state machine has applied entry ${index} of term ${term}, which the log does not have. Either that entry was ` +
@@ -635,16 +644,16 @@ export class Applier<C, R> {
 
   /** Returns the entry at which `membership` holds, if a new leader could still replace that entry. */
   #uncommittedEntryOf(membership: Membership): LogId | undefined {
-    const { log } = this.#storage
+    const log = this.#log
     const index = membership?.index ?? 0
-    if (index <= Math.max(this.#committedIndex, this.#at.index, log.purgeBoundary.index)) return undefined
-    if (index > log.lastIndex)
-      throw invalidArgument('membership.index', `at most the last index, ${log.lastIndex}`, index)
+    if (index <= Math.max(this.#committedIndex, this.#at.index, log.purgedIndex())) return undefined
+    if (index > log.lastIndex())
+      throw invalidArgument('membership.index', `at most the last index, ${log.lastIndex()}`, index)
     return { index, term: log.term(index) }
   }
 
   #checkIsNotReplaced(entry: LogId): void {
-    if (this.#storage.log.match(entry).kind === 'same') return
+    if (this.#log.match(entry) === 'same') return
     const message = `Cannot take a snapshot with the members of index ${entry.index}: that entry of term ${entry.term} has left the log, and may never have been committed. Pass the members of an applied entry`
     throw new InvalidArgumentError('membership', message)
   }
@@ -666,7 +675,7 @@ export class Applier<C, R> {
   /** Returns the index of the first `config` entry in `[low, high)`. */
   #findConfig(low: number, high: number): number | undefined {
     for (let next = low; next < high; )
-      for (const { index, kind } of this.#storage.log.entries(next, high, { maxBytes: batchBytes })) {
+      for (const { index, kind } of this.#log.entries(next, high)) {
         if (kind === 'config') return index
         next = index + 1
       }
@@ -690,11 +699,6 @@ interface Batch {
  */
 function readsLiveState({ data, isPinned }: MachineSnapshot): boolean {
   return isPinned !== true && isReadLater(data)
-}
-
-/** etcd's raft begins a term with an empty entry of the ordinary kind. */
-function hasCommand(entry: RaftEntry): entry is RaftEntry & { readonly data: Uint8Array } {
-  return entry.kind === 'command' && entry.data?.length !== 0
 }
 
 async function* prepend(header: Uint8Array, state: SourceReader): AsyncIterable<Uint8Array> {

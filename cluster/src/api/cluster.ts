@@ -6,6 +6,7 @@
  * @module holdfast-cluster
  */
 
+export { OverloadedError } from 'holdfast'
 export type { KeyValueEntry, Protocol, ReadValue, WatchEvent, WatchOptions } from 'holdfast/internal'
 // The toolkit's own simulator runs on this network, so its code is in that package.
 export {
@@ -74,6 +75,5 @@ export {
   NoQuorumError,
   NotCommittedError,
   OutcomeUnknownError,
-  OverloadedError,
   ResultLostError,
 } from '../replica/index.ts'

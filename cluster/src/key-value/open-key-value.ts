@@ -1,7 +1,7 @@
 /** A replicated key-value store. See `cluster/docs/guide.md`. */
 
 import { join } from 'node:path'
-import { CorruptionError, InvalidArgumentError, PoisonedError } from 'holdfast'
+import { CorruptionError, InvalidArgumentError, OverloadedError, PoisonedError } from 'holdfast'
 import {
   checkBytes,
   checkDirectory,
@@ -30,7 +30,7 @@ import {
 import { MemberFailedError, QuotaExceededError, StateDivergedError } from '../context/errors.ts'
 import type { CallOptions } from '../context/waits.ts'
 import { type Member, type MemberOptions, openMember } from '../member/open-member.ts'
-import { maxCommandBytes, NoQuorumError, OverloadedError, type ProposeOptions } from '../replica/index.ts'
+import { maxCommandBytes, NoQuorumError, type ProposeOptions } from '../replica/index.ts'
 
 /** A key or value. Strings are stored as UTF-8. */
 export type KeyValueData = string | Uint8Array

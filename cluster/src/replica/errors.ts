@@ -12,16 +12,6 @@ export class NotCommittedError extends HoldfastError {
   }
 }
 
-/** The request was rejected because too many are pending. It is safe to retry after a delay. */
-export class OverloadedError extends HoldfastError {
-  readonly code = 'HOLDFAST_OVERLOADED'
-  readonly reason = 'other'
-
-  constructor(maxPendingBytes: number) {
-    super(`Pending requests would exceed maxPendingBytes (${maxPendingBytes}). Retry after a delay`)
-  }
-}
-
 /** The proposal may have been committed, or may still be. A retry is safe if it had an idempotency key. */
 export class OutcomeUnknownError extends HoldfastError {
   readonly code = 'HOLDFAST_OUTCOME_UNKNOWN'

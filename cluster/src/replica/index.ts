@@ -18,7 +18,6 @@ export {
   NoQuorumError,
   NotCommittedError,
   OutcomeUnknownError,
-  OverloadedError,
   ResultLostError,
 } from './errors.ts'
 export { replicaSites } from './failpoint-sites.ts'

@@ -1,8 +1,9 @@
 /** Batches this replica's proposals into entries, and retransmits them until they are applied or time out. */
+import { OverloadedError } from 'holdfast'
 import { messageOf, notify } from 'holdfast/internal'
 import type { ProposalOutcome } from '../base/index.ts'
 import { type EncodedProposal, type EnvelopeId, encodeEnvelope } from './envelope.ts'
-import { NotCommittedError, OutcomeUnknownError, OverloadedError, ResultLostError } from './errors.ts'
+import { NotCommittedError, OutcomeUnknownError, ResultLostError } from './errors.ts'
 import type { ReplicaSettings } from './options.ts'
 import { classifyEntry, type SessionTable } from './sessions.ts'
 

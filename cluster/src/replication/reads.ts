@@ -5,10 +5,11 @@
  * @see Ongaro 2014, section 6.4
  */
 
+import { OverloadedError } from 'holdfast'
 import type { MemberContext } from '../context/member-context.ts'
 import { type CallOptions, checkCallOptions } from '../context/waits.ts'
 import type { ReadState } from '../engines/index.ts'
-import { NoQuorumError, OverloadedError } from '../replica/index.ts'
+import { NoQuorumError } from '../replica/index.ts'
 
 interface Read {
   readonly read: () => unknown

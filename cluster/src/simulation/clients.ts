@@ -1,15 +1,9 @@
 /** The clients of a simulated cluster. They record every response in the history. */
-import { ClosedError } from 'holdfast'
+import { ClosedError, OverloadedError } from 'holdfast'
 import { messageOf } from 'holdfast/internal'
 import type { ClientRequest } from 'holdfast/internal/simulation'
 import { MemberFailedError } from '../context/errors.ts'
-import {
-  NoQuorumError,
-  NotCommittedError,
-  OutcomeUnknownError,
-  OverloadedError,
-  ResultLostError,
-} from '../replica/index.ts'
+import { NoQuorumError, NotCommittedError, OutcomeUnknownError, ResultLostError } from '../replica/index.ts'
 import { findLeader, type MemberHost, type MemberWorld } from './member-host.ts'
 
 const retrySteps = 8

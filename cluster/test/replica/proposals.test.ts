@@ -1,4 +1,4 @@
-import { ClosedError } from 'holdfast'
+import { ClosedError, OverloadedError } from 'holdfast'
 import { expect, test } from 'vitest'
 import { decodeEnvelope, digestKey, encodeEnvelope } from '../../src/replica/envelope.ts'
 import { KeyWindow, ResultCache } from '../../src/replica/idempotency.ts'
@@ -6,7 +6,6 @@ import {
   idempotencyWindow,
   NotCommittedError,
   OutcomeUnknownError,
-  OverloadedError,
   ResultLostError,
 } from '../../src/replica/index.ts'
 import { openLeader, openTestReplica, type TestReplica } from './test-replica.ts'

@@ -4,7 +4,7 @@
  */
 import type { FailpointRegistry } from '../../../failpoints/index.ts'
 import type { Path } from '../../base/files/index.ts'
-import type { Durability, EngineSites, Protocol } from '../../base/index.ts'
+import type { Durability, EngineSites } from '../../base/index.ts'
 import {
   CorruptionError,
   checkFields,
@@ -22,7 +22,7 @@ import {
 } from '../../base/index.ts'
 import type { DeferrableOp, LabeledLog, LogOp, LogStore } from './log-store.ts'
 import { type PackedOp, unpackOp } from './packed-entries.ts'
-import { readKind, recordKind } from './reserved-keys.ts'
+import { type EngineKind, readKind, recordKind } from './reserved-keys.ts'
 import { StoredLog } from './stored-log.ts'
 import type { EntryCopier } from './visible-entries.ts'
 
@@ -50,10 +50,10 @@ export class EngineLog {
    */
   readonly #guard: WriteGuard
   /** The kind that the first write must record. Opening writes nothing, so that it also works on a view. */
-  #unrecordedKind: Protocol | undefined
+  #unrecordedKind: EngineKind | undefined
 
   /** @throws {IdentityMismatchError} If `log` is another kind of store. */
-  constructor(log: LogStore, kind: Protocol, sites: EngineSites) {
+  constructor(log: LogStore, kind: EngineKind, sites: EngineSites) {
     this.log = log
     this.#failpoints = resolveFailpoints(log.failpoints)
     this.#sites = sites
@@ -177,7 +177,7 @@ export function checkAssembly(deps: { log: LogStore }, options: object, names: r
 }
 
 /** Builds the storage for a log that has just been opened for it. If that fails, nothing is left open. */
-export function buildOnLog<Storage>(log: LogStore, kind: Protocol, build: () => Storage): Storage {
+export function buildOnLog<Storage>(log: LogStore, kind: EngineKind, build: () => Storage): Storage {
   try {
     // Refuse another kind of log before the directory of the snapshots is touched.
     assertEngineKind(log, kind)
@@ -200,14 +200,18 @@ export function stateDirectoryIn(home: Path | undefined, { name }: LogStore): st
 }
 
 /** @throws {IdentityMismatchError} If `log` has recorded another kind, or has entries without one. */
-function assertEngineKind(log: LogStore, kind: Protocol): void {
+function assertEngineKind(log: LogStore, kind: EngineKind): void {
   const recorded = readKind(log)
   if (recorded === kind || (recorded === undefined && log.nextIndex === 0)) return
-  const found =
-    recorded === undefined ? 'it is a plain log that is in use' : `it belongs to a ${titleOf(recorded)} node`
+  const owner = recorded === 'acceptor' ? 'an Acceptor' : `a ${titleOf(recorded ?? '')} node`
+  const found = recorded === undefined ? 'it is a plain log that is in use' : `it belongs to ${owner}`
+  const advice =
+    kind === 'acceptor' && recorded === 'paxos'
+      ? 'Open it with PaxosStorage'
+      : 'Check the path and the protocol, and use a separate log for each engine'
   throw new IdentityMismatchError(
-    `log "${log.name}" for ${titleOf(kind)}`,
-    `${found}. Check the path and the protocol, and use a separate log for each engine`,
+    `log "${log.name}" for ${kind === 'acceptor' ? 'an Acceptor' : titleOf(kind)}`,
+    `${found}. ${advice}`,
   )
 }
 

@@ -8,7 +8,10 @@ import type { DeleteMetaOp, LogStore, SetMetaOp } from './log-store.ts'
 export const reservedPrefix = 'holdfast.'
 export type ReservedKey = `${typeof reservedPrefix}${string}`
 
-/** Holds the protocol of the storage that has written the log, in UTF-8. A plain log has none. */
+/** The storage classes: `RaftStorage`, `PaxosStorage` and `Acceptor`. */
+export type EngineKind = Protocol | 'acceptor'
+
+/** Holds the kind of the storage that has written the log, in UTF-8. A plain log has none. */
 export const kindKey: ReservedKey = 'holdfast.kind'
 
 /**
@@ -35,7 +38,7 @@ export function checkNotReserved(op: SetMetaOp | DeleteMetaOp): void {
   )
 }
 
-export function recordKind(kind: Protocol): SetMetaOp | DeleteMetaOp {
+export function recordKind(kind: EngineKind): SetMetaOp | DeleteMetaOp {
   return writeReserved(kindKey, Buffer.from(kind))
 }
 

@@ -206,10 +206,13 @@ function writesEntries(stored: StoredPaxos, op: Ops[number]): boolean {
 function checkDecidedStopsign(stored: StoredPaxos, ops: Ops, nextIndex: number): void {
   const decided = stored.decidedIdx > stored.nextIndex ? stored.encodedStopsign() : undefined
   if (decided === undefined) return
-  // The stop sign has ended the configuration of the accepted round. The promise does not identify that
-  // configuration, because a leader of the next one may already have raised it.
-  const endedConfigId =
-    stored.acceptedRound()?.configId ?? (decodeStopSign(decided)?.nextConfig.configurationId ?? 0) - 1
+  // The stop sign has ended the configuration before the one that it names. The accepted round can be older,
+  // because an installation leaves it as it is. The promise does not identify that configuration either, because
+  // a leader of the next one may already have raised it.
+  const endedConfigId = Math.max(
+    stored.acceptedRound()?.configId ?? -1,
+    (decodeStopSign(decided)?.nextConfig.configurationId ?? 0) - 1,
+  )
   const isLater = (ballot: Ballot | undefined): boolean =>
     ballot !== undefined && ballot.configId > endedConfigId
   const after = stopsignAfter(stored, ops)

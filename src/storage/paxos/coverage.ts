@@ -42,7 +42,9 @@ export function checkCoverage(
 ): number | undefined {
   const { trimmedUpTo, skippedUpTo } = after
   const snapshotIdx = snapshotIdxAfter(stored, ops, after)
-  const needed = Math.max(skippedUpTo, covers.allowUncoveredTrims ? 0 : trimmedUpTo)
+  // A node that keeps its snapshots elsewhere installs one by deciding the entries that it skips.
+  const undecidedSkip = after.decidedIdx < skippedUpTo ? skippedUpTo : 0
+  const needed = covers.allowUncoveredTrims ? undecidedSkip : Math.max(skippedUpTo, trimmedUpTo)
   if (needed <= (snapshotIdx ?? 0)) return snapshotIdx
   const covered = Math.max(snapshotIdx ?? 0, coveredOutsideLog(stored, after, needed, covers))
   if (needed > covered) throw refusal(stored.log, needed, covered, needed === skippedUpTo)
@@ -90,7 +92,8 @@ function refusal(log: string, needed: number, covered: number, isSkip: boolean):
   const [action, remedy] = isSkip
     ? [
         `move the compacted index of log "${log}" beyond its end, to ${needed}`,
-        "Call installSnapshot(), or store the leader's snapshot with setSnapshot in the same write",
+        "Call installSnapshot(), or store the leader's snapshot with setSnapshot in the same write. " +
+          'If you keep your snapshots elsewhere, pass allowUncoveredTrims, and decide that far in the same write',
       ]
     : [
         `trim log "${log}" up to index ${needed}`,

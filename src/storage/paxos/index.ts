@@ -1,16 +1,25 @@
-/** The OmniPaxos storage contract. See `docs/paxos.md`. */
+/** The acceptor, and the storage contract of OmniPaxos. See `docs/paxos.md`. */
 
+export { Acceptor, type AcceptorDeps, type AcceptorOptions, type OpenAcceptorOptions } from './acceptor.ts'
 export type { Ballot } from './ballot.ts'
 export { checkBallot, compareBallots, formatBallot, zeroBallot } from './ballot.ts'
+export { type PaxosDurableState, type PaxosStorageDeps, paxosMetaKeys } from './core.ts'
+export type {
+  AcceptedMessage,
+  BehindMessage,
+  EntriesMessage,
+  MessageLimit,
+  PaxosMessage,
+  PrepareMessage,
+  PromisedMessage,
+  RefusedMessage,
+} from './messages.ts'
 export type { PaxosCommitOp, PaxosDeferredOp, PaxosOp } from './operations.ts'
 export {
   type OpenPaxosStorageOptions,
-  type PaxosDurableState,
-  type PaxosRecovery,
   PaxosStorage,
-  type PaxosStorageDeps,
   type PaxosStorageOptions,
-  paxosMetaKeys,
 } from './paxos-storage.ts'
+export type { PaxosRecovery } from './recovery.ts'
 export type { PaxosLeaderSnapshot, PaxosSnapshotInfo, PaxosSnapshotMeta } from './snapshot-files.ts'
 export { type ClusterConfig, encodeStopSign, type FlexibleQuorum, type StopSign } from './stop-sign.ts'

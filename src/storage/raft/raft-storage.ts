@@ -37,6 +37,7 @@ import {
   checkAttachedMachine,
   copyMeta,
   type InstallSnapshotOptions,
+  lateAttachmentError,
   membershipOf,
   planVerifiedRecovery,
   type ReadSnapshotOptions,
@@ -148,6 +149,8 @@ export class RaftStorage<T = Uint8Array> {
   #home: Path | undefined
   #stateMachine: DurableState | undefined
   #applier: ApplierChecks | undefined
+  /** The calls of {@link recover} that are running or have succeeded. */
+  #recoveries = 0
 
   /**
    * Takes ownership of an open log store and snapshot store, such as a `MemoryLog` and a
@@ -288,16 +291,17 @@ export class RaftStorage<T = Uint8Array> {
 
   /**
    * Registers a state machine that persists its own state, replacing any previous one. Entries that it has
-   * durably applied can then be purged without a snapshot. Call this before {@link recover}, which otherwise
-   * assumes an in-memory state machine that is restored from a snapshot.
+   * durably applied can then be purged without a snapshot.
    *
    * This is for a state that is too large to verify at each start. For any other, prefer `Applier`.
    *
-   * @throws {InvalidArgumentError} If the storage has an `Applier`.
+   * @throws {InvalidArgumentError} If the storage has an `Applier`. Also if the first one is attached after
+   *   {@link recover}, which has then assumed a state in memory.
    */
   attachStateMachine(stateMachine: DurableState): void {
     this.#assertNoApplier('attach a state machine', 'Use only one of the two')
     checkAttachedMachine(stateMachine)
+    if (this.#recoveries > 0 && this.#stateMachine === undefined) throw lateAttachmentError(this.name)
     this.#stateMachine = stateMachine
   }
 
@@ -393,9 +397,11 @@ export class RaftStorage<T = Uint8Array> {
    * @throws {CorruptionError} If the log store has lost a vote or committed entries. Rebuild the node.
    */
   async recover(options: ReadSnapshotOptions = {}): Promise<RaftRecovery> {
+    this.#recoveries += 1
     try {
       return await this.#recover(options)
     } catch (error) {
+      this.#recoveries -= 1
       throw reportRecoveryFailure(this.logStore, error)
     }
   }

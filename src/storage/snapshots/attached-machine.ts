@@ -21,6 +21,12 @@ export function checkAttachedMachine(machine: AttachedMachine): void {
   if (machine.membership !== undefined) checkFunction('stateMachine.membership', machine.membership)
 }
 
+/** Recovery has told the caller to replay entries that a state on disk may already contain. */
+export function lateAttachmentError(log: string): InvalidArgumentError {
+  const message = `Cannot attach a state machine to log "${log}" after recover(), which has assumed a state in memory. Open the storage again, and call attachStateMachine() first`
+  return new InvalidArgumentError('stateMachine', message)
+}
+
 /**
  * Returns the members of a machine that resumes at `index`. No snapshot can stand in for the machine, because
  * the members may have changed since the snapshot was taken.

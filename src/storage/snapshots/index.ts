@@ -1,5 +1,5 @@
 /** Snapshot storage with atomic publication and checksummed reads. See `docs/raft.md`. */
-export { checkAttachedMachine, membershipOf } from './attached-machine.ts'
+export { checkAttachedMachine, lateAttachmentError, membershipOf } from './attached-machine.ts'
 export { listSnapshotNames, stripStateSuffix } from './directory-names.ts'
 export {
   canReplay,

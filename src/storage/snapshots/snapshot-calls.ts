@@ -75,7 +75,7 @@ export interface Installation {
   /** Durably writes whatever must precede the snapshot on the disk. */
   prepare?(): Promise<void>
   /** Durably makes the log start at the published snapshot. The write is visible when the call returns. */
-  commit(): Promise<void>
+  commit(received: SnapshotInfo): Promise<void>
 }
 
 type Compact = (
@@ -208,7 +208,7 @@ export class SnapshotCalls {
     let isInstalled = false
     try {
       if (!installation.isNeeded()) return undefined
-      await installation.commit()
+      await installation.commit(received)
       isInstalled = true
       return received
     } finally {

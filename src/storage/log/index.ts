@@ -19,7 +19,14 @@ export type {
 } from './log-store.ts'
 export { MemoryLog, type MemoryLogOptions } from './memory-log.ts'
 export { EntryPacker, maxLogValueBytes, type PackedEntries, type PackedOp } from './packed-entries.ts'
-export { type EngineKind, kindKey, recordKind, reservedPrefix, writeReserved } from './reserved-keys.ts'
+export {
+  type EngineKind,
+  kindKey,
+  readKind,
+  recordKind,
+  reservedPrefix,
+  writeReserved,
+} from './reserved-keys.ts'
 export { groupsDirectoryName, outdatedJournalError } from './shared/group-directories.ts'
 export {
   listSharedLogs,

@@ -3,6 +3,7 @@
 export { Acceptor, type AcceptorDeps, type AcceptorOptions, type OpenAcceptorOptions } from './acceptor.ts'
 export type { Ballot } from './ballot.ts'
 export { checkBallot, compareBallots, formatBallot, zeroBallot } from './ballot.ts'
+export type { PaxosCore } from './core.ts'
 export { type PaxosDurableState, type PaxosStorageDeps, paxosMetaKeys } from './core.ts'
 export type {
   AcceptedMessage,
@@ -14,6 +15,7 @@ export type {
   PromisedMessage,
   RefusedMessage,
 } from './messages.ts'
+export { readPaxosStore } from './open.ts'
 export type { PaxosCommitOp, PaxosDeferredOp, PaxosOp } from './operations.ts'
 export {
   type OpenPaxosStorageOptions,

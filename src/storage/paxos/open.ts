@@ -1,4 +1,5 @@
 /** Opens the log and the snapshots of a Paxos node. If `build` throws, nothing is left open. */
+import { bytesCodec } from '../../base/codec/index.ts'
 import { Path } from '../../base/files/index.ts'
 import {
   buildOnLog,
@@ -7,10 +8,13 @@ import {
   type OpenLogOptions,
   openGroupLog,
   openLog,
+  readCodecName,
+  readKind,
   type SharedJournal,
   type SharedLogOptions,
 } from '../log/index.ts'
 import { SnapshotStore } from '../snapshots/index.ts'
+import { PaxosCore, paxosMetaKeys } from './core.ts'
 
 /** @param home The directory of the node or group. */
 type Build<Storage> = (deps: { log: LogStore; snapshots: SnapshotStore }, home: Path) => Storage
@@ -42,4 +46,22 @@ export function openGroup<Storage>(
     snapshots = SnapshotStore.openIn(home, 'group', log.name)
     return build({ log, snapshots }, home)
   })
+}
+
+/**
+ * Reads the log of a `PaxosStorage` or an `Acceptor`, for a tool that has none of the application's codecs. Do not
+ * write through the result.
+ */
+export function readPaxosStore(log: LogStore): PaxosCore<Uint8Array, Uint8Array> {
+  const named = (key: string) => ({ ...bytesCodec, name: readCodecName(log, key) })
+  return new PaxosCore(
+    { log },
+    {
+      kind: readKind(log) === 'acceptor' ? 'acceptor' : 'paxos',
+      entryCodec: named(paxosMetaKeys.entryCodec),
+      snapshotCodec: named(paxosMetaKeys.snapshotCodec),
+      strict: true,
+      allowUncoveredTrims: false,
+    },
+  )
 }

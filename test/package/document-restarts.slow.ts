@@ -43,8 +43,15 @@ const examples = [
     printed: sum,
   },
   {
-    name: 'the Paxos storage of docs/paxos.md',
+    name: 'the acceptor of docs/paxos.md',
     code: snippets('docs/paxos.md')[0],
+    store: 'acceptor-1',
+    maxEntries: 1,
+    printed: sum,
+  },
+  {
+    name: 'the Paxos storage of docs/paxos-storage.md',
+    code: snippets('docs/paxos-storage.md')[0],
     store: 'paxos-1',
     maxEntries: 2,
     printed: sum,

@@ -1,4 +1,4 @@
-/** The acceptor, and the storage contract of OmniPaxos. See `docs/paxos.md`. */
+/** The acceptor, and the storage contract of OmniPaxos. See `docs/paxos.md` and `docs/paxos-storage.md`. */
 
 export { Acceptor, type AcceptorDeps, type AcceptorOptions, type OpenAcceptorOptions } from './acceptor.ts'
 export type { Ballot } from './ballot.ts'

@@ -79,7 +79,7 @@ const settingNames = ['entryCodec', 'snapshotCodec', 'strict', 'allowUncoveredTr
  * Writes marked as deferred are visible immediately and durable after the next commit or flush. A failed
  * write changes nothing, unless its error is marked `inDoubt`. Methods may throw:
  * - `InvalidArgumentError` if a write would break an invariant of Paxos, for example by lowering the promise or by
- *   replacing a decided entry. `docs/paxos.md` lists the invariants. They are not checked if `strict` is false.
+ *   replacing a decided entry. `docs/paxos-storage.md` lists the invariants. They are not checked if `strict` is false.
  * - `PurgeRefusedError` if a write would remove entries that nothing covers, unless `strict` is false.
  * - `InvalidArgumentError` if an entry is `undefined` or a hole in an array, or if its codec cannot encode
  *   it.

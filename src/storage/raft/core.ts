@@ -123,7 +123,7 @@ export class RaftCore<T> {
     try {
       const startedWrites = this.#startedWrites
       before = this.state
-      this.#stale.noteTerm(requested)
+      this.#stale.noteTerm(before, requested)
       changed = change(before)
       if (changed.suffix?.entries.length) this.undelivered.checkEntries(before.log, operation)
       this.#stale.checkChange(before, changed)

@@ -32,7 +32,7 @@ interface StaleEntry extends LogId {
 
 export class StaleEntries {
   #entries: StaleEntry[] = []
-  /** The term that the engine has last asked to save. */
+  /** The term to which the engine has last asked to raise the saved one. */
   #engineTerm = 0
   readonly #isEngineUnaware: () => boolean
 
@@ -42,9 +42,10 @@ export class StaleEntries {
   }
 
   /** Call it for every write. The engine may save its term apart from its entries, and both may be rejected. */
-  noteTerm(write: RequestedWrite | undefined): void {
-    const term = write?.hardState?.currentTerm
-    if (Number.isSafeInteger(term)) this.#engineTerm = term as number
+  noteTerm(state: RaftState, write: RequestedWrite | undefined): void {
+    const term = write?.hardState?.currentTerm ?? 0
+    // A write of the commit index alone repeats the saved term, which may be behind the engine's.
+    if (Number.isSafeInteger(term) && term > (state.hardState?.currentTerm ?? 0)) this.#engineTerm = term
   }
 
   /** Returns the first uncommitted entry that `write` contradicts, unless the write is from an earlier term. */

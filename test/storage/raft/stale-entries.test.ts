@@ -103,6 +103,19 @@ test('a term that was saved apart from the entries, and rejected too, counts as 
   await expect(node.save({ entries: commands(3, [3]) })).rejects.toThrow('the leader of term 3')
 })
 
+test('a save of the commit index under the saved term does not hide a rejected term', async () => {
+  const failpoints = new FailpointRegistry()
+  const node = new MemoryNode(new MemoryLog({ failpoints }))
+  const saved = { currentTerm: 2, votedFor: undefined }
+  node.saveSync({ hardState: saved, entries: commands(1, [1, 1]) })
+  const hardState = { currentTerm: 3, votedFor: undefined }
+  failpoints.arm('log.commit.before', '3*return(ENOSPC)')
+  const saves = [{ hardState }, { hardState: { ...saved, commit: 1 } }, { entries: commands(2, [2]) }]
+  await Promise.allSettled(saves.map((changes) => node.save(changes)))
+  await node.save({ hardState })
+  await expect(node.save({ entries: commands(3, [3]) })).rejects.toThrow('the leader of term 3')
+})
+
 test('a save with nothing to write does not vouch for a rejected vote', async () => {
   const failpoints = new FailpointRegistry()
   const node = new MemoryNode(new MemoryLog({ failpoints }))

@@ -280,6 +280,7 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
       if (!this.#settings.isTtlEnabled) copies.forEach(checkNoTtl)
       // Reads go on meanwhile. If the batch took its time first, it could renew a key that a read has found expired.
       await this.#writer.waitForRoom()
+      if (this.#lifecycle.isAborted) throw this.#lifecycle.unavailableError('execute')
       if (callersTime !== undefined) this.#clock.noteCallersTime()
       const time = callersTime ?? this.#clock.timeOfBatch()
       const index = this.#backend.applied.index + 1

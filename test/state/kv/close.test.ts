@@ -21,6 +21,16 @@ describe.each([
     return { store, directory, failures }
   }
 
+  test('an abort at any moment before the flush rejects an execute as closed', async () => {
+    for (let ticks = 0; ticks < 8; ticks++) {
+      const store = await startStore(adapter)
+      const executing = store.execute([put('key', 'value')])
+      for (let tick = 0; tick < ticks; tick++) await undefined
+      store.abort()
+      await expect(executing).rejects.toMatchObject({ name: 'ClosedError' })
+    }
+  })
+
   test('rejects if its flush fails, and closes the store nevertheless', async () => {
     const { store, directory, failures } = await withUnflushedBatch('ENOSPC')
     const failed = { status: 'rejected', reason: { name: 'WriteFailedError', reason: 'no_space' } }

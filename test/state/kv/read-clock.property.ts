@@ -136,6 +136,19 @@ describe.each(backends)('$name', (adapter) => {
     expect(await touching).toMatchObject([{ ok: wasFound }])
   })
 
+  test('nor does a batch that waits behind a flush in flight and a full buffer', async () => {
+    const store = await startStore(adapter)
+    await store.execute([lease])
+    const { index } = store.durableApplied()
+    for (const length of [1000, 10_000])
+      void store.execute(Array.from({ length }, (_, at) => put(`key ${at} of ${length}`, 'v')))
+    const touching = store.execute([{ kind: 'touch', key: bytes('a'), ttlMs: 60_000 }])
+    while (store.durableApplied().index === index) await scheduler.yield()
+    vi.setSystemTime(epochMs + 10)
+    const wasFound = store.get(bytes('a')) !== undefined
+    expect(await touching).toMatchObject([{ ok: wasFound }])
+  })
+
   test('a time that is refused changes nothing', async () => {
     const store = await startStore(adapter)
     await store.execute([lease])

@@ -119,7 +119,9 @@ export class BufferedBackend implements StateBackend {
   }
 
   async waitForRoom(): Promise<void> {
-    if (this.#failure === undefined && this.#reachesThreshold(backpressureFactor)) await this.#flush()
+    // A flush that is already in flight leaves the later changes in the buffer.
+    while (this.#failure === undefined && !this.#isClosed && this.#reachesThreshold(backpressureFactor))
+      await this.#flush()
   }
 
   async stage({ rows, after, collected }: Omit<StateWrites, 'encoded'>): Promise<void> {

@@ -1,5 +1,7 @@
 /** Copies the result of a command, so that neither its callers nor the machine can change it for the others. */
 
+const instanceDepth = 4
+
 export interface ResultCopy {
   readonly value: unknown
   /** An estimate of the memory that the copy retains. */
@@ -19,29 +21,43 @@ export function copyResult(result: unknown, maxBytes: number): ResultCopy | unde
   const copies = new Map<object, unknown>()
   let bytes = 0
 
-  function copy(value: unknown): unknown {
+  function count(value: unknown): void {
     bytes += ownBytesOf(value)
     if (bytes > maxBytes) throw new RangeError('The result is too large')
+  }
+
+  /** The depth is limited, because an instance may refer to the whole state, which the copy does not retain. */
+  function countFields(value: unknown, depth: number): void {
+    if (depth === 0 || typeof value !== 'object' || value === null || ArrayBuffer.isView(value)) return
+    for (const item of value instanceof Map || value instanceof Set ? value : Object.values(value)) {
+      count(item)
+      countFields(item, depth - 1)
+    }
+  }
+
+  function copy(value: unknown): unknown {
+    count(value)
     if (typeof value !== 'object' || value === null) return value
     if (ArrayBuffer.isView(value) || value instanceof ArrayBuffer) return copyMemory(value)
     if (copies.has(value)) return copies.get(value)
     const target = emptyLike(value)
     copies.set(value, target ?? value)
+    if (target === undefined) {
+      countFields(value, instanceDepth)
+      return value
+    }
     if (target instanceof Map)
       for (const [key, item] of value as Map<unknown, unknown>) target.set(copy(key), copy(item))
     if (target instanceof Set) for (const item of value as Set<unknown>) target.add(copy(item))
-    // The fields of an instance are only counted.
-    for (const [name, field] of Object.entries(value)) {
-      const item = copy(field)
-      if (target !== undefined)
+    for (const name of Reflect.ownKeys(value))
+      if (Object.prototype.propertyIsEnumerable.call(value, name))
         Object.defineProperty(target, name, {
-          value: item,
+          value: copy(Reflect.get(value, name)),
           writable: true,
           enumerable: true,
           configurable: true,
         })
-    }
-    return target ?? value
+    return target
   }
 
   try {

@@ -93,3 +93,32 @@ test('the cache counts a result to any depth, and keeps the named fields of an a
   cache.set('match', /(?<letter>a)/.exec('a'))
   expect(cache.get('match')?.value).toHaveProperty('groups.letter', 'a')
 })
+
+test('a cached result keeps the fields that symbols name', () => {
+  const value = { [Symbol.for('kind')]: ['row'] }
+  const cache = new ResultCache()
+  cache.set('key', value)
+  expect(cache.get('key')?.value).toStrictEqual(value)
+})
+
+test('an instance is cached however much of the state it leads to', () => {
+  class Revision {
+    readonly previous: unknown
+    constructor(previous: unknown) {
+      this.previous = previous
+    }
+  }
+  let value = new Revision(undefined)
+  for (let depth = 0; depth < 100_000; depth++) value = new Revision(value)
+  const cache = new ResultCache()
+  cache.set('key', value)
+  expect(cache.get('key')?.value === value).toBe(true)
+})
+
+test('the cache counts the items in a subclass of Map', () => {
+  class Rows extends Map<number, Buffer> {}
+  const value = new Rows([[1, Buffer.alloc(2 ** 20)]])
+  const cache = new ResultCache()
+  for (let key = 0; key < 20; key++) cache.set(`${key}`, value)
+  expect(['0', '19'].map((key) => cache.get(key) !== undefined)).toEqual([false, true])
+})

@@ -164,7 +164,7 @@ describe('the README', () => {
 
   test('has a crash property that fails without the await', () => {
     const code = example('fast-check').replace('await log.write', 'log.write')
-    expect(run(code, newProject()).stderr).toMatch(/Property failed.*AssertionError/s)
+    expect(run(code, newProject()).stderr).toMatch(/Property failed.*UnavailableError: Cannot read entry/s)
   })
 })
 

@@ -157,7 +157,7 @@ export const subtleBugs: readonly EngineBug[] = [
     ".kind !== 'same'",
     ".kind === 'beyond'",
   ]),
-  raft('index reused after a failed write of the leader', /Log Matching violated/, [
+  raft('index reused after a failed write of the leader', /Log Matching violated|has a different entry/, [
     "await storage.save({ entries: [{ index, term, kind: 'command', data: Buffer.from(command) }] })",
     `const entries = [{ index, term, kind: 'command', data: Buffer.from(command) }]
     for (const peer of peers) send(peer, { kind: 'append', term, previous: log.lastLogId, entries, commit: 0 })

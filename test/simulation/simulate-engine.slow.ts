@@ -48,7 +48,7 @@ test('a failure shows what happened to the offending entry', async () => {
 
 test('the explanation of a reused index shows the failed write, even if the violating node has the later entry', async () => {
   const bug = subtleBugs.find(({ name }) => name === 'Raft: index reused after a failed write of the leader')
-  await expect(bug?.simulate({ seed: 909211609, seeds: 1, shrink: false })).rejects.toThrow(
+  await expect(bug?.simulate({ seed: 8, seeds: 1, shrink: false })).rejects.toThrow(
     /Log Matching violated: (node \d) acknowledged (\S+) .*\1 is asked to propose \2.*\1 fails to write: ENOSPC/s,
   )
 })

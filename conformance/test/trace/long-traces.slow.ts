@@ -56,7 +56,9 @@ test.each<[string, (at: number) => string[]]>([
   ]
   const short = await measure(script(200))
   const long = await measure(script(2000))
+  // The worker can release the memory of an earlier test file during one small measurement.
+  const shortBytes = Math.max(short.bytes, (await measure(script(200))).bytes)
   // Linear growth gives 10, and a little more for the depth of the trees. Quadratic growth approaches 100.
   expect(long.calls / short.calls).toBeLessThan(20)
-  expect(long.bytes / short.bytes).toBeLessThan(25)
+  expect(long.bytes / shortBytes).toBeLessThan(25)
 })

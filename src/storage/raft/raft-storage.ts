@@ -346,7 +346,7 @@ export class RaftStorage<T = Uint8Array> {
    * An omitted or lower commit index leaves the saved one unchanged.
    *
    * If a save of entries or of a snapshot is rejected, all writes of entries throw `WriteFailedError` until its
-   * promise is awaited. After any rejected save, so does a save with nothing to write.
+   * promise is awaited. After any rejected save, so does an empty save, and one with `entries` but no new term or vote.
    *
    * @throws {HardStateRegressionError} If the term decreases, or a vote is changed or withdrawn within a
    *   term. Continue from {@link hardState}.
@@ -379,8 +379,11 @@ export class RaftStorage<T = Uint8Array> {
 
   #planSave(state: RaftState, changes: RaftSave<T>): RaftChange<T> {
     const change = planSave(state, changes)
-    // An engine makes such a save before it answers a repeated message, whose first copy may have been rejected.
-    if (changes.hardState === undefined && changes.snapshot === undefined && !changes.entries?.length)
+    // The engine answers a message after this save, and may then vouch for a term or an entry that was rejected.
+    const isEmpty = changes.hardState === undefined && changes.snapshot === undefined
+    const [before, after] = [state.hardState, change.state.hardState]
+    const storesVote = before?.currentTerm !== after?.currentTerm || before?.votedFor !== after?.votedFor
+    if ((isEmpty || changes.entries !== undefined) && !storesVote)
       this.#core.undelivered.checkBarrier(state.log, 'save')
     return change
   }

@@ -97,7 +97,7 @@ test('a term that was saved apart from the entries, and rejected too, counts as 
   const node = new MemoryNode(new MemoryLog({ failpoints }))
   node.saveSync({ hardState: { currentTerm: 2, votedFor: undefined }, entries: commands(1, [1, 1]) })
   const hardState = { currentTerm: 3, votedFor: undefined }
-  failpoints.arm('log.commit.before', '2*return(ENOSPC)')
+  failpoints.arm('log.commit.before', '1*return(ENOSPC)')
   await Promise.allSettled([node.save({ hardState }), node.save({ entries: commands(2, [2]) })])
   await node.save({ hardState })
   await expect(node.save({ entries: commands(3, [3]) })).rejects.toThrow('the leader of term 3')
@@ -109,7 +109,7 @@ test('a save of the commit index under the saved term does not hide a rejected t
   const saved = { currentTerm: 2, votedFor: undefined }
   node.saveSync({ hardState: saved, entries: commands(1, [1, 1]) })
   const hardState = { currentTerm: 3, votedFor: undefined }
-  failpoints.arm('log.commit.before', '3*return(ENOSPC)')
+  failpoints.arm('log.commit.before', '2*return(ENOSPC)')
   const saves = [{ hardState }, { hardState: { ...saved, commit: 1 } }, { entries: commands(2, [2]) }]
   await Promise.allSettled(saves.map((changes) => node.save(changes)))
   await node.save({ hardState })
@@ -123,4 +123,18 @@ test('a save with nothing to write does not vouch for a rejected vote', async ()
   const saves = [node.save({ hardState: { currentTerm: 1, votedFor: 2 } }), node.save({})]
   expect(await Promise.allSettled(saves)).toMatchObject(Array(2).fill({ reason: { reason: 'no_space' } }))
   await node.save({})
+})
+
+test.for([
+  ['a repeated entry', { entries: commands(1, [1]) }],
+  ['a new entry', { entries: commands(2, [1]) }],
+  ['the saved term and no entries', { hardState: { currentTerm: 1, votedFor: undefined }, entries: [] }],
+] as const)('a save with %s does not vouch for a rejected term', async ([, changes]) => {
+  const failpoints = new FailpointRegistry()
+  const node = new MemoryNode(new MemoryLog({ failpoints }))
+  node.saveSync({ hardState: { currentTerm: 1, votedFor: undefined }, entries: commands(1, [1]) })
+  failpoints.arm('log.commit.before', '1*return(ENOSPC)')
+  const saves = [node.save({ hardState: { currentTerm: 2, votedFor: undefined } }), node.save(changes)]
+  expect(await Promise.allSettled(saves)).toMatchObject(Array(2).fill({ reason: { reason: 'no_space' } }))
+  await node.save(changes)
 })

@@ -121,7 +121,10 @@ test('ordinary Raft and Paxos writes never flush on the event loop', async () =>
     raft.attachStateMachine({ durableApplied: () => raft.log.lastLogId })
     blocking.length = 0
     const writes: Promise<unknown>[] = []
+    let lastPromise: Promise<unknown> | undefined
     for (const [at, { isPaxos, kind, bytes, isAwaited }] of history.entries()) {
+      // A write that raises the decided index blocks while a promise is not durable.
+      if (isPaxos && kind === 'compact' && lastPromise) await lastPromise
       const [data, term] = [Buffer.alloc(bytes), at + 1]
       const hardState = { currentTerm: term, votedFor: 1, commit: raft.log.lastIndex }
       const index = paxos.getCompactedIdx() + paxos.getLogLen()
@@ -152,6 +155,7 @@ test('ordinary Raft and Paxos writes never flush on the event loop', async () =>
         ],
       } as const
       writes.push(calls[kind][isPaxos ? 1 : 0]())
+      if (isPaxos && kind === 'vote') lastPromise = writes.at(-1)
       if (isAwaited) await Promise.all(writes)
     }
     await Promise.all(writes)

@@ -119,16 +119,23 @@ describe('a trim', () => {
     storage.trim(2)
   })
 
-  test('needs no cover with allowUncoveredTrims, but a jump beyond the end does', async () => {
+  test('needs no cover with allowUncoveredTrims, but only decided entries can go', async () => {
     const storage = accept(open({ allowUncoveredTrims: true }), 1, 'abcde', 3)
     storage.trim(3)
     expect(() => storage.trim(4)).toThrow(InvalidArgumentError)
-    const jump: PaxosOp<string, unknown>[] = [
-      { kind: 'setDecidedIdx', index: 9 },
-      { kind: 'setCompactedIdx', index: 9 },
-    ]
-    expect(() => storage.writeAtomically(jump)).toThrow(PurgeRefusedError)
     await expect(storage.recover()).rejects.toMatchObject({ kind: 'gap' })
+  })
+})
+
+describe('a jump beyond the end', () => {
+  const jump: PaxosOp<string, unknown>[] = [
+    { kind: 'setDecidedIdx', index: 9 },
+    { kind: 'setCompactedIdx', index: 9 },
+  ]
+
+  test('is covered by a snapshot file', async () => {
+    const storage = accept(open(), 1, 'abcde', 3)
+    expect(() => storage.writeAtomically(jump)).toThrow(PurgeRefusedError)
     await storage.snapshots.write({ index: 9, term: 0 }, Buffer.from('abcxyzxyz'))
     storage.writeAtomically(jump)
     // The entries "d" and "e" are still stored, but they are not the decided ones.
@@ -264,13 +271,14 @@ describe('recover', () => {
     await expect(storage.compact({ upTo: 3 }, Buffer.from('abc'))).rejects.toMatchObject({
       argument: 'membership',
     })
-    attach(storage, 3)
-    await expect(storage.recover()).rejects.toMatchObject({ argument: 'stateMachine.membership' })
-    storage.attachStateMachine({
+    const restarted = crash(storage)
+    attach(restarted, 3)
+    await expect(restarted.recover()).rejects.toMatchObject({ argument: 'stateMachine.membership' })
+    restarted.attachStateMachine({
       durableApplied: () => ({ upTo: 3 }),
       membership: () => ({ bytes: membership }),
     })
-    expect((await storage.recover()).membership).toEqual(membership)
+    expect((await restarted.recover()).membership).toEqual(membership)
   })
 })
 

@@ -83,7 +83,7 @@ const files: Bugs = {
 
 const paxos: Bugs = {
   'a promise is stored as an accepted round': [
-    'src/storage/paxos/paxos-storage.ts',
+    'src/storage/paxos/core.ts',
     '[writeReserved(paxosMetaKeys.promise, encodeBallot(op.ballot))]',
     '[writeReserved(paxosMetaKeys.acceptedRound, encodeBallot(op.ballot))]',
   ],
@@ -93,7 +93,7 @@ const paxos: Bugs = {
     'this.#log.nextIndex - this.#log.firstIndex',
   ],
   'a snapshot is never cleared': [
-    'src/storage/paxos/paxos-storage.ts',
+    'src/storage/paxos/core.ts',
     '[writeReserved(paxosMetaKeys.snapshot, undefined)]',
     "[{ kind: 'setCompactedIndex', index: 0 }]",
   ],
@@ -103,7 +103,7 @@ const paxos: Bugs = {
     'const configId = 0; const [, n = 0,',
   ],
   'a promise is deferred until the next write': [
-    'src/storage/paxos/paxos-storage.ts',
+    'src/storage/paxos/core.ts',
     'ops.every(isDeferred)',
     "ops.every((op) => isDeferred(op) || op.kind === 'setPromise')",
   ],

@@ -43,6 +43,11 @@ const snapshotCalls = 'src/storage/snapshots/snapshot-calls.ts'
 const raftInstallation = 'src/storage/raft/installation.ts'
 const paxosChecks = 'src/storage/paxos/check-operations.ts'
 const paxosCoverage = 'src/storage/paxos/coverage.ts'
+const paxosCore = 'src/storage/paxos/core.ts'
+const paxosBatches = 'src/storage/paxos/batches.ts'
+const paxosRecovery = 'src/storage/paxos/recovery.ts'
+const paxosSnapshotCalls = 'src/storage/paxos/snapshot-calls.ts'
+const paxosStorage = 'src/storage/paxos/paxos-storage.ts'
 const applier = 'src/state/applier.ts'
 const pipelined = (writer: string) => ['rejected-writes', `no entry of ${writer} takes`] as const
 const carelessFollower = ['rejected-writes', 'ignores rejections'] as const
@@ -85,15 +90,15 @@ export const plantedBugs: ModelBugs = {
   ],
   'a Paxos batch goes on after a failed system call': [
     paxos,
-    'src/storage/paxos/paxos-storage.ts',
-    '    if (failure !== undefined) {\n      if (batch',
-    '    if (false) {\n      if (batch',
+    paxosBatches,
+    'if (failure === undefined) return',
+    'return',
   ],
   'a Paxos batch goes on after a failpoint': [
     ['stores', 'LMDB Paxos storage matches'],
-    'src/storage/paxos/paxos-storage.ts',
-    '    if (failure !== undefined) {\n      if (batch',
-    '    if (false) {\n      if (batch',
+    paxosBatches,
+    'if (failure === undefined) return',
+    'return',
   ],
   'the close of a file state hides a failed flush': [
     ['stores', 'file state machine matches'],
@@ -153,13 +158,13 @@ export const plantedBugs: ModelBugs = {
   'decided stop sign replaced': [paxos, paxosChecks, 'decided === undefined', 'true'],
   'Paxos reads a gap as no entries': [
     paxos,
-    'src/storage/paxos/paxos-storage.ts',
-    'if (this.#isStrict) this.#checkRead(from, to, stored.length)',
+    paxosStorage,
+    'if (this.#core.isStrict) this.#checkRead(from, to, stored.length > 0 || from === to)',
     '',
   ],
   'Paxos reads entries that a snapshot has replaced': [
     paxos,
-    'src/storage/paxos/paxos-storage.ts',
+    paxosCore,
     'isReplaced ? compactedIndex : firstIndex',
     'firstIndex',
   ],
@@ -178,8 +183,8 @@ export const plantedBugs: ModelBugs = {
   'uncovered Paxos trim accepted': [
     paxos,
     paxosCoverage,
-    'covers.allowUncoveredTrims ? 0 : trimmedUpTo',
-    '0',
+    'Math.max(skippedUpTo, trimmedUpTo)',
+    'skippedUpTo',
   ],
   'uncovered Paxos skip accepted': [paxos, paxosCoverage, 'Math.max(skippedUpTo, ', 'Math.max(0, '],
   'an old Paxos snapshot covers every later trim': [
@@ -227,7 +232,7 @@ export const plantedBugs: ModelBugs = {
   ],
   'batch leaves a snapshot deferred': [
     ['asynchronous-writes', 'receives snapshots'],
-    'src/storage/paxos/paxos-storage.ts',
+    paxosBatches,
     'if (this.#hasDeferredSnapshot)',
     'if (false)',
   ],
@@ -699,7 +704,7 @@ export const plantedBugs: ModelBugs = {
   ],
   'a later deferred write hides the snapshot of a batch': [
     ['asynchronous-writes', 'receives snapshots'],
-    'src/storage/paxos/paxos-storage.ts',
+    paxosBatches,
     'this.#hasDeferredSnapshot ||=',
     'this.#hasDeferredSnapshot =',
   ],
@@ -928,8 +933,8 @@ export const plantedBugs: ModelBugs = {
   ],
   'follower: entries are applied before their flush': [
     follower('overlapping calls'),
-    applier,
-    'index > this.#storage.durable.index',
+    'src/state/applied-log.ts',
+    'index > storage.durable.index',
     'false',
   ],
   'follower: a start does not count the stored entries': [
@@ -1006,39 +1011,39 @@ export const plantedBugs: ModelBugs = {
   ],
   'Paxos follower: an installation does not raise the promise': [
     paxosFollower('an installation over'),
-    'src/storage/paxos/paxos-storage.ts',
+    paxosSnapshotCalls,
     'promised !== undefined && compareBallots(promised, ballot) > 0 ? promised : ballot',
     'promised ?? ballot',
   ],
   'Paxos follower: the promise is raised after the installation': [
     paxosFollower('an installation over'),
-    'src/storage/paxos/paxos-storage.ts',
-    "this.#write(paxosAtomicWriteName, plan(), 'background')",
-    "this.#write(paxosAtomicWriteName, plan().slice(1)); this.flushSync(); this.#write(paxosAtomicWriteName, plan().slice(0, 1), 'background')",
+    paxosSnapshotCalls,
+    'core.write(paxosAtomicWriteName, plan(), {',
+    'core.write(paxosAtomicWriteName, plan().slice(1)); core.log.flushSync(); core.write(paxosAtomicWriteName, plan().slice(0, 1), {',
   ],
   'Paxos follower: the promise is read before the transfer': [
     paxosFollower('a higher promise'),
-    'src/storage/paxos/paxos-storage.ts',
+    paxosSnapshotCalls,
     'const plan = (): PaxosOp<T, S>[] => {',
     'let first: PaxosOp<T, S>[] | undefined; const plan = () => (first ??= planNow()); const planNow = (): PaxosOp<T, S>[] => {',
   ],
   'Paxos follower: an installation sets the accepted round': [
     paxosFollower('a duplicate snapshot'),
-    'src/storage/paxos/paxos-storage.ts',
+    paxosSnapshotCalls,
     "{ kind: 'setPromise', ballot: promise },",
     "{ kind: 'setPromise', ballot: promise }, { kind: 'setAcceptedRound', ballot: promise },",
   ],
   'Paxos follower: an installation drops the later entries': [
     paxosFollower('an installation below'),
-    'src/storage/paxos/paxos-storage.ts',
+    paxosCore,
     'const logOps = this.#prepare(operation, ops, packer)',
-    "const logOps = this.#prepare(operation, ops, packer); if (mayInstallSnapshot(ops)) logOps.push({ kind: 'replaceSuffix', from: ops[1].index, entries: this.#pack([], packer) })",
+    "const logOps = this.#prepare(operation, ops, packer); if (options.commit) logOps.push({ kind: 'replaceSuffix', from: ops[1].index, entries: this.#pack([], packer) })",
   ],
   'Paxos follower: an installation is acknowledged before its flush': [
     paxosFollower('a duplicate snapshot'),
-    'src/storage/paxos/paxos-storage.ts',
-    'await this.#log.flush({ operation: paxosAtomicWriteName })',
-    '',
+    paxosSnapshotCalls,
+    "core.isStrict ? 'blocking' : 'background'",
+    "'background'",
   ],
   'Paxos follower: a duplicate is acknowledged before its entries are durable': [
     paxosFollower('a duplicate snapshot'),
@@ -1048,25 +1053,25 @@ export const plantedBugs: ModelBugs = {
   ],
   'Paxos follower: a stop sign stays when a snapshot passes it': [
     paxosFollower('an installation that passes'),
-    'src/storage/paxos/paxos-storage.ts',
-    'index > this.nextIndex && this.getStopsign()',
-    'false && this.getStopsign()',
+    paxosSnapshotCalls,
+    'index > core.log.nextIndex &&',
+    'false &&',
   ],
   'Paxos follower: a snapshot that ends before a stop sign clears it': [
     paxosFollower('an installation that passes'),
-    'src/storage/paxos/paxos-storage.ts',
-    'index > this.nextIndex && this.getStopsign()',
-    'index >= this.nextIndex && this.getStopsign()',
+    paxosSnapshotCalls,
+    'index > core.log.nextIndex &&',
+    'index >= core.log.nextIndex &&',
   ],
   'Paxos follower: a recovery does not raise the decided index': [
     paxosFollower('a state that is ahead'),
-    'src/storage/paxos/paxos-storage.ts',
-    'if (replayFrom > this.getDecidedIdx())',
-    'if (false)',
+    paxosRecovery,
+    'raiseDecidedIdx(core, replayFrom)',
+    '',
   ],
   'Paxos follower: a recovery restores a snapshot that is not installed': [
     paxosFollower('an installation below'),
-    'src/storage/paxos/paxos-storage.ts',
+    paxosRecovery,
     'canInstall: () => false',
     'canInstall: () => true',
   ],
@@ -1132,14 +1137,14 @@ export const plantedBugs: ModelBugs = {
   ],
   'Paxos cluster: an installation accepts the round': [
     paxosCluster,
-    'src/storage/paxos/paxos-storage.ts',
+    paxosSnapshotCalls,
     "{ kind: 'setPromise', ballot: promise },",
     "{ kind: 'setPromise', ballot: promise }, { kind: 'setAcceptedRound', ballot: promise },",
   ],
   'Paxos cluster: a recovery leaves the decided index behind the state': [
     paxosCluster,
-    'src/storage/paxos/paxos-storage.ts',
-    'replayFrom > this.getDecidedIdx()',
-    'false',
+    paxosRecovery,
+    'raiseDecidedIdx(core, replayFrom)',
+    '',
   ],
 }

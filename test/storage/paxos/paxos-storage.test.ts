@@ -250,6 +250,22 @@ test('ballots sort by configuration first, after the zero ballot', () => {
   expect(sorted.toReversed().sort(compareBallots)).toEqual(sorted)
 })
 
+test.each<unknown>([
+  { n: 1, pid: 1 },
+  { ...round(1), n: '1' },
+  { ...round(1), pid: -1 },
+  { ...round(1), priority: Number.NaN },
+  undefined,
+  null,
+])('compareBallots() refuses %o on either side', (malformed) => {
+  expect(() => compareBallots(malformed as Ballot, round(5))).toThrow(InvalidArgumentError)
+  expect(() => compareBallots(round(5), malformed as Ballot)).toThrow(InvalidArgumentError)
+})
+
+test('compareBallots() ignores further fields', () => {
+  expect(compareBallots({ ...round(1), from: 'a' } as Ballot, round(1))).toBe(0)
+})
+
 test('a stop sign counts as accepted', () => {
   const storage = storageWith()
   expect(() => storage.setDecidedIdx(6)).toThrow()

@@ -1,6 +1,6 @@
 import { join } from 'node:path'
 import { Readable } from 'node:stream'
-import { buffer, text } from 'node:stream/consumers'
+import { text } from 'node:stream/consumers'
 import { describe, expect, test } from 'vitest'
 import { FailpointRegistry } from '../../../failpoints/index.ts'
 import { SimulatedDisk } from '../../../src/api/disk.ts'
@@ -13,54 +13,15 @@ import {
   UnavailableError,
 } from '../../../src/api/holdfast.ts'
 import { openLmdbLog } from '../../../src/api/lmdb.ts'
-import {
-  type Ballot,
-  compareBallots,
-  type OpenPaxosStorageOptions,
-  type PaxosOp,
-  PaxosStorage,
-  zeroBallot,
-} from '../../../src/api/paxos.ts'
+import { compareBallots, type PaxosOp, PaxosStorage, zeroBallot } from '../../../src/api/paxos.ts'
 import { SnapshotStore } from '../../../src/api/raft.ts'
 import { fastDirectory } from '../../support/temporary-directory.ts'
+import { accept, attach, leaderSnapshot, open, round, type Storage } from './nodes.ts'
 
-type Storage = PaxosStorage<string>
-
-const round = (n: number): Ballot => ({ ...zeroBallot, n, pid: 1 })
 const stopsign = { nextConfig: { configurationId: 1, nodes: [1, 2] } }
-
-/** Accepts one entry for each letter in round `n`, and decides the first `decided`. */
-function accept(storage: Storage, n: number, letters: string, decided: number): Storage {
-  storage.writeAtomically([
-    { kind: 'setPromise', ballot: round(n) },
-    { kind: 'setAcceptedRound', ballot: round(n) },
-    {
-      kind: 'appendOnPrefix',
-      from: storage.getDecidedIdx(),
-      entries: [...letters.slice(storage.getDecidedIdx())],
-    },
-    { kind: 'setDecidedIdx', index: decided },
-  ])
-  return storage
-}
-
-const open = (options: OpenPaxosStorageOptions<string, unknown> = {}): Storage =>
-  PaxosStorage.open('/node', { fileSystem: new SimulatedDisk(), create: true, ...options })
 
 const crash = ({ fileSystem }: Storage): Storage =>
   open({ fileSystem: (fileSystem as SimulatedDisk).crash({ unsynced: 'lost' }) })
-
-const attach = (storage: Storage, upTo: number) =>
-  storage.attachStateMachine({ durableApplied: () => ({ upTo }) })
-
-/** Returns what a leader in round `n` sends for a snapshot of `letters`. */
-async function leaderSnapshot(n: number, letters: string) {
-  using leader = accept(open(), n, letters, letters.length)
-  const info = await leader.compact({ upTo: letters.length, control: Uint8Array.of(7) }, Buffer.from(letters))
-  if (info === undefined) expect.unreachable()
-  expect(leader.newestSnapshot()).toEqual(info)
-  return [{ ...info, ballot: round(n) }, await buffer(leader.snapshots.open(info.id))] as const
-}
 
 async function replay(storage: Storage): Promise<string> {
   const { snapshot, replayFrom } = await storage.recover()
@@ -143,9 +104,85 @@ describe('a jump beyond the end', () => {
     attach(storage, 3)
     expect(await replay(storage)).toBe('abcxyzxyz')
   })
+
+  test('needs no cover with allowUncoveredTrims, if the same write decides that far', () => {
+    const storage = accept(open({ allowUncoveredTrims: true }), 1, 'abcde', 3)
+    expect(() => storage.setCompactedIdx(9)).toThrow(InvalidArgumentError)
+    expect(() => storage.writeAtomically([...jump, { kind: 'setDecidedIdx', index: 8 }])).toThrow(
+      InvalidArgumentError,
+    )
+    expect(storage.nextIndex).toBe(5)
+    storage.writeAtomically([...jump, { kind: 'trim', upTo: 9 }])
+    storage.appendEntry('j')
+    const restarted = crash(storage)
+    expect([restarted.getDecidedIdx(), restarted.getSuffix(9)]).toEqual([9, ['j']])
+  })
+
+  test('needs neither a cover nor a decision without strict', () => {
+    const storage = accept(open({ strict: false }), 1, 'abcde', 3)
+    storage.setCompactedIdx(9)
+    expect([storage.nextIndex, storage.getDecidedIdx()]).toEqual([9, 3])
+  })
+})
+
+describe.each<[string, (storage: Storage) => unknown]>([
+  ['a compaction', (storage) => storage.compact({ upTo: 3 }, Buffer.from('abc'), { keepPrevious: false })],
+  ['an installation', async (storage) => storage.installSnapshot(...(await leaderSnapshot(2, 'abcd')))],
+])('after %s has trimmed the log', (_, trim) => {
+  /** Returns a node whose snapshot in the log, if it has one, covers one entry. */
+  async function trimmed(options: Parameters<typeof open>[0], snapshot: string | undefined) {
+    const storage = accept(open(options), 1, 'abc', 3)
+    if (snapshot !== undefined)
+      storage.writeAtomically([
+        { kind: 'setSnapshot', snapshot },
+        { kind: 'setCompactedIdx', index: 1 },
+      ])
+    await trim(storage)
+    return storage
+  }
+
+  test.each([undefined, 'a'])('getSnapshot() throws instead of returning %s', async (snapshot) => {
+    const storage = await trimmed({}, snapshot)
+    for (const each of [storage, crash(storage)]) expect(() => each.getSnapshot()).toThrow(CompactedError)
+  })
+
+  test('the snapshot in the log is deleted', async () => {
+    const storage = crash(await trimmed({}, 'a'))
+    expect(storage.logStore.getMeta('holdfast.paxos.snapshot')).toBeUndefined()
+    expect(() => storage.setSnapshot(undefined)).not.toThrow()
+  })
+
+  test('getSnapshot() does not throw with allowUncoveredTrims', async () => {
+    expect((await trimmed({ allowUncoveredTrims: true }, undefined)).getSnapshot()).toBeUndefined()
+  })
+
+  test.each([undefined, 'a'])('getSnapshot() still returns %s without strict', async (snapshot) => {
+    expect((await trimmed({ strict: false }, snapshot)).getSnapshot()).toBe(snapshot)
+  })
 })
 
 describe('the snapshot in the log', () => {
+  test('stays while a snapshot file covers no more than it does', async () => {
+    const storage = accept(open(), 1, 'abc', 3)
+    storage.writeAtomically([
+      { kind: 'setSnapshot', snapshot: 'ab' },
+      { kind: 'setCompactedIdx', index: 2 },
+    ])
+    await storage.compact({ upTo: 2 }, Buffer.from('ab'), { keepPrevious: false })
+    expect([storage.logStore.firstIndex, storage.getSnapshot()]).toEqual([2, 'ab'])
+  })
+
+  test('stays if only the attached machine covers the trim that passes it', () => {
+    const log = new MemoryLog()
+    const storage = accept(new PaxosStorage({ log }), 1, 'abc', 3)
+    storage.setSnapshot('a')
+    storage.trim(1)
+    attach(storage, 3)
+    storage.trim(3)
+    expect(() => storage.getSnapshot()).toThrow(CompactedError)
+    expect(new PaxosStorage({ log }, { strict: false }).getSnapshot()).toBe('a')
+  })
+
   test('is refused once a snapshot file has taken its place', async () => {
     const storage = accept(open(), 1, 'abc', 3)
     storage.setSnapshot('a')
@@ -215,6 +252,37 @@ describe('recover', () => {
     expect(storage.getDecidedIdx()).toBe(1)
     expect(await storage.recover()).toMatchObject({ snapshot: undefined, replayFrom: 4, unusable: [] })
     expect(storage.getDecidedIdx()).toBe(4)
+  })
+
+  test('forbids a first machine from its start on, but not a replacement', async () => {
+    const storage = accept(open(), 1, 'abc', 3)
+    const recovery = storage.recover()
+    expect(() => attach(storage, 2)).toThrow('call attachStateMachine() first')
+    await recovery
+    expect(() => attach(storage, 2)).toThrow(InvalidArgumentError)
+    expect(() => storage.trim(2)).toThrow(PurgeRefusedError)
+
+    const restarted = crash(storage)
+    attach(restarted, 1)
+    await restarted.recover()
+    attach(restarted, 2)
+    restarted.trim(2)
+    expect(restarted.logStore.firstIndex).toBe(2)
+  })
+
+  test('allows a first machine after it has failed', async () => {
+    const storage = accept(open({ allowUncoveredTrims: true }), 1, 'abc', 3)
+    storage.trim(2)
+    await expect(storage.recover()).rejects.toMatchObject({ kind: 'gap' })
+    attach(storage, 2)
+    expect(await replay(storage)).toBe('c')
+  })
+
+  test('allows a first machine afterward without strict', async () => {
+    const storage = accept(open({ strict: false }), 1, 'abc', 3)
+    await storage.recover()
+    attach(storage, 2)
+    expect(await replay(storage)).toBe('c')
   })
 
   test('needs no snapshot store', async () => {
@@ -337,6 +405,39 @@ describe('installSnapshot', () => {
       expect([storage.getStopsign(), await replay(storage)]).toEqual([undefined, letters])
     },
   )
+
+  describe('of a later configuration than the accepted round, followed by its stop sign', () => {
+    const ballot = { ...round(1), configId: 1 }
+    const erase = (promised: typeof ballot): PaxosOp<string, unknown>[] => [
+      { kind: 'setPromise', ballot: promised },
+      { kind: 'setStopsign', stopsign: undefined },
+      { kind: 'appendEntry', entry: 'x' },
+    ]
+    async function stopped(strict: boolean): Promise<Storage> {
+      const storage = accept(open({ strict }), 1, 'a', 1)
+      const [info, data] = await leaderSnapshot(1, 'abc')
+      await storage.installSnapshot({ ...info, ballot }, data)
+      storage.writeAtomically([
+        { kind: 'setStopsign', stopsign: { nextConfig: { configurationId: 2, nodes: [1, 2] } } },
+        { kind: 'setDecidedIdx', index: 4 },
+      ])
+      return storage
+    }
+
+    test('keeps that stop sign until the configuration that it names', async () => {
+      const storage = await stopped(true)
+      expect(() => storage.writeAtomically(erase(ballot))).toThrow('a configId above 1')
+      storage.setAcceptedRound(ballot)
+      storage.writeAtomically(erase({ ...ballot, configId: 2 }))
+      expect(storage.getSuffix(3)).toEqual(['x'])
+    })
+
+    test('does not protect that stop sign without strict', async () => {
+      const storage = await stopped(false)
+      storage.writeAtomically(erase(ballot))
+      expect(storage.getSuffix(3)).toEqual(['x'])
+    })
+  })
 
   test('lets an election right afterward find the entries that the snapshot lacks', async () => {
     // Round 1 has chosen "abcd" on the voter and the leader. The leader then began round 2, and has compacted "ab".

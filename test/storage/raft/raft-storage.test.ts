@@ -282,6 +282,30 @@ describe('recover()', () => {
     })
   })
 
+  test('forbids a first state machine from its start on, but not a replacement', async () => {
+    const at = (index: number) => ({ durableApplied: () => ({ index, term: 1 }) })
+    const node = nodeWith([1, 1], 2)
+    const recovery = node.recover()
+    expect(() => node.attachStateMachine(at(2))).toThrow('call attachStateMachine() first')
+    await recovery
+    expect(() => node.attachStateMachine(at(2))).toThrow(InvalidArgumentError)
+    expect(() => node.log.purge({ index: 2, term: 1 })).toThrow(PurgeRefusedError)
+
+    const restarted = node.crash()
+    restarted.attachStateMachine(at(1))
+    await restarted.recover()
+    restarted.attachStateMachine(at(2))
+    restarted.log.purge({ index: 2, term: 1 })
+    expect(restarted.log.purgeBoundary.index).toBe(2)
+  })
+
+  test('allows a first state machine after it has failed', async () => {
+    const node = nodeWith([1, 1], 2)
+    await expect(node.recover({ signal: AbortSignal.abort() })).rejects.toMatchObject({ name: 'AbortError' })
+    node.attachStateMachine({ durableApplied: () => ({ index: 2, term: 1 }) })
+    expect(await node.recover()).toMatchObject({ applied: { index: 2, term: 1 } })
+  })
+
   test('selects a snapshot if the state machine lags the purge boundary', async () => {
     const node = nodeWith([1, 1, 2], 3)
     const info = await publish(node, { index: 3, term: 2 })

@@ -1,6 +1,7 @@
 /** Checks that the model tests find each planted bug with their default seed and effort. */
 import { execFile } from 'node:child_process'
 import { existsSync } from 'node:fs'
+import { posix } from 'node:path'
 import { expect, test } from 'vitest'
 import type { ModelBugs } from './model-bugs.ts'
 
@@ -21,8 +22,8 @@ export function testModelBugs(folder: string, plantedBugs: ModelBugs): void {
   })
 
   test.for(Object.entries(plantedBugs))('a model finds: %s', async ([bug, [[file, name]]], { annotate }) => {
-    const quickPath = `${folder}/${file}.model.ts`
-    const path = existsSync(quickPath) ? quickPath : `${folder}/${file}.model.slow.ts`
+    const stem = posix.join(folder, file)
+    const path = [`${stem}.model.ts`, `${stem}.property.ts`].find(existsSync) ?? `${stem}.model.slow.ts`
     const output = await runTests([path, '-t', name], bug)
     // Any other failure, such as a bug that no longer applies, does not count.
     const failure = /Property failed after \d+ tests/

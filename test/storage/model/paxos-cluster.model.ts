@@ -6,9 +6,13 @@
  * - Every leader starts with all that a quorum has accepted in an earlier round.
  * - A node keeps what it has acknowledged in its round, at the leader's indexes.
  * - A node recovers after a crash, and its state is a prefix of the chosen entries.
+ * - A crash keeps a decided index only together with the round in which the node has learned of it.
+ * - No message finds the log moved by an installation that has not resolved.
+ * - A recovery leaves no snapshot that the state has not reached.
  */
 import assert from 'node:assert/strict'
 import { json } from 'node:stream/consumers'
+import { setImmediate } from 'node:timers/promises'
 import fc from 'fast-check'
 import { test } from 'vitest'
 import type { SimulatedDisk } from '../../../src/api/disk.ts'
@@ -16,6 +20,7 @@ import { HoldfastError } from '../../../src/api/holdfast.ts'
 import {
   type Ballot,
   type PaxosLeaderSnapshot,
+  type PaxosOp,
   type PaxosSnapshotInfo,
   PaxosStorage,
   zeroBallot,
@@ -40,6 +45,10 @@ const weights = {
   /** Delivers an earlier snapshot, after which the node stands for election if `count` is even. */
   install: 4,
   crash: 2,
+  /** Joins the latest round, applies what that has decided, and crashes before the batch has resolved. */
+  crashInNewRound: 2,
+  /** Delivers an earlier snapshot, and crashes right before the write that installs it. */
+  crashInInstallation: 2,
 }
 
 interface Step {
@@ -71,6 +80,8 @@ const rareStates = [
   'an installed node takes part in an election',
   'a recovery restores a snapshot',
   'a recovery raises the decided index',
+  'a recovery finds a snapshot that is not installed',
+  'a state on disk applies entries before their batch has resolved',
 ] as const
 const reached = new Set<(typeof rareStates)[number]>()
 
@@ -88,6 +99,11 @@ interface Accept {
   readonly round: Round
   readonly from: number
   readonly entries: readonly string[]
+}
+
+interface Snapshot {
+  readonly info: PaxosLeaderSnapshot
+  readonly data: Uint8Array
 }
 
 class Node {
@@ -120,7 +136,10 @@ class Node {
     if (this.flushed)
       storage.attachStateMachine({ durableApplied: () => ({ upTo: this.flushed?.length ?? 0 }) })
     const decided = storage.getDecidedIdx()
+    const hasUninstalled = () => storage.snapshots.list().some(({ index }) => index > storage.getDecidedIdx())
+    if (hasUninstalled()) reached.add('a recovery finds a snapshot that is not installed')
     const { snapshot, replayFrom } = await storage.recover()
+    assert(!hasUninstalled(), 'a later trim could rely on a snapshot that is not installed')
     this.state = [...(this.flushed ?? [])]
     if (snapshot) await this.restore(snapshot)
     assert.equal(replayFrom, this.state.length)
@@ -134,8 +153,8 @@ class Node {
     this.flushState()
   }
 
-  apply(): void {
-    this.state.push(...this.storage.getEntries(this.state.length, this.storage.getDecidedIdx()))
+  apply(upTo = this.storage.getDecidedIdx()): void {
+    this.state.push(...this.storage.getEntries(this.state.length, upTo))
   }
 
   flushState(): void {
@@ -148,7 +167,7 @@ class Cluster {
   /** The ballot of the round at position `i` has the number `i + 1`. */
   readonly #rounds: Round[] = []
   readonly #accepts: Accept[] = []
-  readonly #snapshots: { readonly info: PaxosLeaderSnapshot; readonly data: Uint8Array }[] = []
+  readonly #snapshots: Snapshot[] = []
   #chosen: readonly string[] = []
 
   constructor(seed: number) {
@@ -168,16 +187,22 @@ class Cluster {
     if (kind === 'flushState') node.flushState()
     if (kind === 'trim') await unlessRefused(() => node.storage.trim(node.state.length))
     if (kind === 'compact') await this.#compact(node, count === 2)
-    if (kind === 'install' && (await this.#install(node, pick(this.#snapshots))) && count === 2) {
+    if (
+      kind === 'install' &&
+      (await this.#install(node, pick(this.#snapshots), back % 2 === 1)) &&
+      count === 2
+    ) {
       await this.#prepare(nodes.slice(0, 2))
       reached.add('an installed node takes part in an election')
     }
     if (kind === 'crash') await this.crash(node)
+    if (kind === 'crashInNewRound') await this.#crashInNewRound(node, count)
+    if (kind === 'crashInInstallation') await this.#crashInInstallation(node, pick(this.#snapshots))
     for (const each of this.nodes) this.#check(each)
   }
 
-  async crash(node: Node): Promise<void> {
-    node.disk = node.disk.crash()
+  async crash(node: Node, image = node.disk.crash()): Promise<void> {
+    node.disk = image
     await node.start()
     this.#check(node)
   }
@@ -269,6 +294,39 @@ class Cluster {
       this.#acknowledge(node, message)
   }
 
+  /**
+   * Skips the entries that the node already has, so they stay durable, and the state may apply them at once.
+   *
+   * @param position Whether the decided index is written before the round (1), with it (2) or after it (3).
+   */
+  async #crashInNewRound(node: Node, position: number): Promise<void> {
+    const round = this.#rounds.findLast(({ log }) => log !== undefined)
+    if (round?.log === undefined || round.ballot.n < node.promise || round.ballot.n === node.round) return
+    const { storage } = node
+    const { ballot, log } = round
+    const [decided, own] = [storage.getDecidedIdx(), this.#logOf(node)]
+    let from = decided
+    while (from < own.length && own[from] === log[from]) from += 1
+    const begin: PaxosOp<string, unknown>[] = [
+      { kind: 'setPromise', ballot },
+      { kind: 'setAcceptedRound', ballot },
+      { kind: 'appendOnPrefix', from, entries: log.slice(from) },
+    ]
+    const index = Math.max(decided, Math.min(round.decided, from))
+    const batch = storage.batch(() => {
+      if (position === 1) storage.setDecidedIdx(index)
+      storage.writeAtomically(position === 2 ? [...begin, { kind: 'setDecidedIdx', index }] : begin)
+    })
+    if (position === 3) storage.setDecidedIdx(index)
+    node.apply(Math.max(decided, Math.min(index, storage.logStore.durableIndex)))
+    node.flushState()
+    if ((node.flushed?.length ?? 0) > decided)
+      reached.add('a state on disk applies entries before their batch has resolved')
+    await Promise.all([this.crash(node), batch])
+    if (node.storage.getDecidedIdx() > decided)
+      assert.equal(node.round, ballot.n, 'the decided index is ahead of its round')
+  }
+
   #acknowledge(node: Node, { round, from, entries }: Accept): void {
     const { acknowledged, ballot, log = [] } = round
     acknowledged.set(node, Math.max(acknowledged.get(node) ?? 0, from + entries.length))
@@ -288,13 +346,27 @@ class Cluster {
     this.#snapshots.push({ info: { ...info, ballot: storage.getPromise() ?? zeroBallot }, data })
   }
 
-  /** Returns whether the snapshot was needed. */
-  async #install(node: Node, snapshot: { info: PaxosLeaderSnapshot; data: Uint8Array } | undefined) {
+  /**
+   * Returns whether the snapshot was needed.
+   *
+   * @param isBusy Whether the node handles each message as soon as the batch of the previous one has resolved.
+   */
+  async #install(node: Node, snapshot: Snapshot | undefined, isBusy: boolean): Promise<boolean> {
     if (snapshot === undefined) return false
     const { storage, promise, round } = node
     const { upTo, ballot } = snapshot.info
     const [decided, log] = [storage.getDecidedIdx(), this.#logOf(node)]
-    const installed = await storage.installSnapshot(snapshot.info, snapshot.data)
+    let isSettled = false
+    const installation = storage.installSnapshot(snapshot.info, snapshot.data).finally(() => {
+      isSettled = true
+    })
+    while (!isSettled) {
+      assert.equal(storage.nextIndex, log.length, 'a late entry would be appended at the wrong index')
+      await (isBusy
+        ? storage.batch(() => storage.setPromise(storage.getPromise() ?? zeroBallot))
+        : setImmediate())
+    }
+    const installed = await installation
     assert.equal(installed !== undefined, upTo > decided)
     if (installed === undefined) return false
     await node.restore(installed)
@@ -305,6 +377,19 @@ class Cluster {
     if (log.length > upTo) reached.add('an installation keeps later entries')
     if (ballot.n > promise) reached.add('an installation raises the promise')
     return true
+  }
+
+  async #crashInInstallation(node: Node, snapshot: Snapshot | undefined): Promise<void> {
+    const { disk, storage } = node
+    if (snapshot === undefined || snapshot.info.upTo <= storage.getDecidedIdx()) return
+    let image: SimulatedDisk | undefined
+    disk.onCall = ({ syscall, path }) => {
+      if (syscall === 'write' && path.includes('segment-')) image = disk.crash()
+      return undefined
+    }
+    await storage.installSnapshot(snapshot.info, snapshot.data)
+    disk.onCall = undefined
+    await this.crash(node, image ?? assert.fail('the installation has not written to the log'))
   }
 
   #logOf({ state, storage }: Node): string[] {
@@ -356,6 +441,24 @@ const storedHistories: Record<string, Step[]> = {
   'nothing covers a trim': toSteps(['propose', 0], ['trim', 0], ['prepare', 0]),
   'an election follows an installation': toSteps(['propose', 0], ['compact', 0], ['install', 2]),
   'a crash loses the decided index': toSteps(['propose', 0], ['flushState', 0]),
+  'a batch is running when an installation writes': toSteps(
+    ['propose', 0],
+    ['compact', 0],
+    ['install', 2, 1, 1],
+  ),
+  'a crash interrupts an installation': toSteps(['propose', 0], ['compact', 0], ['crashInInstallation', 2]),
+  ...Object.fromEntries(
+    [1, 2, 3].map((position) => [
+      `a crash interrupts a new round with the decided index at position ${position}`,
+      toSteps(
+        ['propose', 0, 1],
+        ['accept', 1],
+        ['prepare', 1],
+        ['propose', 1],
+        ['crashInNewRound', 0, position],
+      ),
+    ]),
+  ),
 }
 
 test('no chosen entry is lost when messages are repeated, late and reordered', async () => {

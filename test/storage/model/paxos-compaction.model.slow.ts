@@ -1,12 +1,19 @@
 /**
- * An engine may store a snapshot, its index and the trim in separate calls. Checks what docs/appendix/paxos.md
- * promises.
+ * An engine may store a snapshot, its index and the trim in separate calls, and may change over between a snapshot
+ * in the log, snapshot files and a state on disk. Checks what docs/appendix/paxos.md promises.
  */
+import { createHash } from 'node:crypto'
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { SimulatedDisk } from '../../../src/api/disk.ts'
-import { InvalidArgumentError, MemoryLog, PurgeRefusedError } from '../../../src/api/holdfast.ts'
-import { PaxosStorage } from '../../../src/api/paxos.ts'
+import {
+  CompactedError,
+  InvalidArgumentError,
+  MemoryLog,
+  PurgeRefusedError,
+} from '../../../src/api/holdfast.ts'
+import { PaxosStorage, zeroBallot } from '../../../src/api/paxos.ts'
+import { modelDisk } from '../../support/model-disk.ts'
 import { propertyParameters } from '../../support/property-parameters.ts'
 
 /** Each entry is its own index, and a snapshot is the index up to which it has them. */
@@ -100,6 +107,67 @@ test('Paxos compaction in separate calls keeps every decided entry, in any order
     }
   })
   fc.assert(property, propertyParameters(100))
+})
+
+test('a node that changes between kinds of snapshots never starts without its trimmed entries', async () => {
+  const step = fc.record({
+    kind: fc.constantFrom('in the log', 'file', 'only file', 'installation', 'state', 'crash'),
+    /** The entries that are decided before the step. */
+    count: fc.nat(2),
+  })
+  const property = fc.asyncProperty(fc.array(step, { maxLength: 10 }), fc.nat(), async (steps, seed) => {
+    let disk = modelDisk({ seed })
+    const open = (): Storage =>
+      PaxosStorage.open('/node', { fileSystem: disk, create: true, segmentBytes: 32_768 })
+    let storage = open()
+    /** The indexes of the snapshot in the log, and of the state on disk. */
+    let inLog: number | undefined
+    let durable: number | undefined
+    let isRecovered = false
+    const machine = { durableApplied: () => ({ upTo: durable ?? 0 }) }
+    const restart = (): void => {
+      storage.flushSync()
+      disk = disk.crash()
+      storage = open()
+      if (durable !== undefined) storage.attachStateMachine(machine)
+      isRecovered = false
+    }
+    for (const { kind, count } of steps) {
+      for (let left = count; left > 0; left--) storage.appendEntry(storage.nextIndex)
+      const upTo = storage.nextIndex
+      storage.setDecidedIdx(upTo)
+      const [data, compacted] = [Buffer.from(kind), storage.getCompactedIdx()]
+      if (kind === 'in the log') {
+        compactAtomically(storage, upTo)
+        inLog = upTo
+      } else if (kind === 'state') {
+        if (isRecovered && durable === undefined) {
+          expect(() => storage.attachStateMachine(machine)).toThrow(InvalidArgumentError)
+          restart()
+        }
+        durable = upTo
+        storage.attachStateMachine(machine)
+        storage.trim(upTo)
+      } else if (kind === 'crash') restart()
+      else {
+        const sha256 = createHash('sha256').update(data).digest('hex')
+        if (kind === 'installation')
+          await storage.installSnapshot({ upTo: upTo + 1, sha256, ballot: zeroBallot }, data)
+        else if (upTo > 0) await storage.compact({ upTo }, data, { keepPrevious: kind === 'file' })
+        // These calls move the compacted index to the file through which they trim.
+        if (storage.getCompactedIdx() > Math.max(compacted, inLog ?? 0)) inLog = undefined
+      }
+      const { logStore } = storage
+      expect(logStore.getMeta('holdfast.paxos.snapshot') !== undefined).toBe(inLog !== undefined)
+      if ((inLog ?? 0) >= logStore.firstIndex) expect(storage.getSnapshot()).toBe(inLog)
+      else {
+        expect(() => storage.getSnapshot()).toThrow(CompactedError)
+        expect((await storage.recover()).replayFrom).toBeGreaterThanOrEqual(logStore.firstIndex)
+        isRecovered = true
+      }
+    }
+  })
+  await fc.assert(property, propertyParameters(40))
 })
 
 test('a snapshot covers the next trim, even if it repeats the one of the previous trim', () => {

@@ -34,6 +34,8 @@ const rewrittenIndex = ['segment-index', 'a rewrite loses nothing'] as const
 const copies = ['segment-index', 'an original is given up'] as const
 const locateEntries = 'src/storage/log/shared/locate-entries.ts'
 const paxosCluster = ['paxos-cluster', 'no chosen entry is lost'] as const
+const paxosHistories = ['../paxos/paxos-histories', 'an engine can start'] as const
+const paxosSnapshotKinds = ['paxos-compaction', 'changes between kinds'] as const
 const groups = ['groups', 'no group sees'] as const
 const oneFaultInLog = ['single-faults', 'the log survives'] as const
 const oneFaultInSnapshot = ['single-faults', 'the snapshot store survives'] as const
@@ -1110,6 +1112,90 @@ export const plantedBugs: ModelBugs = {
     'src/storage/log/lmdb/lmdb-backend.ts',
     '          throw environment.poison(transaction, cause)',
     'throw cause',
+  ],
+  'Paxos cluster: an installation moves the log before its flush': [
+    paxosCluster,
+    paxosSnapshotCalls,
+    'commit: async (received) => {',
+    "commit: async () => { core.write(paxosAtomicWriteName, plan(), { commit: 'background' }); await core.log.flush() }, unused: async (received) => {",
+  ],
+  'Paxos cluster: an installation resolves after the batch whose flush it has taken over': [
+    paxosCluster,
+    paxosSnapshotCalls,
+    'resolve(toPaxosInfo(received))',
+    '',
+  ],
+  'Paxos cluster: a decided index does not wait for the round in its write': [
+    paxosCluster,
+    paxosBatches,
+    'return raisesDecided || ',
+    'return ',
+  ],
+  'Paxos cluster: a decided index does not wait for a later round in its batch': [
+    paxosCluster,
+    paxosBatches,
+    'this.#batch?.hasDecided === true',
+    'false',
+  ],
+  'Paxos cluster: a decided index does not wait for an earlier round': [
+    paxosCluster,
+    paxosBatches,
+    'this.#undurableBallot !== undefined',
+    'false',
+  ],
+  'Paxos cluster: a recovery leaves a snapshot that is not installed': [
+    paxosCluster,
+    paxosRecovery,
+    'await removeUninstalled(core, calls, options)',
+    'void 0',
+  ],
+  'a Paxos state machine is attached after the recovery': [
+    paxosSnapshotKinds,
+    paxosStorage,
+    'this.#recoveries > 0',
+    'false',
+  ],
+  'getSnapshot hides a trim if the log has no snapshot': [
+    paxosSnapshotKinds,
+    paxosStorage,
+    'this.#core.snapshotIdx() ?? 0',
+    'this.#core.snapshotIdx() ?? Infinity',
+  ],
+  'a snapshot in the log outlives the file that passes it': [
+    paxosSnapshotKinds,
+    paxosCore,
+    'if (deletesSnapshot)',
+    'if (false)',
+  ],
+  'a file deletes a snapshot in the log that is as new': [
+    paxosSnapshotKinds,
+    paxosSnapshotCalls,
+    '(core.snapshotIdx() ?? index) < index',
+    '(core.snapshotIdx() ?? index) <= index',
+  ],
+  'allowUncoveredTrims does not allow a jump': [
+    paxosHistories,
+    paxosCoverage,
+    '? undecidedSkip :',
+    '? skippedUpTo :',
+  ],
+  'a stop sign is judged by the accepted round': [
+    paxosHistories,
+    paxosChecks,
+    'stored.acceptedRound()?.configId ?? -1,\n',
+    'stored.acceptedRound()?.configId ??\n',
+  ],
+  'a Paxos read ignores maxBytes': [
+    paxosHistories,
+    paxosStorage,
+    'this.#log.read(from, to, limit)',
+    'this.#log.read(from, to)',
+  ],
+  'a malformed ballot is compared': [
+    ['../paxos/paxos-histories', 'ballots compare'],
+    'src/storage/paxos/ballot.ts',
+    "checkComparable('right', right)",
+    '',
   ],
   'Paxos cluster: a late message shortens the log': [
     paxosCluster,

@@ -93,8 +93,8 @@ test("a member durably promises its source's ballot before it applies a copied d
   other.disk.onCall = ({ syscall }) =>
     syscall === 'fsync' && replicaLog.committedIndex > applied ? { kind: 'hang' } : undefined
   await cluster.while(() => replicaLog.committedIndex === applied)
-  await cluster.ticks(3)
-  expect([other.store.term, other.member.status.applied]).toEqual([term, applied])
+  // No background flush can end, so only a blocking write can have made the promise durable.
+  expect([other.store.term, storageOf(other).logStore.hasPendingWrites]).toEqual([term, false])
   other.disk.onCall = undefined
   other.disk.resume()
   await cluster.ready()

@@ -111,7 +111,7 @@ test('Paxos compaction in separate calls keeps every decided entry, in any order
 
 test('a node that changes between kinds of snapshots never starts without its trimmed entries', async () => {
   const step = fc.record({
-    kind: fc.constantFrom('in the log', 'file', 'only file', 'installation', 'state', 'crash'),
+    kind: fc.constantFrom('in the log', 'untrimmed', 'file', 'only file', 'installation', 'state', 'crash'),
     /** The entries that are decided before the step. */
     count: fc.nat(2),
   })
@@ -140,6 +140,12 @@ test('a node that changes between kinds of snapshots never starts without its tr
       if (kind === 'in the log') {
         compactAtomically(storage, upTo)
         inLog = upTo
+      } else if (kind === 'untrimmed') {
+        storage.writeAtomically([
+          { kind: 'setSnapshot', snapshot: upTo },
+          { kind: 'setCompactedIdx', index: upTo },
+        ])
+        inLog = upTo
       } else if (kind === 'state') {
         if (isRecovered && durable === undefined) {
           expect(() => storage.attachStateMachine(machine)).toThrow(InvalidArgumentError)
@@ -167,7 +173,38 @@ test('a node that changes between kinds of snapshots never starts without its tr
       }
     }
   })
-  await fc.assert(property, propertyParameters(40))
+  const equallyNew = (['untrimmed', 'only file'] as const).map((kind, at) => ({ kind, count: 1 - at }))
+  await fc.assert(property, propertyParameters(40, [[equallyNew, 0]]))
+})
+
+test('a trim relies only on a durable file, wherever SIGKILL has ended its compaction', async () => {
+  const property = fc.asyncProperty(fc.nat(), async (seed) => {
+    const open = (fileSystem: SimulatedDisk): Storage =>
+      PaxosStorage.open('/node', { fileSystem, create: true, segmentBytes: 32_768 })
+    const disk = modelDisk({ seed })
+    const storage = open(disk)
+    storage.appendEntries([0, 1])
+    storage.setDecidedIdx(2)
+    const images: SimulatedDisk[] = []
+    disk.onCall = () => void images.push(disk.kill())
+    await storage.compact({ upTo: 2 }, Buffer.from('state'))
+    let trims = 0
+    for (const image of images) {
+      const restarted = open(image)
+      try {
+        restarted.trim(restarted.getDecidedIdx())
+      } catch (error) {
+        expect(error).toBeInstanceOf(PurgeRefusedError)
+      }
+      restarted.flushSync()
+      const { firstIndex } = restarted.logStore
+      if (firstIndex > 0) trims += 1
+      const { replayFrom } = await open(image.crash({ unsynced: 'lost' })).recover()
+      expect(replayFrom).toBeGreaterThanOrEqual(firstIndex)
+    }
+    expect(trims).toBeGreaterThan(0)
+  })
+  await fc.assert(property, propertyParameters(2))
 })
 
 test('a snapshot covers the next trim, even if it repeats the one of the previous trim', () => {

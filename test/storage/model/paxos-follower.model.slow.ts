@@ -102,6 +102,8 @@ const scenarios: Record<string, Scenario<PaxosFollower, RarePaxosState>> = {
     includesOpen: true,
     async run(follower) {
       await follower.open()
+      // The recovery has deleted that file, but an installation that fails can leave one too.
+      await follower.publishOnly(12)
       await follower.decide(8)
       await follower.trim(8)
       await follower.install(12)

@@ -117,6 +117,7 @@ export class PaxosFollower extends BaseFollower<PaxosLeader, Acknowledged, RareP
       })
     }
     const decided = Math.max(before.decided, node.position.index)
+    const received = this.publishedIndexes().at(-1) ?? 0
     const { snapshot, replayFrom, membership } = await storage.recover()
     assert.deepEqual({ ...this.#marks(), decided: storage.getDecidedIdx() }, { ...before, decided })
     if (snapshot !== undefined) await this.#restore(snapshot)
@@ -131,7 +132,7 @@ export class PaxosFollower extends BaseFollower<PaxosLeader, Acknowledged, RareP
     if (snapshot !== undefined) reached.add('a start restores a snapshot')
     if (replayFrom > newest) reached.add('a start finds the state ahead of its snapshot')
     if (this.boundary > newest) reached.add('a start finds the log trimmed beyond its snapshots')
-    if (newest > decided) reached.add('a start ignores a snapshot that is not installed')
+    if (received > decided) reached.add('a start ignores a snapshot that is not installed')
     if (decided > before.decided) reached.add('a start raises the decided index')
   }
 

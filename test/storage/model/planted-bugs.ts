@@ -1089,8 +1089,8 @@ export const plantedBugs: ModelBugs = {
     'describeTermlessLog({ name, firstIndex, nextIndex }, decidedIdx).contains',
     '() => true',
   ],
-  'Paxos follower: a trim relies on an unflushed snapshot': [
-    paxosFollower('an installation below'),
+  'a Paxos trim relies on an unflushed snapshot': [
+    ['paxos-compaction', 'relies only on a durable file'],
     paxosCoverage,
     'snapshots.flushSync(newest.id)',
     'void 0',

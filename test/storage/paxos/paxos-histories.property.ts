@@ -219,7 +219,10 @@ test('an engine can start after a crash at any point in any history of accepted 
       crash(flushDraw)
     },
   )
-  await assertReaching(property, propertyParameters(100), () =>
+  const skipsConfiguration = (['acceptPromised', 'promiseNextConfig', 'copyStopsign'] as const).map(
+    (kind): Draw => ({ kind, back: 0, entries: [], isBatched: false }),
+  )
+  await assertReaching(property, propertyParameters(100, [[skipsConfiguration, 0, false]]), () =>
     rareStates.filter((state) => !reached.has(state)),
   )
   // The property would be vacuous if nearly all calls were rejected.

@@ -8,17 +8,12 @@ export {
   type RaftEngineOptions,
   simulateEngine,
 } from './engine/simulate-engine.ts'
-export {
-  assertDurable,
-  DurableStore,
-  formatBreach,
-  type PaxosClaim,
-  type RaftClaim,
-  stateOf,
-} from './hosts/claims.ts'
+export type { PaxosClaim, RaftClaim } from './hosts/claims.ts'
+export { assertDurable, DurableStore, formatBreach } from './hosts/durable-store.ts'
 export { type Environment, Host, type HostProcess, restartSteps } from './hosts/host.ts'
 export { createDate } from './hosts/process-globals.ts'
 export { forever, type OwnEvent, SimulatedCluster } from './hosts/simulated-cluster.ts'
+export { stateOf } from './hosts/stored-state.ts'
 export { epochMs, stepMs, Timeline, tickMs } from './hosts/timeline.ts'
 export * from './hosts/volume.ts'
 export * from './network/index.ts'

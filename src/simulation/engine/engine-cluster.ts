@@ -1,7 +1,7 @@
 /** The phases of one run of a user's engine. Safety is checked throughout, and liveness after each phase. */
 
 import { SeededRandom } from '../../../failpoints/index.ts'
-import { compareTerms, nameCommand } from '../hosts/claims.ts'
+import { compareTerms } from '../hosts/claims.ts'
 import {
   forever,
   type InstantEvent,
@@ -9,6 +9,7 @@ import {
   patienceSteps,
   SimulatedCluster,
 } from '../hosts/simulated-cluster.ts'
+import { nameCommand } from '../hosts/stored-state.ts'
 import { stepMs, stepsPerTick, Timeline } from '../hosts/timeline.ts'
 import { MemoryNetwork } from '../network/index.ts'
 import type { FaultEvent } from '../schedule/fault-schedule.ts'

@@ -21,17 +21,11 @@ import {
 } from '../../base/index.ts'
 import { checkBallot, PaxosStorage } from '../../storage/paxos/index.ts'
 import { RaftStorage } from '../../storage/raft/index.ts'
-import {
-  type Claim,
-  checkClaim,
-  commandsIn,
-  DurableStore,
-  formatTerm,
-  type StoredState,
-  stateOf,
-} from '../hosts/claims.ts'
+import { type Claim, checkClaim, formatTerm } from '../hosts/claims.ts'
+import { DurableStore } from '../hosts/durable-store.ts'
 import { type Environment, Host, type HostProcess, restartSteps } from '../hosts/host.ts'
 import { type ProcessGlobals, runWithGlobals, toDelayMs } from '../hosts/process-globals.ts'
+import { commandsIn, type StoredState, stateOf } from '../hosts/stored-state.ts'
 import { tickMs } from '../hosts/timeline.ts'
 import { storeDirectory } from '../hosts/volume.ts'
 import type { Transport } from '../network/index.ts'

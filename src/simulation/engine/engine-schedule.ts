@@ -7,7 +7,7 @@
  * faults (swarm testing, Groce et al. 2012).
  */
 import { SeededRandom } from '../../../failpoints/index.ts'
-import { nameCommand } from '../hosts/claims.ts'
+import { nameCommand } from '../hosts/stored-state.ts'
 import type { LinkFault } from '../network/index.ts'
 import type {
   ClientRequest,

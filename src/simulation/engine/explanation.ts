@@ -2,14 +2,9 @@
  * Selects the few events that explain a violation. Messages are opaque, so it follows what the simulation does know:
  * their claims, the commands in them, and the writes that come after them.
  */
-import {
-  commandsIn,
-  compareTerms,
-  formatEntry,
-  formatTerm,
-  lastClaimedIndex,
-  type Term,
-} from '../hosts/claims.ts'
+
+import { compareTerms, formatTerm, lastClaimedIndex, type Term } from '../hosts/claims.ts'
+import { commandsIn, formatEntry } from '../hosts/stored-state.ts'
 import { formatStep } from '../hosts/timeline.ts'
 import { type EventOf, formatNodeEvent, type NodeEvent, type StoreImage, sendOf } from './node-events.ts'
 

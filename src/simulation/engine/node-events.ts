@@ -2,15 +2,8 @@
 import { inspect } from 'node:util'
 import { deserialize } from 'node:v8'
 import type { ServerId } from '../../storage/raft/index.ts'
-import {
-  type Claim,
-  commandsIn,
-  compareTerms,
-  formatEntry,
-  formatTerm,
-  type StoredEntry,
-  type Term,
-} from '../hosts/claims.ts'
+import { type Claim, compareTerms, formatTerm, type Term } from '../hosts/claims.ts'
+import { commandsIn, formatEntry, type StoredEntry } from '../hosts/stored-state.ts'
 import { type FaultEvent, formatEvent } from '../schedule/fault-schedule.ts'
 
 /** The content of a store at one moment. */

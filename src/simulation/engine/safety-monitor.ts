@@ -6,18 +6,9 @@
  * in which every write so far has survived.
  */
 import { LogNotFoundError } from '../../base/index.ts'
-import {
-  type Claim,
-  compareTerms,
-  formatBreach,
-  formatEntry,
-  formatTerm,
-  isSameEntry,
-  lastClaimedIndex,
-  type StoredEntry,
-  type StoredState,
-  type Term,
-} from '../hosts/claims.ts'
+import { type Claim, compareTerms, formatTerm, lastClaimedIndex, type Term } from '../hosts/claims.ts'
+import { formatBreach } from '../hosts/durable-store.ts'
+import { formatEntry, isSameEntry, type StoredEntry, type StoredState } from '../hosts/stored-state.ts'
 import type { EngineHistory } from './engine-history.ts'
 import type { Subject } from './explanation.ts'
 import { formatMessage } from './node-events.ts'

@@ -3,7 +3,8 @@
  * only the last replay of a failure is watched.
  */
 import { isDeepStrictEqual } from 'node:util'
-import type { DurableStore, StoredEntry, StoredState } from '../hosts/claims.ts'
+import type { DurableStore } from '../hosts/durable-store.ts'
+import type { StoredEntry, StoredState } from '../hosts/stored-state.ts'
 import type { NodeAction, StoreImage, Write } from './node-events.ts'
 
 export interface StoredNode {

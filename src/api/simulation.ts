@@ -6,6 +6,7 @@
  */
 
 export {
+  type AcceptorEngineOptions,
   assertDurable,
   type EngineContext,
   type EngineFault,

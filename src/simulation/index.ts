@@ -3,6 +3,7 @@
 export type { EngineContext, EngineNode, EngineReport, EngineStatus } from './engine/engine.ts'
 export type { IgnorableRule } from './engine/engine-history.ts'
 export {
+  type AcceptorEngineOptions,
   type EngineOptions,
   type PaxosEngineOptions,
   type RaftEngineOptions,

@@ -5,12 +5,13 @@ import { crashSites, type Engine } from '../../src/simulation/engine/engine-proc
 import { generateEngineSchedule } from '../../src/simulation/engine/engine-schedule.ts'
 import { engineFaults as faults } from '../../src/simulation/engine/simulate-engine.ts'
 import { withReplacedGlobals } from '../../src/simulation/hosts/process-globals.ts'
+import { RaftStorage } from '../../src/storage/raft/index.ts'
 import { propertyParameters } from '../support/property-parameters.ts'
 import { leaseRaft } from './lease-raft.ts'
 
 const { seed: first, numRuns } = propertyParameters(12)
 const seeds = Array.from({ length: numRuns }, (_, at) => (first >>> 0) + at)
-const engine = { ...leaseRaft(), protocol: 'raft', codecs: {}, ignore: [] } as Engine
+const engine = { ...leaseRaft(), protocol: 'raft', open: RaftStorage.open, ignore: [] } as Engine
 
 test.for(seeds)('an engine with snapshots takes the same course when it is watched (seed %i)', (seed) =>
   withReplacedGlobals(async () => {

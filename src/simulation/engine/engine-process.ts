@@ -19,8 +19,9 @@ import {
   reasonOf,
   SnapshotError,
 } from '../../base/index.ts'
-import { checkBallot, PaxosStorage } from '../../storage/paxos/index.ts'
-import { RaftStorage } from '../../storage/raft/index.ts'
+import type { OpenLogOptions } from '../../storage/log/index.ts'
+import { type Acceptor, checkBallot, type PaxosStorage } from '../../storage/paxos/index.ts'
+import type { RaftStorage } from '../../storage/raft/index.ts'
 import { type Claim, checkClaim, formatTerm } from '../hosts/claims.ts'
 import { DurableStore } from '../hosts/durable-store.ts'
 import { type Environment, Host, type HostProcess, restartSteps } from '../hosts/host.ts'
@@ -37,14 +38,14 @@ import type { EngineSchedule } from './engine-schedule.ts'
 import type { EventOf } from './node-events.ts'
 import type { SafetyMonitor } from './safety-monitor.ts'
 
-type Storage = RaftStorage<unknown> | PaxosStorage<unknown>
+type Storage = RaftStorage<unknown> | PaxosStorage<unknown> | Acceptor
 type ReplyHandler = (reply: unknown) => unknown
 
 /** The user's code. */
 export interface Engine {
   readonly protocol: Protocol
-  readonly codecs: object
   readonly ignore: readonly IgnorableRule[]
+  open(directory: string, options: OpenLogOptions): Storage
   start(context: EngineContext<Storage, unknown>): EngineNode<unknown> | Promise<EngineNode<unknown>>
   claims(message: unknown, route: { from: number; to: number; request: unknown }): unknown
 }
@@ -360,8 +361,7 @@ export class EngineProcess implements HostProcess {
 
   #openStorage(): Storage {
     const { world, volume } = this.#host
-    const options = {
-      ...world.engine.codecs,
+    return world.engine.open(storeDirectory, {
       fileSystem: volume.disk,
       create: true,
       segmentBytes: world.schedule.segmentBytes,
@@ -369,10 +369,7 @@ export class EngineProcess implements HostProcess {
         if (writeSites.includes(site)) this.#beforeWrite()
       }),
       observer: { onFailure: (failure: FailureEvent) => this.#onStoreFailure(failure) },
-    }
-    return world.engine.protocol === 'raft'
-      ? RaftStorage.open(storeDirectory, options)
-      : PaxosStorage.open(storeDirectory, options)
+    })
   }
 
   #beforeWrite(): void {

@@ -10,9 +10,15 @@ import {
   resolveProtocol,
 } from '../../base/index.ts'
 import { checkCodec } from '../../storage/log/index.ts'
-import type { PaxosStorage } from '../../storage/paxos/index.ts'
-import type { RaftStorage } from '../../storage/raft/index.ts'
-import type { PaxosClaim, RaftClaim } from '../hosts/claims.ts'
+import {
+  Acceptor,
+  checkLimit,
+  maxLimitBytes,
+  type PaxosMessage,
+  PaxosStorage,
+} from '../../storage/paxos/index.ts'
+import { RaftStorage } from '../../storage/raft/index.ts'
+import { claimOfAcceptor, type PaxosClaim, type RaftClaim } from '../hosts/claims.ts'
 import { withReplacedGlobals } from '../hosts/process-globals.ts'
 import { formatStep } from '../hosts/timeline.ts'
 import { type EngineFault, faultScenarios } from '../schedule/scenarios.ts'
@@ -80,13 +86,33 @@ export interface RaftEngineOptions<Message, T> extends EngineOptions<RaftStorage
 export interface PaxosEngineOptions<Message, T, S>
   extends EngineOptions<PaxosStorage<T, S>, Message, PaxosClaim> {
   readonly protocol: 'paxos'
+  readonly storage?: undefined
   /** As in `PaxosStorage.open`. */
   readonly entryCodec?: Codec<T> | undefined
   /** As in `PaxosStorage.open`. */
   readonly snapshotCodec?: Codec<S> | undefined
 }
 
-const codecNames = { raft: ['codec'], paxos: ['entryCodec', 'snapshotCodec'] } as const
+/** Options of {@link simulateEngine} for an engine on an `Acceptor`. Its `start` must open the `Applier`. */
+export interface AcceptorEngineOptions<Message>
+  extends Omit<EngineOptions<Acceptor, Message, PaxosClaim>, 'claims'> {
+  readonly protocol: 'paxos'
+  readonly storage: 'acceptor'
+  /**
+   * Returns what a message says is durable on its sender, or the acceptor's message that it carries, whose claim
+   * the simulation knows. Default: the acceptor's messages are sent as they are, and no others claim anything.
+   */
+  readonly claims?: EngineOptions<Acceptor, Message, PaxosClaim | PaxosMessage>['claims'] | undefined
+  /** As in `Acceptor.open`. A few thousand bytes make `append` refuse entries in most runs. */
+  readonly maxUndecidedBytes?: number | undefined
+}
+
+/** Each class of storage, and the options that are passed on to its `open`. */
+const stores = {
+  raft: { open: RaftStorage.open, optionNames: ['codec'] },
+  paxos: { open: PaxosStorage.open, optionNames: ['entryCodec', 'snapshotCodec'] },
+  acceptor: { open: Acceptor.open, optionNames: ['maxUndecidedBytes'] },
+} as const
 
 const determinismAdvice =
   'Take randomness from `random` or `Math.random` instead of `node:crypto`, keep no state between runs, import ' +
@@ -106,6 +132,7 @@ const determinismAdvice =
 export async function simulateEngine<Message, T = Uint8Array>(
   options: RaftEngineOptions<Message, T>,
 ): Promise<EngineReport>
+export async function simulateEngine<Message>(options: AcceptorEngineOptions<Message>): Promise<EngineReport>
 export async function simulateEngine<Message, T = unknown, S = unknown>(
   options: PaxosEngineOptions<Message, T, S>,
 ): Promise<EngineReport>
@@ -133,24 +160,50 @@ export async function simulateEngine(options: AnyOptions): Promise<EngineReport>
   return { seed: first, seeds, ...total }
 }
 
-type AnyOptions = RaftEngineOptions<unknown, unknown> | PaxosEngineOptions<unknown, unknown, unknown>
+type AnyOptions =
+  | RaftEngineOptions<unknown, unknown>
+  | AcceptorEngineOptions<unknown>
+  | PaxosEngineOptions<unknown, unknown, unknown>
 
 function toEngine(options: AnyOptions): Engine {
   const protocol = resolveProtocol(options?.protocol)
-  const names = ['protocol', 'start', 'claims', 'nodes', 'leases', 'ignore']
-  checkOptions(options, [...names, ...codecNames[protocol], ...seedOptionNames])
+  const storage: unknown = Reflect.get(Object(options), 'storage')
+  const isAcceptor = protocol === 'paxos' && storage === 'acceptor'
+  if (storage !== undefined && !isAcceptor)
+    throw invalidArgument('storage', "none, or 'acceptor' together with protocol: 'paxos'", storage)
+  const { open, optionNames } = stores[isAcceptor ? 'acceptor' : protocol]
+  const names = ['protocol', 'storage', 'start', 'claims', 'nodes', 'leases', 'ignore']
+  checkOptions(options, [...names, ...optionNames, ...seedOptionNames])
   const { start, claims, nodes = 3, leases = false, ignore = [] } = options
   checkFunction('start', start)
-  checkFunction('claims', claims)
+  if (claims !== undefined || !isAcceptor) checkFunction('claims', claims)
   if (!Number.isSafeInteger(nodes) || nodes < 2)
     throw invalidArgument('nodes', 'an integer of at least 2', nodes)
   checkBoolean('leases', leases)
   if (!Array.isArray(ignore) || !ignore.every((rule) => ignorableRules.includes(rule)))
     throw invalidArgument('ignore', `an array with any of ${ignorableRules.join(', ')}`, ignore)
   checkSeedOptions(options, engineFaults)
-  const codecs = Object.fromEntries(codecNames[protocol].map((name) => [name, Reflect.get(options, name)]))
-  for (const [name, codec] of Object.entries(codecs)) if (codec !== undefined) checkCodec(name, codec)
-  return { protocol, codecs, ignore, start: start as Engine['start'], claims }
+  const storeOptions = Object.fromEntries(optionNames.map((name) => [name, Reflect.get(options, name)]))
+  for (const [name, value] of Object.entries(storeOptions)) {
+    if (value === undefined) continue
+    if (name === 'maxUndecidedBytes') checkLimit(name, value, maxLimitBytes)
+    else checkCodec(name, value)
+  }
+  return {
+    protocol,
+    ignore,
+    open: (directory, logOptions) => open(directory, { ...storeOptions, ...logOptions }),
+    start: start as Engine['start'],
+    claims: isAcceptor ? withAcceptorClaims(claims) : (claims as Engine['claims']),
+  }
+}
+
+function withAcceptorClaims(claims: Engine['claims'] | undefined): Engine['claims'] {
+  return (message, route) => {
+    if (claims === undefined) return claimOfAcceptor(message as PaxosMessage)
+    const claim = claims(message, route)
+    return claimOfAcceptor(claim as PaxosMessage, claim)
+  }
 }
 
 function withExplanation({ message, cause, events, subject }: EngineViolation): ScheduleViolation {

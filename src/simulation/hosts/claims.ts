@@ -5,6 +5,7 @@ import {
   checkBallot,
   compareBallots,
   formatBallot,
+  type PaxosMessage,
   zeroBallot,
 } from '../../storage/paxos/index.ts'
 import type { ServerId } from '../../storage/raft/index.ts'
@@ -71,6 +72,25 @@ function checkPaxosClaim(claim: PaxosClaim): void {
   if (snapshot !== undefined) checkIndex('claim.snapshot', snapshot)
   if ((promise ?? acceptedRound ?? snapshot) === undefined)
     throw invalidArgument('claim', 'a promise, an accepted round or a snapshot', claim)
+}
+
+/** Returns the claim of an `Acceptor`'s message, or `otherwise` if `message` is of no such kind. */
+export function claimOfAcceptor(message: PaxosMessage | undefined, otherwise?: unknown): unknown {
+  switch (message?.kind) {
+    case 'prepare':
+    case 'entries':
+    case 'behind':
+      return { promise: message.ballot }
+    case 'promised':
+      return { promise: message.ballot, acceptedRound: message.round, entries: message.length }
+    case 'accepted':
+      return { acceptedRound: message.ballot, entries: message.length }
+    // No node relies on a refusal, and that of `read` does not wait for a flush.
+    case 'refused':
+      return undefined
+    default:
+      return otherwise
+  }
 }
 
 export function compareTerms(a: Term, b: Term): number {

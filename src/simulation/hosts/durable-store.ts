@@ -26,7 +26,6 @@ import {
   openSharedJournalView,
   readCodecName,
 } from '../../storage/log/index.ts'
-import { PaxosStorage, paxosMetaKeys } from '../../storage/paxos/index.ts'
 import { RaftStorage, raftMetaKeys } from '../../storage/raft/index.ts'
 import { SnapshotStore } from '../../storage/snapshots/index.ts'
 import { type Claim, checkClaim, type PaxosClaim, type RaftClaim } from './claims.ts'
@@ -44,8 +43,8 @@ export interface Breach {
  * Asserts that `claim` would hold if `disk` lost power now, and with it every unflushed change. Call it
  * wherever your test harness sends a message. It does not affect the disk or the open store.
  *
- * @param directory The directory that was passed to `RaftStorage.open` or `PaxosStorage.open`. For a group in a
- *   shared journal, pass the name of its log, which is `DIRECTORY#name`.
+ * @param directory The directory that was passed to `open` of `RaftStorage`, `Acceptor` or `PaxosStorage`. For a
+ *   group in a shared journal, pass the name of its log, which is `DIRECTORY#name`.
  * @throws {AssertionError} If the claim would not hold. The message shows the durable state.
  * @throws {InvalidArgumentError} If the claim is malformed.
  * @throws {IdentityMismatchError} If the store is of another kind or protocol than the claim.
@@ -118,15 +117,10 @@ export class DurableStore {
     const fileSystem = this.disk.crash({ unsynced: 'lost' })
     const { log, home } = openView(this.#directory, fileSystem)
     const snapshots = SnapshotStore.view(join(home, 'snapshots'), { fileSystem })
+    if (this.#protocol === 'paxos') return new StoredPaxos(log, snapshots)
     // The checks decode no data, so they only have to present the name of the store's codec.
-    const codec = (key: string) => ({ ...bytesCodec, name: readCodecName(log, key) })
-    if (this.#protocol === 'raft')
-      return new StoredRaft(new RaftStorage({ log, snapshots }, { codec: codec(raftMetaKeys.codec) }))
-    const codecs = {
-      entryCodec: codec(paxosMetaKeys.entryCodec),
-      snapshotCodec: codec(paxosMetaKeys.snapshotCodec),
-    }
-    return new StoredPaxos(new PaxosStorage({ log }, codecs), snapshots)
+    const codec = { ...bytesCodec, name: readCodecName(log, raftMetaKeys.codec) }
+    return new StoredRaft(new RaftStorage({ log, snapshots }, { codec }))
   }
 }
 

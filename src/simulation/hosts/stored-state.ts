@@ -3,10 +3,13 @@ import { isDeepStrictEqual } from 'node:util'
 import { ClosedError, type LogId, PoisonedError } from '../../base/index.ts'
 import type { LogStore } from '../../storage/log/index.ts'
 import {
+  type Acceptor,
   type Ballot,
   compareBallots,
+  type PaxosCore,
   type PaxosStorage,
   paxosMetaKeys,
+  readPaxosStore,
   zeroBallot,
 } from '../../storage/paxos/index.ts'
 import { RaftStorage, type ServerId } from '../../storage/raft/index.ts'
@@ -50,11 +53,13 @@ export interface StoredState {
 }
 
 /** Returns the state of an open store, which a crash would leave if every write so far survived. */
-export function stateOf(storage: RaftStorage<unknown> | PaxosStorage<unknown>): StoredState | undefined {
+export function stateOf(
+  storage: RaftStorage<unknown> | PaxosStorage<unknown> | Acceptor,
+): StoredState | undefined {
   try {
     return storage instanceof RaftStorage
       ? new StoredRaft(storage)
-      : new StoredPaxos(storage, storage.snapshots)
+      : new StoredPaxos(storage.logStore, storage.snapshots)
   } catch (error) {
     if (error instanceof ClosedError || error instanceof PoisonedError) return undefined
     throw error
@@ -141,18 +146,18 @@ export class StoredRaft implements StoredState {
 export class StoredPaxos implements StoredState {
   readonly log: LogStore
   readonly term: Ballot
-  readonly #storage: PaxosStorage<unknown>
+  readonly #core: PaxosCore<Uint8Array, Uint8Array>
   readonly #snapshots: SnapshotStore
 
-  constructor(storage: PaxosStorage<unknown>, snapshots: SnapshotStore) {
-    this.log = storage.logStore
-    this.term = storage.getPromise() ?? zeroBallot
-    this.#storage = storage
+  constructor(log: LogStore, snapshots: SnapshotStore) {
+    this.#core = readPaxosStore(log)
+    this.log = log
+    this.term = this.#core.promise() ?? zeroBallot
     this.#snapshots = snapshots
   }
 
   get round(): Ballot {
-    return this.#storage.getAcceptedRound() ?? zeroBallot
+    return this.#core.acceptedRound() ?? zeroBallot
   }
 
   get rank(): [Ballot, number] {
@@ -192,7 +197,7 @@ export class StoredPaxos implements StoredState {
   }
 
   describe(): string {
-    const [promise, round] = [this.#storage.getPromise(), this.#storage.getAcceptedRound()]
+    const [promise, round] = [this.#core.promise(), this.#core.acceptedRound()]
     return [
       promise ? `promise (${formatRound(promise)})` : 'no promise',
       round ? `accepted round (${formatRound(round)})` : 'no accepted round',
@@ -203,7 +208,7 @@ export class StoredPaxos implements StoredState {
 
   /** Returns whether the open store has replaced any of the first `count` entries. */
   #differs({ log }: StoredState, count: number): boolean {
-    const from = Math.max(this.#storage.getDecidedIdx(), this.log.firstIndex, log.firstIndex)
+    const from = Math.max(this.#core.decidedIdx(), this.log.firstIndex, log.firstIndex)
     for (let index = from; index < Math.min(count, this.log.nextIndex, log.nextIndex); index++) {
       const [a, b] = [this.log.get(index), log.get(index)]
       if (!a || !b || Buffer.compare(a, b) === 0) continue
@@ -213,12 +218,12 @@ export class StoredPaxos implements StoredState {
   }
 
   get #length(): number {
-    return this.#storage.nextIndex + (this.#storage.getStopsign() ? 1 : 0)
+    return this.log.nextIndex + (this.log.getMeta(paxosMetaKeys.stopsign) ? 1 : 0)
   }
 
   get snapshotIndex(): number {
     const isInLog = this.log.getMeta(paxosMetaKeys.snapshot) !== undefined
-    return Math.max(isInLog ? this.#storage.getCompactedIdx() : 0, this.#snapshots.list()[0]?.index ?? 0)
+    return Math.max(isInLog ? this.log.compactedIndex : 0, this.#snapshots.list()[0]?.index ?? 0)
   }
 }
 

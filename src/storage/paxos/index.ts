@@ -15,6 +15,7 @@ export type {
   PromisedMessage,
   RefusedMessage,
 } from './messages.ts'
+export { checkLimit, maxLimitBytes } from './messages.ts'
 export { readPaxosStore } from './open.ts'
 export type { PaxosCommitOp, PaxosDeferredOp, PaxosOp } from './operations.ts'
 export {

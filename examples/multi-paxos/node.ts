@@ -3,7 +3,7 @@ import { randomUUID } from 'node:crypto'
 import { buffer } from 'node:stream/consumers'
 import type { ApplyResult, Command, KeyValueStore } from 'holdfast/kv'
 import type { PaxosLeaderSnapshot, PaxosSnapshotInfo, PaxosStorage } from 'holdfast/paxos'
-import { type Message, startEngine } from './engine.ts'
+import { type Message, startEngine } from '../../test/simulation/paxos-engine.ts'
 
 /** A command in the machine's encoding. It carries the leader's time, so that all nodes expire a key alike. */
 export interface Entry {

@@ -1,6 +1,6 @@
 import { FileStateMachine } from 'holdfast/kv'
 import type { PaxosClaim, PaxosEngineOptions } from 'holdfast/simulation'
-import type { Message } from './engine.ts'
+import type { Message } from '../../test/simulation/paxos-engine.ts'
 import { type Entry, type NodeMessage, startNode } from './node.ts'
 
 /** Returns what a message of the engine says is durable on its sender. */

@@ -23,7 +23,7 @@ interface EngineBug {
 /** Each engine's file, an expression that turns its exports into options, and the one module that it needs. */
 const engines = {
   Raft: ['test/simulation/small-raft.ts', 'smallRaft()', undefined],
-  Paxos: ['examples/multi-paxos/engine.ts', 'smallPaxos(startEngine)', ballots],
+  Paxos: ['test/simulation/paxos-engine.ts', 'smallPaxos(startEngine)', ballots],
   'Raft with leases': ['test/simulation/lease-raft.ts', 'leaseRaft()', consumers],
 } as const
 

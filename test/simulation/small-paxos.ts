@@ -2,9 +2,10 @@
  * Runs the engine of `examples/multi-paxos` for the tests of `simulateEngine`. Its state is the list of its
  * commands, and it never compacts, so that a run is short and tests the engine alone.
  */
-import { type Message, startEngine } from '../../examples/multi-paxos/engine.ts'
+
 import { claimOf } from '../../examples/multi-paxos/simulated.ts'
 import type { PaxosEngineOptions } from '../../src/simulation/index.ts'
+import { type Message, startEngine } from './paxos-engine.ts'
 
 const readPrefix = 'read '
 

@@ -3,7 +3,7 @@ import { type ChildProcess, fork } from 'node:child_process'
 import { once } from 'node:events'
 import { join } from 'node:path'
 import { setTimeout } from 'node:timers/promises'
-import { PaxosStorage } from 'holdfast/paxos'
+import { Acceptor } from 'holdfast/paxos'
 import type { NodeMessage } from './node.ts'
 
 export const ids = [1, 2, 3]
@@ -49,7 +49,7 @@ export class Cluster {
   /** Creates the members' stores in `root`, as `holdfast init` would. */
   constructor(root: string) {
     this.#root = root
-    for (const id of ids) PaxosStorage.open(join(root, `${id}`), { create: true }).close()
+    for (const id of ids) Acceptor.open(join(root, `${id}`), { create: true }).close()
   }
 
   /** Resolves once the member has recovered. */

@@ -1,20 +1,20 @@
 // One process of the cluster. Its parent relays the messages. Arguments: DIRECTORY ID.
 import { FileStateMachine } from 'holdfast/kv'
-import { PaxosStorage } from 'holdfast/paxos'
+import { Acceptor } from 'holdfast/paxos'
 import { type Answer, type FromMember, ids, type Request, type ToMember } from './cluster.ts'
-import { type Entry, startNode } from './node.ts'
+import { startNode } from './node.ts'
 
 const [directory = '', id] = process.argv.slice(2)
 const report = (event: FromMember) => process.send?.(event)
 // Everything that the node has acknowledged is durable, so it needs no orderly shutdown.
 process.on('disconnect', () => process.exit())
 
-const storage = PaxosStorage.open<Entry>(directory)
-const machine = new FileStateMachine(storage)
+const acceptor = Acceptor.open(directory)
+const machine = new FileStateMachine(acceptor)
 const node = await startNode({
   id: Number(id),
   ids,
-  storage,
+  acceptor,
   machine,
   send: (to, message) => report({ kind: 'message', to, message }),
   onWarning: ({ message }) => process.stderr.write(`node ${id} goes on: ${message}\n`),
@@ -30,14 +30,15 @@ async function serve(request: Request): Promise<Answer> {
     })
     if (code !== 'OK') throw new Error(`The put has failed: ${code}`)
   }
-  if (request.kind === 'get') await node.readBarrier()
+  // Once a command is applied, so is all that was decided before the request. That makes the read linearizable.
+  if (request.kind === 'get') await node.propose({ kind: 'noop' })
   return {
     value: request.kind === 'status' ? undefined : machine.get(Buffer.from(request.key))?.value.toString(),
     isLeader: node.status().isLeader,
     keys: machine.size().keys,
     checksum: machine.checksum(),
-    firstIndex: storage.logStore.firstIndex,
-    nextIndex: storage.nextIndex,
+    firstIndex: acceptor.logStore.firstIndex,
+    nextIndex: acceptor.length,
   }
 }
 

@@ -1,23 +1,16 @@
 import { FileStateMachine } from 'holdfast/kv'
-import type { PaxosClaim, PaxosEngineOptions } from 'holdfast/simulation'
-import type { Message } from '../../test/simulation/paxos-engine.ts'
-import { type Entry, type NodeMessage, startNode } from './node.ts'
+import type { AcceptorEngineOptions } from 'holdfast/simulation'
+import { type NodeMessage, startNode } from './node.ts'
 
-/** Returns what a message of the engine says is durable on its sender. */
-export function claimOf(message: Message<unknown>): PaxosClaim {
-  const { ballot } = message
-  if (message.kind === 'promise')
-    return { promise: ballot, acceptedRound: message.round, entries: message.from + message.entries.length }
-  return message.kind === 'accepted'
-    ? { acceptedRound: ballot, entries: message.length }
-    : { promise: ballot }
-}
-
-export const engine: PaxosEngineOptions<NodeMessage, Entry, unknown> = {
+/** Every limit is small, so that a short run reaches it. `maxEntries` is that of a message. */
+export const simulatedNode = (maxEntries: number): AcceptorEngineOptions<NodeMessage> => ({
   protocol: 'paxos',
-  async start(context) {
-    const machine = new FileStateMachine(context.storage, { segmentBytes: 65_536 })
-    const node = await startNode({ ...context, machine, onWarning() {}, minCompactionBytes: 2000 })
+  storage: 'acceptor',
+  maxUndecidedBytes: 8000,
+  async start({ id, ids, storage: acceptor, send }) {
+    const machine = new FileStateMachine(acceptor, { segmentBytes: 65_536 })
+    const limits = { limit: { maxEntries }, minCompactionBytes: 2000 }
+    const node = await startNode({ id, ids, acceptor, machine, send, onWarning() {}, ...limits })
     let known = { revision: 0, commands: [] as string[] }
     /** The simulation proposes unique strings. Each becomes a key, and the revisions give their order. */
     function applied() {
@@ -33,9 +26,10 @@ export const engine: PaxosEngineOptions<NodeMessage, Entry, unknown> = {
     return {
       receive: node.receive,
       propose: (command) => node.propose({ kind: 'put', key: Buffer.from(command), value: Buffer.alloc(0) }),
-      read: () => node.readBarrier().then(applied),
+      read: () => node.propose({ kind: 'noop' }).then(applied),
       status: () => ({ ...node.status(), applied: applied() }),
     }
   },
-  claims: (message) => (message.kind === 'snapshot' ? { snapshot: message.info.upTo } : claimOf(message)),
-}
+  // The simulation knows what the acceptor's own messages claim.
+  claims: (message) => (message.kind === 'snapshot' ? { snapshot: message.info.upTo } : message),
+})

@@ -1,7 +1,14 @@
-// A small Multi-Paxos engine, for teaching. It has one ballot for the whole log, as in "sequence Paxos". Its
-// members are fixed, its messages have no size limit, and a node that was cut off deposes the leader when it
-// returns. It knows nothing about the state machine: node.ts connects the two.
-import { type Ballot, compareBallots, type PaxosOp, type PaxosStorage, zeroBallot } from 'holdfast/paxos'
+/**
+ * A small Multi-Paxos engine that writes the accept rule itself, on `PaxosStorage`. It can therefore have the bugs
+ * that an `Acceptor` rules out. Its messages have no size limit, and its log is never trimmed.
+ */
+import {
+  type Ballot,
+  compareBallots,
+  type PaxosOp,
+  type PaxosStorage,
+  zeroBallot,
+} from '../../src/api/paxos.ts'
 
 /** The sender's log from the index `from` to its end. */
 interface Suffix<T> {
@@ -21,7 +28,7 @@ export type Message<T> =
   /** A follower cannot use an `accept`, because it needs the entries from `from` on. */
   | { kind: 'behind'; ballot: Ballot; from: number }
 
-export interface EngineOptions<T> {
+interface EngineOptions<T> {
   readonly id: number
   readonly ids: readonly number[]
   /** A recovered storage. */
@@ -30,8 +37,6 @@ export interface EngineOptions<T> {
   readonly send: (to: number, message: Message<T>) => void
   /** Called when further entries may be both decided and durable. */
   readonly onProgress: () => void
-  /** Called for a follower that needs trimmed entries, and again each second while it still does. */
-  readonly onSnapshotNeeded: (peer: number) => void
 }
 
 /** What the leader knows about a node. */
@@ -39,19 +44,16 @@ interface Peer {
   /** The index from which to send next. It advances before the entries are acknowledged. */
   next: number
   accepted: number
-  nextSnapshotAt: number
 }
 
 const heartbeatMs = 200
-const snapshotRetryMs = 1000
 
 /**
  * Starts the engine, which runs until its process ends. A failed write becomes an unhandled rejection, which ends
  * the process: the next one starts from what the storage holds.
  */
-export function startEngine<T>({ id, ids, storage, send, onProgress, onSnapshotNeeded }: EngineOptions<T>) {
+export function startEngine<T>({ id, ids, storage, send, onProgress }: EngineOptions<T>) {
   const quorum = Math.floor(ids.length / 2) + 1
-  // The ballots are not cached, because the installation of a snapshot can raise the promise.
   const promise = () => storage.getPromise() ?? zeroBallot
   const round = () => storage.getAcceptedRound() ?? zeroBallot
   const isCurrent = (ballot: Ballot) => compareBallots(ballot, promise()) === 0
@@ -97,8 +99,6 @@ export function startEngine<T>({ id, ids, storage, send, onProgress, onSnapshotN
   }
 
   function onPrepare(ballot: Ballot, wanted: number, candidate: number): void {
-    // A candidate that needs trimmed entries gets no answer, so a node that has decided more wins instead.
-    if (wanted < storage.logStore.firstIndex) return
     election.refresh()
     const from = Math.min(wanted, storage.nextIndex)
     post(candidate, { kind: 'promise', ballot, round: round(), from, entries: storage.getSuffix(from) })
@@ -113,7 +113,7 @@ export function startEngine<T>({ id, ids, storage, send, onProgress, onSnapshotN
       (compareBallots(b.round, a.round) || endOf(b) - endOf(a)) > 0 ? b : a,
     )
     beginRound(ballot, best)
-    const peers = ids.map((to) => [to, { next: storage.nextIndex, accepted: 0, nextSnapshotAt: 0 }] as const)
+    const peers = ids.map((to) => [to, { next: storage.nextIndex, accepted: 0 }] as const)
     campaign = undefined
     reign = { ballot, peers: new Map(peers) }
     replicate()
@@ -133,12 +133,7 @@ export function startEngine<T>({ id, ids, storage, send, onProgress, onSnapshotN
 
   function replicate(): void {
     for (const [to, peer] of leading()?.peers ?? []) {
-      const needsSnapshot = peer.next < storage.logStore.firstIndex
-      if (needsSnapshot && performance.now() >= peer.nextSnapshotAt) {
-        peer.nextSnapshotAt = performance.now() + snapshotRetryMs
-        onSnapshotNeeded(to)
-      }
-      const from = needsSnapshot ? storage.nextIndex : peer.next
+      const from = peer.next
       const entries = storage.getSuffix(from)
       post(to, { kind: 'accept', ballot: promise(), decided: storage.getDecidedIdx(), from, entries })
       peer.next = storage.nextIndex

@@ -1,13 +1,17 @@
-/**
- * Runs the engine of `examples/multi-paxos` for the tests of `simulateEngine`. Its state is the list of its
- * commands, and it never compacts, so that a run is short and tests the engine alone.
- */
-
-import { claimOf } from '../../examples/multi-paxos/simulated.ts'
-import type { PaxosEngineOptions } from '../../src/simulation/index.ts'
+/** Runs `paxos-engine.ts` for the tests of `simulateEngine`. Its state is the list of its commands. */
+import type { PaxosClaim, PaxosEngineOptions } from '../../src/simulation/index.ts'
 import { type Message, startEngine } from './paxos-engine.ts'
 
 const readPrefix = 'read '
+
+function claimOf(message: Message<unknown>): PaxosClaim {
+  const { ballot } = message
+  if (message.kind === 'promise')
+    return { promise: ballot, acceptedRound: message.round, entries: message.from + message.entries.length }
+  return message.kind === 'accepted'
+    ? { acceptedRound: ballot, entries: message.length }
+    : { promise: ballot }
+}
 
 /** @param start The engine, or a copy of it with a bug. */
 export function smallPaxos(start = startEngine): PaxosEngineOptions<Message<string>, string, unknown> {
@@ -19,7 +23,7 @@ export function smallPaxos(start = startEngine): PaxosEngineOptions<Message<stri
       const applied: string[] = []
       const waiting = new Map<string, () => void>()
       let count = 0
-      const engine = start({ ...context, onProgress: apply, onSnapshotNeeded() {} })
+      const engine = start({ ...context, onProgress: apply })
 
       function apply(): void {
         const to = Math.max(count, Math.min(storage.getDecidedIdx(), storage.logStore.durableIndex))

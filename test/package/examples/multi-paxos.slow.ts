@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { Cluster, ids } from '../../../examples/multi-paxos/cluster.ts'
-import { engine } from '../../../examples/multi-paxos/simulated.ts'
+import { simulatedNode } from '../../../examples/multi-paxos/simulated.ts'
 import { createRandom } from '../../../failpoints/index.ts'
 import { simulateEngine } from '../../../src/api/simulation.ts'
 import { run } from '../../cli/command.ts'
@@ -29,11 +29,11 @@ test('a follower catches up from the log and from a snapshot, and a new leader t
   ])
 })
 
-test('the node keeps its promises under crashes, partitions and failed writes', async () => {
+test.for([1, 3, 100])('the node passes the simulation with %i entries in a message', async (maxEntries) => {
   const report = await simulateEngine({
-    ...engine,
-    seed: testSeed >>> 0,
-    seeds: propertyParameters(isFullRun ? 20 : 4).numRuns,
+    ...simulatedNode(maxEntries),
+    seed: (testSeed >>> 0) + 1000 * maxEntries,
+    seeds: propertyParameters(isFullRun ? 20 : 3).numRuns,
   })
   expect(Object.entries(report).filter(([name, count]) => count === 0 && name !== 'seed')).toEqual([])
 })

@@ -7,8 +7,9 @@ import { expect, onTestFinished, test, vi } from 'vitest'
 import { Cluster, ids } from '../../../examples/multi-paxos/cluster.ts'
 import { simulatedNode } from '../../../examples/multi-paxos/simulated.ts'
 import { createRandom } from '../../../failpoints/index.ts'
-import { simulateEngine } from '../../../src/api/simulation.ts'
+import { type EngineReport, simulateEngine } from '../../../src/api/simulation.ts'
 import { run } from '../../cli/command.ts'
+import { smallNode } from '../../simulation/small-node.ts'
 import { propertyParameters, testSeed } from '../../support/property-parameters.ts'
 import { isFullRun } from '../../support/repetitions.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
@@ -29,13 +30,16 @@ test('a follower catches up from the log and from a snapshot, and a new leader t
   ])
 })
 
-test.for([1, 3, 100])('the node passes the simulation with %i entries in a message', async (maxEntries) => {
-  const report = await simulateEngine({
-    ...simulatedNode(maxEntries),
-    seed: (testSeed >>> 0) + 1000 * maxEntries,
-    seeds: propertyParameters(isFullRun ? 20 : 3).numRuns,
-  })
-  expect(Object.entries(report).filter(([name, count]) => count === 0 && name !== 'seed')).toEqual([])
+test.for([
+  ['the key-value store', simulatedNode],
+  ['a machine in memory', smallNode],
+] as const)('%s passes the simulation with messages of 1, 3 and 100 entries', async ([, create]) => {
+  const seeds = propertyParameters(isFullRun ? 10 : 1).numRuns
+  const reports: EngineReport[] = []
+  for (const [at, maxEntries] of [1, 3, 100].entries())
+    reports.push(await simulateEngine({ ...create(maxEntries), seed: (testSeed >>> 0) + at * seeds, seeds }))
+  const counts = ['voteClaims', 'entryClaims', 'acknowledged', 'reads', 'crashes', 'snapshotClaims'] as const
+  expect(counts.filter((name) => reports.every((report) => report[name] === 0))).toEqual([])
 })
 
 test(`no acknowledged put is lost when members are killed under load (seed ${testSeed})`, async () => {

@@ -7,10 +7,12 @@ import {
   InvalidArgumentError,
   LogNotFoundError,
 } from '../../src/api/holdfast.ts'
+import { Applier } from '../../src/api/state-machine.ts'
 import { SimulatedDisk } from '../../src/disk/index.ts'
 import { assertDurable, type PaxosClaim, type RaftClaim } from '../../src/simulation/index.ts'
-import { PaxosStorage } from '../../src/storage/paxos/index.ts'
+import { Acceptor, PaxosStorage, zeroBallot } from '../../src/storage/paxos/index.ts'
 import { RaftStorage } from '../../src/storage/raft/index.ts'
+import { createListMachine } from './small-node.ts'
 
 function createDisk() {
   const disk = new SimulatedDisk()
@@ -148,6 +150,49 @@ describe('Paxos', () => {
 
   test('refuses a claim of Raft', () => {
     expect(open().claiming({ term: 1 } as never)).toThrow(IdentityMismatchError)
+  })
+})
+
+describe('an acceptor', () => {
+  const ballot = (n: number) => ({ ...zeroBallot, n })
+  async function open() {
+    const node = createDisk()
+    const acceptor = Acceptor.open('/node', node.options)
+    const { applier } = await Applier.open(acceptor, createListMachine())
+    const accept = (n: number, commands: string[], { end = commands.length, decided = 0 } = {}) => {
+      const entries = commands.map((command) => applier.encode(command).data)
+      return acceptor.accept({
+        kind: 'entries',
+        ballot: ballot(n),
+        round: ballot(n),
+        from: 0,
+        entries,
+        end,
+        decided,
+      })
+    }
+    return { ...node, acceptor, accept }
+  }
+
+  test('its round and entries hold only after their flush', async () => {
+    const { accept, claiming, duringFlush } = await open()
+    const check = claiming({ acceptedRound: ballot(1), entries: 2 })
+    await duringFlush(
+      () => accept(1, ['a', 'b']),
+      () => expect(check).toThrow('before that accepted round was durable'),
+    )
+    check()
+    expect(claiming({ acceptedRound: ballot(1), entries: 3 })).toThrow('acknowledged 3 entries')
+  })
+
+  test("its entries may give way to a later leader's decided ones, while the round stays", async () => {
+    const { acceptor, accept, claiming } = await open()
+    await accept(1, ['a', 'b', 'c'])
+    await acceptor.prepare(ballot(2))
+    expect(claiming({ acceptedRound: ballot(1), entries: 4 })).toThrow('acknowledged 4 entries')
+    await accept(2, ['other'], { end: 5, decided: 5 })
+    expect(acceptor.length).toBe(1)
+    claiming({ acceptedRound: ballot(1), entries: 3 })()
   })
 })
 

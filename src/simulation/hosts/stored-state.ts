@@ -40,6 +40,11 @@ export interface StoredState {
   readonly vote?: ServerId | undefined
   /** The accepted round of Paxos. */
   readonly round?: Ballot
+  /**
+   * Whether the decided entries of a later leader may have replaced those of {@link round}. An `Acceptor` stores
+   * them before it has that leader's whole log, and so under the old round.
+   */
+  readonly isSuperseded?: boolean
   /** The position of the newest snapshot, or 0. */
   readonly snapshotIndex: number
   /** What an election compares: the term of the last entry or the accepted round, and then the length. */
@@ -160,6 +165,11 @@ export class StoredPaxos implements StoredState {
     return this.#core.acceptedRound() ?? zeroBallot
   }
 
+  get isSuperseded(): boolean {
+    const decided = this.#core.decidedIdx()
+    return decided > 0 && decided === this.log.nextIndex && compareBallots(this.term, this.round) > 0
+  }
+
   get rank(): [Ballot, number] {
     return [this.round, this.#length]
   }
@@ -189,8 +199,12 @@ export class StoredPaxos implements StoredState {
     // A round at or above the promise may have been accepted after the message was created.
     if (roundOrder > 0 && promise && compareBallots(storedRound, promise) < 0)
       return `reported ${round} with its promise, although it had accepted a later one`
-    if (roundOrder > 0) return undefined
-    const isReplaced = open && compareTerms(open.rank[0], acceptedRound) === 0 && this.#differs(open, entries)
+    if (roundOrder > 0 || this.isSuperseded) return undefined
+    const isReplaced =
+      open &&
+      !open.isSuperseded &&
+      compareTerms(open.rank[0], acceptedRound) === 0 &&
+      this.#differs(open, entries)
     if (entries > this.#length || isReplaced)
       return `acknowledged ${entries} entries in ${round} before they were durable`
     return undefined

@@ -1,15 +1,18 @@
 /** Bugs to plant in the small engines, and how `simulateEngine` must report them. */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
+import { posix } from 'node:path'
 import * as consumers from 'node:stream/consumers'
 import typescript from 'typescript'
+import * as paxosApi from '../../src/api/paxos.ts'
+import * as stateMachineApi from '../../src/api/state-machine.ts'
 import {
   type EngineFault,
   type EngineReport,
   type SeedOptions,
   simulateEngine,
 } from '../../src/simulation/index.ts'
-import * as ballots from '../../src/storage/paxos/ballot.ts'
+import { smallNode } from './small-node.ts'
 import { smallPaxos } from './small-paxos.ts'
 
 type Edit = readonly [find: string, replace: string]
@@ -20,33 +23,43 @@ interface EngineBug {
   simulate(options: SeedOptions<EngineFault>): Promise<EngineReport>
 }
 
-/** Each engine's file, an expression that turns its exports into options, and the one module that it needs. */
+/** Each engine's files, with the importing ones last, and an expression that turns their exports into options. */
 const engines = {
-  Raft: ['test/simulation/small-raft.ts', 'smallRaft()', undefined],
-  Paxos: ['test/simulation/paxos-engine.ts', 'smallPaxos(startEngine)', ballots],
-  'Raft with leases': ['test/simulation/lease-raft.ts', 'leaseRaft()', consumers],
+  Raft: [['test/simulation/small-raft.ts'], 'smallRaft()'],
+  Paxos: [['test/simulation/paxos-engine.ts'], 'smallPaxos(startEngine)'],
+  Acceptor: [['examples/multi-paxos/engine.ts', 'examples/multi-paxos/node.ts'], 'smallNode(3, startNode)'],
+  'Raft with leases': [['test/simulation/lease-raft.ts'], 'leaseRaft()'],
 } as const
+
+const importedModules = {
+  'node:stream/consumers': consumers,
+  '../../src/api/paxos.ts': paxosApi,
+  'holdfast/paxos': paxosApi,
+  'holdfast/state-machine': stateMachineApi,
+}
 
 /** Returns the options of a small engine whose source has been edited. */
 export function editEngine(
   engine: keyof typeof engines,
   ...edits: readonly Edit[]
 ): Parameters<typeof simulateEngine>[0] {
-  const [file, create, imported] = engines[engine]
-  let source = readFileSync(file, 'utf8')
+  const [files, create] = engines[engine]
+  let sources = files.map((file) => readFileSync(file, 'utf8'))
   for (const [find, replace] of edits) {
-    assert.equal(source.split(find).length, 2, `The engine must contain this exactly once: ${find}`)
-    source = source.replace(find, () => replace)
+    assert.equal(sources.join().split(find).length, 2, `The engine must contain this exactly once: ${find}`)
+    sources = sources.map((source) => source.replace(find, () => replace))
   }
-  const code = typescript.transpile(source, {
-    target: typescript.ScriptTarget.ES2022,
-    module: typescript.ModuleKind.CommonJS,
-  })
-  return new Function('exports', 'require', 'smallPaxos', `${code}; return ${create}`)(
-    {},
-    () => imported,
-    smallPaxos,
-  )
+  const modules = new Map<string, object>(Object.entries(importedModules))
+  const scope = { smallPaxos, smallNode }
+  for (const [at, file] of files.entries()) {
+    const code = typescript.transpile(sources[at] ?? '', {
+      target: typescript.ScriptTarget.ES2022,
+      module: typescript.ModuleKind.CommonJS,
+    })
+    new Function('exports', 'require', code)(scope, (name: string) => modules.get(name))
+    modules.set(`./${posix.basename(file)}`, scope)
+  }
+  return new Function(...Object.keys(scope), `return ${create}`)(...Object.values(scope))
 }
 
 const bugIn =
@@ -56,7 +69,8 @@ const bugIn =
     violation,
     simulate: (options) => simulateEngine({ ...editEngine(engine, ...edits), ...options }),
   })
-const [raft, paxos, leased] = [bugIn('Raft'), bugIn('Paxos'), bugIn('Raft with leases')]
+const [raft, leased] = [bugIn('Raft'), bugIn('Raft with leases')]
+const [paxos, acceptor] = [bugIn('Paxos'), bugIn('Acceptor')]
 
 const before = (find: string, code: string): Edit => [find, `${code}; ${find}`]
 const staleTerm = 'message.term < term'
@@ -93,6 +107,15 @@ export const blatantBugs: readonly EngineBug[] = [
   paxos('forgotten accepted round', /before that accepted round was durable/, [
     "{ kind: 'setAcceptedRound', ballot },",
     '',
+  ]),
+  acceptor('promise built from the getters', /Durability violated: node \d promised ballot/, [
+    'const reply = await acceptor.prepare(ballot)',
+    `const reply = { kind: 'promised', ballot, round: { configId: 0, n: 0, priority: 0, pid: 0 }, length: acceptor.length }
+      void acceptor.prepare(ballot)`,
+  ]),
+  acceptor('early acknowledgement to the client', /(Commit Quorum|Linearizable Reads) violated/, [
+    'engine.propose(data).catch(reject)',
+    'engine.propose(data).then(resolve, reject)',
   ]),
 ]
 
@@ -237,6 +260,55 @@ export const subtleBugs: readonly EngineBug[] = [
       "if (message.kind === 'accepted' && leading()) return onAccepted(reign.peers.get(sender), Math.min(message.length, storage.nextIndex))",
     ),
   ),
+  acceptor('election without a quorum', /Election Safety violated/, ['promises, quorum)', 'promises, 1)']),
+  acceptor('decision without a quorum', /Commit Quorum violated/, [
+    'acceptances, quorum)',
+    'acceptances, 1)',
+  ]),
+  acceptor('repeated promise', /Election Safety violated/, [
+    'promises.set(sender,',
+    'promises.set(promises.has(sender) ? -sender : sender,',
+  ]),
+  acceptor('repeated acknowledgement', /Commit Quorum violated/, [
+    'acceptances.set(sender,',
+    'acceptances.set(acceptances.get(sender)?.length === message.length ? -sender : sender,',
+  ]),
+  acceptor('acknowledgement from an earlier round', unsafeCommit, [
+    'else if (!isCurrent(ballot)) return',
+    `else if (kind === 'accepted')
+      onAccepted({ kind, ballot: acceptor.promise, length: Math.min(message.length, acceptor.length) }, sender)
+    else if (!isCurrent(ballot)) return`,
+  ]),
+  acceptor(
+    'leader counts itself before its flush',
+    /Commit Quorum violated/,
+    before(
+      'acceptor.decide(',
+      "acceptances.set(id, { kind: 'accepted', ballot: acceptor.promise, length: acceptor.length })",
+    ),
+  ),
+  acceptor('acknowledgement after a swallowed error', /Durability violated/, [
+    'await acceptor.accept(message)',
+    `await acceptor.accept(message).catch(() => ({ kind: 'accepted', ballot, length: message.from + entries.length }))`,
+  ]),
+  acceptor('part of a log sent as the whole', /Leader Completeness violated/, [
+    'send(to, message)',
+    'send(to, { ...message, end: next.get(to), decided: Math.min(message.decided, next.get(to)) })',
+  ]),
+  acceptor(
+    'lower `behind` ignored',
+    /Liveness violated/,
+    before('const nextSnapshotAt', 'const asked = new Map()'),
+    [
+      'else oncePerBeat(',
+      'else if (message.from > (asked.get(sender) ?? -1) && asked.set(sender, message.from)) oncePerBeat(',
+    ],
+  ),
+  acceptor('snapshot never sent', /Liveness violated/, ['await sendSnapshot(to)', '']),
+  acceptor('overload taken for a failure', /Uncaught exception.*OverloadedError/, [
+    " && error.reason !== 'other'",
+    '',
+  ]),
 ]
 
 /** These depend on timing. Each is adapted from the public report that its comment names. */

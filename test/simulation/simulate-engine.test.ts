@@ -5,6 +5,7 @@ import { SimulationError, simulateEngine } from '../../src/simulation/index.ts'
 import { captureStderr } from '../support/capture-stderr.ts'
 import { blatantBugs } from './engine-bugs.ts'
 import { inNode, type Options, quick, run } from './short-run.ts'
+import { smallNode } from './small-node.ts'
 import { smallPaxos } from './small-paxos.ts'
 
 test('correct engines pass, even at the same time, and the globals are restored', async () => {
@@ -13,6 +14,24 @@ test('correct engines pass, even at the same time, and the globals are restored'
   const reports = await Promise.all([run({}), simulateEngine({ ...smallPaxos(), ...quick })])
   for (const { commands } of reports) expect(commands).toBeGreaterThan(0)
   expect(globals().filter((value, at) => value !== before[at])).toEqual([])
+})
+
+test("an acceptor's messages need no `claims`, and a seed repeats its ballots", async () => {
+  const engine = smallNode(3)
+  const priorities: number[] = []
+  const start: typeof engine.start = (context) =>
+    engine.start({
+      ...context,
+      send(to, message) {
+        if (message.kind === 'prepare') priorities.push(message.ballot.priority)
+        context.send(to, message)
+      },
+    })
+  const report = await simulateEngine({ ...engine, ...quick, start, claims: undefined })
+  expect(Math.min(report.voteClaims, report.entryClaims, report.acknowledged)).toBeGreaterThan(0)
+  // The first seed runs twice.
+  expect(priorities.splice(0, priorities.length / 2)).toEqual(priorities)
+  expect(priorities[0]).toBeGreaterThan(0)
 })
 
 test('shows a violation before it shrinks it', async () => {
@@ -118,6 +137,13 @@ test.for([
   { faults: ['membership'] },
   { protocol: 'zab' },
   { codec: {} },
+  { storage: 'acceptor' },
+  { protocol: 'paxos', storage: 'paxos' },
+  { protocol: 'paxos', claims: undefined },
+  { protocol: 'paxos', maxUndecidedBytes: 1000 },
+  { protocol: 'paxos', storage: 'acceptor', maxUndecidedBytes: 0 },
+  { protocol: 'paxos', storage: 'acceptor', claims: 1 },
+  { protocol: 'paxos', storage: 'acceptor', entryCodec: 1 },
   { entryCodec: undefined, members: 3 },
 ])('refuses the options %j', async (options) => {
   await expect(run(options as Partial<Options>)).rejects.toThrow(InvalidArgumentError)

@@ -10,9 +10,15 @@ import { createMetrics } from 'holdfast/metrics'
 import { type Ballot, zeroBallot } from 'holdfast/paxos'
 import { Registry } from 'prom-client'
 import { expect, test } from 'vitest'
-import { Acceptor, type Entry } from './acceptor.ts'
+import { type Accept, Acceptor, type Entry } from './acceptor.ts'
 
 const ballot = (n: number): Ballot => ({ ...zeroBallot, n })
+const suffix = (ballot: Ballot, from: number, entries: Entry[]): Accept => ({
+  ballot,
+  from,
+  entries,
+  end: from + entries.length,
+})
 
 function temporaryDirectory() {
   const path = mkdtempSync(join(tmpdir(), 'acceptor-'))
@@ -53,7 +59,7 @@ function plan(model: Model, step: Step): [Model, (acceptor: Acceptor) => unknown
       const round = model.promise
       const from = round.n === model.round.n ? model.log.length : model.decided
       const log = [...model.log.slice(0, from), ...step.entries]
-      return [{ ...model, round, log }, (acceptor) => acceptor.accept(round, from, step.entries)]
+      return [{ ...model, round, log }, (acceptor) => acceptor.accept(suffix(round, from, step.entries))]
     }
     case 'decide': {
       const count = model.round.n === model.promise.n ? step.count : 0
@@ -151,17 +157,48 @@ test('outdated, repeated and reordered messages change nothing', async () => {
   const a: Entry = ['a', '1']
   const b: Entry = ['b', '2']
   await acceptor.prepare(ballot(1))
-  expect(await acceptor.accept(ballot(1), 0, [a])).toBe(true)
-  expect(await acceptor.accept(ballot(1), 1, [b])).toBe(true)
-  expect(await acceptor.accept(ballot(1), 0, [a])).toBe(false)
+  expect(await acceptor.accept(suffix(ballot(1), 0, [a]))).toBe(true)
+  expect(await acceptor.accept(suffix(ballot(1), 1, [b]))).toBe(true)
+  expect(await acceptor.accept(suffix(ballot(1), 0, [a]))).toBe(false)
 
   const accepted = await acceptor.prepare(ballot(2))
   expect(accepted).toMatchObject({ round: ballot(1), entries: [a, b], decided: 0 })
   expect(await acceptor.prepare(ballot(1))).toBeUndefined()
-  expect(await acceptor.accept(ballot(1), 2, [a])).toBe(false)
+  expect(await acceptor.accept(suffix(ballot(1), 2, [a]))).toBe(false)
   acceptor.decide(ballot(1), 1)
   // The new leader's first two entries have not arrived, and may differ from these.
-  expect(await acceptor.accept(ballot(2), 2, [a])).toBe(false)
+  expect(await acceptor.accept(suffix(ballot(2), 2, [a]))).toBe(false)
   acceptor.decide(ballot(2), 2)
   expect(acceptor.read()).toEqual(accepted)
+})
+
+test("a part of the leader's suffix is refused, because it would replace a longer log", async () => {
+  const acceptor = new Acceptor(new MemoryLog())
+  const entries: Entry[] = [
+    ['a', '1'],
+    ['b', '2'],
+  ]
+  await acceptor.prepare(ballot(1))
+  await acceptor.accept(suffix(ballot(1), 0, entries))
+  await acceptor.prepare(ballot(2))
+
+  const whole = suffix(ballot(2), 0, entries)
+  expect(await acceptor.accept({ ...whole, entries: entries.slice(0, 1) })).toBe(false)
+  expect(acceptor.read()).toMatchObject({ round: ballot(1), entries })
+  expect(await acceptor.accept(whole)).toBe(true)
+})
+
+test('a reply shows no later write, and waits for every earlier one', async () => {
+  using directory = temporaryDirectory()
+  using log = openLmdbLog(directory.path, { create: true })
+  const acceptor = new Acceptor(log)
+  const message = suffix(ballot(1), 0, [['a', '1']])
+
+  const promised = acceptor.prepare(ballot(1))
+  const accepted = acceptor.accept(message)
+  const repeated = acceptor.accept(message).then((reply) => ({ reply, durableIndex: log.durableIndex }))
+
+  expect(await promised).toMatchObject({ round: zeroBallot, entries: [] })
+  expect(await accepted).toBe(true)
+  expect(await repeated).toEqual({ reply: false, durableIndex: 1 })
 })

@@ -3,6 +3,15 @@ import { type Ballot, compareBallots, PaxosStorage, zeroBallot } from 'holdfast/
 
 export type Entry = [key: string, value: string]
 
+/** The leader's log from the index `from` on. */
+export interface Accept {
+  readonly ballot: Ballot
+  readonly from: number
+  readonly entries: Entry[]
+  /** The length of the leader's whole log when it sent the message. */
+  readonly end: number
+}
+
 /** An acceptor of sequence Paxos. After a failed write, discard it and reopen its log. */
 export class Acceptor {
   /** Entries are stored as CBOR. So is the snapshot, which has the last compacted entry of each key. */
@@ -13,26 +22,39 @@ export class Acceptor {
   }
 
   /** Promises to refuse lower ballots, and returns what it has accepted. Returns `undefined` if it refuses. */
-  async prepare(ballot: Ballot) {
-    if (compareBallots(ballot, this.storage.getPromise() ?? zeroBallot) < 0) return undefined
-    const accepted = this.read()
-    await this.storage.batch(() => this.storage.setPromise(ballot))
-    return accepted
+  prepare(ballot: Ballot) {
+    return this.#reply(() => {
+      if (compareBallots(ballot, this.storage.getPromise() ?? zeroBallot) < 0) return undefined
+      this.storage.setPromise(ballot)
+      return this.read()
+    })
   }
 
-  /** Stores the leader's log from index `from` to its end. Returns whether it has accepted the entries. */
-  async accept(ballot: Ballot, from: number, entries: Entry[]): Promise<boolean> {
+  /** Stores the leader's log from the index `from` to its end. Returns whether it has accepted the entries. */
+  accept({ ballot, from, entries, end }: Accept): Promise<boolean> {
     const { storage } = this
-    // A new leader replaces all that is undecided. Then it only appends, so a late message erases nothing.
-    const expected = isSame(ballot, storage.getAcceptedRound()) ? storage.nextIndex : storage.getDecidedIdx()
-    if (!isSame(ballot, storage.getPromise()) || from !== expected) return false
-    await storage.batch(() =>
+    return this.#reply(() => {
+      // With only a part of the leader's log, this node could win the next election and lack a chosen entry.
+      if (from + entries.length !== end) return false
+      // A new leader replaces all that is undecided. Then it only appends, so a late message erases nothing.
+      const expected = isSame(ballot, storage.getAcceptedRound())
+        ? storage.nextIndex
+        : storage.getDecidedIdx()
+      if (!isSame(ballot, storage.getPromise()) || from !== expected) return false
       storage.writeAtomically([
         { kind: 'setAcceptedRound', ballot },
         { kind: 'appendOnPrefix', from, entries },
-      ]),
-    )
-    return true
+      ])
+      return true
+    })
+  }
+
+  /**
+   * Resolves to the result of `work` once all that it has read or written is durable. A reply that was computed
+   * after the flush could show the writes of a later call, which are not.
+   */
+  #reply<Reply>(work: () => Reply): Promise<Reply> {
+    return this.storage.batch(work)
   }
 
   /** Learns that the leader's entries below `index` are decided. Deferred, because a leader can repeat it. */

@@ -18,7 +18,8 @@ export default defineAdapter({
   },
   async set(acceptor, { key, value }) {
     const index = acceptor.storage.nextIndex
-    if (!(await acceptor.accept(ballot, index, [[key, value]]))) throw new Error(`Entry ${index} was refused`)
+    const isAccepted = await acceptor.accept({ ballot, from: index, entries: [[key, value]], end: index + 1 })
+    if (!isAccepted) throw new Error(`Entry ${index} was refused`)
     acceptor.decide(ballot, index + 1)
     if (index % 10 === 9) acceptor.compact()
   },

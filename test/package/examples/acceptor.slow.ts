@@ -8,7 +8,9 @@ import { read, root } from '../../support/document-examples.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
 
 const { scripts, dependencies, version } = JSON.parse(read('package.json'))
-const [, cutPower = ''] = /^```sh\n(.*)\n```$/m.exec(read('examples/acceptor/README.md')) ?? []
+const readme = read('examples/acceptor/README.md')
+const [, cutPower = ''] = /^```sh\n(.*)\n```$/m.exec(readme) ?? []
+const [, earlyReply = ''] = /^```js\n(.*)\n```$/m.exec(readme) ?? []
 
 let project: string
 const installed = (name: string): string => join(project, 'node_modules', name)
@@ -35,13 +37,13 @@ beforeAll(() => {
   return () => fs.rmSync(project, { recursive: true })
 })
 
-/** Copies the example out of the package, optionally without the `await` before one call. */
-function copyExample(unawaited?: string): string {
+/** Copies the example out of the package, optionally with another body of `#reply`. */
+function copyExample(reply?: string): string {
   const directory = temporaryDirectory(project)
   fs.cpSync(installed('holdfast/examples/acceptor'), directory, { recursive: true })
   const file = join(directory, 'acceptor.ts')
-  if (unawaited)
-    fs.writeFileSync(file, fs.readFileSync(file, 'utf8').replace(`await ${unawaited}`, unawaited))
+  if (reply)
+    fs.writeFileSync(file, fs.readFileSync(file, 'utf8').replace('return this.storage.batch(work)', reply))
   return directory
 }
 
@@ -52,14 +54,11 @@ test.each([
 ])('its tests pass %s', (_, run) => {
   const { status, output } = run()
   expect(status, output).toBe(0)
-  expect(output).toContain('3 passed (3)')
+  expect(output).toContain('5 passed (5)')
 })
 
-test.each([
-  ['prepare', 'this.storage.batch'],
-  ['accept', 'storage.batch'],
-])('a forgotten await in %s fails the property, which prints its seed', (_, call) => {
-  const { status, output } = shell(copyExample(call), 'npx vitest run -t "synced writes"')
+test('a reply before the flush fails the property, which prints its seed', () => {
+  const { status, output } = shell(copyExample(earlyReply), 'npx vitest run -t "synced writes"')
   expect(status, output).toBe(1)
   expect(output).toMatch(/seed: -?\d+.*Counterexample: .*to deep equally contain/s)
 })
@@ -70,8 +69,8 @@ test('it survives the power failures of the documented command', () => {
   expect(output).toMatch(/^acceptor +passed \([1-9]/m)
 })
 
-test('that command finds a forgotten await too', () => {
-  const { status, output } = shell(copyExample('storage.batch'), `${cutPower} --bail`)
+test('that command finds a reply before the flush too', () => {
+  const { status, output } = shell(copyExample(earlyReply), `${cutPower} --bail`)
   expect(status, output).toBe(1)
   expect(output).toMatch(/^FAILED: \d+ finding/m)
 })

@@ -7,6 +7,7 @@ import {
   checkFunction,
   checkOptions,
   invalidArgument,
+  type Protocol,
   resolveProtocol,
 } from '../../base/index.ts'
 import { checkCodec } from '../../storage/log/index.ts'
@@ -108,11 +109,11 @@ export interface AcceptorEngineOptions<Message>
 }
 
 /** Each class of storage, and the options that are passed on to its `open`. */
-const stores = {
+const stores: Record<Protocol | 'acceptor', { open: Engine['open']; optionNames: readonly string[] }> = {
   raft: { open: RaftStorage.open, optionNames: ['codec'] },
   paxos: { open: PaxosStorage.open, optionNames: ['entryCodec', 'snapshotCodec'] },
   acceptor: { open: Acceptor.open, optionNames: ['maxUndecidedBytes'] },
-} as const
+}
 
 const determinismAdvice =
   'Take randomness from `random` or `Math.random` instead of `node:crypto`, keep no state between runs, import ' +

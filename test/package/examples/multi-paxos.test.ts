@@ -1,4 +1,5 @@
 /** What a simulation of `examples/multi-paxos` does not show, because the node would only be slower without it. */
+import assert from 'node:assert/strict'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { type NodeMessage, startNode } from '../../../examples/multi-paxos/node.ts'
 import { createRandom } from '../../../failpoints/index.ts'
@@ -35,7 +36,7 @@ async function startCluster() {
       if (!network.drops(sent)) setTimeout(() => nodes[to - 1]?.receive(message, id), 25)
     }
     const [machine, limit] = [createListMachine(), { maxEntries: 1 }]
-    return startNode({ id, ids: [1, 2, 3], acceptor, machine, limit, send, onWarning: expect.unreachable })
+    return startNode({ id, ids: [1, 2, 3], acceptor, machine, limit, send, onWarning: assert.ifError })
   }
   const nodes = [await start(1), await start(2), await start(3)] as const
   await advanceUntil(() => nodes[0].status().isLeader)

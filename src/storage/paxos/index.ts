@@ -25,4 +25,10 @@ export {
 } from './paxos-storage.ts'
 export type { PaxosRecovery } from './recovery.ts'
 export type { PaxosLeaderSnapshot, PaxosSnapshotInfo, PaxosSnapshotMeta } from './snapshot-files.ts'
-export { type ClusterConfig, encodeStopSign, type FlexibleQuorum, type StopSign } from './stop-sign.ts'
+export {
+  type ClusterConfig,
+  decodeStopSign,
+  encodeStopSign,
+  type FlexibleQuorum,
+  type StopSign,
+} from './stop-sign.ts'

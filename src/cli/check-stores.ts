@@ -141,9 +141,7 @@ async function checkStores(
     if (needsExternalState(node)) {
       const isStateExternal = hasExternalState || (log !== undefined && node.location.groupPath === undefined)
       if (!isStateExternal) check.missing = 'state'
-      check.warnings.push(
-        `no state machine or snapshot here covers the purged entries: ${describeExternalState(node)}`,
-      )
+      check.warnings.push(describeExternalState(node))
     } else check.errors.push(...[findInconsistency(node)].filter(isIntegrityError))
   }
   return [...checks.values()]

@@ -5,8 +5,9 @@ import { describe, expect, test } from 'vitest'
 import { IdentityMismatchError, openLog, openLogView, SharedJournal } from '../../src/api/holdfast.ts'
 import { FileStateMachine, type KeyValueStore, LmdbStateMachine } from '../../src/api/kv.ts'
 import { LmdbEnvironment, openLmdbLog } from '../../src/api/lmdb.ts'
-import { PaxosStorage } from '../../src/api/paxos.ts'
+import { Acceptor, PaxosStorage } from '../../src/api/paxos.ts'
 import { RaftStorage, SnapshotStore } from '../../src/api/raft.ts'
+import { Applier } from '../../src/api/state-machine.ts'
 import { init } from '../../src/cli/init.ts'
 import { fastDirectory } from '../support/temporary-directory.ts'
 
@@ -28,6 +29,7 @@ const openers: Record<string, readonly [Open, ...Open[]]> = {
     (...args) => openLog(...args).close(),
     (...args) => RaftStorage.open(...args).close(),
     (...args) => PaxosStorage.open(...args).close(),
+    (...args) => Acceptor.open(...args).close(),
     (directory) => openLogView(directory).close(),
   ],
   'a shared journal': [(...args) => SharedJournal.open(...args).close()],
@@ -40,7 +42,7 @@ const openers: Record<string, readonly [Open, ...Open[]]> = {
   snapshots: [openSnapshots],
 }
 
-function readTree(directory: string): unknown {
+function readTree(directory: string): [name: string, content: string | false][] {
   return readdirSync(directory, { recursive: true, encoding: 'utf8' }).map((name) => {
     const path = join(directory, name)
     return [name, statSync(path).isFile() && readFileSync(path, 'base64')]
@@ -88,19 +90,52 @@ test('no log moves in where a state was discarded, because the next state would 
   await openState(new LmdbStateMachine(directory))
 })
 
-test('Raft and Paxos storage refuse each other, and a plain log', () => {
-  const [raft, paxos, plain] = [fastDirectory(), fastDirectory(), fastDirectory()]
+/** Each class, and a first write through which it records its kind. */
+const engines = {
+  RaftStorage: {
+    open: RaftStorage.open,
+    async write(directory: string) {
+      using storage = RaftStorage.open(directory, { create: true })
+      await storage.save({ hardState: { currentTerm: 1, votedFor: 1 } })
+    },
+  },
+  PaxosStorage: {
+    open: PaxosStorage.open,
+    async write(directory: string) {
+      using storage = PaxosStorage.open(directory, { create: true })
+      await storage.batch(() => storage.setPromise({ configId: 0, n: 1, priority: 0, pid: 1 }))
+    },
+  },
+  Acceptor: {
+    open: Acceptor.open,
+    async write(directory: string) {
+      const acceptor = Acceptor.open(directory, { create: true })
+      await using _applier = (await Applier.open(acceptor, new FileStateMachine(acceptor))).applier
+      await acceptor.campaign(1)
+    },
+  },
+}
+
+test.each(Object.entries(engines))('the other classes refuse the store of %s', async (name, own) => {
+  const directory = fastDirectory()
+  await own.write(directory)
+  // Opening the log records its owner in the lock file, before the kind can be read.
+  const readData = () => readTree(directory).filter(([file]) => file !== 'holdfast.lock')
+  const before = readData()
+  for (const [other, { open }] of Object.entries(engines))
+    if (other !== name)
+      for (const create of [false, true])
+        expect(() => open(directory, { create }), other).toThrow(IdentityMismatchError)
+  expect(readData()).toEqual(before)
+  own.open(directory).close()
+})
+
+test.each(Object.entries(engines))('%s refuses a plain log that has entries', (_, { open }) => {
+  const directory = fastDirectory()
   {
-    using raftStorage = RaftStorage.open(raft, { create: true })
-    using paxosStorage = PaxosStorage.open(paxos, { create: true })
-    using log = openLog(plain, { create: true })
-    raftStorage.saveSync({ hardState: { currentTerm: 1, votedFor: 1 } })
-    paxosStorage.appendEntry('a')
+    using log = openLog(directory, { create: true })
     log.writeSync([{ kind: 'append', entries: [Buffer.from('a')] }])
   }
-  for (const directory of [paxos, plain])
-    expect(() => RaftStorage.open(directory)).toThrow(IdentityMismatchError)
-  for (const directory of [raft, plain])
-    expect(() => PaxosStorage.open(directory)).toThrow(IdentityMismatchError)
-  expect(readdirSync(plain)).not.toContain('snapshots')
+  expect(() => open(directory)).toThrow(IdentityMismatchError)
+  expect(readdirSync(directory)).not.toContain('snapshots')
 })

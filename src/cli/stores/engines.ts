@@ -1,11 +1,10 @@
 /** Interprets a log's metadata and entries for the engine that wrote them. Works on corrupt logs too. */
 
-import { createCborCodec } from '../../base/codec/index.ts'
 import type { LogId } from '../../base/index.ts'
 import { CorruptionError } from '../../base/index.ts'
 import type { LogEntry, LogView, StoredLog } from '../../storage/log/index.ts'
-import { kindKey, readCodecName, storedEntries } from '../../storage/log/index.ts'
-import { PaxosStorage, paxosMetaKeys as paxosKeys } from '../../storage/paxos/index.ts'
+import { kindKey, storedEntries } from '../../storage/log/index.ts'
+import { decodeStopSign, paxosMetaKeys as paxosKeys, readPaxosStore } from '../../storage/paxos/index.ts'
 import {
   committedIndex,
   decodeEntryHeader,
@@ -46,6 +45,8 @@ export interface EngineAdapter {
   readonly positions?: LogPositions
   /** Whether the log holds a snapshot of its trimmed entries, as Paxos storage can. */
   readonly hasOwnSnapshot?: boolean
+  /** Whether only a snapshot can cover the trimmed entries, because an `Applier` starts from one even beside a state. */
+  readonly needsSnapshot?: boolean
   readonly raft?: RaftState
   /** @throws {CorruptionError} If the entry contradicts the metadata. */
   validate(entry: LogEntry): void
@@ -62,7 +63,8 @@ export function openEngine(
   const kind = readMeta(view, kindKey, (bytes) => Buffer.from(bytes).toString())
   if (kind === undefined) return plain(view, records)
   if (kind === 'raft') return raft(view, isCorrupt, records)
-  if (kind === 'paxos') return paxos(view, records)
+  if (kind === 'paxos') return paxos('Paxos storage', view, records)
+  if (kind === 'acceptor') return { ...paxos('Paxos acceptor', view, records), needsSnapshot: true }
   throw new InconclusiveError(
     `Log "${view.name}" is of the unknown kind ${JSON.stringify(kind)}. Use the version of Holdfast that wrote it`,
   )
@@ -162,16 +164,8 @@ function termsOfEntries(view: LogView): LogId[] {
   return terms
 }
 
-function paxos(view: StoredLog, records: EngineRecords | undefined): EngineAdapter {
-  // The tools never decode with the application's codecs, so they only need to present the stored names.
-  const named = (key: string) => ({ ...cbor, name: readCodecName(view, key) })
-  const storage = new PaxosStorage(
-    { log: view },
-    {
-      entryCodec: named(paxosKeys.entryCodec),
-      snapshotCodec: named(paxosKeys.snapshotCodec),
-    },
-  )
+function paxos(kind: string, view: StoredLog, records: EngineRecords | undefined): EngineAdapter {
+  const store = readPaxosStore(view)
   const common = plain(view, records)
   const decoder = recordedDecoder(view, paxosKeys.entryCodec)
   const dataOf = (value: Uint8Array): Uint8Array => {
@@ -185,33 +179,32 @@ function paxos(view: StoredLog, records: EngineRecords | undefined): EngineAdapt
       index,
       ...(records?.decodeEntry?.(dataOf(value), index) ?? { data: value, decoder }),
     }),
-    kind: 'Paxos storage',
+    kind,
     // A snapshot that cannot be read is reported as corrupt, and not as missing too.
     hasOwnSnapshot:
-      view.metaKeys().includes(paxosKeys.snapshot) && tryRead(() => storage.hasCurrentSnapshot) !== false,
+      view.metaKeys().includes(paxosKeys.snapshot) && tryRead(() => store.hasCurrentSnapshot()) !== false,
     positions: {
       ...describeTermlessLog(view, decidedIndex),
       indexAfter: ({ index }) => index,
       toEntry: ({ index, value }) => ({ index: index + 1, term: 0, data: dataOf(value) }),
       describeEnd: (snapshot) =>
         readSummary({
-          acceptedRound: () => storage.getAcceptedRound(),
+          acceptedRound: () => store.acceptedRound(),
           nextIndex: () => Math.max(view.nextIndex, snapshot?.index ?? 0),
-          decidedIndex: () => Math.max(storage.getDecidedIdx(), snapshot?.index ?? 0),
+          decidedIndex: () => Math.max(store.decidedIdx(), snapshot?.index ?? 0),
         }),
     },
     summary: {
-      promise: () => storage.getPromise(),
-      acceptedRound: () => storage.getAcceptedRound(),
-      decidedIndex: () => storage.getDecidedIdx(),
+      promise: () => store.promise(),
+      acceptedRound: () => store.acceptedRound(),
+      decidedIndex: () => store.decidedIdx(),
       ...common.summary,
-      stopSign: () => storage.getStopsign(),
+      stopSign: () => store.engineLog.readMeta(paxosKeys.stopsign, decodeStopSign),
       snapshotBytes: () => view.getMeta(paxosKeys.snapshot)?.length,
     },
   }
 }
 
-const cbor = createCborCodec<unknown>()
 const entriesPerStep = 1000
 
 /** Searches backwards in blocks, because the log reads much faster forwards. */

@@ -46,7 +46,7 @@ export function findInconsistency(node: NodeStores): IntegrityError | undefined 
 
 function assertRecovers({ log, state, snapshots: candidates, foreignLogId }: NodeStores): void {
   if (foreignLogId !== undefined) throw foreignSnapshotError(log.view, 'a snapshot', foreignLogId)
-  const { raft, positions: view, hasOwnSnapshot } = log.engine
+  const { raft, positions: view, hasOwnSnapshot, needsSnapshot } = log.engine
   if (view === undefined) return
   if (raft) assertRaftStateIntact(raft)
   if (log.hasUnknownRecords) return
@@ -65,6 +65,7 @@ function assertRecovers({ log, state, snapshots: candidates, foreignLogId }: Nod
   const applied = state ?? (hasOwnSnapshot ? view.purgeBoundary : undefined)
   const storage = raft ? toRecoveryLog(raft) : ({ kind: 'storage', view, canInstall: () => false } as const)
   planRecovery(storage, { candidates }, applied)
+  if (needsSnapshot) planRecovery(storage, { candidates }, undefined)
 }
 
 /** @throws {CorruptionError} If the entry at a state machine's `index` is missing or corrupt. */
@@ -92,18 +93,20 @@ export function isGap(error: IntegrityError | undefined): boolean {
   return error instanceof ReplicaMismatchError && error.kind === 'gap'
 }
 
-/** Returns whether the node can start only with a state that its application keeps somewhere else. */
+/** Returns whether the node can start only with a state or a snapshot that its application keeps somewhere else. */
 export function needsExternalState(node: NodeStores): boolean {
   const recovery = node.log.records?.recovery
   return (
-    node.state === undefined &&
+    (node.state === undefined || node.log.engine.needsSnapshot === true) &&
     (recovery === undefined || recovery.minStateIndex !== undefined) &&
     isGap(findInconsistency(node))
   )
 }
 
-/** Describes the state that a node needs if it {@link needsExternalState}. */
+/** Describes what a node lacks if it {@link needsExternalState}. */
 export function describeExternalState({ log: { engine, records } }: NodeStores): string {
+  if (engine.needsSnapshot)
+    return 'no snapshot here covers the trimmed entries: the node can start only with a snapshot kept elsewhere'
   const from = records?.recovery?.minStateIndex ?? engine.positions?.purgeBoundary.index
-  return `the node can start only with a state kept elsewhere, whose applied index is from ${from} to ${engine.positions?.lastIndex}`
+  return `no state machine or snapshot here covers the purged entries: the node can start only with a state kept elsewhere, whose applied index is from ${from} to ${engine.positions?.lastIndex}`
 }

@@ -611,14 +611,6 @@ export class PaxosStorage<T, S = unknown> {
     return this.getLogLen()
   }
 
-  /**
-   * Whether the snapshot of {@link setSnapshot} covers all trimmed entries.
-   * @internal
-   */
-  get hasCurrentSnapshot(): boolean {
-    return this.#core.hasCurrentSnapshot()
-  }
-
   #readMeta<V>(key: string, decode: (bytes: Uint8Array) => V | undefined): V | undefined {
     this.#core.engineLog.assertReadable()
     return this.#core.engineLog.readMeta(key, decode)

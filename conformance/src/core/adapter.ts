@@ -4,7 +4,7 @@
  */
 import type { AnySubject } from './subject.ts'
 
-const kinds = ['log', 'key-value', 'paxos', 'raft', 'state-machine', 'program'] as const
+const kinds = ['log', 'key-value', 'paxos', 'acceptor', 'raft', 'state-machine', 'program'] as const
 
 export type Kind = (typeof kinds)[number]
 

@@ -74,7 +74,7 @@ export interface Crash {
 /** The number of checks that may be spent on restoring single changes. */
 const maxShrinkChecks = 40
 
-type Acceptor = (violation: Violation, survivors: Survivors) => boolean
+type FailureFilter = (violation: Violation, survivors: Survivors) => boolean
 
 /** A crash state on which the store fails. It shrinks as lost changes turn out not to matter. */
 class FailingState {
@@ -106,7 +106,7 @@ class FailingState {
   async restore(
     changes: readonly DiskChange[],
     model: FileSystemModel = this.model,
-    accepts: Acceptor = () => true,
+    accepts: FailureFilter = () => true,
   ): Promise<void> {
     const kept = this.crash.point.disk.complete(withChanges(this.survivors, changes), model)
     const isSame = this.lost.every(({ number }) =>
@@ -131,7 +131,11 @@ class FailingState {
     await this.#switchIfFailing(kept, 'ext4', (violation) => hasSameSymptom(violation, current))
   }
 
-  async #switchIfFailing(survivors: Survivors, model: FileSystemModel, accepts: Acceptor): Promise<void> {
+  async #switchIfFailing(
+    survivors: Survivors,
+    model: FileSystemModel,
+    accepts: FailureFilter,
+  ): Promise<void> {
     const current = this.verdict.violation as Violation
     // Every further check would wait for the timeout again.
     if (current.isHang) return
@@ -251,7 +255,7 @@ async function shrinkLosses(state: FailingState): Promise<Verdict> {
     return first && describeChange(state.crash, first)
   }
   const blamed = describeFirstLoss(state.survivors)
-  const isSameBug: Acceptor = (violation, survivors) =>
+  const isSameBug: FailureFilter = (violation, survivors) =>
     describeEffect(violation) === effect && describeFirstLoss(survivors) === blamed
   let checks = 0
   for (let size = Math.floor(state.lost.length / 2); size > 0; size = Math.floor(size / 2))

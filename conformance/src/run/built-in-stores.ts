@@ -11,11 +11,11 @@ export const builtInAdapterUrls: readonly string[] = [
 ].map((name) => new URL(`../holdfast/stores/${name}.js`, import.meta.url).href)
 
 /**
- * Returns whether a target only combines layers that other targets test. Raft and Paxos storage are the same code
- * on every backend of the log, so by default they run only on the journal.
+ * Returns whether a target only combines layers that other targets test. Raft storage, Paxos storage and the
+ * acceptor are the same code on every backend of the log, so by default they run only on the journal.
  */
 export const repeatsLayers = ({ kind, storage }: NamedTarget): boolean =>
-  (kind === 'raft' || kind === 'paxos') && storage !== 'log'
+  ['raft', 'paxos', 'acceptor'].includes(kind) && storage !== 'log'
 
 /**
  * Skips the I/O errors in LMDB. Each error needs a new process under strace, so these

@@ -221,11 +221,30 @@ const stateMachine: Bugs = {
   'snapshots omit TTLs': ['src/state/kv/commands/row-codec.ts', 'row.expireAt ?? 0', '0'],
 }
 
+const acceptor: Bugs = {
+  'a reply does not wait for its write': [
+    'src/storage/paxos/acceptor.ts',
+    'this.#whenDurable().then(() => reply)',
+    'Promise.resolve(reply)',
+  ],
+  'a round is stored without its whole log': [
+    'src/storage/paxos/incoming-round.ts',
+    'this.next >= this.#end',
+    'this.next > this.#from',
+  ],
+  'decided entries cut short a log that they do not contradict': [
+    'src/storage/paxos/incoming-round.ts',
+    'decided >= log.nextIndex || this.#contradicts(log)',
+    'true',
+  ],
+}
+
 /** `store` names an adapter in conformance/src/holdfast/stores. */
 export const plantedBugs = [
   { store: 'memory-log', kind: 'log', bugs: log },
   { store: 'memory-log', kind: 'paxos', bugs: paxos },
   { store: 'memory-log', kind: 'raft', bugs: raft },
   { store: 'log', kind: 'log', bugs: files },
+  { store: 'log', kind: 'acceptor', bugs: acceptor },
   { store: 'file-state-machine', kind: 'state-machine', bugs: stateMachine },
 ]

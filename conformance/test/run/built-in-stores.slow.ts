@@ -17,9 +17,10 @@ const storesThatPass = (results: readonly TestResult[], mode: string): string[] 
     .filter(({ id, outcome }) => id.startsWith(`${mode} `) && outcome === 'passed')
     .map(({ storage }) => storage)
 
-const layers = ['log', 'paxos on log', 'raft on log', ...stores.slice(1)]
-const onEachBackend = (storage: string) => ['log', 'paxos', 'raft'].map((kind) => `${kind} on ${storage}`)
-const combinations = [...layers.slice(0, 3), ...stores.slice(1, 3).flatMap(onEachBackend), ...stores.slice(3)]
+const layers = ['log', 'paxos on log', 'acceptor on log', 'raft on log', ...stores.slice(1)]
+const onEachBackend = (storage: string) =>
+  ['log', 'paxos', 'acceptor', 'raft'].map((kind) => `${kind} on ${storage}`)
+const combinations = [...layers.slice(0, 4), ...stores.slice(1, 3).flatMap(onEachBackend), ...stores.slice(3)]
 
 test.for([
   ['each layer once', [], layers],

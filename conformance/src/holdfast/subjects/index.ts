@@ -4,6 +4,7 @@
  * @module holdfast-conformance/holdfast
  */
 import type { Adapter } from '../../core/adapter.ts'
+import { acceptorSubject } from './acceptor.ts'
 import { logSubject, type OpenLog } from './log.ts'
 import { paxosSubject } from './paxos.ts'
 import { raftSubject } from './raft.ts'
@@ -12,8 +13,8 @@ export type { Environment } from '../../core/subject.ts'
 export type { OpenLog }
 
 /**
- * Creates an adapter that tests a `LogStore` directly and as the backend of Paxos and Raft storage. Sets
- * `syncsOnOpen` and `detectsCorruption`.
+ * Creates an adapter that tests a `LogStore` directly and as the backend of Paxos storage, an acceptor and
+ * Raft storage. Sets `syncsOnOpen` and `detectsCorruption`.
  *
  * @param name The store's name in reports.
  * @param open Opens the log in a directory, creating it if necessary.
@@ -23,6 +24,11 @@ export function logAdapter(name: string, open: OpenLog): Adapter {
     name,
     syncsOnOpen: true,
     detectsCorruption: true,
-    subjects: { log: logSubject(open), paxos: paxosSubject(open), raft: raftSubject(open) },
+    subjects: {
+      log: logSubject(open),
+      paxos: paxosSubject(open),
+      acceptor: acceptorSubject(open),
+      raft: raftSubject(open),
+    },
   }
 }

@@ -11,6 +11,9 @@ export const fixtureWithoutIndexes = 'without-indexes.json.gz'
 /** The fixtures that were recorded before Paxos storage stored what the snapshot in its log covers. */
 export const fixturesWithoutSnapshotIdx = [fixtureWithoutIndexes, '0.1.0.json.gz']
 
+/** The fixtures of release 0.1.0, which has no `Acceptor`. */
+export const fixturesWithoutAcceptors = [...fixturesWithoutSnapshotIdx, '0.1.0-paxos-snapshots.json.gz']
+
 /** Those, and one for each later change of a format. */
 export const fixtures = readdirSync(folder)
 

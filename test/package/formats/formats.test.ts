@@ -8,7 +8,7 @@ import { clusterExtension } from '../../../cluster/src/cli/tool-extension.ts'
 import { Path } from '../../../src/base/files/index.ts'
 import { exitCodeForChecks, verifyStores } from '../../../src/cli/check-stores.ts'
 import { Applier } from '../../../src/state/index.ts'
-import { FileStateMachine } from '../../../src/state/kv/index.ts'
+import { FileStateMachine, LmdbStateMachine } from '../../../src/state/kv/index.ts'
 import { LmdbEnvironment } from '../../../src/storage/lmdb/index.ts'
 import { listSharedLogs, openLog, openSharedLog, SharedJournal } from '../../../src/storage/log/index.ts'
 import {
@@ -17,11 +17,17 @@ import {
   openLmdbLogIn,
   removeLmdbLog,
 } from '../../../src/storage/log/lmdb/index.ts'
-import { PaxosStorage } from '../../../src/storage/paxos/index.ts'
+import { Acceptor, type EntriesMessage, PaxosStorage } from '../../../src/storage/paxos/index.ts'
 import { RaftStorage } from '../../../src/storage/raft/index.ts'
 import { SnapshotStore } from '../../../src/storage/snapshots/index.ts'
 import { sealsOf } from '../../support/seals.ts'
-import { extract, fixtures, fixturesWithoutSnapshotIdx, fixtureWithoutIndexes } from './extract.ts'
+import {
+  extract,
+  fixtures,
+  fixturesWithoutAcceptors,
+  fixturesWithoutSnapshotIdx,
+  fixtureWithoutIndexes,
+} from './extract.ts'
 
 const text = (bytes: Uint8Array | undefined) => Buffer.from(bytes ?? []).toString()
 
@@ -224,7 +230,64 @@ describe.each(fixtures.filter((fixture) => !fixturesWithoutSnapshotIdx.includes(
       const { snapshot, replayFrom, membership } = await storage.recover()
       expect([replayFrom, text(membership), storage.getSuffix(3)]).toEqual([3, 'members', ['d']])
       expect(text(await buffer(storage.snapshots.open(snapshot?.id ?? '')))).toBe('abc')
-      expect(() => storage.getSnapshot()).toThrow('it covers 1 entries, but the log begins at index 3')
+      // Release 0.1.0 has kept the snapshot in the log, whereas later ones delete it with the trim that passes it.
+      const covered = fixturesWithoutAcceptors.includes(fixture) ? 1 : 0
+      expect(() => storage.getSnapshot()).toThrow(
+        `it covers ${covered} entries, but the log begins at index 3`,
+      )
     })
   },
 )
+
+/** Opens the acceptor of each backend, and returns it with its machine. */
+const acceptors = {
+  'acceptor-journal'(directory: string) {
+    const acceptor = Acceptor.open(directory)
+    return { acceptor, machine: new FileStateMachine(acceptor) }
+  },
+  'acceptor-shared-journal'(directory: string) {
+    const journal = SharedJournal.open(directory)
+    onTestFinished(() => journal.close())
+    const acceptor = Acceptor.openShared(journal, 'group')
+    return { acceptor, machine: new FileStateMachine(acceptor) }
+  },
+  'acceptor-lmdb'(directory: string) {
+    const snapshots = SnapshotStore.open(join(directory, 'snapshots'))
+    const acceptor = new Acceptor({ log: openLmdbLog(directory), snapshots })
+    return { acceptor, machine: new LmdbStateMachine(join(directory, 'state')) }
+  },
+}
+
+describe.each(fixtures.filter((fixture) => !fixturesWithoutAcceptors.includes(fixture)))('%s', (fixture) => {
+  describe.each(Object.entries(acceptors))('%s', (name, open) => {
+    test('passes verification', async () => {
+      const checks = await verifyStores(new Path(extract(fixture, name)))
+      const state = `state machine on ${name === 'acceptor-lmdb' ? 'LMDB' : 'files'}`
+      expect([exitCodeForChecks(checks), checks.map(({ kind }) => kind)]).toEqual([
+        0,
+        ['Paxos acceptor', 'snapshots', state],
+      ])
+    })
+
+    test.each([
+      ['state', { index: 3, time: 2000, revision: 2 }],
+      ['snapshot', { index: 2, time: 1000, revision: 1 }],
+    ])('continues from its %s, and accepts the next round', async (source, position) => {
+      const { acceptor, machine } = open(extract(fixture, name))
+      if (source === 'snapshot') await machine.disk.discard?.()
+      await using applier = (await Applier.open(acceptor, machine)).applier
+      expect(applier.applied).toEqual({ ...position, term: 0, version: 1 })
+      const ballot = { configId: 0, n: 5, priority: 2 ** 53 - 1, pid: 6 }
+      expect(acceptor.read(ballot, 1)).toEqual({ kind: 'trimmed' })
+      const suffix = acceptor.read(ballot, 2)
+      const round = { configId: 0, n: 2, priority: 3, pid: 4 }
+      expect(suffix).toMatchObject({ kind: 'entries', round, end: 5, decided: 4 })
+
+      await acceptor.accept({ ...(suffix as EntriesMessage), round: ballot, decided: 5 })
+      await applier.apply()
+      const keys = ['in-snapshot', 'in-state', 'decided', 'undecided']
+      const values = keys.map((key) => text(machine.get(Buffer.from(key))?.value))
+      expect(values).toEqual(['at 1000', 'at 2000', 'at 3000', 'at 4000'])
+    })
+  })
+})

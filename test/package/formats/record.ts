@@ -7,9 +7,9 @@ import { join, sep } from 'node:path'
 import { gzipSync } from 'node:zlib'
 import { type LogStore, openLog, openSharedLog, removeSharedLog, SharedJournal } from 'holdfast'
 import { MemoryNetwork } from 'holdfast/internal/simulation'
-import { FileStateMachine, type KeyValueStore } from 'holdfast/kv'
+import { FileStateMachine, type KeyValueStore, LmdbStateMachine } from 'holdfast/kv'
 import { LmdbEnvironment, openLmdbLog, openLmdbLogIn, removeLmdbLog } from 'holdfast/lmdb'
-import { PaxosStorage } from 'holdfast/paxos'
+import { Acceptor, PaxosStorage } from 'holdfast/paxos'
 import { RaftStorage, SnapshotStore } from 'holdfast/raft'
 import { Applier } from 'holdfast/state-machine'
 import { backup } from '../../../cluster/src/cli/backup.ts'
@@ -181,6 +181,43 @@ async function recordPaxosSnapshots(): Promise<void> {
   using replaced = openCompacted('paxos-snapshot-file')
   const meta = { upTo: 3, membership: Buffer.from('members') }
   await replaced.compact(meta, Buffer.from('abc'), { keepPrevious: false })
+}
+
+/** Has a trimmed entry, a snapshot, a later state, a decided and an undecided entry, and a promise above its round. */
+async function recordAcceptor(acceptor: Acceptor, machine: KeyValueStore): Promise<void> {
+  await using applier = (await Applier.open(acceptor, machine)).applier
+  const put = (key: string, time: number) =>
+    applier.encode({ kind: 'put', key: Buffer.from(key), value: Buffer.from(`at ${time}`) }, { time }).data
+  const ballot = { configId: 0, n: 2, priority: 3, pid: 4 }
+  const entries = [
+    new Uint8Array(),
+    put('in-snapshot', 1000),
+    put('in-state', 2000),
+    put('decided', 3000),
+    put('undecided', 4000),
+  ]
+  const decide = (decided: number) =>
+    acceptor.accept({ kind: 'entries', ballot, round: ballot, from: 0, entries, end: 5, decided })
+  await decide(2)
+  await applier.apply()
+  await applier.compact({ keepPrevious: false })
+  await decide(3)
+  await applier.apply()
+  await decide(4)
+  await acceptor.prepare({ configId: 0, n: 5, priority: 2 ** 53 - 1, pid: 6 })
+}
+
+async function recordAcceptors(): Promise<void> {
+  const own = Acceptor.open('acceptor-journal', create)
+  await recordAcceptor(own, new FileStateMachine(own))
+
+  using journal = SharedJournal.open('acceptor-shared-journal', { create: true, segmentBytes: 16_384 })
+  const group = Acceptor.openShared(journal, 'group', create)
+  await recordAcceptor(group, new FileStateMachine(group))
+
+  const log = openLmdbLog('acceptor-lmdb', create)
+  const snapshots = SnapshotStore.open('acceptor-lmdb/snapshots')
+  await recordAcceptor(new Acceptor({ log, snapshots }), new LmdbStateMachine('acceptor-lmdb/state', create))
 }
 
 async function recordKeyValue(backend: 'file' | 'lmdb'): Promise<void> {
@@ -356,6 +393,7 @@ try {
   await recordSnapshots()
   await recordApplier()
   await recordPaxosSnapshots()
+  await recordAcceptors()
   await recordKeyValue('file')
   await recordKeyValue('lmdb')
   await recordBackup()

@@ -90,8 +90,13 @@ test('no log moves in where a state was discarded, because the next state would 
   await openState(new LmdbStateMachine(directory))
 })
 
-/** Each class, and a first write through which it records its kind. */
-const engines = {
+interface Engine {
+  open(directory: string, options?: { readonly create: boolean }): { close(): void }
+  /** Creates a store, and makes a first write, which records its kind. */
+  write(directory: string): Promise<void>
+}
+
+const engines: Record<string, Engine> = {
   RaftStorage: {
     open: RaftStorage.open,
     async write(directory: string) {

@@ -219,7 +219,7 @@ describe('metrics', () => {
   test('a new round counts the entries that it writes again', async () => {
     const { acceptor, registry } = await start(open)
     await acceptor.accept(message(2, 0, 3, 0))
-    const valueOf = (name: string) => valueIn(registry, `${name}{log="${acceptor.name}"}`)
-    expect([await valueOf('appended_entries_total'), await valueOf('next_index')]).toEqual([5, 3])
+    const read = (name: string) => valueIn(registry, `${name}{log="${acceptor.name}"}`)
+    expect([await read('appended_entries_total'), await read('next_index')]).toEqual([5, 3])
   })
 })

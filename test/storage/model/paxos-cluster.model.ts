@@ -245,7 +245,7 @@ class Cluster {
     }
   }
 
-  /** Does what docs/paxos.md says. */
+  /** Follows the rule of `examples/acceptor`. In a new round, the message has the leader's whole suffix. */
   async #accept(node: Node, message: Accept | undefined): Promise<void> {
     if (message === undefined || message.round.ballot.n < node.promise) return
     const { storage } = node

@@ -53,7 +53,8 @@ export function startEngine({ id, ids, acceptor, limit, send, sendSnapshot, onPr
 
   function heartbeat() {
     doneInThisBeat.clear()
-    if (acceptor.isLeader) replicate()
+    // An append without entries renews the leader's own reply, which an older one may have overtaken.
+    if (acceptor.isLeader) void append([])
     else if (performance.now() >= electionAt) void campaign()
     else pull()
   }
@@ -111,11 +112,8 @@ export function startEngine({ id, ids, acceptor, limit, send, sendSnapshot, onPr
     const isFromLeader = compareBallots(round, ballot) === 0
     const reply = await acceptor.accept(message)
     onProgress()
-    if (reply.kind === 'accepted' && acceptor.isLeader) {
-      // The whole log has arrived, which makes a candidate the leader.
-      onAccepted(reply, id)
-      return replicate()
-    }
+    // Once the whole log has arrived, a candidate is the leader.
+    if (reply.kind === 'accepted' && acceptor.isLeader) return void append([])
     send(sender, reply)
     if (reply.kind === 'refused') return
     if (isFromLeader) electionAt = nextElectionAt()
@@ -128,11 +126,15 @@ export function startEngine({ id, ids, acceptor, limit, send, sendSnapshot, onPr
   /** Resolves once `entry` is in the leader's log, from which a later leader may drop it. Rejects to refuse it. */
   async function propose(entry: Uint8Array) {
     if (!acceptor.isLeader) throw new Error(`Node ${id} is not the leader`)
-    const appended = acceptor.append(acceptor.promise, [entry])
+    await append([entry])
+  }
+
+  function append(entries: Uint8Array[]) {
+    const appended = acceptor.append(acceptor.promise, entries)
     void appended.then((reply) => receive(reply, id), throwUnlessRefusal)
-    // The entry leaves before it is durable here, so that all nodes flush in parallel.
+    // The entries leave before they are durable here, so that all nodes flush in parallel.
     replicate()
-    await appended
+    return appended
   }
 
   function replicate() {

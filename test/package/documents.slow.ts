@@ -193,8 +193,8 @@ describe('the entry points', () => {
   const command = ['--input-type=module', '-e', program, ...entries.map(({ file }) => file)]
   const values = execFileSync(process.execPath, command, { encoding: 'utf8' }).trim().split('\n')
 
-  test('export each value once', () => {
-    expect(values).toEqual([...new Set(values)])
+  test('export each value once, except for an error that both the toolkit and the cluster throw at clients', () => {
+    expect(values.filter((name, at) => values.indexOf(name) < at)).toEqual(['OverloadedError'])
   })
 
   test('export only errors that the guides to errors explain', () => {

@@ -16,6 +16,7 @@ export type {
   SetCompactedIndexOp,
   SetMetaOp,
   TrimOp,
+  WriteLabel,
 } from './log-store.ts'
 export { MemoryLog, type MemoryLogOptions } from './memory-log.ts'
 export { EntryPacker, maxLogValueBytes, type PackedEntries, type PackedOp } from './packed-entries.ts'

@@ -26,6 +26,11 @@ export class UndeliveredRejection {
     return this.#ofEntries !== undefined
   }
 
+  /** The error for which entries are refused. */
+  get errorOfEntries(): unknown {
+    return this.#ofEntries?.error
+  }
+
   /**
    * Returns the promise of a write that has failed with `error`, and holds that error until it is delivered.
    * @param movesEnd Whether the write may have been meant to change the index of the next entry.

@@ -255,7 +255,7 @@ export class Acceptor {
 
   /**
    * Promises a new ballot, and resolves to the message to send to every node, including this one. Repeat that
-   * message until the node leads.
+   * message while a pull makes progress, so that no other campaign interrupts it.
    *
    * The ballot's `priority` is drawn from `Math.random`, so two nodes with one `nodeId` make different ballots.
    *
@@ -309,9 +309,10 @@ export class Acceptor {
       (compareBallots(other[1].round, best[1].round) || other[1].length - best[1].length) > 0 ? other : best,
     )
     // The parts of two different logs would add up to a log that no leader has proposed.
-    if (!isSameBallot(round, campaign.adopted?.round) || length !== campaign.adopted?.length)
+    if (!isSameBallot(round, campaign.adopted?.round) || length !== campaign.adopted?.length) {
       this.#incoming = undefined
-    campaign.adopted = { round: { ...round }, length }
+      campaign.adopted = { round: { ...round }, length }
+    }
     const from = Math.max(this.decided, this.#incoming?.next ?? 0)
     return { source, request: { kind: 'behind', ballot: { ...ballot }, from } }
   }
@@ -418,9 +419,11 @@ export class Acceptor {
     const entries = incoming.storableEntries(this.#core.log)
     if (entries.length > 0)
       ops.push({ kind: 'appendOnPrefix', from, entries }, ...this.#decideOps(incoming.decided))
+    const adopted = this.#campaign?.adopted
     const reply = this.#reply(behind(ballot, incoming.next), ops)
     incoming.startAt(from + entries.length)
-    if (isSameBallot(ballot, this.promise)) this.#incoming = incoming
+    // During the write, an observer may have promised a higher ballot, or adopted another log.
+    if (isSameBallot(ballot, this.promise) && adopted === this.#campaign?.adopted) this.#incoming = incoming
     return reply
   }
 
@@ -430,7 +433,8 @@ export class Acceptor {
    *
    * If the call rejects, later calls reject too until its promise is awaited, so that no entry overtakes these.
    *
-   * @param entries Each is the `data` of `Applier.encode`, or empty.
+   * @param entries Each is the `data` of `Applier.encode`, or empty. Without any, the call only returns the
+   *   leader's own reply, which also covers the entries that it has adopted.
    * @returns The kind `refused` unless the node leads `ballot`. Nothing is appended then.
    * @throws {OverloadedError} If the undecided entries would exceed `maxUndecidedBytes`. Nothing is appended.
    */
@@ -454,7 +458,9 @@ export class Acceptor {
     const { length, decided } = this
     if (entries.length === 0) return this.#reply(accepted(ballot, length))
     if (campaign.undecided?.next !== length) campaign.undecided = new UndecidedSize(this.#core.log, decided)
-    if (campaign.undecided.from(decided) + bytes > this.#maxUndecidedBytes)
+    // Load alone must not look like a failed write, so the appends behind an overloaded one are overloaded too.
+    const followsOverload = this.#undelivered.errorOfEntries instanceof OverloadedError
+    if (followsOverload || campaign.undecided.from(decided) + bytes > this.#maxUndecidedBytes)
       throw new OverloadedError(this.#maxUndecidedBytes, 'maxUndecidedBytes')
     this.#checkCall('append', () => this.#undelivered.checkEntries(this.name, 'append'))
     const reply = this.#reply(accepted(ballot, length + entries.length), [{ kind: 'appendEntries', entries }])

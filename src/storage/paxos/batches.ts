@@ -3,10 +3,11 @@ import {
   formatValue,
   InvalidArgumentError,
   isThenable,
+  nextTurn,
   WriteFailedError,
   whenAwaited,
 } from '../../base/index.ts'
-import type { EngineLog } from '../log/index.ts'
+import type { EngineLog, WriteLabel } from '../log/index.ts'
 import { mayInstallSnapshot, type PaxosOp } from './operations.ts'
 
 type Ops = readonly PaxosOp<unknown, unknown>[]
@@ -44,6 +45,8 @@ export class Batches {
   #hasDeferredSnapshot = false
   /** The last write of a ballot, until it is known to be durable. */
   #undurableBallot: Advance | undefined
+  /** Resolves in the turn after the last installation. */
+  #afterInstallation: Promise<void> | undefined
 
   constructor(engineLog: EngineLog) {
     this.#engineLog = engineLog
@@ -101,12 +104,25 @@ export class Batches {
       if (this.#hasDeferredSnapshot) log.stage([], label)
       this.#hasDeferredSnapshot = false
       const ballot = this.#undurableBallot
-      if (log.hasPendingWrites) await log.flush(label)
+      if (log.hasPendingWrites) await this.flush(label)
       if (ballot === this.#undurableBallot) this.#undurableBallot = undefined
     } catch (error) {
       if (failure === undefined || error instanceof WriteFailedError) throw error
     }
     if (failure !== undefined) throw failure.error
+  }
+
+  async flush(label?: WriteLabel): Promise<void> {
+    await this.#engineLog.log.flush(label)
+    await this.#afterInstallation
+  }
+
+  /**
+   * The blocking write of an installation ends the flushes that were running. Their callers wait for a turn, or
+   * they would append before the result of the installation has reached the engine.
+   */
+  noteInstallation(): void {
+    this.#afterInstallation = nextTurn()
   }
 
   /** Throws the error of an earlier write on which `ops` may depend. */

@@ -573,7 +573,7 @@ export class PaxosStorage<T, S = unknown> {
 
   /** Resolves when all earlier writes are durable, including deferred ones. */
   async flush(): Promise<void> {
-    await this.#log.flush()
+    await this.#core.batches.flush()
   }
 
   /** Flushes like {@link flush}, but blocks until the writes are durable. */

@@ -99,6 +99,7 @@ export class PaxosSnapshotCalls<T, S> {
     }
     return {
       meta,
+      needsOwnTurn: core.isStrict,
       isNeeded: () => index > Math.max(core.view().committedIndex, core.log.compactedIndex),
       check: () => {
         if (core.isStrict) checkOperations(core.stored(), plan())
@@ -109,7 +110,8 @@ export class PaxosSnapshotCalls<T, S> {
           commit: core.isStrict ? 'blocking' : 'background',
           deletesSnapshot,
         })
-        if (!core.isStrict) await core.log.flush({ operation: paxosAtomicWriteName })
+        if (core.isStrict) core.batches.noteInstallation()
+        else await core.log.flush({ operation: paxosAtomicWriteName })
         resolve(toPaxosInfo(received))
         hooks?.onInstalled()
       },

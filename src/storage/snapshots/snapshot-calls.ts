@@ -20,6 +20,7 @@ import {
   isReadLater,
   type LogId,
   Mutex,
+  nextTurn,
   type SourceReader,
 } from '../../base/index.ts'
 import { copyMeta, type SnapshotInfo, type SnapshotMeta } from './snapshot-info.ts'
@@ -66,6 +67,8 @@ export interface CompactedLog {
 
 /** The steps in which the protocols differ when they install a leader's snapshot. */
 export interface Installation {
+  /** Whether {@link commit} must begin a turn of the event loop, in which no other caller is about to resume. */
+  readonly needsOwnTurn?: boolean
   /** A copy of the leader's metadata, with the `sha256` that the data must have. */
   readonly meta: SnapshotMeta
   /** Returns whether the log still needs the snapshot. */
@@ -207,6 +210,7 @@ export class SnapshotCalls {
     const received = await snapshots.writeFrom(source, meta, { operation: 'install' })
     let isInstalled = false
     try {
+      if (installation.needsOwnTurn) await nextTurn()
       if (!installation.isNeeded()) return undefined
       await installation.commit(received)
       isInstalled = true

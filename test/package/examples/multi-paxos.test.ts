@@ -80,6 +80,15 @@ test(`each \`behind\` is answered once in a heartbeat, even a lower one (seed ${
   expect(answersTo([5, 5])).toEqual([5])
 })
 
+test(`a leader whose own reply is overtaken by an older one still decides (seed ${testSeed})`, async () => {
+  const { nodes, network } = await startCluster()
+  network.drops = ({ from, to }) => from === 3 || to === 3
+  const result = nodes[0].propose('a')
+  for (let ms = 0; ms < 20; ms++) await vi.advanceTimersByTimeAsync(1)
+  nodes[0].receive({ kind: 'accepted', ballot: nodes[0].status().term, length: 0 }, 1)
+  await Promise.all([expect(result).resolves.not.toBeInstanceOf(Error), vi.advanceTimersByTimeAsync(4000)])
+})
+
 // An error that ended the process would be an unhandled rejection, which fails this run.
 test(`a command that is too large or one too many is refused, and the node goes on (seed ${testSeed})`, async () => {
   const { nodes, commit } = await startCluster()
@@ -90,7 +99,7 @@ test(`a command that is too large or one too many is refused, and the node goes 
   expect(await outcomes).toMatchObject([
     { status: 'fulfilled' },
     { reason: expect.any(OverloadedError) },
-    { reason: { inDoubt: false } },
+    { reason: expect.any(OverloadedError) },
   ])
   await commit(1)
 })

@@ -1,8 +1,26 @@
-import { InvalidArgumentError, OverloadedError, WriteFailedError } from 'holdfast'
-import type { Ballot, PaxosMessage } from 'holdfast/paxos'
+import {
+  InvalidArgumentError,
+  OverloadedError,
+  openSharedLog,
+  SharedJournal,
+  WriteFailedError,
+} from 'holdfast'
+import { SimulatedDisk } from 'holdfast/disk'
+import { Acceptor, type Ballot, type PaxosMessage } from 'holdfast/paxos'
+import { Applier } from 'holdfast/state-machine'
 import { describe, expect, test } from 'vitest'
 import { expectOwnMemory } from '../../support/owned-memory.ts'
-import { commit, elect, encode, type Member, openMember, read, replicate, snapshotOf } from './fixtures.ts'
+import {
+  commit,
+  elect,
+  encode,
+  listMachine,
+  type Member,
+  openMember,
+  read,
+  replicate,
+  snapshotOf,
+} from './fixtures.ts'
 import { durableStateOf, stateOf } from './stored-state.ts'
 
 const only = (reply: PaxosMessage) => new Map([[1, reply]])
@@ -68,7 +86,9 @@ describe('after a rejected append that nobody has awaited', () => {
     await acceptor.append(ballot, empty(1))
     const rejected = acceptor.append(ballot, reject(leader))
     const outcomes = await Promise.allSettled([rejected, acceptor.append(ballot, encode(leader, 'b'))])
-    expect(outcomes).toMatchObject([{ reason: expect.any(type) }, { reason: { inDoubt: false } }])
+    // Load alone must not look like a failed write, on which an engine may stop.
+    const next = type === OverloadedError ? expect.any(type) : { inDoubt: false }
+    expect(outcomes).toMatchObject([{ reason: expect.any(type) }, { reason: next }])
     expect(acceptor.length).toBe(1)
     await commit(leader, ['c'])
     expect(await appliedBy(leader)).toEqual(['c'])
@@ -241,15 +261,20 @@ describe('shared memory', () => {
 })
 
 describe('an observer that calls the acceptor', () => {
-  /** Opens a member whose observer runs `hooks.next` once, at the next write or failure. */
-  async function openObserved(options = {}) {
+  /** Returns an observer that runs `hooks.next` once, at the next write or failure. */
+  function createHooks() {
     const hooks: { next?: (() => unknown) | undefined; result?: unknown } = {}
     const run = () => {
       const { next } = hooks
       hooks.next = undefined
       if (next) hooks.result = next()
     }
-    return { hooks, member: await openMember({ ...options, observer: { onOperation: run, onFailure: run } }) }
+    return { hooks, observer: { onOperation: run, onFailure: run } }
+  }
+
+  async function openObserved(options = {}) {
+    const { hooks, observer } = createHooks()
+    return { hooks, member: await openMember({ ...options, observer }) }
   }
 
   test('appends after a write of entries, and changes no reply', async () => {
@@ -294,6 +319,30 @@ describe('an observer that calls the acceptor', () => {
     await hooks.result
     const promised = { kind: 'promised', ballot, round: stateOf(acceptor.logStore).round, length: 0 } as const
     expect(acceptor.adopt(ballot, only(promised), 1)).toBeUndefined()
+  })
+
+  test('adopts a better log during a pull, and keeps nothing of the worse one', async () => {
+    const [old, next, { hooks, observer }] = [await openMember(), await openMember(), createHooks()]
+    using journal = SharedJournal.open('/j', { fileSystem: new SimulatedDisk(), create: true, observer })
+    const acceptor = Acceptor.openShared(journal, 'group', { create: true })
+    await Applier.open(acceptor, listMachine())
+    const first = await elect(old)
+    await commit(old, ['a', 'a'], next)
+    await old.acceptor.append(first, encode(old, 'old', 'old'))
+    await next.acceptor.append(await elect(next), encode(next, 'b', 'c'))
+    await acceptor.prepare(next.acceptor.promise)
+    const { ballot } = await acceptor.campaign(1)
+    const replies = new Map([['old', await old.acceptor.prepare(ballot)]])
+    acceptor.adopt(ballot, replies, 1)
+    replies.set('next', await next.acceptor.prepare(ballot))
+    // Another log's blocking write makes this part durable, which the write of the next part then reports.
+    const earlier = acceptor.accept(read(old, 0, { maxEntries: 1 }))
+    openSharedLog(journal, 'other', { create: true }).writeSync([{ kind: 'append', entries: empty(1) }])
+    hooks.next = () => acceptor.adopt(ballot, replies, 1)
+    await Promise.all([earlier, acceptor.accept(read(old, 1, { maxEntries: 2 }))])
+    expect(hooks.result).toMatchObject({ source: 'next' })
+    expect(await acceptor.accept(read(next, 2))).toMatchObject({ kind: 'accepted' })
+    expect(acceptor.read(ballot, 0)).toMatchObject({ entries: read(next, 0).entries })
   })
 
   test('repeats a message whose write has failed', async () => {

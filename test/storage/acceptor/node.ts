@@ -117,6 +117,8 @@ export class Node {
   /** What the acceptor must have buffered from the messages of a leader. */
   #buffer: Pick<EntriesMessage, 'ballot' | 'from' | 'end' | 'decided'> | undefined
   #failures = 0
+  /** The running appends that exceed the limit. Until they have rejected, others are overloaded too. */
+  #overloading = 0
 
   constructor(world: World, settings: NodeSettings, { disk, machine }: Remains) {
     this.#world = world
@@ -288,19 +290,23 @@ export class Node {
     const log = oracle.logOf(round)
     const bytes = sizeOf([...log.slice(decided), ...commands])
     const exceedsLimit = commands.length > 0 && bytes > this.settings.maxUndecidedBytes
+    const mayOverload = exceedsLimit || this.#overloading > 0
     return await this.#reply(async () => {
       const entries = commands.map((text) => (text === '' ? new Uint8Array() : applier.encode(text).data))
       const reply = acceptor.append(ballot, entries)
       // A write in doubt may have stored them.
       if (leads && (this.#isPoisoned || acceptor.length > length)) log.push(...commands)
+      if (exceedsLimit) this.#overloading += 1
       try {
         assert.equal((await reply).kind, leads ? 'accepted' : 'refused', 'the wrong node appends')
         assert(!leads || !exceedsLimit, 'an append exceeds maxUndecidedBytes')
         return await reply
       } catch (error) {
         if (error instanceof OverloadedError) reached.add('an append is overloaded')
-        assert(!(error instanceof OverloadedError) || exceedsLimit, 'an append within the limit is refused')
+        assert(!(error instanceof OverloadedError) || mayOverload, 'an append within the limit is refused')
         throw error
+      } finally {
+        if (exceedsLimit) this.#overloading -= 1
       }
     })
   }
@@ -407,8 +413,6 @@ export class Node {
   #explain(error: unknown): void {
     if (!(error instanceof HoldfastError)) throw error
     if (error instanceof OverloadedError || this.remains) return
-    // An append can follow one that was overloaded.
-    if (error instanceof WriteFailedError && (error.cause as Error).cause instanceof OverloadedError) return
     if (!this.hasFaults || error.reason === 'invalid') throw error
     if (error instanceof PoisonedError || (error instanceof WriteFailedError && error.inDoubt)) {
       this.#world.reached.add('a write fails in doubt')

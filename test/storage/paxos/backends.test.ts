@@ -26,7 +26,9 @@ describe.each(Object.entries(logBackends))('on %s', (_, openBackend) => {
     async function isSeenEarly(storage: Storage, handleMessage: () => Promise<unknown>): Promise<boolean> {
       const snapshot = await leaderSnapshot(1, 'abcdefg')
       let [isResolved, isSeen] = [false, false]
-      const installation = storage.installSnapshot(...snapshot).finally(() => {
+      const installation = storage.installSnapshot(...snapshot).finally(async () => {
+        // An engine may hear of the result through any number of promises.
+        for (let hop = 0; hop < 50; hop++) await Promise.resolve()
         isResolved = true
       })
       while (!isResolved) {
@@ -47,6 +49,15 @@ describe.each(Object.entries(logBackends))('on %s', (_, openBackend) => {
     test('resolves before a batch whose flush it has taken over', async () => {
       const storage = node()
       expect(await isSeenEarly(storage, () => storage.batch(() => storage.setPromise(round(1))))).toBe(false)
+    })
+
+    test('resolves before a flush that it has taken over', async () => {
+      const storage = node()
+      const handleMessage = () => {
+        void storage.batch(() => storage.setPromise(round(1)))
+        return storage.flush()
+      }
+      expect(await isSeenEarly(storage, handleMessage)).toBe(false)
     })
   })
 

@@ -67,7 +67,7 @@ export interface CompactedLog {
 
 /** The steps in which the protocols differ when they install a leader's snapshot. */
 export interface Installation {
-  /** Whether {@link commit} must begin a turn of the event loop, in which no other caller is about to resume. */
+  /** Whether {@link commit} needs a turn of the event loop in which no other caller resumes. */
   readonly needsOwnTurn?: boolean
   /** A copy of the leader's metadata, with the `sha256` that the data must have. */
   readonly meta: SnapshotMeta
@@ -214,6 +214,7 @@ export class SnapshotCalls {
       if (!installation.isNeeded()) return undefined
       await installation.commit(received)
       isInstalled = true
+      if (installation.needsOwnTurn) await nextTurn()
       return received
     } finally {
       // If the snapshot was not installed, the caller does not load it. Remove it, or a later call could

@@ -11,9 +11,9 @@ const engines = fc.record({
   seed: fc.nat(),
   delayTicks: fc.nat(3),
   isShared: fc.boolean(),
-  waitsFor: fc.constantFrom('batch', 'flush'),
+  waitsFor: fc.constantFrom('batch', 'flush', 'a second installation'),
   /** The promises through which the result of the installation reaches the engine. */
-  hops: fc.nat(20),
+  hops: fc.nat(40),
 })
 
 test('no append comes between the move of the log and the result of the installation', async () => {
@@ -35,7 +35,8 @@ test('no append comes between the move of the log and the result of the installa
       while (!isInstalled) {
         expect(storage.nextIndex).toBe(length++)
         const batch = storage.batch(() => storage.appendEntry('x'))
-        await (waitsFor === 'batch' ? batch : storage.flush())
+        if (waitsFor === 'flush') await storage.flush()
+        else await (waitsFor === 'batch' ? batch : storage.installSnapshot(...snapshot))
       }
     }
     await Promise.all([install(), append()])

@@ -11,6 +11,7 @@ import {
   InvalidArgumentError,
   MemoryLog,
   PurgeRefusedError,
+  SharedJournal,
 } from '../../../src/api/holdfast.ts'
 import { PaxosStorage, zeroBallot } from '../../../src/api/paxos.ts'
 import { modelDisk } from '../../support/model-disk.ts'
@@ -179,8 +180,15 @@ test('a node that changes between kinds of snapshots never starts without its tr
 
 test('a trim relies only on a durable file, wherever SIGKILL has ended its compaction', async () => {
   const property = fc.asyncProperty(fc.nat(), async (seed) => {
+    // Only a group leaves its snapshots unflushed when it opens.
     const open = (fileSystem: SimulatedDisk): Storage =>
-      PaxosStorage.open('/node', { fileSystem, create: true, segmentBytes: 32_768 })
+      PaxosStorage.openShared(
+        SharedJournal.open('/node', { fileSystem, create: true, segmentBytes: 32_768 }),
+        'group',
+        {
+          create: true,
+        },
+      )
     const disk = modelDisk({ seed })
     const storage = open(disk)
     storage.appendEntries([0, 1])

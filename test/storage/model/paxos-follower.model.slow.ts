@@ -55,10 +55,7 @@ const scenarios: Record<string, Scenario<PaxosFollower, RarePaxosState>> = {
     },
     losesPowerEarly: true,
     leaves: { snapshots: [4, 12], boundary: 12 },
-    reaches: [
-      'an installation keeps later entries',
-      'a trim relies on a snapshot whose entries were decided later',
-    ],
+    reaches: ['an installation keeps later entries'],
   },
   'an installation that passes a stop sign': {
     usually: { machine: 'in memory', journal: 'shared' },
@@ -171,6 +168,8 @@ const scenarios: Record<string, Scenario<PaxosFollower, RarePaxosState>> = {
     async run(follower) {
       follower.slowDownLog()
       await Promise.all([follower.install(12), follower.install(12)])
+      // In a round that is not durable yet, the decision would block until the entries are durable too.
+      await follower.accept(14)
       void follower.accept(16)
       void follower.decide(16)
       await follower.install(16)

@@ -36,7 +36,6 @@ export type RarePaxosState =
   | 'an installation keeps a higher promise'
   | 'an installation keeps a stop sign'
   | 'an installation passes a stop sign'
-  | 'a trim relies on a snapshot whose entries were decided later'
   | 'a trim is refused'
   | 'a trim is refused beside a snapshot that is not installed'
 
@@ -222,16 +221,10 @@ export class PaxosFollower extends BaseFollower<PaxosLeader, Acknowledged, RareP
 
   async applyAcknowledged(): Promise<void> {
     const { upTo } = this.acknowledged
-    const decided = this.storage.getDecidedIdx()
-    const received = this.publishedIndexes().find((index) => decided < index && index <= upTo)
     await this.decide(upTo)
     // Try this before the machine moves on, because its state would cover the trim.
     if (upTo > this.#coveredIndex()) await this.trim(upTo)
     await this.apply(upTo)
-    // A snapshot that was never installed covers its entries once they are decided. Nothing has flushed it yet.
-    if (received === undefined) return
-    await this.trim(received)
-    this.setup.reached.add('a trim relies on a snapshot whose entries were decided later')
   }
 
   /** Makes the state of a machine on disk durable, but not the decided index. */

@@ -35,6 +35,7 @@ const copies = ['segment-index', 'an original is given up'] as const
 const locateEntries = 'src/storage/log/shared/locate-entries.ts'
 const paxosCluster = ['paxos-cluster', 'no chosen entry is lost'] as const
 const paxosHistories = ['../paxos/paxos-histories', 'an engine can start'] as const
+const installationTurn = ['../paxos/installation-turn', 'no append comes between'] as const
 const paxosSnapshotKinds = ['paxos-compaction', 'changes between kinds'] as const
 const groups = ['groups', 'no group sees'] as const
 const oneFaultInLog = ['single-faults', 'the log survives'] as const
@@ -1119,11 +1120,23 @@ export const plantedBugs: ModelBugs = {
     'commit: async (received) => {',
     "commit: async () => { core.write(paxosAtomicWriteName, plan(), { commit: 'background' }); await core.log.flush() }, unused: async (received) => {",
   ],
-  'Paxos cluster: an installation resolves after the batch whose flush it has taken over': [
-    paxosCluster,
+  'a Paxos installation resolves only once its call has ended': [
+    installationTurn,
     paxosSnapshotCalls,
     'resolve(toPaxosInfo(received))',
     '',
+  ],
+  'a Paxos installation resolves after the batch whose flush it has taken over': [
+    installationTurn,
+    paxosSnapshotCalls,
+    'core.batches.noteInstallation()',
+    'void 0',
+  ],
+  'a Paxos installation shares its turn with other callers': [
+    installationTurn,
+    paxosSnapshotCalls,
+    'needsOwnTurn: core.isStrict',
+    'needsOwnTurn: false',
   ],
   'Paxos cluster: a decided index does not wait for the round in its write': [
     paxosCluster,

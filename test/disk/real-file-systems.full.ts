@@ -5,10 +5,10 @@ import { describe, expect, test } from 'vitest'
 import { loadSubject } from '../../conformance/dist/core/adapter.js'
 import { Oracle } from '../../conformance/dist/core/oracle.js'
 import { checkRecovery } from '../../conformance/dist/faults/check-recovery.js'
-import type { ChildMessage, RunRequest } from '../../conformance/dist/faults/child.js'
-import { drawSteps } from '../../conformance/dist/faults/draw-steps.js'
+import type { ChildMessage, RunRequest } from '../../conformance/dist/recording/child.js'
+import { drawSteps } from '../../conformance/dist/core/draw-steps.js'
 import type { Target } from '../../conformance/dist/faults/index.js'
-import { isEvent } from '../../conformance/dist/faults/storage-process.js'
+import { isEvent } from '../../conformance/dist/recording/storage-process.js'
 import { storeName } from '../../conformance/dist/trace/disk-image.js'
 import { projectPath } from '../../conformance/test/support/command.ts'
 import { testSeed } from '../support/property-parameters.ts'
@@ -29,7 +29,7 @@ async function* crashStore(type: FileSystemType, target: Target, length: number)
   const subject = await loadSubject(kind, adapterUrl)
   const steps = drawSteps(subject, { seed: testSeed, length })
   const request: RunRequest = { directory: storeName, steps, readsRarely: true }
-  const child = [process.execPath, projectPath('conformance/dist/faults/child.js'), kind, adapterUrl]
+  const child = [process.execPath, projectPath('conformance/dist/recording/child.js'), kind, adapterUrl]
   const run = {
     kind: 'run',
     command: ['sh', '-c', 'exec "$@" 3>&1', 'sh', ...child],

@@ -4,14 +4,19 @@ import { isDeepStrictEqual } from 'node:util'
 import type { DiskState } from 'holdfast/internal/disk'
 import { loadSubject } from '../core/adapter.ts'
 import type { StepChoices } from '../core/draw.ts'
+import { drawContinuation } from '../core/draw-steps.ts'
 import { formatEvents } from '../core/format-events.ts'
 import type { Oracle } from '../core/oracle.ts'
 import { withScratchDirectory } from '../core/scratch.ts'
+import type { Finished, RunRequest } from '../recording/child.ts'
+import {
+  type ErrorSummary,
+  inFreshProcesses,
+  StorageProcess,
+  toExitEvent,
+} from '../recording/storage-process.ts'
 import { saveDisk, storeName } from '../trace/disk-image.ts'
-import type { Finished, RunRequest } from './child.ts'
-import { drawContinuation } from './draw-steps.ts'
 import type { Target, Verdict } from './fault-mode.ts'
-import { type ErrorSummary, inFreshProcesses, StorageProcess, toExitEvent } from './storage-process.ts'
 
 interface Recovery extends Verdict {
   /** The model state after opening, or `undefined` if the observation does not determine it. */

@@ -6,9 +6,9 @@
 import { type DiskChange, numberOutcomes } from 'holdfast/internal/disk'
 import type { Source } from '../core/draw.ts'
 import { groupBy } from '../core/group-by.ts'
+import { type Sample, seedFor, shuffle, type Variant } from '../trace/crash-states.ts'
 import { type CrashPoint, maxRecentChanges } from '../trace/recorder.ts'
 import type { CoverageSampler } from './coverage-sampler.ts'
-import { type Sample, seedFor, shuffle, type Variant } from './crash-states.ts'
 
 type Point = CrashPoint<unknown>
 

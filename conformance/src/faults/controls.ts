@@ -6,11 +6,11 @@ import { loadSubject } from '../core/adapter.ts'
 import type { StepChoices } from '../core/draw.ts'
 import type { Event, Violation } from '../core/oracle.ts'
 import { choicesForAction } from '../core/run.ts'
+import { describeSymptom, isAlike } from '../diagnosis/symptoms.ts'
 import { type FaultFreeStep, removeFaults } from './fault-free-steps.ts'
 import type { Target, Trial } from './fault-mode.ts'
 import { inProcessMode } from './in-process.ts'
 import { noCrash, powerLossMode } from './power-loss.ts'
-import { describeSymptom, isAlike } from './symptoms.ts'
 
 /** Reading the store after each step of a longer history would take quadratic time. */
 const maxObservedSteps = 200

@@ -6,15 +6,15 @@
 import type { DiskState } from 'holdfast/internal/disk'
 import { loadAdapter, loadSubject } from '../core/adapter.ts'
 import { Draw, recorded, type Source, type StepChoices, seeded } from '../core/draw.ts'
+import { drawSteps } from '../core/draw-steps.ts'
 import { formatEvents } from '../core/format-events.ts'
 import { Oracle } from '../core/oracle.ts'
 import type { AnySubject } from '../core/subject.ts'
+import { describeEffect, describeSymptom } from '../diagnosis/symptoms.ts'
+import { childProcessSkipReason, runInChild } from '../recording/storage-process.ts'
 import { maskNumbers } from '../trace/file-roles.ts'
 import { checkRecovery } from './check-recovery.ts'
-import { drawSteps } from './draw-steps.ts'
 import type { FaultMode, Target, Trial } from './fault-mode.ts'
-import { childProcessSkipReason, runInChild } from './storage-process.ts'
-import { describeEffect, describeSymptom } from './symptoms.ts'
 
 const corruptionsPerHistory = 50
 const pageBytes = 4096

@@ -4,8 +4,8 @@ import type { Kind } from '../core/adapter.ts'
 import type { StepChoices } from '../core/draw.ts'
 import { TooLargeError } from '../core/incomplete-error.ts'
 import type { Event, Violation } from '../core/oracle.ts'
+import type { Remedy } from '../diagnosis/remedies.ts'
 import type { TimelineMark } from '../trace/recorder.ts'
-import type { Remedy } from './remedies.ts'
 
 /** `node` intercepts `node:fs` in the store's process. `strace` sees every system call, but needs Linux. */
 export type RecorderName = 'node' | 'strace'

@@ -5,6 +5,7 @@
 import { join } from 'node:path'
 import { loadAdapter, loadSubject } from '../core/adapter.ts'
 import { type StepChoices, seeded, withoutFault } from '../core/draw.ts'
+import { drawHistory, drawLongHistory, drawSteps } from '../core/draw-steps.ts'
 import { formatEvents } from '../core/format-events.ts'
 import {
   choicesForAction,
@@ -17,10 +18,9 @@ import {
 } from '../core/run.ts'
 import { withScratchDirectory } from '../core/scratch.ts'
 import type { AnySubject } from '../core/subject.ts'
+import { runInChild, usesFreshProcesses } from '../recording/storage-process.ts'
 import { loadDisk } from '../trace/disk-image.ts'
-import { drawHistory, drawLongHistory, drawSteps } from './draw-steps.ts'
 import type { FaultMode, Target, Trial, Verdict } from './fault-mode.ts'
-import { runInChild, usesFreshProcesses } from './storage-process.ts'
 
 /** Runs a script against a new store in a temporary directory. */
 export const runInProcess = (

@@ -1,11 +1,11 @@
 /** Records the long history once for `power-loss` and `io-errors`, because it costs more than all others. */
 import { seeded } from '../core/draw.ts'
-import { drawLongHistory } from './draw-steps.ts'
+import { drawLongHistory } from '../core/draw-steps.ts'
+import { newScenario, Recording } from '../recording/recording.ts'
+import { usesFreshProcesses } from '../recording/storage-process.ts'
+import type { StoreSyscall } from '../recording/store-syscalls.ts'
 import type { Target } from './fault-mode.ts'
 import { noFault } from './injection.ts'
-import { newScenario, Recording } from './recording.ts'
-import { usesFreshProcesses } from './storage-process.ts'
-import type { StoreSyscall } from './store-syscalls.ts'
 
 /** Only one is kept, because a recording can take hundreds of megabytes. */
 let latest: { readonly key: string; readonly recording: Promise<Recording> } | undefined

@@ -5,12 +5,28 @@
 
 import { loadSubject } from '../core/adapter.ts'
 import { finalTrimAt, type Source, type StepChoices, seeded } from '../core/draw.ts'
+import { drawHistory, drawLongHistory, drawSteps, toSteps } from '../core/draw-steps.ts'
 import { formatEvents } from '../core/format-events.ts'
 import type { Oracle } from '../core/oracle.ts'
 import { inParallel } from '../core/parallel.ts'
-import { checkRecovery, firstStepAfter } from './check-recovery.ts'
-import { chooseCrashes, drawCrashes } from './choose-crashes.ts'
-import { CoverageSampler } from './coverage-sampler.ts'
+import { type Crash, type CrashName, diagnose, type IoError } from '../diagnosis/diagnose.ts'
+import { findMissedSyncs } from '../diagnosis/missed-syncs.ts'
+import { findRoutineFiles } from '../diagnosis/routine-files.ts'
+import {
+  accountsFor,
+  describeSymptom,
+  identifySymptom,
+  isError,
+  isUnreadable,
+} from '../diagnosis/symptoms.ts'
+import {
+  canSyncDirectories,
+  newScenario,
+  Recording,
+  type Scenario,
+  type StorePoint,
+} from '../recording/recording.ts'
+import { childProcessSkipReason } from '../recording/storage-process.ts'
 import {
   decodeSamples,
   diskAfter,
@@ -20,9 +36,10 @@ import {
   seedFor,
   survivorsOf,
   variantOf,
-} from './crash-states.ts'
-import { type Crash, type CrashName, diagnose, type IoError } from './diagnose.ts'
-import { drawHistory, drawLongHistory, drawSteps, toSteps } from './draw-steps.ts'
+} from '../trace/crash-states.ts'
+import { checkRecovery, firstStepAfter } from './check-recovery.ts'
+import { chooseCrashes, drawCrashes } from './choose-crashes.ts'
+import { CoverageSampler } from './coverage-sampler.ts'
 import {
   emptyTrial,
   type FaultMode,
@@ -34,12 +51,7 @@ import {
 } from './fault-mode.ts'
 import { inProcessMode } from './in-process.ts'
 import { recordLongHistory } from './long-history.ts'
-import { findMissedSyncs } from './missed-syncs.ts'
-import { canSyncDirectories, newScenario, Recording, type Scenario, type StorePoint } from './recording.ts'
 import { reportCoverage } from './recording-coverage.ts'
-import { findRoutineFiles } from './routine-files.ts'
-import { childProcessSkipReason } from './storage-process.ts'
-import { accountsFor, describeSymptom, identifySymptom, isError, isUnreadable } from './symptoms.ts'
 import { suggestVolatileFiles } from './volatile-files.ts'
 
 const work = { histories: 6, statesPerHistory: 100, restartsPerHistory: 6, statesPerRestart: 5 }

@@ -1,10 +1,10 @@
 /** Says what a recording has reached, what it leaves untested, and what slows the tests down. */
 import { loadAdapter } from '../core/adapter.ts'
 import { isInRunDirectory } from '../core/cleanup.ts'
+import type { Recording } from '../recording/recording.ts'
 import { describeMappingLimits } from '../trace/mapped-files.ts'
 import { type FileOperation, fileOperations } from '../trace/syscall-replayer.ts'
 import { emptyTrial, type Trial } from './fault-mode.ts'
-import type { Recording } from './recording.ts'
 
 /** The first outside file of each adapter. It stands for the others, so that there is only one warning. */
 const outsideFiles = new Map<string, string>()

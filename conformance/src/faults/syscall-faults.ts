@@ -5,16 +5,29 @@
 
 import { loadSubject } from '../core/adapter.ts'
 import { type Source, seeded } from '../core/draw.ts'
+import { drawSteps, toSteps } from '../core/draw-steps.ts'
 import { groupBy } from '../core/group-by.ts'
 import { IncompleteError } from '../core/incomplete-error.ts'
 import { isClose, isHang, type Violation } from '../core/oracle.ts'
 import { inParallel } from '../core/parallel.ts'
 import { choicesForAction } from '../core/run.ts'
-import type { RunRequest } from './child.ts'
+import { blameClose, blameError, blameTear, type IoError, isOpening } from '../diagnosis/diagnose.ts'
+import { endsCall, findMissedSyncs } from '../diagnosis/missed-syncs.ts'
+import { findRoutineFiles } from '../diagnosis/routine-files.ts'
+import { accountsFor, isAlike, isMilder } from '../diagnosis/symptoms.ts'
+import type { RunRequest } from '../recording/child.ts'
+import { newScenario, Recording, type StorePoint } from '../recording/recording.ts'
+import { childProcessSkipReason } from '../recording/storage-process.ts'
+import type { Effect, StoreSyscall } from '../recording/store-syscalls.ts'
+import {
+  type Sample,
+  sampleLength,
+  seedFor,
+  shuffle,
+  type Variant,
+  variantOf,
+} from '../trace/crash-states.ts'
 import { CoverageSampler } from './coverage-sampler.ts'
-import { type Sample, sampleLength, seedFor, shuffle, type Variant, variantOf } from './crash-states.ts'
-import { blameClose, blameError, blameTear, type IoError, isOpening } from './diagnose.ts'
-import { drawSteps, toSteps } from './draw-steps.ts'
 import {
   emptyTrial,
   type FaultMode,
@@ -38,7 +51,6 @@ import {
   tamperingFor,
 } from './injection.ts'
 import { recordLongHistory } from './long-history.ts'
-import { endsCall, findMissedSyncs } from './missed-syncs.ts'
 import {
   checkCrash,
   diagnoseRecording,
@@ -48,12 +60,7 @@ import {
   replayScenario,
   sampleRestarts,
 } from './power-loss.ts'
-import { newScenario, Recording, type StorePoint } from './recording.ts'
 import { reportCoverage } from './recording-coverage.ts'
-import { findRoutineFiles } from './routine-files.ts'
-import { childProcessSkipReason } from './storage-process.ts'
-import type { Effect, StoreSyscall } from './store-syscalls.ts'
-import { accountsFor, isAlike, isMilder } from './symptoms.ts'
 
 /**
  * The minimum number of faults to inject at an effort of 1. At that effort, every site is also tried, even if

@@ -4,11 +4,11 @@
  */
 import type { DiskState } from 'holdfast/internal/disk'
 import { seeded } from '../core/draw.ts'
+import { drawLongHistory } from '../core/draw-steps.ts'
 import type { Oracle } from '../core/oracle.ts'
+import type { Recording } from '../recording/recording.ts'
+import { runInChild } from '../recording/storage-process.ts'
 import { checkRecovery } from './check-recovery.ts'
-import { drawLongHistory } from './draw-steps.ts'
-import type { Recording } from './recording.ts'
-import { runInChild } from './storage-process.ts'
 
 /**
  * Returns advice to list such files in `volatileFiles`, if there are any. A file that is never synced could

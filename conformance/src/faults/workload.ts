@@ -2,12 +2,19 @@
 import type { DiskState, FileSystemModel } from 'holdfast/internal/disk'
 import { type Source, seeded } from '../core/draw.ts'
 import { inParallel } from '../core/parallel.ts'
+import { type Crash, diagnose } from '../diagnosis/diagnose.ts'
+import {
+  decodeSamples,
+  diskAfter,
+  encodeSample,
+  type Sample,
+  seedFor,
+  survivorsOf,
+} from '../trace/crash-states.ts'
 import type { CrashPoint } from '../trace/recorder.ts'
 import { type Program, type RecordedProgram, recordProgram } from '../workload/record-program.ts'
 import { chooseCrashes } from './choose-crashes.ts'
 import { CoverageSampler } from './coverage-sampler.ts'
-import { decodeSamples, diskAfter, encodeSample, type Sample, seedFor, survivorsOf } from './crash-states.ts'
-import { type Crash, diagnose } from './diagnose.ts'
 import { emptyTrial, type FaultMode, restartsCounter, type Trial, type Verdict } from './fault-mode.ts'
 
 /** The crash states to check at an effort of 1. */

@@ -4,10 +4,10 @@
  */
 import { unlessIncomplete } from '../core/incomplete-error.ts'
 import type { Violation } from '../core/oracle.ts'
+import { describeEffect, describeSymptom, identifySymptom } from '../diagnosis/symptoms.ts'
 import { findFailingControl, hasExactControls } from '../faults/controls.ts'
 import { emptyTrial, type FaultMode, type Target, type Trial, type Verdict } from '../faults/fault-mode.ts'
-import { inFreshProcesses, usesFreshProcesses } from '../faults/storage-process.ts'
-import { describeEffect, describeSymptom, identifySymptom } from '../faults/symptoms.ts'
+import { inFreshProcesses, usesFreshProcesses } from '../recording/storage-process.ts'
 import { bugOf, explanationsOf, severityOf } from './findings.ts'
 import { type KnownFindings, matchKnown } from './known-findings.ts'
 

@@ -1,8 +1,8 @@
 /** Merges the failing trials of a test into one group for each bug, and ranks the groups. */
 import { createHash } from 'node:crypto'
 import type { Violation } from '../core/oracle.ts'
+import { describeSymptom, harmOf, harms, identifySymptom, isError, keepsData } from '../diagnosis/symptoms.ts'
 import type { Entry, Target, Trial } from '../faults/fault-mode.ts'
-import { describeSymptom, harmOf, harms, identifySymptom, isError, keepsData } from '../faults/symptoms.ts'
 
 /** The trials that show one bug. */
 export interface Failure {

@@ -1,9 +1,9 @@
 /** Decides which fault modes run on which stores. */
 import { type Kind, loadAdapter } from '../core/adapter.ts'
-import { chooseRecorder, type RecorderChoice } from '../faults/choose-recorder.ts'
 import { inProcessMode } from '../faults/in-process.ts'
 import { type FaultMode, faultModes, type Target } from '../faults/index.ts'
 import { powerLossMode } from '../faults/power-loss.ts'
+import { chooseRecorder, type RecorderChoice } from '../recording/choose-recorder.ts'
 import { CommandLineError } from './options.ts'
 
 export interface NamedTarget extends Target {

@@ -8,7 +8,7 @@ import { propertyParameters } from '../../../test/support/property-parameters.ts
 import { seeded } from '../../src/core/draw.ts'
 import { chooseCrashes } from '../../src/faults/choose-crashes.ts'
 import { CoverageSampler } from '../../src/faults/coverage-sampler.ts'
-import { decodeSamples, diskAfter, encodeSample, type Sample } from '../../src/faults/crash-states.ts'
+import { decodeSamples, diskAfter, encodeSample, type Sample } from '../../src/trace/crash-states.ts'
 import { FileRoles } from '../../src/trace/file-roles.ts'
 import type { CrashPoint } from '../../src/trace/recorder.ts'
 

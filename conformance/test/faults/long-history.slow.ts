@@ -2,13 +2,13 @@
 import { expect, test } from 'vitest'
 import { loadSubject } from '../../dist/core/adapter.js'
 import { bulkSteps, finalTrimAt, seeded } from '../../dist/core/draw.js'
+import { drawHistory, drawLongHistory } from '../../dist/core/draw-steps.js'
 import { replayScript } from '../../dist/core/run.js'
 import type { AnySubject } from '../../dist/core/subject.js'
-import { drawHistory, drawLongHistory } from '../../dist/faults/draw-steps.js'
 import { recordLongHistory } from '../../dist/faults/long-history.js'
-import { newScenario, Recording } from '../../dist/faults/recording.js'
 import { suggestVolatileFiles } from '../../dist/faults/volatile-files.js'
 import { defineAdapter } from '../../dist/index.js'
+import { newScenario, Recording } from '../../dist/recording/recording.js'
 import { find } from '../support/find.ts'
 
 const targetOf = (adapter: string, recorder: 'node' | 'strace' = 'node') =>

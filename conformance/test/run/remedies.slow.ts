@@ -1,7 +1,7 @@
 /** Checks that a store with a bug gets the right remedy, and passes once it follows exactly that advice. */
 import { describe, expect, test } from 'vitest'
 import { testSeed } from '../../../test/support/property-parameters.ts'
-import { type Remedy, remedies } from '../../src/faults/remedies.ts'
+import { type Remedy, remedies } from '../../src/diagnosis/remedies.ts'
 import { distinctFindings } from '../../src/report/test-result.ts'
 import type { KeyValueBug } from '../stores/remedy-key-value.ts'
 import type { LogBug } from '../stores/remedy-log.ts'

@@ -4,7 +4,7 @@ import { type DiskState, rootInode } from 'holdfast/internal/disk'
 import { expect, test } from 'vitest'
 import { propertyParameters } from '../../../test/support/property-parameters.ts'
 import type { Violation } from '../../src/core/oracle.ts'
-import { diagnose } from '../../src/faults/diagnose.ts'
+import { diagnose } from '../../src/diagnosis/diagnose.ts'
 import { recordScript } from '../support/scripted-trace.ts'
 
 const error = (text: string): Violation => ({ rule: 'unusable', source: 'open', text })

@@ -3,7 +3,7 @@
  */
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { formatExit } from '../../src/core/processes.ts'
-import { describeSymptom } from '../../src/faults/symptoms.ts'
+import { describeSymptom } from '../../src/diagnosis/symptoms.ts'
 
 const symptomOf = (text: string): string => describeSymptom({ rule: 'unusable', text }).slice(1, -1)
 

@@ -7,11 +7,11 @@ import {
   seeded,
   withExtreme,
   withoutFault,
-} from '../core/draw.ts'
-import type { Action, Event } from '../core/oracle.ts'
-import { choicesForAction, choicesForBulkCall, drawScript } from '../core/run.ts'
-import type { AnySubject } from '../core/subject.ts'
-import { largeValueBytes } from '../core/values.ts'
+} from './draw.ts'
+import type { Action, Event } from './oracle.ts'
+import { choicesForAction, choicesForBulkCall, drawScript } from './run.ts'
+import type { AnySubject } from './subject.ts'
+import { largeValueBytes } from './values.ts'
 
 interface DrawStepsOptions {
   readonly seed: number

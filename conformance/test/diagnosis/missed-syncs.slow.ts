@@ -2,11 +2,11 @@
 import { describe, expect, test } from 'vitest'
 import { seeded } from '../../dist/core/draw.js'
 import { choicesForAction } from '../../dist/core/run.js'
-import { encodeSample, seedFor } from '../../dist/faults/crash-states.js'
 import { aim, encodeAttempt, listInjections, noFault } from '../../dist/faults/injection.js'
 import { checkCrash, noCrash, replayScenario } from '../../dist/faults/power-loss.js'
-import { newScenario, Recording, type StorePoint } from '../../dist/faults/recording.js'
 import { ioErrorsMode } from '../../dist/faults/syscall-faults.js'
+import { newScenario, Recording, type StorePoint } from '../../dist/recording/recording.js'
+import { encodeSample, seedFor } from '../../dist/trace/crash-states.js'
 import { recorders } from '../support/find.ts'
 
 const slots = (query: string): string => new URL(`../stores/planted-slots.mjs?${query}`, import.meta.url).href

@@ -3,12 +3,12 @@
  * `placesOf`), so it comes from one fixed history without faults, and never from the history that shows a bug.
  */
 import { loadSubject } from '../core/adapter.ts'
+import { drawSteps } from '../core/draw-steps.ts'
 import { groupBy } from '../core/group-by.ts'
+import type { Target } from '../faults/fault-mode.ts'
+import { newScenario, Recording } from '../recording/recording.ts'
+import { usesFreshProcesses } from '../recording/storage-process.ts'
 import { isOpening, type RoutineFiles } from './diagnose.ts'
-import { drawSteps } from './draw-steps.ts'
-import type { Target } from './fault-mode.ts'
-import { newScenario, Recording } from './recording.ts'
-import { usesFreshProcesses } from './storage-process.ts'
 
 /** The share of the calls of one kind that must change a file. */
 const routineShare = 0.8

@@ -1,7 +1,7 @@
 /** Checks that an acknowledgement takes the place of its reply, wherever the scheduler put its message. */
 import { expect, test } from 'vitest'
-import type { ChildMessage } from '../../src/faults/child.ts'
-import { ReplyOrder } from '../../src/faults/reply-order.ts'
+import type { ChildMessage } from '../../src/recording/child.ts'
+import { ReplyOrder } from '../../src/recording/reply-order.ts'
 import { CallReader, escapeText, type TracedCall } from '../../src/trace/traced-call.ts'
 
 const write = (path: string, text: string): TracedCall => ({

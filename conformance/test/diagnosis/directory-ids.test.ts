@@ -1,6 +1,6 @@
 /** Diagnoses scripted crashes, and checks what their IDs are made from. */
 import { describe, expect, test } from 'vitest'
-import { diagnose } from '../../src/faults/diagnose.ts'
+import { diagnose } from '../../src/diagnosis/diagnose.ts'
 import { recordScript } from '../support/scripted-trace.ts'
 
 /** Returns the bug of a store that fails if a power failure undoes the last call that matches `call`. */

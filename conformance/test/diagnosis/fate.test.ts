@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import type { Survival } from '../../../src/disk/index.ts'
-import { diagnose } from '../../src/faults/diagnose.ts'
+import { diagnose } from '../../src/diagnosis/diagnose.ts'
 import { recordScript } from '../support/scripted-trace.ts'
 
 const zeroed = 'the rest of the block from byte 100 was zeroed'

@@ -9,7 +9,7 @@ import {
   type Survivors,
 } from 'holdfast/internal/disk'
 import { type Source, seeded } from '../core/draw.ts'
-import type { CrashPoint } from '../trace/recorder.ts'
+import type { CrashPoint } from './recorder.ts'
 
 export interface Sample<P> {
   readonly point: P

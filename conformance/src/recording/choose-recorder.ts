@@ -1,8 +1,8 @@
 /** Decides what records the calls of a store. */
 import { loadSubject } from '../core/adapter.ts'
+import { drawSteps } from '../core/draw-steps.ts'
+import type { RecorderName, Target } from '../faults/fault-mode.ts'
 import { straceProblem } from '../trace/strace.ts'
-import { drawSteps } from './draw-steps.ts'
-import type { RecorderName, Target } from './fault-mode.ts'
 import type { NodeTracer } from './node-tracer.ts'
 import { newScenario, Recording } from './recording.ts'
 

@@ -1,5 +1,5 @@
 /** Tells a sync that a store lacks from one that a fault has kept it from reaching. */
-import type { StorePoint } from './recording.ts'
+import type { StorePoint } from '../recording/recording.ts'
 
 /** Overlapping calls end together, because any of them may be the one that syncs. */
 export const endsCall = ({ isAcknowledgement, promises }: StorePoint): boolean =>

@@ -10,12 +10,12 @@ import {
 } from 'holdfast/internal/disk'
 import { groupBy } from '../core/group-by.ts'
 import type { Violation } from '../core/oracle.ts'
+import type { Diagnosis, Verdict } from '../faults/fault-mode.ts'
+import { withChanges } from '../trace/crash-states.ts'
 import { storeName } from '../trace/disk-image.ts'
 import { directoryOf } from '../trace/file-roles.ts'
 import type { CrashPoint, TimelineMark } from '../trace/recorder.ts'
-import { withChanges } from './crash-states.ts'
 import { callOf, describeFate } from './fate.ts'
-import type { Diagnosis, Verdict } from './fault-mode.ts'
 import type { Remedy } from './remedies.ts'
 import {
   describeEffect,

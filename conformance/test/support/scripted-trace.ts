@@ -7,12 +7,12 @@ import { escapeText } from '../../src/trace/traced-call.ts'
 const resolve = (path: string): string => escapeText(path === '.' ? '/data' : `/data/${path}`)
 
 /** Each step is a call and its arguments, such as `write PATH OFFSET TEXT`, `rename FROM TO` or `fsync PATH`. */
-export function recordScript(steps: Iterable<string>, syncsNames = false): Recorder<undefined> {
+export function recordScript(steps: Iterable<string>, syncsNames = false, phase = 'append'): Recorder<undefined> {
   const recorder = new Recorder(
     { root: '/data', disk: DiskState.empty(), volatileFiles: [], syncsNames },
     () => undefined,
   )
-  recorder.phase = 'append'
+  recorder.phase = phase
   const apply = (name: string, args: string[], result = '0') =>
     recorder.apply({ thread: 1, name, args, result })
   for (const step of steps) {

@@ -25,13 +25,38 @@ export type Mutation =
       readonly linkNumber?: number
     }
 
+/** The call that has made a change. */
+export interface ChangeOrigin {
+  /** What the call does, whichever system call an architecture uses for that. */
+  readonly operation:
+    | 'write'
+    | 'resize'
+    | 'creation'
+    | 'mkdir'
+    | 'symlink'
+    | 'link'
+    | 'rename'
+    | 'unlink'
+    | 'rmdir'
+  readonly syscall: string
+  readonly path: string
+  /** The destination of a rename or a link. */
+  readonly newPath?: string
+  /** The bytes that a write was given. A change may hold only a part of them. */
+  readonly range?: { readonly offset: number; readonly length: number }
+  /** Whether the call had not returned yet. */
+  readonly isInFlight?: true
+}
+
+/** The origin of the changes that no report shows. */
+export const untraced: ChangeOrigin = { operation: 'write', syscall: '', path: '' }
+
 /** A change that a power failure can undo. */
 export type DiskChange = Mutation & {
   readonly node: Inode
   /** Position in call order. The two halves of an atomic rename share a number. */
   readonly number: number
-  /** The originating system call, for reports. */
-  readonly text: string
+  readonly origin: ChangeOrigin
   readonly isDurable: boolean
   /** Its flush failed. The kernel has marked the pages clean, so no later flush writes them. */
   readonly hasFailed: boolean

@@ -10,12 +10,14 @@ import { createHash } from 'node:crypto'
 import { blockBytes, Content } from './content.ts'
 import { Directory } from './directory.ts'
 import {
+  type ChangeOrigin,
   type DiskChange,
   type Inode,
   type Mutation,
   type Survival,
   type Survivors,
   sectorBytes,
+  untraced,
 } from './disk-change.ts'
 import { completeForExt4 } from './ext4.ts'
 import { completeSectors, zeroDiscardedSectors } from './sector-order.ts'
@@ -181,12 +183,12 @@ export class DiskState {
     return hash.digest('base64')
   }
 
-  /** Adds a file or an empty directory whose name is not durable yet. `text` describes the change in reports. */
-  create(directory: Inode, name: string, state: State, text: string): DiskState {
+  /** Adds a file or an empty directory whose name is not durable yet. */
+  create(directory: Inode, name: string, state: State, origin: ChangeOrigin = untraced): DiskState {
     const disk = this.#copy()
     const node = this.#changeCount + 1
     disk.#add(node, state)
-    return disk.setName(directory, name, node, text)
+    return disk.setName(directory, name, node, origin)
   }
 
   /** Creates an empty file without a name, as `O_TMPFILE` does. */
@@ -198,8 +200,13 @@ export class DiskState {
   }
 
   /** Links `name` to `target`, or unlinks it if `target` is `undefined`. */
-  setName(directory: Inode, name: string, target: Inode | undefined, text: string): DiskState {
-    return this.#change(directory, { kind: 'name', name, target }, text)
+  setName(
+    directory: Inode,
+    name: string,
+    target: Inode | undefined,
+    origin: ChangeOrigin = untraced,
+  ): DiskState {
+    return this.#change(directory, { kind: 'name', name, target }, origin)
   }
 
   /**
@@ -208,20 +215,20 @@ export class DiskState {
    * up with both names until the old directory is flushed.
    * @param replacement The inode that takes the old name, as with `RENAME_EXCHANGE`. Default: none.
    */
-  rename(from: Link, to: Link, text: string, replacement?: Inode): DiskState {
+  rename(from: Link, to: Link, origin: ChangeOrigin = untraced, replacement?: Inode): DiskState {
     const node = this.namesIn(from.directory).get(from.name) as Inode
-    const linked = this.setName(to.directory, to.name, node, text)
+    const linked = this.setName(to.directory, to.name, node, origin)
     const removal = { kind: 'name', name: from.name, target: replacement } as const
     const isAtomic = from.directory === to.directory || replacement !== undefined || !this.contentOf(node)
     return isAtomic
-      ? linked.#change(from.directory, removal, text, this.#changeCount + secondHalf)
-      : linked.#change(from.directory, { ...removal, linkNumber: this.#changeCount }, text)
+      ? linked.#change(from.directory, removal, origin, this.#changeCount + secondHalf)
+      : linked.#change(from.directory, { ...removal, linkNumber: this.#changeCount }, origin)
   }
 
   /** Sets a file's size in bytes. The change is not durable yet. */
-  resize(file: Inode, size: number, text: string): DiskState {
+  resize(file: Inode, size: number, origin: ChangeOrigin = untraced): DiskState {
     if (size === this.contentOf(file)?.size) return this
-    const disk = this.#change(file, { kind: 'size', size, isExplicit: true }, text)
+    const disk = this.#change(file, { kind: 'size', size, isExplicit: true }, origin)
     disk.#set(file, { resizedCount: disk.#changeCount })
     return disk
   }
@@ -230,19 +237,19 @@ export class DiskState {
    * Like {@link resize}, but first zeroes the rest of the page in which a shrinking file ends. Linux does that,
    * and can write the zeros before the new size.
    */
-  truncate(file: Inode, size: number, text: string): DiskState {
+  truncate(file: Inode, size: number, origin: ChangeOrigin = untraced): DiskState {
     const end = Math.min(this.contentOf(file)?.size ?? 0, Math.ceil(size / blockBytes) * blockBytes)
-    if (end <= size) return this.resize(file, size, text)
+    if (end <= size) return this.resize(file, size, origin)
     const zeros = { kind: 'data', offset: size, bytes: Buffer.alloc(end - size), isTruncation: true } as const
-    return this.#change(file, zeros, text).resize(file, size, `${text}, the new size`)
+    return this.#change(file, zeros, origin).resize(file, size, origin)
   }
 
   /** Retains `bytes`, which must not change afterwards. */
-  write(file: Inode, offset: number, bytes: Uint8Array, text: string): DiskState {
+  write(file: Inode, offset: number, bytes: Uint8Array, origin: ChangeOrigin = untraced): DiskState {
     const size = offset + bytes.length
-    const written = this.#change(file, { kind: 'data', offset, bytes }, text)
+    const written = this.#change(file, { kind: 'data', offset, bytes }, origin)
     if (size <= (this.contentOf(file)?.size ?? 0)) return written
-    return written.#change(file, { kind: 'size', size, isExplicit: false }, `${text}, the new size`)
+    return written.#change(file, { kind: 'size', size, isExplicit: false }, origin)
   }
 
   /**
@@ -311,9 +318,9 @@ export class DiskState {
     return copy
   }
 
-  #change(node: Inode, mutation: Mutation, text: string, key = this.#changeCount): DiskState {
+  #change(node: Inode, mutation: Mutation, origin: ChangeOrigin, key = this.#changeCount): DiskState {
     const { pending, visible, references } = this.#get(node)
-    const change = { node, number: Math.floor(key), text, isDurable: false, hasFailed: false, ...mutation }
+    const change = { node, number: Math.floor(key), origin, isDurable: false, hasFailed: false, ...mutation }
     const disk = this.#copy()
     disk.#changeCount = change.number + 1
     disk.#pending = this.#pending.with(key, change)

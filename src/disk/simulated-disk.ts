@@ -176,7 +176,7 @@ export class SimulatedDisk implements FileSystem {
   kill(): SimulatedDisk {
     let { state } = this.#kernel
     for (const { directory, name } of this.#pendingDeletions.values())
-      state = state.setName(directory, name, undefined, 'unlink')
+      state = state.setName(directory, name, undefined)
     return this.#fork(state)
   }
 
@@ -192,7 +192,7 @@ export class SimulatedDisk implements FileSystem {
     checkInteger('bit', bit, 8)
     const flipped = content.read(offset, 1).map((byte) => byte ^ (1 << bit))
     this.#kernel.state = state
-      .write(inode, offset, flipped, 'bit flip')
+      .write(inode, offset, flipped)
       .flush(({ number }) => number >= state.changeCount)
   }
 
@@ -274,11 +274,7 @@ export class SimulatedDisk implements FileSystem {
     } else if (replaced !== undefined) this.#checkRemovable('rename', to, this.#kindOf(inode))
     if (replaced === undefined && this.renameNeedsSpace && this.#freeBytes() === 0)
       throw systemError('ENOSPC', 'rename', to)
-    this.#kernel.state = this.#kernel.state.rename(
-      this.#link('rename', from),
-      this.#link('rename', to),
-      'rename',
-    )
+    this.#kernel.state = this.#kernel.state.rename(this.#link('rename', from), this.#link('rename', to))
   }
 
   statfsSync(path: string): DiskSpace {
@@ -338,7 +334,7 @@ export class SimulatedDisk implements FileSystem {
   #create(syscall: string, path: string, initial: Content | Directory): void {
     if (this.#find(syscall, path) !== undefined) throw systemError('EEXIST', syscall, path)
     const { directory, name } = this.#link(syscall, path)
-    this.#kernel.state = this.#kernel.state.create(directory, name, initial, syscall)
+    this.#kernel.state = this.#kernel.state.create(directory, name, initial)
   }
 
   #remove(syscall: DiskCall['syscall'], path: string, kind: FileStats['kind']): void {
@@ -346,14 +342,14 @@ export class SimulatedDisk implements FileSystem {
     this.#checkRemovable(syscall, path, kind)
     const [inode, link] = [this.#existing(syscall, path), this.#link(syscall, path)]
     if (this.#rules === 'windows' && this.#isOpen(inode)) this.#pendingDeletions.set(inode, link)
-    else this.#kernel.state = this.#kernel.state.setName(link.directory, link.name, undefined, syscall)
+    else this.#kernel.state = this.#kernel.state.setName(link.directory, link.name, undefined)
   }
 
   #finishDeletion(inode: Inode): void {
     const link = this.#pendingDeletions.get(inode)
     if (link === undefined || this.#isOpen(inode)) return
     this.#pendingDeletions.delete(inode)
-    this.#kernel.state = this.#kernel.state.setName(link.directory, link.name, undefined, 'unlink')
+    this.#kernel.state = this.#kernel.state.setName(link.directory, link.name, undefined)
   }
 
   #isOpen(inode: Inode | undefined): boolean {

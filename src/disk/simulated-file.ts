@@ -196,7 +196,7 @@ export class SimulatedFile implements OpenFile {
       throw systemError('ENOSPC', 'write', this.#path)
     const firstChange = kernel.state.changeCount
     const bytes = privateSlab.concat(chunks).subarray(0, length)
-    kernel.state = kernel.state.write(this.inode, position, bytes, 'write')
+    kernel.state = kernel.state.write(this.inode, position, bytes)
     const endChange = kernel.state.changeCount
     yield
     // O_DSYNC covers this write only.
@@ -234,7 +234,7 @@ export class SimulatedFile implements OpenFile {
     yield* this.#begin('ftruncate')
     if (size - this.#content('ftruncate').size > kernel.freeBytes())
       throw systemError('ENOSPC', 'ftruncate', this.#path)
-    kernel.state = kernel.state.truncate(this.inode, size, 'ftruncate')
+    kernel.state = kernel.state.truncate(this.inode, size)
     kernel.sharedBlocks.truncate(this.inode, size)
   }
 }

@@ -90,21 +90,19 @@ function perform(disk: DiskState, operation: Operation): { running: DiskState; r
   })
   const [from, target, node] = [linkOf(path), linkOf(to), find(disk, path) as Inode]
   const size = () => disk.contentOf(node)?.size ?? 0
-  const write = () => disk.write(node, offset, Buffer.alloc(length, value), kind)
+  const write = () => disk.write(node, offset, Buffer.alloc(length, value))
   const effects: Partial<Record<Operation['kind'], () => DiskState>> = {
-    mkdir: () => disk.create(from.directory, from.name, new Directory(), kind),
-    create: () => disk.create(from.directory, from.name, new Content(), kind),
+    mkdir: () => disk.create(from.directory, from.name, new Directory()),
+    create: () => disk.create(from.directory, from.name, new Content()),
     write,
     'synced write': write,
-    truncate: () => disk.truncate(node, length, kind),
-    allocate: () => disk.resize(node, Math.max(size(), offset + length), kind),
+    truncate: () => disk.truncate(node, length),
+    allocate: () => disk.resize(node, Math.max(size(), offset + length)),
     punch: () =>
-      offset < size()
-        ? disk.write(node, offset, Buffer.alloc(Math.min(length, size() - offset)), kind)
-        : disk,
-    rename: () => disk.rename(from, target, kind),
-    link: () => disk.setName(target.directory, target.name, node, kind),
-    unlink: () => disk.setName(from.directory, from.name, undefined, kind),
+      offset < size() ? disk.write(node, offset, Buffer.alloc(Math.min(length, size() - offset))) : disk,
+    rename: () => disk.rename(from, target, { operation: 'rename', syscall: kind, path }),
+    link: () => disk.setName(target.directory, target.name, node),
+    unlink: () => disk.setName(from.directory, from.name, undefined),
   }
   const running = effects[kind]?.() ?? disk
   if (!kind.includes('sync')) return { running, returned: running }

@@ -63,7 +63,7 @@ export function toDisk(files: Files): DiskState {
   for (const [path, packed] of Object.entries(files).sort(([a], [b]) => (a < b ? -1 : 1))) {
     const bytes = packed && inflateSync(Buffer.from(packed, 'base64'))
     const state = bytes ? new Content(bytes.length).write(0, bytes) : new Directory()
-    disk = disk.create(find(disk, posix.dirname(path)) as Inode, posix.basename(path), state, '')
+    disk = disk.create(find(disk, posix.dirname(path)) as Inode, posix.basename(path), state)
   }
   return disk
 }

@@ -59,7 +59,7 @@ const falseRules: readonly { rule: string; model: Model; operations: readonly Op
   {
     rule: 'every sync commits the journal',
     model: (disk, chosen) => {
-      const names = disk.pending().filter(({ text }) => text === 'rename')
+      const names = disk.pending().filter(({ origin }) => origin.operation === 'rename')
       const hasSynced = disk.changeCount > (disk.pending().at(-1)?.number ?? 0) + 1
       const committed = hasSynced ? names.map(({ number }) => [number, 'whole'] as const) : []
       return ext4Model(disk, new Map([...chosen, ...committed]))

@@ -8,7 +8,7 @@ import { propertyParameters } from '../support/property-parameters.ts'
 const all = () => true
 const fileBytes = 3 * sectorBytes
 const initial = DiskState.empty()
-  .create(rootInode, 'a', new Content(fileBytes).write(0, Buffer.alloc(fileBytes, '-')), '')
+  .create(rootInode, 'a', new Content(fileBytes).write(0, Buffer.alloc(fileBytes, '-')))
   .flush(all)
 const file = initial.namesIn(rootInode).get('a') as number
 const read = (disk: DiskState, offset: number, length: number): string =>
@@ -28,8 +28,8 @@ test('every sector of a crash state is one that the file has had', () => {
       const { changeCount } = disk
       // A size that ends within a sector would hide a part of it.
       if (kind === 'truncate')
-        disk = disk.truncate(file, offset - (offset % sectorBytes), '').resize(file, fileBytes, '')
-      else disk = disk.write(file, offset, Buffer.alloc(Math.min(length, fileBytes - offset), 65 + at), '')
+        disk = disk.truncate(file, offset - (offset % sectorBytes)).resize(file, fileBytes)
+      else disk = disk.write(file, offset, Buffer.alloc(Math.min(length, fileBytes - offset), 65 + at))
       if (kind === 'synced write') disk = disk.flush(({ number }) => number >= changeCount)
       versions.push(disk)
     }
@@ -44,10 +44,10 @@ test('every sector of a crash state is one that the file has had', () => {
 
 test('a failed flush keeps its writes in order, but a later write can persist without them', () => {
   const disk = initial
-    .write(file, 0, Buffer.from('a'), '')
-    .write(file, 1, Buffer.from('b'), '')
+    .write(file, 0, Buffer.from('a'))
+    .write(file, 1, Buffer.from('b'))
     .failFlush(all)
-    .write(file, 2, Buffer.from('c'), '')
+    .write(file, 2, Buffer.from('c'))
     .flush(all)
   const { count, at } = numberOutcomes(disk.pending())
   const outcomes = Array.from({ length: count }, (_, index) => read(disk.afterPowerLoss(at(index)), 0, 3))

@@ -1,10 +1,10 @@
-/** Checks every import against the tables of layers, which are in the two pages that explain them. */
+/** Checks every import against the tables of layers, which are in the pages that explain them. */
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { posix } from 'node:path'
 import typescript from 'typescript'
 import { expect, test } from 'vitest'
 
-const layers = ['ARCHITECTURE.md', 'cluster/src/README.md'].flatMap((page) => {
+const layers = ['ARCHITECTURE.md', 'cluster/src/README.md', 'conformance/README.md'].flatMap((page) => {
   const [, table = ''] = /^\| Layer \|.*?\n(.*?)\n\n/ms.exec(readFileSync(page, 'utf8')) ?? []
   return table.split('\n').flatMap((line, row) => {
     const paths = line.split('|')[1]?.match(/(?<=`)[\w./-]+(?=`)/g) ?? []
@@ -27,7 +27,7 @@ function brokenRule(file: string, specifier: string): string | undefined {
   const maySeeCluster = /^(cluster\/|test\/package\/)/.test(file)
   if (!maySeeCluster && /^(holdfast-)?cluster(\/|$)/.test(target))
     return 'only the cluster may use the cluster'
-  if (!isPath || !/^(src|failpoints|cluster\/src)\//.test(file)) return undefined
+  if (!isPath || !/^(src|failpoints|(cluster|conformance)\/src)\//.test(file)) return undefined
 
   const [from, to] = [layerOf(file), layerOf(target)]
   if (from === undefined) return 'its folder is in no table of layers'
@@ -36,7 +36,8 @@ function brokenRule(file: string, specifier: string): string | undefined {
     return 'the backends of the log are independent'
   if (from === to) return undefined
   if (to.row <= from.row) return `${to.path} is not below ${from.path} in ${from.page}`
-  if (from.path === 'src/api') return undefined
+  // The crash tests import files by name, so that a child process loads only what it needs.
+  if (from.path === 'src/api' || from.page === 'conformance/README.md') return undefined
   if (/^cluster\/src\/(api|cli)$/.test(from.path) && !/\/(index\.ts$|cli\/)/.test(target))
     return 'use cluster/src/index.ts'
   // A nested layer that lies below its parent is a part of that parent.
@@ -106,6 +107,9 @@ test.each([
   ['failpoints/a.ts', '../src/base/index.ts', 'is not below'],
   ['conformance/src/a.ts', 'holdfast-cluster/replica', 'only the cluster'],
   ['test/storage/a.ts', '../../cluster/src/index.ts', 'only the cluster'],
+  ['conformance/src/recording/a.ts', '../diagnosis/causes.ts', 'is not below'],
+  ['conformance/src/diagnosis/a.ts', '../faults/fault-mode.ts', 'is not below'],
+  ['conformance/src/core/a.ts', '../../../src/base/index.ts', 'in no layer of conformance/README.md'],
   ['cluster/src/peers/a.ts', '../member/member.ts', 'is not below'],
   ['cluster/src/base/a.ts', '../../../src/base/index.ts', 'in no layer of cluster/src/README.md'],
 ])('%s may not import %s', (file, specifier, rule) => {

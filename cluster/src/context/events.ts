@@ -29,7 +29,13 @@ export type MemberEvent =
     }
   | { readonly kind: 'connection'; readonly peer: number; readonly isConnected: boolean }
   /** A peer failed the identity check, so its messages are ignored. `reason` says what to do. */
-  | { readonly kind: 'peer-rejected'; readonly peer: number; readonly reason: string }
+  | {
+      readonly kind: 'peer-rejected'
+      readonly peer: number
+      readonly reason: string
+      /** Whether the peer has evidence that this member's store is stale, so that this member does not vote. */
+      readonly callsStoreStale: boolean
+    }
   /** A transfer to `peer` ended. `error` is set if it failed, in which case it is retried with backoff. */
   | {
       readonly kind: 'snapshot-sent'

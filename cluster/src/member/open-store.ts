@@ -8,6 +8,7 @@ import { RaftStore } from '../raft/store.ts'
 import type { MemberStore } from '../replication/driver-setup.ts'
 
 const createAdvice =
+  'On the first start, create the store with `holdfast init` or ' +
   "`create: 'if-cluster-is-new'` unless it is a sole founder. If this member has ever run, do neither: replace " +
   'it with a member that has a new id, or restore a survivor or a backup if the others have no quorum'
 
@@ -24,6 +25,7 @@ export function openStore(protocol: Protocol, directory: string, settings: Store
   } catch (error) {
     if (!(error instanceof LogNotFoundError)) throw error
     // The store's message recommends `create: true`, which is not a valid option for a member.
-    throw new LogNotFoundError(settings.name, error.message.replace('`create: true`', createAdvice))
+    const message = `No log found in ${directory}: check that the volume is mounted. ${createAdvice}`
+    throw new LogNotFoundError(settings.name, message)
   }
 }

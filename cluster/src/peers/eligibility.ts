@@ -47,6 +47,10 @@ export class Eligibility {
     return new Map(this.#suspensions.map(({ id, evidence }) => [id, formatSuspicion(evidence)]))
   }
 
+  callsStoreStale(peer: number): boolean {
+    return this.#witnesses.get(peer)?.kind === 'stale'
+  }
+
   get #suspensions(): readonly Suspension[] {
     return this.#context.identity.current.suspensions ?? []
   }

@@ -248,8 +248,9 @@ export class Peers {
   #reject(peer: number, reason: string): void {
     // The peer is reachable, so this is an old report that was delayed.
     if (this.isReachable(peer)) return
+    const callsStoreStale = this.#eligibility.callsStoreStale(peer)
     if (this.#rejections.get(peer)?.reason !== reason)
-      this.#context.emit({ kind: 'peer-rejected', peer, reason })
+      this.#context.emit({ kind: 'peer-rejected', peer, reason, callsStoreStale })
     this.#rejections.set(peer, { reason, at: this.#context.ticks })
   }
 

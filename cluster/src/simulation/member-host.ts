@@ -361,7 +361,7 @@ class MemberProcess implements HostProcess {
     if (event.kind === 'snapshot-installed') world.report.snapshotInstalls += 1
     if (event.kind === 'fell-behind') world.report.catchUps += 1
     if (event.kind === 'failed') this.#onFailure(event.error)
-    if (event.kind === 'peer-rejected') this.#checkSuspension(event.reason)
+    if (event.kind === 'peer-rejected' && event.callsStoreStale) this.#checkSuspension(event.reason)
     if (event.kind === 'snapshot-failed') world.report.failedSnapshots += 1
     if (event.kind === 'repairing') {
       this.#onFailure(event.error)
@@ -390,7 +390,6 @@ class MemberProcess implements HostProcess {
   /** A suspension does not stop the member, so it would otherwise show only if it costs the quorum. */
   #checkSuspension(reason: string): void {
     const { id, world } = this.#host
-    if (!reason.includes("this member's store is stale")) return
     if (!hasAction(world.schedule, ['wrong volume', 'drill volume']))
       world.history.fail(
         `member ${id} was suspended on its own volume, because a peer has seen more: ${reason}`,

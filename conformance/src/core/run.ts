@@ -7,7 +7,6 @@ import { setImmediate } from 'node:timers/promises'
 import { FailpointRegistry } from 'holdfast/failpoints'
 import { Draw, recorded, type Source, type StepChoices, seeded } from './draw.ts'
 import { errorCodes, factsOf } from './error-facts.ts'
-import { formatEvents } from './format-events.ts'
 import {
   type Action,
   type Event,
@@ -24,6 +23,7 @@ import {
   type StopMethod,
   type StoreDriver,
 } from './subject.ts'
+import { type TraceStep, toTraceSteps } from './trace-steps.ts'
 import { callTimeoutSeconds, startWatchdog } from './watchdog.ts'
 
 /**
@@ -84,7 +84,7 @@ export interface RunResult {
   /** The steps that were executed. */
   readonly steps: readonly StepChoices[]
   /** A human-readable description of the steps. */
-  readonly trace: readonly string[]
+  readonly trace: readonly TraceStep[]
   /** The number of failpoint hits in each step. */
   readonly hits: readonly number[]
   readonly acknowledged: number
@@ -190,7 +190,7 @@ export class Run {
     await this.#stop(this.#detach(), 'close')
     await this.#waitForIo()
     const { violation, events, acknowledged } = this.#oracle
-    return { violation, steps, trace: formatEvents(events), hits, acknowledged }
+    return { violation, steps, trace: toTraceSteps(events), hits, acknowledged }
   }
 
   async #perform(at: number, { kind, call }: Action): Promise<void> {

@@ -1,21 +1,53 @@
-/** Says what a power failure left of one call, which the disk model may hold as several changes. */
+/** Says what a power failure left of each call, which the disk model may hold as several changes. */
 import { type DiskChange, type Survivors, sectorBytes } from 'holdfast/internal/disk'
+import { groupBy } from '../core/group-by.ts'
+import type { Fate, TraceStep } from '../core/trace-steps.ts'
+import { formatOrigin } from '../trace/origin.ts'
+import type { TimelineMark } from '../trace/recorder.ts'
+import { markOf } from './crash.ts'
+import type { FailingState } from './failing-state.ts'
+import type { Verdict } from './verdict.ts'
 
 interface CallFate {
-  readonly fate: 'persisted' | 'torn' | 'lost'
+  readonly fate: Fate
   /** Explains a state in which the data and the size of the file disagree. */
   readonly remark?: string
 }
 
-/** Returns the text that all changes of a call share. */
-export const callOf = ({ text }: DiskChange): string => text.replace(/, the new size$/, '')
+/** Adds the fate of each unsynced call to the trace and the timeline. */
+export function describeState({ crash, pending, lost, survivors, verdict }: FailingState): Verdict {
+  const marks = crash.point.marks()
+  const calls = groupBy(
+    pending,
+    (change) => `${markOf(marks, change)?.firstChange} ${formatOrigin(change.origin)}`,
+  )
+  const fates = new Map<TimelineMark | undefined, TimelineMark['fate']>()
+  const details: TraceStep[] = []
+  for (const changes of calls.values()) {
+    const [first] = changes as [DiskChange]
+    const fileBytes = verdict.disk?.contentOf(first.node)?.size ?? 0
+    const { fate, remark } = describeFate(changes, survivors, fileBytes)
+    if (fate !== 'persisted') fates.set(markOf(marks, first), fate)
+    details.push({
+      kind: 'change',
+      fate,
+      text: `${formatOrigin(first.origin)}${remark ? ` (${remark})` : ''}`,
+    })
+  }
+  const { stop, phase, disk } = crash.point
+  const text = lost.length > 0 ? 'power failure' : stop
+  return {
+    ...verdict,
+    trace: [...verdict.trace, ...(lost.length > 0 ? details : [])],
+    timeline: [
+      ...marks.map((mark) => ({ ...mark, fate: fates.get(mark) })),
+      { kind: 'crash', text, phase, firstChange: disk.changeCount },
+    ],
+  }
+}
 
 /** @param fileBytes The size of the call's file after the power failure. */
-export function describeFate(
-  changes: readonly DiskChange[],
-  survivors: Survivors,
-  fileBytes: number,
-): CallFate {
+function describeFate(changes: readonly DiskChange[], survivors: Survivors, fileBytes: number): CallFate {
   const fateOf = (part: readonly DiskChange[]): CallFate['fate'] => {
     if (part.every(({ number }) => survivors.get(number) === 'whole')) return 'persisted'
     return part.some(({ number }) => survivors.has(number)) ? 'torn' : 'lost'

@@ -5,10 +5,11 @@
 import { loadSubject } from '../core/adapter.ts'
 import { drawSteps } from '../core/draw-steps.ts'
 import { groupBy } from '../core/group-by.ts'
-import type { Target } from '../faults/fault-mode.ts'
+import { isOpening } from '../recording/phases.ts'
 import { newScenario, Recording } from '../recording/recording.ts'
 import { usesFreshProcesses } from '../recording/storage-process.ts'
-import { isOpening, type RoutineFiles } from './diagnose.ts'
+import type { Target } from '../recording/target.ts'
+import type { RoutineFiles } from './crash.ts'
 
 /** The share of the calls of one kind that must change a file. */
 const routineShare = 0.8

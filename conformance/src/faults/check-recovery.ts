@@ -5,9 +5,10 @@ import type { DiskState } from 'holdfast/internal/disk'
 import { loadSubject } from '../core/adapter.ts'
 import type { StepChoices } from '../core/draw.ts'
 import { drawContinuation } from '../core/draw-steps.ts'
-import { formatEvents } from '../core/format-events.ts'
 import type { Oracle } from '../core/oracle.ts'
 import { withScratchDirectory } from '../core/scratch.ts'
+import { toTraceSteps } from '../core/trace-steps.ts'
+import type { Verdict } from '../diagnosis/verdict.ts'
 import type { Finished, RunRequest } from '../recording/child.ts'
 import {
   type ErrorSummary,
@@ -15,8 +16,8 @@ import {
   StorageProcess,
   toExitEvent,
 } from '../recording/storage-process.ts'
+import type { Target } from '../recording/target.ts'
 import { saveDisk, storeName } from '../trace/disk-image.ts'
-import type { Target, Verdict } from './fault-mode.ts'
 
 interface Recovery extends Verdict {
   /** The model state after opening, or `undefined` if the observation does not determine it. */
@@ -118,5 +119,5 @@ async function recoverIn(
     return last
   })
   const { violation, events } = oracle
-  return { violation, events, trace: violation ? formatEvents(events) : [], recovered, error, finished }
+  return { violation, events, trace: violation ? toTraceSteps(events) : [], recovered, error, finished }
 }

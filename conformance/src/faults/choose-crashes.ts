@@ -146,7 +146,7 @@ function* listSingleLosses<P extends Point>(
 }
 
 const kindOf = ({ roles }: Point, change: DiskChange): string =>
-  `${change.kind} ${change.text.split(' ', 1)} ${roles.ofChange(change)}`
+  `${change.kind} ${change.origin.syscall} ${roles.ofChange(change)}`
 
 /**
  * Draws random crashes without end, with repeats. One in five loses all unsynced changes right after an

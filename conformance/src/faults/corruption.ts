@@ -7,14 +7,16 @@ import type { DiskState } from 'holdfast/internal/disk'
 import { loadAdapter, loadSubject } from '../core/adapter.ts'
 import { Draw, recorded, type Source, type StepChoices, seeded } from '../core/draw.ts'
 import { drawSteps } from '../core/draw-steps.ts'
-import { formatEvents } from '../core/format-events.ts'
 import { Oracle } from '../core/oracle.ts'
 import type { AnySubject } from '../core/subject.ts'
-import { describeEffect, describeSymptom } from '../diagnosis/symptoms.ts'
+import { otherStep, toTraceSteps } from '../core/trace-steps.ts'
+import { blameCorruption } from '../diagnosis/causes.ts'
 import { childProcessSkipReason, runInChild } from '../recording/storage-process.ts'
+import type { Target } from '../recording/target.ts'
+import { storeName } from '../trace/disk-image.ts'
 import { maskNumbers } from '../trace/file-roles.ts'
 import { checkRecovery } from './check-recovery.ts'
-import type { FaultMode, Target, Trial } from './fault-mode.ts'
+import type { FaultMode, Trial } from './fault-mode.ts'
 
 const corruptionsPerHistory = 50
 const pageBytes = 4096
@@ -36,34 +38,49 @@ async function runAndClose(target: Target, steps: readonly StepChoices[]): Promi
   return { target, subject, steps, ...(await runInChild(target, steps)) }
 }
 
-/** Applies one random corruption. Returns its description and the resulting disk state. */
-function corrupt(disk: DiskState, draw: Draw): readonly [string, DiskState] {
+interface Corruption {
+  readonly action: 'flip' | 'truncate' | 'zero' | 'delete' | 'swap'
+  readonly paths: readonly string[]
+  readonly text: string
+  /** The disk after it. */
+  readonly disk: DiskState
+}
+
+/** Applies one random corruption, unless the store has no file for it. */
+function corrupt(disk: DiskState, draw: Draw): Corruption | undefined {
   const files = [...disk.paths()].filter(({ node }) => (disk.contentOf(node)?.size ?? 0) > 0)
   const file = files[draw.below(files.length)]
   const content = file && disk.contentOf(file.node)
-  if (file === undefined || content === undefined) return ['no corruption', disk]
+  if (file === undefined || content === undefined) return undefined
   const { path, node } = file
   // Bias the offset towards the start of the file, because a uniform choice would rarely hit a header.
   const offset = draw.below(Math.min(content.size, draw.pick([content.size, 65_536, pageBytes, 64])))
-  const kind = draw.weighted({ flip: 8, cut: 2, erase: 2, remove: 1, swap: 1 })
-  if (kind === 'flip') {
+  const action = draw.weighted({ flip: 8, truncate: 2, zero: 2, delete: 1, swap: 1 })
+  const describe = (details: string) => ({ action, paths: [path], text: `${action} ${details}` })
+  if (action === 'flip') {
     const bit = draw.below(8)
     const byte = Buffer.of((content.read(offset, 1)[0] ?? 0) ^ (1 << bit))
-    return [`flip bit ${bit} of byte ${offset} in ${path}`, disk.write(node, offset, byte, '')]
+    return { ...describe(`bit ${bit} of byte ${offset} in ${path}`), disk: disk.write(node, offset, byte) }
   }
-  if (kind === 'cut') return [`truncate ${path} to ${offset} bytes`, disk.resize(node, offset, '')]
-  if (kind === 'erase') {
+  if (action === 'truncate')
+    return { ...describe(`${path} to ${offset} bytes`), disk: disk.resize(node, offset) }
+  if (action === 'zero') {
     const from = offset - (offset % pageBytes)
     const zeros = Buffer.alloc(Math.min(pageBytes, content.size - from))
-    return [`zero ${zeros.length} bytes at offset ${from} in ${path}`, disk.write(node, from, zeros, '')]
+    return {
+      ...describe(`${zeros.length} bytes at offset ${from} in ${path}`),
+      disk: disk.write(node, from, zeros),
+    }
   }
   const other = files[draw.below(files.length)]
   // Never delete the only file, because an empty directory is indistinguishable from a new store.
-  if (kind === 'remove' && files.length > 1)
-    return [`delete ${path}`, disk.setName(file.directory, file.name, undefined, '')]
-  if (kind === 'remove' || other === undefined) return ['no corruption', disk]
-  const swapped = disk.setName(file.directory, file.name, other.node, '')
-  return [`swap ${path} and ${other.path}`, swapped.setName(other.directory, other.name, node, '')]
+  if (action === 'delete' && files.length > 1)
+    return { ...describe(path), disk: disk.setName(file.directory, file.name, undefined) }
+  if (action === 'delete' || other === undefined) return undefined
+  const swapped = disk
+    .setName(file.directory, file.name, other.node)
+    .setName(other.directory, other.name, node)
+  return { ...describe(`${path} and ${other.path}`), paths: [path, other.path], disk: swapped }
 }
 
 async function checkCorruption(
@@ -71,7 +88,7 @@ async function checkCorruption(
   source: Source,
 ): Promise<Trial> {
   const draw = new Draw(source)
-  const [text, corrupted] = corrupt(disk, draw)
+  const corruption = corrupt(disk, draw)
   const trial = {
     steps,
     faultParams: draw.choices,
@@ -79,26 +96,29 @@ async function checkCorruption(
     violation: undefined,
     counts: { corruptions: 1 },
   }
-  if (corrupted.hash() === disk.hash()) return { ...trial, counts: {} }
+  if (corruption === undefined || corruption.disk.hash() === disk.hash()) return { ...trial, counts: {} }
+  const { action, paths, text, disk: corrupted } = corruption
   const before = new Oracle(subject, oracle.state)
   const callSeed = draw.below(1_000)
   const { violation, trace, error, recheckReused } = await checkRecovery(target, corrupted, before, callSeed)
   const isDetected = error !== undefined && !programmingError.test(error.name) && !violation?.isHang
   if (violation === undefined || isDetected) return trial
-  const history = formatEvents(oracle.events)
+  const history = toTraceSteps(oracle.events)
   const control = violation.isHang ? undefined : await checkRecovery(target, disk, before, callSeed)
   if (control?.violation !== undefined)
-    return { ...trial, violation: control.violation, disk, trace: [...history, 'restart', ...control.trace] }
-  const file = maskNumbers(/\bstore\/\S+/.exec(text)?.[0] ?? '')
+    return {
+      ...trial,
+      violation: control.violation,
+      disk,
+      trace: [...history, otherStep('restart'), ...control.trace],
+    }
+  const file = maskNumbers(paths.find((path) => path.startsWith(`${storeName}/`)) ?? '')
   return {
     ...trial,
     violation,
     disk: corrupted,
-    bug: `${describeEffect(violation)} after corruption of ${file}`,
-    needsIoError: true,
-    cause: `${describeSymptom(violation)} after corruption of ${file} (${text.split(' ')[0]})`,
-    remedy: 'undetected corruption',
-    trace: [...history, text, 'restart', ...trace],
+    ...blameCorruption(violation, action, file),
+    trace: [...history, otherStep(text), otherStep('restart'), ...trace],
     recheck: () => checkRecovery(target, corrupted, before, callSeed),
     recheckReused,
     // The control has shown that the files were intact before.

@@ -6,7 +6,6 @@ import { join } from 'node:path'
 import { loadAdapter, loadSubject } from '../core/adapter.ts'
 import { type StepChoices, seeded, withoutFault } from '../core/draw.ts'
 import { drawHistory, drawLongHistory, drawSteps } from '../core/draw-steps.ts'
-import { formatEvents } from '../core/format-events.ts'
 import {
   choicesForAction,
   drawScript,
@@ -18,9 +17,12 @@ import {
 } from '../core/run.ts'
 import { withScratchDirectory } from '../core/scratch.ts'
 import type { AnySubject } from '../core/subject.ts'
+import { toTraceSteps } from '../core/trace-steps.ts'
+import type { Verdict } from '../diagnosis/verdict.ts'
 import { runInChild, usesFreshProcesses } from '../recording/storage-process.ts'
+import type { Target } from '../recording/target.ts'
 import { loadDisk } from '../trace/disk-image.ts'
-import type { FaultMode, Target, Trial, Verdict } from './fault-mode.ts'
+import type { FaultMode, Trial } from './fault-mode.ts'
 
 /** Runs a script against a new store in a temporary directory. */
 export const runInProcess = (
@@ -80,7 +82,7 @@ const replay: FaultMode['replay'] = async (target, steps, faultParams) => {
     const { oracle, hits, disk } = await runInChild(target, steps, readsRarely)
     const { violation, events, acknowledged } = oracle
     const executed = steps.slice(0, events.filter(({ kind }) => kind === 'started').length)
-    const result = { violation, steps: executed, trace: formatEvents(events), hits, acknowledged }
+    const result = { violation, steps: executed, trace: toTraceSteps(events), hits, acknowledged }
     return { ...toTrial(result, faultParams), disk }
   }
   const subject = await loadSubject(target.kind, target.adapterUrl)

@@ -7,7 +7,8 @@ import { powerLossMode } from './power-loss.ts'
 import { simulatedDiskMode } from './simulated-disk.ts'
 import { ioErrorsMode } from './syscall-faults.ts'
 
-export type { FaultMode, Target, Trial } from './fault-mode.ts'
+export type { Target } from '../recording/target.ts'
+export type { FaultMode, Trial } from './fault-mode.ts'
 
 /** All fault modes, starting with those that find bugs fastest. */
 export const faultModes: readonly FaultMode[] = [

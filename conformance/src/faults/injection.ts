@@ -5,9 +5,9 @@ import { seeded } from '../core/draw.ts'
 import { hasLargeValue } from '../core/draw-steps.ts'
 import { choicesForAction } from '../core/run.ts'
 import { largeValueBytes } from '../core/values.ts'
-import { placeOf } from '../diagnosis/diagnose.ts'
 import type { Fault } from '../intercept/aim.ts'
 import type { RunRequest } from '../recording/child.ts'
+import { placeOf } from '../recording/phases.ts'
 import type { Recording, Tampering } from '../recording/recording.ts'
 import { messageSink } from '../recording/storage-process.ts'
 import type { Effect, StoreSyscall } from '../recording/store-syscalls.ts'
@@ -159,7 +159,7 @@ export function tamperingFor(attempt: Attempt, killsAtClose: RunRequest['killsAt
  */
 const isMappedSync = ({ call, baseline }: Injection): boolean =>
   baseline.recorder.replayer.mappedPath !== undefined &&
-  (call.fail?.().pending() ?? []).some(({ hasFailed, text }) => hasFailed && text.startsWith('mmap '))
+  (call.fail?.().pending() ?? []).some(({ hasFailed, origin }) => hasFailed && origin.syscall === 'mmap')
 
 /**
  * Checks whether the same step repeats this system call on the same file later. A filtered or otherwise

@@ -4,7 +4,7 @@ import { drawLongHistory } from '../core/draw-steps.ts'
 import { newScenario, Recording } from '../recording/recording.ts'
 import { usesFreshProcesses } from '../recording/storage-process.ts'
 import type { StoreSyscall } from '../recording/store-syscalls.ts'
-import type { Target } from './fault-mode.ts'
+import type { Target } from '../recording/target.ts'
 import { noFault } from './injection.ts'
 
 /** Only one is kept, because a recording can take hundreds of megabytes. */

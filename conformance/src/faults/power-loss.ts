@@ -6,10 +6,11 @@
 import { loadSubject } from '../core/adapter.ts'
 import { finalTrimAt, type Source, type StepChoices, seeded } from '../core/draw.ts'
 import { drawHistory, drawLongHistory, drawSteps, toSteps } from '../core/draw-steps.ts'
-import { formatEvents } from '../core/format-events.ts'
 import type { Oracle } from '../core/oracle.ts'
 import { inParallel } from '../core/parallel.ts'
-import { type Crash, type CrashName, diagnose, type IoError } from '../diagnosis/diagnose.ts'
+import { toTraceSteps } from '../core/trace-steps.ts'
+import type { Crash, CrashName, IoError } from '../diagnosis/crash.ts'
+import { diagnose } from '../diagnosis/diagnose.ts'
 import { findMissedSyncs } from '../diagnosis/missed-syncs.ts'
 import { findRoutineFiles } from '../diagnosis/routine-files.ts'
 import {
@@ -19,6 +20,7 @@ import {
   isError,
   isUnreadable,
 } from '../diagnosis/symptoms.ts'
+import type { Verdict } from '../diagnosis/verdict.ts'
 import {
   canSyncDirectories,
   newScenario,
@@ -27,6 +29,7 @@ import {
   type StorePoint,
 } from '../recording/recording.ts'
 import { childProcessSkipReason } from '../recording/storage-process.ts'
+import type { Target } from '../recording/target.ts'
 import {
   decodeSamples,
   diskAfter,
@@ -40,15 +43,7 @@ import {
 import { checkRecovery, firstStepAfter } from './check-recovery.ts'
 import { chooseCrashes, drawCrashes } from './choose-crashes.ts'
 import { CoverageSampler } from './coverage-sampler.ts'
-import {
-  emptyTrial,
-  type FaultMode,
-  restartsCounter,
-  type Target,
-  type Trial,
-  toUncheckedTrial,
-  type Verdict,
-} from './fault-mode.ts'
+import { emptyTrial, type FaultMode, restartsCounter, type Trial, toUncheckedTrial } from './fault-mode.ts'
 import { inProcessMode } from './in-process.ts'
 import { recordLongHistory } from './long-history.ts'
 import { reportCoverage } from './recording-coverage.ts'
@@ -228,7 +223,7 @@ export function recordedTrial(recording: Recording): Trial {
     bug: violation && identifySymptom(violation) + (isError(violation) ? '' : context),
     isBeforeData,
     disk: files,
-    trace: formatEvents(events),
+    trace: toTraceSteps(events),
     counts: {},
     ...(scenario.origin && { events }),
   }

@@ -3,7 +3,7 @@ import { parentPort, workerData } from 'node:worker_threads'
 import { loadSubject } from '../core/adapter.ts'
 import { seeded } from '../core/draw.ts'
 import { runOnSimulatedDisk } from '../holdfast/simulated/simulated-run.ts'
-import type { Target } from './fault-mode.ts'
+import type { Target } from '../recording/target.ts'
 
 /** The worker replies to each request with a `SimulationResult`. */
 export interface HistoryRequest {

@@ -1,6 +1,7 @@
 /**
  * Power failures, kills, I/O errors, full disks and corruption on a `SimulatedDisk`. Needs no external tool.
  */
+
 import { on } from 'node:events'
 import { Worker } from 'node:worker_threads'
 import { loadAdapter, loadSubject } from '../core/adapter.ts'

@@ -11,14 +11,18 @@ import { IncompleteError } from '../core/incomplete-error.ts'
 import { isClose, isHang, type Violation } from '../core/oracle.ts'
 import { inParallel } from '../core/parallel.ts'
 import { choicesForAction } from '../core/run.ts'
-import { blameClose, blameError, blameTear, type IoError, isOpening } from '../diagnosis/diagnose.ts'
+import { blameClose, blameError, blameTear } from '../diagnosis/causes.ts'
+import type { IoError } from '../diagnosis/crash.ts'
 import { endsCall, findMissedSyncs } from '../diagnosis/missed-syncs.ts'
 import { findRoutineFiles } from '../diagnosis/routine-files.ts'
 import { accountsFor, isAlike, isMilder } from '../diagnosis/symptoms.ts'
+import type { Verdict } from '../diagnosis/verdict.ts'
 import type { RunRequest } from '../recording/child.ts'
+import { isOpening } from '../recording/phases.ts'
 import { newScenario, Recording, type StorePoint } from '../recording/recording.ts'
 import { childProcessSkipReason } from '../recording/storage-process.ts'
 import type { Effect, StoreSyscall } from '../recording/store-syscalls.ts'
+import type { Target } from '../recording/target.ts'
 import {
   type Sample,
   sampleLength,
@@ -28,15 +32,7 @@ import {
   variantOf,
 } from '../trace/crash-states.ts'
 import { CoverageSampler } from './coverage-sampler.ts'
-import {
-  emptyTrial,
-  type FaultMode,
-  restartsCounter,
-  type Target,
-  type Trial,
-  toUncheckedTrial,
-  type Verdict,
-} from './fault-mode.ts'
+import { emptyTrial, type FaultMode, restartsCounter, type Trial, toUncheckedTrial } from './fault-mode.ts'
 import {
   type Attempt,
   aim,
@@ -85,7 +81,7 @@ async function* checkAftermath(
   const injection = tested ?? attempt.injection
   const { violation } = run.oracle
   const { fault } = injection
-  const operation = fault === 'short write' ? fault : `failed ${hit.effect}`
+  const failure = fault === 'short write' ? fault : (hit.effect as Effect)
   const [before, twin] = [run, injection.baseline].map(
     ({ recorder }) => recorder.points[hit.pointsBefore - 1],
   )
@@ -97,7 +93,7 @@ async function* checkAftermath(
     const repeated = fault === 'short write' ? undefined : run.faults.findLast(({ at }) => at <= promises.at)
     const { path, phase, isReading } = repeated ?? hit
     return {
-      operation,
+      failure,
       file: run.recorder.roles.ofPath(path),
       phase,
       isReading,
@@ -175,7 +171,7 @@ async function recheckWithoutError(
   // The writes that a failed sync loses are those that a power failure before it can lose.
   const controlSeed = variantOf(seed) === 'failed writes lost' ? seedFor('all lost', seeded(seed)) : seed
   // Acknowledging half a record is a bug of its own, even if the store cannot recover from a torn one either.
-  const isTear = error.operation === 'short write' && !hasIgnoredFault
+  const isTear = error.failure === 'short write' && !hasIgnoredFault
   const cut = isTear ? points[faults[0]?.pointsBefore ?? -1] : undefined
   for (const control of new Set([...beforeCalls, afterStep, cut])) {
     if (control === undefined) continue

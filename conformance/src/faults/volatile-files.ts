@@ -58,4 +58,4 @@ function listUnsyncedFiles(acknowledged: Recording['points'], recorder: Recordin
 const withoutFiles = (disk: DiskState, unwanted: string): DiskState =>
   [...disk.paths()]
     .filter(({ name }) => name === unwanted)
-    .reduce((rest, { directory, name }) => rest.setName(directory, name, undefined, ''), disk)
+    .reduce((rest, { directory, name }) => rest.setName(directory, name, undefined), disk)

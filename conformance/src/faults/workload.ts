@@ -1,8 +1,12 @@
 /** Tests an unmodified program: records it once, and runs a checker on each crash state. */
+
 import type { DiskState, FileSystemModel } from 'holdfast/internal/disk'
 import { type Source, seeded } from '../core/draw.ts'
 import { inParallel } from '../core/parallel.ts'
-import { type Crash, diagnose } from '../diagnosis/diagnose.ts'
+import { otherStep } from '../core/trace-steps.ts'
+import type { Crash, CrashName } from '../diagnosis/crash.ts'
+import { diagnose } from '../diagnosis/diagnose.ts'
+import type { Verdict } from '../diagnosis/verdict.ts'
 import {
   decodeSamples,
   diskAfter,
@@ -15,7 +19,7 @@ import type { CrashPoint } from '../trace/recorder.ts'
 import { type Program, type RecordedProgram, recordProgram } from '../workload/record-program.ts'
 import { chooseCrashes } from './choose-crashes.ts'
 import { CoverageSampler } from './coverage-sampler.ts'
-import { emptyTrial, type FaultMode, restartsCounter, type Trial, type Verdict } from './fault-mode.ts'
+import { emptyTrial, type FaultMode, restartsCounter, type Trial } from './fault-mode.ts'
 
 /** The crash states to check at an effort of 1. */
 const budget = 600
@@ -80,7 +84,7 @@ class CrashChecker {
     return { ...verdict, steps: [], faultParams, recheck, needsNoRerun: true, counts }
   }
 
-  async #check(point: Point, disk: DiskState, crash: string): Promise<Verdict> {
+  async #check(point: Point, disk: DiskState, crash: CrashName): Promise<Verdict> {
     const printed = this.#recorded.output.subarray(0, point.promises)
     const failure = await this.#recorded.check(disk, printed)
     if (failure === undefined) return emptyTrial
@@ -92,7 +96,13 @@ class CrashChecker {
         checkerStatus: failure.status,
         isHang: failure.status === undefined,
       },
-      trace: [...lines.map((line) => `printed ${line}`), `${crash} after ${point.marks().at(-1)?.text}`],
+      trace: [
+        ...lines.map((line) => otherStep(`printed ${line}`)),
+        {
+          kind: crash === 'power failure' ? crash : 'other',
+          text: `${crash} after ${point.marks().at(-1)?.text}`,
+        },
+      ],
       keep: (root) => this.#recorded.keep(disk, printed, root),
     }
   }

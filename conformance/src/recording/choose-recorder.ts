@@ -1,10 +1,10 @@
 /** Decides what records the calls of a store. */
 import { loadSubject } from '../core/adapter.ts'
 import { drawSteps } from '../core/draw-steps.ts'
-import type { RecorderName, Target } from '../faults/fault-mode.ts'
 import { straceProblem } from '../trace/strace.ts'
 import type { NodeTracer } from './node-tracer.ts'
 import { newScenario, Recording } from './recording.ts'
+import type { RecorderName, Target } from './target.ts'
 
 export interface RecorderChoice extends Pick<Target, 'fallsBackToStrace'> {
   readonly recorder: RecorderName

@@ -1,12 +1,12 @@
 /** Runs a history in a child process that intercepts `node:fs`. */
 import type { DiskState } from 'holdfast/internal/disk'
 import type { Adapter } from '../core/adapter.ts'
-import type { Target } from '../faults/fault-mode.ts'
 import type { Recorder } from '../trace/recorder.ts'
 import type { CallAddress, TracedCall } from '../trace/traced-call.ts'
 import type { ChildMessage, RunRequest } from './child.ts'
 import { StorageProcess } from './storage-process.ts'
 import type { StoreSyscall } from './store-syscalls.ts'
+import type { Target } from './target.ts'
 import type { TraceListener } from './trace-listener.ts'
 
 export class NodeTracer {

@@ -4,11 +4,10 @@ import { join } from 'node:path'
 import { Directory, DiskState, rootInode } from 'holdfast/internal/disk'
 import { type Adapter, loadAdapter, loadSubject } from '../core/adapter.ts'
 import type { StepChoices } from '../core/draw.ts'
-import { formatModelCall } from '../core/format-events.ts'
 import { IncompleteError, NeedsStraceError, TooLargeError } from '../core/incomplete-error.ts'
 import { type Event, isHang, Oracle } from '../core/oracle.ts'
 import { withScratchDirectory } from '../core/scratch.ts'
-import type { Target } from '../faults/fault-mode.ts'
+import { formatModelCall } from '../core/trace-steps.ts'
 import { recordedRoot } from '../intercept/system-calls.ts'
 import type { Sample } from '../trace/crash-states.ts'
 import { loadDisk, saveDisk, storeName } from '../trace/disk-image.ts'
@@ -23,6 +22,7 @@ import { NodeTracer } from './node-tracer.ts'
 import { isEvent, runInChild, toExitEvent } from './storage-process.ts'
 import { type StoreSyscall, SyscallDescriber } from './store-syscalls.ts'
 import { type StraceOptions, StraceTracer } from './strace-tracer.ts'
+import type { Target } from './target.ts'
 
 interface Promises {
   readonly recording: Recording
@@ -64,9 +64,7 @@ export interface Tampering {
 export async function newScenario(target: Target, steps: readonly StepChoices[]): Promise<Scenario> {
   const { needsDirectory } = await loadAdapter(target.adapterUrl)
   const empty = DiskState.empty()
-  const disk = needsDirectory
-    ? empty.create(rootInode, storeName, new Directory(), '').flush(() => true)
-    : empty
+  const disk = needsDirectory ? empty.create(rootInode, storeName, new Directory()).flush(() => true) : empty
   return {
     target,
     steps,

@@ -16,9 +16,9 @@ import { describeExit, killGroup, readLines, waitForGroup } from '../core/proces
 import { withScratchDirectory } from '../core/scratch.ts'
 import { readUncaughtErrors, type UncaughtError, uncaughtErrorDescriptor } from '../core/uncaught-error.ts'
 import { callTimeoutSeconds, startWatchdog } from '../core/watchdog.ts'
-import type { Target } from '../faults/fault-mode.ts'
 import { loadDisk, storeName } from '../trace/disk-image.ts'
 import type { ChildMessage, Finished, RunRequest } from './child.ts'
+import type { Target } from './target.ts'
 
 /** The file to which a traced child writes its messages. Not /dev/null, because stores write there too. */
 export const messageSink = '/dev/zero'

@@ -1,12 +1,12 @@
 /** Describes the system calls on a store's files as places at which to inject an error. */
 import { dirname } from 'node:path'
 import type { DiskState } from 'holdfast/internal/disk'
-import { isOpening } from '../diagnosis/diagnose.ts'
 import { storeName } from '../trace/disk-image.ts'
 import type { Recorder } from '../trace/recorder.ts'
 import { queryCalls } from '../trace/strace.ts'
 import { type SyscallEffect, syscallEffects } from '../trace/syscall-replayer.ts'
 import type { TracedCall } from '../trace/traced-call.ts'
+import { isOpening } from './phases.ts'
 
 export type Effect = SyscallEffect | 'query'
 

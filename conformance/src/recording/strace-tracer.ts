@@ -1,7 +1,6 @@
 /** Runs a history in a child process under strace. */
 import { dirname } from 'node:path'
 import type { Adapter } from '../core/adapter.ts'
-import type { Target } from '../faults/fault-mode.ts'
 import { Layout } from '../trace/layout.ts'
 import { MappedFileWatcher, stopForSnapshots } from '../trace/mapped-files.ts'
 import type { Recorder } from '../trace/recorder.ts'
@@ -11,6 +10,7 @@ import type { ChildMessage, Finished, RunRequest } from './child.ts'
 import { ReplyOrder } from './reply-order.ts'
 import { messageSink, StorageProcess } from './storage-process.ts'
 import type { StoreSyscall } from './store-syscalls.ts'
+import type { Target } from './target.ts'
 import type { TraceListener } from './trace-listener.ts'
 
 /** The calls that strace counts and shows: all, those on the store's files, or those on one path. */

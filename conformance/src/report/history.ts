@@ -1,5 +1,5 @@
 /** Formats the history of a finding, in the order in which it happened, and the violation at its end. */
-import { isPlainCall } from '../core/format-events.ts'
+import { formatStep, type TraceStep } from '../core/trace-steps.ts'
 import { smallValueBytes } from '../core/values.ts'
 import type { Finding } from './test-result.ts'
 
@@ -11,20 +11,21 @@ const maxChanges = 14
 const maxLineLength = 400
 const valuePattern = /\bv\d+\.\d+:\d+/g
 
-/** A trace ends with the fate of each change that was unsynced at its last power failure. */
-const isChange = (line: string): boolean => /^(lost|persisted|torn): /.test(line)
+const stepsOf = ({ trace }: Finding): TraceStep[] => trace.filter(({ kind }) => kind !== 'change')
 
-export const isLong = ({ trace }: Finding): boolean =>
-  trace.filter((line) => !isChange(line)).length > maxBriefSteps
+const isPlainCall = (step: TraceStep): boolean =>
+  step.kind === 'call' && step.hasSucceeded && step.faults.length === 0
+
+export const isLong = (finding: Finding): boolean => stepsOf(finding).length > maxBriefSteps
 
 export function formatHistory(finding: Finding, extent: 'brief' | 'whole'): string[] {
   const { trace, violation } = finding
-  const steps = trace.filter((line) => !isChange(line))
+  const steps = stepsOf(finding)
   const isShown = extent === 'brief' && isLong(finding) ? findKeySteps(steps, finding) : steps.map(() => true)
-  const powerFailure = steps.findLastIndex((step) => step.startsWith('power failure'))
+  const powerFailure = steps.findLastIndex(({ kind }) => kind === 'power failure')
   const lines = steps.flatMap((step, at) => {
-    if (at === powerFailure) return [`${at + 1}. ${step}`, ...formatChanges(trace.filter(isChange))]
-    if (isShown[at]) return `${at + 1}. ${shorten(step)}`
+    if (at === powerFailure) return [`${at + 1}. ${step.text}`, ...formatChanges(trace)]
+    if (isShown[at]) return `${at + 1}. ${formatStep(shorten(step))}`
     if (isShown[at + 1] === false) return []
     const first = isShown.lastIndexOf(true, at) + 1
     return `${first + 1}-${at + 1}. (${at + 1 - first} more calls)`
@@ -51,7 +52,7 @@ export function formatHistory(finding: Finding, extent: 'brief' | 'whole'): stri
  * the calls with the values that the violation names, the call that made the first lost change, and the last
  * steps.
  */
-function findKeySteps(steps: readonly string[], finding: Finding): boolean[] {
+function findKeySteps(steps: readonly TraceStep[], finding: Finding): boolean[] {
   const named = valuesIn(finding.violation.text)
   const culpritAt = findCallOfFirstLoss(steps, finding)
   const matters = steps.map(
@@ -59,37 +60,40 @@ function findKeySteps(steps: readonly string[], finding: Finding): boolean[] {
       at === culpritAt ||
       at >= steps.length - lastSteps ||
       !steps.slice(at, at + 2).every(isPlainCall) ||
-      valuesIn(step).some((value) => named.includes(value)),
+      valuesIn(formatStep(step)).some((value) => named.includes(value)),
   )
   // Leaving a single step out would save no line.
   return matters.map((isKey, at) => isKey || (matters[at - 1] !== false && matters[at + 1] !== false))
 }
 
-function findCallOfFirstLoss(steps: readonly string[], { timeline = [] }: Finding): number | undefined {
+function findCallOfFirstLoss(steps: readonly TraceStep[], { timeline = [] }: Finding): number | undefined {
   const firstLoss = timeline.findIndex(({ fate }) => fate !== undefined)
   const calls = timeline.slice(0, firstLoss + 1).filter(({ kind }) => kind === 'call')
   const text = calls.at(-1)?.text
   if (text === undefined) return undefined
   // Calls without values, such as two deletes of one key, look alike, so they are told apart by their order.
-  const twins = [...steps.keys()].filter((at) => steps[at]?.startsWith(text))
+  const twins = [...steps.keys()].filter((at) => steps[at]?.text.startsWith(text))
   return twins[calls.filter((call) => call.text === text).length - 1]
 }
 
-function formatChanges(changes: readonly string[]): string[] {
+function formatChanges(trace: readonly TraceStep[]): string[] {
+  const changes = trace.filter((step) => step.kind === 'change')
   const shown = changes
-    .filter((line) => changes.length <= maxChanges || !line.startsWith('persisted'))
+    .filter(({ fate }) => changes.length <= maxChanges || fate !== 'persisted')
     .slice(0, maxChanges)
+    .map(formatStep)
   const omitted = changes.length - shown.length
   return [...shown, ...(omitted > 0 ? [`and ${omitted} more`] : [])].map((line) => `     ${line}`)
 }
 
-/** Cuts the arguments of a long call. What happened to the call follows them, and is always kept. */
-function shorten(step: string): string {
-  const end = step.search(/\)( |$)/)
-  if (end <= maxLineLength) return step
+/** Cuts the arguments of a long call. */
+function shorten(step: TraceStep): TraceStep {
+  const { kind, text } = step
+  if (kind !== 'call' || text.length <= maxLineLength) return step
   // Cut at spaces, because half of a value's name would look like another value.
-  const [head, tail] = [step.indexOf(' ', maxLineLength / 2), step.lastIndexOf(' ', end - maxLineLength / 4)]
-  return `${step.slice(0, head)} ...${step.slice(tail)}`
+  const head = text.indexOf(' ', maxLineLength / 2)
+  const tail = text.lastIndexOf(' ', text.length - maxLineLength / 4)
+  return { ...step, text: `${text.slice(0, head)} ...${text.slice(tail)}` }
 }
 
 /** Lists the distinct values in a text. A value is named like `v3.0:16`, where 16 is its size in bytes. */

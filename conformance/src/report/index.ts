@@ -1,5 +1,6 @@
 /** Formats test results for terminals and report files. */
 import { formatHtml } from './html.ts'
+import { formatJson } from './json.ts'
 import { formatJunit } from './junit.ts'
 import type { RunReport } from './run-report.ts'
 
@@ -16,6 +17,6 @@ export { formatText } from './text.ts'
 /** Report writers, keyed by their command-line option. */
 export const writers: Readonly<Record<'junit' | 'json' | 'html', (report: RunReport) => string>> = {
   junit: formatJunit,
-  json: (report) => `${JSON.stringify({ schema: 7, ...report }, undefined, 2)}\n`,
+  json: formatJson,
   html: formatHtml,
 }

@@ -1,6 +1,7 @@
 /** The data behind every report: one result per fault mode and storage kind. */
 import type { FileSystemModel } from 'holdfast/internal/disk'
-import type { Entry, RecorderName, Trial } from '../faults/fault-mode.ts'
+import type { Entry, Trial } from '../faults/fault-mode.ts'
+import type { RecorderName } from '../recording/target.ts'
 
 export interface TestResult {
   /** A fault mode and kind (`power-loss log`). */

@@ -4,10 +4,13 @@
  */
 import { unlessIncomplete } from '../core/incomplete-error.ts'
 import type { Violation } from '../core/oracle.ts'
-import { describeEffect, describeSymptom, identifySymptom } from '../diagnosis/symptoms.ts'
+import { blameChance, blameReuse, reuseBug } from '../diagnosis/causes.ts'
+import { describeEffect, identifySymptom } from '../diagnosis/symptoms.ts'
+import type { Verdict } from '../diagnosis/verdict.ts'
 import { findFailingControl, hasExactControls } from '../faults/controls.ts'
-import { emptyTrial, type FaultMode, type Target, type Trial, type Verdict } from '../faults/fault-mode.ts'
+import { emptyTrial, type FaultMode, type Trial } from '../faults/fault-mode.ts'
 import { inFreshProcesses, usesFreshProcesses } from '../recording/storage-process.ts'
+import type { Target } from '../recording/target.ts'
 import { bugOf, explanationsOf, severityOf } from './findings.ts'
 import { type KnownFindings, matchKnown } from './known-findings.ts'
 
@@ -16,9 +19,6 @@ const rechecks = 10
 const reruns = 3
 /** To look like reuse, a race must miss this many runs in fresh processes, and strike in as many others. */
 const reuseRuns = 5
-
-/** One ID covers every symptom, because the state that a process keeps can cause any of them. */
-export const reuseBug = 'state from an earlier history'
 
 export class Blame {
   readonly #mode: FaultMode
@@ -116,19 +116,14 @@ export class Blame {
    */
   #asErratic(trial: Trial): Trial {
     const violation = trial.violation as Violation
-    const bug = identifySymptom(violation)
-    const mayNeedReuse = this.#occursFresh.get(bug) === false
-    const cause = `${describeSymptom(violation)} that depends on chance, as in a race`
+    const mayNeedReuse = this.#occursFresh.get(identifySymptom(violation)) === false
+    const diagnosis = blameChance(violation)
     return {
       ...evidenceOf(trial),
-      isErratic: true,
-      cause,
+      ...diagnosis,
       warning: mayNeedReuse
-        ? `no fresh process has repeated "${cause}", so it may depend on an earlier history`
+        ? `no fresh process has repeated "${diagnosis.cause}", so it may depend on an earlier history`
         : undefined,
-      // Without overlapping calls, the chance comes from the store's own threads, which the tests cannot see.
-      remedy: violation.followsOverlap ? 'race' : undefined,
-      bug,
       explainedBy: [bugOf(trial) as string, ...explanationsOf(trial), ...(mayNeedReuse ? [reuseBug] : [])],
     }
   }
@@ -208,8 +203,5 @@ function evidenceOf(trial: Trial): Trial {
 
 const asReuse = (trial: Trial): Trial => ({
   ...evidenceOf(trial),
-  needsReuse: true,
-  cause: `${describeSymptom(trial.violation as Violation)} only in a process that is reused between histories`,
-  remedy: 'state in the process',
-  bug: reuseBug,
+  ...blameReuse(trial.violation as Violation),
 })

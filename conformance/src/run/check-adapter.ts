@@ -4,7 +4,7 @@ import { AdapterError } from '../adapters/index.ts'
 import { type Adapter, type Kind, loadAdapter, loadSubject } from '../core/adapter.ts'
 import type { StepChoices } from '../core/draw.ts'
 import { drawSteps } from '../core/draw-steps.ts'
-import { formatEvents } from '../core/format-events.ts'
+import { otherStep, toTraceSteps } from '../core/trace-steps.ts'
 import type { FaultMode, Target, Trial } from '../faults/index.ts'
 import { runInChild, StorageProcess } from '../recording/storage-process.ts'
 
@@ -61,11 +61,11 @@ export const noFaultsMode: FaultMode = {
 async function runWithoutFaults(target: Target, steps: readonly StepChoices[]): Promise<Trial> {
   const { oracle, disk } = await runInChild(target, steps)
   const { violation, events } = oracle
-  const trace = formatEvents(events)
+  const trace = toTraceSteps(events)
   return {
     violation,
     steps: steps.slice(0, events.filter(({ kind }) => kind === 'started').length),
-    trace: trace.length > 0 ? trace : ['open a new store'],
+    trace: trace.length > 0 ? trace : [otherStep('open a new store')],
     disk,
     faultParams: [],
     counts: { histories: 1 },

@@ -2,7 +2,8 @@
 import { createHash } from 'node:crypto'
 import type { Violation } from '../core/oracle.ts'
 import { describeSymptom, harmOf, harms, identifySymptom, isError, keepsData } from '../diagnosis/symptoms.ts'
-import type { Entry, Target, Trial } from '../faults/fault-mode.ts'
+import type { Entry, Trial } from '../faults/fault-mode.ts'
+import type { Target } from '../recording/target.ts'
 
 /** The trials that show one bug. */
 export interface Failure {

@@ -10,7 +10,8 @@
  *     }
  */
 import { readFileSync, renameSync, writeFileSync } from 'node:fs'
-import type { Entry, Target, Trial } from '../faults/fault-mode.ts'
+import type { Entry, Trial } from '../faults/fault-mode.ts'
+import type { Target } from '../recording/target.ts'
 import { causeOf, entriesOf } from './findings.ts'
 import {
   CommandLineError,

@@ -7,7 +7,7 @@ import { parseArgs } from 'node:util'
 import type { FileSystemModel } from 'holdfast/internal/disk'
 import { loaderFlags } from '../core/loader-flags.ts'
 import { quoteWord } from '../core/processes.ts'
-import type { RecorderName } from '../faults/fault-mode.ts'
+import type { RecorderName } from '../recording/target.ts'
 
 /** Invalid command-line usage. Results in exit code 2. */
 export class CommandLineError extends Error {}

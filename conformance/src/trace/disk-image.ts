@@ -60,11 +60,11 @@ export function loadDisk(
     const size = Number(stats.size)
     budget.spend(1, 'files', inner, size)
     const key = `${stats.dev} ${stats.ino}`
-    if (loaded.has(key)) disk = disk.setName(inode, name, loaded.get(key), '')
-    else if (stats.isFile()) disk = disk.create(inode, name, loadFile(path, size, inner, budget), '')
-    else if (stats.isDirectory()) disk = disk.create(inode, name, new Directory(), '')
+    if (loaded.has(key)) disk = disk.setName(inode, name, loaded.get(key))
+    else if (stats.isFile()) disk = disk.create(inode, name, loadFile(path, size, inner, budget))
+    else if (stats.isDirectory()) disk = disk.create(inode, name, new Directory())
     else if (stats.isSymbolicLink())
-      disk = disk.create(inode, name, new SymbolicLink(fs.readlinkSync(path), root), '')
+      disk = disk.create(inode, name, new SymbolicLink(fs.readlinkSync(path), root))
     loaded.set(key, disk.namesIn(inode).get(name))
     if (stats.isDirectory()) load(inner, loaded.get(key) as Inode)
   }
@@ -90,15 +90,15 @@ export function correctModel(model: DiskState, real: DiskState): DiskState {
   const modelled = new Map(Array.from(model.paths(), ({ path, node }) => [path, node]))
   const nodes = new Map([[rootInode, rootInode]])
   let disk = model
-  for (const [name] of model.namesIn(rootInode).entries()) disk = disk.setName(rootInode, name, undefined, '')
+  for (const [name] of model.namesIn(rootInode).entries()) disk = disk.setName(rootInode, name, undefined)
   for (const { directory, name, path, node } of real.paths()) {
     const [content, parent, twin] = [real.contentOf(node), nodes.get(directory) as Inode, modelled.get(path)]
     const isCorrect = twin !== undefined && content && model.contentOf(twin)?.hash().equals(content.hash())
     const existing = nodes.get(node) ?? (isCorrect ? twin : undefined)
     disk =
       existing === undefined
-        ? disk.create(parent, name, content ?? new Directory(), '')
-        : disk.setName(parent, name, existing, '')
+        ? disk.create(parent, name, content ?? new Directory())
+        : disk.setName(parent, name, existing)
     nodes.set(node, disk.namesIn(parent).get(name) as Inode)
   }
   return disk.flush(() => true)

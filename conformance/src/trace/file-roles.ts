@@ -1,6 +1,6 @@
 /** Names files by their role, so that sites and findings do not depend on the names that one run chose. */
 import { posix } from 'node:path'
-import type { DiskChange } from 'holdfast/internal/disk'
+import type { ChangeOrigin, DiskChange } from 'holdfast/internal/disk'
 import { groupBy } from '../core/group-by.ts'
 
 const variableParts = [
@@ -55,12 +55,10 @@ export class FileRoles {
   }
 
   /** Follows a change to a directory. `args` are the arguments of its system call. */
-  observe(change: DiskChange, args: readonly string[]): void {
+  observe({ operation, path, newPath: target }: ChangeOrigin, args: readonly string[]): void {
     this.#roles.clear()
     this.#lastingPatterns = undefined
     this.#randomNames = undefined
-    const { operation, paths } = parseChange(change)
-    const [path = '', target] = paths
     const [, prefix] = /^((?:.*\/)?[\da-f]{2})\/[\da-f]{30,}$/.exec(target ?? path) ?? []
     if (prefix !== undefined) this.#hashPrefixes.add(prefix)
     if (operation === 'creation' || operation === 'mkdir' || operation === 'symlink') {
@@ -87,10 +85,10 @@ export class FileRoles {
   }
 
   /** Describes a change without its offsets, as in `write to store/#.wal`. */
-  ofChange(change: DiskChange, action: 'write to' | 'resize of' = 'write to'): string {
-    const { operation, paths } = parseChange(change)
-    const roles = paths.map((path) => this.ofPath(path)).join(' to ')
-    return change.kind === 'name' ? `${operation} of ${roles}` : `${action} ${roles}`
+  ofChange({ kind, origin }: DiskChange, action: 'write to' | 'resize of' = 'write to'): string {
+    const { operation, path, newPath } = origin
+    if (kind !== 'name') return `${action} ${this.ofPath(path)}`
+    return `${operation} of ${this.ofPath(path)}${newPath === undefined ? '' : ` to ${this.ofPath(newPath)}`}`
   }
 
   #specialName(path: string): string | undefined {
@@ -148,18 +146,3 @@ const mayBeRandom = (name: string, destination = ''): boolean =>
 /** Whether a long word mixes cases or digits as ordinary names rarely do. */
 const looksRandom = (name: string): boolean =>
   name.match(/\w{6,}/g)?.some((word) => /[a-z\d][A-Z]|[A-Z]{2}[a-z]|\d[g-z]/.test(word)) ?? false
-
-/**
- * Returns the path of the directory that a change of a name was made in. It is the path at the time of the
- * change, because the directory may have been renamed or removed since.
- */
-export function directoryOf(change: Extract<DiskChange, { kind: 'name' }>): string {
-  const { paths } = parseChange(change)
-  return posix.dirname(paths.at(change.target === undefined ? 0 : -1) ?? '')
-}
-
-function parseChange({ kind, text }: DiskChange): { operation: string; paths: string[] } {
-  const [, syscall = '', subject = ''] = /^(\w+) ([^,]*)/.exec(text) ?? []
-  const operation = syscall.replace(/^(open|creat).*/, 'creation').replace(/at2?$/, '')
-  return { operation, paths: kind === 'name' ? subject.split(' to ') : [subject] }
-}

@@ -59,7 +59,7 @@ export function copyFailedWrites(twin: DiskState, files: DiskState): DiskState {
       const length = Math.min(change.bytes.length, (files.contentOf(node)?.size ?? 0) - change.offset)
       const content = source.contentOf(source === files ? node : change.node) as Content
       return length > 0
-        ? result.write(node, change.offset, content.read(change.offset, length), change.text)
+        ? result.write(node, change.offset, content.read(change.offset, length), change.origin)
         : result
     }, disk)
   const reverted = write(files, durable).flush(() => true)

@@ -3,6 +3,7 @@ import type { Content, DiskState } from 'holdfast/internal/disk'
 import { FileRoles } from './file-roles.ts'
 import { Budget } from './limits.ts'
 import { isStoppingCall } from './mapped-files.ts'
+import { formatOrigin } from './origin.ts'
 import { SyscallReplayer, type SyscallReplayerOptions, syscallEffects } from './syscall-replayer.ts'
 import { parseDescriptorPath, type TracedCall } from './traced-call.ts'
 
@@ -98,9 +99,10 @@ export class Recorder<T> {
           : change.kind === 'name'
             ? 'directory'
             : 'write'
-      const text = kind === 'sync' ? `${call.name} ${path ?? ''}` : `${change?.text}`
+      const text =
+        change === undefined || kind === 'sync' ? `${call.name} ${path ?? ''}` : formatOrigin(change.origin)
       this.#marks.push({ kind, path: path ?? '.', text, phase, firstChange })
-      if (change !== undefined && kind === 'directory') this.roles.observe(change, call.args)
+      if (change !== undefined && kind === 'directory') this.roles.observe(change.origin, call.args)
       // Without the latest mapped writes, this is not the state that a kill would leave.
       if (replayer.mappedPath !== undefined && !isStoppingCall(call)) this.#isPointDue = true
       else this.addPoint(call.name, false, disk, path)

@@ -2,6 +2,7 @@
 import { posix } from 'node:path'
 import type { FileSync, Link } from 'holdfast/internal/disk'
 import {
+  type ChangeOrigin,
   Content,
   Directory,
   type DiskChange,
@@ -150,8 +151,12 @@ const competesForOffset = (one: Write, other: Write): boolean =>
     ? one.file.node === other.file.node
     : one.file === other.file && one.explicitOffset === undefined && other.explicitOffset === undefined
 
-const formatWrite = ({ name, path, bytes }: Write, offset: number): string =>
-  `${name} ${path}, ${bytes.length} bytes at ${offset}`
+const originOf = ({ name, path, bytes }: Write, offset: number): ChangeOrigin => ({
+  operation: 'write',
+  syscall: name,
+  path,
+  range: { offset, length: bytes.length },
+})
 
 export class SyscallReplayer {
   /** The first operation that the model cannot follow, as a phrase that completes "the store ...". */
@@ -239,13 +244,13 @@ export class SyscallReplayer {
       const writes = findMappedWrites(model, real)
       const path = this.#pathOfNode(node) ?? file.path
       for (const { bytes } of writes) this.#spendOnWrite(bytes.length, node, path)
-      for (const { offset, bytes, run } of writes)
-        this.#disk = this.#disk.write(
-          node,
-          offset,
-          bytes,
-          `mmap ${path}, ${run.length} bytes at ${run.offset}`,
-        )
+      for (const { offset, bytes, run: range } of writes)
+        this.#disk = this.#disk.write(node, offset, bytes, {
+          operation: 'write',
+          syscall: 'mmap',
+          path,
+          range,
+        })
       file.compared = { model: this.#disk.contentOf(node), real }
       if (writes.length > 0) yield path
     }
@@ -277,7 +282,10 @@ export class SyscallReplayer {
     for (const write of this.#unappliedWrites()) {
       const offset = offsetOf(write, disk, positions.get(write.file))
       if (write.explicitOffset === undefined) positions.set(write.file, offset + write.bytes.length)
-      disk = disk.write(write.file.node, offset, write.bytes, `${formatWrite(write, offset)}, in flight`)
+      disk = disk.write(write.file.node, offset, write.bytes, {
+        ...originOf(write, offset),
+        isInFlight: true,
+      })
     }
     return disk
   }
@@ -410,12 +418,7 @@ export class SyscallReplayer {
     const written = bytes.subarray(0, count)
     this.lastWriteEnd = offset + count
     if (explicitOffset === undefined) file.position = offset + count
-    this.#disk = this.#disk.write(
-      file.node,
-      offset,
-      written,
-      formatWrite({ ...write, bytes: written }, offset),
-    )
+    this.#disk = this.#disk.write(file.node, offset, written, originOf({ ...write, bytes: written }, offset))
     if (isSynced)
       this.#disk = this.#disk.flush(({ number }) => number >= changeCount, {
         node: file.node,
@@ -428,7 +431,8 @@ export class SyscallReplayer {
     const { name, args } = call
     const file = this.#fileAt(args[0])
     const [from, to] = this.#processes.pathArguments(call).map((path) => this.#locate(path))
-    const text = `${name} ${from?.path ?? this.#formatPath(args[0])}`
+    const path = from?.path ?? this.#formatPath(args[0])
+    const as = (operation: ChangeOrigin['operation']): ChangeOrigin => ({ operation, syscall: name, path })
     if (permissionCalls.includes(name)) this.#changePermissions(call, file, from)
     switch (syscallEffects.get(name)) {
       case 'open':
@@ -446,7 +450,7 @@ export class SyscallReplayer {
         this.#map(call, result)
         break
       case 'symlink':
-        if (from !== undefined) this.#symlink(call, from, text)
+        if (from !== undefined) this.#symlink(call, from, as('symlink'))
         break
       case 'opaque': {
         // Pipes and sockets hold no data, and are left out of the model.
@@ -461,22 +465,24 @@ export class SyscallReplayer {
         if (file !== undefined) file.position = result
         break
       case 'resize':
-        this.#resize(file?.node ?? this.#follow(from), parseTracedNumber(args[1]) ?? 0, text)
+        this.#resize(file?.node ?? this.#follow(from), parseTracedNumber(args[1]) ?? 0, as('resize'))
         break
       case 'allocate':
-        this.#allocate(call, text)
+        this.#allocate(call, as('resize'))
         break
       case 'copy':
         this.#copy(call, result)
         break
       case 'makeDirectory':
-        if (from !== undefined) this.#create(call, from, new Directory(), text)
+        if (from !== undefined) this.#create(call, from, new Directory(), as('mkdir'))
         break
-      case 'remove':
+      case 'remove': {
         if (from?.node === undefined) break
-        if (this.#disk.contentOf(from.node)) this.#onFileOperation?.('deleted')
-        this.#disk = this.#disk.setName(from.directory, from.name, undefined, text)
+        const isFile = this.#disk.contentOf(from.node) !== undefined
+        if (isFile) this.#onFileOperation?.('deleted')
+        this.#disk = this.#disk.setName(from.directory, from.name, undefined, as(isFile ? 'unlink' : 'rmdir'))
         break
+      }
       case 'rename':
       case 'link':
         this.#rename(call, from, to)
@@ -490,7 +496,7 @@ export class SyscallReplayer {
     const path = parseDescriptorPath(result) ?? ''
     const flags = name === 'creat' ? 'O_CREAT|O_TRUNC' : args.slice(1).join('|')
     const location = this.#locate(path)
-    const text = `${name} ${location?.path}`
+    const origin = { syscall: name, path: location?.path ?? this.#formatPath(result) }
     let node = this.#nodeAt(path)
     if (location !== undefined && flags.includes('O_TMPFILE')) {
       const [disk, unlinked] = this.#disk.createUnlinked()
@@ -498,12 +504,12 @@ export class SyscallReplayer {
       this.#setInitialPermissions(call, unlinked)
       node = unlinked
     } else if (location !== undefined && node === undefined && flags.includes('O_CREAT')) {
-      node = this.#create(call, location, new Content(), text)
+      node = this.#create(call, location, new Content(), { ...origin, operation: 'creation' })
       this.#onFileOperation?.('created')
     }
     // The file is unknown if a kill hid the result of its creation. The descriptor's last use must not apply.
     if (node === undefined) return void this.#files.delete(`${descriptor}`)
-    if (flags.includes('O_TRUNC')) this.#resize(node, 0, text)
+    if (flags.includes('O_TRUNC')) this.#resize(node, 0, { ...origin, operation: 'resize' })
     const isSynced = /O_D?SYNC/.test(flags)
     this.#register(descriptor, { node, isSynced, isAppending: flags.includes('O_APPEND'), position: 0 })
   }
@@ -519,8 +525,8 @@ export class SyscallReplayer {
     this.#files.set(`${descriptor}`, file).set(`${descriptor} ${file.node}`, file)
   }
 
-  #create(call: TracedCall, link: Link, state: Content | Directory, text: string): Inode {
-    this.#disk = this.#disk.create(link.directory, link.name, state, text)
+  #create(call: TracedCall, link: Link, state: Content | Directory, origin: ChangeOrigin): Inode {
+    this.#disk = this.#disk.create(link.directory, link.name, state, origin)
     const node = this.#disk.namesIn(link.directory).get(link.name) as Inode
     this.#setInitialPermissions(call, node)
     return node
@@ -541,12 +547,12 @@ export class SyscallReplayer {
       this.#permissions?.set(this.#disk, node, { ...before, ...parsePermissionChange(name, args) })
   }
 
-  #symlink(call: TracedCall, location: Location, text: string): void {
+  #symlink(call: TracedCall, location: Location, origin: ChangeOrigin): void {
     const link = new SymbolicLink(parseTracedBytes(call.args[0]).toString(), this.#layout.root)
     const target = link.resolve(this.#layout, location.path)
     if (this.#layout.toInner(target) === undefined)
       this.unsupported ??= `links ${location.path} to ${target}, outside its directory`
-    this.#create(call, location, link, text)
+    this.#create(call, location, link, origin)
   }
 
   /** Returns the inode at a location, or the one that a symbolic link there leads to. */
@@ -557,13 +563,13 @@ export class SyscallReplayer {
     return this.#follow(this.#locate(content.resolve(this.#layout, location.path)), maxLinks - 1)
   }
 
-  #resize(node: Inode | undefined, size: number, text: string): void {
+  #resize(node: Inode | undefined, size: number, origin: ChangeOrigin): void {
     if (node === undefined || !this.#disk.contentOf(node)) return
     if (size < this.#fileSize(node)) this.#onFileOperation?.('truncated')
-    this.#disk = this.#disk.truncate(node, size, text)
+    this.#disk = this.#disk.truncate(node, size, origin)
   }
 
-  #allocate({ args }: TracedCall, text: string): void {
+  #allocate({ args }: TracedCall, origin: ChangeOrigin): void {
     const file = this.#fileAt(args[0])
     if (file === undefined) return
     const [, mode = ''] = args
@@ -573,9 +579,9 @@ export class SyscallReplayer {
     if (/PUNCH_HOLE|ZERO_RANGE/.test(mode)) {
       const count = Math.max(0, Math.min(length, size - offset))
       this.#spendOnWrite(count, file.node, this.#formatPath(args[0]))
-      this.#disk = this.#disk.write(file.node, offset, Buffer.alloc(count), text)
+      this.#disk = this.#disk.write(file.node, offset, Buffer.alloc(count), origin)
     }
-    if (!mode.includes('KEEP_SIZE')) this.#resize(file.node, Math.max(size, offset + length), text)
+    if (!mode.includes('KEEP_SIZE')) this.#resize(file.node, Math.max(size, offset + length), origin)
   }
 
   /** Replays an in-kernel copy. The trace omits the data, so it is read from the modelled source file. */
@@ -616,15 +622,17 @@ export class SyscallReplayer {
       /^\/proc\/[^/]+\/fd\/(\d+)$/.exec(this.#processes.pathArguments(call)[0] ?? '') ?? []
     const node =
       from?.node ?? (args[1] === '""' ? this.#fileAt(args[0]) : this.#files.get(`${descriptor}`))?.node
-    const text = `${name} ${from?.path ?? 'an unnamed file'} to ${to?.path ?? 'elsewhere'}`
-    const isMove = name.startsWith('rename') && from !== undefined
+    const operation = syscallEffects.get(name) === 'rename' ? 'rename' : 'link'
+    const paths = { path: from?.path ?? 'an unnamed file', newPath: to?.path ?? 'elsewhere' }
+    const origin: ChangeOrigin = { operation, syscall: name, ...paths }
+    const isMove = operation === 'rename' && from !== undefined
     if (isMove || to !== undefined) this.#onFileOperation?.(isMove ? 'renamed' : 'created')
     if (to === undefined) {
-      if (isMove) this.#disk = this.#disk.setName(from.directory, from.name, undefined, text)
+      if (isMove) this.#disk = this.#disk.setName(from.directory, from.name, undefined, origin)
     } else if (node === undefined) this.unsupported ??= `moves ${to.path} in from outside its directory`
-    else if (!isMove) this.#disk = this.#disk.setName(to.directory, to.name, node, text)
+    else if (!isMove) this.#disk = this.#disk.setName(to.directory, to.name, node, origin)
     else if (node !== to.node)
-      this.#disk = this.#disk.rename(from, to, text, args[4]?.includes('EXCHANGE') ? to.node : undefined)
+      this.#disk = this.#disk.rename(from, to, origin, args[4]?.includes('EXCHANGE') ? to.node : undefined)
   }
 
   #nodeAt(path: string): Inode | undefined {

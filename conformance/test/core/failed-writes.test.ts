@@ -1,10 +1,10 @@
 /** Checks which states the oracle accepts at a restart that follows a failed write. */
 import { describe, expect, test } from 'vitest'
 import type { storageKinds } from '../../src/adapters/index.ts'
-import { formatEvents } from '../../src/core/format-events.ts'
 import { TooLargeError } from '../../src/core/incomplete-error.ts'
 import { Oracle } from '../../src/core/oracle.ts'
 import type { AnySubject } from '../../src/core/subject.ts'
+import { formatStep, toTraceSteps } from '../../src/core/trace-steps.ts'
 import { logSubject } from '../../src/holdfast/subjects/log.ts'
 import { stateMachineSubject } from '../../src/holdfast/subjects/state-machine.ts'
 import { adapterSubject } from '../support/adapter-subject.ts'
@@ -247,11 +247,10 @@ test('a trace shows the restart that follows a failed read', () => {
     { kind: 'ended', result: { threw: 'EIO' }, isFaulted: true, readError: { name: 'Poisoned' } },
   ] as const
   const lines = ['trim(1) threw EIO', 'read threw Poisoned']
-  expect(formatEvents(events)).toEqual(lines)
-  expect(formatEvents([...events, { kind: 'stopping', how: 'crash' }, { kind: 'reopening' }])).toEqual([
-    ...lines,
-    'crash and reopen',
-  ])
+  expect(toTraceSteps(events).map(formatStep)).toEqual(lines)
+  expect(
+    toTraceSteps([...events, { kind: 'stopping', how: 'crash' }, { kind: 'reopening' }]).map(formatStep),
+  ).toEqual([...lines, 'crash and reopen'])
 })
 
 test('gives up on a restart if the failed writes have too many outcomes', () => {

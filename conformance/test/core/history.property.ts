@@ -1,4 +1,5 @@
 /** Checks the history in a report against the calls that the adapter has really received. */
+
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { propertyParameters } from '../../../test/support/property-parameters.ts'
@@ -6,6 +7,7 @@ import { temporaryDirectory } from '../../../test/support/temporary-directory.ts
 import { defineAdapter } from '../../src/adapters/index.ts'
 import { choicesForAction, Run, replayScript } from '../../src/core/run.ts'
 import type { AnySubject } from '../../src/core/subject.ts'
+import { formatStep } from '../../src/core/trace-steps.ts'
 
 const scenarios = fc.record({
   actions: fc.array(fc.constantFrom('call', 'reopen', 'crash', 'tick')),
@@ -40,7 +42,7 @@ test('a history lists each open, write, close and crash, and the one that failed
     const run = new Run(subject, directory, { hasExternalFaults: true, closesAfterError })
     const { trace, violation } = await run.execute(replayScript(subject, actions.map(choicesForAction)))
     expect(violation).toBeUndefined()
-    const text = trace.join('\n')
+    const text = trace.map(formatStep).join('\n')
     expect(text.match(/\b(reopen|set|close(?! failed)|crash)\b/g) ?? []).toEqual(received.slice(1))
     if (failing < received.length) expect(text).toContain('EIO in call')
   })

@@ -2,10 +2,10 @@
 import { expect, test } from 'vitest'
 import { temporaryDirectory } from '../../../test/support/temporary-directory.ts'
 import { defineAdapter } from '../../src/adapters/index.ts'
-import { formatEvents } from '../../src/core/format-events.ts'
 import { type Event, Oracle } from '../../src/core/oracle.ts'
 import { Run } from '../../src/core/run.ts'
 import type { AnySubject } from '../../src/core/subject.ts'
+import { formatStep, toTraceSteps } from '../../src/core/trace-steps.ts'
 
 /** What a store could show, right or wrong, after a call that writes a, b and c. */
 const states = ['', 'a', 'b', 'c', 'ab', 'ac', 'bc', 'abc']
@@ -81,7 +81,10 @@ test.each([
 test('a trace names the calls that had returned, unless all of them did', async () => {
   const { inFlight } = await acknowledge('log', [1])
   const call = 'append(entries: [a, b], concurrent: [c])'
-  expect(formatEvents(inFlight)).toEqual([`${call} was in flight`, 'its overlapping call 2 had returned'])
+  expect(toTraceSteps(inFlight).map(formatStep)).toEqual([
+    `${call} was in flight`,
+    'its overlapping call 2 had returned',
+  ])
   const ended = { kind: 'ended', result: { returned: undefined }, isFaulted: false } as const
-  expect(formatEvents([...inFlight, ended])).toEqual([`${call} returned`])
+  expect(toTraceSteps([...inFlight, ended]).map(formatStep)).toEqual([`${call} returned`])
 })

@@ -1,9 +1,11 @@
 /** Checks the events and violations that a `Run` reports. */
+
 import { setImmediate } from 'node:timers/promises'
 import { describe, expect, test } from 'vitest'
 import type { Action, Event } from '../../src/core/oracle.ts'
 import { choiceForFault, Run, replayScript } from '../../src/core/run.ts'
 import { type AnySubject, PendingResult } from '../../src/core/subject.ts'
+import { formatStep } from '../../src/core/trace-steps.ts'
 
 test('emits no event for a write that settles during the final close', async () => {
   const subject: AnySubject = {
@@ -131,5 +133,9 @@ test.each([
   }
   const script = replayScript(subject, [[choiceForFault(1, fault)]])
   const { violation, trace } = await new Run(subject, '').execute(script)
-  expect([violation, releases, trace.slice(-2)]).toEqual([undefined, [method, 'close'], [line, 'close']])
+  expect([violation, releases, trace.slice(-2).map(formatStep)]).toEqual([
+    undefined,
+    [method, 'close'],
+    [line, 'close'],
+  ])
 })

@@ -7,7 +7,7 @@ import { recordScript } from '../support/scripted-trace.ts'
 async function bugOfLosing(call: RegExp, script: readonly string[]) {
   const point = recordScript(script).addPoint('end', false)
   const pending = point.disk.pending()
-  const lost = pending.findLast(({ text }) => call.test(text))
+  const lost = pending.findLast(({ origin }) => call.test(origin.syscall))
   const kept = pending.filter(({ number }) => number !== lost?.number)
   let checks = 0
   const { bug } = await diagnose(

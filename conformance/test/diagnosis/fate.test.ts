@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest'
 import type { Survival } from '../../../src/disk/index.ts'
+import { formatStep } from '../../src/core/trace-steps.ts'
 import { diagnose } from '../../src/diagnosis/diagnose.ts'
 import { recordScript } from '../support/scripted-trace.ts'
 
@@ -66,5 +67,5 @@ async function describeFates(calls: readonly string[], parts: readonly (Survival
     },
     survivors,
   )
-  return trace
+  return trace.map(formatStep)
 }

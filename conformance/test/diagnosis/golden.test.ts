@@ -5,7 +5,8 @@
 import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import type { Violation } from '../../src/core/oracle.ts'
-import { blameClose, blameError, blameTear, diagnose } from '../../src/diagnosis/diagnose.ts'
+import { blameClose, blameError, blameTear } from '../../src/diagnosis/causes.ts'
+import { diagnose } from '../../src/diagnosis/diagnose.ts'
 import { findingId } from '../../src/run/findings.ts'
 import { recordScript } from '../support/scripted-trace.ts'
 
@@ -16,7 +17,13 @@ const violations: Record<string, Violation> = {
   hang: { rule: 'unusable', source: 'call', text: 'timeout', isHang: true },
 }
 
-const setUp = ['mkdir store', 'mkdir store/old', 'create store/000012.log', 'write store/000012.log 0 data', 'sync']
+const setUp = [
+  'mkdir store',
+  'mkdir store/old',
+  'create store/000012.log',
+  'write store/000012.log 0 data',
+  'sync',
+]
 /** The power failure loses the last step. */
 const scripts = [
   ['create store/state.json'],
@@ -43,10 +50,17 @@ const format = ({ bug, cause, remedy, explainedBy = [] }: Diagnosed) =>
 
 const moments = ['in the call', 'acknowledged', 'routine', 'in open', 'after a kill', 'kill'] as const
 
-async function diagnoseScript(script: readonly string[], violation: Violation, moment: (typeof moments)[number]) {
+async function diagnoseScript(
+  script: readonly string[],
+  violation: Violation,
+  moment: (typeof moments)[number],
+) {
   const recorder = recordScript([...setUp, ...script], false, moment === 'in open' ? 'reopen' : 'append')
   const isAcknowledged = moment !== 'in the call' && moment !== 'kill'
-  const [before, last] = recorder.points.slice(-2) as [(typeof recorder.points)[0], (typeof recorder.points)[0]]
+  const [before, last] = recorder.points.slice(-2) as [
+    (typeof recorder.points)[0],
+    (typeof recorder.points)[0],
+  ]
   if (isAcknowledged) recorder.mark('acknowledgement', '')
   const point = isAcknowledged ? recorder.addPoint('end', true) : last
   const isLost = ({ number }: { number: number }) => number >= before.disk.changeCount
@@ -71,7 +85,13 @@ function diagnoseErrors(violation: Violation): Diagnosed[] {
   const error = { file: 'store/#.log', isReading: false, hasHung: false, missedSyncs: new Set<number>() }
   const errors = (['write', 'sync', 'read', 'remove', 'short write'] as const).flatMap((failure) =>
     ['append', 'recovery'].flatMap((phase) =>
-      [false, true].map((isIgnored) => ({ ...error, operation: failure === 'short write' ? failure : `failed ${failure}`, isReading: failure === 'read', phase, isIgnored })),
+      [false, true].map((isIgnored) => ({
+        ...error,
+        failure,
+        isReading: failure === 'read',
+        phase,
+        isIgnored,
+      })),
     ),
   )
   return [

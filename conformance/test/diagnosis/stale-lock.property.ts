@@ -61,8 +61,8 @@ function diagnoseCrash(crash: ScriptedCrash, lockFile: 'lost' | 'empty') {
   const kept = files.filter((file) => !crash.lost.includes(file))
   const survivors = point.disk
     .pending()
-    .filter(({ kind, text }) =>
-      kind === 'name' ? lockFile === 'empty' : kept.some((file) => text.includes(` ${file},`)),
+    .filter(({ kind, origin }) =>
+      kind === 'name' ? lockFile === 'empty' : kept.some((file) => origin.path === file),
     )
   return diagnose(
     {

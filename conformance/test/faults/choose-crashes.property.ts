@@ -30,16 +30,16 @@ function record(operations: readonly Operation[]): Point[] {
   let promises = 0
   return operations.map(({ kind, name, offset, length, byte }) => {
     const file = disk.namesIn(rootInode).get(name)
-    const text = `${kind} ${name}`
+    const origin = { operation: 'write', syscall: kind, path: name } as const
     if (kind === 'acknowledge') promises += 1
     else if (kind === 'sync') disk = disk.flush(({ node }) => node === file || node === rootInode)
-    else if (file === undefined) disk = disk.create(rootInode, name, new Content(), text)
-    else if (kind === 'write') disk = disk.write(file, offset, Buffer.alloc(length, byte), text)
-    else if (kind === 'truncate') disk = disk.resize(file, offset, text)
-    else disk = disk.rename({ directory: rootInode, name }, { directory: rootInode, name: 'c' }, text)
+    else if (file === undefined) disk = disk.create(rootInode, name, new Content(), origin)
+    else if (kind === 'write') disk = disk.write(file, offset, Buffer.alloc(length, byte), origin)
+    else if (kind === 'truncate') disk = disk.resize(file, offset, origin)
+    else disk = disk.rename({ directory: rootInode, name }, { directory: rootInode, name: 'c' }, origin)
     const isAcknowledgement = kind === 'acknowledge'
     return {
-      site: text,
+      site: `${kind} ${name}`,
       phase: 'use',
       isAcknowledgement,
       disk,
@@ -67,7 +67,7 @@ function listSurvivals({ disk }: Point): Map<number, (Survival | undefined)[]> {
       for (let sector = 0; sector <= crossed.length; sector++)
         subsets = [...subsets, ...subsets.map((subset) => [...subset, sector])]
       parts = subsets.slice(1, -1).map((sectors) => new Set(sectors))
-    } else if (change.text.endsWith('the new size')) parts = boundaries.get(change.number - 1) ?? []
+    } else if (change.kind === 'size' && !change.isExplicit) parts = boundaries.get(change.number - 1) ?? []
     survivals.set(change.number, [undefined, ...parts, 'whole'])
   }
   return survivals

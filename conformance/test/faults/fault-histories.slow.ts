@@ -1,9 +1,12 @@
 /** Checks that a history shows the fault that was injected, because nobody could repeat it otherwise. */
+
 import { describe, expect, test } from 'vitest'
 import { testSeed } from '../../../test/support/property-parameters.ts'
 import type { Kind } from '../../dist/core/adapter.js'
-import type { RecorderName, Trial } from '../../dist/faults/fault-mode.js'
+import type { Trial } from '../../dist/faults/fault-mode.js'
+import type { RecorderName } from '../../dist/recording/target.js'
 import { findFaultMode } from '../../dist/run/plan.js'
+import { formatStep } from '../../src/core/trace-steps.ts'
 import { recorders } from '../support/find.ts'
 
 const seed = Math.abs(testSeed)
@@ -24,7 +27,7 @@ async function expectFaults(
   for await (const trial of findFaultMode(mode).trials(target, seed, 3)) {
     const kind = describeFault(trial)
     if (kind === undefined) continue
-    expect(trial.trace.join('\n'), `${trial.cause}, with the seed ${seed}`).toMatch(
+    expect(trial.trace.map(formatStep).join('\n'), `${trial.cause}, with the seed ${seed}`).toMatch(
       kinds[kind] ?? 'a known kind of fault',
     )
     missing.delete(kind)
@@ -64,7 +67,9 @@ describe.each(recorders)('under %s, a history shows', (recorder) => {
       { kind: 'key-value', adapterUrl: store('planted-journal.mjs?bug=rejects-torn-tail'), recorder },
       { kill: /is cut short after (\d+) of .*\n(.*\n)*kill after \w+ store\/journal, \1 bytes/ },
       ({ cause, trace }) =>
-        /interrupted write/.test(`${cause}`) && trace.at(-2)?.startsWith('kill after') ? 'kill' : undefined,
+        /interrupted write/.test(`${cause}`) && trace.at(-2)?.text.startsWith('kill after')
+          ? 'kill'
+          : undefined,
     ))
 
   test('a kill, and a power failure with what it has lost', () =>
@@ -117,7 +122,7 @@ test('the histories on the simulated disk show each of its faults', async () => 
     seed,
     3,
   )) {
-    missing = missing.filter((fault) => !trace.some((line) => fault.test(line)))
+    missing = missing.filter((fault) => !trace.some((step) => fault.test(formatStep(step))))
     if (missing.length === 0) break
   }
   expect(missing, `with the seed ${seed}`).toEqual([])

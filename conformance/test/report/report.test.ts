@@ -1,6 +1,8 @@
 /** Checks report formatting against hand-written results. */
+
 import { DOMParser } from '@xmldom/xmldom'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
+import type { TraceStep } from '../../src/core/trace-steps.ts'
 import {
   type Finding,
   formatProblems,
@@ -23,6 +25,9 @@ const passed: TestResult = {
   findings: [],
   warnings: [],
 }
+const call = (text: string) =>
+  ({ kind: 'call', text, faults: [], outcome: 'returned', hasSucceeded: true }) as const
+const powerFailure: TraceStep = { kind: 'power failure', text: 'power failure' }
 const lost: Finding = {
   id: '1a2b3c4d',
   cause: 'append leaves its write unsynced',
@@ -37,10 +42,10 @@ const lost: Finding = {
   ],
   violation: { rule: 'lost', text: 'entry 1 is missing, expected v2.0:5000' },
   trace: [
-    'append(v1.0:16) returned',
-    'append(v2.0:5000) returned',
-    'power failure',
-    'lost: write <store>/log',
+    call('append(v1.0:16)'),
+    call('append(v2.0:5000)'),
+    powerFailure,
+    { kind: 'change', fate: 'lost', text: 'write <store>/log' },
   ],
   replay: 'npx --no-install holdfast-conformance ./mine.mjs --replay io-errors:log:0.1',
 }
@@ -262,15 +267,16 @@ test('round-trips steps and fault parameters through a replay token', () => {
 })
 
 describe('a long history', () => {
-  const appends = Array.from({ length: 500 }, (_, at) => `append(v${at + 1}.0:${5001 - at}) returned`)
-  const trace = [
+  const appends = Array.from({ length: 500 }, (_, at): TraceStep => call(`append(v${at + 1}.0:${5001 - at})`))
+  const failure = { faults: ['fsync store/log fails with EIO'], outcome: 'threw Error', hasSucceeded: false }
+  const trace: TraceStep[] = [
     ...appends
-      .with(100, `append(${'v101.0:16, '.repeat(99)}v101.1:16) (fsync store/log fails with EIO) threw Error`)
-      .with(200, 'trim(3) returned')
-      .with(300, 'trim(3) returned'),
-    'power failure',
-    'restart',
-    'lost: unlink store/0.log',
+      .with(100, { ...call(`append(${'v101.0:16, '.repeat(99)}v101.1:16)`), ...failure })
+      .with(200, call('trim(3)'))
+      .with(300, call('trim(3)')),
+    powerFailure,
+    { kind: 'other', text: 'restart' },
+    { kind: 'change', fate: 'lost', text: 'unlink store/0.log' },
   ]
   const trim = { kind: 'call', text: 'trim(3)', phase: 'trim', firstChange: 0 } as const
   const timeline = [
@@ -312,7 +318,7 @@ describe('a long history', () => {
 
 test('gives only a few of many sizes, among them that of the lost value', () => {
   const values = Array.from({ length: 30 }, (_, at) => `v1.${at}:${6000 + at}`)
-  const trace = [`append(${values.join(', ')}) returned`, 'append(v2.0:5000) returned']
+  const trace = [call(`append(${values.join(', ')})`), call('append(v2.0:5000)')]
   expect(formatProblems({ ...failed, findings: [{ ...lost, trace }] })).toContain(
     'Sizes in bytes: Z = 6025, A1 = 6026, B1 = 6027, C1 = 6028, D1 = 6029, E1 = 5000, the others up to 6024\n',
   )

@@ -1,6 +1,7 @@
 /** A real race takes these paths too rarely for a test, so the outcome of each repetition is scripted. */
 import { expect, test } from 'vitest'
-import { emptyTrial, type Target, type Trial } from '../../src/faults/fault-mode.ts'
+import { emptyTrial, type Trial } from '../../src/faults/fault-mode.ts'
+import type { Target } from '../../src/recording/target.ts'
 import { Blame } from '../../src/run/blame.ts'
 import { noFaultsMode } from '../../src/run/check-adapter.ts'
 

@@ -12,7 +12,7 @@ describe('a close after an I/O error', () => {
   test.each(recorders)('must keep the data (%s)', (recorder) => {
     const { findings } = crashTest([lifecycle('erasing-close'), ...ioErrors, '--recorder', recorder])
     expect(findings[0]?.violation.rule).toBe('lost')
-    expect(findings[0]?.trace).toContain('close and reopen')
+    expect(findings[0]?.trace.map(({ text }) => text)).toContain('close and reopen')
     expect(findings[0]?.cause).toBe('missing data after a close that follows an I/O error')
   })
 

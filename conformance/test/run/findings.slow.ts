@@ -31,9 +31,9 @@ for n in range(16): os.pwrite(file, b"x", 512 * n)
 print("done")'`
   const check = '! read -r line || [ "$(cut -c 2561 f)" = x ]'
   const { findings } = workload('printf %8192s . >f', program, check, '--effort', '0.002')
-  expect(findings.map(({ trace }) => trace.filter((line) => /^(lost|torn)/.test(line)))).toEqual([
-    ['lost: pwrite64 store/f, 1 bytes at 2560'],
-  ])
+  expect(
+    findings.map(({ trace }) => trace.flatMap(({ text }) => (/^(lost|torn)/.test(text) ? text : []))),
+  ).toEqual([['lost: pwrite64 store/f, 1 bytes at 2560']])
 })
 
 test('reports two bugs as two findings, although a missing sync has many effects', () => {

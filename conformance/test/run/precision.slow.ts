@@ -81,7 +81,7 @@ describe('after an I/O error', () => {
     expect(findings, output).toMatchObject([
       { cause: 'missing data after a close that follows an I/O error' },
     ])
-    expect(findings[0]?.trace.join('\n')).not.toContain('crash')
+    expect(findings[0]?.trace.map(({ text }) => text).join('\n')).not.toContain('crash')
   })
 
   test('a close that only throws is not blamed for what the next open does', () => {

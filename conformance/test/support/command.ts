@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { temporaryDirectory } from '../../../test/support/temporary-directory.ts'
 import { groupBy } from '../../src/core/group-by.ts'
+import { otherStep } from '../../src/core/trace-steps.ts'
 import type { Finding, TestResult } from '../../src/report/index.ts'
 
 export const projectPath = (path: string): string =>
@@ -14,12 +15,15 @@ export const projectPath = (path: string): string =>
 export const crashTest = (args: readonly string[], env = process.env) =>
   runCommand(['--seed', '1', ...args], env)
 
+/** The JSON report has each step of a trace as a line of text. */
+const asSteps = (key: string, value: string[]) => (key === 'trace' ? value.map(otherStep) : value)
+
 export function runCommand(args: readonly string[], env = process.env) {
   const report = join(temporaryDirectory(), 'report.json')
   const command = [projectPath('conformance/dist/run/main.js'), '--json', report, ...args]
   const { status, stdout, stderr } = spawnSync(process.execPath, command, { encoding: 'utf8', env })
   if (status === 70) throw new Error(stderr)
-  const results: TestResult[] = status === 2 ? [] : JSON.parse(readFileSync(report, 'utf8')).results
+  const results: TestResult[] = status === 2 ? [] : JSON.parse(readFileSync(report, 'utf8'), asSteps).results
   return { status, output: stdout + stderr, results, findings: results.flatMap(({ findings }) => findings) }
 }
 

@@ -1,6 +1,6 @@
 /** Runs one fault mode with a fixed seed and no shrinking. */
 import type { Kind } from '../../dist/core/adapter.js'
-import type { RecorderName } from '../../dist/faults/fault-mode.js'
+import type { RecorderName } from '../../dist/recording/target.js'
 import { findFaultMode } from '../../dist/run/plan.js'
 
 export const recorders = ['node', 'strace'] as const

@@ -4,10 +4,18 @@ import { DiskState } from 'holdfast/internal/disk'
 import { Recorder } from '../../src/trace/recorder.ts'
 import { escapeText } from '../../src/trace/traced-call.ts'
 
-const resolve = (path: string): string => escapeText(path === '.' ? '/data' : `/data/${path}`)
+const resolve = (path: string): string =>
+  escapeText(path === '.' ? '/data' : `/data/${decodeURIComponent(path)}`)
 
-/** Each step is a call and its arguments, such as `write PATH OFFSET TEXT`, `rename FROM TO` or `fsync PATH`. */
-export function recordScript(steps: Iterable<string>, syncsNames = false, phase = 'append'): Recorder<undefined> {
+/**
+ * Each step is a call and its arguments, such as `write PATH OFFSET TEXT`, `rename FROM TO` or `fsync PATH`. Write
+ * a space in a path as `%20`.
+ */
+export function recordScript(
+  steps: Iterable<string>,
+  syncsNames = false,
+  phase = 'append',
+): Recorder<undefined> {
   const recorder = new Recorder(
     { root: '/data', disk: DiskState.empty(), volatileFiles: [], syncsNames },
     () => undefined,

@@ -14,7 +14,7 @@ const write = (text: string): string => `write(${log}, "${escaped(text)}", ${tex
 /** Returns the content of the file `log` after a trace. */
 function replay(lines: readonly string[], final = { name: 'log', text: '' }): string {
   const content = new Content(final.text.length).write(0, Buffer.from(final.text))
-  const finalDisk = DiskState.empty().create(rootInode, final.name, content, '')
+  const finalDisk = DiskState.empty().create(rootInode, final.name, content)
   const replayer = new SyscallReplayer({
     root: '/data',
     disk: DiskState.empty(),

@@ -9,14 +9,14 @@ import { saveDisk } from '../../src/trace/disk-image.ts'
 
 test('a failed fsync does not lose previously synced data', () => {
   const empty = DiskState.empty()
-    .create(rootInode, 'file', new Content(), '')
+    .create(rootInode, 'file', new Content())
     .flush(() => true)
   const file = empty.namesIn(rootInode).get('file') as number
   const all = () => true
-  const failed = empty.write(file, 0, Buffer.from('old'), '').failFlush(all)
-  const synced = failed.write(file, 3, Buffer.from('new'), '').flush(all)
+  const failed = empty.write(file, 0, Buffer.from('old')).failFlush(all)
+  const synced = failed.write(file, 3, Buffer.from('new')).flush(all)
   const recovered = synced
-    .write(file, 6, Buffer.from('next'), '')
+    .write(file, 6, Buffer.from('next'))
     .failFlush(all)
     .flush(all)
     .afterPowerLoss(new Map())
@@ -26,10 +26,10 @@ test('a failed fsync does not lose previously synced data', () => {
 test('a large write can tear, or cut its file short, in any quarter', () => {
   const quarter = 2 ** 15
   const empty = DiskState.empty()
-    .create(rootInode, 'file', new Content(), '')
+    .create(rootInode, 'file', new Content())
     .flush(() => true)
   const file = empty.namesIn(rootInode).get('file') as number
-  const disk = empty.write(file, 0, Buffer.alloc(4 * quarter, 1), '')
+  const disk = empty.write(file, 0, Buffer.alloc(4 * quarter, 1))
   const [holes, ends, draw] = [new Set<number>(), new Set<number>(), seeded(1)]
   for (let run = 0; run < 200; run++) {
     const content = disk.afterPowerLoss(partialSurvivors(disk.pending(), draw)).contentOf(file) as Content
@@ -47,7 +47,7 @@ test.skipIf(!canMount())('does not save half of a state on a full disk (needs pe
   const root = mountTmpfs(temporaryDirectory(), 1)
   // The first write is cut short. The second finds no space at all.
   for (const name of ['first', 'second']) {
-    const disk = DiskState.empty().create(rootInode, name, content, '')
+    const disk = DiskState.empty().create(rootInode, name, content)
     expect(() => saveDisk(disk, root)).toThrow('no room for a crash state')
   }
 })

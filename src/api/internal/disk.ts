@@ -6,6 +6,7 @@ export { createRandom } from '../../../failpoints/index.ts'
 export { partitionPoint } from '../../base/index.ts'
 export {
   blockBytes,
+  type ChangeOrigin,
   Content,
   Directory,
   type DiskChange,

@@ -1,4 +1,5 @@
 /** Compares a store with its model under crashes, I/O errors, full disks and corruption. */
+
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import { test } from 'vitest'
@@ -6,6 +7,7 @@ import { recorded, type Source, seeded } from '../../../conformance/src/core/dra
 import type { Action } from '../../../conformance/src/core/oracle.ts'
 import { choicesForAction, drawScript } from '../../../conformance/src/core/run.ts'
 import type { AnySubject } from '../../../conformance/src/core/subject.ts'
+import { formatStep } from '../../../conformance/src/core/trace-steps.ts'
 import { runInProcess } from '../../../conformance/src/faults/in-process.ts'
 import {
   replayOnSimulatedDisk,
@@ -102,7 +104,7 @@ export function testOnRealFiles(
 }
 
 function assertNoViolation({ violation, trace }: Pick<SimulationResult, 'violation' | 'trace'>): void {
-  if (violation !== undefined) throw new Error([violation.text, ...trace].join('\n'))
+  if (violation !== undefined) throw new Error([violation.text, ...trace.map(formatStep)].join('\n'))
 }
 
 function startingWith(first: number, rest: Source): Source {

@@ -8,10 +8,10 @@ import { setImmediate } from 'node:timers/promises'
 import { type DiskCall, type DiskFault, SimulatedDisk } from 'holdfast/disk'
 import { FailpointRegistry } from 'holdfast/failpoints'
 import { Draw, type Source, type StepChoices, seeded } from '../../core/draw.ts'
-import { formatModelCall } from '../../core/format-events.ts'
 import { type ErrorSource, type Event, type Observation, Oracle, type Violation } from '../../core/oracle.ts'
 import { attempt } from '../../core/run.ts'
 import { type AnySubject, type CallResult, PendingResult, type StoreDriver } from '../../core/subject.ts'
+import { formatModelCall, otherStep, type TraceStep } from '../../core/trace-steps.ts'
 import { drawFault, drawSwarm, type Swarm } from './swarm.ts'
 
 const directory = '/node/store'
@@ -50,7 +50,7 @@ type Coverage = typeof noCoverage
 export interface SimulationResult {
   readonly violation: Violation | undefined
   readonly steps: readonly StepChoices[]
-  readonly trace: readonly string[]
+  readonly trace: readonly TraceStep[]
   readonly coverage: Coverage
 }
 
@@ -109,7 +109,7 @@ class SimulatedRun {
   readonly #swarm: Swarm
   readonly #failpoints = new FailpointRegistry({ seed: 0 })
   readonly #coverage = { ...noCoverage }
-  readonly #trace: string[] = []
+  readonly #trace: TraceStep[] = []
   readonly #pending = new Set<Promise<unknown>>()
   readonly #strayFiles = new Set<string>()
   readonly #writes: DiskCall[] = []
@@ -226,7 +226,7 @@ class SimulatedRun {
   }
 
   async #call(at: number, call: object): Promise<void> {
-    this.#note(formatModelCall(call))
+    this.#note({ kind: 'call', text: formatModelCall(call), faults: [], outcome: '', hasSucceeded: true })
     if (this.#pending.size > 0) this.#coverage.overlappingCalls += 1
     const isAtomic = (this.#subject.partialStates?.(this.#oracle.state, call) ?? []).length === 0
     this.#record({ kind: 'started', at, action: { kind: 'call', call, choices: [] } })
@@ -363,7 +363,7 @@ class SimulatedRun {
     else if (isCorrupt && this.#lastError?.reason === 'corrupt') this.#coverage.detectedCorruptions += 1
     else oracle.record(this.#unusable('recovery'))
     this.#violation ??= oracle.violation
-    if (this.#violation !== undefined) this.#trace.push(description)
+    if (this.#violation !== undefined) this.#trace.push(otherStep(description))
   }
 
   /** After an idle period, a flipped bit must be reported or be harmless, even in the last commit. */
@@ -442,7 +442,7 @@ class SimulatedRun {
     this.#violation ??= this.#oracle.violation
   }
 
-  #note(line: string): void {
-    if (this.#violation === undefined) this.#trace.push(line)
+  #note(step: TraceStep | string): void {
+    if (this.#violation === undefined) this.#trace.push(typeof step === 'string' ? otherStep(step) : step)
   }
 }

@@ -1,0 +1,65 @@
+/** A cause names a file as it is, and an operation whichever system call has made it. */
+import fc from 'fast-check'
+import { expect, test } from 'vitest'
+import { propertyParameters } from '../../../test/support/property-parameters.ts'
+import type { Recorder } from '../../src/trace/recorder.ts'
+import { escapeText } from '../../src/trace/traced-call.ts'
+import { recordScript } from '../support/scripted-trace.ts'
+
+const describeChanges = ({ roles, replayer }: Recorder<undefined>): string[] => [
+  ...new Set(replayer.disk.pending().map((change) => roles.ofChange(change))),
+]
+
+/** None is long enough to pass for a random name, or has a number. */
+const name = fc
+  .array(fc.constantFrom('db', 'x', ', ', ',', ' ', ' to ', '\t', '\n', '"', 'é'), {
+    minLength: 1,
+    maxLength: 5,
+  })
+  .map((parts) => `${parts.join('.')}.z`)
+
+test('a name may contain the words and the punctuation of a cause', () => {
+  const property = fc.property(name, name, (from, to) => {
+    fc.pre(from !== to)
+    const [a, b] = [from, to].map(encodeURIComponent)
+    expect(describeChanges(recordScript([`create ${a}`, `write ${a} 0 data`, `rename ${a} ${b}`]))).toEqual([
+      `creation of ${from}`,
+      `write to ${from}`,
+      `rename of ${from} to ${to}`,
+    ])
+  })
+  fc.assert(property, propertyParameters(200))
+})
+
+const [root, file, directory, next] = ['', '/file', '/dir', '/next'].map((path) => escapeText(`/data${path}`))
+const at = `AT_FDCWD<${root}>`
+
+test.each<[string, ...string[][]]>([
+  ['rmdir of dir', ['rmdir', `"${directory}"`], ['unlinkat', at, `"${directory}"`, 'AT_REMOVEDIR']],
+  ['unlink of file', ['unlink', `"${file}"`], ['unlinkat', at, `"${file}"`, '0']],
+  ['mkdir of next', ['mkdir', `"${next}"`, '0755'], ['mkdirat', at, `"${next}"`, '0755']],
+  [
+    'link of file to next',
+    ['link', `"${file}"`, `"${next}"`],
+    ['linkat', at, `"${file}"`, at, `"${next}"`, '0'],
+  ],
+  ['symlink of next', ['symlink', `"${file}"`, `"${next}"`], ['symlinkat', `"${file}"`, at, `"${next}"`]],
+  [
+    'rename of file to next',
+    ['rename', `"${file}"`, `"${next}"`],
+    ['renameat', at, `"${file}"`, at, `"${next}"`],
+    ['renameat2', at, `"${file}"`, at, `"${next}"`, '0'],
+  ],
+  [
+    'creation of next',
+    ['creat', `"${next}"`, '0644'],
+    ['open', `"${next}"`, 'O_RDWR|O_CREAT', '0644'],
+    ['openat', at, `"${next}"`, 'O_RDWR|O_CREAT', '0644'],
+  ],
+])('every system call for the %s has that cause', (cause, ...calls) => {
+  for (const [name = '', ...args] of calls) {
+    const recorder = recordScript(['mkdir dir', 'create file', 'sync'])
+    recorder.apply({ thread: 1, name, args, result: cause.startsWith('creation') ? `4<${next}>` : '0' })
+    expect(describeChanges(recorder), name).toEqual([cause])
+  }
+})

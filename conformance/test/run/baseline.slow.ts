@@ -22,6 +22,20 @@ const store = (name: string, ...features: string[]): string =>
 const lazy = store('json', 'lazy-file')
 const shortRun = [`--seed=${seed}`, '--fault=power-loss', '--effort=0.02']
 
+// Release 0.1.0 has written these files. Never record them again.
+test.each(['no-sync-in-append', 'no-write-loop', 'no-checksum-after-close'])(
+  'the baseline of 0.1.0 for %s still lists its findings',
+  (bug) => {
+    const file = projectPath(`conformance/test/run/baselines-0.1.0/${bug}.json`)
+    const BUGS = bug === 'no-checksum-after-close' ? `${bug} no-count-check` : bug
+    const adapter = projectPath('conformance/test/stores/remedy-log.ts')
+    const { status, output, findings } = runCommand([adapter, `--known=${file}`], { ...process.env, BUGS })
+    expect(status, output).toBe(0)
+    const ids = Object.keys(readJson(file)).filter((key) => key !== 'version' && key !== 'run')
+    expect(new Set(findings.map(({ id }) => id))).toEqual(new Set(ids))
+  },
+)
+
 test('a known loss after one failed call does not tolerate a loss after another', () => {
   const file = writeKnown({})
   const [before, after] = [

@@ -84,6 +84,13 @@ test('the command writes the documented baseline for that log', () => {
   expect(JSON.parse(written)).toEqual(JSON.parse(documented))
 })
 
+test('the baseline that 0.1.0 wrote for that log still passes', () => {
+  const known = join(root, 'conformance/test/run/baselines-0.1.0/guide.json')
+  expect(project(withoutSync).npx(command, `--known=${known}`)).toMatch(
+    /0 new findings and 1 known.*exit code 0$/s,
+  )
+})
+
 test('the key-value store fails, and the report says how to replace a file', () => {
   const output = project().npx('npx --no-install holdfast-conformance ./json-adapter.ts', ...powerLoss)
   expect(output).toMatch(/Help: .* Never rewrite a file in place.*exit code 1$/s)

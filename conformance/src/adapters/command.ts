@@ -35,12 +35,16 @@ const handshakeSeconds = 10
  */
 const maxWriteBytes = 65_536
 
+/** The limit on a line of the program. It is half of the longest string that Node.js can hold. */
+export const maxLineBytes: number = 256 * 2 ** 20
+
 class StorageCommand {
   readonly #child: ChildProcess
   readonly #output: Readable
   readonly #replies: AsyncIterator<string>
   readonly #exited: Promise<string>
-  #isInsideLine = false
+  /** The length of the unfinished line. It stays above the limit once it has passed it. */
+  #lineBytes = 0
   #sent: Promise<void> = Promise.resolve()
 
   constructor(command: string) {
@@ -59,18 +63,37 @@ class StorageCommand {
     this.#child.stdin?.on('error', () => undefined).write('\n')
     const output = file?.stream ?? this.#child.stdout
     if (output === null) throw new AdapterError(`${command} has no standard output`)
+    const lines = createInterface({ input: output })
+    this.#replies = lines[Symbol.asyncIterator]()
     this.#output = output.on('data', (chunk: Buffer) => {
-      this.#isInsideLine = chunk.at(-1) !== 0x0a
+      this.#measureLines(chunk)
+      if (this.#lineBytes <= maxLineBytes) return
+      lines.close()
+      output.destroy()
+      this.#child.kill('SIGKILL')
     })
-    this.#replies = createInterface({ input: output })[Symbol.asyncIterator]()
+  }
+
+  #measureLines(chunk: Buffer): void {
+    for (let from = 0; from < chunk.length && this.#lineBytes <= maxLineBytes; ) {
+      const end = chunk.indexOf(0x0a, from)
+      this.#lineBytes += (end < 0 ? chunk.length : end) - from
+      if (end < 0) return
+      if (this.#lineBytes <= maxLineBytes) this.#lineBytes = 0
+      from = end + 1
+    }
   }
 
   async request(call: string, args: Reply = {}): Promise<Reply> {
     const line = Buffer.from(`${JSON.stringify({ call, ...args })}\n`)
     this.#sent = this.#sent.then(() => this.#send(line))
     const { value } = await this.#replies.next()
+    if (this.#lineBytes > maxLineBytes)
+      throw new AdapterError(
+        `Invalid reply to ${call}: the line is longer than ${maxLineBytes / 2 ** 20} MiB. End each reply with a newline`,
+      )
     // Half of a reply shows that the store crashed, not that it misunderstands the protocol.
-    if (value === undefined || (this.#isInsideLine && this.#output.readableEnded))
+    if (value === undefined || (this.#lineBytes > 0 && this.#output.readableEnded))
       throw Object.assign(new Error(`Before replying to ${call}, the command ${await this.#exited}`), {
         code: errorCodes.exit,
       })
@@ -111,7 +134,8 @@ function outputPathOf({ pid }: ChildProcess): string {
 
 function parse(line: string, call: string): Reply {
   try {
-    const reply: unknown = JSON.parse(line)
+    // Some runtimes start their output with a byte-order mark.
+    const reply: unknown = JSON.parse(line.replace(/^\uFEFF/, ''))
     if (typeof reply === 'object' && reply !== null && !Array.isArray(reply))
       // Go and serde encode an absent field as null.
       return Object.fromEntries(Object.entries(reply).filter(([, value]) => value !== null))

@@ -2,6 +2,7 @@
  * An adapter connects a store to the crash tests. It is the default export of a module, so that child
  * processes can load it by URL.
  */
+import { importTypeScript } from './import-typescript.ts'
 import type { AnySubject } from './subject.ts'
 
 const kinds = ['log', 'key-value', 'paxos', 'acceptor', 'raft', 'state-machine', 'program'] as const
@@ -70,17 +71,10 @@ export function loadAdapter(adapterUrl: string): Promise<Adapter> {
   return adapter
 }
 
-/**
- * Node.js 20 cannot load TypeScript, and later versions reject an enum, and do not find `store.ts` for
- * `import './store.js'`. jiti can, and it needs no thread or process, which the `node` recorder would take
- * for the store's. It would drop the query of a URL, so such a URL is left to Node.js.
- */
+/** jiti would drop the query of a URL, so such a URL is left to Node.js. */
 async function importAdapter(adapterUrl: string): Promise<Adapter> {
   if (!/^[^?]*\.[cm]?ts$/.test(adapterUrl)) return (await import(adapterUrl)).default
-  const { createJiti } = await import('jiti')
-  // The default interop caches each export, so that an `export let` would never change for its importers.
-  const jiti = createJiti(adapterUrl, { tsconfigPaths: true, interopDefault: false })
-  return await jiti.import(adapterUrl, { default: true })
+  return (await importTypeScript(adapterUrl)) as Adapter
 }
 
 export async function loadSubject(kind: Kind, adapterUrl: string): Promise<AnySubject> {

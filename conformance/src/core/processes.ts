@@ -96,7 +96,3 @@ export async function* readLines(stream: Readable): AsyncGenerator<string> {
     yield* lines
   }
 }
-
-/** Quotes a word for a POSIX shell, if it needs that. */
-export const quoteWord = (word: string): string =>
-  /^[\w./:,-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`

@@ -46,7 +46,7 @@ export const noFault: { readonly strace: StraceOptions } = {
   strace: { args: () => oneThread, queries: queryCalls },
 }
 
-const errors: Readonly<Partial<Record<Effect, Fault>>> = {
+const errors: Readonly<Record<Effect, Fault | undefined>> = {
   sync: 'EIO',
   read: 'EIO',
   query: 'EIO',
@@ -59,6 +59,13 @@ const errors: Readonly<Partial<Record<Effect, Fault>>> = {
   makeDirectory: 'ENOSPC',
   link: 'ENOSPC',
   symlink: 'ENOSPC',
+  // These change no file.
+  map: undefined,
+  changeDirectory: undefined,
+  duplicate: undefined,
+  seek: undefined,
+  // A store that changes a file with one of these cannot be recorded.
+  opaque: undefined,
 }
 
 const middleOf = ({ written }: StoreSyscall): number =>

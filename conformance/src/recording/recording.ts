@@ -13,7 +13,7 @@ import type { Sample } from '../trace/crash-states.ts'
 import { loadDisk, saveDisk, storeName } from '../trace/disk-image.ts'
 import { Layout } from '../trace/layout.ts'
 import { type CrashPoint, Recorder } from '../trace/recorder.ts'
-import type { FileOperation } from '../trace/syscall-replayer.ts'
+import { type FileOperation, syscallEffects } from '../trace/syscall-replayer.ts'
 import { bytesOfWrite, type TracedCall } from '../trace/traced-call.ts'
 import { OutsideEffects } from '../workload/outside-effects.ts'
 import type { ChildMessage, RunRequest } from './child.ts'
@@ -295,7 +295,9 @@ export class Recording {
   #checkForFault(call: TracedCall, syscall: StoreSyscall): void {
     const { name, path, effect } = syscall
     const { sizeLimit, fault } = this.#tampering?.request ?? {}
-    const requested = effect === 'write' && (sizeLimit ?? fault) ? bytesOfWrite(call).length : undefined
+    const countBytes = (): number =>
+      syscallEffects.get(name) === 'copy' ? this.recorder.replayer.lastCopyBytes : bytesOfWrite(call).length
+    const requested = effect === 'write' && (sizeLimit ?? fault) ? countBytes() : undefined
     const isShort = requested !== undefined && Number(call.result) < requested
     const [, code] = /^-1 (EFBIG|\w+(?=.*INJECTED))/.exec(`${call.result}`) ?? []
     if (!isShort && code === undefined) return

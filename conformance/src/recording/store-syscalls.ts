@@ -8,7 +8,14 @@ import { type SyscallEffect, syscallEffects } from '../trace/syscall-replayer.ts
 import type { TracedCall } from '../trace/traced-call.ts'
 import { isOpening } from './phases.ts'
 
-export type Effect = SyscallEffect | 'query'
+/** A copy in the kernel counts as a write, so that its failure has the same cause with every system call. */
+export type Effect = Exclude<SyscallEffect, 'copy'> | 'query'
+
+function effectOf({ name, args }: Pick<TracedCall, 'name' | 'args'>): Effect | undefined {
+  const effect = queryCalls.includes(name) ? 'query' : syscallEffects.get(name)
+  if (effect !== 'copy') return effect
+  return name !== 'ioctl' || args[1]?.includes('FICLONE') ? 'write' : undefined
+}
 
 /** A system call on one of the store's files. */
 export interface StoreSyscall {
@@ -73,7 +80,7 @@ export class SyscallDescriber {
     { path, at, pointsBefore }: Pick<StoreSyscall, 'path' | 'at' | 'pointsBefore'>,
   ): StoreSyscall {
     const { phase, replayer, roles } = this.#recorder
-    const effect = queryCalls.includes(name) ? 'query' : syscallEffects.get(name)
+    const effect = effectOf({ name, args })
     const opensWith = (flag: string) => effect === 'open' && args.some((flags) => flags.includes(flag))
     const changed = opensWith('O_CREAT') ? 'directory' : effect && changedBy[effect]
     const isPassive = changed === undefined

@@ -3,7 +3,7 @@
  * command. It should make sense to a reader unfamiliar with this tool.
  */
 import { formatHistory, isLong } from './history.ts'
-import type { Finding, TestResult } from './test-result.ts'
+import { escapeResult, type Finding, type TestResult } from './test-result.ts'
 
 const headlines: Readonly<Record<Finding['violation']['rule'], string>> = {
   lost: 'acknowledged data was lost',
@@ -29,7 +29,8 @@ export function headlineOf({ violation: { rule, failure, excess } }: Finding): s
 }
 
 /** Formats everything that keeps a test from passing. */
-export function formatProblems(result: TestResult): string {
+export function formatProblems(raw: TestResult): string {
+  const result = escapeResult(raw)
   const reports = result.findings
     .filter(({ known }) => known === undefined)
     .map((finding) => formatFinding(result, finding))

@@ -1,4 +1,5 @@
 /** Formats the history of a finding, in the order in which it happened, and the violation at its end. */
+import { escapeLine } from '../core/terminal.ts'
 import { formatStep, type TraceStep } from '../core/trace-steps.ts'
 import { smallValueBytes } from '../core/values.ts'
 import type { Finding } from './test-result.ts'
@@ -41,9 +42,7 @@ export function formatHistory(finding: Finding, extent: 'brief' | 'whole'): stri
     extent === 'brief' ? maxBriefSizes : values.length,
   )
   return [...lines, ...sizes].map((line) =>
-    line
-      .replaceAll(valuePattern, (value) => letterOf(values.indexOf(value)))
-      .replaceAll(/\p{Cc}/gu, (character) => JSON.stringify(character).slice(1, -1)),
+    escapeLine(line.replaceAll(valuePattern, (value) => letterOf(values.indexOf(value)))),
   )
 }
 

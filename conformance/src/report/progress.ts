@@ -1,4 +1,5 @@
 /** Shows that a run is advancing: in one line that a terminal redraws, or in occasional lines for a log. */
+import { escapeLine, escapeLines } from '../core/terminal.ts'
 import { countChecks, formatCount } from './run-report.ts'
 import type { Finding, TestResult } from './test-result.ts'
 
@@ -13,10 +14,10 @@ const logIntervalMs = 15_000
 const clearLine = '\r\x1b[K'
 
 export const formatAnnouncement = ({ storage, id }: TestResult, { cause }: Finding): string =>
-  `Found in ${storage} (${id}): ${cause}\n`
+  escapeLine(`Found in ${storage} (${id}): ${cause}`)
 
 export const formatWarning = ({ storage, id }: TestResult, warning: string): string =>
-  `Warning for ${storage} (${id}): ${warning}\n`
+  `Warning for ${escapeLine(storage)} (${id}): ${warning}`
 
 export class Progress {
   readonly #output: Output
@@ -42,7 +43,8 @@ export class Progress {
 
   /** Prints a finding or a warning at once, so that even a run that is killed has shown it. */
   announce(line: string): void {
-    if (!this.#announced.has(line)) this.#output.write(this.#output.isTTY ? clearLine + line : line)
+    if (!this.#announced.has(line))
+      this.#output.write(`${this.#output.isTTY ? clearLine : ''}${escapeLines(line)}\n`)
     this.#announced.add(line)
   }
 

@@ -1,5 +1,7 @@
 /** The data behind every report: one result per fault mode and storage kind. */
+
 import type { FileSystemModel } from 'holdfast/internal/disk'
+import { escapeLine, escapeLines } from '../core/terminal.ts'
 import type { Entry, Trial } from '../faults/fault-mode.ts'
 import type { RecorderName } from '../recording/target.ts'
 
@@ -76,4 +78,25 @@ export function distinctFindings(results: readonly TestResult[]): { result: Test
     .flatMap((result) => result.findings.map((finding) => ({ result, finding })))
     .sort((a, b) => isKnown(a.finding) - isKnown(b.finding) || compareFindings(a.finding, b.finding))
   return all.filter(({ finding }, at) => all.findIndex((other) => other.finding.id === finding.id) === at)
+}
+
+/** The fields in which the tests break lines themselves. */
+const multilineFields: readonly string[] = [
+  '.reason',
+  '.warnings',
+  '.findings.replay',
+  '.findings.violation.stack',
+]
+
+/** Escapes every string of a result, so that a line break in a name cannot pass for a line of the report. */
+export const escapeResult = (result: TestResult): TestResult => escapeField('', result) as TestResult
+
+function escapeField(path: string, value: unknown): unknown {
+  if (typeof value === 'string')
+    return multilineFields.includes(path) ? escapeLines(value) : escapeLine(value)
+  if (Array.isArray(value)) return value.map((item) => escapeField(path, item))
+  if (typeof value !== 'object' || value === null) return value
+  return Object.fromEntries(
+    Object.entries(value).map(([key, item]) => [key, escapeField(`${path}.${key}`, item)]),
+  )
 }

@@ -9,10 +9,11 @@ import {
   type Table,
   toTable,
 } from './run-report.ts'
-import { distinctFindings } from './test-result.ts'
+import { distinctFindings, escapeResult } from './test-result.ts'
 
 /** @param omissions One line that replaces the notes on skipped tests. */
-export function formatText(report: RunReport, omissions?: string): string {
+export function formatText(raw: RunReport, omissions?: string): string {
+  const report = { ...raw, results: raw.results.map(escapeResult) }
   const findings = distinctFindings(report.results)
   const details = findings
     .filter(({ finding }) => finding.known === undefined)

@@ -1,4 +1,5 @@
 /** Exposes the crash tests to test runners such as `node:test` and Vitest. */
+import { printError, rethrowEscaped } from '../core/terminal.ts'
 import type { Finding, TestResult } from '../report/index.ts'
 import { emptyKnownFile, readKnownFile } from './known-findings.ts'
 import { CommandLineError, parseFileSystem, parsePositive, parseRecorder, parseSeed } from './options.ts'
@@ -42,6 +43,11 @@ export async function listCrashTests(
   adapterUrl: URL | string,
   options: CrashTestOptions = {},
 ): Promise<CrashTest[]> {
+  const tests = await planTests(adapterUrl, options).catch(rethrowEscaped)
+  return tests.map(({ name, run }) => ({ name, run: () => run().catch(rethrowEscaped) }))
+}
+
+async function planTests(adapterUrl: URL | string, options: CrashTestOptions): Promise<CrashTest[]> {
   const { known: path, ...given } = options
   if (path !== undefined && typeof path !== 'string' && !(path instanceof URL))
     throw new CommandLineError(
@@ -84,7 +90,7 @@ export async function listCrashTests(
     ...(await describeUnrecordedModes(targets, selection)),
     ...(effort < 1 ? [describeShortRun(effort)] : []),
   ]
-  for (const warning of warnings) process.stderr.write(`Warning: ${warning}\n`)
+  for (const warning of warnings) printError(`Warning: ${warning}`)
   const runnable = jobs.filter(({ isSkipped }) => !isSkipped)
   const passed = new Map<object, TestResult>()
   return runnable.map((job) => ({
@@ -94,10 +100,8 @@ export async function listCrashTests(
         ({ kind, outcome }) => kind === job.kind && (outcome === 'failed' || outcome === 'incomplete'),
       )
       // The runner's timeout may end the test before it can throw.
-      const onFinding = (finding: Finding) =>
-        process.stderr.write(formatAnnouncement(toTestResult(job, []), finding))
-      const onWarning = (warning: string) =>
-        process.stderr.write(formatWarning(toTestResult(job, []), warning))
+      const onFinding = (finding: Finding) => printError(formatAnnouncement(toTestResult(job, []), finding))
+      const onWarning = (warning: string) => printError(formatWarning(toTestResult(job, []), warning))
       const result = failed ?? (await runJob(job, { ...jobOptions, onFinding, onWarning }))
       if (result.outcome !== 'passed' && result.outcome !== 'known')
         throw new Error(
@@ -108,7 +112,7 @@ export async function listCrashTests(
       if (passed.size < runnable.length) return
       const results = [...faultFreeResults, ...passed.values()]
       for (const note of [...describeUnreached(adapter, results), ...noteAbsent(known, results)])
-        process.stderr.write(`Note: ${note}\n`)
+        printError(`Note: ${note}`)
     },
   }))
 }

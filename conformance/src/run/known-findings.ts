@@ -67,17 +67,25 @@ export function matchKnown(trial: Trial, known: KnownFindings, target: Target): 
   return knownEntries.length === 0 ? trial : { ...trial, knownAs: knownEntries[0]?.id, knownEntries }
 }
 
+const adviceByCode: Readonly<Record<string, string>> = {
+  ENOENT: '. To create it, run the command with --known FILE --update-known',
+  ERR_ENCODING_INVALID_ENCODED_DATA: '. Save the file as UTF-8',
+}
+
 /** @throws {CommandLineError} If the file is unreadable or invalid. */
 export function readKnownFile(file: string | URL): KnownFile {
   try {
-    const content = parseObject('the file', JSON.parse(readFileSync(file, 'utf8')))
+    const content = parseObject(
+      'the file',
+      JSON.parse(new TextDecoder('utf-8', { fatal: true }).decode(readFileSync(file))),
+    )
     const { version = formatVersion, run = {}, ...entries } = content
     if (version !== formatVersion) throw new Error(`it has version ${version}, expected ${formatVersion}`)
     const known = Object.entries(entries).map(([key, value]) => [key, parseEntry(key, value)])
     return { settings: parseSettings(run), known: Object.fromEntries(known) }
   } catch (cause) {
     const { code, message } = cause as NodeJS.ErrnoException
-    const advice = code === 'ENOENT' ? '. To create it, run the command with --known FILE --update-known' : ''
+    const advice = adviceByCode[code ?? ''] ?? ''
     throw new CommandLineError(`Cannot read ${file}: ${message}${advice}`, { cause })
   }
 }

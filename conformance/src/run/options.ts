@@ -6,7 +6,7 @@ import { fileURLToPath, pathToFileURL } from 'node:url'
 import { parseArgs } from 'node:util'
 import type { FileSystemModel } from 'holdfast/internal/disk'
 import { loaderFlags } from '../core/loader-flags.ts'
-import { quoteWord } from '../core/processes.ts'
+import { optionWords, quoteWord } from '../core/terminal.ts'
 import type { RecorderName } from '../recording/target.ts'
 
 /** Invalid command-line usage. Results in exit code 2. */
@@ -214,7 +214,7 @@ export type StoreOptions = { readonly [K in keyof Options]?: Options[K] | undefi
 function formatCommand(options: StoreOptions, more: readonly string[], isForWindows: boolean): string {
   const names = ['command', 'workload', ...programOptions, 'filesystem', 'recorder', 'timeout'] as const
   const flags = names.flatMap((name) =>
-    [options[name] ?? []].flat().flatMap((value) => [`--${name}`, `${value}`]),
+    [options[name] ?? []].flat().flatMap((value) => optionWords(name, `${value}`)),
   )
   // Without --no-install, npx would fetch and run the unrelated package of that name.
   const words = ['--no-install', 'holdfast-conformance', options.adapter ?? [], flags, more].flat()
@@ -244,7 +244,9 @@ export function formatContainerCommand(options: StoreOptions): string {
   const script = `apt-get update && apt-get install -y strace && npm install && ${tests}`
   const image = `node:${Number.parseInt(process.versions.node, 10)}`
   const flags = '--rm --cap-add SYS_PTRACE --shm-size 1g -v .:/project -v /project/node_modules -w /project'
-  return `docker run ${flags} ${image} sh -c "${script.replaceAll(/["$`\\]/g, '\\$&')}"`
+  // An interactive shell expands `!` even between double quotes.
+  const quoted = script.replaceAll(/["$`\\]/g, '\\$&').replaceAll('!', `"'!'"`)
+  return `docker run ${flags} ${image} sh -c "${quoted}"`
 }
 
 /** Makes the path or URL of an adapter relative to the working directory, which is what a container mounts. */

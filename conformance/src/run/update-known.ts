@@ -8,6 +8,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { groupBy } from '../core/group-by.ts'
 import { loaderFlags } from '../core/loader-flags.ts'
 import { withScratchDirectory } from '../core/scratch.ts'
+import { print } from '../core/terminal.ts'
 import {
   type Finding,
   formatCount,
@@ -58,19 +59,17 @@ export function updateKnownFile(
       const settings = { ...used, ...Object.fromEntries(recorded) }
       writeKnownFile(file, { settings, known })
       if (status === exitCodes.passed) {
-        process.stdout.write(`${file} is up to date, with ${formatCount(countCauses(known), 'cause')}.\n`)
+        print(`${file} is up to date, with ${formatCount(countCauses(known), 'cause')}.`)
         if (!isDeepStrictEqual(settings, used))
-          process.stdout.write(
-            'It keeps its own settings, not those of this run. To change them, edit "run" in it.\n',
-          )
+          print('It keeps its own settings, not those of this run. To change them, edit "run" in it.')
         return status
       }
       const added = formatCount(countCauses(known) - countCauses(before.known), 'cause')
-      process.stdout.write(`Added ${added} to ${file} in run ${run} of at most ${maxRuns}.\n\n`)
+      print(`Added ${added} to ${file} in run ${run} of at most ${maxRuns}.\n`)
     }
-    process.stdout.write(
+    print(
       `Each of ${maxRuns} runs had new causes. If they differ only in a detail, such as the name of a file, ` +
-        `add a /pattern/ for them to ${file}. Otherwise, repeat the command.\n`,
+        `add a /pattern/ for them to ${file}. Otherwise, repeat the command.`,
     )
     return exitCodes.failed
   })

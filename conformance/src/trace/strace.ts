@@ -41,7 +41,12 @@ export function straceCommand(calls: readonly string[], output: string, extra: r
 export function straceProblem(): string | undefined {
   if (process.platform !== 'linux') return `strace requires Linux, but the platform is ${process.platform}`
   if (!hasProcFiles) return 'strace needs /proc, which is not mounted'
-  const { error, status, stderr } = spawnSync('strace', ['-f', '--seccomp-bpf', '-o', '/dev/null', 'true'])
+  const { error, stdout } = spawnSync('strace', ['-V'])
   if (error !== undefined) return 'strace is not installed'
+  const [, major, minor] = /version (\d+)\.(\d+)/.exec(String(stdout)) ?? []
+  // Older versions do not show the working directory of a call, so a relative path could be misplaced.
+  if (Number(major) < 5 || (Number(major) === 5 && Number(minor) < 15))
+    return `strace 5.15 or later is needed, but ${major}.${minor} is installed`
+  const { status, stderr } = spawnSync('strace', ['-f', '--seccomp-bpf', '-o', '/dev/null', 'true'])
   return status === 0 ? undefined : `strace cannot trace processes here (${String(stderr).trim()})`
 }

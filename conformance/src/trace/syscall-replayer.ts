@@ -166,6 +166,8 @@ export class SyscallReplayer {
   readonly syncedFiles: Set<Inode> = new Set()
   /** The file offset at which the last write ended. */
   lastWriteEnd = 0
+  /** The number of bytes that the last copy would have written if nothing had cut it short. */
+  lastCopyBytes = 0
   /** Returns the disk that a failure of the last sync would have left. */
   failLastSync: (() => DiskState) | undefined
   readonly #budget = new Budget()
@@ -265,7 +267,10 @@ export class SyscallReplayer {
   pathOf(call: TracedCall): string | undefined {
     if (call.name === 'msync') return this.#pathOfNode(this.#mappedRanges(call)[0]?.node)
     const descriptor = call.args[call.name === 'copy_file_range' ? 2 : 0]
-    const path = this.#processes.pathArguments(call)[0] ?? parseDescriptorPath(descriptor) ?? ''
+    const [first, second] = this.#processes.pathArguments(call)
+    // A file from O_TMPFILE gets its name by a link from /proc.
+    const isNaming = call.name === 'linkat' && first?.startsWith('/proc/')
+    const path = (isNaming ? second : first) ?? parseDescriptorPath(descriptor) ?? ''
     const inner = this.#layout.toInner(path) || undefined
     if (inner?.split('/').some((name) => this.#volatileFiles.includes(name))) return undefined
     // A trace that is filtered by path may not show the creation of the parent directory.
@@ -586,6 +591,7 @@ export class SyscallReplayer {
 
   /** Replays an in-kernel copy. The trace omits the data, so it is read from the modelled source file. */
   #copy({ name, args }: TracedCall, count: number): void {
+    this.lastCopyBytes = 0
     if (name === 'ioctl' && args[1]?.endsWith('FICLONERANGE') && this.#fileAt(args[0]))
       this.unsupported ??= `changes ${this.#formatPath(args[0])} with FICLONERANGE`
     if (name === 'ioctl' && !args[1]?.endsWith('FICLONE')) return
@@ -598,6 +604,8 @@ export class SyscallReplayer {
     if (target === undefined || source === undefined || content === undefined) return
     const sourceOffset = parseTracedNumber(fromOffset?.slice(1)) ?? source.position
     const length = name === 'ioctl' ? content.size : count
+    const requested = Number(args[name === 'sendfile' ? 3 : 4])
+    if (name !== 'ioctl') this.lastCopyBytes = Math.min(requested, content.size - sourceOffset)
     this.#spendOnWrite(length, source.node, this.#formatPath(from))
     const bytes = content.read(sourceOffset, length)
     const explicitOffset = parseTracedNumber(toOffset?.slice(1))

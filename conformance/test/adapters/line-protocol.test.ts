@@ -4,6 +4,7 @@
  */
 import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
+import { maxLineBytes } from '../../src/adapters/command.ts'
 import { storageKinds } from '../../src/adapters/index.ts'
 
 type Calls = (typeof storageKinds)['log']['calls']
@@ -62,8 +63,10 @@ failure, then restart it on the surviving files and check that no acknowledged w
 - When standard input closes, exit immediately without writing anything more.
 - To report a failed call, reply with an \`error\` string. After an I/O error, the program may also exit.
 - In a reply, \`null\` is the same as an absent field, which counts as empty or 0.
-- Values are ASCII strings from 0 bytes to over 10 MiB, so do not limit the length of a line. With
+- Values are ASCII strings from 0 bytes to over 10 MiB, so do not limit the length of a request. With
   \`binaryValues\`, they are arbitrary bytes in base64. Indexes and terms need 64 bits.
+- A reply is UTF-8, and may start with a byte-order mark. A line of more than ${maxLineBytes / 2 ** 20} MiB is an error of the
+  adapter, and ends the run with exit code 2.
 - Flush standard output after each reply. Use standard error for logging: its tail is shown if the program
   exits unexpectedly.
 

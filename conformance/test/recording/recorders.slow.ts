@@ -1,5 +1,8 @@
 /** Checks the choice of a recorder, and that neither passes what it did not see or blames what it caused. */
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { expect, test } from 'vitest'
+import { temporaryDirectory } from '../../../test/support/temporary-directory.ts'
 import { crashTest } from '../support/command.ts'
 
 const withoutStrace = { PATH: '/nowhere' }
@@ -90,4 +93,26 @@ test('exits with 3 if no error reaches a sync', () => {
   const { status, output } = crashTest([files('elusive-syncs'), '--fault=io-errors', '--effort=0.001'])
   expect(status, output).toBe(3)
   expect(output).toContain('no sync got an error')
+})
+
+test('an ignored failure of a copy has the same ID and cause with both recorders', () => {
+  const adapter = new URL('../stores/planted-copy.mjs', import.meta.url).href
+  const [inNode, underStrace] = ['node', 'strace'].map((name) =>
+    crashTest([adapter, '--fault=io-errors', `--recorder=${name}`, '--bail']).findings.map(
+      ({ id, cause }) => `${id} ${cause}`,
+    ),
+  )
+  expect(inNode).toEqual([expect.stringContaining('after a failed write of store/next during set')])
+  expect(underStrace).toEqual(inNode)
+})
+
+test.each([
+  ['a program', ['--workload', 'mkdir busy; echo 1', '--check', 'true']],
+  ['an adapter', [files(), '--fault=power-loss', '--recorder=strace']],
+])('refuses to record %s with an strace that does not show the working directory', (_, args) => {
+  const directory = temporaryDirectory()
+  writeFileSync(join(directory, 'strace'), '#!/bin/sh\necho "strace -- version 5.9"', { mode: 0o755 })
+  const { status, output } = crashTest(args, { PATH: `${directory}:${process.env['PATH']}` })
+  expect(status, output).toBe(3)
+  expect(output).toContain('strace 5.15 or later is needed, but 5.9 is installed')
 })

@@ -1,4 +1,5 @@
 /** Checks the file of `--known`. `baseline.slow.ts` tests it with real runs. */
+import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
 import { temporaryDirectory } from '../../../test/support/temporary-directory.ts'
@@ -38,6 +39,22 @@ test.each([
   const read = () => readKnownFile(writeKnown(content))
   expect(read).toThrow(CommandLineError)
   expect(read).toThrow(message)
+})
+
+test('a byte-order mark changes nothing', () => {
+  const file = writeKnown({ '/a/': 'é' })
+  const clean = readKnownFile(file)
+  writeFileSync(file, `\ufeff${readFileSync(file, 'utf8')}\r\n`)
+  expect(readKnownFile(file)).toEqual(clean)
+})
+
+test.each([
+  ['utf16le', '\ufeff'],
+  ['latin1', ''],
+] as const)('says to save a file in %s as UTF-8', (encoding, mark) => {
+  const file = writeKnown({})
+  writeFileSync(file, `${mark}{ "/a/": "é" }`, encoding)
+  expect(() => readKnownFile(file)).toThrow('Save the file as UTF-8')
 })
 
 test('says how to create a missing file', () => {

@@ -1,6 +1,6 @@
 /** Checks adapters that Node.js cannot load by itself. */
 import { spawnSync } from 'node:child_process'
-import { writeFileSync } from 'node:fs'
+import { mkdirSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { describe, expect, test } from 'vitest'
 import { newProject } from '../../../test/support/document-examples.ts'
@@ -86,6 +86,20 @@ test('an exported variable changes for its importers, as in JavaScript', () => {
     "import { isSet, set } from './flag.js'\nif (!isSet) set()\nthrow new Error(`isSet is ` + isSet)",
   )
   expect(node(main, join(directory, 'live.ts')).stderr).toContain('isSet is true')
+})
+
+test('a CommonJS package has the names that it adds as it runs', () => {
+  const directory = dirname(project().ordinary)
+  mkdirSync(join(directory, 'node_modules/extra'), { recursive: true })
+  const files = {
+    'node_modules/extra/index.js': "Object.assign(module.exports, { name: 'found' })",
+    'all.ts': "export * from 'extra'",
+    'names.ts': `import whole, { name } from 'extra'
+      import * as all from './all.js'
+      throw new Error([name, whole.name, all.name, (await import('extra')).name].join())`,
+  }
+  for (const [name, text] of Object.entries(files)) writeFileSync(join(directory, name), text)
+  expect(node(main, join(directory, 'names.ts')).stderr).toContain('adapter: found,found,found,found')
 })
 
 test.each([

@@ -28,11 +28,11 @@ function tier(name: string, files: string, hangsAfterMinutes: number) {
 
 export default defineConfig({
   plugins: [plantBug({ ...plantedBugs, ...clusterBugs }, process.env['HOLDFAST_BUG'])],
-  // The other packages import the toolkit by name, and must get the same sources as the tests.
+  // The crash tests and the cluster import the toolkit by name, and must get the same sources as the tests.
   resolve: {
     alias: [
       { find: /^holdfast$/, replacement: resolve('src/api/holdfast.ts') },
-      { find: /^holdfast\/(.*)$/, replacement: resolve('src/api/$1.ts') },
+      { find: /^holdfast\/(?!conformance)(.*)$/, replacement: resolve('src/api/$1.ts') },
       { find: /^holdfast-cluster$/, replacement: resolve('cluster/src/api/cluster.ts') },
       { find: /^holdfast-cluster\/(.*)$/, replacement: resolve('cluster/src/api/$1.ts') },
     ],

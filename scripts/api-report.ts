@@ -1,5 +1,5 @@
 /**
- * Compares the declarations of the three packages with the report in `test/package/api`, so that a review shows every
+ * Compares the declarations of both packages with the report in `test/package/api`, so that a review shows every
  * change of the public API. Fails if a public signature has a type that no entry point exports.
  *
  *     npm run api [-- --update]
@@ -88,7 +88,7 @@ function compare(directory: string) {
 }
 
 mkdirSync(scratch, { recursive: true })
-if (!['.', 'conformance', 'cluster'].map(compare).every(Boolean)) {
+if (!['.', 'cluster'].map(compare).every(Boolean)) {
   process.stderr.write(
     'Export each forgotten type, or mark its user @internal. If a change is intended, run: npm run api -- --update\n',
   )

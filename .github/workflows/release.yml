@@ -50,8 +50,8 @@ jobs:
           path: release
       - run: >-
           gh release create "$GITHUB_REF_NAME" release/* --repo "$GITHUB_REPOSITORY" --verify-tag
-          --notes 'Download the tarball of holdfast, and those of holdfast-conformance and holdfast-cluster if you
-          need them. Commit them to the folder "vendor" of your project, and run "npm install ./vendor/holdfast-*.tgz".
+          --notes 'Download the tarball of holdfast, which includes the crash tests, and that of holdfast-cluster if you
+          need it. Commit them to the folder "vendor" of your project, and run "npm install ./vendor/holdfast-*.tgz".
           Packages with these names on npm are not this project.
           holdfast-docs has the guides and the API reference: unpack it, and open index.html.
           CHANGELOG.md lists the changes.'

@@ -1,7 +1,7 @@
 /**
  * Crash tests for storage engines. Wrap a store with {@link defineAdapter}, then run
  * `npx --no-install holdfast-conformance ./my-adapter.ts`.
- * @module holdfast-conformance
+ * @module holdfast/conformance
  */
 
 export {

@@ -1,7 +1,8 @@
 /** Presents the acceptor to the crash tests as a key-value store: a cluster of one node, which always leads. */
+
+import { defineAdapter } from 'holdfast/conformance'
 import { openLmdbLog } from 'holdfast/lmdb'
 import { zeroBallot } from 'holdfast/paxos'
-import { defineAdapter } from 'holdfast-conformance'
 import { Acceptor } from './acceptor.ts'
 
 const ballot = { ...zeroBallot, n: 1 }

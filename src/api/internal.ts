@@ -1,5 +1,5 @@
 /**
- * What the other two packages of the same version need besides the public API. Any release may change it.
+ * What the crash tests and the cluster need besides the public API. Any release may change it.
  * @module holdfast/internal
  */
 export {

@@ -180,7 +180,7 @@ test('the files and folders that the documentation names exist', () => {
 })
 
 describe('the entry points', () => {
-  const entries = ['.', 'conformance', 'cluster'].flatMap((directory) => {
+  const entries = ['.', 'cluster'].flatMap((directory) => {
     const { name, exports } = JSON.parse(read(join(directory, 'package.json')))
     return Object.entries<{ default?: string }>(exports)
       .filter(([path, target]) => target.default && !path.startsWith('./internal'))
@@ -208,8 +208,8 @@ describe('the entry points', () => {
   })
 })
 
-test.each(['conformance', 'cluster'])('%s carries the license', (folder) => {
-  expect(read(`${folder}/LICENSE`)).toBe(read('LICENSE'))
+test('the cluster carries the license', () => {
+  expect(read('cluster/LICENSE')).toBe(read('LICENSE'))
 })
 
 test.each([

@@ -27,6 +27,8 @@ function brokenRule(file: string, specifier: string): string | undefined {
   const maySeeCluster = /^(cluster\/|test\/package\/)/.test(file)
   if (!maySeeCluster && /^(holdfast-)?cluster(\/|$)/.test(target))
     return 'only the cluster may use the cluster'
+  if (/^(src|failpoints|cluster\/src)\//.test(file) && isIn(target, 'holdfast/conformance'))
+    return 'the library must not load the crash tests'
   if (!isPath || !/^(src|failpoints|(cluster|conformance)\/src)\//.test(file)) return undefined
 
   const [from, to] = [layerOf(file), layerOf(target)]
@@ -106,6 +108,8 @@ test.each([
   ['src/new/a.ts', '../base/index.ts', 'in no table'],
   ['failpoints/a.ts', '../src/base/index.ts', 'is not below'],
   ['conformance/src/a.ts', 'holdfast-cluster/replica', 'only the cluster'],
+  ['src/api/a.ts', 'holdfast/conformance', 'must not load the crash tests'],
+  ['src/api/a.ts', '../../conformance/src/index.ts', 'in no layer of ARCHITECTURE.md'],
   ['test/storage/a.ts', '../../cluster/src/index.ts', 'only the cluster'],
   ['conformance/src/recording/a.ts', '../diagnosis/causes.ts', 'is not below'],
   ['conformance/src/diagnosis/a.ts', '../faults/fault-mode.ts', 'is not below'],

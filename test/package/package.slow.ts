@@ -19,7 +19,7 @@ import { bothEnginesTest as test } from '../../cluster/test/engines/engine-test.
 import { documentedOutput, read, root, run, snippets } from '../support/document-examples.ts'
 import { temporaryDirectory } from '../support/temporary-directory.ts'
 
-const packages = ['holdfast', 'holdfast-conformance', 'holdfast-cluster']
+const packages = ['holdfast', 'holdfast-cluster']
 const { version } = JSON.parse(read('package.json'))
 
 /** Holds the tarballs, and has them unpacked in its `node_modules`. */
@@ -51,16 +51,17 @@ function expectSuccess(tool: string, ...args: string[]): void {
 
 const manifestOf = (name: string) => JSON.parse(readFileSync(join(installed(name), 'package.json'), 'utf8'))
 
-test.each(['holdfast', 'holdfast-cluster'])('the manifest and the types of %s pass their linters', (name) => {
+test.each(packages)('the manifest and the types of %s pass their linters', (name) => {
   expectSuccess('publint', 'run', tarball(name), '--strict')
   expectSuccess('attw', tarball(name), '--profile', 'esm-only')
 })
 
-test.each(packages.slice(1))('%s needs exactly this version of the toolkit', (name) => {
-  expect(manifestOf(name).peerDependencies.holdfast).toBe(version)
+test('the cluster needs exactly this version of the toolkit', () => {
+  expect(manifestOf('holdfast-cluster').peerDependencies.holdfast).toBe(version)
 })
 
-test.each(packages.slice(1))('%s does not download the toolkit, but asks for its tarball', (name) => {
+test('the cluster does not download the toolkit, but asks for its tarball', () => {
+  const name = 'holdfast-cluster'
   const cwd = temporaryDirectory()
   writeFileSync(join(cwd, 'package.json'), '{}')
   // With an empty cache, any download fails, so the dependencies other than the toolkit come from folders.
@@ -110,7 +111,7 @@ test.each([
   ['nodenext', 'nodenext'],
   ['bundler', 'esnext'],
 ])('the type declarations are self-contained with %s resolution', (moduleResolution, module) => {
-  const imports = ['holdfast', 'holdfast-cluster']
+  const imports = packages
     .flatMap((name) => Object.keys(manifestOf(name).exports).map((entry) => entry.replace('.', name)))
     .filter((entry) => !entry.endsWith('/package.json'))
     .map((entry, at) => `export * as entry${at} from '${entry}'`)

@@ -11,7 +11,7 @@ const script = 'scripts/pack-release.sh'
 function release(tag: string, heading: string) {
   const cwd = temporaryDirectory()
   const manifest = { version: '1.2.3', scripts: { build: 'echo building && false' } }
-  for (const folder of ['.', 'conformance', 'cluster']) {
+  for (const folder of ['.', 'cluster']) {
     mkdirSync(join(cwd, folder), { recursive: true })
     writeFileSync(join(cwd, folder, 'package.json'), JSON.stringify(manifest))
   }

@@ -72,7 +72,7 @@ failure, then restart it on the surviving files and check that no acknowledged w
 
 ## Go
 
-The module in \`holdfast-conformance/go\` is part of the npm package. Its \`raftstore\` package tests any
+The module in \`holdfast/conformance/go\` is part of the npm package. Its \`raftstore\` package tests any
 \`LogStore\` and \`StableStore\` of hashicorp/raft. This is the entire adapter for raft-wal:
 
 \`\`\`go
@@ -80,7 +80,7 @@ ${example('../../scripts/third-party/go/raft-wal/main.go')}
 \`\`\`
 
 \`\`\`sh
-go mod edit -replace holdfast/conformance=./node_modules/holdfast-conformance/go
+go mod edit -replace holdfast/conformance=./node_modules/holdfast/conformance/go
 go mod tidy
 go build -o adapter ./crashtest
 npx --no-install holdfast-conformance --command ./adapter
@@ -98,7 +98,7 @@ because faults are aimed by counting the system calls of a thread.
 
 ## Templates
 
-Copy one from \`holdfast-conformance/examples\`, and replace its store. \`log.py\` is a minimal crash-safe log in
+Copy one from \`holdfast/conformance/examples\`, and replace its store. \`log.py\` is a minimal crash-safe log in
 Python, \`raft.mjs\` a Raft store in Node.js, and \`rust\` a Cargo project. Pass a built program rather than
 \`cargo run\`, because it is started hundreds of times.
 

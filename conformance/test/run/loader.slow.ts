@@ -67,7 +67,7 @@ describe.each(['module', 'commonjs', undefined])('in a package of the type %s', 
     writeFileSync(
       join(cwd, 'adapter.ts'),
       `import { openLog } from 'holdfast'
-      import { logAdapter } from 'holdfast-conformance/holdfast'
+      import { logAdapter } from 'holdfast/conformance/holdfast'
       export default logAdapter('log', (directory: string, options) => openLog(directory, { ...options, create: true }))`,
     )
     const { status, stdout, stderr } = node(main, join(cwd, 'adapter.ts'), '--kind=log')

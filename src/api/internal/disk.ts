@@ -1,5 +1,5 @@
 /**
- * The disk model, and what else `holdfast-conformance` of the same version needs. Any release may change it.
+ * The disk model, and what else the crash tests need. Any release may change it.
  * @module holdfast/internal/disk
  */
 export { createRandom } from '../../../failpoints/index.ts'

@@ -688,7 +688,7 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
   }
 }
 
-/** Gives the other packages the `watch` method, which the published declarations omit. */
+/** Gives the crash tests and the cluster the `watch` method, which the published declarations omit. */
 export function watchStore(
   store: KeyValueStore,
   prefix: Uint8Array,

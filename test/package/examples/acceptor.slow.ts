@@ -1,4 +1,4 @@
-/** Follows the README of `examples/acceptor`, in a project that has the packed tarballs. */
+/** Follows the README of `examples/acceptor`, in a project that has the packed tarball. */
 import { execFileSync, spawnSync } from 'node:child_process'
 import * as fs from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -25,13 +25,11 @@ beforeAll(() => {
   project = fs.mkdtempSync(join(tmpdir(), 'holdfast-test-'))
   fs.writeFileSync(join(project, 'package.json'), '{ "type": "module" }')
   const flags = ['--silent', '--ignore-scripts', '--pack-destination', project]
-  execFileSync('npm', ['pack', ...flags, '.', './conformance'], { cwd: root })
-  for (const name of ['holdfast', 'holdfast-conformance']) {
-    fs.mkdirSync(installed(name), { recursive: true })
-    const tarball = join(project, `${name}-${version}.tgz`)
-    execFileSync('tar', ['xzf', tarball, '-C', installed(name), '--strip-components=1'])
-  }
-  for (const name of [...Object.keys(dependencies), 'jiti', 'vitest', 'fast-check', 'prom-client'])
+  execFileSync('npm', ['pack', ...flags], { cwd: root })
+  fs.mkdirSync(installed('holdfast'), { recursive: true })
+  const tarball = join(project, `holdfast-${version}.tgz`)
+  execFileSync('tar', ['xzf', tarball, '-C', installed('holdfast'), '--strip-components=1'])
+  for (const name of [...Object.keys(dependencies), 'vitest', 'fast-check', 'prom-client'])
     fs.symlinkSync(join(root, 'node_modules', name), installed(name))
   fs.cpSync(join(root, 'node_modules/.bin'), installed('.bin'), { recursive: true, verbatimSymlinks: true })
   return () => fs.rmSync(project, { recursive: true })

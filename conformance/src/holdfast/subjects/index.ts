@@ -1,7 +1,7 @@
 /**
  * Adapters for stores that implement Holdfast's `LogStore`. To add a storage kind, create a subject in
  * this folder and list its name in `core/adapter.ts`.
- * @module holdfast-conformance/holdfast
+ * @module holdfast/conformance/holdfast
  */
 import type { Adapter } from '../../core/adapter.ts'
 import { acceptorSubject } from './acceptor.ts'

@@ -1,11 +1,13 @@
 /**
  * Installs the last commit as the READMEs say, with the newest packages that the registry has for this version of
- * Node.js. The examples then run in a second checkout of the project, as they do in a user's CI.
+ * Node.js. The examples then run in a second checkout of the project, as they do in a user's CI. Also
+ * installs it from a tarball and from a git URL, with each package manager.
  */
 import { spawnSync } from 'node:child_process'
-import { cpSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
+import { cpSync, existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { delimiter, join } from 'node:path'
+import { pathToFileURL } from 'node:url'
 import { beforeAll, describe, expect, test } from 'vitest'
 import { bothEnginesTest } from '../../cluster/test/engines/engine-test.ts'
 import { documentedOutput, documents, examples, read, root, snippets } from '../support/document-examples.ts'
@@ -60,6 +62,21 @@ function expectExamplesToRun(project: string, page: string): void {
   for (const code of snippets(page)) expectDocumentedOutput(project, page, code)
 }
 
+/** Copies the files of the guide to the crash tests into a new folder of the project. */
+function copyAdapters(project: string, edit = (code: string) => code): string {
+  const directory = temporaryDirectory(project)
+  for (const { file, code } of examples('docs/conformance.md'))
+    if (file) writeFileSync(join(directory, file), edit(code))
+  return directory
+}
+
+function expectCrashTestsToFindBug(project: string): void {
+  const directory = copyAdapters(project, (code) => code.replace(/.*Delete this line.*/, ''))
+  const [command = ''] = /^npx --no-install holdfast-conformance .*/m.exec(read('README.md')) ?? []
+  expect(shell(directory, command, 1).stdout).toContain('Replay:')
+  expect(readdirSync(directory)).toContain('findings.html')
+}
+
 const otherPackagesIn = (code: string): string[] =>
   code.match(/(?<= from ')(?!holdfast|node:|\.)[^']+/g) ?? []
 
@@ -73,20 +90,7 @@ describe('the toolkit and the crash tests', () => {
 
   test('run the examples of the README', () => expectExamplesToRun(project, 'README.md'))
 
-  test("find the bug of the guide's first adapter", () => {
-    const directory = temporaryDirectory(project)
-    for (const name of ['my-adapter.ts', 'log.ts'])
-      writeFileSync(
-        join(directory, name),
-        examples('docs/conformance.md')
-          .find(({ file }) => file === name)
-          ?.code.replace(/.*Delete this line.*/, '') ?? '',
-      )
-    const [command = ''] = /^npx --no-install holdfast-conformance .*/m.exec(read('README.md')) ?? []
-    const { stdout } = shell(directory, command, 1)
-    expect(stdout).toContain('Replay:')
-    expect(readdirSync(directory)).toContain('findings.html')
-  })
+  test("find the bug of the guide's first adapter", () => expectCrashTestsToFindBug(project))
 
   test('find the bug of the crash-test tutorial', () => {
     const directory = temporaryDirectory(project)
@@ -110,6 +114,49 @@ describe('the toolkit and the crash tests', () => {
   )('run example %s %i with the newest versions of its packages', ([page, , code]) => {
     shell(project, `npm install --ignore-scripts ${otherPackagesIn(code).join(' ')}`)
     expectDocumentedOutput(temporaryDirectory(project), page, code)
+  })
+})
+
+describe('one installation', () => {
+  let home: string
+  beforeAll(() => {
+    home = mkdtempSync(join(tmpdir(), 'holdfast-test-'))
+    // The git URL names a clone in which nothing has been built.
+    shell(home, `git clone '${root}' packed && git clone --bare '${root}' holdfast.git`)
+    shell(
+      join(home, 'packed'),
+      'npm ci && npm pack --pack-destination .. && mv ../holdfast-*.tgz ../holdfast.tgz',
+    )
+    rmSync(join(home, 'packed'), { recursive: true })
+    return () => rmSync(home, { recursive: true })
+  })
+
+  test.for([
+    ['npm', 'a tarball'],
+    ['npm', 'a git URL'],
+    ['pnpm', 'a tarball'],
+    ['pnpm', 'a git URL'],
+  ])('with %s from %s has the library, the metrics and the crash tests', ([manager, source]) => {
+    const project = temporaryDirectory()
+    const url = pathToFileURL(join(home, 'holdfast.git'))
+    const holdfast = source === 'a git URL' ? `git+${url}` : join(home, 'holdfast.tgz')
+    writeFileSync(join(project, 'package.json'), '{ "type": "module" }')
+    if (manager === 'pnpm') {
+      const [, settings = ''] = /^```yaml\n(.*?)^```$/ms.exec(read('docs/installation.md')) ?? []
+      writeFileSync(join(project, 'pnpm-workspace.yaml'), settings.replace('git+URL', `git+${url}`))
+    }
+    const add = manager === 'pnpm' ? 'npx --yes pnpm@12 add' : 'npm install'
+    // Unlike npm, pnpm would choose a fast-check that does not run on Node.js 20.
+    shell(project, `${add} '${holdfast}' fast-check@4 prom-client`)
+
+    expectExamplesToRun(project, 'README.md')
+    shell(project, 'npx --no-install holdfast init my-new-store')
+    expectCrashTestsToFindBug(project)
+    const directory = copyAdapters(project)
+    for (const adapter of ['my-adapter.ts', 'holdfast-adapter.ts'])
+      shell(directory, `npx --no-install holdfast-conformance ./${adapter} --fault power-loss --effort 0.1`)
+    for (const file of ['go/go.mod', 'examples/log.py'])
+      expect(existsSync(join(project, 'node_modules/holdfast/conformance', file)), file).toBe(true)
   })
 })
 

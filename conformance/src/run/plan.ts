@@ -46,7 +46,10 @@ export async function loadTargets(
   return targets
 }
 
-/** @throws {CommandLineError} If there is no such mode. */
+/**
+ * @throws {CommandLineError} If there is no such mode.
+ * @public For knip, which does not see that tests import the built file.
+ */
 export function findFaultMode(name: string): FaultMode {
   const found = faultModes.find((mode) => mode.name === name)
   if (found !== undefined) return found

@@ -4,6 +4,7 @@ import type { Finding, TestResult } from '../report/index.ts'
 import { emptyKnownFile, readKnownFile } from './known-findings.ts'
 import { CommandLineError, parseFileSystem, parsePositive, parseRecorder, parseSeed } from './options.ts'
 
+/** One crash test, for a test runner to run. */
 export interface CrashTest {
   /** The fault mode and storage kind, such as `power-loss log`. */
   readonly name: string
@@ -11,6 +12,7 @@ export interface CrashTest {
   readonly run: () => Promise<void>
 }
 
+/** The options of `listCrashTests`. */
 export interface CrashTestOptions {
   /** Names of the fault modes to run. Default: those that apply to the store. */
   readonly faultModes?: readonly string[] | undefined

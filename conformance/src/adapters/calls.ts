@@ -21,6 +21,7 @@ export interface Fields {
   server: number | null
 }
 
+/** A round of Paxos. Its fields are compared in this order. */
 export interface Ballot {
   readonly configId: number
   readonly n: number
@@ -28,6 +29,7 @@ export interface Ballot {
   readonly pid: number
 }
 
+/** An entry of a Raft log, as an adapter takes and returns it. */
 export interface AdapterRaftEntry {
   readonly index: number
   readonly term: number
@@ -46,16 +48,23 @@ export interface CallTable {
   }
 }
 
+/** The names of the fields in `F` that may be left out. */
 export type OptionalFields<F> = { [N in keyof F]: F[N] extends `${string}?` ? N : never }[keyof F]
+
+/** The object that has a value for each field in `F`. */
 export type FieldValues<F> = {
   readonly [N in Exclude<keyof F, OptionalFields<F>>]: F[N] extends keyof Fields ? Fields[F[N]] : never
 } & {
   readonly [N in OptionalFields<F>]?: F[N] extends keyof Fields ? Fields[F[N]] : never
 }
+
+/** The adapter method for the call `C`. `H` is the handle returned by `open`. */
 export type Method<H, C> = (
   storage: H,
   args: C extends { readonly params: infer F } ? FieldValues<F> : unknown,
 ) => Awaitable<C extends { readonly returns: infer F } ? FieldValues<F> : unknown>
+
+/** The names of the calls in table `T` that an adapter may leave out. */
 export type Optional<T> = { [N in keyof T]: T[N] extends { readonly isOptional: true } ? N : never }[keyof T]
 
 /** The adapter methods for call table `T`. `H` is the handle returned by `open`. */

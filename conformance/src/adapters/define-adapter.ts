@@ -15,6 +15,7 @@ import { type paxosCalls, paxosKind } from './paxos.ts'
 import { type raftCalls, raftKind } from './raft.ts'
 import { decodeReply, drawValue, encodeParams, type ValueOptions } from './values.ts'
 
+/** The call table of each kind of store. */
 export interface Tables {
   log: typeof logCalls
   'key-value': typeof keyValueCalls

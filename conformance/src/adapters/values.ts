@@ -5,6 +5,7 @@ import { largeValueBytes, noiseFor, smallValueBytes, valueSize } from '../core/v
 import { AdapterError } from './adapter-error.ts'
 import type { Fields } from './calls.ts'
 
+/** The values that the tests may write. */
 export interface ValueOptions {
   /** Whether values are arbitrary bytes, passed as base64. Default: `false`, so they are ASCII text. */
   readonly binaryValues?: boolean

@@ -157,7 +157,8 @@ export async function commandUrl(command: string): Promise<string> {
     )
   const storage = new StorageCommand(command)
   const seconds = callTimeoutSeconds(handshakeSeconds)
-  const advice = 'Flush standard output after each reply. If the command starts slowly, raise --timeout'
+  const advice =
+    'End each reply with a newline, and flush standard output. If the command starts slowly, raise --timeout'
   const timeout = () => new Error(`No reply to hello within ${seconds} s. ${advice}`)
   const hello = await withTimeout(seconds, timeout, () => storage.request('hello'))
     .catch((cause: Error) => {

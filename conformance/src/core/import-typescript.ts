@@ -24,7 +24,8 @@ export async function importTypeScript(url: string): Promise<unknown> {
     async (...args) =>
       addCommonJsNames(await load(...args))
   Reflect.set(globalThis, Symbol.for(hookName), hook)
-  const options = { tsconfigPaths: true, interopDefault: false }
+  // From Node's module cache, jiti would take a package's bare exports, which have no default.
+  const options = { tsconfigPaths: true, interopDefault: false, moduleCache: false }
   const compiler = createJiti(url, options)
   const loader = createJiti(url, {
     ...options,

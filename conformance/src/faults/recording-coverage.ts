@@ -1,6 +1,8 @@
 /** Says what a recording has reached, what it leaves untested, and what slows the tests down. */
+
 import { loadAdapter } from '../core/adapter.ts'
 import { isInRunDirectory } from '../core/cleanup.ts'
+import { escapeLine } from '../core/terminal.ts'
 import type { Recording } from '../recording/recording.ts'
 import { describeMappingLimits } from '../trace/mapped-files.ts'
 import { type FileOperation, fileOperations } from '../trace/syscall-replayer.ts'
@@ -45,7 +47,7 @@ const describeUnseenCode = (activity: string): string =>
   'but a sync made there counts as missing, and a change that a later call overwrites is missed. strace sees both'
 
 const describeOutsideFile = (path: string): string =>
-  `the store writes outside its directory, for example to ${path}. Such files are not tested: they survive every ` +
+  `the store writes outside its directory, for example to ${escapeLine(path)}. Such files are not tested: they survive every ` +
   'crash. Keep all data in the directory that open receives. If the files hold no data, list them in volatileFiles'
 
 const timerWarning =

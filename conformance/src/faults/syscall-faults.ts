@@ -11,6 +11,7 @@ import { IncompleteError } from '../core/incomplete-error.ts'
 import { isClose, isHang, type Violation } from '../core/oracle.ts'
 import { inParallel } from '../core/parallel.ts'
 import { choicesForAction } from '../core/run.ts'
+import { escapeLine } from '../core/terminal.ts'
 import { blameClose, blameError, blameTear } from '../diagnosis/causes.ts'
 import type { IoError } from '../diagnosis/crash.ts'
 import { endsCall, findMissedSyncs } from '../diagnosis/missed-syncs.ts'
@@ -439,7 +440,7 @@ function describeMisses(sites: readonly Site[]): string | undefined {
   if (missed.length === 0) return undefined
   const lines = missed.map(
     ({ fault, call, baseline }) =>
-      `${fault} at ${call.name} of ${baseline.recorder.roles.ofPath(call.path)} during ${call.phase}`,
+      `${fault} at ${call.name} of ${escapeLine(baseline.recorder.roles.ofPath(call.path))} during ${call.phase}`,
   )
   const heading =
     `errors did not reach ${missed.length} of ${sites.length} call sites. ` +

@@ -2,10 +2,12 @@
  * Finds files that a store keeps writing but does not need, such as a debug log or SQLite's `-shm`. Their
  * unsynced changes crowd out the crash states that matter, and slow the tests down.
  */
+
 import type { DiskState } from 'holdfast/internal/disk'
 import { seeded } from '../core/draw.ts'
 import { drawLongHistory } from '../core/draw-steps.ts'
 import type { Oracle } from '../core/oracle.ts'
+import { escapeLine } from '../core/terminal.ts'
 import type { Recording } from '../recording/recording.ts'
 import { runInChild } from '../recording/storage-process.ts'
 import { checkRecovery } from './check-recovery.ts'
@@ -36,7 +38,7 @@ export async function suggestVolatileFiles(recording: Recording): Promise<string
     if (await isExpendable(name)) names.push(name)
   if (names.length === 0) return undefined
   return (
-    `the store never syncs ${names.join(' and ')}, and recovers all of its data without ` +
+    `the store never syncs ${escapeLine(names.join(' and '))}, and recovers all of its data without ` +
     `${names.length === 1 ? 'it' : 'them'}. The tests are faster with volatileFiles: ${JSON.stringify(names)}`
   )
 }

@@ -283,9 +283,9 @@ export class Recording {
     if (path === undefined && this.tracer.kind === 'strace') this.outside.apply(call)
     if (path === undefined || call.result === undefined) return undefined
     const syscall = this.#describer.describe(call, { path, at: this.#at, pointsBefore })
-    // Inject no error into a read or query that finds nothing. A store that wrongly treats every error as
+    // Inject no error into a read, a query or a copy that finds nothing. A store that wrongly treats every error as
     // "nothing there" would get the right answer at such a call, and so would pass.
-    const isSpared = syscall.isReading && (syscall.isEmpty || this.#adapter.ignoresReadErrors)
+    const isSpared = syscall.isEmpty || (syscall.isReading && this.#adapter.ignoresReadErrors)
     // A faulted run ends in a crash, so it cannot reach the calls of the final close.
     if (this.#stage !== 'closing' && !isSpared) this.syscalls.push(syscall)
     this.#checkForFault(call, syscall)

@@ -39,7 +39,7 @@ export interface StoreSyscall {
   readonly isPassive: boolean
   /** Whether it is a read, a query, or an open for reading only. */
   readonly isReading: boolean
-  /** Whether it has found no such file, or no further data. */
+  /** Whether it has found no file to read, or no further data. */
   readonly isEmpty: boolean
   /** The number of crash points that precede it. */
   readonly pointsBefore: number
@@ -85,6 +85,8 @@ export class SyscallDescriber {
     const changed = opensWith('O_CREAT') ? 'directory' : effect && changedBy[effect]
     const isPassive = changed === undefined
     const isListing = name === 'getdents64'
+    const isReading = effect === 'query' || effect === 'read' || opensWith('O_RDONLY')
+    const returnsCount = effect === 'read' || isListing || name === 'copy_file_range' || name === 'sendfile'
     const isByName = effect === 'query' && args.some((argument) => argument.startsWith('"\\x'))
     const isProbe = isOpening(phase) && (isListing || (isByName && path !== storeName))
     const context =
@@ -109,8 +111,8 @@ export class SyscallDescriber {
       isProbe,
       fail: effect === 'sync' ? replayer.failLastSync : undefined,
       isPassive,
-      isReading: effect === 'query' || effect === 'read' || opensWith('O_RDONLY'),
-      isEmpty: result.startsWith('-1 ENOENT') || (result === '0' && (effect === 'read' || isListing)),
+      isReading,
+      isEmpty: (isReading && result.startsWith('-1 ENOENT')) || (result === '0' && returnsCount),
       pointsBefore,
       written: effect === 'write' && Number(result) > 1 ? { from: to - Number(result), to } : undefined,
     }

@@ -21,11 +21,17 @@ function importsTypeScript({ code, url }: NodeJS.ErrnoException & { url?: string
   return existsSync(new URL(url.replace(/(\.([cm]?)js)?$/, '.$2ts')))
 }
 
+function adviceFor(error: NodeJS.ErrnoException): string {
+  // The obvious remedy would install a stranger's package. Only the message has the name of a missing package.
+  if (`${error.message}`.includes("'holdfast-conformance'"))
+    return "\nImport from 'holdfast/conformance'. The package holdfast-conformance on npm is not this project"
+  return importsTypeScript(error) ? `\n${typeScriptAdvice}` : ''
+}
+
 /** @throws {AdapterError} If the module does not load, or its default export is not an adapter. */
 export async function checkAdapter(adapterUrl: string): Promise<Adapter> {
   const adapter = await loadAdapter(adapterUrl).catch((error: NodeJS.ErrnoException) => {
-    const advice = importsTypeScript(error) ? `\n${typeScriptAdvice}` : ''
-    throw new AdapterError(`Cannot load the adapter: ${error.message}${advice}`, { cause: error })
+    throw new AdapterError(`Cannot load the adapter: ${error.message}${adviceFor(error)}`, { cause: error })
   })
   if (!isAdapter(adapter))
     throw new AdapterError(`${adapterUrl} exports no adapter: write "export default defineAdapter({ ... })"`)

@@ -80,7 +80,8 @@ export function readKnownFile(file: string | URL): KnownFile {
       JSON.parse(new TextDecoder('utf-8', { fatal: true }).decode(readFileSync(file))),
     )
     const { version = formatVersion, run = {}, ...entries } = content
-    if (version !== formatVersion) throw new Error(`it has version ${version}, expected ${formatVersion}`)
+    if (version !== formatVersion)
+      throw new Error(`it has version ${JSON.stringify(version)}, expected ${formatVersion}`)
     const known = Object.entries(entries).map(([key, value]) => [key, parseEntry(key, value)])
     return { settings: parseSettings(run), known: Object.fromEntries(known) }
   } catch (cause) {

@@ -2,7 +2,9 @@
  * Bounds the work whose size a store decides. Most of that work blocks the process, so no timeout or signal could
  * end it. See "Limits" in docs/appendix/crash-model.md.
  */
+
 import { TooLargeError } from '../core/incomplete-error.ts'
+import { escapeLine } from '../core/terminal.ts'
 
 /** The limits on one image of the store's files, and then those on one recording. */
 const limits = {
@@ -29,7 +31,7 @@ export class Budget {
     const size = sizeBytes === undefined ? '' : `, which has ${formatNumber(sizeBytes)} bytes`
     throw new TooLargeError(
       `a history was not tested, because it exceeds the limit of ${formatNumber(limits[unit])} ${unit}, ` +
-        `at ${path}${size}`,
+        `at ${escapeLine(path)}${size}`,
     )
   }
 }

@@ -9,11 +9,13 @@
  * that waited for this or a later sync, because no thread has seen the result of those yet. It is therefore a
  * state that a power failure during the call could leave.
  */
+
 import fs from 'node:fs'
 import { blockBytes, Content } from 'holdfast/internal/disk'
 import { TooLargeError } from '../core/incomplete-error.ts'
 import { readProcessFile, sendSignal } from '../core/process-family.ts'
 import { replyFileVariable } from '../core/reply-file.ts'
+import { escapeLine } from '../core/terminal.ts'
 import { callTimeoutSeconds } from '../core/watchdog.ts'
 import { readBlocks } from './disk-image.ts'
 import type { Layout } from './layout.ts'
@@ -46,7 +48,7 @@ export const stopForSnapshots: readonly string[] = [
 
 /** Tells the user what a test of a store that maps the file at `path` leaves out. */
 export const describeMappingLimits = (path: string): string =>
-  `${path} is written through mmap and was compared only at system calls, so its contents between two calls ` +
+  `${escapeLine(path)} is written through mmap and was compared only at system calls, so its contents between two calls ` +
   'were not tested, and a reply that races with its sync may have been missed'
 
 export interface MappedFileWatcherOptions {

@@ -1,5 +1,7 @@
 /** Turns a trace into crash points and a timeline. */
+
 import type { Content, DiskState } from 'holdfast/internal/disk'
+import { escapeLine } from '../core/terminal.ts'
 import { FileRoles } from './file-roles.ts'
 import { Budget } from './limits.ts'
 import { isStoppingCall } from './mapped-files.ts'
@@ -101,7 +103,14 @@ export class Recorder<T> {
             : 'write'
       const text =
         change === undefined || kind === 'sync' ? `${call.name} ${path ?? ''}` : formatOrigin(change.origin)
-      this.#marks.push({ kind, path: path ?? '.', text, phase, firstChange })
+      // Stored causes name the link of a file from O_TMPFILE as a change to ".".
+      this.#marks.push({
+        kind,
+        path: (replayer.namesTemporaryFile(call) ? undefined : path) ?? '.',
+        text,
+        phase,
+        firstChange,
+      })
       if (change !== undefined && kind === 'directory') this.roles.observe(change.origin, call.args)
       // Without the latest mapped writes, this is not the state that a kill would leave.
       if (replayer.mappedPath !== undefined && !isStoppingCall(call)) this.#isPointDue = true
@@ -183,12 +192,15 @@ export class Recorder<T> {
    */
   findBlindSpot(real: DiskState, uncertain: readonly string[] = []): string | undefined {
     const { disk, unsupported } = this.replayer
-    if (unsupported !== undefined) return `the store ${unsupported}, which the trace cannot follow`
+    if (unsupported !== undefined)
+      return `the store ${escapeLine(unsupported)}, which the trace cannot follow`
     const [expected, actual] = [hashFiles(disk), hashFiles(real)]
     const differing = [...expected.keys(), ...actual.keys()].find(
       (path) => expected.get(path) !== actual.get(path) && !uncertain.includes(path),
     )
-    return differing && `${differing} changed without a recorded call, or after the store was closed`
+    return (
+      differing && `${escapeLine(differing)} changed without a recorded call, or after the store was closed`
+    )
   }
 }
 

@@ -268,13 +268,16 @@ export class SyscallReplayer {
     if (call.name === 'msync') return this.#pathOfNode(this.#mappedRanges(call)[0]?.node)
     const descriptor = call.args[call.name === 'copy_file_range' ? 2 : 0]
     const [first, second] = this.#processes.pathArguments(call)
-    // A file from O_TMPFILE gets its name by a link from /proc.
-    const isNaming = call.name === 'linkat' && first?.startsWith('/proc/')
-    const path = (isNaming ? second : first) ?? parseDescriptorPath(descriptor) ?? ''
+    const path = (this.namesTemporaryFile(call) ? second : first) ?? parseDescriptorPath(descriptor) ?? ''
     const inner = this.#layout.toInner(path) || undefined
     if (inner?.split('/').some((name) => this.#volatileFiles.includes(name))) return undefined
     // A trace that is filtered by path may not show the creation of the parent directory.
     return this.#locate(path)?.path ?? inner
+  }
+
+  /** A file from O_TMPFILE gets its name by a link from /proc. */
+  namesTemporaryFile(call: TracedCall): boolean {
+    return call.name === 'linkat' && this.#processes.pathArguments(call)[0]?.startsWith('/proc/') === true
   }
 
   #pathOfNode(node: Inode | undefined): string | undefined {

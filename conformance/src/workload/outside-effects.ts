@@ -3,7 +3,7 @@ import { lstatSync, statSync } from 'node:fs'
 import { homedir } from 'node:os'
 import { basename, dirname, join, resolve } from 'node:path'
 import { tmpfsPath } from '../core/cleanup.ts'
-import { quoteOption } from '../core/terminal.ts'
+import { escapeLine, quoteOption } from '../core/terminal.ts'
 import { isWithin, type Layout } from '../trace/layout.ts'
 import { ProcessTable } from '../trace/process-table.ts'
 import { syscallEffects } from '../trace/syscall-replayer.ts'
@@ -173,7 +173,7 @@ export function describeOutsideData(paths: readonly string[], markers: readonly 
   const directoryOf = (path: string): string => (changed.has(path) ? directoryOf(dirname(path)) : path)
   const options = new Set(paths.map((path) => quoteOption('volatile', directoryOf(path))))
   return (
-    `the workload changed ${paths[0]}, outside its data directories. Move it into the working directory, or ` +
+    `the workload changed ${escapeLine(`${paths[0]}`)}, outside its data directories. Move it into the working directory, or ` +
     'into a new, empty directory that you name with --data. If nothing there has to survive a power failure, ' +
     `add ${[...options].join(' ')}`
   )

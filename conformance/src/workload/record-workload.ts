@@ -4,7 +4,7 @@ import { basename, join } from 'node:path'
 import type { Content, DiskState } from 'holdfast/internal/disk'
 import { AdapterError } from '../adapters/index.ts'
 import { IncompleteError } from '../core/incomplete-error.ts'
-import { quoteOption } from '../core/terminal.ts'
+import { escapeLine, quoteOption } from '../core/terminal.ts'
 import { loadDisk, SymbolicLink, storeName } from '../trace/disk-image.ts'
 import type { Layout } from '../trace/layout.ts'
 import { Budget } from '../trace/limits.ts'
@@ -177,7 +177,7 @@ function loadData(layout: Layout, volatileFiles: readonly string[]): DiskState {
     const { code, path = '' } = cause as NodeJS.ErrnoException
     if (code !== 'EACCES') throw cause
     throw new IncompleteError(
-      `${layout.toInner(path)} is not readable, so its crash states cannot be built. Make it readable, run as ` +
+      `${escapeLine(`${layout.toInner(path)}`)} is not readable, so its crash states cannot be built. Make it readable, run as ` +
         `root, or, if it need not survive a power failure, add ${quoteOption('volatile', basename(path))}`,
       { cause },
     )

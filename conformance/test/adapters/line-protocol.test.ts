@@ -66,7 +66,8 @@ failure, then restart it on the surviving files and check that no acknowledged w
 - Values are ASCII strings from 0 bytes to over 10 MiB, so do not limit the length of a request. With
   \`binaryValues\`, they are arbitrary bytes in base64. Indexes and terms need 64 bits.
 - A reply is UTF-8, and may start with a byte-order mark. A line of more than ${maxLineBytes / 2 ** 20} MiB is an error of the
-  adapter, and ends the run with exit code 2.
+  adapter, and ends the run with exit code 2. After an injected fault, it is a finding like any invalid reply,
+  because damaged data can cause it.
 - Flush standard output after each reply. Use standard error for logging: its tail is shown if the program
   exits unexpectedly.
 

@@ -1,9 +1,11 @@
 /** A cause names a file as it is, and an operation whichever system call has made it. */
 import fc from 'fast-check'
+import { DiskState } from 'holdfast/internal/disk'
 import { expect, test } from 'vitest'
 import { propertyParameters } from '../../../test/support/property-parameters.ts'
 import type { Recorder } from '../../src/trace/recorder.ts'
 import { escapeText } from '../../src/trace/traced-call.ts'
+import { describeOutsideData } from '../../src/workload/outside-effects.ts'
 import { recordScript } from '../support/scripted-trace.ts'
 
 const describeChanges = ({ roles, replayer }: Recorder<undefined>): string[] => [
@@ -33,6 +35,26 @@ test('a name may contain the words and the punctuation of a cause', () => {
 
 const [root, file, directory, next] = ['', '/file', '/dir', '/next'].map((path) => escapeText(`/data${path}`))
 const at = `AT_FDCWD<${root}>`
+
+test('the link of a file from O_TMPFILE has the trigger that it had in 0.1.0', () => {
+  const recorder = recordScript([])
+  const apply = (name: string, args: string[], result: string) =>
+    recorder.apply({ thread: 1, name, args, result })
+  apply('mkdir', [`"${directory}"`, '0755'], '0')
+  apply(
+    'openat',
+    [at, `"${directory}"`, 'O_RDWR|O_TMPFILE', '0600'],
+    `4<${directory}${escapeText('/#1')}>(deleted)`,
+  )
+  const source = `"${escapeText('/proc/self/fd/4')}"`
+  expect(apply('linkat', [at, source, at, `"${next}"`, 'AT_SYMLINK_FOLLOW'], '0')).toBe('next')
+  expect(recorder.points.at(-1)?.marks().at(-1)).toMatchObject({ kind: 'directory', path: '.' })
+})
+
+test('a line break in a name does not start a line of a reason', () => {
+  expect(describeOutsideData(['/out/a\npassed'], [])).toContain('changed /out/a\\npassed, outside')
+  expect(recordScript(['create a%0Apassed']).findBlindSpot(DiskState.empty())).toMatch(/^a\\npassed changed/)
+})
 
 test.each<[string, ...string[][]]>([
   ['rmdir of dir', ['rmdir', `"${directory}"`], ['unlinkat', at, `"${directory}"`, 'AT_REMOVEDIR']],

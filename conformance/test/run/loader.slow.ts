@@ -102,6 +102,30 @@ test('a CommonJS package has the names that it adds as it runs', () => {
   expect(node(main, join(directory, 'names.ts')).stderr).toContain('adapter: found,found,found,found')
 })
 
+test('a CommonJS package has its default export, also if something has loaded it before', () => {
+  const directory = dirname(project().ordinary)
+  for (const name of ['outer', 'inner']) mkdirSync(join(directory, 'node_modules', name), { recursive: true })
+  const files = {
+    'node_modules/outer/index.js': "module.exports = { name: require('inner').name }",
+    'node_modules/inner/index.js': "module.exports = { name: 'found' }",
+    'other.ts': "import outer from 'outer'\nexport const name = outer.name, state = {}",
+    'again.ts': "export { state } from './other.js'",
+    'defaults.ts': `import outer from 'outer'
+      import inner from 'inner'
+      import { name, state } from './other.js'
+      const [late, again] = [await import('outer'), await import('./again.js')]
+      throw new Error([outer.name, inner.name, name, late.default.name, again.state === state].join())`,
+  }
+  for (const [name, text] of Object.entries(files)) writeFileSync(join(directory, name), text)
+  expect(node(main, join(directory, 'defaults.ts')).stderr).toContain('adapter: found,found,found,found,true')
+})
+
+test.each(['old.ts', 'old.mjs'])('%s is told not to install holdfast-conformance', (name) => {
+  const adapter = join(dirname(project().ordinary), name)
+  writeFileSync(adapter, "export { defineAdapter } from 'holdfast-conformance'")
+  expect(node(main, adapter).stderr).toContain("Import from 'holdfast/conformance'")
+})
+
 test.each([
   ['advises a rename if a JavaScript adapter imports TypeScript', 'store.js', true],
   ['does not advise that for any other missing import', 'typo.js', false],

@@ -24,8 +24,7 @@ export async function importTypeScript(url: string): Promise<unknown> {
     async (...args) =>
       addCommonJsNames(await load(...args))
   Reflect.set(globalThis, Symbol.for(hookName), hook)
-  // From Node's module cache, jiti would take a package's bare exports, which have no default.
-  const options = { tsconfigPaths: true, interopDefault: false, moduleCache: false }
+  const options = { tsconfigPaths: true, interopDefault: false }
   const compiler = createJiti(url, options)
   const loader = createJiti(url, {
     ...options,
@@ -36,12 +35,19 @@ export async function importTypeScript(url: string): Promise<unknown> {
   return await loader.import(url, { default: true })
 }
 
+/** If a CommonJS module is loaded already, jiti returns its bare `module.exports` in place of a namespace. */
+function addDefault(exported: Exports | undefined): Exports | undefined {
+  if (exported === undefined || Object(exported) !== exported) return exported
+  if (exported['__esModule'] || 'default' in exported) return exported
+  return new Proxy(exported, { get: (target, name) => (name === 'default' ? target : target[name]) })
+}
+
 /**
  * Node.js finds the names of a CommonJS module by scanning its source, and so misses those that the module adds
  * as it runs. TypeScript that compiles to CommonJS can import them all.
  */
 function addCommonJsNames(namespace: Exports | undefined): Exports | undefined {
-  if (namespace?.[Symbol.toStringTag] !== 'Module') return namespace
+  if (namespace?.[Symbol.toStringTag] !== 'Module') return addDefault(namespace)
   const exported = namespace['default'] as Exports
   const modules = Object.values(createRequire(import.meta.url).cache)
   if (Object(exported) !== exported || !modules.some((module) => module?.exports === exported))

@@ -113,7 +113,9 @@ test('a CommonJS package has its default export, also if something has loaded it
     'defaults.ts': `import outer from 'outer'
       import inner from 'inner'
       import { name, state } from './other.js'
+      import { createRequire } from 'node:module'
       const [late, again] = [await import('outer'), await import('./again.js')]
+      if (createRequire(import.meta.url)('./other.ts').state !== state) throw new Error('evaluated twice')
       throw new Error([outer.name, inner.name, name, late.default.name, again.state === state].join())`,
   }
   for (const [name, text] of Object.entries(files)) writeFileSync(join(directory, name), text)

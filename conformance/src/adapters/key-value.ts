@@ -35,6 +35,9 @@ type State = readonly (readonly [key: string, value: string])[]
 
 const lookUp = (state: State, key: string): string | undefined => state.find((row) => row[0] === key)?.[1]
 
+/** Quotes only a key that would be hard to see, because the patterns of a baseline match the text of the others. */
+const quoteKey = (key: string): string => (/^[^\s\p{Cc}]+$/u.test(key) ? key : JSON.stringify(key))
+
 function withRow(state: State, row: State[number]): State {
   const at = partitionPoint(state, ([key]) => key < row[0])
   return state.toSpliced(at, state[at]?.[0] === row[0] ? 1 : 0, row)
@@ -101,7 +104,8 @@ export const keyValueKind: StorageKind<State, Call> = {
       if (call.kind === 'delete') return durableWrite(values.filter(([key]) => key !== call.key))
       return durableWrite(Object.entries(call.values).reduce(withRow, values))
     },
-    observe: (values) => Object.fromEntries(values.map(([key, name]) => [`key ${key}`, name])),
+    observe: (values) => Object.fromEntries(values.map(([key, name]) => [`key ${quoteKey(key)}`, name])),
+    restores: (call, removal) => removal.kind === 'delete' && 'values' in call && removal.key in call.values,
     /** Lists every subset of the concurrent `set` calls, because they may persist in any order. */
     partialStates(values, call, durableParts = []) {
       if (call.kind !== 'set') return []

@@ -113,6 +113,37 @@ export function drawContinuation(
   return [...calls, choicesForAction(draw(8) === 0 ? 'crash' : 'reopen')]
 }
 
+const maxRedrawsPerCall = 50
+
+/**
+ * Draws calls for a store that must repeat a step which a crash has interrupted. The first calls remove data, and
+ * the others do not write it again, so that it shows if that data returns. Fewer calls are a prefix of more.
+ */
+export function drawRepetition(
+  subject: AnySubject,
+  { seed, length, start, from }: Required<Pick<DrawStepsOptions, 'seed' | 'length' | 'start' | 'from'>>,
+): StepChoices[] {
+  const source = seeded(seed)
+  const script = drawScript(subject, () => withoutFault(source))
+  const removalCount = 1 + source(2)
+  const [steps, removals]: [StepChoices[], unknown[]] = [[], []]
+  let state = start
+  const countItems = (counted: unknown): number => Object.keys(subject.observe(counted)).length
+  const isWanted = (call: unknown): boolean =>
+    steps.length < removalCount
+      ? countItems(subject.apply(state, call).state) < countItems(state)
+      : !removals.some((removal) => subject.restores?.(call, removal))
+  for (let redraws = 0; steps.length < length; ) {
+    const { kind, call, choices } = script(state, from + steps.length) as Action
+    if (kind !== 'call' || (redraws++ < maxRedrawsPerCall && !isWanted(call))) continue
+    if (steps.length < removalCount) removals.push(call)
+    steps.push(choices)
+    state = subject.apply(state, call).state
+    redraws = 0
+  }
+  return [...steps, choicesForAction('reopen')]
+}
+
 /** Returns the steps that `events` show, with the given actions in place of each crash. */
 export const toSteps = (events: readonly Event[], ...instead: ('crash' | 'reopen')[]): StepChoices[] =>
   events.flatMap((event) => {

@@ -1,13 +1,39 @@
+/** Limits the work that runs at once. No finding may depend on that limit. */
 import { availableParallelism } from 'node:os'
+
+/** One more than the cores, because a store often waits for a sync or for another process. */
+let maxJobs = availableParallelism() + 1
+let runningJobs = 0
+const waitingJobs: (() => void)[] = []
+
+export const getMaxJobs = (): number => maxJobs
+
+/** Must be called before any job starts. */
+export function setMaxJobs(count: number): void {
+  maxJobs = count
+}
+
+/** Runs one history or one recovery as soon as the limit allows that. `job` must not wait for another job. */
+export async function asJob<T>(job: () => Promise<T>): Promise<T> {
+  if (runningJobs < maxJobs) runningJobs += 1
+  else await new Promise<void>((start) => waitingJobs.push(start))
+  try {
+    return await job()
+  } finally {
+    const next = waitingJobs.shift()
+    if (next === undefined) runningJobs -= 1
+    else next()
+  }
+}
 
 /**
  * Runs up to `width` tasks at once, and yields their results in the order of `items`, so that the number of
- * cores cannot change a report. If the caller stops early, the running tasks finish first.
+ * jobs cannot change a report. If the caller stops early, the running tasks finish first.
  */
 export async function* inParallel<T, R>(
   items: Iterable<T>,
   task: (item: T) => Promise<R>,
-  width: number = availableParallelism(),
+  width: number = maxJobs,
 ): AsyncGenerator<R> {
   const running: Promise<R>[] = []
   try {

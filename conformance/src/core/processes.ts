@@ -84,15 +84,23 @@ function isLiveMember(pid: number, group: number | undefined): boolean {
 }
 
 /**
- * Yields newline-terminated lines. Chunks are joined only at a newline, because a line can be megabytes long.
+ * Yields newline-terminated lines. Each is decoded by itself, because V8 keeps a whole string for as long as any
+ * slice of it is in use.
  */
-export async function* readLines(stream: Readable): AsyncGenerator<string> {
-  let chunks: string[] = []
-  for await (const chunk of stream.setEncoding('utf8') as AsyncIterable<string>) {
-    chunks.push(chunk)
-    if (!chunk.includes('\n')) continue
-    const lines = chunks.join('').split('\n')
-    chunks = [lines.pop() ?? '']
-    yield* lines
+export async function* readLines(
+  stream: Readable,
+  decode: (line: Buffer) => string = String,
+): AsyncGenerator<string> {
+  let parts: Buffer[] = []
+  for await (const chunk of stream as AsyncIterable<Buffer>) {
+    let from = 0
+    for (let end = chunk.indexOf('\n'); end >= 0; end = chunk.indexOf('\n', from)) {
+      const last = chunk.subarray(from, end)
+      const line = decode(parts.length === 0 ? last : Buffer.concat([...parts, last]))
+      parts = []
+      from = end + 1
+      yield line
+    }
+    if (from < chunk.length) parts.push(chunk.subarray(from))
   }
 }

@@ -53,12 +53,19 @@ const outcomeOf = (result: CallResult, success: string): Pick<CallStep, 'outcome
     ? { outcome: `threw ${result.threw}`, hasSucceeded: false }
     : { outcome: success, hasSucceeded: true }
 
+const ordinals = ['first', 'second', 'third']
+
+function describeDurableParts(parts: readonly number[]): string {
+  const names = parts.toSorted().map((part) => ordinals[part])
+  return `the step above makes several calls at once, and the ${names.join(' and the ')} of them had already returned`
+}
+
 export function toTraceSteps(events: readonly Event[]): TraceStep[] {
   const steps: TraceStep[] = []
   const calls = new Map<number, string>()
   /** The steps to add after the call in flight has ended. */
   const queued: TraceStep[] = []
-  /** The one-based positions of its overlapping writes that have been acknowledged. */
+  /** The positions of its overlapping writes that have been acknowledged. */
   let durableParts: number[] = []
   /** The call in flight. It is added once it ends. */
   let running: { readonly text: string; readonly faults: string[] } | undefined
@@ -67,7 +74,7 @@ export function toTraceSteps(events: readonly Event[]): TraceStep[] {
   const end = (outcome: string, hasSucceeded = false): void => {
     if (running) steps.push({ kind: 'call', ...running, outcome, hasSucceeded })
     running = undefined
-    steps.push(...durableParts.map((part) => otherStep(`its overlapping call ${part} had returned`)))
+    if (durableParts.length > 0) steps.push(otherStep(describeDurableParts(durableParts)))
     durableParts = []
     steps.push(...queued.splice(0))
   }
@@ -109,7 +116,7 @@ export function toTraceSteps(events: readonly Event[]): TraceStep[] {
         ...outcome,
       })
     } else if (event.kind === 'part-durable') {
-      durableParts.push(event.part + 1)
+      durableParts.push(event.part)
     } else if (event.kind === 'ended') {
       const { outcome, hasSucceeded } = outcomeOf(event.result, 'returned')
       if (hasSucceeded) durableParts = []

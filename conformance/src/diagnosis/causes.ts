@@ -6,7 +6,7 @@ import type { Violation } from '../core/oracle.ts'
 import { isOpening, placeOf } from '../recording/phases.ts'
 import { storeName } from '../trace/disk-image.ts'
 import type { TimelineMark } from '../trace/recorder.ts'
-import type { Crash, CrashName, IoError, RoutineFiles } from './crash.ts'
+import { type Crash, type CrashName, type IoError, type RoutineFiles, toCulprit } from './crash.ts'
 import type { Remedy } from './remedies.ts'
 import { describeEffect, describeSymptom, identifySymptom, isError, keepsData, loss } from './symptoms.ts'
 import type { Diagnosis } from './verdict.ts'
@@ -120,15 +120,16 @@ export function blameKill(violation: Violation, crash: Crash, start: Crash['poin
   // An error message identifies a bug, but "missing data" does not.
   const general = isError(violation) ? name : `${name} ${placeOf(phase)}`
   if (start === undefined) return { cause: `${symptom} after a ${stop} during ${phase}`, bug: general }
-  const trigger = describeTrigger(start, start.isAcknowledgement ? undefined : start.marks().at(-1))
+  const mark = start.isAcknowledgement ? undefined : start.marks().at(-1)
+  const trigger = describeTrigger(start, mark)
   // A call that returns before it has written is itself at fault.
   const place = start.isAcknowledgement ? `in ${start.phase}` : placeOf(start.phase)
   const bug = isError(violation) ? identifyError(violation, trigger) : `${name} ${trigger} ${place}`
   const cause = `${symptom} after a ${start.stop} that follows ${trigger} during ${start.phase}`
-  const remedy = remedyForKill(start)
+  const common = { cause, remedy: remedyForKill(start), culprit: toCulprit(crash, mark) }
   // If the store has acknowledged no data yet, use the general ID. Several bugs may then share that ID, but
   // tolerating it cannot hide a loss of data.
-  return crash.hasData ? { cause, remedy, bug } : { cause, remedy, bug: general, explainedBy: [bug] }
+  return crash.hasData ? { ...common, bug } : { ...common, bug: general, explainedBy: [bug] }
 }
 
 /** @param start The first point at which a kill fails. */
@@ -155,10 +156,11 @@ export const describeTrigger = ({ roles }: Crash['point'], mark: TimelineMark | 
  * Attributes a violation to the partial data that a short write left. A power failure can tear a write in the
  * same way, so the bug is identified as an interrupted write and not as a mishandled I/O error.
  */
-export const blameTear = (violation: Violation, { file, phase }: IoError): Diagnosis => ({
+export const blameTear = (violation: Violation, { file, phase, culprit }: IoError): Diagnosis => ({
   cause: `${describeEffect(violation)} after an interrupted write to ${file} during ${phase}`,
   remedy: 'torn write',
   bug: `interrupted write to ${file} ${placeOf(phase)}`,
+  culprit,
 })
 
 /** Names what an I/O error has led to. Tolerating a write that is lost must not hide a value that is garbled. */
@@ -185,6 +187,7 @@ export function blameError(violation: Violation, error: IoError, isRoutine: Rout
     remedy: violation.isHang || error.hasHung ? 'hang after an error' : remedyForError(error),
     bug: bugs[0],
     explainedBy: bugs,
+    culprit: error.culprit,
     needsIoError: true,
   }
 }

@@ -1,8 +1,9 @@
 /** What the diagnosis knows about a crash, and how it tries other states of it. */
 import { type DiskChange, type DiskState, partitionPoint, type Survivors } from 'holdfast/internal/disk'
 import type { Effect } from '../recording/store-syscalls.ts'
+import type { Frame } from '../trace/frames.ts'
 import type { CrashPoint, TimelineMark } from '../trace/recorder.ts'
-import type { Verdict } from './verdict.ts'
+import type { Culprit, Verdict } from './verdict.ts'
 
 /** An injected I/O error. */
 export interface IoError {
@@ -18,6 +19,7 @@ export interface IoError {
   readonly hasHung: boolean
   /** The numbers of the changes that the step would have synced without the error. */
   readonly missedSyncs: ReadonlySet<number>
+  readonly culprit?: Culprit | undefined
 }
 
 /** The kill from which a history has restarted. */
@@ -40,6 +42,8 @@ export interface Crash {
   readonly error?: IoError | undefined
   readonly earlierKill?: EarlierKill | undefined
   findRoutineFiles(): Promise<RoutineFiles>
+  /** See {@link Culprit.findFrames}. */
+  findFrames(mark: TimelineMark): Promise<Frame[]>
   /** Checks a kill at one of the point's siblings. */
   survivesKill(at: number): Promise<boolean>
   check(disk: DiskState, crash: CrashName, point: CrashPoint<unknown>): Promise<Verdict>
@@ -50,6 +54,9 @@ export async function checkState({ point, check }: Crash, survivors: Survivors):
   const disk = isKill ? point.disk : point.disk.afterPowerLoss(survivors)
   return { ...(await check(disk, isKill ? point.stop : 'power failure', point)), disk }
 }
+
+export const toCulprit = (crash: Crash, mark: TimelineMark | undefined): Culprit | undefined =>
+  mark?.path === undefined ? undefined : { mark, findFrames: () => crash.findFrames(mark) }
 
 /** Checks whether a change is unsynced only because an earlier fault has cut its call short. */
 export const hasMissedSync = ({ earlierKill, error }: Crash, { number }: DiskChange): boolean =>

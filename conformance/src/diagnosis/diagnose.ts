@@ -3,12 +3,13 @@ import type { DiskChange, Survivors } from 'holdfast/internal/disk'
 import { groupBy } from '../core/group-by.ts'
 import type { Violation } from '../core/oracle.ts'
 import { withChanges } from '../trace/crash-states.ts'
-import { type Crash, checkState, describeChange, hasMissedSync, markOf } from './crash.ts'
+import { type Crash, checkState, describeChange, hasMissedSync, markOf, toCulprit } from './crash.ts'
 import { FailingState, type FailureFilter } from './failing-state.ts'
 import { describeState } from './fate.ts'
 import { findCause } from './find-cause.ts'
 import { describeEffect, hasSameSymptom, isMilder, mayHide } from './symptoms.ts'
 import type { Verdict } from './verdict.ts'
+import { explainZeros } from './zeros.ts'
 
 /** The number of checks that may be spent on restoring single changes. */
 const maxShrinkChecks = 40
@@ -42,7 +43,19 @@ export async function diagnose(crash: Crash, survivors: Survivors): Promise<Verd
     // The recording shows that the store has acknowledged a call without syncing a change that matters.
     needsNoRerun: state.lost.some((change) => acknowledgedPhase(change) !== undefined),
   }
-  return { ...describeState(state), ...diagnosis, shrinkLosses: () => shrinkLosses(state) }
+  const namesLoss = blamed !== undefined && diagnosis.culprit?.mark === markOf(marks, blamed)
+  return {
+    ...describeState(state),
+    ...diagnosis,
+    async shrinkLosses() {
+      const shrunk = await shrinkLosses(state)
+      if (!namesLoss || state.lost.includes(blamed)) return shrunk
+      // The history must show the call that the report locates.
+      const other = state.lost.find((change) => kindOf(change) === kindOf(blamed))
+      return { ...shrunk, culprit: other && toCulprit(crash, markOf(marks, other)) }
+    },
+    explain: async ({ remedy }) => (remedy === 'torn write' ? await explainZeros(state) : {}),
+  }
 }
 
 /**

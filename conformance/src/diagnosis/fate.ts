@@ -7,6 +7,7 @@ import type { TimelineMark } from '../trace/recorder.ts'
 import { markOf } from './crash.ts'
 import type { FailingState } from './failing-state.ts'
 import type { Verdict } from './verdict.ts'
+import { listZeroedRanges } from './zeros.ts'
 
 interface CallFate {
   readonly fate: Fate
@@ -28,11 +29,12 @@ export function describeState({ crash, pending, lost, survivors, verdict }: Fail
     const fileBytes = verdict.disk?.contentOf(first.node)?.size ?? 0
     const { fate, remark } = describeFate(changes, survivors, fileBytes)
     if (fate !== 'persisted') fates.set(markOf(marks, first), fate)
-    details.push({
-      kind: 'change',
-      fate,
-      text: `${formatOrigin(first.origin)}${remark ? ` (${remark})` : ''}`,
-    })
+    const hasZeros = changes.some(
+      (change) =>
+        survivors.get(change.number) !== 'whole' && listZeroedRanges(change, verdict.disk).length > 0,
+    )
+    const remarks = [remark, hasZeros && 'the lost bytes read as zeros'].filter(Boolean).join('; ')
+    details.push({ kind: 'change', fate, text: `${formatOrigin(first.origin)}${remarks && ` (${remarks})`}` })
   }
   const { stop, phase, disk } = crash.point
   const text = lost.length > 0 ? 'power failure' : stop

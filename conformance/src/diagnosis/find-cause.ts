@@ -14,7 +14,7 @@ import {
   describeTrigger,
   type Loss,
 } from './causes.ts'
-import { type Crash, checkState, describeChange, hasMissedSync, markOf } from './crash.ts'
+import { type Crash, checkState, describeChange, hasMissedSync, markOf, toCulprit } from './crash.ts'
 import type { FailingState } from './failing-state.ts'
 import { isAlike, isMilder } from './symptoms.ts'
 import type { Diagnosis } from './verdict.ts'
@@ -25,14 +25,26 @@ export async function findCause(
   acknowledgedPhase: (change: DiskChange) => string | undefined,
 ): Promise<Diagnosis> {
   const { crash, lost, verdict } = state
-  const { point, error, earlierKill } = crash
-  const { roles } = point
+  const { point, error } = crash
   const violation = verdict.violation as Violation
   const isLostByError = ({ hasFailed, number }: DiskChange) => hasFailed || error?.missedSyncs.has(number)
   if (error !== undefined && (blamed === undefined || lost.some(isLostByError)))
     return blameError(violation, error, await crash.findRoutineFiles())
   if (violation.isHang) return blameCrashForHang(point.phase)
   if (blamed === undefined) return blameKill(violation, crash, await findFirstFailingKill(crash))
+  const culprit = toCulprit(crash, markOf(point.marks(), blamed))
+  return { ...(await findCauseOfLoss(state, blamed, acknowledgedPhase)), culprit }
+}
+
+async function findCauseOfLoss(
+  state: FailingState,
+  blamed: DiskChange,
+  acknowledgedPhase: (change: DiskChange) => string | undefined,
+): Promise<Diagnosis> {
+  const { crash } = state
+  const { point, earlierKill } = crash
+  const { roles } = point
+  const violation = state.verdict.violation as Violation
   const mark = markOf(point.marks(), blamed)
   const isName = blamed.kind === 'name'
   const isAcknowledged =

@@ -16,9 +16,16 @@ export const remedies = {
     'After a clean close, the store trusts a file that a power failure can still undo. ' +
     'In close, sync that file before renaming it or recording that the shutdown was clean.',
   'torn write':
-    'A crash can leave any part of an unsynced write, so give each record a checksum, and when opening, ' +
-    'truncate the log at the first bad record and sync it. ' +
+    'A crash can leave any part of an unsynced write, so give each record a checksum that zeros do not pass, ' +
+    'and when opening, truncate the log at the first bad record and sync it. ' +
     'To replace data, write and sync a new copy first, and only then switch to it, as with a rename.',
+  'valid zeros':
+    'The store recovers if the lost bytes are garbage, but here they read as zeros, and zeros must not be a valid ' +
+    'record. The CRC-32 of nothing is 0, so let the checksum cover the lengths too, or reject an empty record. ' +
+    'Then truncate the log there, as at any bad record.',
+  'stale file':
+    'A crash can leave a temporary file behind, and the same step finds it when it runs again. ' +
+    'Empty that file before writing to it, as with O_TRUNC, or delete it when opening.',
   'interrupted steps':
     'A crash can stop the store between any two system calls, so opening must handle what each of them leaves, ' +
     'such as an empty file or a stale lock. ' +

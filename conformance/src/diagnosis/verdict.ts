@@ -2,8 +2,16 @@
 import type { DiskState } from 'holdfast/internal/disk'
 import type { Event, Violation } from '../core/oracle.ts'
 import type { TraceStep } from '../core/trace-steps.ts'
+import type { Frame } from '../trace/frames.ts'
 import type { TimelineMark } from '../trace/recorder.ts'
 import type { Remedy } from './remedies.ts'
+
+/** The system call that a cause names. */
+export interface Culprit {
+  readonly mark: TimelineMark
+  /** Replays the history to find out where the store makes the call. Returns no frames if it cannot tell. */
+  findFrames(): Promise<Frame[]>
+}
 
 /** What is known about the origin and the gravity of a violation. */
 export interface Diagnosis {
@@ -11,6 +19,9 @@ export interface Diagnosis {
   readonly cause?: string | undefined
   /** The usual fix for the cause, if that is known. */
   readonly remedy?: Remedy | undefined
+  /** What else the store did wrong, as a sentence. It is no part of the cause or of the ID. */
+  readonly remark?: string | undefined
+  readonly culprit?: Culprit | undefined
   /** Shared by all violations that are one finding, whose ID is a hash of it. Default: `cause`. */
   readonly bug?: string | undefined
   /** Other values of `bug`. If the test finds one of them, this violation is reported as its consequence. */
@@ -33,6 +44,8 @@ export interface Diagnosis {
   readonly needsIoError?: boolean | undefined
 }
 
+export type Explanation = Pick<Diagnosis, 'remedy' | 'remark'>
+
 /** The outcome of a check, and the evidence for a violation. */
 export interface Verdict extends Diagnosis {
   /** The violation, or `undefined` if the check passed. */
@@ -52,6 +65,8 @@ export interface Verdict extends Diagnosis {
   readonly needsNoRerun?: boolean | undefined
   /** Returns the evidence for a state with as few lost changes as possible. It runs further checks. */
   readonly shrinkLosses?: (() => Promise<Verdict>) | undefined
+  /** Tries to give the result of {@link shrinkLosses} a more specific remedy. It runs further checks. */
+  readonly explain?: ((shrunk: Verdict) => Promise<Explanation>) | undefined
   readonly timeline?: readonly TimelineMark[] | undefined
   /** The files on which the store failed. */
   readonly disk?: DiskState | undefined

@@ -6,10 +6,13 @@ import { loadSubject } from '../core/adapter.ts'
 import type { StepChoices } from '../core/draw.ts'
 import { drawContinuation } from '../core/draw-steps.ts'
 import type { Oracle } from '../core/oracle.ts'
+import { asJob } from '../core/parallel.ts'
 import { withScratchDirectory } from '../core/scratch.ts'
 import { toTraceSteps } from '../core/trace-steps.ts'
+import type { CrashName } from '../diagnosis/crash.ts'
 import type { Verdict } from '../diagnosis/verdict.ts'
 import type { Finished, RunRequest } from '../recording/child.ts'
+import type { StorePoint } from '../recording/recording.ts'
 import {
   type ErrorSummary,
   inFreshProcesses,
@@ -29,6 +32,18 @@ interface Recovery extends Verdict {
 /** Returns a step position beyond all earlier ones, so that new values get distinct names. */
 export const firstStepAfter = ({ events }: Oracle): number =>
   1000 + (events.findLast((event) => event.kind === 'started')?.at ?? 0)
+
+/** Returns the oracle for a restart after a crash at `point`. */
+export function oracleAfter(point: StorePoint, crash: CrashName): Oracle {
+  const oracle = point.promises.oracle.copy()
+  const last = point.marks().at(-1)
+  oracle.record({
+    kind: 'crashed',
+    text: last?.path && last.kind !== 'fault' ? `${crash} after ${last.text}` : crash,
+    isPowerFailure: crash === 'power failure',
+  })
+  return oracle
+}
 
 /**
  * @param before An oracle that has recorded the preceding events. It is not modified.
@@ -69,12 +84,14 @@ async function recover(
   const from = firstStepAfter(before)
   const steps = typeof calls === 'number' ? drawContinuation(subject, calls, start, from) : (calls ?? [])
   const input = { disk, before, from, start, steps }
-  const process = StorageProcess.acquire(target)
-  const earlier = recentInputs.get(process) ?? []
-  recentInputs.set(process, [...earlier, input].slice(-maxRecentInputs))
-  const { finished, ...recovery } = await recoverIn(process, input)
-  if (finished !== undefined) process.release(finished)
-  return { ...recovery, recheckReused: () => recoverAfter(target, earlier, input) }
+  return await asJob(async () => {
+    const process = StorageProcess.acquire(target)
+    const earlier = recentInputs.get(process) ?? []
+    recentInputs.set(process, [...earlier, input].slice(-maxRecentInputs))
+    const { finished, ...recovery } = await recoverIn(process, input)
+    if (finished !== undefined) process.release(finished)
+    return { ...recovery, recheckReused: () => asJob(() => recoverAfter(target, earlier, input)) }
+  })
 }
 
 /**

@@ -18,6 +18,7 @@ import { maskNumbers } from '../trace/file-roles.ts'
 import { checkRecovery } from './check-recovery.ts'
 import type { FaultMode, Trial } from './fault-mode.ts'
 
+const histories = 4
 const corruptionsPerHistory = 50
 const pageBytes = 4096
 
@@ -129,6 +130,7 @@ async function checkCorruption(
 export const corruptionMode: FaultMode = {
   name: 'corruption',
   requiredCounts: ['corruptions'],
+  plan: { counter: 'corruptions', checks: histories * corruptionsPerHistory },
   shrinkAttempts: 10,
   async skipReason(target) {
     const { detectsCorruption } = await loadAdapter(target.adapterUrl)
@@ -139,7 +141,7 @@ export const corruptionMode: FaultMode = {
   async *trials(target, seed, effort) {
     const subject = await loadSubject(target.kind, target.adapterUrl)
     const source = seeded(seed)
-    for (let at = 0; at < 4 * effort; at++) {
+    for (let at = 0; at < histories * effort; at++) {
       const closed = await runAndClose(target, drawSteps(subject, { seed: seed + at, length: 30 }))
       for (let count = 0; count < corruptionsPerHistory; count++) yield await checkCorruption(closed, source)
     }

@@ -3,6 +3,7 @@ import type { StepChoices } from '../core/draw.ts'
 import { TooLargeError } from '../core/incomplete-error.ts'
 import type { Verdict } from '../diagnosis/verdict.ts'
 import type { Target } from '../recording/target.ts'
+import type { Frame } from '../trace/frames.ts'
 
 /** A cause as the file of `--known` lists it, under the ID of its bug or under a pattern. */
 export interface Entry {
@@ -26,10 +27,16 @@ export interface Trial extends Verdict {
   readonly knownAs?: string | undefined
   /** Every entry of the known findings that tolerates it, including that one. */
   readonly knownEntries?: readonly Entry[] | undefined
+  /** Where the store has made the call of the {@link culprit}, once that has been looked up. */
+  readonly frames?: readonly Frame[] | undefined
   /** A gap in the coverage, or advice. It does not fail the test. */
   readonly warning?: string | undefined
   /** Why its history could not be checked. The test goes on, but cannot pass. */
   readonly incomplete?: string | undefined
+  /** Corrects the {@link FaultMode.plan}: the number of checks that the test now expects to make after this one. */
+  readonly checksLeft?: number | undefined
+  /** What the test is waiting for, until its next trial. */
+  readonly activity?: string | undefined
   /** Counters for the report, such as `{ faults: 3 }`. */
   readonly counts: Readonly<Record<string, number>>
 }
@@ -54,6 +61,8 @@ export interface FaultMode {
   readonly name: string
   /** The counters that must be positive for a test to pass. */
   readonly requiredCounts: readonly string[]
+  /** The counter of its checks, and roughly how many it makes at an effort of 1. Only the progress line uses it. */
+  readonly plan: { readonly counter: string; readonly checks: number }
   /** The number of replays that a test may spend on shrinking. */
   readonly shrinkAttempts: number
   /** The number of hangs after which a test stops, because each of them waits for the timeout. Default: 4. */

@@ -6,6 +6,7 @@ import { join } from 'node:path'
 import { loadAdapter, loadSubject } from '../core/adapter.ts'
 import { type StepChoices, seeded, withoutFault } from '../core/draw.ts'
 import { drawHistory, drawLongHistory, drawSteps } from '../core/draw-steps.ts'
+import { asJob } from '../core/parallel.ts'
 import {
   choicesForAction,
   drawScript,
@@ -30,10 +31,12 @@ export const runInProcess = (
   script: Script,
   readsRarely = false,
 ): Promise<RunResult & Verdict> =>
-  withScratchDirectory(async (root) => {
-    const result = await new Run(subject, join(root, 'store'), { readsRarely }).execute(script)
-    return { ...result, disk: result.violation && loadDisk(root) }
-  })
+  asJob(() =>
+    withScratchDirectory(async (root) => {
+      const result = await new Run(subject, join(root, 'store'), { readsRarely }).execute(script)
+      return { ...result, disk: result.violation && loadDisk(root) }
+    }),
+  )
 
 function runRandomHistory(subject: AnySubject, seed: number, length: number): Promise<RunResult> {
   const source = seeded(seed)
@@ -89,6 +92,9 @@ const replay: FaultMode['replay'] = async (target, steps, faultParams) => {
   return toTrial(await runInProcess(subject, replayScript(subject, steps), readsRarely), faultParams)
 }
 
+/** The work at an effort of 1. */
+const work = { pairsOfHistories: 11, failpointHistories: 80 }
+
 const shared = {
   requiredCounts: ['acknowledged writes'],
   shrinkAttempts: 150,
@@ -98,12 +104,13 @@ const shared = {
 export const inProcessMode: FaultMode = {
   ...shared,
   name: 'in-process',
+  plan: { counter: 'histories', checks: 2 * work.pairsOfHistories + 1 },
   skipReason: async () => undefined,
   async *trials(target, seed, effort) {
     const subject = await loadSubject(target.kind, target.adapterUrl)
     const isInChild = await needsChild(target)
     const draw = seeded(seed)
-    for (let at = 0; at < 11 * effort; at++) {
+    for (let at = 0; at < work.pairsOfHistories * effort; at++) {
       if (isInChild) yield await replay(target, drawSteps(subject, { seed: seed + at, length: 30 }), [])
       else yield toTrial(await runRandomHistory(subject, seed + at, 30))
       yield await replay(target, [...drawHistory(subject, draw, at).steps, choicesForAction('reopen')], [1])
@@ -115,6 +122,7 @@ export const inProcessMode: FaultMode = {
 export const failpointsMode: FaultMode = {
   ...shared,
   name: 'failpoints',
+  plan: { counter: 'histories', checks: work.failpointHistories },
   async skipReason({ kind, adapterUrl }) {
     const reason = 'the store has no failpoints'
     if ((await loadAdapter(adapterUrl)).needsIsolation) return reason
@@ -123,7 +131,7 @@ export const failpointsMode: FaultMode = {
   },
   async *trials({ kind, adapterUrl }, seed, effort) {
     const subject = await loadSubject(kind, adapterUrl)
-    let remaining = 80 * effort
+    let remaining = work.failpointHistories * effort
     for (let at = 0; ; at++)
       for await (const result of sweepFailpoints(subject, seed + at, 16)) {
         if (remaining-- <= 0) return

@@ -1,28 +1,81 @@
-/** Records the long history once for `power-loss` and `io-errors`, because it costs more than all others. */
-import { seeded } from '../core/draw.ts'
+/**
+ * Records the long history once for `power-loss` and `io-errors`, because it costs more than all others. It
+ * mostly waits for delayed syncs, so it starts first, and runs beside the other work.
+ */
+import { setTimeout } from 'node:timers/promises'
+import { bulkSteps, seeded } from '../core/draw.ts'
 import { drawLongHistory } from '../core/draw-steps.ts'
 import { newScenario, Recording } from '../recording/recording.ts'
 import { usesFreshProcesses } from '../recording/storage-process.ts'
-import type { StoreSyscall } from '../recording/store-syscalls.ts'
 import type { Target } from '../recording/target.ts'
+import { emptyTrial, type Trial } from './fault-mode.ts'
 import { noFault } from './injection.ts'
 
-/** Only one is kept, because a recording can take hundreds of megabytes. */
-let latest: { readonly key: string; readonly recording: Promise<Recording> } | undefined
+const stepsPerPause = 100
+const progressIntervalMs = 500
 
-export function recordLongHistory(target: Target, seed: number): Promise<Recording> {
-  const { kind, adapterUrl, fileSystem, recorder } = target
-  const key = JSON.stringify([kind, adapterUrl, fileSystem, recorder, seed, usesFreshProcesses()])
-  const record = async () => {
-    const scenario = await newScenario(target, drawLongHistory(seeded(seed)))
-    return await Recording.of(scenario, { strace: { ...noFault.strace, delaysSyncs: true }, isLongEnough })
+/** Only one is kept, because a recording can take hundreds of megabytes. */
+let latest: LongHistory | undefined
+
+export class LongHistory {
+  readonly #key: string
+  readonly #recording: Promise<Recording>
+  readonly #controller = new AbortController()
+  #users = 0
+  #stepCount = 0
+  #isSettled = false
+
+  /** Starts the recording, unless another test has. The caller must call {@link release}. */
+  static acquire(target: Target, seed: number): LongHistory {
+    const { kind, adapterUrl, fileSystem, recorder } = target
+    const key = JSON.stringify([kind, adapterUrl, fileSystem, recorder, seed, usesFreshProcesses()])
+    if (latest === undefined || latest.#key !== key) latest = new LongHistory(key, target, seed)
+    latest.#users += 1
+    return latest
   }
-  if (latest?.key !== key) latest = { key, recording: record() }
-  return latest.recording
+
+  private constructor(key: string, target: Target, seed: number) {
+    this.#key = key
+    this.#recording = this.#record(target, seed).finally(() => {
+      this.#isSettled = true
+    })
+    // `wait` reports the rejection.
+    this.#recording.catch(() => undefined)
+  }
+
+  /** Returns the recording. Until that has ended, yields its progress, which also lets the test be stopped. */
+  async *wait(): AsyncGenerator<Trial, Recording> {
+    while (!this.#isSettled) {
+      const [done, all] = [this.#stepCount, bulkSteps].map((count) => count.toLocaleString('en'))
+      yield { ...emptyTrial, activity: `long history, ${done} of ${all} calls` }
+      await Promise.race([this.#recording, setTimeout(progressIntervalMs, undefined, { ref: false })])
+    }
+    return await this.#recording
+  }
+
+  /** Cancels the recording if it is still running, and no other test needs it. */
+  release(): void {
+    this.#users -= 1
+    if (this.#users > 0 || this.#isSettled) return
+    this.#controller.abort()
+    if (latest === this) latest = undefined
+  }
+
+  async #record(target: Target, seed: number): Promise<Recording> {
+    const isLongEnough = (recording: Recording, stepCount: number): boolean => {
+      this.#stepCount = stepCount
+      return hasWrittenEnough(recording)
+    }
+    return await Recording.of(await newScenario(target, drawLongHistory(seeded(seed))), {
+      strace: { ...noFault.strace, delaysSyncs: true },
+      pauses: { stepsPerPause, isLongEnough },
+      signal: this.#controller.signal,
+    })
+  }
 }
 
 /** The history is long in order to reach a compaction, which a store must start before it has written this much. */
-const compactionBytes = 2 ** 20
+export const compactionBytes = 2 ** 20
 const compactionChances = 16
 
 /**
@@ -30,7 +83,7 @@ const compactionChances = 16
  * each `compactionBytes`. This ends the history early for a store with high write amplification, such as a
  * B-tree. One step counts as at most one chance, because it may only have preallocated a large file.
  */
-function isLongEnough(syscalls: readonly StoreSyscall[]): boolean {
+function hasWrittenEnough({ syscalls }: Recording): boolean {
   const lastChance = { at: -1, bytesSince: 0 }
   let chances = 0
   for (const { at, written } of syscalls) {

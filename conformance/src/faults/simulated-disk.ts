@@ -11,6 +11,7 @@ import { runOnSimulatedDisk, type SimulationResult } from '../holdfast/simulated
 import { type FaultMode, restartsCounter, type Trial } from './fault-mode.ts'
 import type { HistoryRequest } from './simulated-disk-worker.ts'
 
+const histories = 100
 const stepsPerHistory = 50
 
 function toTrial({ violation, steps, trace, coverage }: SimulationResult, seed: number): Trial {
@@ -26,6 +27,7 @@ function toTrial({ violation, steps, trace, coverage }: SimulationResult, seed: 
 export const simulatedDiskMode: FaultMode = {
   name: 'simulated-disk',
   requiredCounts: ['recoveries', restartsCounter],
+  plan: { counter: 'histories', checks: histories },
   shrinkAttempts: 300,
   cutsPower: true,
   async skipReason({ adapterUrl }) {
@@ -39,7 +41,7 @@ export const simulatedDiskMode: FaultMode = {
     const replies = on(worker, 'message', { close: ['exit'] })
     const seeds = seeded(seed)
     try {
-      for (let at = 0; at < 100 * effort; at++) {
+      for (let at = 0; at < histories * effort; at++) {
         const runSeed = seeds(2 ** 32)
         const stepSeeds = Array.from({ length: stepsPerHistory }, () => seeds(2 ** 32))
         worker.postMessage({ runSeed, stepSeeds } satisfies HistoryRequest)

@@ -19,6 +19,7 @@ import { findRoutineFiles } from '../diagnosis/routine-files.ts'
 import { accountsFor, isAlike, isMilder } from '../diagnosis/symptoms.ts'
 import type { Verdict } from '../diagnosis/verdict.ts'
 import type { RunRequest } from '../recording/child.ts'
+import { locateCall } from '../recording/locate-call.ts'
 import { isOpening } from '../recording/phases.ts'
 import { newScenario, Recording, type StorePoint } from '../recording/recording.ts'
 import { childProcessSkipReason } from '../recording/storage-process.ts'
@@ -32,6 +33,7 @@ import {
   type Variant,
   variantOf,
 } from '../trace/crash-states.ts'
+import { checkCrash } from './check-crash.ts'
 import { CoverageSampler } from './coverage-sampler.ts'
 import { emptyTrial, type FaultMode, restartsCounter, type Trial, toUncheckedTrial } from './fault-mode.ts'
 import {
@@ -47,17 +49,10 @@ import {
   noFault,
   tamperingFor,
 } from './injection.ts'
-import { recordLongHistory } from './long-history.ts'
-import {
-  checkCrash,
-  diagnoseRecording,
-  hasRestartedAfterWrite,
-  locateFault,
-  recordedTrial,
-  replayScenario,
-  sampleRestarts,
-} from './power-loss.ts'
+import { LongHistory } from './long-history.ts'
+import { diagnoseRecording, hasRestartedAfterWrite, recordedTrial } from './power-loss.ts'
 import { reportCoverage } from './recording-coverage.ts'
+import { locateFault, replayScenario, sampleRestarts } from './restarts.ts'
 
 /**
  * The minimum number of faults to inject at an effort of 1. At that effort, every site is also tried, even if
@@ -65,6 +60,7 @@ import { reportCoverage } from './recording-coverage.ts'
  * but puts the least data at risk, and would otherwise use up the budget for the store's calls.
  */
 const budgets = { calls: 60, open: 15, longHistory: 0 }
+const plannedFaults = budgets.calls + budgets.open
 const attemptsPerSite = 5
 /** Each hang waits for the timeout. After so many, the rest of one of the {@link budgets} is given up. */
 const hangsPerBudget = 8
@@ -90,9 +86,12 @@ async function* checkAftermath(
   const isTwin = twin !== undefined && twin.disk.changeCount === before?.disk.changeCount
   const missedSyncs = isTwin ? findMissedSyncs(twin) : new Set<number>()
   // strace counts anew in a restarted process, so a store that has handled the fault can meet it again.
-  const errorBefore = ({ promises }: StorePoint): IoError => {
+  const faultMarks = [...run.recorder.calls.keys()].filter(({ kind }) => kind === 'fault')
+  const errorBefore = (point: StorePoint): IoError => {
+    const { promises } = point
     const repeated = fault === 'short write' ? undefined : run.faults.findLast(({ at }) => at <= promises.at)
     const { path, phase, isReading } = repeated ?? hit
+    const mark = faultMarks[run.faults.indexOf(repeated ?? hit)]
     return {
       failure,
       file: run.recorder.roles.ofPath(path),
@@ -101,6 +100,7 @@ async function* checkAftermath(
       isIgnored: run.hasIgnoredFault === true,
       hasHung: run.events.some(isHang),
       missedSyncs,
+      culprit: mark && { mark, findFrames: () => locateCall(point, mark) },
     }
   }
   const draw = seeded(seed)
@@ -370,6 +370,16 @@ const findUntestedEffects = (sites: readonly Site[]): Site['effect'][] =>
     return matching.length > 0 && matching.every(({ hits }) => hits === 0)
   })
 
+interface Round {
+  readonly effort: number
+  readonly draw: Source
+  /** The number of faults that the test expects to inject afterwards. */
+  readonly laterFaults: number
+}
+
+const expectFaults = (sites: readonly Site[], budget: number, effort: number): number =>
+  Math.max(budget * effort, effort < 1 ? 0 : sites.length)
+
 /**
  * Injects `budget` faults, scaled by `effort`. Then it goes on until it has tried every site. Below an effort of
  * 1, one write and one sync are enough.
@@ -377,9 +387,9 @@ const findUntestedEffects = (sites: readonly Site[]): Site['effect'][] =>
 async function* injectAtSites(
   sites: readonly Site[],
   budget: number,
-  effort: number,
-  draw: Source,
+  { effort, draw, laterFaults }: Round,
 ): AsyncGenerator<Trial> {
+  yield { ...emptyTrial, checksLeft: expectFaults(sites, budget, effort) + laterFaults }
   // Every fourth hit of a site runs on. So does every attempt after a miss, unless the call is a sync, whose
   // failure the later steps could mask.
   const attemptAt = ({ members, hits, misses }: Site): Attempt =>
@@ -448,46 +458,68 @@ function describeMisses(sites: readonly Site[]): string | undefined {
   return [heading, ...new Set(lines.sort())].join('\n  ')
 }
 
+/** Records new histories, and injects errors at their sites. */
+async function* injectInRound(
+  target: Target,
+  round: Round,
+  longHistory: LongHistory | undefined,
+): AsyncGenerator<Trial> {
+  const { effort, draw, laterFaults } = round
+  const injections: Injection[][] = []
+  for await (const baseline of recordBaselines(target, effort, draw)) {
+    const found = yield* survey(baseline)
+    if (found !== undefined) injections.push(found)
+  }
+  // Every history has failed without a fault.
+  if (injections.length === 0) return
+  const short = injections.flat()
+  const inCalls = listSites(
+    short.filter(({ call }) => !isOpening(call.phase)),
+    draw,
+  )
+  const inOpen = listSites(
+    short.filter(({ call }) => isOpening(call.phase)),
+    draw,
+  )
+  if (inCalls.length === 0)
+    throw new IncompleteError("the store's calls made no system calls in its directory")
+  const faultsInOpen = expectFaults(inOpen, budgets.open, effort)
+  yield* injectAtSites(inCalls, budgets.calls, { ...round, laterFaults: laterFaults + faultsInOpen })
+  yield* injectAtSites(inOpen, budgets.open, round)
+  const long = longHistory === undefined ? [] : yield* survey(yield* longHistory.wait())
+  if (long === undefined)
+    yield { ...emptyTrial, warning: 'the long history got no errors, because it fails even without them' }
+  const inLongHistory = listSites(selectNewSites(long ?? [], short), draw)
+  yield* injectAtSites(inLongHistory, budgets.longHistory, round)
+  const sites = [...inCalls, ...inOpen, ...inLongHistory]
+  yield { ...emptyTrial, warning: describeMisses(sites) }
+  const untested = findUntestedEffects(sites)
+  if (untested.length > 0) throw new IncompleteError(`no ${untested.join(' and no ')} got an error`)
+}
+
 export const ioErrorsMode: FaultMode = {
   name: 'io-errors',
   requiredCounts: ['acknowledged writes', restartsCounter],
+  plan: { counter: 'faults', checks: plannedFaults },
   shrinkAttempts: 6,
   maxHangs: hangsPerBudget * Object.keys(budgets).length,
   needsRecorder: true,
   cutsPower: true,
   skipReason: childProcessSkipReason,
   async *trials(target, seed, effort) {
-    const injections: Injection[][] = []
+    const longHistory = effort < 1 ? undefined : LongHistory.acquire(target, seed)
     const draw = seeded(seed)
-    for await (const baseline of recordBaselines(target, effort, draw)) {
-      const found = yield* survey(baseline)
-      if (found !== undefined) injections.push(found)
+    // A round keeps all of its recordings, so a greater effort makes more rounds and not larger ones.
+    const rounds = Math.max(1, Math.floor(effort))
+    const share = effort / rounds
+    try {
+      for (let at = 0; at < rounds; at++) {
+        const laterFaults = (rounds - at - 1) * share * plannedFaults
+        yield* injectInRound(target, { effort: share, draw, laterFaults }, at === 0 ? longHistory : undefined)
+      }
+    } finally {
+      longHistory?.release()
     }
-    // Every history has failed without a fault.
-    if (injections.length === 0) return
-    const short = injections.flat()
-    const inCalls = listSites(
-      short.filter(({ call }) => !isOpening(call.phase)),
-      draw,
-    )
-    const inOpen = listSites(
-      short.filter(({ call }) => isOpening(call.phase)),
-      draw,
-    )
-    if (inCalls.length === 0)
-      throw new IncompleteError("the store's calls made no system calls in its directory")
-    yield* injectAtSites(inCalls, budgets.calls, effort, draw)
-    yield* injectAtSites(inOpen, budgets.open, effort, draw)
-    // The long history is slow to record, and would delay the other findings.
-    const long = effort < 1 ? [] : yield* survey(await recordLongHistory(target, seed))
-    if (long === undefined)
-      yield { ...emptyTrial, warning: 'the long history got no errors, because it fails even without them' }
-    const inLongHistory = listSites(selectNewSites(long ?? [], short), draw)
-    yield* injectAtSites(inLongHistory, budgets.longHistory, effort, draw)
-    const sites = [...inCalls, ...inOpen, ...inLongHistory]
-    yield { ...emptyTrial, warning: describeMisses(sites) }
-    const untested = findUntestedEffects(sites)
-    if (untested.length > 0) throw new IncompleteError(`no ${untested.join(' and no ')} got an error`)
   },
   async replay(target, steps, faultParams) {
     const baseline = await Recording.of(await replayScenario(target, steps, faultParams), noFault)

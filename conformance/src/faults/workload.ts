@@ -70,6 +70,7 @@ class CrashChecker {
       hasData: true,
       // A program has no calls to tell apart.
       findRoutineFiles: async () => () => false,
+      findFrames: (mark) => this.#recorded.findFrames(mark),
       check: (disk, kind) => (kind === point.stop ? this.#checkKill(point) : this.#check(point, disk, kind)),
       survivesKill: async (at) =>
         (await this.#checkKill(point.siblings[at] as Point)).violation === undefined,
@@ -117,10 +118,12 @@ class CrashChecker {
 export const workloadMode = (program: Program): FaultMode => ({
   name: 'power-loss',
   requiredCounts: ['crash states', restartsCounter],
+  plan: { counter: 'crash states', checks: budget },
   shrinkAttempts: 0,
   needsRecorder: true,
   skipReason: async () => undefined,
   async *trials({ fileSystem = 'posix' }, seed, effort) {
+    yield { ...emptyTrial, activity: 'recording the workload' }
     const recorded = await recordProgram(program)
     const { points } = recorded
     const { samples, hasEveryKill } = chooseCrashes(points, {
@@ -130,7 +133,7 @@ export const workloadMode = (program: Program): FaultMode => ({
       draw: seeded(seed),
     })
     const outputs = points.filter(({ isAcknowledgement }) => isAcknowledgement).length
-    yield { ...emptyTrial, counts: { 'crash points': points.length, outputs } }
+    yield { ...emptyTrial, counts: { 'crash points': points.length, outputs }, checksLeft: samples.length }
     for (const warning of recorded.warnings) yield { ...emptyTrial, warning }
     if (!hasEveryKill) {
       const needed = Math.ceil((10 * (points.length + 1)) / budget) / 10

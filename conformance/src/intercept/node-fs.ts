@@ -9,6 +9,7 @@ import { syncBuiltinESMExports } from 'node:module'
 import type { TracedCall } from '../trace/traced-call.ts'
 import type { AimedFault } from './aim.ts'
 import { CallQueue, runBlocking } from './call-queue.ts'
+import { getCallStack, withCallStack } from './call-stacks.ts'
 import {
   blockingOperations,
   exists,
@@ -42,7 +43,11 @@ export function startRecording(
 ): { isBusy(): boolean; stop(): void } {
   const session: Session = {
     // A call that was queued earlier can still finish after the recording has ended.
-    calls: new SystemCalls(root, fault, (call) => current === session && report(call)),
+    calls: new SystemCalls(
+      root,
+      fault,
+      (call) => current === session && report({ ...call, stack: getCallStack() }),
+    ),
     queue: new CallQueue(),
   }
   current = session
@@ -99,7 +104,9 @@ function replace(owner: object, name: string, pathCount: number, replacement: Re
     apply(_, receiver, args) {
       const session = current
       const isCovered = args.slice(0, pathCount).some((target) => session?.calls.covers(target?.fd ?? target))
-      return session && isCovered ? replacement(session, ...args) : Reflect.apply(original, receiver, args)
+      return session && isCovered
+        ? withCallStack(() => replacement(session, ...args))
+        : Reflect.apply(original, receiver, args)
     },
   })
   Reflect.set(owner, name, proxy)
@@ -189,7 +196,7 @@ async function openHandle(session: Session, ...[path, flags, mode]: Arguments): 
     const original = Reflect.get(handle, method)
     Reflect.set(handle, method, async (...args: Arguments) => {
       if (handle.fd < 0) return await Reflect.apply(original, handle, args)
-      const result = promiseForm(name)(session, handle, ...args) as Promise<unknown>
+      const result = withCallStack(() => promiseForm(name)(session, handle, ...args)) as Promise<unknown>
       running.add(result)
       return await result.finally(() => running.delete(result))
     })

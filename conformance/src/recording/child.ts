@@ -14,6 +14,7 @@ import { drawScript, Run, type RunOptions } from '../core/run.ts'
 import type { AnySubject } from '../core/subject.ts'
 import { reportUncaughtErrors } from '../core/uncaught-error.ts'
 import type { AimedFault } from '../intercept/aim.ts'
+import { takeStacks } from '../intercept/call-stacks.ts'
 import { startRecording } from '../intercept/node-fs.ts'
 import { watchForUnseenCode } from '../intercept/unseen-code.ts'
 import { WrittenPaths } from '../intercept/written-paths.ts'
@@ -30,8 +31,8 @@ export interface RunRequest extends Omit<RunOptions, 'onEvent' | 'kill' | 'isBus
   /** Kills the process just before or just after one close of the store. `nth` counts the closes from 1. */
   readonly killsAtClose?: { readonly nth: number; readonly when: 'before' | 'after' } | undefined
   /**
-   * After every so many steps, the child reads a line with a JSON boolean. `true` makes it skip to the last
-   * step.
+   * After every so many steps, the child sends `pausing`, and reads a line with a JSON boolean. `true` makes it
+   * skip to the last step.
    */
   readonly stepsPerPause?: number | undefined
   /** Limits the size of all files during one step, which cuts a write short. */
@@ -59,6 +60,8 @@ export type ChildMessage =
   | (Opened & { readonly replyChannels: readonly string[] })
   | Finished
   | { readonly kind: 'opening' }
+  /** The child has made this many steps, and waits for an answer. See {@link RunRequest.stepsPerPause}. */
+  | { readonly kind: 'pausing'; readonly stepCount: number }
   /** The history has ended, and the store is about to be closed. */
   | { readonly kind: 'closing' }
   /** The store threw while opening, executing a call or being read. */
@@ -93,6 +96,7 @@ if (isRecorded)
     if (unseenActivity === undefined) send({ kind: 'unseen', activity })
     unseenActivity ??= activity
   })
+if (role === 'stacks') takeStacks()
 const writtenPaths = isRecorded ? new WrittenPaths() : undefined
 const leftovers = new Leftovers()
 const subject = await loadSubject(kind as Kind, adapterUrl)
@@ -215,8 +219,11 @@ for await (const line of lines) {
     return undefined
   })
   const { hits } = await run.execute(async (state, at) => {
-    if (stepsPerPause && at > 0 && at % stepsPerPause === 0 && JSON.parse((await lines.next()).value))
-      steps = [...steps.slice(0, at), ...steps.slice(-1)]
+    const stepCount = at - from
+    if (stepsPerPause && stepCount > 0 && stepCount < steps.length && stepCount % stepsPerPause === 0) {
+      send({ kind: 'pausing', stepCount })
+      if (JSON.parse((await lines.next()).value)) steps = [...steps.slice(0, stepCount), ...steps.slice(-1)]
+    }
     return script(state, at)
   })
   clearTimeout(closeTimer)

@@ -46,16 +46,13 @@ export class NodeTracer {
     for (let line = await process.readLine(); line !== undefined; line = await process.readLine()) {
       const message = JSON.parse(line) as ChildMessage
       if (message.kind !== 'called') process.noteProgress()
-      const answer = listener.answer(message)
-      if (answer !== undefined) process.send(answer)
+      if (message.kind === 'pausing') process.send(listener.isLongEnough(message.stepCount))
       if (message.kind === 'called') this.#onCall(message.call, message.data)
       else if (message.kind === 'closing' && isFaulted) this.endDisk = this.#recorder.replayer.disk
       else if (this.endDisk === undefined) this.#onMessage(message)
       if (message.kind !== 'finished') continue
-      // A run may have missed its fault because of state that an earlier fault left in the process. If a history
-      // with pauses has failed, the answer to a pause may still be unread on standard input.
-      const isReusable = isFaulted ? listener.hasFault() : request.stepsPerPause === undefined
-      return isReusable ? process.release(message) : process.kill()
+      // A run may have missed its fault because of state that an earlier fault left in the process.
+      return !isFaulted || listener.hasFault() ? process.release(message) : process.kill()
     }
     const exit = await process.exited
     if (this.endDisk === undefined) listener.onExit(exit)

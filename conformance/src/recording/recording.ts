@@ -6,6 +6,7 @@ import { type Adapter, loadAdapter, loadSubject } from '../core/adapter.ts'
 import type { StepChoices } from '../core/draw.ts'
 import { IncompleteError, NeedsStraceError, TooLargeError } from '../core/incomplete-error.ts'
 import { type Event, isHang, Oracle } from '../core/oracle.ts'
+import { asJob } from '../core/parallel.ts'
 import { withScratchDirectory } from '../core/scratch.ts'
 import { formatModelCall } from '../core/trace-steps.ts'
 import { recordedRoot } from '../intercept/system-calls.ts'
@@ -57,8 +58,13 @@ export interface Tampering {
   readonly request?: Partial<RunRequest>
   /** The run of the same history without the fault. */
   readonly baseline?: Recording
-  /** Decides from the calls so far whether to skip to the last step. The store waits for the answer. */
-  readonly isLongEnough?: (syscalls: readonly StoreSyscall[]) => boolean
+  /** After every so many steps, decides whether to skip to the last step. The store waits for the answer. */
+  readonly pauses?: {
+    readonly stepsPerPause: number
+    isLongEnough(recording: Recording, stepCount: number): boolean
+  }
+  /** Kills the store at its next call or message. The recording then rejects with the signal's reason. */
+  readonly signal?: AbortSignal
 }
 
 export async function newScenario(target: Target, steps: readonly StepChoices[]): Promise<Scenario> {
@@ -81,7 +87,6 @@ export async function newScenario(target: Target, steps: readonly StepChoices[])
 export const canSyncDirectories: boolean = process.platform !== 'win32'
 
 const maxAttempts = 3
-const stepsPerPause = 100
 
 export class Recording {
   /** Without the steps that were skipped. */
@@ -152,7 +157,7 @@ export class Recording {
   /** Records once, and accepts a trace with a {@link blindSpot}. */
   static async attempt(scenario: Scenario, tampering?: Tampering): Promise<Recording> {
     const adapter = await loadAdapter(scenario.target.adapterUrl)
-    return await withScratchDirectory(async (root) => {
+    const record = async (root: string): Promise<Recording> => {
       saveDisk(scenario.disk, root)
       const recording = new Recording(scenario, adapter, root, tampering)
       const { tracer, recorder } = recording
@@ -168,7 +173,8 @@ export class Recording {
       }
       recording.events = recording.oracle.events
       return recording
-    })
+    }
+    return await asJob(() => withScratchDirectory(record))
   }
 
   private constructor(scenario: Scenario, adapter: Adapter, root: string, tampering: Tampering | undefined) {
@@ -206,7 +212,7 @@ export class Recording {
       onCall: (call) => this.#onCall(call),
       onMessage: (message) => this.#onMessage(message),
       onExit: (exit) => this.#onEvent(toExitEvent(exit)),
-      answer: (message) => this.#answerPause(message),
+      isLongEnough: (stepCount) => this.#isLongEnough(stepCount),
       hasFault: () => this.faults.length > 0,
     })
   }
@@ -215,6 +221,11 @@ export class Recording {
   get points(): StorePoint[] {
     if (this.blindSpot) return []
     return this.recorder.points.filter(({ promises }) => !this.oracle.violation || promises.at < this.#at)
+  }
+
+  /** A run with a fault waits for each write, and so must the run in which that fault is aimed. */
+  get awaitsWrites(): boolean {
+    return (this.#tampering?.strace ?? this.#tampering?.request) !== undefined
   }
 
   #describeFaults(): string {
@@ -229,28 +240,23 @@ export class Recording {
   #requestFor(root: string): RunRequest {
     const { steps, start, from } = this.scenario
     const directory = join(root, storeName)
-    const awaitsWrites = this.#tampering !== undefined
-    const pauses = this.#tampering?.isLongEnough && { stepsPerPause }
+    const { request, pauses } = this.#tampering ?? {}
     return {
       steps,
       start,
       from,
       directory,
       readsRarely: true,
-      awaitsWrites,
-      ...pauses,
-      ...this.#tampering?.request,
+      awaitsWrites: this.awaitsWrites,
+      stepsPerPause: pauses?.stepsPerPause,
+      ...request,
     }
   }
 
-  /** Returns whether to skip to the last step, if the child pauses after `message`. */
-  #answerPause(message: ChildMessage): boolean | undefined {
-    const isLongEnough = this.#tampering?.isLongEnough
-    if (!isLongEnough || message.kind !== 'started' || (message.at + 1) % stepsPerPause !== 0)
-      return undefined
-    if (!isLongEnough(this.syscalls)) return false
+  #isLongEnough(stepCount: number): boolean {
+    if (!this.#tampering?.pauses?.isLongEnough(this, stepCount)) return false
     const { steps } = this.scenario
-    this.scenario = { ...this.scenario, steps: [...steps.slice(0, message.at + 1), ...steps.slice(-1)] }
+    this.scenario = { ...this.scenario, steps: [...steps.slice(0, stepCount), ...steps.slice(-1)] }
     return true
   }
 
@@ -263,6 +269,7 @@ export class Recording {
   }
 
   #onMessage(message: ChildMessage): void {
+    this.#tampering?.signal?.throwIfAborted()
     if (this.faults.length > 0 && ['threw', 'ended', 'opened'].includes(message.kind))
       this.hasIgnoredFault ??= message.kind !== 'threw'
     if (message.kind === 'opening') {
@@ -277,6 +284,7 @@ export class Recording {
   }
 
   #onCall(call: TracedCall): StoreSyscall | undefined {
+    this.#tampering?.signal?.throwIfAborted()
     if (this.#stage === 'loading') return undefined
     const pointsBefore = this.recorder.points.length
     const path = this.recorder.apply(call)
@@ -304,7 +312,7 @@ export class Recording {
     const outcome = code ? `fails with ${code}` : `is cut short after ${call.result} of ${requested} bytes`
     const text = `${name} ${path} ${outcome}`
     this.faults.push(syscall)
-    this.recorder.mark('fault', text, path)
+    this.recorder.markFault(text, path)
     this.#onEvent({ kind: 'faulted', text })
     // The recorder has already made a crash point for what the faulty call has left, whose history needs the
     // fault too.

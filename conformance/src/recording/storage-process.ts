@@ -12,11 +12,13 @@ import { runEnvironment } from '../core/cleanup.ts'
 import type { StepChoices } from '../core/draw.ts'
 import { loaderFlags } from '../core/loader-flags.ts'
 import { type Event, Oracle } from '../core/oracle.ts'
+import { asJob } from '../core/parallel.ts'
 import { describeExit, killGroup, readLines, waitForGroup } from '../core/processes.ts'
 import { withScratchDirectory } from '../core/scratch.ts'
 import { readUncaughtErrors, type UncaughtError, uncaughtErrorDescriptor } from '../core/uncaught-error.ts'
 import { callTimeoutSeconds, startWatchdog } from '../core/watchdog.ts'
 import { loadDisk, storeName } from '../trace/disk-image.ts'
+import { decodeTraceLine } from '../trace/traced-call.ts'
 import type { ChildMessage, Finished, RunRequest } from './child.ts'
 import type { Target } from './target.ts'
 
@@ -57,7 +59,9 @@ export function toExitEvent({ cause, description, stack }: ProcessExit): Event {
 }
 
 export const isEvent = (message: ChildMessage): message is Extract<ChildMessage, { kind: Event['kind'] }> =>
-  !['finished', 'opening', 'closing', 'threw', 'called', 'unseen', 'misfired'].includes(message.kind)
+  !['finished', 'opening', 'pausing', 'closing', 'threw', 'called', 'unseen', 'misfired'].includes(
+    message.kind,
+  )
 
 /** An error that the store threw immediately before an event. */
 export type ErrorSummary = Pick<Error, 'name' | 'message'>
@@ -68,11 +72,13 @@ interface ProcessOptions {
    * file descriptor 4.
    */
   readonly wrapper?: readonly string[]
+  /** A command to run the child under, which leaves the child's messages alone. */
+  readonly launcher?: readonly string[]
   /**
-   * Makes the child record its calls of `node:fs`. Faults have processes of their own, because a store can keep
-   * the effects of an error in its modules.
+   * Makes the child record its calls of `node:fs`, and with `stacks` also where it makes them. Faults have
+   * processes of their own, because a store can keep the effects of an error in its modules.
    */
-  readonly role?: 'recording' | 'faults'
+  readonly role?: 'recording' | 'faults' | 'stacks'
 }
 
 export class StorageProcess {
@@ -89,11 +95,14 @@ export class StorageProcess {
   #uncaughtError: UncaughtError | undefined
 
   /** Returns an idle process, or spawns one. */
-  static acquire({ kind, adapterUrl }: Target, { wrapper = [], role }: ProcessOptions = {}): StorageProcess {
+  static acquire(
+    { kind, adapterUrl }: Target,
+    { wrapper = [], launcher = [], role }: ProcessOptions = {},
+  ): StorageProcess {
     const program = fileURLToPath(new URL('./child.js', import.meta.url))
     const preload = role ? ['--import', new URL('../intercept/preload.js', import.meta.url).href] : []
     const node = [process.execPath, ...preload, ...loaderFlags]
-    const command = [...wrapper, ...node, program, kind, adapterUrl, ...(role ? [role] : [])]
+    const command = [...wrapper, ...launcher, ...node, program, kind, adapterUrl, ...(role ? [role] : [])]
     const idle = usesFreshProcesses() ? undefined : idleProcesses.get(command.join(' '))?.pop()
     if (idle === undefined) return new StorageProcess(command, wrapper.length > 0)
     idle.#setReferenced(true)
@@ -129,7 +138,8 @@ export class StorageProcess {
       const { headline, stack } = this.#uncaughtError
       return { cause: 'exit', description: `exited with code ${exitCode}: ${headline}`, stack }
     })
-    this.#lines = readLines(this.#child.stdio[isWrapped ? 4 : 3] as Readable)
+    const [, , , messages, trace] = this.#child.stdio as Readable[]
+    this.#lines = isWrapped ? readLines(trace as Readable, decodeTraceLine) : readLines(messages as Readable)
   }
 
   /** Sends a request, or the answer for which the child waits during one. */
@@ -231,12 +241,13 @@ export async function runInChild(
 ): Promise<{ oracle: Oracle; hits: readonly number[]; disk: DiskState }> {
   const { volatileFiles } = await loadAdapter(target.adapterUrl)
   const oracle = new Oracle(await loadSubject(target.kind, target.adapterUrl))
-  const process = StorageProcess.acquire(target)
-  return await withScratchDirectory(async (root) => {
+  const run = async (root: string) => {
+    const process = StorageProcess.acquire(target)
     const request = { directory: join(root, storeName), steps, readsRarely }
     const finished = await process.run(request, (event) => oracle.record(event))
     if (finished !== undefined) process.release(finished)
     else oracle.record(toExitEvent(await process.exited))
     return { oracle, hits: finished?.hits ?? [], disk: loadDisk(root, volatileFiles) }
-  })
+  }
+  return await asJob(() => withScratchDirectory(run))
 }

@@ -81,11 +81,12 @@ export class SyscallDescriber {
   ): StoreSyscall {
     const { phase, replayer, roles } = this.#recorder
     const effect = effectOf({ name, args })
-    const opensWith = (flag: string) => effect === 'open' && args.some((flags) => flags.includes(flag))
-    const changed = opensWith('O_CREAT') ? 'directory' : effect && changedBy[effect]
+    // No closure may use `args` or `result`. The getter below would keep them, and so the whole line of the trace.
+    const flags = effect === 'open' ? args.join() : ''
+    const changed = flags.includes('O_CREAT') ? 'directory' : effect && changedBy[effect]
     const isPassive = changed === undefined
     const isListing = name === 'getdents64'
-    const isReading = effect === 'query' || effect === 'read' || opensWith('O_RDONLY')
+    const isReading = effect === 'query' || effect === 'read' || flags.includes('O_RDONLY')
     const returnsCount = effect === 'read' || isListing || name === 'copy_file_range' || name === 'sendfile'
     const isByName = effect === 'query' && args.some((argument) => argument.startsWith('"\\x'))
     const isProbe = isOpening(phase) && (isListing || (isByName && path !== storeName))

@@ -122,8 +122,7 @@ export class StraceTracer {
       process.noteProgress()
       this.hasMisfired ||= message.kind === 'misfired'
       order.addMessage(message, () => listener.onMessage(message))
-      const answer = listener.answer(message)
-      if (answer !== undefined) process.send(answer)
+      if (message.kind === 'pausing') process.send(listener.isLongEnough(message.stepCount))
       if (message.kind !== 'finished') continue
       if (!isFaulted) return message
       process.kill()

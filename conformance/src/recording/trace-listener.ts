@@ -9,8 +9,8 @@ export interface TraceListener {
   onCall(call: TracedCall): StoreSyscall | undefined
   onMessage(message: ChildMessage): void
   onExit(exit: ProcessExit): void
-  /** Returns the answer for which the child waits after `message`, if it does. */
-  answer(message: ChildMessage): boolean | undefined
+  /** Returns whether the child, which pauses after so many steps, must skip to its last step. */
+  isLongEnough(stepCount: number): boolean
   /** Whether a call has met an injected fault. */
   hasFault(): boolean
 }

@@ -2,8 +2,9 @@
  * Formats a failure as a self-contained bug report: the cause, its usual fix, the history and a replay
  * command. It should make sense to a reader unfamiliar with this tool.
  */
+import type { Frame } from '../trace/frames.ts'
 import { formatHistory, isLong } from './history.ts'
-import { escapeResult, type Finding, type TestResult } from './test-result.ts'
+import { escapeResult, type Finding, type Reported, type TestResult } from './test-result.ts'
 
 const headlines: Readonly<Record<Finding['violation']['rule'], string>> = {
   lost: 'acknowledged data was lost',
@@ -31,11 +32,9 @@ export function headlineOf({ violation: { rule, failure, excess } }: Finding): s
 /** Formats everything that keeps a test from passing. */
 export function formatProblems(raw: TestResult): string {
   const result = escapeResult(raw)
-  const reports = result.findings
-    .filter(({ known }) => known === undefined)
-    .map((finding) => formatFinding(result, finding))
+  const added = result.findings.filter(({ known }) => known === undefined)
   return [
-    ...reports,
+    ...formatFindings(added.map((finding) => ({ result, finding }))),
     ...(result.reason ? [`${result.id} could not do its work: ${result.reason}`] : []),
   ].join('\n\n')
 }
@@ -44,21 +43,51 @@ export function formatProblems(raw: TestResult): string {
 export const formatFileSystems = ({ fileSystems }: Finding): string =>
   fileSystems.length === 1 ? `${fileSystems[0]} only` : fileSystems.join(', ')
 
-export function formatFinding({ id, storage }: TestResult, finding: Finding): string {
-  const lines = [
-    `Finding ${finding.id}: ${finding.cause}`,
-    ...(finding.remedy === undefined ? [] : [`Help: ${finding.remedy}`]),
-    ...formatEvidence(finding),
-    ...(isLong(finding) ? ['To see every step, add --html FILE to that command.'] : []),
-    `File systems: ${formatFileSystems(finding)}`,
-    ...finding.related.map((cause) => `Related: ${cause}`),
-  ]
-  return [`${storage}: ${headlineOf(finding)} (${id})`, ...lines].join('\n  ')
+/** A longer command would fill several lines in the middle of a finding. */
+const maxInlineReplayLength = 240
+
+/** Formats findings in the given order. Each `Help` is printed once, and long commands follow at the end. */
+export function formatFindings(reported: readonly Reported[]): string[] {
+  const hasLongReplay = ({ replay }: Finding): boolean => replay.length > maxInlineReplayLength
+  const details = reported.map(({ result, finding }) => {
+    const first = reported.find((other) => other.finding.remedy === finding.remedy)?.finding
+    const help = first === finding ? finding.remedy : `The same as for finding ${first?.id}.`
+    const lines = [
+      `Finding ${finding.id}: ${finding.cause}`,
+      ...formatCall(finding),
+      ...(finding.remark === undefined ? [] : [`Note: ${finding.remark}`]),
+      ...(finding.remedy === undefined ? [] : [`Help: ${help}`]),
+      ...formatEvidence(finding),
+      hasLongReplay(finding)
+        ? 'Its replay command is long, and follows the findings.'
+        : formatReplay(finding),
+      ...(isLong(finding) ? ['To see every step, add --html FILE to that command.'] : []),
+      `File systems: ${formatFileSystems(finding)}`,
+      ...finding.related.map((cause) => `Related: ${cause}`),
+    ]
+    return [`${result.storage}: ${headlineOf(finding)} (${result.id})`, ...lines].join('\n  ')
+  })
+  const commands = reported
+    .filter(({ finding }) => hasLongReplay(finding))
+    .map(({ finding }) => `The command for finding ${finding.id}\n  ${formatReplay(finding)}`)
+  return [...details, ...commands]
 }
 
-/** Returns the lines that show how a finding occurred and how to reproduce it. */
+function formatFrame({ function: name, file, line }: Frame): string {
+  if (file === undefined) return `${name}`
+  return name === undefined ? `${file}:${line}` : `${name} (${file}:${line})`
+}
+
+/** Returns the lines that show where the store has made the call that the cause names. */
+export const formatCall = ({ call }: Finding): string[] =>
+  call === undefined
+    ? []
+    : [`Call: ${call.text}`, ...call.frames.map((frame) => `  at ${formatFrame(frame)}`)]
+
+/** Returns the lines that show how a finding occurred. */
 export const formatEvidence = (finding: Finding): string[] => [
   ...formatHistory(finding, 'brief'),
   ...(finding.directory === undefined ? [] : [`Files: ${finding.directory}`]),
-  `Replay: ${finding.replay}`,
 ]
+
+export const formatReplay = ({ replay }: Finding): string => `Replay: ${replay}`

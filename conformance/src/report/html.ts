@@ -1,6 +1,6 @@
 /** A self-contained HTML report with no scripts or external resources. It opens with the ranked findings. */
 import { escapeMarkup } from './escape-markup.ts'
-import { formatEvidence, headlineOf } from './failure.ts'
+import { formatCall, formatEvidence, formatReplay, headlineOf } from './failure.ts'
 import { formatHistory, isLong } from './history.ts'
 import {
   formatCount,
@@ -14,7 +14,7 @@ import {
   toTable,
   verdictOf,
 } from './run-report.ts'
-import { distinctFindings, type Finding, type TestResult } from './test-result.ts'
+import { distinctFindings, type Finding, type Reported, type TestResult } from './test-result.ts'
 import { drawTimeline } from './timeline.ts'
 
 const style = `
@@ -46,11 +46,6 @@ text { fill: currentColor; font: 12px monospace; dominant-baseline: central }
 .mark { font: 16px sans-serif; text-anchor: middle; cursor: default }
 path { stroke: #8885 }
 .injected path { stroke: var(--bad); stroke-width: 2; stroke-dasharray: 4 }`
-
-interface Reported {
-  readonly result: TestResult
-  readonly finding: Finding
-}
 
 export function formatHtml(report: RunReport): string {
   const { results, host } = report
@@ -132,9 +127,10 @@ function formatSection(reported: Reported, rank: number): string {
 <h3>${rank + 1}. ${formatTitle(reported)}</h3>
 <small>Finding ${id}, seen ${formatCount(occurrences, 'time')} in ${escapeMarkup(result.id)}</small> ${formatTags(finding)}
 <p>${escapeMarkup(cause)}</p>
-${labeled('Help', remedy)}${labeled('Known', known)}
+${finding.call === undefined ? '' : asBlock(formatCall(finding))}
+${labeled('Note', finding.remark)}${labeled('Help', remedy)}${labeled('Known', known)}
 ${timeline === undefined ? '' : drawTimeline(timeline)}
-${asBlock(formatEvidence(finding))}
+${asBlock([...formatEvidence(finding), formatReplay(finding)])}
 ${isLong(finding) ? `<details><summary>Every step</summary>${asBlock(formatHistory(finding, 'whole'))}</details>` : ''}
 ${related.map((text) => labeled('Related', text)).join('\n')}
 </section>`

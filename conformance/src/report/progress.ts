@@ -1,6 +1,6 @@
 /** Shows that a run is advancing: in one line that a terminal redraws, or in occasional lines for a log. */
 import { escapeLine, escapeLines } from '../core/terminal.ts'
-import { countChecks, formatCount } from './run-report.ts'
+import { formatCount } from './run-report.ts'
 import type { Finding, TestResult } from './test-result.ts'
 
 interface Output {
@@ -19,26 +19,32 @@ export const formatAnnouncement = ({ storage, id }: TestResult, { cause }: Findi
 export const formatWarning = ({ storage, id }: TestResult, warning: string): string =>
   `Warning for ${escapeLine(storage)} (${id}): ${warning}`
 
+interface TestProgress {
+  /** Set once the test has started. */
+  id?: string
+  checks: number
+  /** An estimate, which the test corrects as it learns about the store. */
+  plannedChecks: number
+  activity?: string | undefined
+  isDone?: boolean
+}
+
 export class Progress {
   readonly #output: Output
-  readonly #total: number
   readonly #timer: NodeJS.Timeout
   readonly #startedAt = performance.now()
-  readonly #finished: TestResult[] = []
   readonly #announced = new Set<string>()
-  /** The latest state of each running test. */
-  readonly #running = new Map<object, { id: string; checks: number }>()
+  readonly #tests: ReadonlyMap<object, TestProgress>
 
-  /** @param total The number of tests. */
-  constructor(output: Output, total: number) {
+  /** @param plan The number of checks that each test expects to make. Other tests are not shown. */
+  constructor(output: Output, plan: ReadonlyMap<object, number>) {
     this.#output = output
-    this.#total = total
+    this.#tests = new Map(Array.from(plan, ([test, plannedChecks]) => [test, { checks: 0, plannedChecks }]))
     this.#timer = setInterval(() => this.#show(), output.isTTY ? terminalIntervalMs : logIntervalMs).unref()
   }
 
-  /** Records the state of a running test, which `test` identifies. */
-  update(test: { readonly id: string }, counts: TestResult['counts'] = {}): void {
-    this.#running.set(test, { id: test.id, checks: countChecks(counts) })
+  update(test: object, changes: Partial<TestProgress>): void {
+    Object.assign(this.#tests.get(test) ?? {}, changes)
   }
 
   /** Prints a finding or a warning at once, so that even a run that is killed has shown it. */
@@ -48,9 +54,8 @@ export class Progress {
     this.#announced.add(line)
   }
 
-  finish(test: object, result: TestResult): void {
-    this.#running.delete(test)
-    if (result.outcome !== 'skipped') this.#finished.push(result)
+  finish(test: object): void {
+    this.update(test, { isDone: true, plannedChecks: 0 })
   }
 
   /** Stops the updates, and leaves a terminal's line empty. */
@@ -60,16 +65,19 @@ export class Progress {
   }
 
   #show(): void {
-    const running = [...this.#running.values()]
-    const checks =
-      running.reduce((sum, test) => sum + test.checks, 0) +
-      this.#finished.reduce((sum, { counts }) => sum + countChecks(counts), 0)
+    const tests = [...this.#tests.values()]
+    const checks = tests.reduce((sum, test) => sum + test.checks, 0)
+    const planned = tests.reduce((sum, test) => sum + Math.max(test.checks, test.plannedChecks), 0)
+    const running = tests.filter(({ id, isDone }) => id !== undefined && !isDone)
+    // The activity comes first, because a terminal cuts the line off.
+    const activities = new Set(running.flatMap(({ activity }) => activity ?? []))
     const parts = [
-      `${this.#finished.length} of ${formatCount(this.#total, 'test')} done`,
-      formatCount(checks, 'check'),
+      `${checks.toLocaleString('en')} of about ${formatCount(planned, 'check')}`,
+      ...activities,
+      `${tests.filter(({ isDone }) => isDone).length} of ${formatCount(tests.length, 'test')} done`,
     ]
     const seconds = Math.round((performance.now() - this.#startedAt) / 1000)
-    const line = `[${seconds} s] ${parts.join(', ')}. Running ${running.map(({ id }) => id).join(', ')}`
+    const line = `[${seconds} s] ${parts.join('; ')}. Running ${running.map(({ id }) => id).join(', ')}`
     // A line that wraps could not be redrawn.
     if (this.#output.isTTY) this.#output.write(clearLine + line.slice(0, (this.#output.columns || 80) - 1))
     else this.#output.write(`${line}\n`)

@@ -60,10 +60,6 @@ export function formatVerdict({ results, host }: RunReport): string {
 /** The counters that can measure a test's work. The table shows the first that a fault mode has. */
 const measures = ['faults', 'crash states', 'recoveries', 'corruptions', 'histories']
 
-/** Returns the number of checks that a test has made, in whichever unit its fault mode uses. */
-export const countChecks = (counts: TestResult['counts']): number =>
-  counts[measures.find((name) => name in counts) ?? ''] ?? 0
-
 interface Cell {
   readonly outcome: Outcome
   /** The amount of work, such as "(1,203)". Empty if there was none. */

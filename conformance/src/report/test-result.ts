@@ -4,6 +4,7 @@ import type { FileSystemModel } from 'holdfast/internal/disk'
 import { escapeLine, escapeLines } from '../core/terminal.ts'
 import type { Entry, Trial } from '../faults/fault-mode.ts'
 import type { RecorderName } from '../recording/target.ts'
+import type { Frame } from '../trace/frames.ts'
 
 export interface TestResult {
   /** A fault mode and kind (`power-loss log`). */
@@ -35,12 +36,14 @@ export interface TestResult {
 }
 
 /** The violations that show one bug, represented by the worst and shortest one. */
-export interface Finding extends Pick<Trial, 'trace' | 'timeline'> {
+export interface Finding extends Pick<Trial, 'trace' | 'timeline' | 'remark'> {
   /** A hash of the storage kind and the bug, or a known pattern. A new and a known finding can share one. */
   readonly id: string
   readonly cause: string
   /** The usual fix, in one or two sentences. A failure whose cause is not known has none. */
   readonly remedy?: string | undefined
+  /** The system call that the cause names, and where the store has made it, innermost frame first. */
+  readonly call?: { readonly text: string; readonly frames: readonly Frame[] } | undefined
   readonly violation: Pick<NonNullable<Trial['violation']>, 'rule' | 'text' | 'excess' | 'stack'> & {
     /** What failed, unless the store merely had or returned the wrong data. */
     readonly failure?: 'hang' | 'open' | 'read' | 'exit' | 'call' | 'check' | undefined
@@ -67,12 +70,18 @@ export interface Finding extends Pick<Trial, 'trace' | 'timeline'> {
   readonly directory?: string | undefined
 }
 
+/** A finding, and the test that has shown it. */
+export interface Reported {
+  readonly result: TestResult
+  readonly finding: Finding
+}
+
 /** Orders findings from the worst to the least serious. */
 export const compareFindings = (a: Finding, b: Finding): number =>
   b.severity - a.severity || b.occurrences - a.occurrences || a.id.localeCompare(b.id)
 
 /** Lists each finding once, with the test that showed its worst effect. New findings come first, then the worst. */
-export function distinctFindings(results: readonly TestResult[]): { result: TestResult; finding: Finding }[] {
+export function distinctFindings(results: readonly TestResult[]): Reported[] {
   const isKnown = ({ known }: Finding): number => Number(known !== undefined)
   const all = results
     .flatMap((result) => result.findings.map((finding) => ({ result, finding })))

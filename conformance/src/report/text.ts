@@ -1,5 +1,5 @@
 /** Formats a run for a terminal. The verdict comes last, where the cursor stops. */
-import { formatFileSystems, formatFinding } from './failure.ts'
+import { formatFileSystems, formatFindings } from './failure.ts'
 import {
   formatVerdict,
   labelOf,
@@ -15,9 +15,7 @@ import { distinctFindings, escapeResult } from './test-result.ts'
 export function formatText(raw: RunReport, omissions?: string): string {
   const report = { ...raw, results: raw.results.map(escapeResult) }
   const findings = distinctFindings(report.results)
-  const details = findings
-    .filter(({ finding }) => finding.known === undefined)
-    .map(({ result, finding }) => formatFinding(result, finding))
+  const details = formatFindings(findings.filter(({ finding }) => finding.known === undefined))
   const index = findings.map(({ finding }) => {
     const label = finding.known === undefined ? 'finding' : 'known  '
     return `${label} ${finding.id}  ${finding.cause} [${formatFileSystems(finding)}]`

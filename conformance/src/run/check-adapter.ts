@@ -52,6 +52,7 @@ const isAdapter = (value: unknown): value is Adapter =>
 export const noFaultsMode: FaultMode = {
   name: 'no-faults',
   requiredCounts: ['histories'],
+  plan: { counter: 'histories', checks: 1 },
   shrinkAttempts: 20,
   skipReason: async () => undefined,
   async *trials(target) {

@@ -32,6 +32,7 @@ default export is defineAdapter({ ... }). Without it, Holdfast's own stores are 
   --recorder NAME     what records the store's calls: node or strace (default: node, if it sees them all)
   --effort N          multiply the amount of work, such as 0.2 or 10 (default: 1; 0.05 for Holdfast's stores)
   --timeout SECONDS   time limit for one call (default: 30)
+  --jobs N            run at most N histories or recoveries at once (default: one more than the cores)
   --seed N            seed for generating histories (default: random, printed in the summary)
   --bail              stop at the first new finding
   --replay TOKEN      reproduce a failure from the token in its report
@@ -139,6 +140,7 @@ export function parseOptions(args: readonly string[]) {
     recorder: parseRecorder('--recorder', values.recorder),
     effort: parsePositive('--effort', values.effort),
     timeout: parsePositive('--timeout', values.timeout),
+    jobs: parseJobs(values.jobs),
     seed: parseSeed('--seed', values.seed),
   }
 }
@@ -162,6 +164,7 @@ function parse(args: readonly string[]) {
         recorder: text,
         effort: text,
         timeout: text,
+        jobs: text,
         seed: text,
         bail: flag,
         replay: text,
@@ -196,6 +199,12 @@ export function parsePositive(name: string, text: string | undefined): number | 
   if (text === undefined) return undefined
   if (Number.isFinite(Number(text)) && Number(text) > 0) return Number(text)
   throw new CommandLineError(`Invalid ${name} "${text}": expected a positive number`)
+}
+
+function parseJobs(text: string | undefined): number | undefined {
+  if (text === undefined) return undefined
+  if (/^\d+$/.test(text) && Number(text) > 0) return Number(text)
+  throw new CommandLineError(`Invalid --jobs "${text}": expected a positive integer`)
 }
 
 export function parseFileSystem(name: string, text: string | undefined): FileSystemModel | undefined {

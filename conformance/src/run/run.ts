@@ -53,14 +53,16 @@ export async function runJob(job: Job, options: JobOptions): Promise<TestResult>
       ? !isNew(trial)
       : reuseEntries.length > 0 && trial.explainedBy?.includes(reuseBug) === true
   const announced = new Set<string | undefined>()
+  const reportProgress = (search: Search): void =>
+    options.onProgress?.(search, () =>
+      summarize(job, { ...search, failures: mergeFailures(search.failures) }, options, startedAt),
+    )
   const search = await searchForViolations(mode, job, {
     seed: options.seed,
     effort: options.effort,
     known: options.known,
     onProgress(search, trial) {
-      options.onProgress?.(search, () =>
-        summarize(job, { ...search, failures: mergeFailures(search.failures) }, options, startedAt),
-      )
+      reportProgress(search)
       if (trial.warning !== undefined && !announced.has(trial.warning)) options.onWarning?.(trial.warning)
       announced.add(trial.warning)
       if (!isNew(trial) || announced.has(bugOf(trial))) return
@@ -90,7 +92,8 @@ export async function runJob(job: Job, options: JobOptions): Promise<TestResult>
     return { ...fresh, findings, outcome: fresh.outcome === 'passed' ? 'known' : fresh.outcome }
   }
   const failures = mergeFailures(search.failures)
-  for (const [bug, failure] of failures) {
+  for (const [at, [bug, failure]] of [...failures].entries()) {
+    reportProgress({ ...search, activity: `shrinking finding ${at + 1} of ${failures.size}` })
     const attempts = isNew(failure.trial) ? (mode.shrinkAttempts * options.effort) / failures.size : 0
     const trial = await shrinkTrial(failure.trial.mode ?? mode, job, failure.trial, attempts, options.known)
     failures.set(bug, { ...failure, trial })
@@ -130,13 +133,15 @@ function summarize(job: Job, search: Search, options: JobOptions, startedAt: num
 
 /** Returns the finding of a trial, if it failed, and keeps its files if that was requested. */
 export function toFindings(target: Target, trial: Trial, token: string, options: JobOptions): Finding[] {
-  const { violation, trace, timeline, disk, isStrictPosix = false } = trial
+  const { violation, trace, timeline, disk, culprit, frames, isStrictPosix = false } = trial
   if (violation === undefined) return []
   const id = trial.knownAs ?? findingId(target, bugOf(trial) as string)
   const finding: Finding = {
     id,
     cause: causeOf(trial) as string,
     remedy: trial.remedy && remedies[trial.remedy],
+    remark: trial.remark,
+    call: culprit && frames?.length ? { text: culprit.mark.text, frames } : undefined,
     severity: severityOf(trial),
     fileSystems: isStrictPosix ? ['posix'] : ['posix', 'ext4'],
     related: [],

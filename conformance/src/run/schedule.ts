@@ -1,11 +1,9 @@
 /** Runs the tests of a command, several at a time. */
-import { availableParallelism } from 'node:os'
+import { getMaxJobs } from '../core/parallel.ts'
 import { formatAnnouncement, formatWarning, Progress, type TestResult } from '../report/index.ts'
 import type { Job } from './plan.ts'
 import { type JobOptions, runJob, toTestResult } from './run.ts'
-
-/** One more than the cores, because some tests share the main thread or wait for other processes. */
-const concurrency = availableParallelism() + 1
+import { planChecks } from './search.ts'
 
 export class Schedule {
   readonly #options: JobOptions
@@ -33,14 +31,16 @@ export class Schedule {
   }
 
   async run(jobs: readonly Job[]): Promise<void> {
-    const progress = new Progress(process.stderr, jobs.filter(({ isSkipped }) => !isSkipped).length)
+    const tests = jobs.filter(({ isSkipped }) => !isSkipped)
+    const plan = new Map(tests.map((job) => [job, planChecks(job.mode, this.#options.effort)]))
+    const progress = new Progress(process.stderr, plan)
     this.#progress = progress
     const queue = jobs.values()
     const work = async (): Promise<void> => {
       for (const job of queue) if (!this.#controller.signal.aborted) await this.#runJob(job, progress)
     }
     try {
-      await Promise.all(Array.from({ length: concurrency }, work))
+      await Promise.all(Array.from({ length: Math.min(getMaxJobs(), jobs.length) }, work))
     } finally {
       progress.stop()
     }
@@ -49,20 +49,20 @@ export class Schedule {
   async #runJob(job: Job, progress: Progress): Promise<void> {
     const { signal } = this.#controller
     const test = toTestResult(job, [])
-    progress.update(test)
+    progress.update(job, { id: test.id })
     const finished = await runJob(job, {
       ...this.#options,
       signal,
       onFinding: (finding) => progress.announce(formatAnnouncement(test, finding)),
       onWarning: (warning) => progress.announce(formatWarning(test, warning)),
-      onProgress: ({ counts }, resultSoFar) => {
-        progress.update(test, counts)
+      onProgress: ({ counts, plannedChecks, activity }, resultSoFar) => {
+        progress.update(job, { checks: counts[job.mode.plan.counter] ?? 0, plannedChecks, activity })
         this.#results.set(job, () => this.#cutShort(resultSoFar()))
       },
     })
     const result = signal.aborted ? this.#cutShort(finished) : finished
     this.#results.set(job, () => result)
-    progress.finish(test, result)
+    progress.finish(job)
     if (this.#options.bail && result.outcome === 'failed')
       this.cancel('--bail stopped the run at its first finding')
   }

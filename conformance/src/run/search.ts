@@ -15,6 +15,10 @@ export interface Search {
   readonly counts: Record<string, number>
   readonly warnings: string[]
   readonly failures: Map<string, Failure>
+  /** The number of checks that the test expects to have made at its end. */
+  plannedChecks: number
+  /** What the test is doing, if that makes no checks. */
+  activity?: string | undefined
   /** Why the mode did not do all of its work, if it did not. */
   incomplete?: string | undefined
   /** Whether strace could do the work that is missing. */
@@ -39,12 +43,15 @@ const maxRounds = 8
 /** The replay of a longer history counts as several attempts. */
 const stepsPerAttempt = 100
 
+export const planChecks = ({ plan }: FaultMode, effort: number): number => Math.ceil(plan.checks * effort)
+
 export async function searchForViolations(
   mode: FaultMode,
   target: Target,
   options: SearchOptions,
 ): Promise<Search> {
-  const search: Search = { counts: {}, warnings: [], failures: new Map() }
+  const plannedChecks = planChecks(mode, options.effort)
+  const search: Search = { counts: {}, warnings: [], failures: new Map(), plannedChecks }
   const findMissing = () => mode.requiredCounts.find((name) => !search.counts[name])
   const hasProblem = () => search.failures.size > 0 || search.incomplete !== undefined
   // By chance, a short test may generate no durable write. Run more rounds until the coverage is met.
@@ -59,6 +66,9 @@ export async function searchForViolations(
     for await (const found of trials()) {
       const trial = matchKnown(await blame.check(found), options.known, target)
       addTrial(search, trial, target)
+      search.activity = trial.activity
+      if (trial.checksLeft !== undefined)
+        search.plannedChecks = (search.counts[mode.plan.counter] ?? 0) + Math.ceil(trial.checksLeft)
       options.onProgress?.(search, trial)
       if (trial.violation?.isHang) hangs += 1
       if (hangs === maxHangs)
@@ -93,7 +103,10 @@ function addTrial(search: Search, trial: Trial, target: Target): void {
   addFailure(failures, trial, target)
 }
 
-/** Spends up to `attempts` replays on a shorter history with the same bug. Then shrinks its lost writes. */
+/**
+ * Spends up to `attempts` replays on a shorter history with the same bug. Then shrinks its lost writes. A new
+ * finding also gets the place of its call, and a more specific remedy if there is one.
+ */
 export async function shrinkTrial(
   mode: FaultMode,
   target: Target,
@@ -119,5 +132,10 @@ export async function shrinkTrial(
   // A shorter history may have slipped into another bug, which needs no fault.
   if (shortest !== failing && (await unlessIncomplete(findFailingControl(target, shortest))))
     shortest = failing
-  return { ...shortest, ...(await shortest.shrinkLosses?.()) }
+  const shrunk = { ...shortest, ...(await shortest.shrinkLosses?.()) }
+  if (shrunk.knownAs !== undefined) return shrunk
+  const explanation = shrunk.explain && (await unlessIncomplete(shrunk.explain(shrunk)))
+  // The finding stands without its place, whatever goes wrong in that replay.
+  const frames = await shrunk.culprit?.findFrames().catch(() => undefined)
+  return { ...shrunk, ...explanation, frames }
 }

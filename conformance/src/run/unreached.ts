@@ -20,13 +20,18 @@ export function describeUnreached({ missingCalls = [] }: Adapter, results: reado
     ...(lacks('truncated') ? ['truncate'] : []),
     ...(lacks('renamed', 'deleted') ? ['trim', 'purge', 'delete'] : []),
   ].filter((call) => missingCalls.includes(call))
-  const advice = [
+  // A compaction ends either by renaming the new file over the old one, or by deleting the old one.
+  const hasCompacted = !unreached.includes('renamed') || !unreached.includes('deleted')
+  const settings = [
     ...(lacks('created') ? ['start a new file at the segmentBytes that open receives'] : []),
-    ...(lacks('renamed', 'deleted', 'truncated') ? ['compact before it has written 1 MB'] : []),
+    ...(hasCompacted ? [] : ['compact before it has written 1 MB']),
+  ]
+  const advice = [
+    ...(settings.length > 0 ? [`let the adapter configure it to ${settings.join(' and to ')}`] : []),
+    ...(helpfulCalls.length > 0 ? [`add ${anyOf.format(helpfulCalls)} to the adapter`] : []),
   ]
   return [
     `Between its first write and its close, the store never ${anyOf.format(unreached)} a file. ` +
-      `If it has code for that, the code was not tested: let the adapter configure it to ${advice.join(' and to ')}` +
-      (helpfulCalls.length > 0 ? `, and add ${anyOf.format(helpfulCalls)} to the adapter` : ''),
+      `If it has code for that, the code was not tested${advice.length > 0 ? ': ' : ''}${advice.join(', and ')}`,
   ]
 }

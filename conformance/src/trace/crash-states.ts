@@ -15,7 +15,10 @@ export interface Sample<P> {
   readonly point: P
   /** Determines the variant, its random choices, and the calls after recovery. */
   readonly seed: number
-  /** For `one lost`, the change, counted from the newest. For `numbered`, the outcome. Default: 0. */
+  /**
+   * For `one lost`, the change, counted from the newest. For `numbered`, the outcome. For a crash from which a
+   * history continues, see `restartFrom`. Default: 0.
+   */
   readonly index?: number
 }
 

@@ -1,6 +1,6 @@
 /** Turns a trace into crash points and a timeline. */
 
-import type { Content, DiskState } from 'holdfast/internal/disk'
+import type { ChangeOrigin, Content, DiskState } from 'holdfast/internal/disk'
 import { escapeLine } from '../core/terminal.ts'
 import { FileRoles } from './file-roles.ts'
 import { Budget } from './limits.ts'
@@ -51,6 +51,23 @@ export interface CrashPoint<T> {
   marks(): TimelineMark[]
 }
 
+/** Says where a system call stands in its recording, so that a replay can find it again. */
+export interface CallPosition {
+  readonly name: string
+  /** The path of each call of that name on the store's files, in order. */
+  readonly paths: readonly string[]
+  /** The position of this call among them. */
+  readonly at: number
+}
+
+/** A change to a directory. */
+export interface NameChange {
+  readonly origin: ChangeOrigin
+  readonly phase: string
+  /** The number of crash points that precede it. */
+  readonly pointsBefore: number
+}
+
 /** A point describes only this many unsynced changes, so that its cost does not grow with their number. */
 export const maxRecentChanges = 32
 
@@ -58,10 +75,15 @@ export class Recorder<T> {
   readonly points: CrashPoint<T>[] = []
   readonly replayer: SyscallReplayer
   readonly roles: FileRoles
+  readonly nameChanges: NameChange[] = []
+  /** The calls behind the changes and faults of this recording. A write through a mapping has none. */
+  readonly calls: Map<TimelineMark, CallPosition> = new Map()
   /** The activity of the store, such as `append` or `recovery`. */
   phase = 'creation'
   readonly #marks: TimelineMark[]
   readonly #budget = new Budget()
+  readonly #pathsByName = new Map<string, string[]>()
+  #lastCall: CallPosition | undefined
   /** Whether the disk has changed since the last crash point. */
   #isPointDue = false
   #readsBootId = false
@@ -91,7 +113,7 @@ export class Recorder<T> {
     if (call.snapshot !== undefined) this.applySnapshot(call.snapshot)
     this.#readsBootId ||= parseDescriptorPath(call.args[0]) === '/proc/sys/kernel/random/boot_id'
     const path = replayer.pathOf(call)
-    if (path !== undefined && call.result !== undefined) this.#budget.spend(1, 'system calls', path)
+    this.#lastCall = path !== undefined && call.result !== undefined ? this.#count(call, path) : undefined
     const firstChange = replayer.disk.changeCount
     for (const disk of replayer.apply(call)) {
       const change = disk.pending(maxRecentChanges).find(({ number }) => number >= firstChange)
@@ -104,19 +126,34 @@ export class Recorder<T> {
       const text =
         change === undefined || kind === 'sync' ? `${call.name} ${path ?? ''}` : formatOrigin(change.origin)
       // Stored causes name the link of a file from O_TMPFILE as a change to ".".
-      this.#marks.push({
+      this.#addMarkOfCall({
         kind,
         path: (replayer.namesTemporaryFile(call) ? undefined : path) ?? '.',
         text,
         phase,
         firstChange,
       })
-      if (change !== undefined && kind === 'directory') this.roles.observe(change.origin, call.args)
+      if (change !== undefined && kind === 'directory') {
+        this.roles.observe(change.origin, call.args)
+        this.nameChanges.push({ origin: change.origin, phase, pointsBefore: this.points.length })
+      }
       // Without the latest mapped writes, this is not the state that a kill would leave.
       if (replayer.mappedPath !== undefined && !isStoppingCall(call)) this.#isPointDue = true
       else this.addPoint(call.name, false, disk, path)
     }
     return path
+  }
+
+  #count({ name }: TracedCall, path: string): CallPosition {
+    this.#budget.spend(1, 'system calls', path)
+    const paths = this.#pathsByName.get(name) ?? []
+    this.#pathsByName.set(name, paths)
+    return { name, paths, at: paths.push(path) - 1 }
+  }
+
+  #addMarkOfCall(mark: TimelineMark): void {
+    this.#marks.push(mark)
+    if (this.#lastCall !== undefined) this.calls.set(mark, this.#lastCall)
   }
 
   /** Applies the writes through mappings. They share one crash point, because their order is unknown. */
@@ -142,8 +179,14 @@ export class Recorder<T> {
     this.#currentClose = undefined
   }
 
-  mark(kind: TimelineMark['kind'], text: string, path?: string): void {
-    this.#marks.push({ kind, path, text, phase: this.phase, firstChange: this.replayer.disk.changeCount })
+  mark(kind: 'call' | 'acknowledgement' | 'crash', text: string): void {
+    this.#marks.push({ kind, text, phase: this.phase, firstChange: this.replayer.disk.changeCount })
+  }
+
+  /** Notes that the call which was applied last has met an injected fault. */
+  markFault(text: string, path: string): void {
+    const firstChange = this.replayer.disk.changeCount
+    this.#addMarkOfCall({ kind: 'fault', path, text, phase: this.phase, firstChange })
   }
 
   /** @param path The file on which the system call `name` operated, if any. */

@@ -24,11 +24,24 @@ export interface TracedCall {
   readonly address?: CallAddress
   /** The bytes of a write, if they are not in `args`. */
   readonly data?: Buffer
+  /** The lines of its stack. The `node` recorder sets it in a replay that takes stacks. */
+  readonly stack?: readonly string[] | undefined
 }
 
 const linePattern = /^(\d+) +/
 const unfinished = ' <unfinished ...>'
 const resumedPattern = /^<\.\.\. \w+ resumed>/
+
+const readPattern = /^\d+ +(?:<\.\.\. )?p?read(?:v2?|64)?[( ]/
+/** Enough for the ID of a thread and the name of its call. */
+const headBytes = 32
+
+/** Decodes a line without the data that its call has read. Nothing needs that data, and it can be most of a trace. */
+export function decodeTraceLine(line: Buffer): string {
+  const start = readPattern.test(line.toString('latin1', 0, headBytes)) ? line.indexOf('"') : -1
+  if (start < 0) return line.toString()
+  return line.toString('latin1', 0, start + 1) + line.toString('latin1', line.lastIndexOf('"'))
+}
 
 /** Parses trace lines, reassembling calls that were split by output from other threads. */
 export class CallReader {

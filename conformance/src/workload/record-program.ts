@@ -1,10 +1,12 @@
 /** Records an unmodified program, and makes sure that its checker can tell whether data was lost. */
 import type { DiskState } from 'holdfast/internal/disk'
 import { IncompleteError } from '../core/incomplete-error.ts'
-import type { CrashPoint } from '../trace/recorder.ts'
+import type { Frame } from '../trace/frames.ts'
+import type { CrashPoint, TimelineMark } from '../trace/recorder.ts'
 import { printRemedy } from './acknowledgements.ts'
 import { CheckScheduler } from './check-scheduler.ts'
 import { Checker } from './checker.ts'
+import { locateInWorkload } from './locate-call.ts'
 import type { Program } from './program.ts'
 import { type RecordedWorkload, recordWorkload } from './record-workload.ts'
 import type { ShellFailure } from './shell.ts'
@@ -28,6 +30,8 @@ export interface RecordedProgram {
    * passed.
    */
   check(disk: DiskState, printed: Buffer): Promise<ShellFailure | undefined>
+  /** Runs the workload again, and returns where it makes the call behind `mark`. */
+  findFrames(mark: TimelineMark): Promise<Frame[]>
   /** Saves all that the checker needs in the empty directory `root`. */
   keep(disk: DiskState, printed: Buffer, root: string): void
 }
@@ -50,6 +54,10 @@ export async function recordProgram(program: Program): Promise<RecordedProgram> 
     isIsolated: checker.isIsolated,
     hasInterference: () => scheduler.hasInterference,
     check: (disk, printed) => scheduler.run(() => checker.check(disk, printed)),
+    async findFrames(mark) {
+      const position = workload.calls.get(mark)
+      return position === undefined ? [] : await locateInWorkload(program, workload, position)
+    },
     keep: (disk, printed, root) => checker.keep(disk, printed, root),
   }
 }

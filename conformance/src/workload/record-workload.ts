@@ -30,6 +30,7 @@ export interface RecordedWorkload {
   readonly atEnd: DiskState
   readonly permissions: PermissionHistory
   readonly points: readonly CrashPoint<number>[]
+  readonly calls: Recorder<number>['calls']
   readonly output: Buffer
   /** Whether the data ever contained the absolute path of the workspace, as a journal may. */
   readonly mentionsRoot: boolean
@@ -127,6 +128,7 @@ async function record(
     atEnd,
     permissions,
     points: recorder.points,
+    calls: recorder.calls,
     output,
     outsideMarkers,
     mentionsRoot,
@@ -160,7 +162,7 @@ async function traceWorkload(
 }
 
 /** Returns warnings. */
-async function runSetup({ setup }: Program, root: string): Promise<string[]> {
+export async function runSetup({ setup }: Program, root: string): Promise<string[]> {
   mkdirSync(join(root, storeName))
   chmodSync(join(root, storeName), 0o755)
   writeOutput(root, Buffer.alloc(0))

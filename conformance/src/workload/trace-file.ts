@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { readLines } from '../core/processes.ts'
 import { withScratchDirectory } from '../core/scratch.ts'
 import { forkCalls } from '../trace/process-table.ts'
-import { CallReader, type TracedCall } from '../trace/traced-call.ts'
+import { CallReader, decodeTraceLine, type TracedCall } from '../trace/traced-call.ts'
 
 /** Runs `body` with the path for a trace. It is not on tmpfs, because it is four times as large as the data. */
 export const withTraceFile = <T>(body: (path: string) => Promise<T>): Promise<T> =>
@@ -19,7 +19,7 @@ export async function readTrace(
   reader: CallReader = new CallReader(),
 ): Promise<void> {
   const order = new ForkOrder(onCall)
-  for await (const line of readLines(createReadStream(path, { highWaterMark: 2 ** 20 }))) {
+  for await (const line of readLines(createReadStream(path, { highWaterMark: 2 ** 20 }), decodeTraceLine)) {
     const call = reader.parse(line)
     if (call !== undefined) order.add(call)
   }

@@ -1,0 +1,100 @@
+/** Finds out where a store makes one system call. Only this replay takes stacks, so other runs pay nothing. */
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { loadAdapter } from '../core/adapter.ts'
+import { asJob } from '../core/parallel.ts'
+import { withScratchDirectory } from '../core/scratch.ts'
+import { startWatchdog } from '../core/watchdog.ts'
+import { recordedRoot } from '../intercept/system-calls.ts'
+import { saveDisk, storeName } from '../trace/disk-image.ts'
+import { type CallWithStack, type Frame, findStack, parseV8Frames } from '../trace/frames.ts'
+import { readNativeFrames, stackTracer } from '../trace/native-stacks.ts'
+import type { CallPosition, TimelineMark } from '../trace/recorder.ts'
+import { SyscallReplayer } from '../trace/syscall-replayer.ts'
+import { withTraceFile } from '../workload/trace-file.ts'
+import type { ChildMessage, RunRequest } from './child.ts'
+import type { Scenario, StorePoint } from './recording.ts'
+import { StorageProcess } from './storage-process.ts'
+
+/** Under strace, a longer history is affordable only if its trace is filtered by path, which loses random names. */
+const maxUnfilteredSteps = 100
+const maxSeconds = 30
+
+/** @param mark One of the marks that lead to `point`. It may belong to the history before an earlier crash. */
+export async function locateCall(point: StorePoint, mark: TimelineMark): Promise<Frame[]> {
+  const { recording, at } = point.promises
+  const { scenario, recorder, awaitsWrites } = recording
+  const position = recorder.calls.get(mark)
+  if (position === undefined) return scenario.origin ? await locateCall(scenario.origin.point, mark) : []
+  // The replay has no fault, so it follows the recording only up to the first one.
+  const marks = [...recorder.calls.keys()]
+  if (marks.slice(0, marks.indexOf(mark)).some(({ kind }) => kind === 'fault')) return []
+  const { start, from, target } = scenario
+  const steps = scenario.steps.slice(0, at - from + 1)
+  // Do not close the store unless the call is part of a close, which could otherwise make a similar one.
+  const crashAt = mark.phase === 'reopen' ? undefined : from + steps.length
+  const replay = async (root: string): Promise<Frame[]> => {
+    saveDisk(scenario.disk, root)
+    const directory = join(root, storeName)
+    const request = { directory, steps, start, from, crashAt, readsRarely: true, awaitsWrites }
+    return target.recorder === 'node'
+      ? await locateInNode(scenario, request, position)
+      : await withTraceFile((path) => locateUnderStrace(scenario, request, position, { root, path }))
+  }
+  return await asJob(() => withScratchDirectory(replay))
+}
+
+async function locateInNode(
+  { target, disk }: Scenario,
+  request: RunRequest,
+  position: CallPosition,
+): Promise<Frame[]> {
+  const { volatileFiles = [] } = await loadAdapter(target.adapterUrl)
+  const replayer = new SyscallReplayer({ root: recordedRoot, disk, volatileFiles })
+  const calls: CallWithStack[] = []
+  await runOnce(StorageProcess.acquire(target, { role: 'stacks' }), request, (message) => {
+    if (message.kind !== 'called') return
+    const { name, result, stack = [] } = message.call
+    const path = name === position.name && result !== undefined ? replayer.pathOf(message.call) : undefined
+    if (path !== undefined) calls.push({ path, stack })
+  })
+  return parseV8Frames(findStack(position, calls))
+}
+
+async function locateUnderStrace(
+  { target, disk }: Scenario,
+  request: RunRequest,
+  position: CallPosition,
+  { root, path }: { readonly root: string; readonly path: string },
+): Promise<Frame[]> {
+  const { volatileFiles = [] } = await loadAdapter(target.adapterUrl)
+  const paths =
+    request.steps.length > maxUnfilteredSteps ? [...new Set(position.paths.slice(0, position.at + 1))] : []
+  const realPaths = paths.map((inner) => join(root, inner))
+  // A strace that was built without -k exits before it has created the file.
+  writeFileSync(path, '')
+  await runOnce(StorageProcess.acquire(target, { launcher: stackTracer(position, path, realPaths) }), request)
+  return await readNativeFrames(position, path, {
+    root,
+    disk,
+    volatileFiles,
+    workingDirectory: process.cwd(),
+  })
+}
+
+/** Runs a history, and ends the process. If time runs out, the calls so far may still include the wanted one. */
+async function runOnce(
+  process: StorageProcess,
+  request: RunRequest,
+  onMessage?: (message: ChildMessage) => void,
+): Promise<void> {
+  const stop = startWatchdog(maxSeconds, () => process.kill())
+  process.send(request)
+  for (let line = await process.readLine(); line !== undefined; line = await process.readLine()) {
+    const message = JSON.parse(line) as ChildMessage
+    if (message.kind === 'finished') process.kill()
+    onMessage?.(message)
+  }
+  await process.exited
+  stop()
+}

@@ -1,0 +1,42 @@
+/** Takes the stacks of one kind of system call with `strace -k`. Each stack costs milliseconds. */
+import { createReadStream } from 'node:fs'
+import { readLines } from '../core/processes.ts'
+import { type CallWithStack, type Frame, findStack, parseNativeFrames } from './frames.ts'
+import type { CallPosition } from './recorder.ts'
+import { refuseRings, straceCommand } from './strace.ts'
+import { SyscallReplayer, type SyscallReplayerOptions } from './syscall-replayer.ts'
+import { CallReader, decodeTraceLine } from './traced-call.ts'
+
+/** Returns a command prefix that writes to `tracePath`. If there are `paths`, it shows only the calls on those. */
+export const stackTracer = (
+  { name }: CallPosition,
+  tracePath: string,
+  paths: readonly string[] = [],
+): string[] =>
+  straceCommand([name, 'io_uring_setup'], tracePath, [
+    '-k',
+    ...refuseRings,
+    ...paths.flatMap((path) => ['-P', path]),
+  ])
+
+export async function readNativeFrames(
+  position: CallPosition,
+  tracePath: string,
+  options: SyscallReplayerOptions,
+): Promise<Frame[]> {
+  const [reader, replayer] = [new CallReader(), new SyscallReplayer(options)]
+  const calls: CallWithStack[] = []
+  // strace prints a stack below the line that ends its call.
+  let stack: string[] = []
+  for await (const line of readLines(createReadStream(tracePath), decodeTraceLine)) {
+    if (line.startsWith(' > ')) {
+      stack.push(line)
+      continue
+    }
+    stack = []
+    const call = reader.parse(line)
+    const path = call?.name === position.name && call.result !== undefined ? replayer.pathOf(call) : undefined
+    if (path !== undefined) calls.push({ path, stack })
+  }
+  return parseNativeFrames(findStack(position, calls))
+}

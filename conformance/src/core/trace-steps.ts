@@ -22,7 +22,7 @@ export type Fate = 'persisted' | 'torn' | 'lost'
 
 export type TraceStep =
   | CallStep
-  | { readonly kind: 'power failure' | 'other'; readonly text: string }
+  | { readonly kind: 'power failure' | 'restart' | 'other'; readonly text: string }
   /** What the last power failure left of a system call that was not synced. */
   | { readonly kind: 'change'; readonly text: string; readonly fate: Fate }
 
@@ -127,7 +127,7 @@ export function toTraceSteps(events: readonly Event[]): TraceStep[] {
       if (steps.length === 0) steps.push(otherStep('open a new store'))
       steps.push(
         { kind: event.isPowerFailure ? 'power failure' : 'other', text: event.text },
-        otherStep('restart'),
+        { kind: 'restart', text: 'restart' },
       )
       hasStep = true
     }

@@ -7,6 +7,8 @@ import type { Finding } from './test-result.ts'
 /** Of a longer history, a brief report shows only the steps that matter. */
 const maxBriefSteps = 12
 const lastSteps = 3
+/** These may remove the data that returns much later. */
+const callsAfterRestart = 2
 const maxBriefSizes = 6
 const maxChanges = 14
 const maxLineLength = 400
@@ -48,8 +50,8 @@ export function formatHistory(finding: Finding, extent: 'brief' | 'whole'): stri
 
 /**
  * Returns for each step whether it matters: every fault, error and restart, the call before each of those,
- * the calls with the values that the violation names, the call that made the first lost change, and the last
- * steps.
+ * the first calls after a restart, the calls with the values that the violation names, the call that made the first
+ * lost change, and the last steps.
  */
 function findKeySteps(steps: readonly TraceStep[], finding: Finding): boolean[] {
   const named = valuesIn(finding.violation.text)
@@ -58,6 +60,7 @@ function findKeySteps(steps: readonly TraceStep[], finding: Finding): boolean[] 
     (step, at) =>
       at === culpritAt ||
       at >= steps.length - lastSteps ||
+      steps.slice(Math.max(0, at - callsAfterRestart), at).some(({ kind }) => kind === 'restart') ||
       !steps.slice(at, at + 2).every(isPlainCall) ||
       valuesIn(formatStep(step)).some((value) => named.includes(value)),
   )

@@ -64,6 +64,8 @@ interface WatchedFile {
   /** The path on the disk under which it was mapped. */
   readonly path: string
   content: Content
+  /** A file from O_TMPFILE is `unnamed` until it is linked. */
+  state: 'unnamed' | 'named' | 'deleted'
 }
 
 /** Parses a live trace, adds snapshots to its calls, and continues the processes that it shows as stopped. */
@@ -151,7 +153,7 @@ export class MappedFileWatcher extends CallReader {
       const key = `${dev} ${ino}`
       const inner = this.#options.layout.toInner(parseDescriptorPath(args[4]) ?? '') as string
       if (!this.#files.has(key))
-        this.#files.set(key, { descriptor: fs.openSync(path, 'r'), path: inner, content: new Content() })
+        this.#files.set(key, { descriptor: fs.openSync(path, 'r'), path: inner, content: new Content(), state: 'unnamed' })
       return key
     } catch (cause) {
       const { code, message } = cause as NodeJS.ErrnoException
@@ -183,10 +185,17 @@ export class MappedFileWatcher extends CallReader {
   }
 }
 
-/** Reads a file again, and returns whether it has changed. Its versions share their unchanged blocks. */
+/**
+ * Reads a file again, and returns whether it has changed. Its versions share their unchanged blocks.
+ *
+ * A file is read only once more after its deletion. A store that maps each new log and table would otherwise make
+ * every snapshot read all that it has ever written.
+ */
 function refresh(file: WatchedFile, budget: Budget): boolean {
-  const { descriptor, content: before } = file
-  const { size } = fs.fstatSync(descriptor)
+  const { descriptor, content: before, state } = file
+  if (state === 'deleted') return false
+  const { size, nlink } = fs.fstatSync(descriptor)
+  file.state = nlink > 0 ? 'named' : state === 'named' ? 'deleted' : 'unnamed'
   if (size !== before.size) file.content = before.resize(size)
   const unvisited = new Map(file.content.blocks())
   for (const [offset, bytes] of readBlocks(descriptor, file.path, budget)) {

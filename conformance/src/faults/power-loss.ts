@@ -130,7 +130,7 @@ async function* checkRecording(recording: Recording): AsyncGenerator<Trial> {
 async function checkRepetition(sample: Sample<StorePoint>, step: RareStep): Promise<Trial> {
   const restart = await recordRepetition(sample, step)
   if (restart === undefined) return emptyTrial
-  const counts = { 'steps repeated after a crash': Number(hasRepeated(restart, step)) }
+  const counts = { 'crash states': 1, 'steps repeated after a crash': Number(hasRepeated(restart, step)) }
   return { ...(await diagnoseRecording(restart)), counts }
 }
 

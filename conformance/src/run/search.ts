@@ -5,7 +5,7 @@ import { AdapterError } from '../adapters/index.ts'
 import { IncompleteError, NeedsStraceError, unlessIncomplete } from '../core/incomplete-error.ts'
 import { shrinkHistory } from '../core/shrink.ts'
 import { findFailingControl } from '../faults/controls.ts'
-import type { FaultMode, Trial } from '../faults/fault-mode.ts'
+import { emptyTrial, type FaultMode, type Trial } from '../faults/fault-mode.ts'
 import type { Target } from '../recording/target.ts'
 import { Blame } from './blame.ts'
 import { addFailure, bugOf, type Failure, gravityOf, severityOf } from './findings.ts'
@@ -64,6 +64,7 @@ export async function searchForViolations(
   let hangs = 0
   try {
     for await (const found of trials()) {
+      if (found.violation) options.onProgress?.({ ...search, activity: 'confirming a failure' }, emptyTrial)
       const trial = matchKnown(await blame.check(found), options.known, target)
       addTrial(search, trial, target)
       search.activity = trial.activity

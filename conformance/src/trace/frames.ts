@@ -85,7 +85,8 @@ export function parseNativeFrames(stack: readonly string[]): Frame[] {
   const trusted = new Map<string, boolean>()
   for (const text of stack) {
     const [, binary = '', name = ''] = nativeFrame.exec(text) ?? []
-    if (frames.length === maxFrames || interpreter.test(basename(binary))) break
+    if (frames.length === maxFrames || interpreter.test(basename(binary)) || name.startsWith('std::rt::'))
+      break
     if (name === '' || systemLibrary.test(basename(binary))) continue
     if (goRuntime.test(name) || rustOrCppRuntime.test(name)) continue
     if (!trusted.has(binary)) trusted.set(binary, hasSymbolTable(binary))

@@ -153,7 +153,12 @@ export class MappedFileWatcher extends CallReader {
       const key = `${dev} ${ino}`
       const inner = this.#options.layout.toInner(parseDescriptorPath(args[4]) ?? '') as string
       if (!this.#files.has(key))
-        this.#files.set(key, { descriptor: fs.openSync(path, 'r'), path: inner, content: new Content(), state: 'unnamed' })
+        this.#files.set(key, {
+          descriptor: fs.openSync(path, 'r'),
+          path: inner,
+          content: new Content(),
+          state: 'unnamed',
+        })
       return key
     } catch (cause) {
       const { code, message } = cause as NodeJS.ErrnoException

@@ -4,6 +4,7 @@ import { deflateSync } from 'node:zlib'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { needs } from '../../../test/support/needs.ts'
 import { commandUrl, defineAdapter, storageKinds } from '../../src/adapters/index.ts'
+import { keyValueKind } from '../../src/adapters/key-value.ts'
 import { Draw, recorded, seeded } from '../../src/core/draw.ts'
 import { drawHistory, drawLongHistory } from '../../src/core/draw-steps.ts'
 import { Oracle } from '../../src/core/oracle.ts'
@@ -143,4 +144,10 @@ test("the values for stores with Holdfast's interfaces are incompressible, and s
   expect(deflateSync(bytes).length).toBeGreaterThan(4500)
   expect(identifyValue(bytes)).toBe('v1.0:5000')
   expect(identifyValue(bytes.fill(0, 4990))).toBe('5000 unrecognized bytes')
+})
+
+test('a report quotes only the keys that would be hard to see', () => {
+  const { observe } = keyValueKind.model({ has: () => false } as never)
+  const state = ['', 'a b', 'a\0', 'k1', 'ü"'].map((key) => [key, 'v'] as const)
+  expect(Object.keys(observe(state))).toEqual(['key ""', 'key "a b"', 'key "a\\u0000"', 'key k1', 'key ü"'])
 })

@@ -83,7 +83,7 @@ test('a trace names the calls that had returned, unless all of them did', async 
   const call = 'append(entries: [a, b], concurrent: [c])'
   expect(toTraceSteps(inFlight).map(formatStep)).toEqual([
     `${call} was in flight`,
-    'its overlapping call 2 had returned',
+    'the step above makes several calls at once, and the second of them had already returned',
   ])
   const ended = { kind: 'ended', result: { returned: undefined }, isFaulted: false } as const
   expect(toTraceSteps([...inFlight, ended]).map(formatStep)).toEqual([`${call} returned`])

@@ -5,6 +5,7 @@ import { diagnose } from '../../src/diagnosis/diagnose.ts'
 import { recordScript } from '../support/scripted-trace.ts'
 
 const zeroed = 'the rest of the block from byte 100 was zeroed'
+const zeros = 'the lost bytes read as zeros'
 const cutOff = 'its new size was not written, so the file ends after 1022 bytes'
 
 test.each<[string, (Survival | undefined)[], string]>([
@@ -16,7 +17,7 @@ test.each<[string, (Survival | undefined)[], string]>([
   ],
   ['ftruncate a 100', [], 'lost: ftruncate a'],
   ['rename a d/a', ['whole'], 'torn: rename a to d/a (the file has both names)'],
-  ['write a 1022 data', [new Set([1]), 'whole'], 'torn: pwrite64 a, 4 bytes at 1022'],
+  ['write a 1022 data', [new Set([1]), 'whole'], `torn: pwrite64 a, 4 bytes at 1022 (${zeros})`],
   [
     'write a 1022 data',
     ['whole', 1024],
@@ -26,7 +27,7 @@ test.each<[string, (Survival | undefined)[], string]>([
   [
     'write a 1022 data',
     [undefined, 'whole'],
-    'lost: pwrite64 a, 4 bytes at 1022 (the file grew without the data)',
+    `lost: pwrite64 a, 4 bytes at 1022 (the file grew without the data; ${zeros})`,
   ],
   ['write a 1020 data', ['whole'], `torn: pwrite64 a, 4 bytes at 1020 (${cutOff})`],
   ['write a 1020 letters', [new Set([0])], `torn: pwrite64 a, 7 bytes at 1020 (${cutOff})`],
@@ -43,7 +44,7 @@ test('a write is not lost if a later one has made the file long enough for it', 
   const calls = ['write a 1022 xy', 'write a 1024 z']
   expect(await describeFates(calls, ['whole', undefined, undefined, 'whole'])).toEqual([
     'persisted: pwrite64 a, 2 bytes at 1022',
-    'lost: pwrite64 a, 1 bytes at 1024 (the file grew without the data)',
+    `lost: pwrite64 a, 1 bytes at 1024 (the file grew without the data; ${zeros})`,
   ])
 })
 

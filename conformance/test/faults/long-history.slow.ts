@@ -5,11 +5,12 @@ import { bulkSteps, finalTrimAt, seeded } from '../../dist/core/draw.js'
 import { drawHistory, drawLongHistory } from '../../dist/core/draw-steps.js'
 import { replayScript } from '../../dist/core/run.js'
 import type { AnySubject } from '../../dist/core/subject.js'
-import { recordLongHistory } from '../../dist/faults/long-history.js'
+import { LongHistory } from '../../dist/faults/long-history.js'
 import { suggestVolatileFiles } from '../../dist/faults/volatile-files.js'
 import { defineAdapter } from '../../dist/index.js'
 import { newScenario, Recording } from '../../dist/recording/recording.js'
-import { find } from '../support/find.ts'
+import { findFaultMode } from '../../dist/run/plan.js'
+import { find, recorders } from '../support/find.ts'
 
 const targetOf = (adapter: string, recorder: 'node' | 'strace' = 'node') =>
   ({
@@ -17,6 +18,36 @@ const targetOf = (adapter: string, recorder: 'node' | 'strace' = 'node') =>
     adapterUrl: new URL(`../stores/planted-${adapter}`, import.meta.url).href,
     recorder,
   }) as const
+
+async function waitFor(history: LongHistory): Promise<Recording> {
+  const progress = history.wait()
+  for (;;) {
+    const step = await progress.next()
+    if (step.done) return step.value
+  }
+}
+
+async function recordLongHistory(target: ReturnType<typeof targetOf>, seed: number): Promise<Recording> {
+  const history = LongHistory.acquire(target, seed)
+  return await waitFor(history).finally(() => history.release())
+}
+
+test.each(recorders)('is cancelled under %s when its last test ends early', async (recorder) => {
+  const target = targetOf('journal.mjs', recorder)
+  const tests = ['power-loss', 'io-errors'].map((name) => findFaultMode(name).trials(target, 2, 1))
+  const trials = tests.map((test) => test[Symbol.asyncIterator]())
+  for (const test of trials) await test.next()
+  const history = LongHistory.acquire(target, 2)
+  history.release()
+  await trials[0]?.return?.()
+  expect(LongHistory.acquire(target, 2)).toBe(history)
+  history.release()
+  await trials[1]?.return?.()
+  await expect(waitFor(history)).rejects.toMatchObject({ name: 'AbortError' })
+  const next = LongHistory.acquire(target, 2)
+  next.release()
+  expect(next).not.toBe(history)
+})
 
 test('is recorded once, and to its end if the store writes little', async () => {
   const recording = await recordLongHistory(targetOf('journal.mjs'), 1)

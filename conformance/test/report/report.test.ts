@@ -229,9 +229,12 @@ describe('progress', () => {
     vi.useFakeTimers()
     onTestFinished(() => void vi.useRealTimers())
     const written: string[] = []
-    const progress = new Progress({ ...terminal, write: (text) => written.push(text) }, 3)
-    progress.finish({}, powerLoss)
-    progress.update({ id: 'io-errors log' }, { faults: 6, 'crash states': 9 })
+    const [done, running, waiting] = [{}, {}, {}]
+    const plan = new Map([done, running, waiting].map((test) => [test, 600]))
+    const progress = new Progress({ ...terminal, write: (text) => written.push(text) }, plan)
+    progress.update(done, { id: 'power-loss log', checks: 44 })
+    progress.finish(done)
+    progress.update(running, { id: 'io-errors log', checks: 6, plannedChecks: 700, activity: 'long history' })
     vi.advanceTimersByTime(20_000)
     progress.stop()
     vi.advanceTimersByTime(20_000)
@@ -239,15 +242,45 @@ describe('progress', () => {
   }
 
   test('adds occasional lines to a log', () => {
-    expect(show({})).toEqual(['[15 s] 1 of 3 tests done, 50 checks. Running io-errors log\n'])
+    expect(show({})).toEqual([
+      '[15 s] 50 of about 1,344 checks; long history; 1 of 3 tests done. Running io-errors log\n',
+    ])
   })
 
   test('redraws one line that fits a terminal, and erases it at the end', () => {
     expect(show({ isTTY: true, columns: 25 }).slice(-2)).toEqual([
-      '\r\x1b[K[20 s] 1 of 3 tests done',
+      '\r\x1b[K[20 s] 50 of about 1,344',
       '\r\x1b[K',
     ])
   })
+})
+
+test('prints each Help once, and a long replay command after all findings', () => {
+  const replay = `${lost.replay}${',0.1'.repeat(200)}`
+  const findings = [{ ...lost, replay }, minor]
+  for (const text of [formatProblems({ ...failed, findings }), formatText(reportOf({ ...failed, findings }))])
+    expect(text.match(/(?<=^ *)(Finding \w+|Help: .*|Replay: .*|The command .*)/gm)).toEqual([
+      'Finding 1a2b3c4d',
+      'Help: Sync the <file>.',
+      'Finding 00000000',
+      'Help: The same as for finding 1a2b3c4d.',
+      `Replay: ${lost.replay}`,
+      'The command for finding 1a2b3c4d',
+      `Replay: ${replay}`,
+    ])
+})
+
+test('every format shows the frames of a call and the remark, as text', () => {
+  const frames = [{ function: '<Log>::append' }, { file: 'log.ts', line: 7 }]
+  const finding = { ...lost, call: { text: 'write store/log', frames }, remark: 'It reused <tmp>' }
+  const report = reportOf({ ...failed, findings: [finding] })
+  expect(formatText(report)).toContain(
+    '  Call: write store/log\n    at <Log>::append\n    at log.ts:7\n  Note: It reused <tmp>\n',
+  )
+  const html = new DOMParser().parseFromString(writers.html(report), 'text/html').documentElement?.textContent
+  expect(html).toContain('Call: write store/log\n  at <Log>::append\n  at log.ts:7')
+  expect(html).toContain('Note: It reused <tmp>')
+  expect(JSON.parse(writers.json(report)).results[0].findings[0].call).toEqual(finding.call)
 })
 
 test('round-trips steps and fault parameters through a replay token', () => {

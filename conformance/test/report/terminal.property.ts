@@ -62,7 +62,7 @@ const resultWith = (name: string): TestResult => ({
 
 function formatAll(result: TestResult): string {
   const written: string[] = []
-  const progress = new Progress({ write: (line) => written.push(line) }, 1)
+  const progress = new Progress({ write: (line) => written.push(line) }, new Map())
   for (const finding of result.findings)
     progress.announce(formatAnnouncement(result, { ...finding, cause: finding.id + finding.cause }))
   for (const warning of result.warnings) progress.announce(formatWarning(result, warning))

@@ -32,6 +32,8 @@ test.each([
   [['a.ts', '--known=a', '--update-known', '--prune-known'], '--update-known excludes --prune-known'],
   [['a.ts', '--known=a', '--prune-known', '--seed=2'], '--prune-known excludes --seed'],
   [['a.ts', '--seed='], 'Invalid --seed ""'],
+  [['a.ts', '--jobs=0'], 'Invalid --jobs "0": expected a positive integer'],
+  [['a.ts', '--jobs=1.5'], 'Invalid --jobs "1.5"'],
 ])('refuses %j', (args, message) => {
   expect(() => parseOptions(args)).toThrow(message)
 })

@@ -3,12 +3,13 @@ import { describe, expect, test } from 'vitest'
 import { testSeed } from '../../../test/support/property-parameters.ts'
 import { type Remedy, remedies } from '../../src/diagnosis/remedies.ts'
 import { distinctFindings } from '../../src/report/test-result.ts'
+import type { CompactingBug } from '../stores/remedy-compacting.ts'
 import type { KeyValueBug } from '../stores/remedy-key-value.ts'
 import type { LogBug } from '../stores/remedy-log.ts'
 import { crashTest } from '../support/command.ts'
 
 interface Case {
-  readonly store: 'log' | 'key-value'
+  readonly store: 'log' | 'key-value' | 'compacting'
   readonly options: readonly string[]
   /** Together, they take away the code that the remedy asks for. */
   readonly bugs: readonly string[]
@@ -19,6 +20,11 @@ interface Case {
 const log = (options: Case['options'], ...bugs: LogBug[]): Case => ({ store: 'log', options, bugs })
 const keyValue = (options: Case['options'], ...bugs: KeyValueBug[]): Case => ({
   store: 'key-value',
+  options,
+  bugs,
+})
+const compacting = (options: Case['options'], ...bugs: CompactingBug[]): Case => ({
+  store: 'compacting',
   options,
   bugs,
 })
@@ -51,6 +57,8 @@ const cases: Record<Remedy, readonly [Case, ...Case[]]> = {
     log(powerLoss, 'no-truncation'),
     keyValue(powerLoss, 'sync-after-rename'),
   ],
+  'valid zeros': [compacting(powerLoss, 'checksum-of-body')],
+  'stale file': [compacting(secondCrashes, 'appends-to-stale-file')],
   'interrupted steps': [
     keyValue(allFindings, 'keeps-stale-lock'),
     keyValue(allFindings, 'rewrites-in-place'),

@@ -20,6 +20,14 @@ test.each(recorders)('%s does not count what a store does to open and close', (r
   ).toEqual(['deleted or truncated'])
 })
 
+test('a store that compacts by renaming is not told to compact', () => {
+  const adapter = new URL('../stores/planted-compaction.mjs', import.meta.url).href
+  const { output } = crashTest([adapter, '--fault=power-loss', '--effort=0.02'])
+  expect(output).toMatch(
+    /never deleted or truncated a file\. If it has code for that, the code was not tested: add truncate to the adapter$/m,
+  )
+})
+
 test('all tests of a run share one note', () => {
   expect(listUnreached('lifecycle.mjs')).toEqual(['deleted or truncated'])
 })

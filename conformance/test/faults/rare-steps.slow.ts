@@ -1,0 +1,38 @@
+/** Checks the histories that repeat a compaction after a crash within it. */
+import { expect, test } from 'vitest'
+import { testSeed } from '../../../test/support/property-parameters.ts'
+import { remedies } from '../../src/diagnosis/remedies.ts'
+import type { CompactingBug } from '../stores/remedy-compacting.ts'
+import { crashTest } from '../support/command.ts'
+
+const adapter = new URL('../stores/remedy-compacting.ts', import.meta.url).href
+
+const run = (bugs: readonly CompactingBug[], ...args: string[]) =>
+  crashTest([adapter, '--fault=power-loss', '--bail', ...args], { ...process.env, BUGS: bugs.join(' ') })
+
+test.each<CompactingBug[]>([['appends-to-stale-file'], ['appends-to-stale-file', 'as-log']])(
+  'names the stale file of a store with %s %s, and its token repeats the finding',
+  (...bugs) => {
+    // One seed in ten may miss the bug. `rare-steps.full.ts` measures that.
+    let seed = Math.abs(testSeed)
+    let found = run(bugs, `--seed=${seed}`)
+    for (let retries = 0; retries < 2 && found.status === 0; retries++) found = run(bugs, `--seed=${++seed}`)
+    const [finding] = found.findings
+    expect(finding, found.output).toMatchObject({
+      remedy: remedies['stale file'],
+      remark:
+        'The store wrote into store/copy, which it had left before the crash, and then renamed it to store/data',
+    })
+    const replayed = run(bugs, `--replay=${finding?.replay.split(' ').at(-1)}`)
+    expect(replayed.findings.map(({ id, remark }) => [id, remark])).toEqual([[finding?.id, finding?.remark]])
+  },
+)
+
+test.each<CompactingBug[]>([[], ['as-log']])(
+  'a correct store passes, and repeats its step: %s',
+  (...bugs) => {
+    const { status, results, output } = run(bugs, '--effort=0.6', '--seed=1')
+    expect(status, output).toBe(0)
+    expect(results[0]?.counts['steps repeated after a crash']).toBeGreaterThan(0)
+  },
+)

@@ -114,10 +114,12 @@ export function drawContinuation(
 }
 
 const maxRedrawsPerCall = 50
+export const stepsPerRepeatedCall = 2
 
 /**
  * Draws calls for a store that must repeat a step which a crash has interrupted. The first calls remove data, and
  * the others do not write it again, so that it shows if that data returns. Fewer calls are a prefix of more.
+ * A tick follows each call, so that a store which compacts in the background gets to do so.
  */
 export function drawRepetition(
   subject: AnySubject,
@@ -134,14 +136,14 @@ export function drawRepetition(
       ? countItems(subject.apply(state, call).state) < countItems(state)
       : !removals.some((removal) => subject.restores?.(call, removal))
   for (let redraws = 0; steps.length < length; ) {
-    const { kind, call, choices } = script(state, from + steps.length) as Action
+    const { kind, call, choices } = script(state, from + stepsPerRepeatedCall * steps.length) as Action
     if (kind !== 'call' || (redraws++ < maxRedrawsPerCall && !isWanted(call))) continue
     if (steps.length < removalCount) removals.push(call)
     steps.push(choices)
     state = subject.apply(state, call).state
     redraws = 0
   }
-  return [...steps, choicesForAction('reopen')]
+  return [...steps.flatMap((step) => [step, choicesForAction('tick')]), choicesForAction('reopen')]
 }
 
 /** Returns the steps that `events` show, with the given actions in place of each crash. */

@@ -11,7 +11,7 @@ export const remedies = {
     'open its directory and fsync that, before the store goes on.',
   'unsynced recovery':
     'After a kill, the store can recover a change that is only in the page cache, and then build on it. ' +
-    'When opening, sync the files that the store recovers and their directory.',
+    'When opening, sync the files that the store recovers and their directory, before it creates any other file.',
   'unsynced close':
     'After a clean close, the store trusts a file that a power failure can still undo. ' +
     'In close, sync that file before renaming it or recording that the shutdown was clean.',
@@ -21,8 +21,8 @@ export const remedies = {
     'To replace data, write and sync a new copy first, and only then switch to it, as with a rename.',
   'valid zeros':
     'The store recovers if the lost bytes are garbage, but here they read as zeros, and zeros must not be a valid ' +
-    'record. The CRC-32 of nothing is 0, so let the checksum cover the lengths too, or reject an empty record. ' +
-    'Then truncate the log there, as at any bad record.',
+    'record. The CRC-32 of nothing is 0, so let the checksum cover the lengths too, and truncate the log at zeros ' +
+    'as at any bad record. If the records have no checksum yet, add one.',
   'stale file':
     'A crash can leave a temporary file behind, and the same step finds it when it runs again. ' +
     'Empty that file before writing to it, as with O_TRUNC, or delete it when opening.',

@@ -3,7 +3,7 @@
  * the faults did not cause the failure.
  */
 import { loadSubject } from '../core/adapter.ts'
-import type { StepChoices } from '../core/draw.ts'
+import { isCostly, type StepChoices } from '../core/draw.ts'
 import type { Event, Violation } from '../core/oracle.ts'
 import { choicesForAction } from '../core/run.ts'
 import { describeSymptom, isAlike } from '../diagnosis/symptoms.ts'
@@ -36,7 +36,7 @@ export async function findFailingControl(target: Target, trial: Trial): Promise<
   }
   const erratic = await findErraticFailure(target, withReopens(steps), violation)
   if (erratic !== undefined) return { ...erratic, isErratic: true }
-  if (target.recorder === undefined) return undefined
+  if (target.recorder === undefined || (isCostly(trial.steps) && !violation.followsOverlap)) return undefined
   // A recorder slows the syncs down, so overlapping calls may reach an order there that is rare without it.
   const recorded = await powerLossMode.replay(target, withReopens(steps)[0], noCrash)
   return isSame(recorded) ? { ...recorded, mode: powerLossMode } : undefined

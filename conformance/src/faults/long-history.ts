@@ -5,6 +5,7 @@
 import { setTimeout } from 'node:timers/promises'
 import { bulkSteps, seeded } from '../core/draw.ts'
 import { drawLongHistory } from '../core/draw-steps.ts'
+import { getMaxJobs } from '../core/parallel.ts'
 import { newScenario, Recording } from '../recording/recording.ts'
 import { usesFreshProcesses } from '../recording/storage-process.ts'
 import type { Target } from '../recording/target.ts'
@@ -14,12 +15,14 @@ import { noFault } from './injection.ts'
 const stepsPerPause = 100
 const progressIntervalMs = 500
 
-/** Only one is kept, because a recording can take hundreds of megabytes. */
+/** Only one is kept for later tests, because a recording can take hundreds of megabytes. */
 let latest: LongHistory | undefined
 
 export class LongHistory {
   readonly #key: string
-  readonly #recording: Promise<Recording>
+  readonly #target: Target
+  readonly #seed: number
+  #recording: Promise<Recording> | undefined
   readonly #controller = new AbortController()
   #users = 0
   #stepCount = 0
@@ -36,21 +39,22 @@ export class LongHistory {
 
   private constructor(key: string, target: Target, seed: number) {
     this.#key = key
-    this.#recording = this.#record(target, seed).finally(() => {
-      this.#isSettled = true
-    })
-    // `wait` reports the rejection.
-    this.#recording.catch(() => undefined)
+    this.#target = target
+    this.#seed = seed
+    // With one job, it would delay every finding of the short histories. `wait` reports a rejection.
+    if (getMaxJobs() > 1) this.#start().catch(() => undefined)
   }
 
   /** Returns the recording. Until that has ended, yields its progress, which also lets the test be stopped. */
   async *wait(): AsyncGenerator<Trial, Recording> {
+    const recording = this.#start()
+    const settled = recording.catch(() => undefined)
     while (!this.#isSettled) {
       const [done, all] = [this.#stepCount, bulkSteps].map((count) => count.toLocaleString('en'))
       yield { ...emptyTrial, activity: `long history, ${done} of ${all} calls` }
-      await Promise.race([this.#recording, setTimeout(progressIntervalMs, undefined, { ref: false })])
+      await Promise.race([settled, setTimeout(progressIntervalMs, undefined, { ref: false })])
     }
-    return await this.#recording
+    return await recording
   }
 
   /** Cancels the recording if it is still running, and no other test needs it. */
@@ -61,12 +65,19 @@ export class LongHistory {
     if (latest === this) latest = undefined
   }
 
-  async #record(target: Target, seed: number): Promise<Recording> {
+  #start(): Promise<Recording> {
+    this.#recording ??= this.#record().finally(() => {
+      this.#isSettled = true
+    })
+    return this.#recording
+  }
+
+  async #record(): Promise<Recording> {
     const isLongEnough = (recording: Recording, stepCount: number): boolean => {
       this.#stepCount = stepCount
       return hasWrittenEnough(recording)
     }
-    return await Recording.of(await newScenario(target, drawLongHistory(seeded(seed))), {
+    return await Recording.of(await newScenario(this.#target, drawLongHistory(seeded(this.#seed))), {
       strace: { ...noFault.strace, delaysSyncs: true },
       pauses: { stepsPerPause, isLongEnough },
       signal: this.#controller.signal,

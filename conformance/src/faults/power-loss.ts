@@ -33,6 +33,8 @@ const work = {
   statesPerRestart: 5,
   repetitionsPerHistory: 2,
 }
+/** Only these occurrences of a rare step are interrupted, because a shorter history is quicker to replay. */
+const earlyOccurrences = 3
 /** What a typical store gets, for the progress line. Few stores have as many distinct states as the budget allows. */
 const expectedStates = { perHistory: 100, ofLongHistory: 100 }
 /**
@@ -168,7 +170,7 @@ class CrashSampler {
     // At the last point, the step has left the most behind.
     for (const occurrences of listRareSteps(recording))
       for (const when of ['any', 'last']) {
-        const step = pick(occurrences)
+        const step = pick(occurrences.slice(0, earlyOccurrences))
         const point = when === 'last' ? (step.points.at(-1) as StorePoint) : pick(step.points)
         const variant = when === 'last' ? 'kill' : pick(['kill', 'partial, ext4'] as const)
         crashes.set(`${when} ${step.kind}`, { sample: { point, seed: seedFor(variant, draw) }, step })
@@ -216,14 +218,25 @@ class PowerLossTest {
         warning:
           'Node.js cannot sync a directory on Windows, so a missing directory sync shows only on Linux or macOS',
       }
-    for (let at = 0; at < this.#histories; at++) {
-      yield this.#plan(this.#histories - at, this.#longHistories)
-      yield* this.#checkShortHistory(at)
+    let long = this.#acquireLongHistory(0)
+    try {
+      for (let at = 0; at < this.#histories; at++) {
+        yield this.#plan(this.#histories - at, this.#longHistories)
+        yield* this.#checkShortHistory(at)
+      }
+      for (let at = 0; long !== undefined; at++) {
+        yield this.#plan(0, this.#longHistories - at)
+        yield* this.#checkLongHistory(yield* long.wait(), this.#seed + at)
+        long.release()
+        long = this.#acquireLongHistory(at + 1)
+      }
+    } finally {
+      long?.release()
     }
-    for (let at = 0; at < this.#longHistories; at++) {
-      yield this.#plan(0, this.#longHistories - at)
-      yield* this.#checkLongHistory(this.#seed + at)
-    }
+  }
+
+  #acquireLongHistory(at: number): LongHistory | undefined {
+    return at < this.#longHistories ? LongHistory.acquire(this.#target, this.#seed + at) : undefined
   }
 
   #plan(histories: number, longHistories: number): Trial {
@@ -249,16 +262,9 @@ class PowerLossTest {
     for (const { site } of recording.points) this.#knownSites.add(site)
   }
 
-  async *#checkLongHistory(seed: number): AsyncGenerator<Trial> {
+  async *#checkLongHistory(recording: Recording, seed: number): AsyncGenerator<Trial> {
     const [target, sampler, scale] = [this.#target, this.#sampler, this.#scale]
     const draw = seeded(this.#seeds(2 ** 32))
-    const history = LongHistory.acquire(target, seed)
-    let recording: Recording
-    try {
-      recording = yield* history.wait()
-    } finally {
-      history.release()
-    }
     const { points } = recording
     yield* checkRecording(recording)
     const atNewSites = points.filter(({ site }) => !this.#knownSites.has(site))
@@ -286,14 +292,7 @@ export const powerLossMode: FaultMode = {
   needsRecorder: true,
   cutsPower: true,
   skipReason: childProcessSkipReason,
-  async *trials(target, seed, effort) {
-    const first = Math.round(effort) > 0 ? LongHistory.acquire(target, seed) : undefined
-    try {
-      yield* new PowerLossTest(target, seed, effort).run()
-    } finally {
-      first?.release()
-    }
-  },
+  trials: (target, seed, effort) => new PowerLossTest(target, seed, effort).run(),
   async replay(target, steps, faultParams) {
     const recording = await Recording.of(await replayScenario(target, steps, faultParams))
     const samples = decodeSamples(recording.points, faultParams.slice(-sampleLength))

@@ -1,7 +1,7 @@
 /** Continues a history after a crash, and encodes that crash for a replay token. */
 import { loadSubject } from '../core/adapter.ts'
 import type { Source, StepChoices } from '../core/draw.ts'
-import { drawRepetition, drawSteps } from '../core/draw-steps.ts'
+import { drawRepetition, drawSteps, stepsPerRepeatedCall } from '../core/draw-steps.ts'
 import { findMissedSyncs } from '../diagnosis/missed-syncs.ts'
 import { newScenario, Recording, type Scenario, type StorePoint } from '../recording/recording.ts'
 import type { Target } from '../recording/target.ts'
@@ -110,9 +110,11 @@ export async function recordRepetition(
   if (scenario?.origin === undefined) return undefined
   const isLongEnough = (restart: Recording): boolean =>
     hasRepeated(restart, step) || hasWrittenTooMuch(restart)
-  const restart = await Recording.of(scenario, { pauses: { stepsPerPause: 1, isLongEnough } })
+  const restart = await Recording.of(scenario, {
+    pauses: { stepsPerPause: stepsPerRepeatedCall, isLongEnough },
+  })
   // A replay knows nothing of the step, so its token must have the number of calls that were made.
-  const index = restart.scenario.steps.length - 1
+  const index = (restart.scenario.steps.length - 1) / stepsPerRepeatedCall
   const location = locateCrash(sample.point.promises.recording, { ...sample, index })
   restart.scenario = { ...restart.scenario, origin: { ...scenario.origin, ...location } }
   return restart

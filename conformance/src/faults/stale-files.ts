@@ -25,10 +25,21 @@ function listRenames({ recorder, syscalls }: Recording): NameChange[] {
   )
 }
 
+/** Checks whether the store recovers from a kill at `point` without the content of the file at `path`. */
+async function isDispensable(
+  { target }: Restart,
+  point: StorePoint | undefined,
+  path: string,
+): Promise<boolean> {
+  const disk = point && withEmptyFile(point.disk, path)
+  if (point === undefined || disk === undefined) return true
+  return (await checkRecovery(target, disk, oracleAfter(point, point.stop))).violation === undefined
+}
+
 /**
  * A store may also append to its newest segment after a crash, and rename it when it is full. The advice to empty
  * that file would lose data. So it is given only if emptying the file ends the violation, and if the store needs
- * nothing in the file just before the rename.
+ * nothing in the file just before the rename, or when it was idle before the crash.
  */
 export async function explainStaleFile(restart: Restart, verdict: Verdict): Promise<Explanation> {
   const { target, disk, oracle } = restart
@@ -36,14 +47,17 @@ export async function explainStaleFile(restart: Restart, verdict: Verdict): Prom
   if (violation?.isHang || remedy?.startsWith('unsynced')) return {}
   const steps = toSteps(events.slice(oracle.eventCount), 'crash')
   const recording = await recordRestart(restart, steps)
+  const idlePoints = restart.origin.point.siblings.filter(({ isAcknowledgement }) => isAcknowledgement)
   for (const { origin, pointsBefore } of listRenames(recording)) {
-    const point = recording.recorder.points[pointsBefore - 1] as StorePoint
-    const [atRestart, atRename] = [disk, point.disk].map((state) => withEmptyFile(state, origin.path))
-    if (atRestart === undefined || atRename === undefined) continue
-    if ((await checkRecovery(target, atRestart, oracle, steps)).violation !== undefined) continue
-    if ((await checkRecovery(target, atRename, oracleAfter(point, point.stop))).violation !== undefined)
-      continue
-    const remark = `The store wrote into ${origin.path}, which it had left before the crash, and then renamed it to ${origin.newPath}`
+    const { path, newPath } = origin
+    const emptied = withEmptyFile(disk, path)
+    if (emptied === undefined || (await checkRecovery(target, emptied, oracle, steps)).violation) continue
+    const idle = idlePoints.findLast((point) => withEmptyFile(point.disk, path) !== undefined)
+    if (!(await isDispensable(restart, recording.recorder.points[pointsBefore - 1], path))) continue
+    if (!(await isDispensable(restart, idle, path))) continue
+    const remark = `The store wrote into ${path}, which it had left before the crash, and then renamed it to ${newPath}`
+    // A short history can show a segment that has never held more than a torn record.
+    if (remedy === 'torn write') return { remark: `${remark}. If it is a temporary file, empty it first` }
     return { remedy: 'stale file', remark }
   }
   return {}

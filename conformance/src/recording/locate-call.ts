@@ -6,10 +6,17 @@ import { asJob } from '../core/parallel.ts'
 import { withScratchDirectory } from '../core/scratch.ts'
 import { startWatchdog } from '../core/watchdog.ts'
 import { recordedRoot } from '../intercept/system-calls.ts'
+import {
+  type CallPosition,
+  type CallWithStack,
+  findStack,
+  listPaths,
+  shapeOf,
+} from '../trace/call-position.ts'
 import { saveDisk, storeName } from '../trace/disk-image.ts'
-import { type CallWithStack, type Frame, findStack, parseV8Frames } from '../trace/frames.ts'
+import { type Frame, parseV8Frames } from '../trace/frames.ts'
 import { readNativeFrames, stackTracer } from '../trace/native-stacks.ts'
-import type { CallPosition, TimelineMark } from '../trace/recorder.ts'
+import type { TimelineMark } from '../trace/recorder.ts'
 import { SyscallReplayer } from '../trace/syscall-replayer.ts'
 import { withTraceFile } from '../workload/trace-file.ts'
 import type { ChildMessage, RunRequest } from './child.ts'
@@ -19,18 +26,21 @@ import { StorageProcess } from './storage-process.ts'
 /** Under strace, a longer history is affordable only if its trace is filtered by path, which loses random names. */
 const maxUnfilteredSteps = 100
 const maxSeconds = 30
+/** The calls of these steps show whether the replay has stayed on course. */
+const followingSteps = 3
 
 /** @param mark One of the marks that lead to `point`. It may belong to the history before an earlier crash. */
 export async function locateCall(point: StorePoint, mark: TimelineMark): Promise<Frame[]> {
   const { recording, at } = point.promises
   const { scenario, recorder, awaitsWrites } = recording
-  const position = recorder.calls.get(mark)
-  if (position === undefined) return scenario.origin ? await locateCall(scenario.origin.point, mark) : []
+  const own = recorder.calls.get(mark)
+  if (own === undefined) return scenario.origin ? await locateCall(scenario.origin.point, mark) : []
   // The replay has no fault, so it follows the recording only up to the first one.
-  const marks = [...recorder.calls.keys()]
-  if (marks.slice(0, marks.indexOf(mark)).some(({ kind }) => kind === 'fault')) return []
+  const [, fault] = [...recorder.calls].find(([{ kind }]) => kind === 'fault') ?? []
+  if (fault !== undefined && fault.at < own.at) return []
+  const position = fault ? { calls: own.calls.slice(0, fault.at + 1), at: own.at, endsAtFault: true } : own
   const { start, from, target } = scenario
-  const steps = scenario.steps.slice(0, at - from + 1)
+  const steps = scenario.steps.slice(0, at - from + 1 + followingSteps)
   // Do not close the store unless the call is part of a close, which could otherwise make a similar one.
   const crashAt = mark.phase === 'reopen' ? undefined : from + steps.length
   const replay = async (root: string): Promise<Frame[]> => {
@@ -54,9 +64,10 @@ async function locateInNode(
   const calls: CallWithStack[] = []
   await runOnce(StorageProcess.acquire(target, { role: 'stacks' }), request, (message) => {
     if (message.kind !== 'called') return
-    const { name, result, stack = [] } = message.call
-    const path = name === position.name && result !== undefined ? replayer.pathOf(message.call) : undefined
-    if (path !== undefined) calls.push({ path, stack })
+    const { result, stack = [] } = message.call
+    const path = result === undefined ? undefined : replayer.pathOf(message.call)
+    const data = Buffer.from(message.data ?? '', 'base64')
+    if (path !== undefined) calls.push({ ...shapeOf({ ...message.call, data }, path), stack })
   })
   return parseV8Frames(findStack(position, calls))
 }
@@ -69,7 +80,7 @@ async function locateUnderStrace(
 ): Promise<Frame[]> {
   const { volatileFiles = [] } = await loadAdapter(target.adapterUrl)
   const paths =
-    request.steps.length > maxUnfilteredSteps ? [...new Set(position.paths.slice(0, position.at + 1))] : []
+    request.steps.length > maxUnfilteredSteps ? [...listPaths(position.calls.slice(0, position.at + 1))] : []
   const realPaths = paths.map((inner) => join(root, inner))
   // A strace that was built without -k exits before it has created the file.
   writeFileSync(path, '')
@@ -90,11 +101,16 @@ async function runOnce(
 ): Promise<void> {
   const stop = startWatchdog(maxSeconds, () => process.kill())
   process.send(request)
-  for (let line = await process.readLine(); line !== undefined; line = await process.readLine()) {
-    const message = JSON.parse(line) as ChildMessage
-    if (message.kind === 'finished') process.kill()
-    onMessage?.(message)
+  try {
+    for (let line = await process.readLine(); line !== undefined; line = await process.readLine()) {
+      const message = JSON.parse(line) as ChildMessage
+      if (message.kind === 'finished') process.kill()
+      onMessage?.(message)
+    }
+    await process.exited
+  } catch (error) {
+    await process.abort(error)
+  } finally {
+    stop()
   }
-  await process.exited
-  stop()
 }

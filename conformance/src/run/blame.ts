@@ -2,6 +2,7 @@
  * Checks the diagnosis of a failing trial before it is reported. A fault is blamed only if the failure repeats with
  * that fault, also in a fresh process, and does not occur without it.
  */
+import { isCostly } from '../core/draw.ts'
 import { unlessIncomplete } from '../core/incomplete-error.ts'
 import type { Violation } from '../core/oracle.ts'
 import { blameChance, blameReuse, reuseBug } from '../diagnosis/causes.ts'
@@ -135,6 +136,8 @@ export class Blame {
   /** Repeats the whole history, because an earlier one may also have affected what the store wrote. */
   async #passesFresh(trial: Trial): Promise<boolean> {
     if (!this.#reusesProcesses()) return false
+    // Short histories show well enough whether the store writes differently in a reused process.
+    if (trial.recheck && isCostly(trial.steps)) return await passesFresh(trial.recheck)
     // A run that makes the missing sync never reaches the crash point, which is named by its unsynced
     // changes.
     const ifMissed = trial.needsNoRerun ? async () => emptyTrial : trial.recheck
@@ -179,8 +182,10 @@ async function isAlways(run: Repeat, isExpected: (verdict: Verdict) => boolean):
  * half of all runs. A few reruns would not show that as a race. Those with an I/O error are too slow to make
  * more of them.
  */
-const countReruns = ({ violation, needsIoError }: Trial): number =>
-  violation?.followsOverlap && !needsIoError ? rechecks : reruns
+function countReruns({ violation, needsIoError, steps }: Trial): number {
+  if (violation?.followsOverlap && !needsIoError) return rechecks
+  return isCostly(steps) ? 1 : reruns
+}
 
 async function failsEachTime(trial: Trial, run: Repeat, count: number): Promise<boolean> {
   // The message of an error may quote something that varies, such as the name of a file.

@@ -122,6 +122,7 @@ export async function shrinkTrial(
     () => remaining >= 1,
     async (steps) => {
       remaining -= Math.max(1, steps.length / stepsPerAttempt)
+      if (remaining < 0) return false
       const trial = await unlessIncomplete(mode.replay(target, steps, shortest.faultParams))
       if (!trial || bugOf(trial) !== bugOf(failing)) return false
       if (gravityOf(trial) < gravityOf(failing) || severityOf(trial) < severityOf(failing)) return false

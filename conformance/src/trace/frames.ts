@@ -2,7 +2,6 @@
 import { readFileSync } from 'node:fs'
 import { basename, isAbsolute, relative, sep } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import type { CallPosition } from './recorder.ts'
 
 /** A place in a store's code. JavaScript has a file and a line, and native code only a function. */
 export interface Frame {
@@ -11,36 +10,7 @@ export interface Frame {
   readonly line?: number
 }
 
-/** A call of a replay. */
-export interface CallWithStack {
-  readonly path: string
-  /** One line for each frame, innermost first, as V8 or strace prints it. */
-  readonly stack: readonly string[]
-}
-
 const maxFrames = 4
-
-/**
- * Returns the stack of the call at `position` in an earlier run, or none if the replay has taken another course.
- * The calls up to that one must have used their files in the same order. Temporary names differ between runs, so
- * files are compared by the order of their first use.
- */
-export function findStack(position: CallPosition, replayed: readonly CallWithStack[]): readonly string[] {
-  const earlier = position.paths.slice(0, position.at + 1)
-  const wanted = earlier.at(-1) as string
-  const [oldPaths, newPaths] = [new Set(position.paths), new Set(replayed.map(({ path }) => path))]
-  // Either trace may have been filtered by path, so if the names are stable, only those in both traces count.
-  const isStable = newPaths.has(wanted)
-  const expected = isStable ? earlier.filter((path) => newPaths.has(path)) : earlier
-  const calls = replayed.filter(({ path }) => !isStable || oldPaths.has(path)).slice(0, expected.length)
-  const describe = (paths: readonly string[]): string => `${isStable ? paths : numberByFirstUse(paths)}`
-  return describe(calls.map(({ path }) => path)) === describe(expected) ? (calls.at(-1)?.stack ?? []) : []
-}
-
-function numberByFirstUse(paths: readonly string[]): number[] {
-  const numbers = new Map(Array.from(new Set(paths), (path, at) => [path, at]))
-  return paths.map((path) => numbers.get(path) as number)
-}
 
 // JavaScript
 
@@ -75,7 +45,7 @@ const nativeFrame = /^ > (.+?)\((.+)\+0x[\da-f]+\) \[0x[\da-f]+\]$/
 const systemLibrary = /^(ld|libc|libpthread|libstdc\+\+|libc\+\+|libgcc_s)[-.]/
 /** What runs in an interpreter or a virtual machine has no native frames, and neither have the callers. */
 const interpreter =
-  /^(lib)?(python|pypy|node|nodejs|uv|bun|deno|ruby|perl|php|lua|luajit|java|jvm|nio|beam|dotnet|coreclr|System\.Native|bash|dash|busybox)[\d.-]*(so[\d.]*|smp)?$/
+  /^(lib)?(python|pypy|node|nodejs|uv|bun|deno|ruby|perl|php|lua|luajit|java|jvm|nio|beam|dotnet|coreclr|System\.Native|tclsh|tcl|bash|dash|busybox)(\d[\w.-]*|\.(so|smp).*)?$/
 const goRuntime =
   /^(syscall|runtime|internal|os|io|bufio|bytes|strings|sync|time|fmt|log|path|reflect|encoding|compress|archive|hash|golang\.org\/x\/sys|holdfast\/conformance)[./]/
 const rustOrCppRuntime = /^<*(&(mut )?)?(std|core|alloc|__gnu_cxx)::|^<\w+ as (std|core)::|^_start$/

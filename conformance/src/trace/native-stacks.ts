@@ -1,19 +1,25 @@
-/** Takes the stacks of one kind of system call with `strace -k`. Each stack costs milliseconds. */
+/** Takes the stacks of a few kinds of system call with `strace -k`. Each stack costs milliseconds. */
 import { createReadStream } from 'node:fs'
 import { readLines } from '../core/processes.ts'
-import { type CallWithStack, type Frame, findStack, parseNativeFrames } from './frames.ts'
-import type { CallPosition } from './recorder.ts'
+import {
+  type CallPosition,
+  type CallWithStack,
+  findStack,
+  listComparedNames,
+  shapeOf,
+} from './call-position.ts'
+import { type Frame, parseNativeFrames } from './frames.ts'
 import { refuseRings, straceCommand } from './strace.ts'
 import { SyscallReplayer, type SyscallReplayerOptions } from './syscall-replayer.ts'
 import { CallReader, decodeTraceLine } from './traced-call.ts'
 
 /** Returns a command prefix that writes to `tracePath`. If there are `paths`, it shows only the calls on those. */
 export const stackTracer = (
-  { name }: CallPosition,
+  position: CallPosition,
   tracePath: string,
   paths: readonly string[] = [],
 ): string[] =>
-  straceCommand([name, 'io_uring_setup'], tracePath, [
+  straceCommand([...listComparedNames(position), 'io_uring_setup'], tracePath, [
     '-k',
     ...refuseRings,
     ...paths.flatMap((path) => ['-P', path]),
@@ -35,8 +41,9 @@ export async function readNativeFrames(
     }
     stack = []
     const call = reader.parse(line)
-    const path = call?.name === position.name && call.result !== undefined ? replayer.pathOf(call) : undefined
-    if (path !== undefined) calls.push({ path, stack })
+    if (call?.result === undefined) continue
+    const path = replayer.pathOf(call)
+    if (path !== undefined) calls.push({ ...shapeOf(call, path), stack })
   }
   return parseNativeFrames(findStack(position, calls))
 }

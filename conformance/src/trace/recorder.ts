@@ -2,6 +2,7 @@
 
 import type { ChangeOrigin, Content, DiskState } from 'holdfast/internal/disk'
 import { escapeLine } from '../core/terminal.ts'
+import { type CallPosition, type CallShape, shapeOf } from './call-position.ts'
 import { FileRoles } from './file-roles.ts'
 import { Budget } from './limits.ts'
 import { isStoppingCall } from './mapped-files.ts'
@@ -51,15 +52,6 @@ export interface CrashPoint<T> {
   marks(): TimelineMark[]
 }
 
-/** Says where a system call stands in its recording, so that a replay can find it again. */
-export interface CallPosition {
-  readonly name: string
-  /** The path of each call of that name on the store's files, in order. */
-  readonly paths: readonly string[]
-  /** The position of this call among them. */
-  readonly at: number
-}
-
 /** A change to a directory. */
 export interface NameChange {
   readonly origin: ChangeOrigin
@@ -82,7 +74,7 @@ export class Recorder<T> {
   phase = 'creation'
   readonly #marks: TimelineMark[]
   readonly #budget = new Budget()
-  readonly #pathsByName = new Map<string, string[]>()
+  readonly #shapes: CallShape[] = []
   #lastCall: CallPosition | undefined
   /** Whether the disk has changed since the last crash point. */
   #isPointDue = false
@@ -144,11 +136,9 @@ export class Recorder<T> {
     return path
   }
 
-  #count({ name }: TracedCall, path: string): CallPosition {
+  #count(call: TracedCall, path: string): CallPosition {
     this.#budget.spend(1, 'system calls', path)
-    const paths = this.#pathsByName.get(name) ?? []
-    this.#pathsByName.set(name, paths)
-    return { name, paths, at: paths.push(path) - 1 }
+    return { calls: this.#shapes, at: this.#shapes.push(shapeOf(call, path)) - 1 }
   }
 
   #addMarkOfCall(mark: TimelineMark): void {

@@ -1,10 +1,10 @@
 /** Runs the workload once more, to find out where it makes one system call. */
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import type { CallPosition } from '../trace/call-position.ts'
 import { storeName } from '../trace/disk-image.ts'
 import type { Frame } from '../trace/frames.ts'
 import { readNativeFrames, stackTracer } from '../trace/native-stacks.ts'
-import type { CallPosition } from '../trace/recorder.ts'
 import type { Program } from './program.ts'
 import { type RecordedWorkload, runSetup } from './record-workload.ts'
 import { runShell } from './shell.ts'

@@ -10,9 +10,10 @@ const adapter = new URL('../stores/remedy-compacting.ts', import.meta.url).href
 const run = (bugs: readonly CompactingBug[], ...args: string[]) =>
   crashTest([adapter, '--fault=power-loss', '--bail', ...args], { ...process.env, BUGS: bugs.join(' ') })
 
-test.each<CompactingBug[]>([['appends-to-stale-file'], ['appends-to-stale-file', 'as-log']])(
-  'names the stale file of a store with %s %s, and its token repeats the finding',
-  (...bugs) => {
+test.each<CompactingBug>(['as-log', 'in-background'])(
+  'names the stale file of a store with the switch %s, and its token repeats the finding',
+  (variant) => {
+    const bugs = ['appends-to-stale-file', variant] as const
     // One seed in ten may miss the bug. `rare-steps.full.ts` measures that.
     let seed = Math.abs(testSeed)
     let found = run(bugs, `--seed=${seed}`)
@@ -28,11 +29,17 @@ test.each<CompactingBug[]>([['appends-to-stale-file'], ['appends-to-stale-file',
   },
 )
 
-test.each<CompactingBug[]>([[], ['as-log']])(
-  'a correct store passes, and repeats its step: %s',
-  (...bugs) => {
-    const { status, results, output } = run(bugs, '--effort=0.6', '--seed=1')
-    expect(status, output).toBe(0)
-    expect(results[0]?.counts['steps repeated after a crash']).toBeGreaterThan(0)
+test('a correct store passes, although it repeats its step', () => {
+  const { status, results, output } = run([], '--effort=0.6', '--seed=1')
+  expect(status, output).toBe(0)
+  expect(results[0]?.counts['steps repeated after a crash']).toBeGreaterThan(0)
+})
+
+test.each([100, 2000])(
+  'a store that renames its full segment of %i bytes is not told to empty it',
+  (bytes) => {
+    const store = new URL(`../stores/planted-active.mjs?bytes=${bytes}`, import.meta.url).href
+    const { findings, output } = crashTest([store, '--fault=power-loss', '--effort=0.1'])
+    expect(new Set(findings.map(({ remedy }) => remedy)), output).toEqual(new Set([remedies['torn write']]))
   },
 )

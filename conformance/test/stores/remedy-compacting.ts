@@ -8,7 +8,12 @@ import { crc32 } from 'node:zlib'
 import { defineAdapter } from '../../dist/index.js'
 import { withFile } from './with-file.mjs'
 
-export type CompactingBug = 'as-log' | 'appends-to-stale-file' | 'compacts-rarely' | 'checksum-of-body'
+export type CompactingBug =
+  | 'as-log'
+  | 'appends-to-stale-file'
+  | 'compacts-rarely'
+  | 'in-background'
+  | 'checksum-of-body'
 
 const bugs = process.env['BUGS']?.split(' ') ?? []
 const has = (bug: CompactingBug): boolean => bugs.includes(bug)
@@ -59,6 +64,7 @@ class Store {
   readonly #directory: string
   readonly #path: string
   #writtenBytes = 0
+  #timer: NodeJS.Immediate | undefined
 
   constructor(directory: string) {
     this.#directory = directory
@@ -82,7 +88,9 @@ class Store {
     writeSynced(this.#path, 'a', record)
     this.#apply(changes)
     this.#writtenBytes += record.length
-    if (this.#writtenBytes > compactionBytes) this.#compact()
+    if (this.#writtenBytes <= compactionBytes) return
+    if (has('in-background')) this.#timer ??= setImmediate(() => this.#compact())
+    else this.#compact()
   }
 
   remove(isRemoved: (index: number) => boolean): void {
@@ -97,6 +105,11 @@ class Store {
     fs.renameSync(copy, this.#path)
     withFile(this.#directory, 'r', fs.fsyncSync)
     this.#writtenBytes = 0
+    this.#timer = undefined
+  }
+
+  close(): void {
+    clearImmediate(this.#timer)
   }
 }
 
@@ -104,6 +117,7 @@ const shared = {
   name: 'compacting store',
   maxValueBytes: 9000,
   open: (directory: string) => new Store(directory),
+  close: (store: Store) => store.close(),
 }
 
 export default has('as-log')

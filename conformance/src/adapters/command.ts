@@ -13,6 +13,7 @@ import { errorCodes } from '../core/error-facts.ts'
 import { IncompleteError } from '../core/incomplete-error.ts'
 import { describeExit, runningCommands } from '../core/processes.ts'
 import { ReplyFile, replyFileVariable } from '../core/reply-file.ts'
+import { quoteWord } from '../core/terminal.ts'
 import { callTimeoutSeconds, withTimeout } from '../core/watchdog.ts'
 import { AdapterError } from './adapter-error.ts'
 import { type Definition, defineAdapter, storageKinds } from './define-adapter.ts'
@@ -37,6 +38,8 @@ const maxWriteBytes = 65_536
 
 /** The limit on a line of the program. It is half of the longest string that Node.js can hold. */
 export const maxLineBytes: number = 256 * 2 ** 20
+
+const commandAdapterUrl = new URL('./command-adapter.js', import.meta.url).href
 
 class StorageCommand {
   readonly #child: ChildProcess
@@ -165,8 +168,20 @@ export async function commandUrl(command: string): Promise<string> {
       throw new AdapterError(`Cannot use "${command}": ${cause.message}`, { cause })
     })
     .finally(() => void storage.kill())
-  const url = new URL('./command-adapter.js', import.meta.url)
+  const url = new URL(commandAdapterUrl)
   url.search = String(new URLSearchParams({ command, hello: JSON.stringify(hello) }))
+  return url.href
+}
+
+/**
+ * Returns an adapter that starts the same program with the command prefix `launcher`, which must keep the process
+ * ID. Returns `undefined` if the adapter has no program.
+ */
+export function withLauncher(adapterUrl: string, launcher: readonly string[]): string | undefined {
+  if (!adapterUrl.startsWith(`${commandAdapterUrl}?`)) return undefined
+  const url = new URL(adapterUrl)
+  const prefix = [...launcher, '/usr/bin/env'].map(quoteWord).join(' ')
+  url.searchParams.set('command', `${prefix} ${url.searchParams.get('command')}`)
   return url.href
 }
 

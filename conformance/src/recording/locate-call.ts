@@ -1,6 +1,7 @@
 /** Finds out where a store makes one system call. Only this replay takes stacks, so other runs pay nothing. */
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { withLauncher } from '../adapters/command.ts'
 import { loadAdapter } from '../core/adapter.ts'
 import { asJob } from '../core/parallel.ts'
 import { withScratchDirectory } from '../core/scratch.ts'
@@ -23,7 +24,7 @@ import type { ChildMessage, RunRequest } from './child.ts'
 import type { Scenario, StorePoint } from './recording.ts'
 import { StorageProcess } from './storage-process.ts'
 
-/** Under strace, a longer history is affordable only if its trace is filtered by path, which loses random names. */
+/** The stacks of Node.js are slow to take, so a longer history of an addon is filtered by path, which loses random names. */
 const maxUnfilteredSteps = 100
 const maxSeconds = 30
 /** The calls of these steps show whether the replay has stayed on course. */
@@ -79,12 +80,20 @@ async function locateUnderStrace(
   { root, path }: { readonly root: string; readonly path: string },
 ): Promise<Frame[]> {
   const { volatileFiles = [] } = await loadAdapter(target.adapterUrl)
-  const paths =
-    request.steps.length > maxUnfilteredSteps ? [...listPaths(position.calls.slice(0, position.at + 1))] : []
-  const realPaths = paths.map((inner) => join(root, inner))
   // A strace that was built without -k exits before it has created the file.
   writeFileSync(path, '')
-  await runOnce(StorageProcess.acquire(target, { launcher: stackTracer(position, path, realPaths) }), request)
+  // Trace a line protocol program alone. After it has unwound Node.js, strace fails on Go, which has the same addresses.
+  const adapterUrl = withLauncher(target.adapterUrl, stackTracer(position, path, ['-D', '-A']))
+  const isFiltered = request.steps.length > maxUnfilteredSteps
+  const filters = Array.from(isFiltered ? listPaths(position.calls) : [], (inner) => [
+    '-P',
+    join(root, inner),
+  ])
+  const child =
+    adapterUrl === undefined
+      ? StorageProcess.acquire(target, { launcher: stackTracer(position, path, filters.flat()) })
+      : StorageProcess.acquire({ ...target, adapterUrl })
+  await runOnce(child, request)
   return await readNativeFrames(position, path, {
     root,
     disk,

@@ -183,7 +183,7 @@ async function isAlways(run: Repeat, isExpected: (verdict: Verdict) => boolean):
  * more of them.
  */
 function countReruns({ violation, needsIoError, steps }: Trial): number {
-  if (violation?.followsOverlap && !needsIoError) return rechecks
+  if (violation?.followsOverlap && !needsIoError) return isCostly(steps) ? reruns : rechecks
   return isCostly(steps) ? 1 : reruns
 }
 

@@ -13,16 +13,16 @@ import { refuseRings, straceCommand } from './strace.ts'
 import { SyscallReplayer, type SyscallReplayerOptions } from './syscall-replayer.ts'
 import { CallReader, decodeTraceLine } from './traced-call.ts'
 
-/** Returns a command prefix that writes to `tracePath`. If there are `paths`, it shows only the calls on those. */
+/** Returns a command prefix that writes to `tracePath`. */
 export const stackTracer = (
   position: CallPosition,
   tracePath: string,
-  paths: readonly string[] = [],
+  extra: readonly string[] = [],
 ): string[] =>
   straceCommand([...listComparedNames(position), 'io_uring_setup'], tracePath, [
     '-k',
     ...refuseRings,
-    ...paths.flatMap((path) => ['-P', path]),
+    ...extra,
   ])
 
 export async function readNativeFrames(

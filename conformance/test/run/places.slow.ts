@@ -108,3 +108,16 @@ test('names the functions of a Rust store behind the line protocol', () => {
   ])
   expect(findings[0]?.call?.frames[0], output).toEqual({ function: 'store::Store::set' })
 })
+
+test('names the functions of a Go store behind the line protocol', () => {
+  const command = join(temporaryDirectory(), 'store')
+  execFileSync('go', ['build', '-o', command, projectPath('conformance/test/stores/planted-places.go')])
+  const { findings, output } = crashTest([
+    '--command',
+    `${command} serve`,
+    '--fault=power-loss',
+    '--effort=0.02',
+    '--bail',
+  ])
+  expect(findings[0]?.call?.frames[0], output).toEqual({ function: 'main.appendLine' })
+})

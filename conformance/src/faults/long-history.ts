@@ -7,7 +7,7 @@ import { bulkSteps, seeded } from '../core/draw.ts'
 import { drawLongHistory } from '../core/draw-steps.ts'
 import { getMaxJobs } from '../core/parallel.ts'
 import { newScenario, Recording } from '../recording/recording.ts'
-import { usesFreshProcesses } from '../recording/storage-process.ts'
+import { inFreshProcesses, usesFreshProcesses } from '../recording/storage-process.ts'
 import type { Target } from '../recording/target.ts'
 import { emptyTrial, type Trial } from './fault-mode.ts'
 import { noFault } from './injection.ts'
@@ -66,7 +66,8 @@ export class LongHistory {
   }
 
   #start(): Promise<Recording> {
-    this.#recording ??= this.#record().finally(() => {
+    // In a reused process, the number of jobs would decide which histories have run before.
+    this.#recording ??= inFreshProcesses(() => this.#record()).finally(() => {
       this.#isSettled = true
     })
     return this.#recording

@@ -7,9 +7,11 @@ import type { NameChange } from '../trace/recorder.ts'
 import { checkRecovery, oracleAfter } from './check-recovery.ts'
 import { type Restart, recordRestart } from './restarts.ts'
 
+const findFile = (disk: DiskState, wanted: string) => [...disk.paths()].find(({ path }) => path === wanted)
+
 /** Returns `undefined` if there is no such file, or if it is empty already. */
 function withEmptyFile(disk: DiskState, wanted: string): DiskState | undefined {
-  const file = [...disk.paths()].find(({ path }) => path === wanted)
+  const file = findFile(disk, wanted)
   return file && disk.contentOf(file.node)?.size ? disk.resize(file.node, 0) : undefined
 }
 
@@ -56,8 +58,9 @@ export async function explainStaleFile(restart: Restart, verdict: Verdict): Prom
     if (!(await isDispensable(restart, recording.recorder.points[pointsBefore - 1], path))) continue
     if (!(await isDispensable(restart, idle, path))) continue
     const remark = `The store wrote into ${path}, which it had left before the crash, and then renamed it to ${newPath}`
-    // A short history can show a segment that has never held more than a torn record.
-    if (remedy === 'torn write') return { remark: `${remark}. If it is a temporary file, empty it first` }
+    // In a short history, a segment may never have held more than a part of a record.
+    const mayBeSegment = remedy === 'torn write' || idlePoints.some((point) => findFile(point.disk, path))
+    if (mayBeSegment) return { remark: `${remark}. If it is a temporary file, empty it first` }
     return { remedy: 'stale file', remark }
   }
   return {}

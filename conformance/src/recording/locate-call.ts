@@ -7,13 +7,7 @@ import { asJob } from '../core/parallel.ts'
 import { withScratchDirectory } from '../core/scratch.ts'
 import { startWatchdog } from '../core/watchdog.ts'
 import { recordedRoot } from '../intercept/system-calls.ts'
-import {
-  type CallPosition,
-  type CallWithStack,
-  findStack,
-  listPaths,
-  shapeOf,
-} from '../trace/call-position.ts'
+import { type CallWithStack, findStack, listPaths, shapeOf, type WantedCall } from '../trace/call-position.ts'
 import { saveDisk, storeName } from '../trace/disk-image.ts'
 import { type Frame, parseV8Frames } from '../trace/frames.ts'
 import { readNativeFrames, stackTracer } from '../trace/native-stacks.ts'
@@ -24,7 +18,7 @@ import type { ChildMessage, RunRequest } from './child.ts'
 import type { Scenario, StorePoint } from './recording.ts'
 import { StorageProcess } from './storage-process.ts'
 
-/** The stacks of Node.js are slow to take, so a longer history of an addon is filtered by path, which loses random names. */
+/** Under strace, a longer history is affordable only if its trace is filtered by path, which loses random names. */
 const maxUnfilteredSteps = 100
 const maxSeconds = 30
 /** The calls of these steps show whether the replay has stayed on course. */
@@ -34,12 +28,12 @@ const followingSteps = 3
 export async function locateCall(point: StorePoint, mark: TimelineMark): Promise<Frame[]> {
   const { recording, at } = point.promises
   const { scenario, recorder, awaitsWrites } = recording
-  const own = recorder.calls.get(mark)
+  const own = recorder.findCall(mark)
   if (own === undefined) return scenario.origin ? await locateCall(scenario.origin.point, mark) : []
   // The replay has no fault, so it follows the recording only up to the first one.
   const [, fault] = [...recorder.calls].find(([{ kind }]) => kind === 'fault') ?? []
   if (fault !== undefined && fault.at < own.at) return []
-  const position = fault ? { calls: own.calls.slice(0, fault.at + 1), at: own.at, endsAtFault: true } : own
+  const position = fault ? { ...own, calls: own.calls.slice(0, fault.at + 1), endsAtFault: true } : own
   const { start, from, target } = scenario
   const steps = scenario.steps.slice(0, at - from + 1 + followingSteps)
   // Do not close the store unless the call is part of a close, which could otherwise make a similar one.
@@ -58,7 +52,7 @@ export async function locateCall(point: StorePoint, mark: TimelineMark): Promise
 async function locateInNode(
   { target, disk }: Scenario,
   request: RunRequest,
-  position: CallPosition,
+  position: WantedCall,
 ): Promise<Frame[]> {
   const { volatileFiles = [] } = await loadAdapter(target.adapterUrl)
   const replayer = new SyscallReplayer({ root: recordedRoot, disk, volatileFiles })
@@ -76,25 +70,24 @@ async function locateInNode(
 async function locateUnderStrace(
   { target, disk }: Scenario,
   request: RunRequest,
-  position: CallPosition,
+  position: WantedCall,
   { root, path }: { readonly root: string; readonly path: string },
 ): Promise<Frame[]> {
   const { volatileFiles = [] } = await loadAdapter(target.adapterUrl)
   // A strace that was built without -k exits before it has created the file.
   writeFileSync(path, '')
+  const isLong = request.steps.length > maxUnfilteredSteps
+  const filters = [...(isLong ? listPaths(position.calls) : [])].flatMap((inner) => ['-P', join(root, inner)])
   // Trace a line protocol program alone. After it has unwound Node.js, strace fails on Go, which has the same addresses.
-  const adapterUrl = withLauncher(target.adapterUrl, stackTracer(position, path, ['-D', '-A']))
-  const isFiltered = request.steps.length > maxUnfilteredSteps
-  const filters = Array.from(isFiltered ? listPaths(position.calls) : [], (inner) => [
-    '-P',
-    join(root, inner),
-  ])
+  const adapterUrl = withLauncher(target.adapterUrl, stackTracer(position, path, ['-D', '-A', ...filters]))
   const child =
     adapterUrl === undefined
-      ? StorageProcess.acquire(target, { launcher: stackTracer(position, path, filters.flat()) })
+      ? StorageProcess.acquire(target, { launcher: stackTracer(position, path, filters) })
       : StorageProcess.acquire({ ...target, adapterUrl })
   await runOnce(child, request)
-  return await readNativeFrames(position, path, {
+  // To aim a fault, the recording may have been filtered too.
+  const isFiltered = isLong || position.endsAtFault === true
+  return await readNativeFrames({ ...position, isFiltered }, path, {
     root,
     disk,
     volatileFiles,

@@ -136,7 +136,7 @@ export class Blame {
   /** Repeats the whole history, because an earlier one may also have affected what the store wrote. */
   async #passesFresh(trial: Trial): Promise<boolean> {
     if (!this.#reusesProcesses()) return false
-    // Short histories show well enough whether the store writes differently in a reused process.
+    // The long history was recorded in a fresh process, so only its recovery can have met another history's state.
     if (trial.recheck && isCostly(trial.steps)) return await passesFresh(trial.recheck)
     // A run that makes the missing sync never reaches the crash point, which is named by its unsynced
     // changes.

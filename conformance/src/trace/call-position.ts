@@ -15,8 +15,16 @@ export interface CallPosition {
   readonly calls: readonly CallShape[]
   /** The position of this call among them. */
   readonly at: number
+}
+
+/** A call to look for in a replay. */
+export interface WantedCall extends CallPosition {
+  /** Whether its file has a number or a temporary name, which may differ in the replay. */
+  readonly hasVariableName: boolean
   /** Whether `calls` ends at an injected fault, after which a replay takes another course. */
   readonly endsAtFault?: boolean
+  /** Whether the recording or the replay may show only the calls on some files. */
+  readonly isFiltered?: boolean
 }
 
 export interface CallWithStack extends CallShape {
@@ -49,25 +57,25 @@ export const listPaths = (calls: readonly CallShape[]): Set<string> => new Set(c
  * the same changes and syncs in the same order, until shortly after that call. Temporary names differ between runs,
  * so such files are compared by the order of their first use.
  */
-export function findStack(position: CallPosition, replayed: readonly CallWithStack[]): readonly string[] {
-  const { calls, at, endsAtFault } = position
+export function findStack(call: WantedCall, replayed: readonly CallWithStack[]): readonly string[] {
+  const { calls, at, hasVariableName, endsAtFault, isFiltered } = call
   const wanted = calls[at] as CallShape
-  const names = listComparedNames(position)
+  const names = listComparedNames(call)
   const [oldPaths, newPaths] = [listPaths(calls), listPaths(replayed)]
-  // Either trace may have been filtered by path, so if the names are stable, only those in both traces count.
-  const isStable = newPaths.has(wanted.path)
+  const isShared = (path: string): boolean => oldPaths.has(path) && newPaths.has(path)
+  if (!isShared(wanted.path) && !hasVariableName) return []
+  const skipsOthers = isFiltered && isShared(wanted.path)
   const isCompared = ({ name, path }: CallShape): boolean =>
-    names.includes(name) && (!isStable || (oldPaths.has(path) && newPaths.has(path)))
+    names.includes(name) && (!skipsOthers || isShared(path))
   const [expected, found] = [calls.filter(isCompared), replayed.filter(isCompared)]
   const index = expected.indexOf(wanted)
   // The replay may have ended earlier than the recording.
   const end = Math.min(index + 1 + followingCalls, found.length, endsAtFault ? expected.length : found.length)
   const describe = (all: readonly CallShape[]): string => {
-    const numbers = new Map(Array.from(listPaths(all), (path, number) => [path, number]))
-    const shapes = all
-      .slice(0, end)
-      .map(({ name, path, size }) => [name, isStable ? path : numbers.get(path), size])
-    return JSON.stringify(shapes)
+    const numbers = new Map(
+      Array.from(listPaths(all), (path, number) => [path, isShared(path) ? path : number]),
+    )
+    return JSON.stringify(all.slice(0, end).map(({ name, path, size }) => [name, numbers.get(path), size]))
   }
   return describe(found) === describe(expected) ? (found[index]?.stack ?? []) : []
 }

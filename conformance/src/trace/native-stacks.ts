@@ -7,6 +7,7 @@ import {
   findStack,
   listComparedNames,
   shapeOf,
+  type WantedCall,
 } from './call-position.ts'
 import { type Frame, parseNativeFrames } from './frames.ts'
 import { refuseRings, straceCommand } from './strace.ts'
@@ -26,7 +27,7 @@ export const stackTracer = (
   ])
 
 export async function readNativeFrames(
-  position: CallPosition,
+  position: WantedCall,
   tracePath: string,
   options: SyscallReplayerOptions,
 ): Promise<Frame[]> {

@@ -2,7 +2,7 @@
 
 import type { ChangeOrigin, Content, DiskState } from 'holdfast/internal/disk'
 import { escapeLine } from '../core/terminal.ts'
-import { type CallPosition, type CallShape, shapeOf } from './call-position.ts'
+import { type CallPosition, type CallShape, shapeOf, type WantedCall } from './call-position.ts'
 import { FileRoles } from './file-roles.ts'
 import { Budget } from './limits.ts'
 import { isStoppingCall } from './mapped-files.ts'
@@ -134,6 +134,13 @@ export class Recorder<T> {
       else this.addPoint(call.name, false, disk, path)
     }
     return path
+  }
+
+  /** Returns the call behind one of this recording's marks, for a replay to find. */
+  findCall(mark: TimelineMark): WantedCall | undefined {
+    const position = this.calls.get(mark)
+    const { path = '' } = position?.calls[position.at] ?? {}
+    return position && { ...position, hasVariableName: this.roles.ofPath(path) !== path }
   }
 
   #count(call: TracedCall, path: string): CallPosition {

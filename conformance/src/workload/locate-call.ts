@@ -1,7 +1,7 @@
 /** Runs the workload once more, to find out where it makes one system call. */
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { CallPosition } from '../trace/call-position.ts'
+import type { WantedCall } from '../trace/call-position.ts'
 import { storeName } from '../trace/disk-image.ts'
 import type { Frame } from '../trace/frames.ts'
 import { readNativeFrames, stackTracer } from '../trace/native-stacks.ts'
@@ -14,7 +14,7 @@ import { messagesName, outputName, withWorkspace } from './workspace.ts'
 export function locateInWorkload(
   program: Program,
   { layout: { mounts }, afterSetup: disk }: RecordedWorkload,
-  position: CallPosition,
+  position: WantedCall,
 ): Promise<Frame[]> {
   const volatileFiles = [outputName, messagesName, ...(program.volatileFiles ?? [])]
   return withWorkspace(mounts, ({ root }) =>

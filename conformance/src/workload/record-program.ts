@@ -55,7 +55,7 @@ export async function recordProgram(program: Program): Promise<RecordedProgram> 
     hasInterference: () => scheduler.hasInterference,
     check: (disk, printed) => scheduler.run(() => checker.check(disk, printed)),
     async findFrames(mark) {
-      const position = workload.calls.get(mark)
+      const position = workload.findCall(mark)
       return position === undefined ? [] : await locateInWorkload(program, workload, position)
     },
     keep: (disk, printed, root) => checker.keep(disk, printed, root),

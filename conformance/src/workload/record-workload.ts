@@ -30,7 +30,7 @@ export interface RecordedWorkload {
   readonly atEnd: DiskState
   readonly permissions: PermissionHistory
   readonly points: readonly CrashPoint<number>[]
-  readonly calls: Recorder<number>['calls']
+  readonly findCall: Recorder<number>['findCall']
   readonly output: Buffer
   /** Whether the data ever contained the absolute path of the workspace, as a journal may. */
   readonly mentionsRoot: boolean
@@ -128,7 +128,7 @@ async function record(
     atEnd,
     permissions,
     points: recorder.points,
-    calls: recorder.calls,
+    findCall: (mark) => recorder.findCall(mark),
     output,
     outsideMarkers,
     mentionsRoot,

@@ -35,8 +35,11 @@ export default defineAdapter({
   open: startSegment,
   append(directory, { entries }) {
     const path = join(directory, 'active')
-    fs.appendFileSync(path, toLine(JSON.stringify(entries)))
-    sync(path)
+    // Two writes let a kill tear the record too.
+    for (const part of toLine(JSON.stringify(entries)).split(/(?<=^\d+ )/)) {
+      fs.appendFileSync(path, part)
+      sync(path)
+    }
     if (fs.statSync(path).size <= segmentBytes) return
     fs.renameSync(path, join(directory, `${listSealed(directory).length}`.padStart(6, '0')))
     startSegment(directory)

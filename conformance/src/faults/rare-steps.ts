@@ -8,6 +8,7 @@
 import { groupBy } from '../core/group-by.ts'
 import { isOpening } from '../recording/phases.ts'
 import type { Recording, StorePoint } from '../recording/recording.ts'
+import type { StoreSyscall } from '../recording/store-syscalls.ts'
 import type { NameChange } from '../trace/recorder.ts'
 import { compactionBytes } from './long-history.ts'
 
@@ -16,13 +17,15 @@ export interface RareStep {
   readonly kind: string
   /** The crash points at which the new file exists, but the step has not ended. Never empty. */
   readonly points: readonly StorePoint[]
-  /** The number of calls after which to give up waiting for the next occurrence. */
+  /** The steps of its history since the previous occurrence, as a half-open range. */
+  readonly leadIn: { readonly from: number; readonly to: number }
+  /** The most calls that a repetition may make. */
   readonly maxCalls: number
 }
 
 /** A step that follows this share of all calls is repeated by the few calls that follow every crash. */
 const routineShare = 0.5
-/** A repetition may take a multiple of the calls that led to the step, and a few more. */
+/** A repetition may take a multiple of the calls and of the bytes that led to the step, and a few more calls. */
 const limits = { factor: 3, extraCalls: 50, calls: 1500, bytes: 4 * compactionBytes }
 /** A step in `open` or `close` is repeated by the reopening that ends the history. */
 const callsBeforeReopening = 4
@@ -64,8 +67,8 @@ export function listRareSteps(recording: Recording): RareStep[][] {
       const [previous = 0, own = 0] = [occurrences[at - 1]?.points, points].map(
         (members) => members?.at(-1)?.promises.at,
       )
-      const calls = Math.min(limits.factor * (own - previous) + limits.extraCalls, limits.calls)
-      return { kind, points, maxCalls: isOpening(change.phase) ? callsBeforeReopening : calls }
+      const maxCalls = isOpening(change.phase) ? callsBeforeReopening : limits.calls
+      return { kind, points, leadIn: { from: previous, to: own + 1 }, maxCalls }
     }),
   )
   return steps
@@ -77,5 +80,23 @@ export function listRareSteps(recording: Recording): RareStep[][] {
 export const hasRepeated = (restart: Recording, { kind }: RareStep): boolean =>
   restart.recorder.nameChanges.some((change) => !isOpening(change.phase) && kindOf(restart, change) === kind)
 
-export const hasWrittenTooMuch = ({ syscalls }: Recording): boolean =>
-  syscalls.reduce((sum, { written }) => sum + (written ? written.to - written.from : 0), 0) > limits.bytes
+const countBytes = (syscalls: readonly StoreSyscall[]): number =>
+  syscalls.reduce((sum, { written }) => sum + (written ? written.to - written.from : 0), 0)
+
+/**
+ * Returns a check of whether to give up waiting for the step. Either the number of calls or that of bytes may
+ * trigger the step, so both must have passed their limits.
+ */
+export function limitRepetition({
+  points,
+  leadIn,
+}: RareStep): (restart: Recording, calls: number) => boolean {
+  const { syscalls } = (points[0] as StorePoint).promises.recording
+  const maxCalls = limits.factor * (leadIn.to - leadIn.from) + limits.extraCalls
+  const maxBytes =
+    limits.factor * countBytes(syscalls.filter(({ at }) => at >= leadIn.from && at < leadIn.to))
+  return (restart, calls) => {
+    const bytes = countBytes(restart.syscalls)
+    return bytes > limits.bytes || (calls >= maxCalls && bytes >= maxBytes)
+  }
+}

@@ -17,7 +17,7 @@ import { checkRecovery, firstStepAfter, oracleAfter } from './check-recovery.ts'
 import { drawCrashes } from './choose-crashes.ts'
 import type { CoverageSampler } from './coverage-sampler.ts'
 import type { Trial } from './fault-mode.ts'
-import { hasRepeated, hasWrittenTooMuch, type RareStep } from './rare-steps.ts'
+import { hasRepeated, limitRepetition, type RareStep } from './rare-steps.ts'
 
 /** Returns the parts of a replay token for a fault that needs the steps up to `lastStep`. */
 export function locateFault(
@@ -108,8 +108,9 @@ export async function recordRepetition(
 ): Promise<Recording | undefined> {
   const scenario = await restartFrom({ ...sample, index: step.maxCalls })
   if (scenario?.origin === undefined) return undefined
-  const isLongEnough = (restart: Recording): boolean =>
-    hasRepeated(restart, step) || hasWrittenTooMuch(restart)
+  const isAtLimit = limitRepetition(step)
+  const isLongEnough = (restart: Recording, stepCount: number): boolean =>
+    hasRepeated(restart, step) || isAtLimit(restart, stepCount / stepsPerRepeatedCall)
   const restart = await Recording.of(scenario, {
     pauses: { stepsPerPause: stepsPerRepeatedCall, isLongEnough },
   })

@@ -16,6 +16,7 @@ async function bugOfLosing(call: RegExp, script: readonly string[]) {
       hasData: true,
       survivesKill: async () => true,
       findRoutineFiles: async () => () => false,
+      findFrames: async () => [],
       // The diagnosis keeps the state that it was given, because all the others pass.
       check: async () => ({ violation: checks++ === 0 ? { rule: 'lost', text: '' } : undefined, trace: [] }),
     },

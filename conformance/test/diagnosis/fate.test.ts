@@ -61,6 +61,7 @@ async function describeFates(calls: readonly string[], parts: readonly (Survival
       hasData: true,
       survivesKill: async () => true,
       findRoutineFiles: async () => () => false,
+      findFrames: async () => [],
       check: async (disk) => ({
         violation: disk.hash() === failing ? { rule: 'unusable', text: 'failed' } : undefined,
         trace: [],

@@ -75,6 +75,7 @@ async function diagnoseScript(
       earlierKill: moment === 'after a kill' ? { point: before, missedSyncs } : undefined,
       survivesKill: async (at) => at < recorder.points.indexOf(last),
       findRoutineFiles: async () => () => moment === 'routine',
+      findFrames: async () => [],
       check: async () => ({ violation: checks++ === 0 ? violation : undefined, trace: [] }),
     },
     new Map(kept.map(({ number }) => [number, 'whole'])),

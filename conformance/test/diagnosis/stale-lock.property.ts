@@ -70,6 +70,7 @@ function diagnoseCrash(crash: ScriptedCrash, lockFile: 'lost' | 'empty') {
       hasData: true,
       survivesKill: async () => false,
       findRoutineFiles: async () => () => false,
+      findFrames: async () => [],
       check: async (disk) => ({ violation: violationOf(crash, disk), trace: [] }),
     },
     new Map(survivors.map(({ number }) => [number, 'whole'])),

@@ -71,9 +71,13 @@ export class CatchUp {
     const overdue = purges.findLast((purge) => logBytes - purge.logBytes >= maxRetainedLogBytes)
     const floor = Math.max(store.replicaLog.purgeBoundary.index, overdue?.index ?? 0)
     const progress = driver.progress()
-    for (const [id, sentIndex] of this.#sentIndexes)
-      if ((progress.get(id) ?? Number.POSITIVE_INFINITY) >= Math.max(index, sentIndex))
+    for (const [id, sentIndex] of this.#sentIndexes) {
+      const matchIndex = progress.get(id)
+      // Under Paxos, a follower's log reaches the snapshot before its machine has loaded it.
+      const hasLoaded = (this.#peers.lastReport(id)?.applied ?? 0) >= sentIndex
+      if (matchIndex === undefined || (hasLoaded && matchIndex >= Math.max(index, sentIndex)))
         this.#sentIndexes.delete(id)
+    }
     const needed = [...progress]
       .filter(([id]) => this.#peers.isReachable(id) || this.#sentIndexes.has(id))
       .map(([id, matchIndex]) => Math.max(matchIndex, this.#sentIndexes.get(id) ?? 0))

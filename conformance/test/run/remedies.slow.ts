@@ -31,6 +31,8 @@ const compacting = (options: Case['options'], ...bugs: CompactingBug[]): Case =>
 
 const powerLoss = ['--fault=power-loss', '--effort=0.1', '--bail']
 const secondCrashes = ['--fault=power-loss', '--effort=0.45', '--bail']
+/** The histories of a shorter run rarely reach a compaction. */
+const compactions = ['--fault=power-loss', '--effort=0.6', '--bail']
 /** For a bug that has several findings, of which the worst must name it. */
 const allFindings = ['--fault=power-loss', '--effort=0.02']
 const ioErrors = ['--fault=io-errors', '--effort=0.3', '--bail']
@@ -58,7 +60,7 @@ const cases: Record<Remedy, readonly [Case, ...Case[]]> = {
     keyValue(powerLoss, 'sync-after-rename'),
   ],
   'valid zeros': [compacting(powerLoss, 'checksum-of-body')],
-  'stale file': [compacting(secondCrashes, 'appends-to-stale-file')],
+  'stale file': [compacting(compactions, 'appends-to-stale-file')],
   'interrupted steps': [
     keyValue(allFindings, 'keeps-stale-lock'),
     keyValue(allFindings, 'rewrites-in-place'),

@@ -26,6 +26,15 @@ export async function asJob<T>(job: () => Promise<T>): Promise<T> {
   }
 }
 
+interface ParallelOptions<R> {
+  readonly width?: number | undefined
+  /**
+   * Selects the results before which the running tasks must finish. The reruns of a failure must all get the same
+   * process, so no other task may return one to the pool between them.
+   */
+  readonly pausesAt?: (result: R) => boolean
+}
+
 /**
  * Runs up to `width` tasks at once, and yields their results in the order of `items`, so that the number of
  * jobs cannot change a report. If the caller stops early, the running tasks finish first.
@@ -33,18 +42,23 @@ export async function asJob<T>(job: () => Promise<T>): Promise<T> {
 export async function* inParallel<T, R>(
   items: Iterable<T>,
   task: (item: T) => Promise<R>,
-  width: number = maxJobs,
+  { width = maxJobs, pausesAt }: ParallelOptions<R> = {},
 ): AsyncGenerator<R> {
   const running: Promise<R>[] = []
+  const next = async (): Promise<R> => {
+    const result = await (running.shift() as Promise<R>)
+    if (pausesAt?.(result)) await Promise.allSettled(running)
+    return result
+  }
   try {
     for (const item of items) {
       const result = task(item)
       // The rejection is reported when its turn comes.
       result.catch(() => undefined)
       running.push(result)
-      if (running.length >= width) yield await (running.shift() as Promise<R>)
+      if (running.length >= width) yield await next()
     }
-    while (running.length > 0) yield await (running.shift() as Promise<R>)
+    while (running.length > 0) yield await next()
   } finally {
     await Promise.allSettled(running)
   }

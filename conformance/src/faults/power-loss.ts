@@ -185,7 +185,7 @@ class CrashSampler {
       return `${disk.hash()} ${sample.point.promises.oracle.eventCount}`
     }
     const { samples } = chooseCrashes(points, { budget, identify, sampler: this.#crashes, draw })
-    return inParallel(samples, runCrash)
+    return inParallel(samples, runCrash, { pausesAt: ({ violation }) => violation !== undefined })
   }
 }
 

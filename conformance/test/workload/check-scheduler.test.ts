@@ -16,7 +16,7 @@ async function runChecks(width: number, fails: (n: number, isCrowded: boolean) =
     return fails(n, isCrowded) ? `${n}` : undefined
   }
   const failures: string[] = []
-  for await (const failure of inParallel(Array(40).keys(), (n) => scheduler.run(() => check(n)), width))
+  for await (const failure of inParallel(Array(40).keys(), (n) => scheduler.run(() => check(n)), { width }))
     if (failure !== undefined) failures.push(failure)
   return { failures, runs, hasInterference: scheduler.hasInterference }
 }

@@ -35,8 +35,6 @@ const work = {
 }
 /** Only these occurrences of a rare step are interrupted, because a shorter history is quicker to replay. */
 const earlyOccurrences = 3
-/** What a typical store gets, for the progress line. Few stores have as many distinct states as the budget allows. */
-const expectedStates = { perHistory: 100, ofLongHistory: 100 }
 /**
  * The work spent on the long history, as fractions of the work for an ordinary history. Most of it goes to
  * the sites that no short history has reached. Crash states elsewhere are slow to check and rarely show
@@ -167,10 +165,10 @@ class CrashSampler {
   async *repeatRareSteps(recording: Recording, share: number, draw: Source): AsyncGenerator<Trial> {
     const crashes = new Map<string, { readonly sample: Sample<StorePoint>; readonly step: RareStep }>()
     const pick = <T>(items: readonly T[]): T => items[draw(items.length)] as T
-    // At the last point, the step has left the most behind.
     for (const occurrences of listRareSteps(recording))
       for (const when of ['any', 'last']) {
         const step = pick(occurrences.slice(0, earlyOccurrences))
+        // At the last point, the step has left the most behind.
         const point = when === 'last' ? (step.points.at(-1) as StorePoint) : pick(step.points)
         const variant = when === 'last' ? 'kill' : pick(['kill', 'partial, ext4'] as const)
         crashes.set(`${when} ${step.kind}`, { sample: { point, seed: seedFor(variant, draw) }, step })
@@ -221,11 +219,11 @@ class PowerLossTest {
     let long = this.#acquireLongHistory(0)
     try {
       for (let at = 0; at < this.#histories; at++) {
-        yield this.#plan(this.#histories - at, this.#longHistories)
+        yield this.#plan(this.#histories - at + this.#longHistories)
         yield* this.#checkShortHistory(at)
       }
       for (let at = 0; long !== undefined; at++) {
-        yield this.#plan(0, this.#longHistories - at)
+        yield this.#plan(this.#longHistories - at)
         yield* this.#checkLongHistory(yield* long.wait(), this.#seed + at)
         long.release()
         long = this.#acquireLongHistory(at + 1)
@@ -239,9 +237,8 @@ class PowerLossTest {
     return at < this.#longHistories ? LongHistory.acquire(this.#target, this.#seed + at) : undefined
   }
 
-  #plan(histories: number, longHistories: number): Trial {
-    const states = histories * expectedStates.perHistory + longHistories * expectedStates.ofLongHistory
-    return { ...emptyTrial, checksLeft: states * this.#scale }
+  #plan(historiesLeft: number): Trial {
+    return { ...emptyTrial, checksLeft: historiesLeft * work.statesPerHistory * this.#scale }
   }
 
   async *#checkShortHistory(at: number): AsyncGenerator<Trial> {
@@ -286,7 +283,7 @@ export const powerLossMode: FaultMode = {
   requiredCounts: ['crash states', 'acknowledged writes', restartsCounter, 'second crashes'],
   plan: {
     counter: 'crash states',
-    checks: work.histories * expectedStates.perHistory + expectedStates.ofLongHistory,
+    checks: (work.histories + 1) * work.statesPerHistory,
   },
   shrinkAttempts: 40,
   needsRecorder: true,

@@ -85,8 +85,8 @@ async function* checkAftermath(
   // The baseline shows what the step would have synced, unless its threads have taken another course.
   const isTwin = twin !== undefined && twin.disk.changeCount === before?.disk.changeCount
   const missedSyncs = isTwin ? findMissedSyncs(twin) : new Set<number>()
-  // strace counts anew in a restarted process, so a store that has handled the fault can meet it again.
   const faultMarks = [...run.recorder.calls.keys()].filter(({ kind }) => kind === 'fault')
+  // strace counts anew in a restarted process, so a store that has handled the fault can meet it again.
   const errorBefore = (point: StorePoint): IoError => {
     const { promises } = point
     const repeated = fault === 'short write' ? undefined : run.faults.findLast(({ at }) => at <= promises.at)

@@ -1,5 +1,4 @@
 /** Finds out where a store makes one system call. Only this replay takes stacks, so other runs pay nothing. */
-import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { withLauncher } from '../adapters/command.ts'
 import { loadAdapter } from '../core/adapter.ts'
@@ -74,8 +73,6 @@ async function locateUnderStrace(
   { root, path }: { readonly root: string; readonly path: string },
 ): Promise<Frame[]> {
   const { volatileFiles = [] } = await loadAdapter(target.adapterUrl)
-  // A strace that was built without -k exits before it has created the file.
-  writeFileSync(path, '')
   const isLong = request.steps.length > maxUnfilteredSteps
   const filters = [...(isLong ? listPaths(position.calls) : [])].flatMap((inner) => ['-P', join(root, inner)])
   // Trace a line protocol program alone. After it has unwound Node.js, strace fails on Go, which has the same addresses.

@@ -137,7 +137,7 @@ export async function shrinkTrial(
   const shrunk = { ...shortest, ...(await shortest.shrinkLosses?.()) }
   if (shrunk.knownAs !== undefined) return shrunk
   const explanation = shrunk.explain && (await unlessIncomplete(shrunk.explain(shrunk)))
-  // The finding stands without its place, whatever goes wrong in that replay.
+  // The finding stands without its place, whatever goes wrong in that replay, as when strace lacks -k.
   const frames = await shrunk.culprit?.findFrames().catch(() => undefined)
   return { ...shrunk, ...explanation, frames }
 }

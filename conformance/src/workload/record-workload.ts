@@ -70,6 +70,12 @@ export async function recordWorkload(program: Program, mounts: Layout['mounts'])
   }
 }
 
+export const listVolatileFiles = ({ volatileFiles = [] }: Program): string[] => [
+  outputName,
+  messagesName,
+  ...volatileFiles,
+]
+
 /** Returns other options if the workload has to run again with those. */
 async function record(
   program: Program,
@@ -78,7 +84,7 @@ async function record(
   traceOptions: TraceOptions,
 ): Promise<RecordedWorkload | TraceOptions> {
   const { root, mounts } = layout
-  const volatileFiles = [outputName, messagesName, ...(program.volatileFiles ?? [])]
+  const volatileFiles = listVolatileFiles(program)
   const warnings = await runSetup(program, root)
   const afterSetup = loadData(layout, volatileFiles)
   const permissions = new PermissionHistory()

@@ -91,7 +91,9 @@ test('listCrashTests leaves signals to the test runner', async () => {
 test('prints a finding at once, and writes it to the report when interrupted', async () => {
   const report = join(temporaryDirectory(), 'report.json')
   const adapter = new URL('../stores/planted-journal.mjs?bug=lazy-set', import.meta.url).href
-  const child = spawn(process.execPath, [main, adapter, '--effort=1000', '--seed=1', '--json', report])
+  // Both tests find this bug, so the second must not start.
+  const args = [main, adapter, '--effort=1000', '--seed=1', '--jobs=1', '--json', report]
+  const child = spawn(process.execPath, args)
   onTestFinished(() => void child.kill('SIGKILL'))
   let progress = ''
   child.stdout.resume()

@@ -26,33 +26,36 @@ export async function asJob<T>(job: () => Promise<T>): Promise<T> {
   }
 }
 
-interface ParallelOptions<R> {
-  readonly width?: number | undefined
-  /**
-   * Selects the results before which the running tasks must finish. The reruns of a failure must all get the same
-   * process, so no other task may return one to the pool between them.
-   */
-  readonly pausesAt?: (result: R) => boolean
+interface Outcome {
+  readonly violation: unknown
+  readonly cause?: string | undefined
 }
 
 /**
- * Runs up to `width` tasks at once, and yields their results in the order of `items`, so that the number of
- * jobs cannot change a report. If the caller stops early, the running tasks finish first.
+ * Runs up to `width` checks at once, and yields their results in the order of `items`, so that the number of
+ * jobs cannot change a report. If the caller stops early, the running checks finish first.
+ *
+ * They also finish before the first violation of each cause is yielded. The reruns that confirm it must all get
+ * the same process, so no check may return another one to the pool between them.
  */
-export async function* inParallel<T, R>(
+export async function* inParallel<T, R extends Outcome>(
   items: Iterable<T>,
-  task: (item: T) => Promise<R>,
-  { width = maxJobs, pausesAt }: ParallelOptions<R> = {},
+  check: (item: T) => Promise<R>,
+  width: number = maxJobs,
 ): AsyncGenerator<R> {
   const running: Promise<R>[] = []
+  const causes = new Set<Outcome['cause']>()
   const next = async (): Promise<R> => {
     const result = await (running.shift() as Promise<R>)
-    if (pausesAt?.(result)) await Promise.allSettled(running)
+    if (result.violation !== undefined && !causes.has(result.cause)) {
+      causes.add(result.cause)
+      await Promise.allSettled(running)
+    }
     return result
   }
   try {
     for (const item of items) {
-      const result = task(item)
+      const result = check(item)
       // The rejection is reported when its turn comes.
       result.catch(() => undefined)
       running.push(result)

@@ -183,7 +183,7 @@ class CrashSampler {
       return `${disk.hash()} ${sample.point.promises.oracle.eventCount}`
     }
     const { samples } = chooseCrashes(points, { budget, identify, sampler: this.#crashes, draw })
-    return inParallel(samples, runCrash, { pausesAt: ({ violation }) => violation !== undefined })
+    return inParallel(samples, runCrash)
   }
 }
 

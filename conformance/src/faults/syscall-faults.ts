@@ -410,11 +410,9 @@ async function* injectAtSites(
       .slice(0, due > 0 ? Math.min(sitesPerBatch, due) : effort >= 1 ? sitesPerBatch : 1)
       .map((site) => ({ site, attempt: attemptAt(site) }))
     if (batch.length === 0) break
-    const results = inParallel(batch, async (run) => ({
-      ...run,
-      trial: await injectWithinLimits(run.attempt),
-    }))
-    for await (const { site, attempt, trial } of results) {
+    const results = inParallel(batch, async (run) => ({ ...(await injectWithinLimits(run.attempt)), run }))
+    for await (const { run, ...trial } of results) {
+      const { site, attempt } = run
       const reached = sites.find(({ members }) => members[0]?.site === trial.site)
       if (reached !== site) {
         site.cost += 1

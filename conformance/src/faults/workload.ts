@@ -142,7 +142,7 @@ export const workloadMode = (program: Program): FaultMode => ({
     }
     const width = recorded.isIsolated ? undefined : 1
     const checker = new CrashChecker(recorded, fileSystem)
-    yield* inParallel(samples, (sample) => checker.run(sample), { width })
+    yield* inParallel(samples, (sample) => checker.run(sample), width)
     yield await checker.countRestart(seeded(seed))
     if (recorded.hasInterference()) {
       const warning =

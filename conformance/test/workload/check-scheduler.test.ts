@@ -16,8 +16,9 @@ async function runChecks(width: number, fails: (n: number, isCrowded: boolean) =
     return fails(n, isCrowded) ? `${n}` : undefined
   }
   const failures: string[] = []
-  for await (const failure of inParallel(Array(40).keys(), (n) => scheduler.run(() => check(n)), { width }))
-    if (failure !== undefined) failures.push(failure)
+  const schedule = async (n: number) => ({ violation: await scheduler.run(() => check(n)) })
+  for await (const { violation } of inParallel(Array(40).keys(), schedule, width))
+    if (violation !== undefined) failures.push(violation)
   return { failures, runs, hasInterference: scheduler.hasInterference }
 }
 

@@ -1,5 +1,4 @@
 /** Everything that a command prints passes through here, because names and messages can hold stored bytes. */
-import { once } from 'node:events'
 
 /** The characters that control a terminal, end a line, or reorder or hide text. */
 const unsafe = /[\p{Cc}\p{Cf}\p{Cs}\p{Zl}\p{Zp}]/gu
@@ -22,22 +21,29 @@ export function writeError(message: string): void {
   process.stderr.write(`${programName}: ${escapeControls(message)}\n`)
 }
 
-export function writeJson(value: unknown): Promise<boolean> {
+export function writeJson(value: unknown): Promise<void> {
   return writeLines(JSON.stringify(value, undefined, 2).split('\n'))
 }
 
-/**
- * Writes lines to standard output, respecting backpressure.
- *
- * @returns `false` if the reader closed the pipe early, as `head` does.
- */
-export async function writeLines(lines: Iterable<string> | AsyncIterable<string>): Promise<boolean> {
-  const { stdout } = process
-  for await (const line of lines) {
-    if (stdout.destroyed || stdout.errored) return false
-    if (!stdout.write(`${escapeControls(line)}\n`))
-      // The handler in `command-line.ts` gets the error of the stream.
-      await Promise.race([once(stdout, 'drain'), once(stdout, 'close')]).catch(() => undefined)
+/** Lines are collected up to this many characters, because each write is a system call. */
+const chunkLength = 64 * 1024
+
+/** Writes lines to standard output. Stops if the reader closes the pipe early, as `head` does. */
+export async function writeLines(lines: Iterable<string> | AsyncIterable<string>): Promise<void> {
+  let chunk = ''
+  /** Resolves with whether it has succeeded. The handler in `command-line.ts` gets the error of the stream. */
+  const writeChunk = (): Promise<boolean> =>
+    new Promise((resolve) => {
+      process.stdout.write(chunk, (error) => resolve(!error))
+      chunk = ''
+    })
+  try {
+    for await (const line of lines) {
+      chunk += `${escapeControls(line)}\n`
+      if (chunk.length >= chunkLength && !(await writeChunk())) return
+    }
+  } finally {
+    // The lines before an error belong in the output too.
+    if (chunk !== '') await writeChunk()
   }
-  return !(stdout.destroyed || stdout.errored)
 }

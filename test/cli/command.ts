@@ -34,7 +34,7 @@ export function worldReadableDirectory(): string {
   return directory
 }
 
-function start(args: readonly string[], options: CommandOptions = {}) {
+export function start(args: readonly string[], options: CommandOptions = {}) {
   const { program = main, nodeFlags = [], tmpDir = temporaryDirectory(), cwd, isNobody = false } = options
   const user = isNobody && process.getuid?.() === 0 ? { uid: 65_534, gid: 65_534 } : {}
   if (isNobody) chmodSync(tmpDir, 0o777)

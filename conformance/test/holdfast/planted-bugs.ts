@@ -178,11 +178,7 @@ const stateMachine: Bugs = {
     'revision !== expected',
     'revision < expected',
   ],
-  'keys that have expired are counted': [
-    'src/state/kv/store/stored-expiries.ts',
-    'keys: keys - expired.length',
-    'keys',
-  ],
+  'keys that have expired are counted': ['src/state/kv/store/visible-state.ts', 'totals.keys += sign', ''],
   'a scan modifies its prefix': [
     'src/state/kv/store/reads.ts',
     'new Uint8Array(prefix.subarray(0, end + 1))',

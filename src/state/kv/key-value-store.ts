@@ -24,7 +24,7 @@ import {
   WriteFailedError,
 } from '../../base/index.ts'
 import type { MachineDisk, MachineOwner, StateMachine } from '../index.ts'
-import type { BackendRecovery, StateBackend, StateBuilder, StateReader } from './backend.ts'
+import type { BackendRecovery, StateBackend, StateBuilder } from './backend.ts'
 import { type BatchCommand, checkCommandList, copyBatch, copyPosition } from './commands/check-batch.ts'
 import { type Command, checkNoTtl, copyCommand, createCommandCodec } from './commands/command.ts'
 import type { ApplyResult } from './commands/plan-batch.ts'
@@ -46,7 +46,8 @@ import {
 import { ReadClock } from './store/read-clock.ts'
 import { checkLimit, readMany, readValue, scanState } from './store/reads.ts'
 import { StateWriter } from './store/state-writer.ts'
-import { findExpired, StoredExpiries, visibleSize } from './store/stored-expiries.ts'
+import { findExpired, StoredExpiries } from './store/stored-expiries.ts'
+import type { VisibleState } from './store/visible-state.ts'
 import { type WatchEvent, Watchers, type WatchOptions } from './store/watchers.ts'
 import { WriteQueue } from './store/write-queue.ts'
 import type {
@@ -143,7 +144,10 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
     this.#lifecycle = new Lifecycle(this.name)
     this.#writer = new StateWriter(backend, this.#settings, this.#lifecycle, this.#watchers)
     this.codec = createCommandCodec(this.#settings.isTtlEnabled)
-    this.expiries = new StoredExpiries((query) => this.#read('read the expiry index', query))
+    this.expiries = new StoredExpiries(
+      (query) => this.#read('read the expiry index', query),
+      () => this.size(),
+    )
   }
 
   get state(): StateMachineState {
@@ -312,12 +316,15 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
 
   /** Returns one page of keys in byte order. */
   scan(options: ScanOptions): ScanResult {
-    return this.#read('scan', (state, time) => scanState(state, time, options))
+    return this.#read('scan', (_, time) => scanState(this.#writer.visible, time, options))
   }
 
-  /** Returns the size of the live data, in time proportional to the number of uncollected expired keys. */
+  /** Returns the size of the live data. It reads each key that has expired since the last call. */
   size(): StateSize {
-    return this.#read('read the size', visibleSize)
+    return this.#read('read the size', ({ applied }, time) => {
+      const { keys, expiringKeys, bytes } = this.#writer.visible.totalsAt(time)
+      return { keys, expiringKeys, bytes, quotaBytes: applied.quotaBytes }
+    })
   }
 
   /**
@@ -329,10 +336,10 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
    */
   watch(prefix: Uint8Array, options: WatchOptions = {}): AsyncGenerator<WatchEvent, void, undefined> {
     this.#lifecycle.assertServing('watch')
-    const state = (): StateReader | undefined => {
+    const state = (): VisibleState | undefined => {
       if (this.state === 'closed') return undefined
       this.#lifecycle.assertOpen('watch')
-      return this.#backend
+      return this.#writer.visible
     }
     return this.#watchers.watch(state, prefix, options)
   }

@@ -77,13 +77,17 @@ export type KeyChange =
 /** Maximum number of expiries listed per batch, because one step of the clock can expire the entire state. */
 const maxExpiredKeys = 1000
 
+/** @param visibleBytesAt Returns the size of the keys and values of `reader` that are visible at a time. */
 export function planBatch(
   reader: PlanReader,
+  visibleBytesAt: (time: number) => number,
   commands: readonly BatchCommand[],
   through: StatePosition,
   listsChanges: boolean,
 ): BatchPlan {
-  return new Planner(reader, listsChanges).plan(commands, through)
+  const endTime = commands.reduce((latest, { time }) => Math.max(latest, time), 0)
+  const usage = new Usage(reader.counts().bytes, visibleBytesAt, endTime)
+  return new Planner(reader, usage, listsChanges).plan(commands, through)
 }
 
 class Planner implements ApplyState {
@@ -102,11 +106,11 @@ class Planner implements ApplyState {
   /** Lower bound on the next expiry time of a row changed by this batch. */
   #nextChangedExpiry = Number.POSITIVE_INFINITY
 
-  constructor(reader: PlanReader, listsChanges: boolean) {
+  constructor(reader: PlanReader, usage: Usage, listsChanges: boolean) {
     this.#reader = reader
     this.#time = reader.applied.time
     this.#quotaBytes = reader.applied.quotaBytes
-    this.#usage = new Usage(this, reader.counts().bytes)
+    this.#usage = usage
     this.#changes = listsChanges ? [] : undefined
   }
 
@@ -120,12 +124,8 @@ class Planner implements ApplyState {
     return changed === undefined ? this.#stored(keyString, key) : changed.after
   }
 
-  expiriesBeforeBatch(range: { readonly from: number; readonly to: number }, limit: number): ExpiryEntry[] {
-    return this.#reader.expiries(range, limit)
-  }
-
   hasRoomFor(bytes: number): boolean {
-    return this.#quotaBytes === 0 || this.#usage.isAtMost(this.#quotaBytes - bytes)
+    return this.#quotaBytes === 0 || this.#usage.isAtMost(this.#quotaBytes - bytes, this.#time)
   }
 
   plan(commands: readonly BatchCommand[], through: StatePosition): BatchPlan {
@@ -167,7 +167,7 @@ class Planner implements ApplyState {
     const existing = this.#rows.get(keyString)
     const stored = existing ? undefined : this.#stored(keyString, key)
     const before = stored ? summarizeRow(stored) : existing?.before
-    this.#usage.replace(keyString, stored ?? existing?.after, after)
+    this.#usage.replace(stored ?? existing?.after, after, this.#time)
     this.#rows.set(keyString, { key, before, after })
     if (after?.expireAt !== undefined)
       this.#nextChangedExpiry = Math.min(this.#nextChangedExpiry, after.expireAt)

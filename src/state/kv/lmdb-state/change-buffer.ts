@@ -1,14 +1,24 @@
-/** Buffers changed rows until they are flushed. It holds a few thousand at most, so linear scans suffice. */
+/** Buffers changed rows until they are flushed. It usually holds a few thousand at most. */
 
-import type { BufferedRow, ExpiryRange, RowRange } from '../backend.ts'
+import { partitionPoint } from '../../../base/index.ts'
+import type { BufferedRow, ExpiryRange, RowLimit, RowRange, StateReader } from '../backend.ts'
 import { type PackedRow, packedValueLength, packRow, unpackRow } from '../commands/packed-row.ts'
 import type { RowChange } from '../commands/plan-batch.ts'
 import { type ExpiryEntry, keyToString, type Row, stringToKey } from '../commands/values.ts'
+import { KeyGaps, toKeySpan } from '../key-gaps.ts'
+
+/** After this many changes without a scan, it is cheaper to sort the keys again than to keep them in order. */
+const maxChangesBetweenScans = 100
 
 export class ChangeBuffer {
   /** Changes being flushed. Later changes go to `#active`. */
   #flushing = new Layer()
   #active = new Layer()
+  /** The keys of the buffered rows in ascending order, without the deletions. Only scans need them. */
+  #sortedKeys: string[] | undefined
+  #changesSinceScan = 0
+  /** Where every row on disk has a buffered change. */
+  #gaps = new KeyGaps()
 
   get size(): number {
     return this.#flushing.rows.size + this.#active.rows.size
@@ -37,19 +47,30 @@ export class ChangeBuffer {
       expireAt: after?.expireAt,
       row: after && packRow(after),
     })
+    if (++this.#changesSinceScan > maxChangesBetweenScans) this.#sortedKeys = undefined
+    const keys = this.#sortedKeys
+    if (keys === undefined) return
+    const at = partitionPoint(keys, (key) => key < keyString)
+    keys.splice(at, Number(keys[at] === keyString), ...(after ? [keyString] : []))
   }
 
-  /** Returns the buffered rows in the range in ascending key order, excluding deletions. */
-  rowsIn({ from, to }: RowRange): Row[] {
-    const low = from === undefined ? '' : keyToString(from)
-    const high = to && keyToString(to)
-    const found: [string, PackedRow][] = []
-    for (const [keyString, { row }] of this.#all())
-      if (row !== undefined && keyString >= low && (high === undefined || keyString < high))
-        found.push([keyString, row])
-    return found
-      .sort(([left], [right]) => (left < right ? -1 : 1))
-      .map(([keyString, row]) => unpackRow(keyString, row))
+  /** Yields the buffered rows in the range, without the deletions. The buffer must not change meanwhile. */
+  *rowsIn(range: RowRange): Generator<Row, void, undefined> {
+    this.#changesSinceScan = 0
+    this.#sortedKeys ??= [...this.#all()].flatMap(([key, { row }]) => (row === undefined ? [] : key)).sort()
+    const keys = this.#sortedKeys
+    const { from, to } = toKeySpan(range)
+    const start = partitionPoint(keys, (key) => key < from)
+    const end = partitionPoint(keys, (key) => key < to)
+    for (let done = 0; done < end - start; done++) {
+      const key = keys[range.reverse ? end - 1 - done : start + done] as string
+      yield unpackRow(key, this.get(key)?.row as PackedRow)
+    }
+  }
+
+  /** Yields the rows of `disk` in the range that have no buffered change. See {@link KeyGaps.rows}. */
+  unchangedRows(disk: StateReader, range: RowRange, limit: RowLimit): Iterable<Row> {
+    return this.#gaps.rows(disk, range, limit, ({ key }) => this.get(keyToString(key)) !== undefined)
   }
 
   expiriesIn({ from, to }: ExpiryRange): ExpiryEntry[] {
@@ -73,6 +94,8 @@ export class ChangeBuffer {
   /** Drops the flushed changes, which are now on disk. */
   completeFlush(): void {
     this.#flushing = new Layer()
+    this.#sortedKeys = undefined
+    this.#gaps = new KeyGaps()
   }
 
   /** Merges the changes of a failed flush back into the buffer, so that the next flush retries them. */

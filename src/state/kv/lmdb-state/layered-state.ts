@@ -6,7 +6,6 @@ import {
   type AppliedState,
   compareExpiries,
   type ExpiryEntry,
-  keyAfter,
   keyToString,
   type Row,
 } from '../commands/values.ts'
@@ -32,15 +31,16 @@ export class LayeredState implements StateReader {
   }
 
   rows(range: RowRange, limit: RowLimit): Row[] {
-    for (let rest = range, { rows } = limit; ; rows *= 2) {
-      const page = this.#disk.rows(rest, { ...limit, rows })
-      const last = page.at(-1)?.key
-      const found = this.#merge(page, last === undefined ? rest : rangeThrough(rest, last))
-      if (found.length > 0 || last === undefined) return applyLimit(found, limit)
-      // Every row in this page has a buffered deletion, so continue with the next. Pages grow, because
-      // collection leaves long runs of deletions, and each merge visits the whole buffer.
-      rest = rangeAfter(rest, last)
+    const changes = this.#changes
+    if (changes.size === 0) return this.#disk.rows(range, limit)
+    const unchanged = changes.unchangedRows(this.#disk, range, limit)
+    const page: Row[] = []
+    let bytes = 0
+    for (const row of merge(unchanged, changes.rowsIn(range), range.reverse ? -1 : 1)) {
+      bytes += row.key.length + row.value.length
+      if (page.push(row) >= limit.rows || bytes >= limit.bytes) break
     }
+    return page
   }
 
   expiries(range: ExpiryRange, limit: number): ExpiryEntry[] {
@@ -52,30 +52,14 @@ export class LayeredState implements StateReader {
     if (changed.length === 0) return onDisk.slice(0, limit)
     return [...onDisk, ...changed].sort(compareExpiries).slice(0, limit)
   }
+}
 
-  /** Applies the buffered inserts, updates and deletions in `range` to `page`. */
-  #merge(page: readonly Row[], range: RowRange): Row[] {
-    const changed = this.#changes.rowsIn(range)
-    const unchanged = page.filter(({ key }) => this.#changes.get(keyToString(key)) === undefined)
-    if (changed.length === 0) return unchanged
-    const all = [...unchanged, ...changed].sort((left, right) => Buffer.compare(left.key, right.key))
-    return range.reverse ? all.reverse() : all
+/** Merges two sequences of rows that have no key in common. Both ascend if `direction` is 1, or else descend. */
+function* merge(left: Iterable<Row>, right: Iterator<Row, void>, direction: 1 | -1): Generator<Row> {
+  let next = right.next().value
+  for (const row of left) {
+    for (; next && direction * Buffer.compare(next.key, row.key) < 0; next = right.next().value) yield next
+    yield row
   }
-}
-
-function rangeThrough(range: RowRange, last: Uint8Array): RowRange {
-  return range.reverse ? { ...range, from: last } : { ...range, to: keyAfter(last) }
-}
-
-function rangeAfter(range: RowRange, last: Uint8Array): RowRange {
-  return range.reverse ? { ...range, to: last } : { ...range, from: keyAfter(last) }
-}
-
-function applyLimit(rows: readonly Row[], limit: RowLimit): Row[] {
-  let bytes = 0
-  const end = rows.findIndex(({ key, value }) => {
-    bytes += key.length + value.length
-    return bytes >= limit.bytes
-  })
-  return rows.slice(0, Math.min(limit.rows, end === -1 ? rows.length : end + 1))
+  for (; next; next = right.next().value) yield next
 }

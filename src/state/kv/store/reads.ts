@@ -8,11 +8,11 @@ import {
 } from '../../../base/index.ts'
 import type { RowRange, StateReader } from '../backend.ts'
 import { maxKeyBytes } from '../commands/limits.ts'
-import { isVisible, keyAfter, type Row } from '../commands/values.ts'
+import { isVisible, type Row } from '../commands/values.ts'
 import type { GetMultiResult, ReadValue, ScanOptions, ScanResult } from '../types.ts'
+import type { VisibleState } from './visible-state.ts'
 
 const defaultPageBytes = 4 * 1024 * 1024
-const rowsPerRead = 1024
 const bytesPerRead = 1024 * 1024
 
 /** @throws {InvalidArgumentError} If `limit` is not a positive safe integer. */
@@ -45,7 +45,7 @@ export function readMany(state: StateReader, time: number, keys: readonly Uint8A
   return { values: Array.from(keys, (key) => readValue(state, time, key)), at: state.applied }
 }
 
-export function scanState(state: StateReader, time: number, options: ScanOptions): ScanResult {
+export function scanState(state: VisibleState, time: number, options: ScanOptions): ScanResult {
   checkOptions(options, ['limit', 'maxBytes', 'gte', 'lt', 'prefix', 'reverse'])
   checkLimit(options.limit)
   const { limit, maxBytes = defaultPageBytes, reverse = false } = options
@@ -54,7 +54,8 @@ export function scanState(state: StateReader, time: number, options: ScanOptions
   const items: [Buffer, ReadValue][] = []
   let bytes = 0
   let next: Uint8Array | undefined
-  for (const row of visibleRows(state, time, { ...toRowRange(options), reverse }, limit + 1)) {
+  const firstRead = { rows: limit + 1, bytes: bytesPerRead }
+  for (const row of state.rows({ ...toRowRange(options), reverse }, firstRead, time)) {
     bytes += row.key.length + row.value.length
     if (items.length === limit || (bytes > maxBytes && items.length > 0)) {
       const last = items.at(-1)?.[0] ?? row.key
@@ -64,22 +65,6 @@ export function scanState(state: StateReader, time: number, options: ScanOptions
     items.push([asBuffer(row.key), toReadValue(row)])
   }
   return { items, at: state.applied, ...(next === undefined ? {} : { next: asBuffer(new Uint8Array(next)) }) }
-}
-
-/** Yields the unexpired rows in `range`. `expectedRows` limits the first read, to keep short scans cheap. */
-function* visibleRows(
-  state: StateReader,
-  time: number,
-  range: RowRange,
-  expectedRows: number,
-): Generator<Row, void, undefined> {
-  let rest: RowRange | undefined = range
-  for (let count = Math.min(expectedRows, rowsPerRead); rest !== undefined; count = rowsPerRead) {
-    const rows: Row[] = state.rows(rest, { rows: count, bytes: bytesPerRead })
-    for (const row of rows) if (isVisible(row, time)) yield row
-    const last = rows.at(-1)
-    rest = last && (range.reverse ? { ...rest, to: last.key } : { ...rest, from: keyAfter(last.key) })
-  }
 }
 
 export function toReadValue({ value, createRevision, modRevision, expireAt }: Row): ReadValue {

@@ -19,11 +19,14 @@ import type { Lifecycle } from './lifecycle.ts'
 import type { StateMachineSettings } from './options.ts'
 import { asBuffer } from './reads.ts'
 import { findExpired } from './stored-expiries.ts'
+import { VisibleState } from './visible-state.ts'
 import type { Watchers } from './watchers.ts'
 
 const never = Number.POSITIVE_INFINITY
 
 export class StateWriter {
+  /** Follows the writes. */
+  readonly visible: VisibleState
   readonly #backend: StateBackend
   readonly #settings: StateMachineSettings
   readonly #lifecycle: Lifecycle
@@ -38,6 +41,7 @@ export class StateWriter {
     lifecycle: Lifecycle,
     watchers: Watchers,
   ) {
+    this.visible = new VisibleState(backend)
     this.#backend = backend
     this.#settings = settings
     this.#lifecycle = lifecycle
@@ -69,7 +73,8 @@ export class StateWriter {
     try {
       checkBatch(commands, through, this.#backend.applied)
       onChecked?.()
-      const plan = planBatch(this.#backend, commands, through, this.#watchers.isActive)
+      const visibleBytesAt = (time: number): number => this.visible.totalsAt(time).bytes
+      const plan = planBatch(this.#backend, visibleBytesAt, commands, through, this.#watchers.isActive)
       await this.#write(plan)
       return plan.results
     } catch (error) {
@@ -100,7 +105,8 @@ export class StateWriter {
   async collect(limit: number): Promise<Buffer[]> {
     this.hitNeverInDoubt('state.collect', 'collect')
     const expired = findExpired(this.#backend, limit)
-    await this.guard('collect', () => this.#backend.collect(expired))
+    const batch = { after: this.#backend.applied, rows: new Map(), collected: expired }
+    await this.guard('collect', () => this.visible.whileWriting(batch, () => this.#backend.collect(expired)))
     return expired.map(({ key }) => asBuffer(key))
   }
 
@@ -152,10 +158,10 @@ export class StateWriter {
   }
 
   async #write(plan: BatchPlan): Promise<void> {
-    const collected = this.#findCollectable(plan)
+    const writes = { ...plan, collected: this.#findCollectable(plan) }
     this.hitNeverInDoubt('state.apply.before', 'apply')
     await this.guard('apply', async () => {
-      await this.#backend.stage({ ...plan, collected })
+      await this.visible.whileWriting(writes, () => this.#backend.stage(writes))
       assert(this.#backend.applied === plan.after, 'the backend must adopt the written position')
       this.#hitAfterWrite()
       this.#deadline &&= deadlineAfter(plan, this.#deadline)

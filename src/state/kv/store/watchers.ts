@@ -1,9 +1,9 @@
 /** Delivers changes to consumers without ever making a write wait for them. */
 import { checkBytes, checkOptions, checkPositive, invalidArgument } from '../../../base/index.ts'
-import type { StateReader } from '../backend.ts'
 import type { BatchPlan, KeyChange } from '../commands/plan-batch.ts'
 import type { ReadValue } from '../types.ts'
 import { asBuffer, scanState, toReadValue } from './reads.ts'
+import type { VisibleState } from './visible-state.ts'
 
 /** A key with its value and metadata. The buffers belong to the caller. */
 export interface KeyValueEntry extends ReadValue {
@@ -49,7 +49,7 @@ export class Watchers {
 
   /** @param state Returns the live state, or `undefined` once the store is closed. */
   watch(
-    state: () => StateReader | undefined,
+    state: () => VisibleState | undefined,
     prefix: Uint8Array,
     options: WatchOptions,
   ): AsyncGenerator<WatchEvent, void, undefined> {
@@ -64,7 +64,7 @@ export class Watchers {
   }
 
   async *#events(
-    state: () => StateReader | undefined,
+    state: () => VisibleState | undefined,
     watcher: Watcher,
     signal: AbortSignal | undefined,
   ): AsyncGenerator<WatchEvent, void, undefined> {
@@ -87,7 +87,7 @@ export class Watchers {
     }
   }
 
-  #take(watcher: Watcher, state: StateReader): WatchEvent | undefined {
+  #take(watcher: Watcher, state: VisibleState): WatchEvent | undefined {
     try {
       return watcher.take(state)
     } catch (error) {
@@ -130,7 +130,7 @@ class Watcher {
     })
   }
 
-  take(state: StateReader): WatchEvent | undefined {
+  take(state: VisibleState): WatchEvent | undefined {
     if (this.#resetIndex === undefined) {
       const all = Number.MAX_SAFE_INTEGER
       const range = { prefix: this.#prefix, limit: all, maxBytes: all }

@@ -65,7 +65,12 @@ export async function applyCommands(
   commands: readonly Command[],
   term = 1,
 ): Promise<void> {
-  const plan = planBatch(backend, ...nextBatch(backend.applied, commands, { term }), false)
+  const plan = planBatch(
+    backend,
+    () => backend.counts().bytes,
+    ...nextBatch(backend.applied, commands, { term }),
+    false,
+  )
   await backend.stage({ ...plan, collected: [] })
 }
 

@@ -34,13 +34,21 @@ export function checkObject(argument: string, value: unknown, expected: string):
   throw invalidArgument(argument, expected, value)
 }
 
+const maxQuotedLength = 40
+const quotedBigintEnd = 10n ** BigInt(maxQuotedLength)
+
 /**
- * Formats a value for an error message. Strings are double-quoted and truncated. The properties of objects
+ * Formats a bounded part of a value for an error message. Strings are double-quoted. The properties of objects
  * are omitted, because they may be large or confidential.
  */
 export function formatValue(value: unknown): string {
-  if (typeof value === 'string') return JSON.stringify(value.length > 40 ? `${value.slice(0, 40)}...` : value)
-  return inspect(value, { depth: -1, customInspect: false })
+  const truncate = (text: string, length: number): string =>
+    text.length > length ? `${text.slice(0, length)}...` : text
+  if (typeof value === 'string') return JSON.stringify(truncate(value, maxQuotedLength))
+  // Even computing its first digits can take seconds.
+  if (typeof value === 'bigint' && (value >= quotedBigintEnd || value <= -quotedBigintEnd))
+    return `a bigint of more than ${maxQuotedLength} digits`
+  return truncate(inspect(value, { depth: -1, customInspect: false }), 2 * maxQuotedLength)
 }
 
 /** Detects promises from other libraries and realms too, which `instanceof Promise` misses. */
@@ -83,7 +91,10 @@ export function checkOptions(options: unknown, names: readonly string[]): void {
   checkObject('options', options, 'an object')
   const name = findUnknownField(options, names)
   if (name !== undefined)
-    throw new InvalidArgumentError(name, `Unknown option "${name}": expected one of ${names.join(', ')}`)
+    throw new InvalidArgumentError(
+      name,
+      `Unknown option ${formatValue(name)}: expected one of ${names.join(', ')}`,
+    )
 }
 
 function hasMethod(name: string): (value: unknown) => boolean {
@@ -145,7 +156,7 @@ export function checkFields(
   if (unknown === undefined) return
   throw new InvalidArgumentError(
     argument,
-    `Unknown field "${unknown}" in ${argument}: expected one of ${names.join(', ')}`,
+    `Unknown field ${formatValue(unknown)} in ${argument}: expected one of ${names.join(', ')}`,
   )
 }
 

@@ -36,7 +36,7 @@ const log: Bugs = {
   ],
   'truncation misses entries appended in the same batch': [
     'src/storage/log/plan.ts',
-    'runs = cutRuns(runs, from)',
+    'cutRuns(runs, from)',
     '',
   ],
   'metadata is not deleted': [

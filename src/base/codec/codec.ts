@@ -35,8 +35,8 @@ export interface Codec<T> {
  * another realm, as under Jest.
  *
  * `encode` throws for anything else, including class instances, functions, lone surrogates, a property named
- * `__proto__`, objects with more than 65,535 properties and bigints over 4 KiB. `decode` throws unless the
- * input is exactly one supported value.
+ * `__proto__`, objects with more than 65,535 properties and bigints over 4 KiB. It also throws as soon as it finds
+ * more than 257 MiB of data. `decode` throws unless the input is exactly one supported value.
  */
 export function createCborCodec<T>(): Codec<T> {
   const codec = createTransientCborCodec<T>()

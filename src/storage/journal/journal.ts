@@ -303,7 +303,7 @@ export class Journal {
       durability = 'blocking',
       startsSegment = false,
     } = request
-    checkCommitSize(this.#options.log, bytes, reserveBytes)
+    checkCommitSize(this.#options, bytes, reserveBytes)
     // An idle journal has no image. Allocate it while a lack of memory can still reject the commit, and let
     // the timer free it again if the commit is rejected later.
     writableImage(this.#tail)

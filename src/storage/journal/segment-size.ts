@@ -2,6 +2,7 @@
 
 import type { Path } from '../../base/files/index.ts'
 import { InvalidArgumentError } from '../../base/index.ts'
+import type { JournalKind } from './segment-header.ts'
 
 /**
  * These limits keep every segment below 2 GiB, the most that Node reads in one call. A segment holds at least
@@ -54,7 +55,11 @@ export function segmentBytesForCommits(directory: Path, commitBytes: number): nu
 }
 
 /** @throws {InvalidArgumentError} If recovery could not read a segment with such a commit or reserve. */
-export function checkCommitSize(log: string, bytes: number, reserveBytes: number): void {
+export function checkCommitSize(
+  { log, kind }: { readonly log: string; readonly kind: JournalKind },
+  bytes: number,
+  reserveBytes: number,
+): void {
   if (bytes > maxCommitBytes)
     throw new InvalidArgumentError(
       'ops',
@@ -64,6 +69,8 @@ export function checkCommitSize(log: string, bytes: number, reserveBytes: number
     throw new InvalidArgumentError(
       'ops',
       `Cannot write to "${log}": its metadata and list of segments would exceed ${maxReserveBytes / 2} bytes. ` +
-        'Delete metadata keys, or trim the log',
+        (kind === 'shared journal'
+          ? 'Remove logs or metadata keys, or use a second journal'
+          : 'Delete metadata keys, or trim the log'),
     )
 }

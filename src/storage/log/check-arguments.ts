@@ -47,7 +47,10 @@ export function checkDeferrable(ops: readonly LogOp[]): void {
 
 export function checkMaxBytes(maxBytes: unknown): void {
   if (typeof maxBytes === 'number' && maxBytes >= 0) return
-  throw new InvalidArgumentError('maxBytes', `Invalid maxBytes ${String(maxBytes)}: expected a number >= 0`)
+  throw new InvalidArgumentError(
+    'maxBytes',
+    `Invalid maxBytes ${formatValue(maxBytes)}: expected a number >= 0`,
+  )
 }
 
 function checkOp(op: LogOp): void {

@@ -77,8 +77,9 @@ export class LogReporter {
   readonly #observer: StoreObserver
   /** The names of the operations deferred since the last write. */
   readonly #deferred = new Set<string>()
-  /** The writes that wait for a flush, oldest first. */
+  /** The writes that wait for a flush, oldest first, from `#oldest` on. The earlier ones have been reported. */
   readonly #staged: StagedWrite[] = []
+  #oldest = 0
   #stagedCount = 0
   #isCorrupt = false
 
@@ -107,9 +108,17 @@ export class LogReporter {
 
   /** Reports the first `count` staged writes as durable. */
   flushed(count: number): void {
-    const remaining = this.#staged.length - (this.#stagedCount - count)
-    if (remaining <= 0) return
-    for (const { write, counts } of this.#staged.splice(0, remaining)) this.#written(write, counts)
+    const staged = this.#staged
+    const end = staged.length - (this.#stagedCount - count)
+    if (end <= this.#oldest) return
+    const durable = staged.slice(this.#oldest, end)
+    // Each write reports itself, so moving all later ones each time would take quadratic time.
+    if (2 * end < staged.length) this.#oldest = end
+    else {
+      staged.splice(0, end)
+      this.#oldest = 0
+    }
+    for (const { write, counts } of durable) this.#written(write, counts)
   }
 
   deferred(write: StartedWrite, counts: PlanCounts): void {
@@ -127,7 +136,7 @@ export class LogReporter {
 
   /** Reports the loss of every write that is not durable. Later calls find none, and so report nothing. */
   poisoned(write: StartedWrite, error: unknown): void {
-    const lost = this.#staged.splice(0)
+    const lost = this.#takeStaged()
     const held = lost.flatMap(({ write, carried }) => [...carried, ...partsOf(write)])
     held.push(...this.#takeDeferred())
     const wasRefused = error instanceof PoisonedError
@@ -157,9 +166,15 @@ export class LogReporter {
   /** A log that is closed after a corrupt read is out of service too, although it was not poisoned. */
   ended(isPoisoned: boolean, readFreeBytes: CloseEvent['readFreeBytes']): void {
     const hasFailed = isPoisoned || this.#isCorrupt
-    this.#staged.length = 0
+    this.#takeStaged()
     this.#takeDeferred()
     notify(() => this.#observer.onClose?.({ log: this.#log, store: 'log', hasFailed, readFreeBytes }))
+  }
+
+  #takeStaged(): StagedWrite[] {
+    const waiting = this.#staged.splice(0).slice(this.#oldest)
+    this.#oldest = 0
+    return waiting
   }
 
   #takeDeferred(): readonly string[] {

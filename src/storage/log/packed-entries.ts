@@ -109,12 +109,7 @@ export class EntryPacker {
     const length = headerBytes + dataBytes
     if (length > maxLogValueBytes) throw tooLargeError(this.#nextName, length)
     this.#totalBytes += length
-    // A journal would refuse the commit too, but by then its copy could have exhausted the memory.
-    if (this.#totalBytes > maxCommitBytes)
-      throw new InvalidArgumentError(
-        'ops',
-        `Cannot write more than ${maxCommitBytes} bytes in one commit. Split the commit`,
-      )
+    checkCommitBytes(this.#totalBytes)
     const bytes = lengthBytes + length
     if (this.#end - this.#start + bytes > maxChunkBytes) this.#endChunk()
     if (this.#end + bytes > this.#block.length) this.#grow(bytes)
@@ -141,8 +136,12 @@ export class EntryPacker {
     return entries
   }
 
-  /** Packs the entries of valid operations, unless they are packed already. */
+  /**
+   * Packs the entries of valid operations, unless they are packed already.
+   * @throws {InvalidArgumentError} If they are too large for one commit. Nothing has been copied then.
+   */
   packOps(ops: readonly (LogOp | PackedOp)[]): readonly PackedOp[] {
+    checkCommitBytes(ops.reduce((sum, op) => sum + bytesOf(op), 0))
     if (ops.every(isPacked)) return ops
     return ops.map((op) => {
       if (isPacked(op)) return op
@@ -189,6 +188,22 @@ export class EntryPacker {
     this.#start = 0
     this.#end = unfinished.length
   }
+}
+
+function bytesOf(op: LogOp | PackedOp): number {
+  if (op.kind === 'setMeta') return op.value.length
+  if (op.kind !== 'append' && op.kind !== 'replaceSuffix') return 0
+  const { entries } = op
+  return entries instanceof PackedEntries
+    ? entries.bytes
+    : entries.reduce((sum, { length }) => sum + length, 0)
+}
+
+/** A journal would refuse such a commit too, but by then its copy could have exhausted the memory. */
+export function checkCommitBytes(bytes: number): void {
+  if (bytes <= maxCommitBytes) return
+  const message = `Cannot write more than ${maxCommitBytes} bytes in one commit. Split the commit`
+  throw new InvalidArgumentError('ops', message)
 }
 
 function isPacked(op: LogOp | PackedOp): op is PackedOp {

@@ -36,7 +36,7 @@ export interface PlanCounts {
  */
 export function planOps(pending: PendingChanges, ops: readonly PackedOp[]): Plan {
   let bounds = pending.bounds
-  let runs: EntryRun[] = []
+  const runs: EntryRun[] = []
   let truncateFrom = Number.MAX_SAFE_INTEGER
   let changedMeta: Map<string, Uint8Array | undefined> | undefined
   const counts = { appendedEntries: 0, appendedBytes: 0, truncatedEntries: 0, trimmedEntries: 0 }
@@ -50,7 +50,7 @@ export function planOps(pending: PendingChanges, ops: readonly PackedOp[]): Plan
         bounds = logBounds.afterReplaceSuffix(before, from, entries.length)
         if (from < before.end) {
           truncateFrom = Math.min(truncateFrom, from)
-          runs = cutRuns(runs, from)
+          cutRuns(runs, from)
           counts.truncatedEntries += before.end - from
         }
         if (entries.length > 0) runs.push({ from, entries })
@@ -77,9 +77,9 @@ export function planOps(pending: PendingChanges, ops: readonly PackedOp[]): Plan
   return { bounds, meta: changedMeta ?? pending.meta, runs, truncateFrom, counts }
 }
 
-/** Returns `runs` without the entries at or above `end`. */
-function cutRuns(runs: readonly EntryRun[], end: number): EntryRun[] {
-  return runs
-    .filter(({ from }) => from < end)
-    .map(({ from, entries }) => ({ from, entries: entries.prefix(end - from) }))
+/** Removes the entries at or above `end` from `runs`, which ascend. */
+function cutRuns(runs: EntryRun[], end: number): void {
+  while (runs.length > 0 && (runs.at(-1) as EntryRun).from >= end) runs.pop()
+  const last = runs.pop()
+  if (last) runs.push({ from: last.from, entries: last.entries.prefix(end - last.from) })
 }

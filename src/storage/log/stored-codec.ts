@@ -15,10 +15,13 @@ import {
   messageOf,
 } from '../../base/index.ts'
 import type { DeferrableOp, LogStore } from './log-store.ts'
+import { checkCommitBytes } from './packed-entries.ts'
 import { type ReservedKey, writeReserved } from './reserved-keys.ts'
 
 const defaultName = 'custom'
 const maxNameBytes = 255
+/** Our own codecs, which never make bytes smaller. */
+const uncompressedNames = ['bytes', 'cbor']
 
 export class StoredCodec<T> {
   readonly #log: LogStore
@@ -76,6 +79,22 @@ export class StoredCodec<T> {
         { cause },
       )
     }
+  }
+
+  /**
+   * Refuses values that are certain to exceed one commit, before any is copied. The size of other values is known
+   * only once they are encoded.
+   */
+  checkTotalSize<Item>(items: readonly Item[], valueIn: (item: Item) => unknown): void {
+    if (!uncompressedNames.includes(this.#name)) return
+    let bytes = 0
+    for (const item of items) {
+      // The encoder refuses the first hole, and a sparse array can have billions.
+      if (item === undefined) return
+      const value = valueIn(item)
+      if (value instanceof Uint8Array) bytes += value.length
+    }
+    checkCommitBytes(bytes)
   }
 
   decode(bytes: Uint8Array): T {

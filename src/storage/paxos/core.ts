@@ -334,6 +334,7 @@ export class PaxosCore<T, S> {
     if (!Array.isArray(entries)) {
       throw new InvalidArgumentError('entries', `Invalid entries ${formatValue(entries)}: expected an array`)
     }
+    this.#entryCodec.checkTotalSize(entries, (entry) => entry)
     for (let position = 0; position < entries.length; position++)
       packer.add(this.#entryCodec.encode(entries[position] as T, nameOfEntry, position))
     return packer.finish()

@@ -274,6 +274,7 @@ export class RaftCore<T> {
   }
 
   #pack(entries: readonly RaftEntry<T>[], packer: EntryPacker): PackedEntries {
+    this.#codec.checkTotalSize(entries, ({ data }) => data)
     for (let position = 0; position < entries.length; position++) {
       const entry = entries[position] as RaftEntry<T>
       packEntry(packer, entry, this.#encode(entry, nameOfData, position))

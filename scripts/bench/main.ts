@@ -1,9 +1,11 @@
 // Runs the benchmarks of docs/benchmarks.md. They need Linux.
 // Usage: npm run bench -- --help
+import { randomInt } from 'node:crypto'
 import { parseArgs } from 'node:util'
 import { benchApply } from './apply.ts'
 import { benchFootprint } from './footprint.ts'
 import { benchGroupLife } from './group-life.ts'
+import { benchGrowth } from './growth.ts'
 import { benchLargeValues } from './large-values.ts'
 import { benchGroups, benchLogs, groupStores, stores, workloads } from './logs.ts'
 import { benchRemovals } from './removals.ts'
@@ -30,6 +32,7 @@ const parts: Record<string, Part> = {
   values: benchLargeValues,
   apply: benchApply,
   scrapes: benchScrapes,
+  growth: (root, print) => benchGrowth(root, print, { seed: Number(options.seed), pattern: options.row }),
 }
 
 const { values: options } = parseArgs({
@@ -41,6 +44,8 @@ const { values: options } = parseArgs({
     turn: { type: 'string', default: '0.7' },
     saves: { type: 'string', default: '5000' },
     baseline: { type: 'string' },
+    row: { type: 'string', default: '' },
+    seed: { type: 'string', default: `${randomInt(2 ** 30)}` },
   },
 })
 if (options.help) {
@@ -53,6 +58,8 @@ if (options.help) {
   --turn N             logs: seconds for each turn of a store (default 0.7)
   --saves N            groups: saves of all groups together in each round (default 5,000)
   --baseline DIR       saves: another checkout to compare with, which has been built
+  --row PATTERN        growth: a regular expression that selects rows (default: all)
+  --seed N             growth: the seed of the inputs (default: random)
   --write              put the results in docs/benchmarks.md, and draw the logs in docs/benchmarks.svg
 `)
   process.exit()

@@ -35,7 +35,7 @@ interface Outcome {
  * Runs up to `width` checks at once, and yields their results in the order of `items`, so that the number of
  * jobs cannot change a report. If the caller stops early, the running checks finish first.
  *
- * They also finish before the first violation of each cause is yielded. The reruns that confirm it must all get
+ * They also finish before a violation is yielded, unless its cause has occurred. The reruns that confirm it must all get
  * the same process, so no check may return another one to the pool between them.
  */
 export async function* inParallel<T, R extends Outcome>(
@@ -44,13 +44,13 @@ export async function* inParallel<T, R extends Outcome>(
   width: number = maxJobs,
 ): AsyncGenerator<R> {
   const running: Promise<R>[] = []
-  const causes = new Set<Outcome['cause']>()
+  const causes = new Set<string>()
   const next = async (): Promise<R> => {
     const result = await (running.shift() as Promise<R>)
-    if (result.violation !== undefined && !causes.has(result.cause)) {
-      causes.add(result.cause)
-      await Promise.allSettled(running)
-    }
+    const { violation, cause } = result
+    if (violation === undefined || (cause !== undefined && causes.has(cause))) return result
+    if (cause !== undefined) causes.add(cause)
+    await Promise.allSettled(running)
     return result
   }
   try {

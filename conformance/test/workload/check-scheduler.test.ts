@@ -16,7 +16,7 @@ async function runChecks(width: number, fails: (n: number, isCrowded: boolean) =
     return fails(n, isCrowded) ? `${n}` : undefined
   }
   const failures: string[] = []
-  const schedule = async (n: number) => ({ violation: await scheduler.run(() => check(n)) })
+  const schedule = async (n: number) => ({ violation: await scheduler.run(() => check(n)), cause: 'any' })
   for await (const { violation } of inParallel(Array(40).keys(), schedule, width))
     if (violation !== undefined) failures.push(violation)
   return { failures, runs, hasInterference: scheduler.hasInterference }

@@ -105,7 +105,8 @@ export async function runCommandLine(options: CommandLineOptions): Promise<numbe
     .option('--from <index>', 'start at this index', parseIndex)
     .option('--to <index>', 'stop before this index', parseIndex)
 
-  ignoreClosedPipes()
+  // `writeLines` reports the errors of standard output, and those of standard error have nowhere to go.
+  for (const stream of [process.stdout, process.stderr]) stream.on('error', () => undefined)
   try {
     if (process.argv.length > 2) await program.parseAsync()
     else program.outputHelp()
@@ -129,12 +130,4 @@ function report(error: unknown): ExitCode {
   else
     for (const line of [...inspect(error).split('\n'), 'This is a bug. Please report it.']) writeError(line)
   return code
-}
-
-/** A reader may close the pipe early, as `head` does. */
-function ignoreClosedPipes(): void {
-  for (const stream of [process.stdout, process.stderr])
-    stream.on('error', (error: NodeJS.ErrnoException) => {
-      if (error.code !== 'EPIPE') throw error
-    })
 }

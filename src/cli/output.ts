@@ -1,4 +1,5 @@
 /** Everything that a command prints passes through here, because names and messages can hold stored bytes. */
+import { hasCode } from '../base/index.ts'
 
 /** The characters that control a terminal, end a line, or reorder or hide text. */
 const unsafe = /[\p{Cc}\p{Cf}\p{Cs}\p{Zl}\p{Zp}]/gu
@@ -28,13 +29,18 @@ export function writeJson(value: unknown): Promise<void> {
 /** Lines are collected up to this many characters, because each write is a system call. */
 const chunkLength = 64 * 1024
 
-/** Writes lines to standard output. Stops if the reader closes the pipe early, as `head` does. */
+/**
+ * Writes lines to standard output. Stops if the reader closes the pipe early, as `head` does.
+ * @throws The system's error, if the output fails otherwise.
+ */
 export async function writeLines(lines: Iterable<string> | AsyncIterable<string>): Promise<void> {
   let chunk = ''
-  /** Resolves with whether it has succeeded. The handler in `command-line.ts` gets the error of the stream. */
+  /** Resolves with whether the reader is still there. */
   const writeChunk = (): Promise<boolean> =>
-    new Promise((resolve) => {
-      process.stdout.write(chunk, (error) => resolve(!error))
+    new Promise((resolve, reject) => {
+      process.stdout.write(chunk, (error) =>
+        error && !hasCode(error, 'EPIPE') ? reject(error) : resolve(!error),
+      )
       chunk = ''
     })
   try {

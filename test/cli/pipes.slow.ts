@@ -1,4 +1,5 @@
-/** Checks how `dump` writes into a pipe. */
+/** Checks how the commands write to standard output. */
+import { spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -7,7 +8,7 @@ import { setTimeout } from 'node:timers/promises'
 import { expect, test } from 'vitest'
 import { openLog } from '../../src/api/holdfast.ts'
 import { temporaryDirectory } from '../support/temporary-directory.ts'
-import { start } from './command.ts'
+import { main, start } from './command.ts'
 
 const total = 20_000
 
@@ -44,4 +45,12 @@ test('dump gives a slow reader every line in a few writes, without a warning', a
   }
   expect([lines, (await counts).entries]).toEqual([total, total])
   expect((await counts).writes).toBeLessThan(total / 100)
+})
+
+test('a full disk under the output is no sign of corruption', () => {
+  const directory = join(temporaryDirectory(), 'log')
+  openLog(directory, { create: true }).close()
+  const command = ['-c', '"$@" >/dev/full', 'sh', process.execPath, main, 'inspect', directory]
+  const { status, stderr } = spawnSync('sh', command, { encoding: 'utf8' })
+  expect([status, stderr]).toEqual([3, expect.stringMatching(/^holdfast: ENOSPC.*\n$/)])
 })

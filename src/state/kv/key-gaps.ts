@@ -3,7 +3,7 @@
  * such a gap, so each hidden row is read about once.
  *
  *     rows   a  b  c  d  e  f  g  h       b to f have expired, or have a deletion in the buffer
- *     gap     [              )
+ *     gap       [           ]
  *
  * The owner must call {@link KeyGaps.reveal} for each key that stops being hidden, or start with a new instance.
  */
@@ -19,8 +19,8 @@ export interface KeySpan {
 }
 
 interface Gap extends KeySpan {
-  /** About how many hidden rows it holds. */
-  readonly rows: number
+  /** Higher for a gap that was used or split more recently. */
+  readonly usedAt: number
 }
 
 /** Sorts after every key, because those have only Latin-1 characters. */
@@ -48,9 +48,15 @@ function spanOfRow({ key }: Row): KeySpan {
   return { from, to: `${from}\0` }
 }
 
+function join(a: KeySpan, b: KeySpan): KeySpan {
+  const [first, last] = [a.from < b.from ? a : b, a.to > b.to ? a : b]
+  return { from: first.from, to: last.to }
+}
+
 export class KeyGaps {
   /** Disjoint, and in ascending order. */
-  readonly #gaps: Gap[] = [];
+  readonly #gaps: Gap[] = []
+  #uses = 0;
 
   /**
    * The state must not change while the caller iterates.
@@ -64,39 +70,42 @@ export class KeyGaps {
     isHidden: (row: Row) => boolean,
   ): Generator<Row, void, undefined> {
     const { reverse = false } = range
-    const whole = toKeySpan(range)
-    // The parts of the range that the read meets before and after `span`.
-    const before = (span: KeySpan, part: KeySpan): KeySpan =>
-      reverse ? { from: span.to, to: part.to } : { from: part.from, to: span.from }
+    let rest = toKeySpan(range)
+    /** The parts of `rest` that the read meets before and after `span`. */
+    const before = (span: KeySpan): KeySpan =>
+      reverse ? { ...rest, from: span.to } : { ...rest, to: span.from }
     const after = (span: KeySpan): KeySpan =>
-      reverse ? { from: whole.from, to: span.from } : { from: span.to, to: whole.to }
-    let lastShown: Row | undefined
-    const sinceLastShown = (): KeySpan => (lastShown ? after(spanOfRow(lastShown)) : whole)
-    let hidden = 0
-    let rows = Math.min(limit.rows, maxRowsPerRead)
-    for (let rest = whole; rest.from < rest.to; rows = Math.min(2 * rows, maxRowsPerRead)) {
+      reverse ? { ...rest, to: span.from } : { ...rest, from: span.to }
+    /** The hidden rows since the last one that was yielded. */
+    let run: { span: KeySpan; rows: number } | undefined
+    const extendRun = (span: KeySpan, rows: number): void => {
+      run = run ? { span: join(run.span, span), rows: run.rows + rows } : { span, rows }
+    }
+    const endRun = (): void => {
+      if (run && run.rows >= minRows) this.#add(run.span)
+      run = undefined
+    }
+    for (let rows = Math.min(limit.rows, maxRowsPerRead); rest.from < rest.to; ) {
       const gap = this.#firstIn(rest, reverse)
-      const part = gap ? before(gap, rest) : rest
+      const part = gap ? before(gap) : rest
       const page = part.from < part.to ? state.rows(toRowRange(part, reverse), { ...limit, rows }) : []
       for (const row of page) {
-        if (isHidden(row)) {
-          hidden += 1
-          continue
+        if (isHidden(row)) extendRun(spanOfRow(row), 1)
+        else {
+          endRun()
+          yield row
         }
-        if (hidden >= minRows) this.#add(before(spanOfRow(row), sinceLastShown()), hidden)
-        hidden = 0
-        lastShown = row
-        yield row
       }
       const last = page.at(-1)
-      if (last !== undefined) rest = after(spanOfRow(last))
-      else if (gap === undefined) break
-      else {
-        hidden += gap.rows
+      if (last !== undefined) {
+        rest = after(spanOfRow(last))
+        rows = Math.min(2 * rows, maxRowsPerRead)
+      } else if (gap !== undefined) {
         rest = after(gap)
-      }
+        extendRun(gap, minRows)
+      } else break
     }
-    if (hidden >= minRows) this.#add(sinceLastShown(), hidden)
+    endRun()
   }
 
   /** Splits the gap that contains a key, if there is one. */
@@ -105,11 +114,8 @@ export class KeyGaps {
     const gap = this.#gaps[at]
     if (gap === undefined || gap.from > keyString) return
     this.#gaps.splice(at, 1)
-    const rows = gap.rows / 2
-    // Otherwise the writes into a range that has long been collected would go on splitting its gaps.
-    if (rows < minRows) return
-    this.#add({ from: gap.from, to: keyString }, rows)
-    this.#add({ from: `${keyString}\0`, to: gap.to }, rows)
+    this.#add({ from: gap.from, to: keyString })
+    this.#add({ from: `${keyString}\0`, to: gap.to })
   }
 
   #firstIn(span: KeySpan, reverse: boolean): Gap | undefined {
@@ -121,21 +127,15 @@ export class KeyGaps {
     return gap && gap.from < span.to && gap.to > span.from ? gap : undefined
   }
 
-  /** Merges the span with the gaps that it touches. If there are too many, the smallest other one goes. */
-  #add({ from, to }: KeySpan, rows: number): void {
-    if (from >= to) return
+  /** Merges the span with the gaps that it touches. If there are too many, the least recently used one goes. */
+  #add(span: KeySpan): void {
+    if (span.from >= span.to) return
     const gaps = this.#gaps
-    const start = partitionPoint(gaps, (gap) => gap.to < from)
-    const end = partitionPoint(gaps, (gap) => gap.from <= to, start)
-    const [first, last] = start < end ? [gaps[start], gaps[end - 1]] : []
-    const added = {
-      from: first && first.from < from ? first.from : from,
-      to: last && last.to > to ? last.to : to,
-      rows,
-    }
-    gaps.splice(start, end - start, added)
-    if (gaps.length <= maxGaps) return
-    const smallest = gaps.filter((gap) => gap !== added).reduce((a, b) => (b.rows < a.rows ? b : a))
-    gaps.splice(gaps.indexOf(smallest), 1)
+    const start = partitionPoint(gaps, ({ to }) => to < span.from)
+    const end = partitionPoint(gaps, ({ from }) => from <= span.to, start)
+    const { from, to } = gaps.slice(start, end).reduce(join, span)
+    gaps.splice(start, end - start, { from, to, usedAt: ++this.#uses })
+    if (gaps.length > maxGaps)
+      gaps.splice(gaps.indexOf(gaps.reduce((a, b) => (b.usedAt < a.usedAt ? b : a))), 1)
   }
 }

@@ -232,8 +232,8 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
    *
    * @param commands Revisions must be consecutive, apart from jumps of `minRevisionJump` or more. Indexes may
    *   have gaps, and may repeat within the batch. They are copied, so the caller may reuse its buffers at once.
-   * @throws {InvalidArgumentError} If an argument has the wrong type, or the batch does not continue from
-   *   {@link applied}. Nothing is applied.
+   * @throws {InvalidArgumentError} If an argument has the wrong type, the batch has more than 1,000 MiB, or it
+   *   does not continue from {@link applied}. Nothing is applied.
    * @throws {CorruptionError} If a stored row is corrupt. Nothing is applied and the store fails.
    * @throws {WriteFailedError} If `inDoubt` is set, the store fails. Otherwise nothing is applied.
    */
@@ -269,7 +269,7 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
     options: { readonly time?: number | undefined } = {},
   ): Promise<readonly ApplyResult[]> {
     this.#lifecycle.assertServing('execute')
-    checkCommandList(commands)
+    checkCommandList(commands, (command) => command)
     checkOptions(options, ['time'])
     const copies = Array.from(commands, copyCommand)
     const { time: callersTime } = options

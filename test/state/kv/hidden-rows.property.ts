@@ -4,6 +4,7 @@ import { afterEach, describe, expect, type MockInstance, test, vi } from 'vitest
 import { FilesBackend } from '../../../src/state/kv/file-state/files-backend.ts'
 import type { Command, KeyValueStore } from '../../../src/state/kv/index.ts'
 import { BufferedBackend } from '../../../src/state/kv/lmdb-state/buffered-backend.ts'
+import { ChangeBuffer } from '../../../src/state/kv/lmdb-state/change-buffer.ts'
 import { LmdbTables } from '../../../src/state/kv/lmdb-state/tables.ts'
 import { applyNext } from '../../support/apply-next.ts'
 import { propertyParameters } from '../../support/property-parameters.ts'
@@ -128,8 +129,32 @@ describe.each(backends)('$name', (adapter) => {
       expect(store.size().keys).toBe(1)
     }
     expect(sumLengths(rows)).toBeLessThan(2200)
-    expect(sumLengths(expiries)).toBeLessThan(2200)
+    expect(sumLengths(expiries)).toBeLessThan(2500)
   })
+
+  test('a put that fits once a few keys have expired reads no others', async () => {
+    const store = await openExpired(2000)
+    const expiries = vi.spyOn(prototype, 'expiries')
+    const commands: Command[] = [{ kind: 'quota', quotaBytes: 6 * 2000 }, put(5000)]
+    expect(await applyNext(store, commands)).toMatchObject([{ code: 'OK' }, { code: 'OK' }])
+    expect(sumLengths(expiries)).toBeLessThan(50)
+  })
+
+  test.each([-1000, 0, 1000])(
+    'ascending puts from key %i on do not make scans read the expired keys again',
+    async (from) => {
+      const store = await openExpired(2000)
+      await applyNext(store, [{ kind: 'quota', quotaBytes: 0 }])
+      const rows = vi.spyOn(prototype, 'rows')
+      for (let at = 0; at < 40; at++) {
+        await applyNext(store, [
+          { kind: 'put', key: Buffer.from(`${10_000 + from + at}`.padStart(5, '0')), value },
+        ])
+        expect(store.scan({ limit: 100 }).items).toHaveLength(at + 2)
+      }
+      expect(sumLengths(rows)).toBeLessThan(3000)
+    },
+  )
 })
 
 test('a scan sees a key again when its caller brings an earlier clock', async () => {
@@ -156,4 +181,15 @@ test('a queue on LMDB reads a few rows for each key', async () => {
     await applyNext(store, [{ kind: 'delete', key }])
   }
   expect(sumLengths(reads)).toBeLessThan(10 * 900)
+})
+
+test('puts at the quota seldom search the write buffer of LMDB for expiries', async () => {
+  const store = await startStore(lmdbAdapter, {}, fastDirectory())
+  await applyNext(store, [{ kind: 'quota', quotaBytes: 600 }])
+  const searches = vi.spyOn(ChangeBuffer.prototype, 'expiriesIn')
+  for (let time = 0; time < 300; time++) {
+    await applyNext(store, [put(time, 110)], { time })
+    expect(store.size().bytes).toBeLessThanOrEqual(600)
+  }
+  expect(searches.mock.calls.length).toBeLessThan(10)
 })

@@ -2,10 +2,14 @@
  * Validates a batch before any of it is applied. Client mistakes such as an oversized key are not rejected
  * here: the command is already committed, so it produces a result code instead.
  */
-import { checkIndex, checkObject, formatValue, InvalidArgumentError } from '../../../base/index.ts'
+import { checkIndex, checkObject, InvalidArgumentError, invalidArgument } from '../../../base/index.ts'
 import { minRevisionJump } from '../../index.ts'
-import { type Command, copyCommand } from './command.ts'
+import { type Command, type CommandFields, copyCommand } from './command.ts'
 import { positionFields, type StatePosition } from './values.ts'
+
+/** With the overhead of its records, such a batch still fits into one commit of a journal. */
+const maxBatchBytes = 1000 * 2 ** 20
+const commandOverheadBytes = 64
 
 /** A command and its position. */
 export interface BatchCommand extends StatePosition {
@@ -17,7 +21,7 @@ export function copyBatch(
   commands: readonly BatchCommand[],
   through: StatePosition,
 ): [BatchCommand[], StatePosition] {
-  checkCommandList(commands)
+  checkCommandList(commands, ({ command }) => command)
   const end = copyPosition('through', through)
   const copies = Array.from(commands, (next) => {
     const { index, term, time, revision } = copyPosition('commands', next)
@@ -40,13 +44,30 @@ export function checkBatch(
   checkFollows('through', previous, through, previous.revision)
 }
 
-export function checkCommandList(commands: unknown): void {
-  if (!Array.isArray(commands))
-    throw new InvalidArgumentError(
-      'commands',
-      `Invalid commands: expected an array, got ${formatValue(commands)}`,
-    )
+/**
+ * Refuses a list that is too large for one commit, before any of it is copied.
+ * @param commandIn Returns the command of an item. Neither has been validated yet.
+ */
+export function checkCommandList<Item>(
+  commands: readonly Item[],
+  commandIn: (item: Item) => CommandFields | undefined,
+): void {
+  if (!Array.isArray(commands)) throw invalidArgument('commands', 'an array', commands)
+  let bytes = 0
+  for (const item of commands) {
+    const command = item && commandIn(item)
+    if (!command) throw invalidArgument('commands', 'a command in each item', command)
+    bytes +=
+      commandOverheadBytes + lengthOf(command.key) + lengthOf(command.value) + lengthOf(command.expected)
+    if (bytes > maxBatchBytes)
+      throw new InvalidArgumentError(
+        'commands',
+        `Cannot apply more than ${maxBatchBytes} bytes in one batch. Nothing was applied. Split the batch`,
+      )
+  }
 }
+
+const lengthOf = (field: unknown): number => (ArrayBuffer.isView(field) ? field.byteLength : 0)
 
 export function copyPosition(argument: string, position: StatePosition): StatePosition {
   checkObject(argument, position, '{ index, term, time, revision }')

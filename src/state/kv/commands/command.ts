@@ -93,7 +93,7 @@ function checkCommand(command: CommandFields): asserts command is Command {
   if (shape === undefined) throw invalidKind(command?.kind)
   for (const name of fieldNames) checkField(command, name, shape[name])
   const unknown = findUnknownField(command, propertyNames)
-  if (unknown !== undefined) throw invalid(`${command.kind} does not accept ${unknown}`)
+  if (unknown !== undefined) throw invalid(`${command.kind} does not accept ${formatValue(unknown)}`)
   const { quotaBytes = 0 } = command
   if (!Number.isSafeInteger(quotaBytes) || quotaBytes < 0)
     throw invalid(`quotaBytes must be a non-negative safe integer, got ${quotaBytes}`)

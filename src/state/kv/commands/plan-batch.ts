@@ -9,7 +9,7 @@ import { type ApplyState, type Decision, decide } from './apply.ts'
 import type { BatchCommand } from './check-batch.ts'
 import type { ResultCode } from './effects.ts'
 import { type Effect, encodeEffect } from './effects.ts'
-import { Usage } from './usage.ts'
+import { Usage, type VisibleSize } from './usage.ts'
 import {
   type AppliedState,
   compareExpiries,
@@ -77,16 +77,15 @@ export type KeyChange =
 /** Maximum number of expiries listed per batch, because one step of the clock can expire the entire state. */
 const maxExpiredKeys = 1000
 
-/** @param visibleBytesAt Returns the size of the keys and values of `reader` that are visible at a time. */
 export function planBatch(
   reader: PlanReader,
-  visibleBytesAt: (time: number) => number,
+  visible: VisibleSize,
   commands: readonly BatchCommand[],
   through: StatePosition,
   listsChanges: boolean,
 ): BatchPlan {
   const endTime = commands.reduce((latest, { time }) => Math.max(latest, time), 0)
-  const usage = new Usage(reader.counts().bytes, visibleBytesAt, endTime)
+  const usage = new Usage(reader.counts().bytes, visible, endTime)
   return new Planner(reader, usage, listsChanges).plan(commands, through)
 }
 

@@ -8,6 +8,12 @@
 import { partitionPoint } from '../../../base/index.ts'
 import { isVisible, type Row, summarizeRow } from './values.ts'
 
+/** The state before the batch. */
+export interface VisibleSize {
+  /** Returns whether the keys and values that are visible at `time` have at most `maxBytes`. */
+  isAtMost(maxBytes: number, time: number): boolean
+}
+
 interface Change {
   readonly expireAt: number
   /** Negative for a row that was removed. */
@@ -16,7 +22,7 @@ interface Change {
 
 export class Usage {
   readonly #storedBytes: number
-  readonly #visibleBytesAt: (time: number) => number
+  readonly #before: VisibleSize
   readonly #endTime: number
   /** The growth of all rows, and of those that are visible. */
   #growth = 0
@@ -25,13 +31,10 @@ export class Usage {
   readonly #expiring: Change[] = []
   #expiredChanges = 0
 
-  /**
-   * @param visibleBytesAt Returns the size of the rows from before the batch that are visible at a time.
-   * @param endTime The latest time of a command in the batch.
-   */
-  constructor(storedBytes: number, visibleBytesAt: (time: number) => number, endTime: number) {
+  /** @param endTime The latest time of a command in the batch. */
+  constructor(storedBytes: number, before: VisibleSize, endTime: number) {
     this.#storedBytes = storedBytes
-    this.#visibleBytesAt = visibleBytesAt
+    this.#before = before
     this.#endTime = endTime
   }
 
@@ -47,7 +50,7 @@ export class Usage {
     const end = this.#positionAfter(time)
     for (const { bytes } of this.#expiring.slice(this.#expiredChanges, end)) this.#visibleGrowth -= bytes
     this.#expiredChanges = end
-    return this.#visibleBytesAt(time) + this.#visibleGrowth <= maxBytes
+    return this.#before.isAtMost(maxBytes - this.#visibleGrowth, time)
   }
 
   #count(row: Row, sign: 1 | -1, time: number): void {

@@ -35,12 +35,12 @@ export class ExpiryWindow {
   /** Returns `state.expiries(range, limit)`. Every change to `state` must have been passed to `update`. */
   read(state: StateReader, range: ExpiryRange, limit: number): ExpiryEntry[] {
     if (!this.#covers(range, limit)) {
-      if (limit > this.#maxEntries) return state.expiries(range, limit)
       this.#entries = state
         .expiries({ from: range.from, to: never }, this.#maxEntries)
         .map(({ expireAt, key }) => ({ expireAt, keyString: keyToString(key) }))
       this.#from = range.from
       this.#reachesEnd = this.#entries.length < this.#maxEntries
+      if (!this.#covers(range, limit)) return state.expiries(range, limit)
     }
     const start = this.#countBefore(range.from)
     return this.#entries

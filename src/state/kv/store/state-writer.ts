@@ -73,8 +73,7 @@ export class StateWriter {
     try {
       checkBatch(commands, through, this.#backend.applied)
       onChecked?.()
-      const visibleBytesAt = (time: number): number => this.visible.totalsAt(time).bytes
-      const plan = planBatch(this.#backend, visibleBytesAt, commands, through, this.#watchers.isActive)
+      const plan = planBatch(this.#backend, this.visible, commands, through, this.#watchers.isActive)
       await this.#write(plan)
       return plan.results
     } catch (error) {

@@ -10,6 +10,7 @@ import { planBatch } from '../../../../src/state/kv/commands/plan-batch.ts'
 import { encodeApplied, isVisible, type StatePosition } from '../../../../src/state/kv/commands/values.ts'
 import { FilesBackend, type FilesBackendOptions } from '../../../../src/state/kv/file-state/files-backend.ts'
 import type { BatchCommand } from '../../../../src/state/kv/index.ts'
+import { VisibleState } from '../../../../src/state/kv/store/visible-state.ts'
 
 interface OpenedBackend {
   readonly backend: FilesBackend
@@ -67,7 +68,7 @@ export async function applyCommands(
 ): Promise<void> {
   const plan = planBatch(
     backend,
-    () => backend.counts().bytes,
+    new VisibleState(backend),
     ...nextBatch(backend.applied, commands, { term }),
     false,
   )

@@ -19,7 +19,13 @@ export type {
   WriteLabel,
 } from './log-store.ts'
 export { MemoryLog, type MemoryLogOptions } from './memory-log.ts'
-export { EntryPacker, maxLogValueBytes, type PackedEntries, type PackedOp } from './packed-entries.ts'
+export {
+  checkCommitBytes,
+  EntryPacker,
+  maxLogValueBytes,
+  type PackedEntries,
+  type PackedOp,
+} from './packed-entries.ts'
 export {
   type EngineKind,
   kindKey,

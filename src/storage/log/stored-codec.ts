@@ -15,7 +15,6 @@ import {
   messageOf,
 } from '../../base/index.ts'
 import type { DeferrableOp, LogStore } from './log-store.ts'
-import { checkCommitBytes } from './packed-entries.ts'
 import { type ReservedKey, writeReserved } from './reserved-keys.ts'
 
 const defaultName = 'custom'
@@ -82,19 +81,19 @@ export class StoredCodec<T> {
   }
 
   /**
-   * Refuses values that are certain to exceed one commit, before any is copied. The size of other values is known
-   * only once they are encoded.
+   * Returns a lower bound on the size of values, so that too many can be refused before any is copied. It counts
+   * only bytes, because the size of other values is known once they are encoded.
    */
-  checkTotalSize<Item>(items: readonly Item[], valueIn: (item: Item) => unknown): void {
-    if (!uncompressedNames.includes(this.#name)) return
+  minBytesOf<Item>(items: readonly Item[], valueIn: (item: Item) => unknown): number {
+    if (!uncompressedNames.includes(this.#name) || !Array.isArray(items)) return 0
     let bytes = 0
     for (const item of items) {
       // The encoder refuses the first hole, and a sparse array can have billions.
-      if (item === undefined) return
+      if (item === undefined) break
       const value = valueIn(item)
       if (value instanceof Uint8Array) bytes += value.length
     }
-    checkCommitBytes(bytes)
+    return bytes
   }
 
   decode(bytes: Uint8Array): T {

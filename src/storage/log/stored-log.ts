@@ -528,7 +528,7 @@ const kindsThatKeepEnd: readonly unknown[] = ['setMeta', 'deleteMeta', 'trim']
 
 /** Returns whether `ops`, which may be invalid, could have been meant to change the index of the next entry. */
 function mayMoveEnd(ops: readonly LogOp[]): boolean {
-  return !Array.isArray(ops) || !ops.every((op) => kindsThatKeepEnd.includes(op?.kind))
+  return !Array.isArray(ops) || ops.findIndex((op) => !kindsThatKeepEnd.includes(op?.kind)) !== -1
 }
 
 /** The log and its caller never share a buffer. */

@@ -17,7 +17,7 @@ import {
   paxosEngineSites,
 } from '../../base/index.ts'
 import type { LabeledLog, LogStore, PackedEntries, PackedOp } from '../log/index.ts'
-import { EngineLog, EntryPacker, StoredCodec, writeReserved } from '../log/index.ts'
+import { checkCommitBytes, EngineLog, EntryPacker, StoredCodec, writeReserved } from '../log/index.ts'
 import {
   describeTermlessLog,
   type LogTermView,
@@ -180,6 +180,7 @@ export class PaxosCore<T, S> {
 
   #prepare(operation: string, ops: readonly PaxosOp<T, S>[], packer: EntryPacker): PackedOp[] {
     try {
+      checkCommitBytes(ops.reduce((sum, op) => sum + this.#minBytesOf(op), 0))
       const logOps = ops.flatMap((op) => this.#translate(op, packer))
       for (const op of ops) checkFields('ops', op, opFields[op.kind])
       return logOps.concat(this.#recordSnapshotIdx(ops, this.isStrict ? this.#check(ops) : undefined))
@@ -278,6 +279,13 @@ export class PaxosCore<T, S> {
     return this.snapshots.findCovering(purgeBoundary.index, contains)
   }
 
+  /** `op` has not been validated yet. */
+  #minBytesOf(op: PaxosOp<T, S>): number {
+    if (op?.kind === 'appendEntry') return this.#entryCodec.minBytesOf([op.entry], (entry) => entry)
+    const hasEntries = op?.kind === 'appendEntries' || op?.kind === 'appendOnPrefix'
+    return hasEntries ? this.#entryCodec.minBytesOf(op.entries, (entry) => entry) : 0
+  }
+
   #translate(op: PaxosOp<T, S>, packer: EntryPacker): PackedOp[] {
     switch (op?.kind) {
       case 'appendEntry':
@@ -334,7 +342,6 @@ export class PaxosCore<T, S> {
     if (!Array.isArray(entries)) {
       throw new InvalidArgumentError('entries', `Invalid entries ${formatValue(entries)}: expected an array`)
     }
-    this.#entryCodec.checkTotalSize(entries, (entry) => entry)
     for (let position = 0; position < entries.length; position++)
       packer.add(this.#entryCodec.encode(entries[position] as T, nameOfEntry, position))
     return packer.finish()

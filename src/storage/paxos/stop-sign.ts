@@ -2,6 +2,7 @@
 import { isUint8Array } from 'node:util/types'
 import { createCborCodec } from '../../base/codec/index.ts'
 import { checkFields, copyBytes, formatValue, InvalidArgumentError } from '../../base/index.ts'
+import { maxLogValueBytes } from '../log/index.ts'
 
 /** Quorum sizes for the two phases of Paxos. Their sum must exceed the number of nodes. */
 export interface FlexibleQuorum {
@@ -67,8 +68,8 @@ function validateStopSign(stopSign: StopSign): string | undefined {
   const config = stopSign?.nextConfig
   if (typeof config !== 'object' || config === null) return 'nextConfig must be an object'
   if (!isCount(config.configurationId)) return 'nextConfig.configurationId must be an integer >= 0'
-  // Copy with Array.from, because every() skips holes in sparse arrays.
-  if (!Array.isArray(config.nodes) || !Array.from(config.nodes).every(isCount))
+  // Avoid every(), which skips the holes of a sparse array.
+  if (!Array.isArray(config.nodes) || config.nodes.findIndex((node) => !isCount(node)) !== -1)
     return 'nextConfig.nodes must be an array of integers >= 0'
   const quorum = config.flexibleQuorum
   if (quorum !== undefined && !(isCount(quorum?.readQuorumSize) && isCount(quorum?.writeQuorumSize))) {
@@ -76,6 +77,8 @@ function validateStopSign(stopSign: StopSign): string | undefined {
   }
   if (stopSign.metadata !== undefined && !isUint8Array(stopSign.metadata))
     return 'metadata must be a Uint8Array'
+  if ((stopSign.metadata?.length ?? 0) > maxLogValueBytes)
+    return `metadata must have at most ${maxLogValueBytes} bytes`
   return undefined
 }
 

@@ -9,7 +9,14 @@ import {
   raftEngineSites,
 } from '../../base/index.ts'
 import type { LabeledLog, LogStore, PackedEntries, PackedOp } from '../log/index.ts'
-import { EngineLog, EntryPacker, StoredCodec, UndeliveredRejection, writeReserved } from '../log/index.ts'
+import {
+  checkCommitBytes,
+  EngineLog,
+  EntryPacker,
+  StoredCodec,
+  UndeliveredRejection,
+  writeReserved,
+} from '../log/index.ts'
 import {
   copyStoredEntry,
   type EntryHeader,
@@ -274,7 +281,7 @@ export class RaftCore<T> {
   }
 
   #pack(entries: readonly RaftEntry<T>[], packer: EntryPacker): PackedEntries {
-    this.#codec.checkTotalSize(entries, ({ data }) => data)
+    checkCommitBytes(this.#codec.minBytesOf(entries, ({ data }) => data))
     for (let position = 0; position < entries.length; position++) {
       const entry = entries[position] as RaftEntry<T>
       packEntry(packer, entry, this.#encode(entry, nameOfData, position))

@@ -51,7 +51,10 @@ export class StaleEntries {
   /** Returns the first uncommitted entry that `write` contradicts, unless the write is from an earlier term. */
   find(state: RaftState, write: RequestedWrite | undefined): StaleEntry | undefined {
     const { hardState, snapshot, entries } = write ?? {}
-    const ids = [snapshot, entries].flat().filter(isLogId)
+    // `Object.values` skips the holes of a sparse array without visiting them, and there can be billions.
+    const ids = [snapshot]
+      .concat(Array.isArray(entries) ? Object.values(entries) : (entries as LogId | undefined))
+      .filter(isLogId)
     const isConflict = ({ index, term }: LogId): boolean =>
       index > state.boundary.index && index <= state.lastIndex && termAt(state, index) !== term
     const index = ids.find(isConflict)?.index

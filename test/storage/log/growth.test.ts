@@ -68,12 +68,34 @@ test.each(
         hardState: { currentTerm: 1, votedFor: 1 },
         entries: tooMany.map((data, at) => ({ index: at + 1, term: 1, kind: 'command', data })),
       }),
+    'Paxos operations': () =>
+      PaxosStorage.open('/log', options()).writeAtomically(
+        tooMany.map((entry) => ({ kind: 'appendEntry', entry })),
+      ),
     'Paxos entries': () => PaxosStorage.open('/log', options()).appendEntries(tooMany),
   }),
 )('more than 1 GiB of %s are refused before any is copied', (_, write) => {
   const copies = vi.spyOn(EntryPacker.prototype, 'add')
   expect(write).toThrow(/in one commit. Split the commit/)
   expect(copies).not.toHaveBeenCalled()
+})
+
+test('a sparse array is refused at its first hole', async () => {
+  const holes = new Array(2 ** 32 - 1)
+  await expect(openLog('/log', options()).write(holes)).rejects.toThrow(InvalidArgumentError)
+  await expect(RaftStorage.open('/log', options()).save({ entries: holes })).rejects.toThrow(
+    InvalidArgumentError,
+  )
+  const paxos = PaxosStorage.open('/log', options())
+  expect(() => paxos.appendEntries(holes)).toThrow(InvalidArgumentError)
+  expect(() => paxos.setStopsign({ nextConfig: { configurationId: 2, nodes: holes } })).toThrow(
+    InvalidArgumentError,
+  )
+})
+
+test('a stop sign above the limit of a value is refused', () => {
+  const stopSign = { nextConfig: { configurationId: 2, nodes: [1] }, metadata: new Uint8Array(300 * 2 ** 20) }
+  expect(() => PaxosStorage.open('/log', options()).setStopsign(stopSign)).toThrow(InvalidArgumentError)
 })
 
 const doubled = (leaf: unknown) => Array.from({ length: 40 }).reduce((value) => [value, value], leaf)

@@ -318,8 +318,7 @@ export class SyscallReplayer {
         scopes: [file && { node: file.node, isDataOnly: name === 'fdatasync', changeCount }],
       }
     }
-    // A filtered trace can omit an open, so the descriptor may still be mapped to a directory.
-    if (effect !== 'write' || file === undefined || !this.#disk.contentOf(file.node)) return undefined
+    if (effect !== 'write' || !this.#isWritable(file)) return undefined
     const bytes = bytesOfWrite(call)
     if (args[1]?.includes('"...')) this.unsupported ??= `makes a ${name} call that is too large to record`
     const flags = args[4] ?? ''
@@ -579,7 +578,7 @@ export class SyscallReplayer {
 
   #allocate({ args }: TracedCall, origin: ChangeOrigin): void {
     const file = this.#fileAt(args[0])
-    if (file === undefined) return
+    if (!this.#isWritable(file)) return
     const [, mode = ''] = args
     const [offset = 0, length = 0] = args.slice(2).map(parseTracedNumber)
     const size = this.#fileSize(file.node)
@@ -604,7 +603,7 @@ export class SyscallReplayer {
     const content = source && this.#disk.contentOf(source.node)
     if (target !== undefined && source === undefined)
       this.unsupported ??= `fills ${this.#formatPath(to)} with ${name} from outside its directory`
-    if (target === undefined || source === undefined || content === undefined) return
+    if (!this.#isWritable(target) || source === undefined || content === undefined) return
     const sourceOffset = parseTracedNumber(fromOffset?.slice(1)) ?? source.position
     const length = name === 'ioctl' ? content.size : count
     const requested = Number(args[name === 'sendfile' ? 3 : 4])
@@ -662,6 +661,11 @@ export class SyscallReplayer {
     const descriptor = parseTracedNumber(argument)
     const node = argument?.endsWith('(deleted)') ? undefined : this.#nodeAt(path)
     return this.#files.get(`${descriptor} ${node}`) ?? this.#files.get(`${descriptor}`)
+  }
+
+  /** A filtered trace can omit an open, so the descriptor of a file may still be mapped to a directory. */
+  #isWritable(file: OpenFile | undefined): file is OpenFile {
+    return file !== undefined && this.#disk.contentOf(file.node) !== undefined
   }
 
   #formatPath(argument: string | undefined): string {

@@ -35,6 +35,24 @@ test.each([
   },
 )
 
+const [source, target] = [`4<${escapeText('/data/source')}>`, descriptor('/data/new')]
+
+test.each([
+  { name: 'copy_file_range', args: [source, 'NULL', target, 'NULL', '1', '0'], result: '1' },
+  { name: 'sendfile', args: [target, source, 'NULL', '1'], result: '1' },
+  { name: 'ioctl', args: [target, 'FICLONE', source], result: '0' },
+  { name: 'fallocate', args: [target, 'FALLOC_FL_ZERO_RANGE', '0', '1'], result: '0' },
+])('does not apply $name to the directory that last had its descriptor', (call) => {
+  const replayer = new SyscallReplayer({ root: '/data', disk: DiskState.empty(), volatileFiles: [] })
+  const apply = (next: typeof call) => [...replayer.apply({ thread: 1, ...next })]
+  apply(open('/data/source', 'O_CREAT', source))
+  apply({ name: 'ftruncate', args: [source, '10'], result: '0' })
+  apply(open('/data', 'O_RDONLY'))
+  const before = replayer.disk
+  apply(call)
+  expect(replayer.disk).toBe(before)
+})
+
 test.each([
   ['/data/d', ['data']],
   ['/data/d/f', ['name', 'data']],

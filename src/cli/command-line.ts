@@ -5,7 +5,7 @@ import { checkOptions, messageOf } from '../base/index.ts'
 import { explainDeniedAccess } from './denied-access.ts'
 import { type ExitCode, exitCodeForError, exitCodes } from './exit-codes.ts'
 import type { ToolExtension } from './extension.ts'
-import { setProgramName, writeError } from './output.ts'
+import { setProgramName, writeError, writeLines } from './output.ts'
 
 /** A command of a program, beside `inspect`, `verify` and `dump`. */
 export interface ToolCommand {
@@ -63,12 +63,17 @@ export async function runCommandLine(options: CommandLineOptions): Promise<numbe
   const { name, description, version, commands = [], extension } = options
   setProgramName(name)
   let exitCode: number = exitCodes.success
+  /** What Commander prints to standard output. */
+  const help: string[] = []
   const program = new Command(name)
     .description(description)
     .version(version, '--version')
     .addHelpText('after', accessHelp)
     .addHelpText('afterAll', exitCodeHelp)
-    .configureOutput({ outputError: (text, write) => write(text.replace(/^error:/, `${name}:`)) })
+    .configureOutput({
+      writeOut: (text) => void help.push(...text.replace(/\n$/, '').split('\n')),
+      outputError: (text, write) => write(text.replace(/^error:/, `${name}:`)),
+    })
     .showHelpAfterError(`See "${name} --help".`)
     .exitOverride()
   const add = (definition: ToolCommand): Command => {
@@ -108,8 +113,13 @@ export async function runCommandLine(options: CommandLineOptions): Promise<numbe
   // `writeLines` reports the errors of standard output, and those of standard error have nowhere to go.
   for (const stream of [process.stdout, process.stderr]) stream.on('error', () => undefined)
   try {
-    if (process.argv.length > 2) await program.parseAsync()
-    else program.outputHelp()
+    try {
+      if (process.argv.length > 2) await program.parseAsync()
+      else program.outputHelp()
+    } finally {
+      // Commander throws after --help.
+      await writeLines(help)
+    }
     return exitCode
   } catch (error) {
     return report(error)

@@ -47,10 +47,13 @@ test('dump gives a slow reader every line in a few writes, without a warning', a
   expect((await counts).writes).toBeLessThan(total / 100)
 })
 
-test('a full disk under the output is no sign of corruption', () => {
-  const directory = join(temporaryDirectory(), 'log')
-  openLog(directory, { create: true }).close()
-  const command = ['-c', '"$@" >/dev/full', 'sh', process.execPath, main, 'inspect', directory]
-  const { status, stderr } = spawnSync('sh', command, { encoding: 'utf8' })
-  expect([status, stderr]).toEqual([3, expect.stringMatching(/^holdfast: ENOSPC.*\n$/)])
-})
+test.each(['inspect', '--help'])(
+  'a full disk under the output of %s is reported, and not as corruption',
+  (name) => {
+    const directory = join(temporaryDirectory(), 'log')
+    openLog(directory, { create: true }).close()
+    const command = ['-c', '"$@" >/dev/full', 'sh', process.execPath, main, name, directory]
+    const { status, stderr } = spawnSync('sh', command, { encoding: 'utf8' })
+    expect([status, stderr]).toEqual([3, expect.stringMatching(/^holdfast: ENOSPC.*\n$/)])
+  },
+)

@@ -545,8 +545,13 @@ export class PaxosStorage<T, S = unknown> {
     this.#refuseExtra('writeAtomically(ops)', extra)
     if (!Array.isArray(ops))
       throw this.#core.batches.noteFailure(invalidArgument('ops', 'an array of operations', ops))
-    // Array.from turns holes into `undefined`, so that they are rejected instead of skipped.
-    this.#core.write(paxosAtomicWriteName, Array.from(ops))
+    // The copy has `undefined` for a hole, which is then rejected. It ends there, because there can be billions.
+    const copy: PaxosOp<T, S>[] = []
+    for (const op of ops) {
+      copy.push(op)
+      if (op === undefined) break
+    }
+    this.#core.write(paxosAtomicWriteName, copy)
   }
 
   /**

@@ -87,6 +87,7 @@ test('a sparse array is refused at its first hole', async () => {
     InvalidArgumentError,
   )
   const paxos = PaxosStorage.open('/log', options())
+  expect(() => paxos.writeAtomically(holes)).toThrow(InvalidArgumentError)
   expect(() => paxos.appendEntries(holes)).toThrow(InvalidArgumentError)
   expect(() => paxos.setStopsign({ nextConfig: { configurationId: 2, nodes: holes } })).toThrow(
     InvalidArgumentError,

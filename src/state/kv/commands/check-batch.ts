@@ -57,8 +57,7 @@ export function checkCommandList<Item>(
   for (const item of commands) {
     const command = item && commandIn(item)
     if (!command) throw invalidArgument('commands', 'a command in each item', command)
-    bytes +=
-      commandOverheadBytes + lengthOf(command.key) + lengthOf(command.value) + lengthOf(command.expected)
+    bytes += commandOverheadBytes + bytesIn(command.key) + bytesIn(command.value) + bytesIn(command.expected)
     if (bytes > maxBatchBytes)
       throw new InvalidArgumentError(
         'commands',
@@ -67,7 +66,7 @@ export function checkCommandList<Item>(
   }
 }
 
-const lengthOf = (field: unknown): number => (ArrayBuffer.isView(field) ? field.byteLength : 0)
+const bytesIn = (field: unknown): number => (ArrayBuffer.isView(field) ? field.byteLength : 0)
 
 export function copyPosition(argument: string, position: StatePosition): StatePosition {
   checkObject(argument, position, '{ index, term, time, revision }')

@@ -28,7 +28,7 @@ interface Totals {
   bytes: number
 }
 
-const sampledRows = [16, 256]
+const allRows = Number.MAX_SAFE_INTEGER
 
 export class VisibleState {
   readonly #backend: Backend
@@ -57,28 +57,33 @@ export class VisibleState {
   }
 
   totalsAt(time: number): Readonly<Totals> {
-    const totals = { ...this.#subtractExpired(time, Number.MAX_SAFE_INTEGER), time }
-    this.#totals = this.#unlessCollected(totals)
-    return totals
+    return this.#subtractExpired(time, allRows)
   }
 
   /** Returns whether the keys and values that are visible at `time` have at most `maxBytes`. */
   isAtMost(maxBytes: number, time: number): boolean {
     // A few expired rows usually make room for a write, which then need not read all the others.
-    if (sampledRows.some((rows) => this.#subtractExpired(time, rows).bytes <= maxBytes)) return true
-    return this.totalsAt(time).bytes <= maxBytes
+    return [16, 256, allRows].some((rows) => this.#subtractExpired(time, rows).bytes <= maxBytes)
   }
 
-  /** Returns the latest totals before `time`, without up to `limit` of the rows that have expired since. */
+  /**
+   * Returns the latest totals before `time`, without up to `limit` of the rows that have expired since. If those are
+   * all, the result is exact, and is remembered.
+   */
   #subtractExpired(time: number, limit: number): Totals {
     this.#catchUp()
     const backend = this.#backend
     const known = this.#totals
     if (known?.time === time) return known
     const totals = known && known.time < time ? { ...known } : { ...backend.counts(), time: 0 }
-    for (const { key } of backend.expiries({ from: totals.time + 1, to: time + 1 }, limit)) {
+    const expired = backend.expiries({ from: totals.time + 1, to: time + 1 }, limit)
+    for (const { key } of expired) {
       const row = backend.borrowRow(key, keyToString(key))
       if (row !== undefined) count(totals, summarizeRow(row), -1)
+    }
+    if (expired.length < limit) {
+      totals.time = time
+      this.#totals = this.#unlessCollected(totals)
     }
     return totals
   }

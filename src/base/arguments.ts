@@ -34,6 +34,16 @@ export function checkObject(argument: string, value: unknown, expected: string):
   throw invalidArgument(argument, expected, value)
 }
 
+/**
+ * Returns `items`, or a copy that ends with `undefined` at its first hole, which validation then refuses. Methods
+ * such as `every` would skip the holes, and a sparse array can have billions.
+ */
+export function throughFirstHole<T>(items: readonly T[]): readonly T[] {
+  for (let position = 0; position < items.length; position++)
+    if (items[position] === undefined) return Array.from(items.slice(0, position + 1))
+  return items
+}
+
 const maxQuotedLength = 40
 const quotedBigintEnd = 10n ** BigInt(maxQuotedLength)
 

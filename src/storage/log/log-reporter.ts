@@ -18,6 +18,7 @@ import {
   reportFailure,
   reportOpenFailure,
   type StoreObserver,
+  throughFirstHole,
   toReadError,
   type WriteEvent,
   WriteFailedError,
@@ -54,13 +55,7 @@ export function labelOf(operation: 'write' | 'defer', ops: readonly LogOp[]): Wr
   if (!Array.isArray(ops)) return { operation }
   const nameOf = (op: LogOp) =>
     Object.hasOwn(operationNames, op?.kind) ? operationNames[op.kind] : operation
-  const parts: string[] = []
-  // Validation ends at the first hole too, and a sparse array can have billions.
-  for (const op of ops) {
-    parts.push(nameOf(op))
-    if (op === undefined) break
-  }
-  return { operation, parts }
+  return { operation, parts: Array.from(throughFirstHole(ops), nameOf) }
 }
 
 /** Reports a failure to open or remove `log` in the container at `directory`, and returns `error`. */

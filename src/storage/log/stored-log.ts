@@ -17,6 +17,7 @@ import {
   InjectedFailure,
   type StoreObserver,
   silentObserver,
+  throughFirstHole,
   WriteGuard,
   withOpenErrors,
 } from '../../base/index.ts'
@@ -528,7 +529,7 @@ const kindsThatKeepEnd: readonly unknown[] = ['setMeta', 'deleteMeta', 'trim']
 
 /** Returns whether `ops`, which may be invalid, could have been meant to change the index of the next entry. */
 function mayMoveEnd(ops: readonly LogOp[]): boolean {
-  return !Array.isArray(ops) || ops.findIndex((op) => !kindsThatKeepEnd.includes(op?.kind)) !== -1
+  return !Array.isArray(ops) || !throughFirstHole(ops).every((op) => kindsThatKeepEnd.includes(op?.kind))
 }
 
 /** The log and its caller never share a buffer. */

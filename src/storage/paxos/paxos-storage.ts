@@ -18,6 +18,7 @@ import {
   formatValue,
   InvalidArgumentError,
   invalidArgument,
+  throughFirstHole,
   UnavailableError,
 } from '../../base/index.ts'
 import type { LabeledLog, LogStore, OpenLogOptions, ReadLimit } from '../log/index.ts'
@@ -545,13 +546,7 @@ export class PaxosStorage<T, S = unknown> {
     this.#refuseExtra('writeAtomically(ops)', extra)
     if (!Array.isArray(ops))
       throw this.#core.batches.noteFailure(invalidArgument('ops', 'an array of operations', ops))
-    // The copy has `undefined` for a hole, which is then rejected. It ends there, because there can be billions.
-    const copy: PaxosOp<T, S>[] = []
-    for (const op of ops) {
-      copy.push(op)
-      if (op === undefined) break
-    }
-    this.#core.write(paxosAtomicWriteName, copy)
+    this.#core.write(paxosAtomicWriteName, Array.from(throughFirstHole(ops)))
   }
 
   /**

@@ -1,7 +1,13 @@
 /** Encoding of stop signs. A stop sign is the final entry of a cluster configuration. */
 import { isUint8Array } from 'node:util/types'
 import { createCborCodec } from '../../base/codec/index.ts'
-import { checkFields, copyBytes, formatValue, InvalidArgumentError } from '../../base/index.ts'
+import {
+  checkFields,
+  copyBytes,
+  formatValue,
+  InvalidArgumentError,
+  throughFirstHole,
+} from '../../base/index.ts'
 import { maxLogValueBytes } from '../log/index.ts'
 
 /** Quorum sizes for the two phases of Paxos. Their sum must exceed the number of nodes. */
@@ -68,8 +74,7 @@ function validateStopSign(stopSign: StopSign): string | undefined {
   const config = stopSign?.nextConfig
   if (typeof config !== 'object' || config === null) return 'nextConfig must be an object'
   if (!isCount(config.configurationId)) return 'nextConfig.configurationId must be an integer >= 0'
-  // Avoid every(), which skips the holes of a sparse array.
-  if (!Array.isArray(config.nodes) || config.nodes.findIndex((node) => !isCount(node)) !== -1)
+  if (!Array.isArray(config.nodes) || !throughFirstHole(config.nodes).every(isCount))
     return 'nextConfig.nodes must be an array of integers >= 0'
   const quorum = config.flexibleQuorum
   if (quorum !== undefined && !(isCount(quorum?.readQuorumSize) && isCount(quorum?.writeQuorumSize))) {

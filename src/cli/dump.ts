@@ -8,7 +8,7 @@ import { CliUsageError } from './errors.ts'
 import { type ExitCode, exitCodes } from './exit-codes.ts'
 import { formatInline, toJson } from './format.ts'
 import type { InspectOptions } from './inspect.ts'
-import { writeError, writeLines } from './output.ts'
+import { writeAsLines, writeError } from './output.ts'
 import { noProgress } from './progress.ts'
 import { BadSectors } from './stores/bad-sectors.ts'
 import { DirectoryViews } from './stores/directory-views.ts'
@@ -32,14 +32,12 @@ export async function dump(directory: string, options: InspectOptions & IndexRan
   const decode = await loadDecoder(options.decode)
   let hasErrors = false
   const omissions: string[] = []
-  async function* lines(): AsyncIterable<string> {
-    for await (const item of readItems(new Path(directory), options, (text) => omissions.push(text))) {
-      hasErrors ||= isIntegrityError(item)
-      const value = toJson(item, decode)
-      yield options.json ? JSON.stringify(value) : formatInline(value, '  ')
-    }
-  }
-  await writeLines(lines())
+  const items = readItems(new Path(directory), options, (text) => omissions.push(text))
+  await writeAsLines(items, (item) => {
+    hasErrors ||= isIntegrityError(item)
+    const value = toJson(item, decode)
+    return options.json ? JSON.stringify(value) : formatInline(value, '  ')
+  })
   for (const omission of omissions) writeError(`warning: the output leaves out ${omission}`)
   if (!hasErrors) return exitCodes.success
   writeError('some data is unreadable; run the command "verify" for details')
@@ -91,7 +89,8 @@ async function* readStore(
 ): AsyncGenerator<Item | IntegrityError> {
   try {
     for await (const item of store.items(noProgress, range))
-      yield* isIntegrityError(item) ? [item] : splitItem(item, decoder)
+      if (isIntegrityError(item) || !('parts' in item)) yield item
+      else yield* splitItem(item, decoder)
     if (range === undefined) yield* store.metadata?.() ?? []
     yield* store.openErrors
   } finally {

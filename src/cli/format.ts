@@ -12,13 +12,14 @@ import type { Item, ReportFields } from './stores/store.ts'
 
 type Json = string | number | boolean | null | readonly Json[] | JsonObject
 interface JsonObject {
-  readonly [name: string]: Json
+  [name: string]: Json
+  [textForm]?: (separator: string) => string
 }
 
 type Decoded = { readonly data?: Json; readonly decodeError?: string }
 
-/** The objects that are formatted in a way of their own. Tracked by identity, because user data can have any shape. */
-const textForms = new WeakMap<object, (separator: string) => string>()
+/** Formats an object in a way of its own. It is a symbol, because user data can have any name. */
+const textForm: unique symbol = Symbol('textForm')
 
 /**
  * A larger payload is shown without `text` or `data`, which could make its line exceed the maximum length of
@@ -41,38 +42,36 @@ export function toJson(report: unknown, decode?: Decoder): Json {
   if (Array.isArray(report)) return report.map((child) => toJson(child, decode))
   if (typeof report !== 'object' || report === null || report instanceof Uint8Array)
     return valueToJson(report)
-  const { data, decoder, ...context } = report as Item
-  const fields = Object.fromEntries(
-    definedFields(context).map(([name, child]) => [name, toJson(child, decode)]),
-  )
-  return data === undefined ? fields : withPayload(fields, data, context, decode ?? decoder)
+  const item = report as Item
+  const fields: JsonObject = {}
+  for (const name in item)
+    if (name !== 'data' && name !== 'decoder' && item[name] !== undefined)
+      fields[name] = toJson(item[name], decode)
+  const { data } = item
+  if (data === undefined) return fields
+  fields['bytes'] = data.length
+  return withPayload(fields, data, decodePayload(item, data, decode ?? item.decoder))
 }
 
-function withPayload(
-  fields: JsonObject,
-  data: Uint8Array,
-  context: ReportFields,
-  decode: Decoder | undefined,
-): Json {
-  const { base64, text } = encodeBytes(data)
-  const decoded: Decoded =
-    decode && data.length <= maxReadableBytes ? tryDecode(() => decode(data, context)) : {}
-  const head = { ...fields, bytes: data.length }
-  const json = {
-    ...head,
-    base64,
-    ...(text !== undefined && decoded.data === undefined && { text }),
-    ...decoded,
-  }
+/** `dump` calls this for each item, so it avoids spreads, which V8 makes slow if other fields follow. */
+function withPayload(head: JsonObject, bytes: Uint8Array, { data, decodeError }: Decoded): Json {
+  const { base64, text } = encodeBytes(bytes)
+  const json = Object.assign({} as JsonObject, head)
+  json['base64'] = base64
+  if (data !== undefined) json['data'] = data
+  else if (text !== undefined) json['text'] = text
+  if (decodeError !== undefined) json['decodeError'] = head['decodeError'] = decodeError
   return withTextForm(json, (separator) => {
-    const shown = decoded.data === undefined ? formatBytes(data, text) : formatNested(decoded.data)
-    return formatObject({ ...head, ...decoded, data: shown }, separator)
+    const shown = data === undefined ? formatBytes(bytes, text) : formatNested(data)
+    return `${formatObject(head, separator)}${separator}data ${shown}`
   })
 }
 
-function tryDecode(decode: () => unknown): Decoded {
+function decodePayload(item: Item, bytes: Uint8Array, decode: Decoder | undefined): Decoded {
+  if (decode === undefined || bytes.length > maxReadableBytes) return {}
+  const { data, decoder, ...context } = item
   try {
-    return { data: valueToJson(decode()) }
+    return { data: valueToJson(decode(bytes, context)) }
   } catch (error) {
     return { decodeError: messageOf(error) }
   }
@@ -99,7 +98,8 @@ function encodeBytes({ buffer, byteOffset, length }: Uint8Array): { base64: stri
   const bytes = Buffer.from(buffer, byteOffset, length)
   const text = length <= maxReadableBytes && isUtf8(bytes) ? bytes.toString() : undefined
   const isPrintable = text !== undefined && !/[^\P{C}\n\t]/u.test(text)
-  return { base64: bytes.toString('base64'), ...(isPrintable && { text }) }
+  const base64 = bytes.toString('base64')
+  return isPrintable ? { base64, text } : { base64 }
 }
 
 function formatBytes(bytes: Uint8Array, text: string | undefined): string {
@@ -113,7 +113,7 @@ function definedFields(object: object): [string, unknown][] {
 }
 
 function withTextForm(json: JsonObject, format: (separator: string) => string): Json {
-  textForms.set(json, format)
+  json[textForm] = format
   return json
 }
 
@@ -139,23 +139,24 @@ export function formatInline(value: Json, separator = ', '): string {
   if (value === null) return 'none'
   if (typeof value !== 'object') return String(value)
   if (Array.isArray(value)) return formatNested(value)
-  return textForms.get(value)?.(separator) ?? formatObject(value as JsonObject, separator)
+  const fields = value as JsonObject
+  return fields[textForm]?.(separator) ?? formatObject(fields, separator)
 }
 
 function formatObject(fields: JsonObject, separator: string): string {
-  return Object.entries(fields)
-    .map(
-      ([name, child]) =>
-        `${formatFieldName(name)} ${typeof child === 'object' ? formatNested(child) : child}`,
-    )
-    .join(separator)
+  let text = ''
+  for (const name in fields) {
+    const child = fields[name]
+    text += `${text && separator}${formatFieldName(name)} ${typeof child === 'object' ? formatNested(child) : child}`
+  }
+  return text
 }
 
 /** Like `JSON.stringify`, apart from the objects that have a text form. */
 function formatNested(value: Json): string {
   if (typeof value !== 'object' || value === null) return JSON.stringify(value)
   if (Array.isArray(value)) return `[${value.map(formatNested)}]`
-  const format = textForms.get(value)
+  const format = (value as JsonObject)[textForm]
   return (
     format?.(', ') ??
     `{${Object.entries(value).map(([name, child]) => `${JSON.stringify(name)}:${formatNested(child)}`)}}`

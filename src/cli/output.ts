@@ -33,7 +33,15 @@ const chunkLength = 64 * 1024
  * Writes lines to standard output. Stops if the reader closes the pipe early, as `head` does.
  * @throws The system's error, if the output fails otherwise.
  */
-export async function writeLines(lines: Iterable<string> | AsyncIterable<string>): Promise<void> {
+export function writeLines(lines: Iterable<string> | AsyncIterable<string>): Promise<void> {
+  return writeAsLines(lines, (line) => line)
+}
+
+/** Like {@link writeLines}, with a line for each item. */
+export async function writeAsLines<Item>(
+  items: Iterable<Item> | AsyncIterable<Item>,
+  toLine: (item: Item) => string,
+): Promise<void> {
   let chunk = ''
   /** Resolves with whether the reader is still there. */
   const writeChunk = (): Promise<boolean> =>
@@ -44,8 +52,8 @@ export async function writeLines(lines: Iterable<string> | AsyncIterable<string>
       chunk = ''
     })
   try {
-    for await (const line of lines) {
-      chunk += `${escapeControls(line)}\n`
+    for await (const item of items) {
+      chunk += `${escapeControls(toLine(item))}\n`
       if (chunk.length >= chunkLength && !(await writeChunk())) return
     }
   } finally {

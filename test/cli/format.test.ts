@@ -23,7 +23,7 @@ test('no field of a decoded value has a meaning of its own', () => {
 
 test('a payload that its decoder refuses is still printed', () => {
   const item = { data: Buffer.from('a'), decoder: () => expect.unreachable('no') }
-  expect(toJson(item)).toEqual({
+  expect(JSON.parse(JSON.stringify(toJson(item)))).toEqual({
     bytes: 1,
     base64: 'YQ==',
     text: 'a',

@@ -37,7 +37,8 @@ function firstTwoWords(name: string): string {
 
 function isTypo(left: string, right: string): boolean {
   const normalize = (name: string): string => name.toLowerCase().replace(/[._-]/g, '')
-  return editDistance(normalize(left), normalize(right)) <= 1
+  const [from, to] = [normalize(left), normalize(right)]
+  return Math.abs(from.length - to.length) <= 1 && editDistance(from, to) <= 1
 }
 
 /** Computes the optimal string alignment distance, keeping only three rows of the table. */

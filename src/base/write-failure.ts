@@ -11,6 +11,7 @@ import {
   type FailpointRegistry,
   type FailpointReturn,
 } from '../../failpoints/index.ts'
+import { invalidArgument } from './arguments.ts'
 import {
   CorruptionError,
   type FailureReason,
@@ -188,12 +189,14 @@ export function hitNeverInDoubt(
 
 /**
  * Wraps a storage error in a `WriteFailedError` with `inDoubt: false`, and returns other errors unchanged.
- * Use it only if the failed operation is known to have had no effect.
+ * A path that is too long is an invalid argument instead. Use it only if the failed operation is known to have had no effect.
  */
 export function toRecoverableError(
   context: { readonly log: string; readonly operation: string },
   cause: unknown,
 ): unknown {
+  const { path } = Object(cause) as NodeJS.ErrnoException
+  if (path && hasCode(cause, 'ENAMETOOLONG')) return invalidArgument('directory', 'a shorter path', path)
   const failure = cause instanceof HoldfastError ? undefined : classifyWriteFailure(cause)
   return failure ? new WriteFailedError({ ...context, cause, reason: failure.reason, inDoubt: false }) : cause
 }

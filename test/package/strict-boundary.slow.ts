@@ -1,6 +1,12 @@
 /** The writer accepts only what the reader can read, at sizes that take seconds. */
 import { expect, test } from 'vitest'
-import { InvalidArgumentError, MemoryLog, openLog } from '../../src/api/holdfast.ts'
+import {
+  InvalidArgumentError,
+  MemoryLog,
+  openLog,
+  openSharedLog,
+  SharedJournal,
+} from '../../src/api/holdfast.ts'
 import { SimulatedDisk } from '../../src/disk/index.ts'
 import { maxLogValueBytes } from '../../src/storage/log/packed-entries.ts'
 import { MemoryNode } from '../storage/raft/fixtures.ts'
@@ -30,6 +36,10 @@ test('rejects a segment or a commit that recovery could not read', () => {
     (_, key) => ({ kind: 'setMeta', key: `${key}`, value }) as const,
   )
   expect(() => log.writeSync(keys)).toThrow('Delete metadata keys')
+  using journal = SharedJournal.open('/shared', { fileSystem, create: true })
+  expect(() => openSharedLog(journal, 'a', { create: true }).writeSync(keys)).toThrow(
+    'Remove logs or metadata keys',
+  )
   log.writeSync([{ kind: 'append', entries: [data] }])
   expect(log.crash().nextIndex).toBe(1)
 })

@@ -9,6 +9,7 @@ import { Acceptor, PaxosStorage } from '../../src/api/paxos.ts'
 import { RaftStorage, SnapshotStore } from '../../src/api/raft.ts'
 import { Applier } from '../../src/api/state-machine.ts'
 import { init } from '../../src/cli/init.ts'
+import { needs } from '../support/needs.ts'
 import { fastDirectory } from '../support/temporary-directory.ts'
 
 type Open = (directory: string, options: { readonly create: boolean }) => unknown
@@ -144,3 +145,14 @@ test.each(Object.entries(engines))('%s refuses a plain log that has entries', (_
   expect(() => open(directory)).toThrow(IdentityMismatchError)
   expect(readdirSync(directory)).not.toContain('snapshots')
 })
+
+test.for(Object.entries(openers))(
+  'a path that is too long for %s is an invalid argument',
+  async ([, [open]]) => {
+    needs('Linux')
+    const directory = join(fastDirectory(), 'a'.repeat(100_000))
+    await expect(async () => open(directory, { create: true })).rejects.toThrow(
+      /^Invalid directory: expected a shorter path, got .{1,50}$/,
+    )
+  },
+)

@@ -470,7 +470,8 @@ export class Acceptor {
 
   #checkFits(bytes: number): number {
     if (bytes <= this.#maxUndecidedBytes) return bytes
-    const message = `Cannot append entries that count as ${bytes} bytes: maxUndecidedBytes is ${this.#maxUndecidedBytes}. Append less at a time, or raise that limit`
+    const remedy = `Append less at a time${bytes <= maxLimitBytes ? ', or raise that limit' : ''}`
+    const message = `Cannot append entries that count as ${bytes} bytes: maxUndecidedBytes is ${this.#maxUndecidedBytes}. ${remedy}`
     throw new InvalidArgumentError('entries', message)
   }
 

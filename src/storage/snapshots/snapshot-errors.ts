@@ -2,11 +2,13 @@
 
 import {
   FormatVersionError,
+  formatValue,
   hasCode,
   ReadFailedError,
   ReplicaMismatchError,
   SnapshotError,
 } from '../../base/index.ts'
+import { parseSnapshotId } from './snapshot-id.ts'
 import type { SnapshotInfo, UnusableSnapshot } from './snapshot-info.ts'
 
 /** Creates the error for a snapshot that exists but is corrupt or incomplete. */
@@ -36,7 +38,8 @@ export function foreignSnapshotError(
 }
 
 export function snapshotNotFound(id: string, operation: string): SnapshotError {
-  const message = `Cannot ${operation} snapshot "${id}": not found. Use an ID returned by list()`
+  const quoted = parseSnapshotId(id) === undefined ? formatValue(id) : `"${id}"`
+  const message = `Cannot ${operation} snapshot ${quoted}: not found. Use an ID returned by list()`
   return new SnapshotError({ snapshot: id, kind: 'notFound' }, message)
 }
 

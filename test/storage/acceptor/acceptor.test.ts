@@ -50,6 +50,9 @@ describe('maxUndecidedBytes', () => {
     const leader = await openMember({ maxUndecidedBytes: 511 })
     const ballot = await elect(leader)
     await expect(leader.acceptor.append(ballot, empty(2))).rejects.toThrow(InvalidArgumentError)
+    await expect(leader.acceptor.append(ballot, empty(2))).rejects.toThrow(/raise that limit$/)
+    const beyondEveryLimit = new Array(2 ** 20 + 1).fill(new Uint8Array())
+    await expect(leader.acceptor.append(ballot, beyondEveryLimit)).rejects.toThrow(/less at a time$/)
     expect(leader.acceptor.length).toBe(0)
   })
 

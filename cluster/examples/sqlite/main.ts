@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { RaftStorage } from 'holdfast/raft'
 import { openMember, tcpTransport } from 'holdfast-cluster'
-import { type Application, SqliteMachine } from './sqlite-machine.ts'
+import { type Application, SqliteMachine } from '../../../examples/own-database/sqlite-machine.ts'
 
 const port = Number(process.env['PORT'] ?? 8080)
 const members = Object.fromEntries([1, 2, 3].map((id) => [id, `127.0.0.1:${port + id}`]))

@@ -5,6 +5,7 @@ const install = (folder: string): string =>
   `npm install --prefix ${folder} --no-package-lock --no-audit --no-fund --loglevel error`
 // The install scripts would compile the engine's SQLite store, which the examples do not use.
 const installEngine = `${install('examples/embed')} --ignore-scripts`
+const installSqlite = install('examples/own-database')
 const buildEngines = 'npm run --silent build:engines'
 
 /** Each example has the name of its folder. */
@@ -35,6 +36,11 @@ const examples = [
     commands: [installEngine, 'tsx examples/multi-raft/main.ts'],
   },
   {
+    name: 'own-database',
+    summary: 'A Raft node whose state is a SQLite database',
+    commands: [installSqlite, 'tsx examples/own-database/main.ts'],
+  },
+  {
     name: 'key-value',
     summary: 'A cluster of three processes behind a web page. Needs Go',
     commands: [buildEngines, 'tsx cluster/examples/key-value/start.ts'],
@@ -42,7 +48,7 @@ const examples = [
   {
     name: 'sqlite',
     summary: 'A cluster that replicates a SQLite database. Needs Go',
-    commands: [buildEngines, install('cluster/examples/sqlite'), 'tsx cluster/examples/sqlite/main.ts'],
+    commands: [buildEngines, installSqlite, 'tsx cluster/examples/sqlite/main.ts'],
   },
   {
     name: 'timestamp-oracle',

@@ -1,6 +1,7 @@
-// An on-disk state machine for SQLite. The database stores its applied position in the same transaction as
-// each batch, so a restarted member resumes from there instead of rebuilding the database.
-import { appendFileSync, createReadStream } from 'node:fs'
+// An on-disk state machine for SQLite, under an Applier or a member of the cluster. The database stores its
+// applied position in the same transaction as each batch, so a restarted node resumes from there instead of
+// rebuilding the database. docs/own-database.md explains each step.
+import { appendFileSync, createReadStream, mkdirSync } from 'node:fs'
 import { open, rename, rm, writeFile } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import { inspect } from 'node:util'
@@ -9,7 +10,7 @@ import type { CommittedCommand, Position, StateMachine, StoredPosition } from 'h
 
 type Args = Readonly<Record<string, unknown>>
 type Procedure = (database: Database.Database, args: Args, at: Position) => unknown
-type Call = { readonly procedure: string; readonly args: Args }
+export type Call = { readonly procedure: string; readonly args: Args }
 type Result = { readonly value?: unknown; readonly error?: string }
 
 /** SQLite would create a database that every user can read. Its other files get the mode of the database. */
@@ -41,9 +42,10 @@ export class SqliteMachine implements StateMachine<Call, Result> {
     this.#procedures = new Map(Object.entries(procedures))
   }
 
-  /** The connection. Query it only inside `member.read`, because a restore replaces it. */
+  /** The connection, for reads. A restore replaces it, so keep neither it nor a statement across an `await`. */
   get database(): Database.Database {
-    if (this.#database === undefined) throw new Error(`${this.#path} is not open: call openMember first`)
+    if (this.#database === undefined)
+      throw new Error(`${this.#path} is not open: open the applier or the member first`)
     return this.#database
   }
 
@@ -70,6 +72,7 @@ export class SqliteMachine implements StateMachine<Call, Result> {
     const copy = `${this.#path}.outgoing`
     await rm(copy, { force: true })
     await writeFile(copy, '', onlyForOwner)
+    // The file of a live database is no snapshot: its latest rows are only in the write-ahead log.
     await this.database.backup(copy)
     return {
       data: { [Symbol.asyncIterator]: () => createReadStream(copy)[Symbol.asyncIterator]() },
@@ -82,22 +85,28 @@ export class SqliteMachine implements StateMachine<Call, Result> {
   async restore(data: AsyncIterable<Uint8Array>) {
     const copy = `${this.#path}.incoming`
     await writeFile(copy, data, onlyForOwner)
-    await fsync(copy)
+    await fsync(copy, 'r+')
     // Remove the old write-ahead log durably first, or SQLite could replay it into the new file.
     this.database.pragma('journal_mode = DELETE')
     this.database.close()
-    await fsync(dirname(this.#path))
+    await this.#syncDirectory()
     await rename(copy, this.#path)
-    await fsync(dirname(this.#path))
+    await this.#syncDirectory()
     this.#connect()
   }
 
+  async #syncDirectory() {
+    // Node.js cannot sync a directory on Windows.
+    if (process.platform !== 'win32') await fsync(dirname(this.#path), 'r')
+  }
+
   #connect() {
+    mkdirSync(dirname(this.#path), { recursive: true, mode: 0o700 })
     appendFileSync(this.#path, '', onlyForOwner)
     const database = new Database(this.#path)
     this.#database = database
     database.pragma('journal_mode = WAL')
-    // Commits need no fsync, because the replica replays lost ones from its log.
+    // Commits need no fsync, because the node replays lost ones from its log.
     database.pragma('synchronous = NORMAL')
     if (database.prepare("SELECT 1 FROM sqlite_schema WHERE name = 'applied'").get()) return
     database.transaction(() => {
@@ -114,15 +123,15 @@ export class SqliteMachine implements StateMachine<Call, Result> {
       return { value: this.database.transaction(run)(this.database, args, at) }
     } catch (error) {
       const { code = '', message } = error as NodeJS.ErrnoException
-      // Throwing for a bad command would stop every member at every start. A local fault, such as a full
-      // disk, must stop this member, and so must an error that has rolled back the entire batch.
+      // Throwing for a bad command would stop every node at every start. A local fault, such as a full
+      // disk, must stop this node, and so must an error that has rolled back the entire batch.
       if (this.database.inTransaction && deterministicCodes.test(code)) return { error: message }
       throw error
     }
   }
 }
 
-async function fsync(path: string) {
-  const file = await open(path)
+async function fsync(path: string, flags: string) {
+  const file = await open(path, flags)
   await file.sync().finally(() => file.close())
 }

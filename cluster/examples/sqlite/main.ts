@@ -1,42 +1,17 @@
 // A bank in a replicated SQLite database. The three members share a process here only for brevity.
-// Usage: npm install && npx tsx main.ts
+// Usage: npm run example sqlite, in a clone
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { RaftStorage } from 'holdfast/raft'
 import { openMember, tcpTransport } from 'holdfast-cluster'
-import { type Application, SqliteMachine } from '../../../examples/own-database/sqlite-machine.ts'
+import { bank, listBalances } from '../../../examples/own-database/bank.ts'
+import { SqliteMachine } from '../../../examples/own-database/sqlite-machine.ts'
 
 const port = Number(process.env['PORT'] ?? 8080)
 const members = Object.fromEntries([1, 2, 3].map((id) => [id, `127.0.0.1:${port + id}`]))
 const home = mkdtempSync(join(tmpdir(), 'holdfast-sqlite-'))
 const print = (line: string) => process.stdout.write(`${line}\n`)
-
-type Account = { name: string; balance: number }
-
-const bank: Application = {
-  schema: `
-    CREATE TABLE accounts (name TEXT PRIMARY KEY, balance INTEGER NOT NULL CHECK (balance >= 0)) STRICT;
-    CREATE TABLE transfers (
-      id INTEGER PRIMARY KEY,
-      time INTEGER NOT NULL,
-      source TEXT NOT NULL REFERENCES accounts,
-      target TEXT NOT NULL REFERENCES accounts,
-      amount INTEGER NOT NULL CHECK (amount > 0)
-    ) STRICT`,
-  procedures: {
-    openAccount(database, { name, balance }) {
-      database.prepare('INSERT INTO accounts VALUES (?, ?)').run(name, balance)
-    },
-    transfer(database, { from, to, amount }, { revision, time }) {
-      const add = database.prepare('UPDATE accounts SET balance = balance + ? WHERE name = ?')
-      add.run(amount, to)
-      add.run(-Number(amount), from)
-      database.prepare('INSERT INTO transfers VALUES (?, ?, ?, ?, ?)').run(revision, time, from, to, amount)
-      return revision
-    },
-  },
-}
 
 async function start(id: number) {
   const machine = new SqliteMachine(join(home, `bank-${id}.db`), bank)
@@ -52,10 +27,7 @@ async function start(id: number) {
     observer: { onOperation: (event) => (commandCount += event.kind === 'apply' ? event.commands : 0) },
   })
   const report = async (title: string) => {
-    const rows = await member.read(() =>
-      machine.database.prepare<[], Account>('SELECT * FROM accounts ORDER BY name').all(),
-    )
-    const balances = rows.map(({ name, balance }) => `${name} ${balance}`).join(', ')
+    const balances = await member.read(() => listBalances(machine.database))
     print(`${title}: ${balances}. Commands applied since its start: ${commandCount}`)
   }
   return { member, report }

@@ -1,8 +1,8 @@
 /** Runs the SQLite example, which prints a transcript. */
 import { execFile } from 'node:child_process'
-import { existsSync } from 'node:fs'
 import { promisify } from 'node:util'
 import { expect } from 'vitest'
+import { installSqlite } from '../../../test/package/examples/install-sqlite.ts'
 import { freePorts } from '../../../test/support/free-ports.ts'
 import { engineTest } from '../engines/engine-test.ts'
 
@@ -22,9 +22,7 @@ async function transcript(example: string, signal: AbortSignal): Promise<string[
 engineTest(
   'the SQLite example applies a retry once, resumes, and restores a lost database',
   async ({ signal }) => {
-    const folder = 'cluster/examples/sqlite'
-    if (!existsSync(`${folder}/node_modules`))
-      await execute('npm', ['install', '--prefix', folder, '--no-package-lock', '--no-audit'], { signal })
+    await installSqlite()
     expect(await transcript('sqlite', signal)).toEqual([
       'Paid invoice 1 with transfer 3',
       'A retry on member 2 returns transfer 3',

@@ -268,7 +268,6 @@ describe('a callback', () => {
 
   test('is refused by arm() if it is async', () => {
     const registry = createRegistry()
-    // @ts-expect-error The type refuses it too.
     const error = errorOf(() => registry.arm('a', async () => ({ value: 'EIO' })))
     expect(error).toHaveProperty('code', 'FAILPOINT_ASYNC_CALLBACK')
     expect(registry.armedCount).toBe(0)

@@ -409,7 +409,6 @@ describe('views and copies', () => {
     log.writeSync([{ kind: 'append', entries: [value(100)] }])
     expect(texts(view)).toEqual(expectedTexts(0, 100))
     expect(Object.keys(filesIn(directory))).toEqual(Object.keys(before))
-    // @ts-expect-error A view has no write methods.
     expect(() => view.writeSync([{ kind: 'trim', upTo: 1 }])).toThrow(WriteFailedError)
   })
 

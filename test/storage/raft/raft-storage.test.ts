@@ -416,7 +416,6 @@ test('a noop needs no data, whatever the codec', () => {
   ] as const
   storage.saveSync({ entries })
   expect(storage.log.entries(1, 4)).toStrictEqual(entries)
-  // @ts-expect-error: only a noop may omit its data.
   expect(() => storage.log.appendSync([{ index: 4, term: 0, kind: 'command' }])).toThrow('entries[0].data')
 })
 

@@ -1,3 +1,4 @@
+import { setImmediate } from 'node:timers/promises'
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { Draw, seeded } from '../../../conformance/src/core/draw.ts'
@@ -9,9 +10,9 @@ import { propertyParameters } from '../../support/property-parameters.ts'
 import { tamperWithSeals } from '../../support/seals.ts'
 import { readIfIntact, setMeta, steps } from './journal-fixtures.ts'
 
-test('corruption in an old segment loses only the entries of its record, and brings back none', () => {
+test('corruption in an old segment loses only the entries of its record, and brings back none', async () => {
   const step = fc.record({ removed: fc.nat(2), added: fc.nat(2), isAtomic: fc.boolean() })
-  const property = fc.property(fc.nat(), steps(step, 12), (seed, history) => {
+  const property = fc.asyncProperty(fc.nat(), steps(step, 12), async (seed, history) => {
     const disk = new SimulatedDisk()
     const model: string[] = []
     using log = openLog('/log', { fileSystem: disk, segmentBytes: 4096, create: true })
@@ -46,8 +47,9 @@ test('corruption in an old segment loses only the entries of its record, and bri
       }
     }
   })
-  fc.assert(
-    property,
+  await fc.assert(
+    // A simulated disk stays in memory while it has calls pending, and those need turns of the event loop.
+    property.afterEach(() => setImmediate()),
     propertyParameters(10, [
       // Finds 'a corrupt length hides later records'.
       [

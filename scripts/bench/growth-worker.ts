@@ -1,6 +1,6 @@
 // Runs one row of growth.ts at one size, and writes its cost to descriptor 3. The commands use standard output.
 // To profile a row: node --cpu-prof scripts/bench/dist/growth-worker.js NAME SIZE DIRECTORY SEED 3>&1 >/dev/null
-import { writeSync } from 'node:fs'
+import { readFileSync, writeSync } from 'node:fs'
 import { setTimeout } from 'node:timers/promises'
 import { SeededRandom } from 'holdfast/internal'
 import type { Row } from './growth/row.ts'
@@ -27,6 +27,8 @@ await work()
 const { user, system } = process.cpuUsage(before)
 // The timer must see the last stall too.
 await setTimeout(2)
-const cost: Cost = { cpuMs: (user + system) / 1000, peakMiB: process.resourceUsage().maxRSS / 1024, stallMs }
+// `maxRSS` would be at least the size of the parent process, because Linux keeps that figure across an exec.
+const [, peakKiB] = /VmHWM:\s*(\d+)/.exec(readFileSync('/proc/self/status', 'utf8')) ?? []
+const cost: Cost = { cpuMs: (user + system) / 1000, peakMiB: Number(peakKiB) / 1024, stallMs }
 writeSync(3, JSON.stringify(cost))
 process.exit()

@@ -1,6 +1,6 @@
 /** Runs the code examples in the documentation. */
 import { execFileSync, spawnSync } from 'node:child_process'
-import { existsSync, mkdirSync, readdirSync, writeFileSync } from 'node:fs'
+import { cpSync, existsSync, mkdirSync, readdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
 import {
@@ -48,6 +48,10 @@ test('every example passes a strict type check against the built declarations', 
       if (file !== undefined) writeFileSync(join(directory, file), code)
     }
   }
+  cpSync(
+    join(root, 'examples/own-database/sqlite-machine.ts'),
+    join(project, 'docs/own-database.md/sqlite-machine.ts'),
+  )
   const compilerOptions = {
     strict: true,
     module: 'nodenext',
@@ -146,13 +150,6 @@ describe.each(['README.md', 'docs/testing.md'])('the crash property in %s', (pag
 
 describe('the README', () => {
   const example = (text: string): string => snippets('README.md').find((code) => code.includes(text)) ?? ''
-
-  // installation.full.ts runs those of the README.
-  test('installs with the same commands as the installation page', () => {
-    const blocks = (page: string) => /^## Install$.*?^## /ms.exec(read(page))?.[0].match(/^```sh$.*?^```$/gms)
-    expect(blocks('README.md')).toHaveLength(2)
-    expect(blocks('docs/installation.md')).toEqual(blocks('README.md'))
-  })
 
   test('moves its log to LMDB by changing one line', () => {
     const code = example('compactedIndex')

@@ -65,7 +65,7 @@ function expectExamplesToRun(project: string, page: string): void {
 /** Copies the files of the guide to the crash tests into a new folder of the project. */
 function copyAdapters(project: string, edit = (code: string) => code): string {
   const directory = temporaryDirectory(project)
-  for (const { file, code } of examples('docs/conformance.md'))
+  for (const { file, code } of ['docs/conformance.md', 'docs/crash-tests/adapters.md'].flatMap(examples))
     if (file) writeFileSync(join(directory, file), edit(code))
   return directory
 }
@@ -84,7 +84,7 @@ describe('the toolkit and the crash tests', () => {
   let project: string
   beforeAll(() => {
     const home = mkdtempSync(join(tmpdir(), 'holdfast-test-'))
-    project = install('README.md', home)
+    project = install('docs/installation.md', home)
     return () => rmSync(home, { recursive: true })
   })
 
@@ -145,9 +145,10 @@ describe('one installation', () => {
       const [, settings = ''] = /^```yaml\n(.*?)^```$/ms.exec(read('docs/installation.md')) ?? []
       writeFileSync(join(project, 'pnpm-workspace.yaml'), settings.replace('git+URL', `git+${url}`))
     }
-    const add = manager === 'pnpm' ? 'npx --yes pnpm@12 add' : 'npm install'
+    const [command = ''] = /^npm install git\+URL.*/m.exec(read('README.md')) ?? []
     // Unlike npm, pnpm would choose a fast-check that does not run on Node.js 20.
-    shell(project, `${add} '${holdfast}' fast-check@4 prom-client`)
+    const withPnpm = command.replace('npm install', 'npx --yes pnpm@12 add').replace('fast-check', '$&@4')
+    shell(project, (manager === 'pnpm' ? withPnpm : command).replace('git+URL', `'${holdfast}'`))
 
     expectExamplesToRun(project, 'README.md')
     shell(project, 'npx --no-install holdfast init my-new-store')

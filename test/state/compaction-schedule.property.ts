@@ -1,4 +1,4 @@
-/** Compares `Applier.isCompactionDue` with the rule in docs/raft.md, across failures, installations and restarts. */
+/** Compares `Applier.isCompactionDue` with the rule in docs/applying.md, across failures, installations and restarts. */
 import { buffer } from 'node:stream/consumers'
 import fc from 'fast-check'
 import { expect, test } from 'vitest'

@@ -56,7 +56,7 @@ failure, then restart it on the surviving files and check that no acknowledged w
 
 - \`hello\` is the handshake. Reply with the store's \`name\`, its \`kind\` (\`${Object.keys(storageKinds).join('`, `')}\`),
   and \`calls\`, a list of the optional calls it supports (marked * below). The reply may also set the
-  [adapter options](../conformance.md#adapter-options), such as \`isAtomic\`, \`trimIsHint\` and \`binaryValues\`.
+  [adapter options](../crash-tests/adapters.md#adapter-options), such as \`isAtomic\`, \`trimIsHint\` and \`binaryValues\`.
 - \`open\` passes an existing \`directory\`. If it is empty, create a new store in it. If the store rotates files,
   make it do so every \`segmentBytes\`.
 - \`close\` closes the store. Another \`open\` may follow, for the same directory or a different one.

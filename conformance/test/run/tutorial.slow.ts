@@ -1,4 +1,4 @@
-/** Follows docs/conformance.md by writing its code blocks to files as they are, and running them. */
+/** Follows the guides to the crash tests by writing their code blocks to files as they are, and running them. */
 import { spawnSync } from 'node:child_process'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -6,13 +6,19 @@ import { expect, test } from 'vitest'
 import { examples, newProject, read, root } from '../../../test/support/document-examples.ts'
 import { testSeed } from '../../../test/support/property-parameters.ts'
 
-const page = 'docs/conformance.md'
+const pages = [
+  'conformance',
+  'crash-tests/adapters',
+  'crash-tests/reports',
+  'crash-tests/known-findings',
+].map((name) => `docs/${name}.md`)
+const text = pages.map(read).join('')
 
-/** Returns the first block of the page whose text starts like `pattern`. */
+/** Returns the first block whose text starts like `pattern`. */
 const block = (pattern: string): string =>
-  new RegExp(`^\`\`\`.*\\n(${pattern}[^]*?)^\`\`\`$`, 'm').exec(read(page))?.[1] ?? `no block with ${pattern}`
+  new RegExp(`^\`\`\`.*\\n(${pattern}[^]*?)^\`\`\`$`, 'm').exec(text)?.[1] ?? `no block with ${pattern}`
 
-/** The page needs Node.js alone, so strace must be out of reach. */
+/** The first page needs Node.js alone, so strace must be out of reach. */
 const env = { PATH: '/nowhere', NO_COLOR: '1' }
 const programs: Readonly<Record<string, string>> = {
   'holdfast-conformance': join(root, 'conformance/dist/run/main.js'),
@@ -20,11 +26,11 @@ const programs: Readonly<Record<string, string>> = {
 }
 
 /**
- * Creates a project with the page's files. Its `npx` runs a command line of the page, with further options.
+ * Creates a project with the pages' files. Its `npx` runs one of their command lines, with further options.
  */
 function project(edit = (code: string) => code) {
   const cwd = newProject()
-  for (const { file = '', code } of examples(page)) writeFileSync(join(cwd, file), edit(code))
+  for (const { file = '', code } of pages.flatMap(examples)) writeFileSync(join(cwd, file), edit(code))
   function npx(command: string, ...options: string[]): string {
     const [name = '', ...args] = command
       .trim()

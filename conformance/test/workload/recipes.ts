@@ -1,4 +1,4 @@
-/** Runs the recipes of docs/conformance.md as they are written. */
+/** Runs the recipes of docs/crash-tests/programs.md as they are written. */
 import { spawnSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { dirname } from 'node:path'
@@ -7,7 +7,7 @@ import { projectPath } from '../support/command.ts'
 
 /** @param change Text in the recipe's code, and its replacement. */
 export function runRecipe(heading: string, effort: number, change?: readonly [string, string]) {
-  const sections = readFileSync(projectPath('docs/conformance.md'), 'utf8').split(/^#+ /m)
+  const sections = readFileSync(projectPath('docs/crash-tests/programs.md'), 'utf8').split(/^#+ /m)
   const section = sections.find((text) => text.startsWith(`${heading}\n`)) ?? ''
   const [, recipe] = /^```sh\n(.*?)^```/ms.exec(section) ?? []
   if (recipe === undefined) throw new Error(`There is no recipe "${heading}"`)

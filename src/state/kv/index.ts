@@ -1,4 +1,4 @@
-/** Key-value state machines with TTLs, on files or LMDB. See `docs/state-machines.md`. */
+/** Key-value state machines with TTLs, on files or LMDB. See `docs/key-value.md`. */
 
 export type { BatchCommand } from './commands/check-batch.ts'
 export { type Command, decodeCommand, encodeCommand } from './commands/command.ts'

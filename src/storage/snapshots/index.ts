@@ -1,4 +1,4 @@
-/** Snapshot storage with atomic publication and checksummed reads. See `docs/raft.md`. */
+/** Snapshot storage with atomic publication and checksummed reads. See `docs/applying.md`. */
 export { checkAttachedMachine, lateAttachmentError, membershipOf } from './attached-machine.ts'
 export { listSnapshotNames, stripStateSuffix } from './directory-names.ts'
 export {

@@ -1,4 +1,4 @@
-/** Follows the procedure of docs/raft.md for a log that has filled its volume. */
+/** Follows the procedure of docs/applying.md for a log that has filled its volume. */
 import { execSync } from 'node:child_process'
 import { rmSync, statfsSync, statSync } from 'node:fs'
 import { join } from 'node:path'
@@ -18,7 +18,7 @@ const stateBytes = 16 * mebibyte
 const ballastBytes = stateBytes + 16 * mebibyte
 
 function createBallast(path: string) {
-  const [command = ''] = /^head .*ballast.*$/m.exec(read('docs/raft.md')) ?? []
+  const [command = ''] = /^head .*ballast.*$/m.exec(read('docs/applying.md')) ?? []
   // Flushing all file systems would slow down the other tests.
   execSync(command.replace(/\d+/, `${ballastBytes}`).replace('/data/ballast', path).replace('&& sync', ''))
   expect(statSync(path).size).toBe(ballastBytes)

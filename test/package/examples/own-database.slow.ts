@@ -1,7 +1,7 @@
 /** Runs the example `own-database`, and kills its machine under an `Applier`. The seed does not fix the exact moment. */
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { cpSync, rmSync } from 'node:fs'
+import { cpSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { text } from 'node:stream/consumers'
@@ -9,6 +9,15 @@ import { setTimeout } from 'node:timers/promises'
 import { beforeAll, expect, onTestFinished, test } from 'vitest'
 import { createRandom } from '../../../failpoints/index.ts'
 import { run } from '../../cli/command.ts'
+import {
+  documentedOutput,
+  examples,
+  newProject,
+  read,
+  root,
+  run as runExample,
+  toJavaScript,
+} from '../../support/document-examples.ts'
 import { testSeed } from '../../support/property-parameters.ts'
 import { isFullRun } from '../../support/repetitions.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
@@ -28,6 +37,18 @@ test('the example resumes after a restart, and rebuilds a lost database', async 
     'The database resumes after entry 2: ada 100, grace 100',
     'The log has brought it up to date: ada 70, grace 130',
   ])
+})
+
+test('the program of docs/own-database.md runs on a copy of the machine', () => {
+  const [page, project] = ['docs/own-database.md', newProject()]
+  symlinkSync(
+    join(root, 'examples/own-database/node_modules/better-sqlite3'),
+    join(project, 'node_modules/better-sqlite3'),
+  )
+  const [, machine] = /^cp node_modules\/holdfast\/(\S+) \.$/m.exec(read(page))
+  writeFileSync(join(project, 'sqlite-machine.js'), toJavaScript(read(machine)))
+  const [{ code }] = examples(page)
+  expect(runExample(code, project)).toMatchObject({ status: 0, stdout: documentedOutput(page, code) })
 })
 
 /**

@@ -1,4 +1,4 @@
-/** Runs the functions of docs/appendix/raft.md that receive a snapshot. */
+/** Runs the functions of docs/appendix/snapshots.md that receive a snapshot. */
 import { readdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
@@ -13,7 +13,7 @@ const { signal } = new AbortController()
 
 async function load(file: string) {
   const script = join(newProject(), 'snippet.mjs')
-  writeFileSync(script, namedSnippet('docs/appendix/raft.md', file))
+  writeFileSync(script, namedSnippet('docs/appendix/snapshots.md', file))
   const storage = RaftStorage.open(temporaryDirectory(), { create: true })
   onTestFinished(() => storage.close())
   return { storage, ...(await import(script)) } as { storage: RaftStorage } & Record<

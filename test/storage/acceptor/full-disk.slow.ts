@@ -1,4 +1,4 @@
-/** Fills the disks of three acceptors until no leader can be elected, and frees them as docs/paxos.md says. */
+/** Fills the disks of three acceptors until no leader can be elected, and frees them as docs/applying.md says. */
 import assert from 'node:assert/strict'
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'

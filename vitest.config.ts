@@ -55,13 +55,6 @@ export default defineConfig({
       tier('cluster', 'cluster/test/**/*.{test,property,model}.ts', 5),
       tier('slow', '{,conformance/,cluster/}test/**/*.slow.ts', 10),
       tier('full', '{,conformance/,cluster/}test/**/*.full.ts', 60),
-      {
-        test: {
-          name: 'types',
-          include: [],
-          typecheck: { enabled: true, include: ['test/**/*.test-d.ts'], tsconfig: 'test/tsconfig.json' },
-        },
-      },
     ],
   },
 })

@@ -50,12 +50,14 @@ export function toJson(report: unknown, decode?: Decoder): Json {
   const { data } = item
   if (data === undefined) return fields
   fields['bytes'] = data.length
-  return withPayload(fields, data, decodePayload(item, data, decode ?? item.decoder))
+  return withPayload(fields, data, () => decodePayload(item, data, decode ?? item.decoder))
 }
 
 /** `dump` calls this for each item, so it avoids spreads, which V8 makes slow if other fields follow. */
-function withPayload(head: JsonObject, bytes: Uint8Array, { data, decodeError }: Decoded): Json {
+function withPayload(head: JsonObject, bytes: Uint8Array, decode: () => Decoded): Json {
   const { base64, text } = encodeBytes(bytes)
+  // A decoder owns its input and may change it, so it comes second.
+  const { data, decodeError } = decode()
   const json = Object.assign({} as JsonObject, head)
   json['base64'] = base64
   if (data !== undefined) json['data'] = data

@@ -30,3 +30,10 @@ test('a payload that its decoder refuses is still printed', () => {
     decodeError: expect.stringContaining('no'),
   })
 })
+
+test.each([
+  ['changes', (bytes) => bytes.fill(0).length],
+  ['transfers', (bytes) => structuredClone(bytes, { transfer: [bytes.buffer] }).length],
+])('the stored bytes are printed although a decoder %s them', (_, decoder) => {
+  expect(toJson({ data: Uint8Array.of(97), decoder })).toMatchObject({ bytes: 1, base64: 'YQ==', data: 1 })
+})

@@ -1,11 +1,15 @@
 // An on-disk state machine for SQLite, under an Applier or a member of the cluster. The database stores its
 // applied position in the same transaction as each batch, so a restarted node resumes from there instead of
 // rebuilding the database. docs/own-database.md explains each step.
-import { appendFileSync, createReadStream, mkdirSync } from 'node:fs'
-import { open, rename, rm, writeFile } from 'node:fs/promises'
-import { dirname } from 'node:path'
-import { inspect } from 'node:util'
+import { once } from 'node:events'
+import fs from 'node:fs'
+import { rm, writeFile } from 'node:fs/promises'
+import { createRequire } from 'node:module'
+import { dirname, resolve } from 'node:path'
+import { inspect, types } from 'node:util'
+import { Worker } from 'node:worker_threads'
 import Database from 'better-sqlite3'
+import { createCborCodec } from 'holdfast'
 import type { CommittedCommand, Position, StateMachine, StoredPosition } from 'holdfast/state-machine'
 
 type Args = Readonly<Record<string, unknown>>
@@ -13,22 +17,20 @@ type Procedure = (database: Database.Database, args: Args, at: Position) => unkn
 export type Call = { readonly procedure: string; readonly args: Args }
 type Result = { readonly value?: unknown; readonly error?: string }
 
-/** SQLite would create a database that every user can read. Its other files get the mode of the database. */
-const onlyForOwner = { mode: 0o600 }
-
 export interface Application {
-  /** SQL that creates the tables of an empty database. */
+  /** SQL that creates the tables of an empty database. It can never change. The table `applied` is taken. */
   readonly schema: string
   /**
-   * The command `{ procedure, args }` runs one of these atomically. They must be deterministic: use `at.time`
-   * instead of `datetime('now')`, and no `random()`. A batch is one transaction, so do not use `ROLLBACK`
+   * The command `{ procedure, args }` runs one of these atomically. They must be synchronous and deterministic: use
+   * `at.time` instead of `datetime('now')`, and no `random()`. A batch is one transaction, so do not use `ROLLBACK`
    * clauses or deferred constraints.
    */
   readonly procedures: Readonly<Record<string, Procedure>>
 }
 
-/** Codes of errors that depend only on the command and the data. Errors thrown by JavaScript have none. */
-const deterministicCodes = /^$|^SQLITE_(CONSTRAINT|ERROR$|MISMATCH|RANGE|TOOBIG)/
+/** SQLite would create a database that every user can read. Its other files get the mode of the database. */
+const onlyForOwner = { mode: 0o600 }
+const cbor = createCborCodec<Call>()
 
 export class SqliteMachine implements StateMachine<Call, Result> {
   readonly #path: string
@@ -37,34 +39,42 @@ export class SqliteMachine implements StateMachine<Call, Result> {
   #database: Database.Database | undefined
 
   constructor(path: string, { schema, procedures }: Application) {
-    this.#path = path
+    this.#path = resolve(path)
     this.#schema = schema
     this.#procedures = new Map(Object.entries(procedures))
+    // What follows an `await` would write outside the transaction, at a different moment on each node.
+    for (const [name, run] of this.#procedures)
+      if (types.isAsyncFunction(run))
+        throw new TypeError(`The procedure ${name} is async. Make it synchronous`)
   }
 
   /** The connection, for reads. A restore replaces it, so keep neither it nor a statement across an `await`. */
   get database(): Database.Database {
-    if (this.#database === undefined)
-      throw new Error(`${this.#path} is not open: open the applier or the member first`)
-    return this.#database
+    if (this.#database?.open) return this.#database
+    throw new Error(`${this.#path} is not open: open the applier or the member first`)
   }
 
-  disk = {
-    open: () => {
-      this.#connect()
-      return this.database.prepare('SELECT "index", term, time FROM applied').get() as StoredPosition
+  readonly codec = {
+    encode: (call: Call) => {
+      this.#procedureOf(call)
+      return cbor.encode(call)
     },
+    decode: (bytes: Uint8Array) => cbor.decode(bytes),
+  }
+
+  readonly disk = {
+    open: () => this.#connect(),
     flush: () => {
       const [{ busy }] = this.database.pragma('wal_checkpoint(FULL)') as [{ busy: number }]
       if (busy) throw new Error(`Cannot sync ${this.#path}: close the other connections to it`)
     },
-    close: () => void this.database.close(),
+    close: () => void this.#database?.close(),
   }
 
   applyBatch(commands: readonly CommittedCommand<Call>[], { index, term, time }: Position) {
     return this.database.transaction(() => {
       this.database.prepare('UPDATE applied SET "index" = ?, term = ?, time = ?').run(index, term, time)
-      return commands.map(({ command, ...at }) => this.#call(command ?? {}, at))
+      return commands.map(({ command, ...at }) => this.#call(command, at))
     })()
   }
 
@@ -74,64 +84,115 @@ export class SqliteMachine implements StateMachine<Call, Result> {
     await writeFile(copy, '', onlyForOwner)
     // The file of a live database is no snapshot: its latest rows are only in the write-ahead log.
     await this.database.backup(copy)
-    return {
-      data: { [Symbol.asyncIterator]: () => createReadStream(copy)[Symbol.asyncIterator]() },
-      isPinned: true,
-      release: () => rm(copy),
-    }
+    return { data: readIntactFile(copy), isPinned: true, release: () => rm(copy) }
   }
 
   /** The image includes its applied position, so one rename replaces both atomically. */
   async restore(data: AsyncIterable<Uint8Array>) {
     const copy = `${this.#path}.incoming`
-    await writeFile(copy, data, onlyForOwner)
-    await fsync(copy, 'r+')
-    // Remove the old write-ahead log durably first, or SQLite could replay it into the new file.
+    await writeFile(copy, data, { ...onlyForOwner, flush: true })
+    // The rest blocks, so that no read finds the database closed. Remove the old write-ahead log durably
+    // first, or SQLite could replay it into the new file.
     this.database.pragma('journal_mode = DELETE')
     this.database.close()
-    await this.#syncDirectory()
-    await rename(copy, this.#path)
-    await this.#syncDirectory()
+    syncDirectory(dirname(this.#path))
+    fs.renameSync(copy, this.#path)
+    syncDirectory(dirname(this.#path))
     this.#connect()
   }
 
-  async #syncDirectory() {
-    // Node.js cannot sync a directory on Windows.
-    if (process.platform !== 'win32') await fsync(dirname(this.#path), 'r')
-  }
-
-  #connect() {
-    mkdirSync(dirname(this.#path), { recursive: true, mode: 0o700 })
-    appendFileSync(this.#path, '', onlyForOwner)
+  #connect(): StoredPosition {
+    makeDirectory(dirname(this.#path))
+    fs.appendFileSync(this.#path, '', onlyForOwner)
     const database = new Database(this.#path)
     this.#database = database
-    database.pragma('journal_mode = WAL')
-    // Commits need no fsync, because the node replays lost ones from its log.
-    database.pragma('synchronous = NORMAL')
-    if (database.prepare("SELECT 1 FROM sqlite_schema WHERE name = 'applied'").get()) return
-    database.transaction(() => {
-      database.exec('CREATE TABLE applied AS SELECT 0 AS "index", 0 AS term, 0 AS time')
-      database.exec(this.#schema)
-    })()
+    try {
+      database.pragma('journal_mode = WAL')
+      // Commits need no fsync, because the node replays lost ones from its log.
+      database.pragma('synchronous = NORMAL')
+      return database.transaction(() => this.#readPosition())()
+    } catch (error) {
+      database.close()
+      throw Object.assign(error as Error, {
+        message: `Cannot open ${this.#path}: ${(error as Error).message}`,
+      })
+    }
   }
 
-  #call({ procedure, args }: Call, at: Position): Result {
+  /** Creates the tables of a new database first. */
+  #readPosition(): StoredPosition {
+    const { database } = this
+    if (!database.prepare("SELECT 1 FROM sqlite_schema WHERE name = 'applied'").get()) {
+      database.exec('CREATE TABLE applied ("index", term, time, schema)')
+      database.prepare('INSERT INTO applied VALUES (0, 0, 0, ?)').run(this.#schema)
+      database.exec(this.#schema)
+    }
+    // A node that rebuilt its database with another schema would get other results than its peers.
+    if (database.prepare('SELECT schema FROM applied').pluck().get() !== this.#schema)
+      throw new Error('the schema has changed. Undo that, and change the tables in a procedure')
+    return database.prepare('SELECT "index", term, time FROM applied').get() as StoredPosition
+  }
+
+  /** In a committed command, an unknown name stops this node until it is upgraded, because its peers may know it. */
+  #procedureOf({ procedure }: Call): Procedure {
     const run = this.#procedures.get(procedure)
-    if (run === undefined) return { error: `Unknown procedure: ${inspect(procedure)}` }
+    if (run !== undefined) return run
+    throw new Error(`Unknown procedure ${inspect(procedure)}. Check the name, or deploy it on this node`)
+  }
+
+  #call(call: Call, at: Position): Result {
+    const run = this.#procedureOf(call)
     try {
       // A nested transaction is a savepoint, so a rejected command does not undo the rest of its batch.
-      return { value: this.database.transaction(run)(this.database, args, at) }
+      return { value: this.database.transaction(run)(this.database, call.args, at) }
     } catch (error) {
-      const { code = '', message } = error as NodeJS.ErrnoException
       // Throwing for a bad command would stop every node at every start. A local fault, such as a full
       // disk, must stop this node, and so must an error that has rolled back the entire batch.
-      if (this.database.inTransaction && deterministicCodes.test(code)) return { error: message }
-      throw error
+      if (isLocalFault(error) || !this.database.inTransaction) throw error
+      return { error: String((error as Error)?.message || error) || 'failed' }
     }
   }
 }
 
-async function fsync(path: string, flags: string) {
-  const file = await open(path, flags)
-  await file.sync().finally(() => file.close())
+/** Returns whether an error depends on this node, and not only on the command and the data. */
+function isLocalFault(error: unknown): boolean {
+  if (!(error instanceof Database.SqliteError)) return 'syscall' in Object(error)
+  return !/^SQLITE_(CONSTRAINT|ERROR$|MISMATCH|RANGE|TOOBIG)/.test(error.code)
+}
+
+/**
+ * A backup copies damaged pages too, and as a snapshot it would bring them to healthy nodes. The check reads the whole
+ * database, so it gets a thread of its own.
+ */
+async function* readIntactFile(path: string): AsyncIterable<Uint8Array> {
+  const check = `
+    const { parentPort, workerData: { library, path } } = require('node:worker_threads')
+    const database = new (require(library))(path, { fileMustExist: true })
+    let result
+    try { result = database.pragma('quick_check(1)', { simple: true }) } catch (error) { result = error.message }
+    database.close()
+    parentPort.postMessage(result)`
+  const workerData = { library: createRequire(import.meta.url).resolve('better-sqlite3'), path }
+  const [result] = await once(new Worker(check, { eval: true, execArgv: [], workerData }), 'message')
+  if (result !== 'ok')
+    throw new Error(`${path} fails SQLite's check (${result}). Rebuild this node's database`)
+  yield* fs.createReadStream(path)
+}
+
+function makeDirectory(path: string) {
+  if (fs.existsSync(path)) return
+  makeDirectory(dirname(path))
+  fs.mkdirSync(path, { recursive: true, mode: 0o700 })
+  syncDirectory(dirname(path))
+}
+
+function syncDirectory(path: string) {
+  // Node.js cannot sync a directory on Windows.
+  if (process.platform === 'win32') return
+  const descriptor = fs.openSync(path, 'r')
+  try {
+    fs.fsyncSync(descriptor)
+  } finally {
+    fs.closeSync(descriptor)
+  }
 }

@@ -53,25 +53,36 @@ test('the program of docs/own-database.md runs on a copy of the machine', () => 
 
 /**
  * Kills the worker in the second round, after `share` of the time that `step` took in the first. Returns the last
- * length that it has acknowledged.
+ * step that it has begun, and the last length that it has acknowledged.
  */
-async function runUntilKilled(protocol: string, home: string, step: string, share: number): Promise<number> {
+async function runUntilKilled(protocol: string, home: string, step: string, share: number) {
   const worker = 'test/package/examples/own-database-worker.ts'
   const child = spawn(process.execPath, ['--import', 'tsx', worker, protocol, home])
   onTestFinished(() => void child.kill('SIGKILL'))
   const ended = Promise.all([once(child, 'close'), text(child.stderr)])
-  let [acknowledged, startedAt, durationMs] = [0, Number.NaN, Number.NaN]
+  let [lastStep, acknowledged, startedAt, durationMs] = ['', 0, Number.NaN, Number.NaN]
   for await (const line of createInterface(child.stdout)) {
     const [name, length] = line.split(' ')
     acknowledged = Number(length)
+    lastStep = name
     if (Number.isNaN(durationMs)) durationMs = performance.now() - startedAt
     if (name !== step) continue
     if (Number.isNaN(startedAt)) startedAt = performance.now()
+    else if (share * durationMs < 1) child.kill('SIGKILL')
     else void setTimeout(share * durationMs).then(() => child.kill('SIGKILL'))
   }
   const [[, signal], stderr] = await ended
   expect(signal, stderr).toBe('SIGKILL')
-  return acknowledged
+  return { lastStep, acknowledged }
+}
+
+/** A kill that comes too late is repeated with half the delay. */
+async function killDuring(protocol: string, home: string, step: string, share: number): Promise<number> {
+  for (let attempt = 0; attempt < 30; attempt++) {
+    const { lastStep, acknowledged } = await runUntilKilled(protocol, home, step, share / 2 ** attempt)
+    if (lastStep === step) return acknowledged
+  }
+  throw new Error(`No kill has interrupted the step "${step}"`)
 }
 
 async function checkNode(protocol: string, directory: string, acknowledged: number): Promise<void> {
@@ -100,7 +111,7 @@ test.for(['Raft', 'Paxos'])(
     const random = createRandom(testSeed)
     for (let kills = 0; kills < killsPerStep; kills++)
       for (const step of ['apply', 'compact', 'install', 'restore']) {
-        const acknowledged = await runUntilKilled(protocol, home, step, random())
+        const acknowledged = await killDuring(protocol, home, step, random())
         const { code, stdout, stderr } = await run(['verify', join(home, 'follower')])
         expect(code, stdout + stderr).toBe(0)
         // Check copies, so that the next worker has to recover too. Without its database, a node uses its snapshot.

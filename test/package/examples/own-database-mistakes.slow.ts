@@ -1,0 +1,141 @@
+/** What the machine of the example `own-database` does with a user's mistakes, and with a damaged database. */
+import assert from 'node:assert/strict'
+import { closeSync, openSync, readFileSync, rmSync, writeSync } from 'node:fs'
+import { join } from 'node:path'
+import { setImmediate } from 'node:timers/promises'
+import { beforeAll, expect, onTestFinished, test } from 'vitest'
+import { InvalidArgumentError } from '../../../src/api/holdfast.ts'
+import { RaftStorage } from '../../../src/api/raft.ts'
+import { Applier } from '../../../src/api/state-machine.ts'
+import { openFiles } from '../../support/open-files.ts'
+import { temporaryDirectory } from '../../support/temporary-directory.ts'
+import { installSqlite } from './install-sqlite.ts'
+
+beforeAll(installSqlite)
+
+const schema = 'CREATE TABLE rows (padding BLOB NOT NULL)'
+const add = (database) => void database.exec('INSERT INTO rows VALUES (zeroblob(3000))')
+
+async function open(directory: string, application = {}) {
+  const { SqliteMachine } = await import('../../../examples/own-database/sqlite-machine.ts')
+  const path = join(directory, 'state', 'test.db')
+  const machine = new SqliteMachine(path, { schema, procedures: { add }, ...application })
+  const storage = RaftStorage.open(directory, { create: true })
+  const { applier } = await Applier.open(storage, machine)
+  onTestFinished(() => applier.close())
+  const apply = () => applier.apply(storage.log.lastLogId)
+  async function save(procedure: string) {
+    const { data } = applier.encode({ procedure, args: {} })
+    const entries = [{ index: storage.log.lastIndex + 1, term: 1, kind: 'command', data }]
+    await storage.save({ hardState: { currentTerm: 1 }, entries })
+  }
+  const execute = async (procedure: string) => (await save(procedure).then(apply))[0].result
+  const countRows = () => machine.database.prepare('SELECT count(*) FROM rows').pluck().get()
+  return { path, storage, applier, apply, save, execute, countRows }
+}
+
+const addAnd = (failure) => ({
+  procedures: {
+    add,
+    fail(database) {
+      add(database)
+      failure(database)
+    },
+  },
+})
+
+test.for([
+  ['a constraint', (database) => database.exec('INSERT INTO rows VALUES (NULL)'), 'NOT NULL'],
+  ['an error of Node.js', () => Buffer.from(undefined), 'first argument'],
+  ['an assertion', () => assert(false, 'no funds'), 'no funds'],
+  ['a string', () => fail('no funds'), 'no funds'],
+])('a command that fails with %s is rolled back, and the node goes on', async ([, failure, message]) => {
+  const node = await open(temporaryDirectory(), addAnd(failure))
+  expect(await node.execute('fail')).toEqual({ error: expect.stringContaining(message) })
+  await node.execute('add')
+  expect(node.countRows()).toBe(1)
+})
+
+function fail(value: unknown): never {
+  throw value
+}
+
+test.for([
+  ['a failed system call', () => readFileSync(join(temporaryDirectory(), 'missing')), 'ENOENT'],
+  [
+    'a full disk',
+    (database) => database.exec('PRAGMA max_page_count = 1; INSERT INTO rows VALUES (zeroblob(99999))'),
+    'full',
+  ],
+])('%s stops the node', async ([, failure, message]) => {
+  const node = await open(temporaryDirectory(), addAnd(failure))
+  await expect(node.execute('fail')).rejects.toThrow(message)
+  expect(node.countRows()).toBe(0)
+})
+
+test('an async procedure and a changed schema are refused', async () => {
+  const directory = temporaryDirectory()
+  await expect(open(directory, { procedures: { add: async () => undefined } })).rejects.toThrow('synchronous')
+  await (await open(directory)).applier.close()
+  await expect(open(directory, { schema: `${schema}; CREATE TABLE more (n)` })).rejects.toThrow(
+    /test\.db: the schema has changed/,
+  )
+  expect((await open(directory)).countRows()).toBe(0)
+})
+
+test('an unknown procedure is refused, and if it is committed, it waits for an upgrade', async () => {
+  const directory = temporaryDirectory()
+  const upgraded = await open(directory)
+  await upgraded.save('add')
+  await upgraded.applier.close()
+
+  const outdated = await open(directory, { procedures: {} })
+  await expect(outdated.save('add')).rejects.toThrow(InvalidArgumentError)
+  await expect(outdated.apply()).rejects.toThrow('deploy it on this node')
+  await outdated.applier.close()
+
+  const node = await open(directory)
+  await node.apply()
+  expect(node.countRows()).toBe(1)
+})
+
+test('a damaged page gets into no snapshot, so the node can rebuild its database', async () => {
+  const directory = temporaryDirectory()
+  const healthy = await open(directory)
+  for (let count = 0; count < 10; count++) await healthy.execute('add')
+  await healthy.applier.compact()
+  await healthy.applier.close()
+  const file = openSync(healthy.path, 'r+')
+  writeSync(file, Buffer.alloc(4096, 0xff), 0, 4096, 4 * 4096)
+  closeSync(file)
+
+  const damaged = await open(directory)
+  await damaged.execute('add')
+  await expect(damaged.applier.compact()).rejects.toThrow("Rebuild this node's database")
+  await damaged.applier.close()
+
+  rmSync(join(directory, 'state'), { recursive: true })
+  const rebuilt = await open(directory)
+  await rebuilt.apply()
+  expect(rebuilt.countRows()).toBe(11)
+})
+
+test('a read during a restore finds the old rows or the new ones', async () => {
+  const [leader, follower] = [await open(temporaryDirectory()), await open(temporaryDirectory())]
+  await leader.execute('add')
+  const info = await leader.applier.compact()
+  await follower.storage.installSnapshot(info, leader.storage.snapshots.open(info.id))
+  const restored = follower.apply()
+  while (follower.countRows() === 0) await setImmediate()
+  await restored
+  expect(follower.countRows()).toBe(1)
+})
+
+test('a compaction that has nothing to write leaves no file open', async () => {
+  const node = await open(temporaryDirectory())
+  await node.execute('add')
+  await node.applier.compact()
+  for (let count = 0; count < 5; count++) expect(await node.applier.compact()).toBeUndefined()
+  await node.applier.close()
+  expect(openFiles().filter((path) => path.startsWith(node.path))).toEqual([])
+})

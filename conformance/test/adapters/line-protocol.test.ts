@@ -56,7 +56,8 @@ failure, then restart it on the surviving files and check that no acknowledged w
 
 - \`hello\` is the handshake. Reply with the store's \`name\`, its \`kind\` (\`${Object.keys(storageKinds).join('`, `')}\`),
   and \`calls\`, a list of the optional calls it supports (marked * below). The reply may also set the
-  [adapter options](../crash-tests/adapters.md#adapter-options), such as \`isAtomic\`, \`trimIsHint\` and \`binaryValues\`.
+  [adapter options](../crash-tests/adapters.md#adapter-options), such as \`isAtomic\`, \`trimIsHint\` and
+  \`binaryValues\`.
 - \`open\` passes an existing \`directory\`. If it is empty, create a new store in it. If the store rotates files,
   make it do so every \`segmentBytes\`.
 - \`close\` closes the store. Another \`open\` may follow, for the same directory or a different one.
@@ -74,7 +75,8 @@ failure, then restart it on the surviving files and check that no acknowledged w
 ## Go
 
 The module in \`holdfast/conformance/go\` is part of the npm package. Its \`raftstore\` package tests any
-\`LogStore\` and \`StableStore\` of hashicorp/raft. This is the entire adapter for raft-wal:
+\`LogStore\` and \`StableStore\` of hashicorp/raft. This is the entire adapter for raft-wal. Save it as
+\`crashtest/main.go\` in your module:
 
 \`\`\`go
 ${example('../../scripts/third-party/go/raft-wal/main.go')}
@@ -92,6 +94,7 @@ bbolt (\`scripts/third-party/go/bbolt/main.go\`) does, and call \`kvstore.Serve(
 function above, \`open\` takes the directory and the segment size. Declare \`open\` to return your own type and not an
 interface, because \`Serve\` looks at that type to see which optional methods your store has.
 
+That adapter and those below are in a clone of Holdfast, and not in the package.
 For other interfaces, use the \`protocol\` package, as the adapters for
 etcd (\`scripts/third-party/go/etcd-wal/main.go\`) and
 tidwall/wal (\`scripts/third-party/go/tidwall-wal/main.go\`) do. If you do not use that package, call \`runtime.LockOSThread()\`,

@@ -50,14 +50,12 @@ export function toJson(report: unknown, decode?: Decoder): Json {
   const { data } = item
   if (data === undefined) return fields
   fields['bytes'] = data.length
-  return withPayload(fields, data, () => decodePayload(item, data, decode ?? item.decoder))
+  return withPayload(fields, data, decodePayload(item, data, decode ?? item.decoder))
 }
 
 /** `dump` calls this for each item, so it avoids spreads, which V8 makes slow if other fields follow. */
-function withPayload(head: JsonObject, bytes: Uint8Array, decode: () => Decoded): Json {
+function withPayload(head: JsonObject, bytes: Uint8Array, { data, decodeError }: Decoded): Json {
   const { base64, text } = encodeBytes(bytes)
-  // A decoder owns its input and may change it, so it comes second.
-  const { data, decodeError } = decode()
   const json = Object.assign({} as JsonObject, head)
   json['base64'] = base64
   if (data !== undefined) json['data'] = data
@@ -73,7 +71,8 @@ function decodePayload(item: Item, bytes: Uint8Array, decode: Decoder | undefine
   if (decode === undefined || bytes.length > maxReadableBytes) return {}
   const { data, decoder, ...context } = item
   try {
-    return { data: valueToJson(decode(bytes, context)) }
+    // A decoder owns its input, and may change it.
+    return { data: valueToJson(decode(new Uint8Array(bytes), context)) }
   } catch (error) {
     return { decodeError: messageOf(error) }
   }

@@ -37,3 +37,8 @@ test.each([
 ])('the stored bytes are printed although a decoder %s them', (_, decoder) => {
   expect(toJson({ data: Uint8Array.of(97), decoder })).toMatchObject({ bytes: 1, base64: 'YQ==', data: 1 })
 })
+
+test('the stored bytes are printed as text although a decoder changes them and throws', () => {
+  const decoder = (bytes) => expect.unreachable(`${bytes.fill(0)}`)
+  expect(formatInline(toJson({ data: Uint8Array.of(255), decoder }))).toMatch(/data 0xff$/)
+})

@@ -6,8 +6,9 @@ import fs from 'node:fs'
 import { rm, writeFile } from 'node:fs/promises'
 import { createRequire } from 'node:module'
 import { dirname, resolve } from 'node:path'
-import { inspect, types } from 'node:util'
+import { inspect } from 'node:util'
 import { Worker } from 'node:worker_threads'
+import { crc32 } from 'node:zlib'
 import Database from 'better-sqlite3'
 import { createCborCodec } from 'holdfast'
 import type { CommittedCommand, Position, StateMachine, StoredPosition } from 'holdfast/state-machine'
@@ -18,7 +19,7 @@ export type Call = { readonly procedure: string; readonly args: Args }
 type Result = { readonly value?: unknown; readonly error?: string }
 
 export interface Application {
-  /** SQL that creates the tables of an empty database. It can never change. The table `applied` is taken. */
+  /** SQL that creates the tables of an empty database, other than `applied`. It can never change. */
   readonly schema: string
   /**
    * The command `{ procedure, args }` runs one of these atomically. They must be synchronous and deterministic: use
@@ -30,11 +31,13 @@ export interface Application {
 
 /** SQLite would create a database that every user can read. Its other files get the mode of the database. */
 const onlyForOwner = { mode: 0o600 }
-const cbor = createCborCodec<Call>()
+const cbor = createCborCodec<Call & { schemaChecksum: number }>()
+const library = createRequire(import.meta.url).resolve('better-sqlite3')
 
 export class SqliteMachine implements StateMachine<Call, Result> {
   readonly #path: string
   readonly #schema: string
+  readonly #schemaChecksum: number
   readonly #procedures: Map<string, Procedure>
   #database: Database.Database | undefined
 
@@ -42,10 +45,7 @@ export class SqliteMachine implements StateMachine<Call, Result> {
     this.#path = resolve(path)
     this.#schema = schema
     this.#procedures = new Map(Object.entries(procedures))
-    // What follows an `await` would write outside the transaction, at a different moment on each node.
-    for (const [name, run] of this.#procedures)
-      if (types.isAsyncFunction(run))
-        throw new TypeError(`The procedure ${name} is async. Make it synchronous`)
+    this.#schemaChecksum = crc32(schema)
   }
 
   /** The connection, for reads. A restore replaces it, so keep neither it nor a statement across an `await`. */
@@ -57,7 +57,8 @@ export class SqliteMachine implements StateMachine<Call, Result> {
   readonly codec = {
     encode: (call: Call) => {
       this.#procedureOf(call)
-      return cbor.encode(call)
+      // A node that starts empty has no other way to notice that its schema differs.
+      return cbor.encode({ ...call, schemaChecksum: this.#schemaChecksum })
     },
     decode: (bytes: Uint8Array) => cbor.decode(bytes),
   }
@@ -72,10 +73,17 @@ export class SqliteMachine implements StateMachine<Call, Result> {
   }
 
   applyBatch(commands: readonly CommittedCommand<Call>[], { index, term, time }: Position) {
-    return this.database.transaction(() => {
-      this.database.prepare('UPDATE applied SET "index" = ?, term = ?, time = ?').run(index, term, time)
-      return commands.map(({ command, ...at }) => this.#call(command, at))
-    })()
+    const { database } = this
+    // Outside a batch the connection is read-only, because the other nodes would lack any change.
+    database.pragma('query_only = OFF')
+    try {
+      return database.transaction(() => {
+        database.prepare('UPDATE applied SET "index" = ?, term = ?, time = ?').run(index, term, time)
+        return commands.map(({ command, ...at }) => this.#call(command, at))
+      })()
+    } finally {
+      database.pragma('query_only = ON')
+    }
   }
 
   async snapshot() {
@@ -84,7 +92,15 @@ export class SqliteMachine implements StateMachine<Call, Result> {
     await writeFile(copy, '', onlyForOwner)
     // The file of a live database is no snapshot: its latest rows are only in the write-ahead log.
     await this.database.backup(copy)
-    return { data: readIntactFile(copy), isPinned: true, release: () => rm(copy) }
+    // A backup copies damaged pages too, and as a snapshot it would bring them to healthy nodes.
+    const checked = checkPages(copy)
+    async function* read() {
+      const result = await checked
+      if (result !== 'ok')
+        throw new Error(`${copy} fails SQLite's check, so it cannot be a snapshot: ${result}`)
+      yield* fs.createReadStream(copy)
+    }
+    return { data: read(), isPinned: true, release: () => checked.then(() => rm(copy)) }
   }
 
   /** The image includes its applied position, so one rename replaces both atomically. */
@@ -93,7 +109,7 @@ export class SqliteMachine implements StateMachine<Call, Result> {
     await writeFile(copy, data, { ...onlyForOwner, flush: true })
     // The rest blocks, so that no read finds the database closed. Remove the old write-ahead log durably
     // first, or SQLite could replay it into the new file.
-    this.database.pragma('journal_mode = DELETE')
+    this.database.exec('PRAGMA query_only = OFF; PRAGMA journal_mode = DELETE')
     this.database.close()
     syncDirectory(dirname(this.#path))
     fs.renameSync(copy, this.#path)
@@ -110,7 +126,9 @@ export class SqliteMachine implements StateMachine<Call, Result> {
       database.pragma('journal_mode = WAL')
       // Commits need no fsync, because the node replays lost ones from its log.
       database.pragma('synchronous = NORMAL')
-      return database.transaction(() => this.#readPosition())()
+      const position = database.transaction(() => this.#readPosition())()
+      database.pragma('query_only = ON')
+      return position
     } catch (error) {
       database.close()
       throw Object.assign(error as Error, {
@@ -127,9 +145,10 @@ export class SqliteMachine implements StateMachine<Call, Result> {
       database.prepare('INSERT INTO applied VALUES (0, 0, 0, ?)').run(this.#schema)
       database.exec(this.#schema)
     }
-    // A node that rebuilt its database with another schema would get other results than its peers.
     if (database.prepare('SELECT schema FROM applied').pluck().get() !== this.#schema)
-      throw new Error('the schema has changed. Undo that, and change the tables in a procedure')
+      throw new Error(
+        'it was created with another schema. Use that one, and change the tables in a procedure',
+      )
     return database.prepare('SELECT "index", term, time FROM applied').get() as StoredPosition
   }
 
@@ -140,43 +159,52 @@ export class SqliteMachine implements StateMachine<Call, Result> {
     throw new Error(`Unknown procedure ${inspect(procedure)}. Check the name, or deploy it on this node`)
   }
 
-  #call(call: Call, at: Position): Result {
+  #call(call: Call & { readonly schemaChecksum?: number }, at: Position): Result {
+    if (call.schemaChecksum !== this.#schemaChecksum)
+      throw new Error(
+        `Entry ${at.index} is for another schema. Give every node the one that the log began with`,
+      )
     const run = this.#procedureOf(call)
     try {
       // A nested transaction is a savepoint, so a rejected command does not undo the rest of its batch.
-      return { value: this.database.transaction(run)(this.database, call.args, at) }
+      return { value: this.database.transaction(() => muteRejection(run(this.database, call.args, at)))() }
     } catch (error) {
       // Throwing for a bad command would stop every node at every start. A local fault, such as a full
       // disk, must stop this node, and so must an error that has rolled back the entire batch.
       if (isLocalFault(error) || !this.database.inTransaction) throw error
-      return { error: String((error as Error)?.message || error) || 'failed' }
+      return { error: (error instanceof Error && error.message) || inspect(error) }
     }
   }
 }
 
-/** Returns whether an error depends on this node, and not only on the command and the data. */
-function isLocalFault(error: unknown): boolean {
-  if (!(error instanceof Database.SqliteError)) return 'syscall' in Object(error)
-  return !/^SQLITE_(CONSTRAINT|ERROR$|MISMATCH|RANGE|TOOBIG)/.test(error.code)
+/** A transaction refuses a promise. The rest of that procedure then fails, which must not end the process. */
+function muteRejection(value: unknown): unknown {
+  if (value instanceof Promise) value.catch(() => undefined)
+  return value
 }
 
-/**
- * A backup copies damaged pages too, and as a snapshot it would bring them to healthy nodes. The check reads the whole
- * database, so it gets a thread of its own.
- */
-async function* readIntactFile(path: string): AsyncIterable<Uint8Array> {
-  const check = `
+/** Returns whether an error depends on this node, and not only on the command and the data. */
+function isLocalFault(error: unknown): boolean {
+  if (error instanceof Database.SqliteError)
+    return !/^SQLITE_(CONSTRAINT|ERROR$|ERROR_MISSING_COLLSEQ|MISMATCH|RANGE|TOOBIG)/.test(error.code)
+  return error instanceof Error && ('syscall' in error || isLocalFault(error.cause))
+}
+
+/** Resolves to "ok", or to what is wrong. The check reads the whole database, so it gets a thread of its own. */
+async function checkPages(path: string): Promise<string> {
+  const program = `
     const { parentPort, workerData: { library, path } } = require('node:worker_threads')
-    const database = new (require(library))(path, { fileMustExist: true })
+    const database = new (require(library))(path)
     let result
     try { result = database.pragma('quick_check(1)', { simple: true }) } catch (error) { result = error.message }
     database.close()
     parentPort.postMessage(result)`
-  const workerData = { library: createRequire(import.meta.url).resolve('better-sqlite3'), path }
-  const [result] = await once(new Worker(check, { eval: true, execArgv: [], workerData }), 'message')
-  if (result !== 'ok')
-    throw new Error(`${path} fails SQLite's check (${result}). Rebuild this node's database`)
-  yield* fs.createReadStream(path)
+  try {
+    const worker = new Worker(program, { eval: true, execArgv: [], workerData: { library, path } })
+    return (await once(worker, 'message'))[0]
+  } catch (error) {
+    return inspect(error)
+  }
 }
 
 function makeDirectory(path: string) {

@@ -31,7 +31,7 @@ async function open(directory: string, application = {}) {
   }
   const execute = async (procedure: string) => (await save(procedure).then(apply))[0].result
   const countRows = () => machine.database.prepare('SELECT count(*) FROM rows').pluck().get()
-  return { path, storage, applier, apply, save, execute, countRows }
+  return { path, machine, storage, applier, apply, save, execute, countRows }
 }
 
 const addAnd = (failure) => ({
@@ -48,6 +48,12 @@ test.for([
   ['a constraint', (database) => database.exec('INSERT INTO rows VALUES (NULL)'), 'NOT NULL'],
   ['an error of Node.js', () => Buffer.from(undefined), 'first argument'],
   ['an assertion', () => assert(false, 'no funds'), 'no funds'],
+  [
+    'a mistyped collation',
+    (database) => database.exec('SELECT 1 FROM rows ORDER BY padding COLLATE typo'),
+    'typo',
+  ],
+  ['an object', () => fail({ code: 'NO_FUNDS' }), 'NO_FUNDS'],
   ['a string', () => fail('no funds'), 'no funds'],
 ])('a command that fails with %s is rolled back, and the node goes on', async ([, failure, message]) => {
   const node = await open(temporaryDirectory(), addAnd(failure))
@@ -73,14 +79,25 @@ test.for([
   expect(node.countRows()).toBe(0)
 })
 
-test('an async procedure and a changed schema are refused', async () => {
+test('nothing writes outside a command, not even the rest of an async procedure', async () => {
+  const late = async (database) => add(await database)
+  const node = await open(temporaryDirectory(), { procedures: { late } })
+  expect(() => add(node.machine.database)).toThrow('readonly')
+  expect(await node.execute('late')).toEqual({ error: expect.stringContaining('promise') })
+  await setImmediate()
+  expect(node.countRows()).toBe(0)
+})
+
+test('a changed schema is refused, with the database and without it', async () => {
   const directory = temporaryDirectory()
-  await expect(open(directory, { procedures: { add: async () => undefined } })).rejects.toThrow('synchronous')
-  await (await open(directory)).applier.close()
-  await expect(open(directory, { schema: `${schema}; CREATE TABLE more (n)` })).rejects.toThrow(
-    /test\.db: the schema has changed/,
-  )
-  expect((await open(directory)).countRows()).toBe(0)
+  const changed = { schema: `${schema}; CREATE TABLE more (n)` }
+  const original = await open(directory)
+  await original.execute('add')
+  await original.applier.close()
+  await expect(open(directory, changed)).rejects.toThrow(/test\.db: it was created with another schema/)
+
+  rmSync(join(directory, 'state'), { recursive: true })
+  await expect((await open(directory, changed)).apply()).rejects.toThrow('Entry 1 is for another schema')
 })
 
 test('an unknown procedure is refused, and if it is committed, it waits for an upgrade', async () => {
@@ -111,7 +128,7 @@ test('a damaged page gets into no snapshot, so the node can rebuild its database
 
   const damaged = await open(directory)
   await damaged.execute('add')
-  await expect(damaged.applier.compact()).rejects.toThrow("Rebuild this node's database")
+  await expect(damaged.applier.compact()).rejects.toThrow("fails SQLite's check")
   await damaged.applier.close()
 
   rmSync(join(directory, 'state'), { recursive: true })

@@ -1,11 +1,8 @@
 /** The planted bugs of `src/base`. */
 import type { ModelBugs } from '../../../support/model-bugs.ts'
+import { failures, log, pipelined, snapshots } from './common-tests.ts'
 
-const log = ['stores', 'the log matches'] as const
-const snapshots = ['stores', 'the snapshot store matches'] as const
-const failures = ['failures', 'a failure is reported once'] as const
 const oneFaultInSnapshot = ['single-faults', 'the snapshot store survives'] as const
-const pipelined = (writer: string) => ['rejected-writes', `no entry of ${writer} takes`] as const
 
 export const baseBugs: ModelBugs = {
   'a rejection counts as delivered before anyone awaits it': [

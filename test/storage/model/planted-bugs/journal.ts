@@ -1,17 +1,12 @@
 /** The planted bugs of `src/storage/journal`. */
 import type { ModelBugs } from '../../../support/model-bugs.ts'
+import { eventLoop, fullDisk, log, overlaps, shared, wholeCommits } from './common-tests.ts'
 
-const log = ['stores', 'the log matches'] as const
-const eventLoop = ['asynchronous-writes', 'write and defer never flush'] as const
-const overlaps = ['overlaps', 'a log loses nothing when a call overtakes value files'] as const
 const shortOverlaps = ['overlaps', 'a log loses nothing when a call overtakes a larger reserve'] as const
-const wholeCommits = ['journal', 'salvage applies exactly'] as const
-const fullDisk = ['journal', 'a full disk never blocks'] as const
 const usage = ['journal', 'disk usage'] as const
 const discarded = ['journal', 'a discarded commit'] as const
 const recycled = ['journal', 'a recycled segment'] as const
 const descriptors = ['descriptors', 'a lack of descriptors'] as const
-const shared = ['shared-journal', 'the logs of a shared journal'] as const
 const oneFaultInLog = ['single-faults', 'the log survives'] as const
 
 export const journalBugs: ModelBugs = {

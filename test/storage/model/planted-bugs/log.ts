@@ -1,20 +1,22 @@
 /** The planted bugs of `src/storage/log`, apart from the shared journal and LMDB. */
 import type { ModelBugs } from '../../../support/model-bugs.ts'
+import {
+  durable,
+  eventLoop,
+  failures,
+  fullDisk,
+  log,
+  overlaps,
+  pipelined,
+  view,
+  wholeCommits,
+} from './common-tests.ts'
 
-const log = ['stores', 'the log matches'] as const
-const eventLoop = ['asynchronous-writes', 'write and defer never flush'] as const
-const durable = ['asynchronous-writes', 'durable entry survives'] as const
 const valueFiles = 'src/storage/log/commits/value-files.ts'
-const overlaps = ['overlaps', 'a log loses nothing when a call overtakes value files'] as const
 const reads = ['journal', 'a read returns'] as const
 const replaced = ['old-segments', 'corruption in an old segment'] as const
-const wholeCommits = ['journal', 'salvage applies exactly'] as const
 const manyRanges = ['journal', 'replacements that split'] as const
-const fullDisk = ['journal', 'a full disk never blocks'] as const
-const failures = ['failures', 'a failure is reported once'] as const
 const logIndex = ['segment-index', 'no index costs a log'] as const
-const pipelined = (writer: string) => ['rejected-writes', `no entry of ${writer} takes`] as const
-const view = (backend: string) => ['views', `a view of ${backend} calls`] as const
 
 export const logBugs: ModelBugs = {
   'an append follows a rejected one': [

@@ -1,12 +1,12 @@
 /** The planted bugs of `src/storage/paxos`. */
 import type { ModelBugs } from '../../../support/model-bugs.ts'
+import { paxosFollower } from './common-tests.ts'
 
 const paxos = ['stores', 'the Paxos storage matches'] as const
 const paxosCluster = ['paxos-cluster', 'no chosen entry is lost'] as const
 const paxosHistories = ['../paxos/paxos-histories', 'an engine can start'] as const
 const installationTurn = ['../paxos/installation-turn', 'no append comes between'] as const
 const paxosSnapshotKinds = ['paxos-compaction', 'changes between kinds'] as const
-const paxosFollower = (scenario: string) => ['paxos-follower', `every fault in ${scenario}`] as const
 const paxosChecks = 'src/storage/paxos/check-operations.ts'
 const paxosCoverage = 'src/storage/paxos/coverage.ts'
 const paxosCore = 'src/storage/paxos/core.ts'

@@ -1,12 +1,9 @@
 /** The planted bugs of `src/storage/raft`. */
 import type { ModelBugs } from '../../../support/model-bugs.ts'
+import { durable, follower, groups, pipelined } from './common-tests.ts'
 
 const raft = ['stores', 'the Raft storage matches'] as const
-const durable = ['asynchronous-writes', 'durable entry survives'] as const
-const groups = ['groups', 'no group sees'] as const
-const follower = (scenario: string) => ['follower', `every fault in ${scenario}`] as const
 const raftInstallation = 'src/storage/raft/installation.ts'
-const pipelined = (writer: string) => ['rejected-writes', `no entry of ${writer} takes`] as const
 const carelessFollower = ['rejected-writes', 'ignores rejections'] as const
 const staleEntry = 'src/storage/raft/stale-entries.ts'
 

@@ -1,13 +1,11 @@
 /** The planted bugs of `src/storage/log/shared`. */
 import type { ModelBugs } from '../../../support/model-bugs.ts'
+import { groups, shared, view } from './common-tests.ts'
 
-const shared = ['shared-journal', 'the logs of a shared journal'] as const
 const sharedIndex = ['segment-index', 'no index costs a shared journal'] as const
 const rewrittenIndex = ['segment-index', 'a rewrite loses nothing'] as const
 const copies = ['segment-index', 'an original is given up'] as const
 const locateEntries = 'src/storage/log/shared/locate-entries.ts'
-const groups = ['groups', 'no group sees'] as const
-const view = (backend: string) => ['views', `a view of ${backend} calls`] as const
 
 export const sharedJournalBugs: ModelBugs = {
   'a view of a shared journal calls every entry durable': [

@@ -1,11 +1,8 @@
 /** The planted bugs of `src/storage/snapshots`. */
 import type { ModelBugs } from '../../../support/model-bugs.ts'
+import { follower, groups, paxosFollower, snapshots } from './common-tests.ts'
 
-const snapshots = ['stores', 'the snapshot store matches'] as const
 const retention = ['retention', 'removal spares'] as const
-const groups = ['groups', 'no group sees'] as const
-const follower = (scenario: string) => ['follower', `every fault in ${scenario}`] as const
-const paxosFollower = (scenario: string) => ['paxos-follower', `every fault in ${scenario}`] as const
 const snapshotCalls = 'src/storage/snapshots/snapshot-calls.ts'
 
 export const snapshotsBugs: ModelBugs = {

@@ -1,7 +1,7 @@
 /** The planted bugs of `src/state`. */
 import type { ModelBugs } from '../../../support/model-bugs.ts'
+import { follower } from './common-tests.ts'
 
-const follower = (scenario: string) => ['follower', `every fault in ${scenario}`] as const
 const applier = 'src/state/applier.ts'
 
 export const stateBugs: ModelBugs = {

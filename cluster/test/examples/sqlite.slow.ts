@@ -1,12 +1,8 @@
 /** Runs the SQLite example, which prints a transcript. */
-import { execFile } from 'node:child_process'
-import { promisify } from 'node:util'
 import { expect } from 'vitest'
-import { installSqlite } from '../../../test/package/examples/install-sqlite.ts'
+import { execute, installSqlite } from '../../../test/package/examples/install.ts'
 import { freePorts } from '../../../test/support/free-ports.ts'
 import { engineTest } from '../engines/engine-test.ts'
-
-const execute = promisify(execFile)
 
 async function transcript(example: string, signal: AbortSignal): Promise<string[]> {
   const options = {

@@ -3,7 +3,8 @@ import { join } from 'node:path'
 import { beforeAll, expect, test } from 'vitest'
 import { testSeed } from '../../support/property-parameters.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
-import { example, execute, installExample } from './embed-example.ts'
+import { example, installExample } from './embed-example.ts'
+import { execute } from './install.ts'
 
 beforeAll(installExample, 600_000)
 

@@ -1,19 +1,6 @@
-import { execFile } from 'node:child_process'
-import { existsSync } from 'node:fs'
-import { join, resolve } from 'node:path'
-import { promisify } from 'node:util'
+import { resolve } from 'node:path'
+import { installIn } from './install.ts'
 
-export const execute = promisify(execFile)
 export const example = resolve('examples/embed')
 
-export async function installExample(): Promise<void> {
-  if (existsSync(join(example, 'node_modules'))) return
-  await execute('npm', [
-    'install',
-    '--prefix',
-    example,
-    '--ignore-scripts',
-    '--no-package-lock',
-    '--no-audit',
-  ])
-}
+export const installExample = () => installIn(example, '--ignore-scripts')

@@ -1,6 +1,7 @@
 import { beforeAll, expect, test } from 'vitest'
 
-import { example, execute, installExample } from './embed-example.ts'
+import { example, installExample } from './embed-example.ts'
+import { execute } from './install.ts'
 
 beforeAll(installExample, 600_000)
 

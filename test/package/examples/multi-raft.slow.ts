@@ -11,7 +11,8 @@ import { run } from '../../cli/command.ts'
 import { testSeed } from '../../support/property-parameters.ts'
 import { isFullRun } from '../../support/repetitions.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
-import { execute, installExample } from './embed-example.ts'
+import { installExample } from './embed-example.ts'
+import { execute } from './install.ts'
 import type { WorkerEvent } from './multi-raft-worker.ts'
 
 beforeAll(installExample, 600_000)

@@ -9,7 +9,7 @@ import { RaftStorage } from '../../../src/api/raft.ts'
 import { Applier } from '../../../src/api/state-machine.ts'
 import { openFiles } from '../../support/open-files.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
-import { installSqlite } from './install-sqlite.ts'
+import { installSqlite } from './install.ts'
 
 beforeAll(installSqlite)
 

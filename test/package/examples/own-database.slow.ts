@@ -21,8 +21,7 @@ import {
 import { testSeed } from '../../support/property-parameters.ts'
 import { isFullRun } from '../../support/repetitions.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
-import { execute } from './embed-example.ts'
-import { installSqlite } from './install-sqlite.ts'
+import { execute, installSqlite } from './install.ts'
 
 const killsPerStep = isFullRun ? 10 : 2
 

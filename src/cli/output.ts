@@ -33,7 +33,7 @@ const chunkLength = 64 * 1024
  * Writes lines to standard output. Stops if the reader closes the pipe early, as `head` does.
  * @throws The system's error, if the output fails otherwise.
  */
-export function writeLines(lines: Iterable<string> | AsyncIterable<string>): Promise<void> {
+export function writeLines(lines: Iterable<string>): Promise<void> {
   return writeAsLines(lines, (line) => line)
 }
 

@@ -16,6 +16,7 @@ import type { CommittedCommand, Position, StateMachine, StoredPosition } from 'h
 type Args = Readonly<Record<string, unknown>>
 type Procedure = (database: Database.Database, args: Args, at: Position) => unknown
 export type Call = { readonly procedure: string; readonly args: Args }
+type LoggedCall = Call & { readonly schemaChecksum?: number }
 type Result = { readonly value?: unknown; readonly error?: string }
 
 export interface Application {
@@ -31,7 +32,7 @@ export interface Application {
 
 /** SQLite would create a database that every user can read. Its other files get the mode of the database. */
 const onlyForOwner = { mode: 0o600 }
-const cbor = createCborCodec<Call & { schemaChecksum: number }>()
+const cbor = createCborCodec<LoggedCall>()
 const library = createRequire(import.meta.url).resolve('better-sqlite3')
 
 export class SqliteMachine implements StateMachine<Call, Result> {
@@ -79,6 +80,7 @@ export class SqliteMachine implements StateMachine<Call, Result> {
     try {
       return database.transaction(() => {
         database.prepare('UPDATE applied SET "index" = ?, term = ?, time = ?').run(index, term, time)
+        if (commands[0]) this.#checkSchemaOfLog(commands[0])
         return commands.map(({ command, ...at }) => this.#call(command, at))
       })()
     } finally {
@@ -141,8 +143,8 @@ export class SqliteMachine implements StateMachine<Call, Result> {
   #readPosition(): StoredPosition {
     const { database } = this
     if (!database.prepare("SELECT 1 FROM sqlite_schema WHERE name = 'applied'").get()) {
-      database.exec('CREATE TABLE applied ("index", term, time, schema)')
-      database.prepare('INSERT INTO applied VALUES (0, 0, 0, ?)').run(this.#schema)
+      database.exec('CREATE TABLE applied ("index", term, time, schema, hasCommands)')
+      database.prepare('INSERT INTO applied VALUES (0, 0, 0, ?, FALSE)').run(this.#schema)
       database.exec(this.#schema)
     }
     if (database.prepare('SELECT schema FROM applied').pluck().get() !== this.#schema)
@@ -159,11 +161,21 @@ export class SqliteMachine implements StateMachine<Call, Result> {
     throw new Error(`Unknown procedure ${inspect(procedure)}. Check the name, or deploy it on this node`)
   }
 
-  #call(call: Call & { readonly schemaChecksum?: number }, at: Position): Result {
-    if (call.schemaChecksum !== this.#schemaChecksum)
+  /** The first command of the log decides its schema. A node with another one must not get past that command. */
+  #checkSchemaOfLog({ command, index }: CommittedCommand<LoggedCall>) {
+    const { changes } = this.database
+      .prepare('UPDATE applied SET hasCommands = TRUE WHERE NOT hasCommands')
+      .run()
+    if (changes > 0 && command.schemaChecksum !== this.#schemaChecksum)
       throw new Error(
-        `Entry ${at.index} is for another schema. Give every node the one that the log began with`,
+        `Entry ${index} is for another schema. Give this node the one that the log began with, and delete ${this.#path}`,
       )
+  }
+
+  #call(call: LoggedCall, at: Position): Result {
+    // This node has the schema of the log, so the proposer is wrong. To throw would stop every node for good.
+    if (call.schemaChecksum !== this.#schemaChecksum)
+      return { error: 'The node that proposed this command has another schema. Give it the one of its peers' }
     const run = this.#procedureOf(call)
     try {
       // A nested transaction is a savepoint, so a rejected command does not undo the rest of its batch.
@@ -172,7 +184,7 @@ export class SqliteMachine implements StateMachine<Call, Result> {
       // Throwing for a bad command would stop every node at every start. A local fault, such as a full
       // disk, must stop this node, and so must an error that has rolled back the entire batch.
       if (isLocalFault(error) || !this.database.inTransaction) throw error
-      return { error: (error instanceof Error && error.message) || inspect(error) }
+      return { error: error instanceof Error ? error.message || error.name : inspect(error) }
     }
   }
 }

@@ -62,6 +62,14 @@ test.for([
   expect(node.countRows()).toBe(1)
 })
 
+test('the result of an error without a message has no stack, which would differ between nodes', async () => {
+  const node = await open(
+    temporaryDirectory(),
+    addAnd(() => fail(new RangeError())),
+  )
+  expect(await node.execute('fail')).toEqual({ error: 'RangeError' })
+})
+
 function fail(value: unknown): never {
   throw value
 }
@@ -97,7 +105,32 @@ test('a changed schema is refused, with the database and without it', async () =
   await expect(open(directory, changed)).rejects.toThrow(/test\.db: it was created with another schema/)
 
   rmSync(join(directory, 'state'), { recursive: true })
-  await expect((await open(directory, changed)).apply()).rejects.toThrow('Entry 1 is for another schema')
+  const empty = await open(directory, changed)
+  await expect(empty.apply()).rejects.toThrow(/Entry 1 is for another schema.* delete .*test\.db/)
+  await empty.applier.close()
+
+  rmSync(empty.path)
+  const repaired = await open(directory)
+  await repaired.apply()
+  expect(repaired.countRows()).toBe(1)
+})
+
+test('a command from a node with another schema has no effect on the others', async () => {
+  const directory = temporaryDirectory()
+  const stranger = await open(temporaryDirectory(), { schema: `${schema} ` })
+  const { data } = stranger.applier.encode({ procedure: 'add', args: {} })
+  const node = await open(directory)
+  await node.execute('add')
+  await node.storage.save({ entries: [{ index: 2, term: 1, kind: 'command', data }] })
+  await node.execute('add')
+  expect(node.countRows()).toBe(2)
+  await node.applier.close()
+
+  // A replay gives the same rows, although its batches differ.
+  rmSync(join(directory, 'state'), { recursive: true })
+  const rebuilt = await open(directory)
+  await rebuilt.apply()
+  expect(rebuilt.countRows()).toBe(2)
 })
 
 test('an unknown procedure is refused, and if it is committed, it waits for an upgrade', async () => {

@@ -168,7 +168,8 @@ export class SqliteMachine implements StateMachine<Call, Result> {
       .run()
     if (changes > 0 && command.schemaChecksum !== this.#schemaChecksum)
       throw new Error(
-        `Entry ${index} is for another schema. Give this node the one that the log began with, and delete ${this.#path}`,
+        `Entry ${index} is for another schema. Give this node the one that the log began with. Then delete ` +
+          `${this.#path}, or replace the node if it has a snapshot, as each founder of a cluster has`,
       )
   }
 

@@ -16,7 +16,7 @@ permissions:
 jobs:
   test:
     runs-on: ubuntu-24.04
-    # On two cores, the checks take about 30 minutes, and the longest part of a full run about 95.
+    # These only detect a hang. CONTRIBUTING.md says how long the checks take.
     timeout-minutes: ${{ inputs.full && 240 || 120 }}
     strategy:
       fail-fast: false

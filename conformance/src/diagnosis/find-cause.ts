@@ -72,7 +72,7 @@ async function findCauseOfLoss(
       isInterrupted: mark === point.marks().at(-1) && !point.isAcknowledgement,
     })
   }
-  if (await isCausedByClose(state)) return blameUnsyncedClose(loss)
+  if (await isCausedByClose(state, violation, point.closes)) return blameUnsyncedClose(loss)
   return blameLostData(loss, roles.ofChange(blamed), isAcknowledged)
 }
 
@@ -81,13 +81,18 @@ async function findCauseOfLoss(
  * afterwards. An example is an unsynced index that the store rebuilds after a crash, but trusts after a clean
  * shutdown.
  */
-async function isCausedByClose(state: FailingState): Promise<boolean> {
-  for (const { before, after } of state.crash.point.closes) {
-    if (after === before || !(await failsAt(state, after))) continue
-    // A close may only change the symptom, as when its marker lets the store report a loss that was silent
-    // before.
+async function isCausedByClose(
+  state: FailingState,
+  violation: Violation,
+  closes: Crash['point']['closes'],
+): Promise<boolean> {
+  for (const [at, { before, after }] of closes.entries()) {
+    if (after === before || !isAlike(await findViolationAt(state, after), violation)) continue
     const earlier = await findViolationAt(state, before)
-    return earlier === undefined || isMilder(earlier, state.verdict.violation as Violation)
+    if (earlier === undefined || isMilder(earlier, violation)) return true
+    // This close has only changed the symptom, as when its marker lets the store report a loss that was silent
+    // before. An earlier close may have caused that one.
+    return await isCausedByClose(state, earlier, closes.slice(0, at))
   }
   return false
 }

@@ -9,7 +9,7 @@ const resolve = (path: string): string =>
 
 /**
  * Each step is a call and its arguments, such as `write PATH OFFSET TEXT`, `rename FROM TO` or `fsync PATH`. Write
- * a space in a path as `%20`.
+ * a space in a path as `%20`. The steps `acknowledge`, `begin-close` and `end-close` are events of the store.
  */
 export function recordScript(
   steps: Iterable<string>,
@@ -26,7 +26,12 @@ export function recordScript(
   for (const step of steps) {
     const [name = '', path = '.', argument = '', text = ''] = step.split(' ')
     const [quoted, descriptor] = [`"${resolve(path)}"`, `3<${resolve(path)}>`]
-    if (name === 'rename') apply(name, [quoted, `"${resolve(argument)}"`])
+    if (name === 'acknowledge') {
+      recorder.mark('acknowledgement', 'acknowledged')
+      recorder.addPoint('acknowledged', true)
+    } else if (name === 'begin-close') recorder.startClose()
+    else if (name === 'end-close') recorder.endClose()
+    else if (name === 'rename') apply(name, [quoted, `"${resolve(argument)}"`])
     else if (name === 'mkdir') apply(name, [quoted, '0755'])
     else if (name === 'unlink' || name === 'rmdir') apply(name, [quoted])
     else if (name === 'sync') apply(name, [])

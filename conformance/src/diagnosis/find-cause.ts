@@ -91,8 +91,10 @@ async function isCausedByClose(
     const earlier = await findViolationAt(state, before)
     if (earlier === undefined || isMilder(earlier, violation)) return true
     // This close has only changed the symptom, as when its marker lets the store report a loss that was silent
-    // before. An earlier close may have caused that one.
-    return await isCausedByClose(state, earlier, closes.slice(0, at))
+    // before. An earlier close may have caused that one. But if other files have lost changes too, the two
+    // symptoms may belong to different bugs.
+    const files = new Set(state.lost.map((change) => state.crash.point.roles.ofChange(change)))
+    return files.size === 1 && (await isCausedByClose(state, earlier, closes.slice(0, at)))
   }
   return false
 }

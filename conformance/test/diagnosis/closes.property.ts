@@ -1,4 +1,4 @@
-/** Diagnoses scripted crashes of a store that has been closed several times, and writes an index at each close. */
+/** Diagnoses scripted crashes of a store that syncs neither its log, nor the index that it writes at each close. */
 import fc from 'fast-check'
 import { type DiskState, rootInode } from 'holdfast/internal/disk'
 import { expect, test } from 'vitest'
@@ -7,35 +7,45 @@ import type { Violation } from '../../src/core/oracle.ts'
 import { diagnose } from '../../src/diagnosis/diagnose.ts'
 import { recordScript } from '../support/scripted-trace.ts'
 
-type Loss = 'nothing' | 'data' | 'size'
+const losses = fc.constantFrom(undefined, 'data', 'size')
 
-/** The file that the store never syncs, and what a power failure takes from each write to it. */
-type ScriptedCrash = { unsynced: 'log' | 'index.new'; losses: Loss[] }
+const crashes = fc.record({
+  /** Each round is an append and a close. It says what the power failure takes from their writes. */
+  rounds: fc.array(fc.record({ log: losses, index: losses }), { minLength: 1, maxLength: 3 }),
+  ignoresEmptyIndex: fc.boolean(),
+})
+
+type ScriptedCrash = typeof crashes extends fc.Arbitrary<infer T> ? T : never
 
 const error = (text: string): Violation => ({ rule: 'unusable', source: 'open', text })
 
-/** An index that is empty has another error than one of zeros, and any index turns a silent loss into an error. */
-function violationOf(disk: DiskState, appends: number): Violation | undefined {
+/** An empty index has another error than one of zeros, and an intact one turns a silent loss into an error. */
+function violationOf(crash: ScriptedCrash, disk: DiskState, appends: number): Violation | undefined {
   function read(name: string) {
     const node = disk.namesIn(rootInode).get(name)
     return node === undefined ? undefined : disk.contentOf(node)?.read(0, 100).toString()
   }
   const index = read('index')
-  if (index !== undefined && index !== 'ok') return error(index === '' ? 'empty index' : 'invalid index')
+  if (index === '' && !crash.ignoresEmptyIndex) return error('empty index')
+  if (index && index !== 'ok') return error('invalid index')
   if (read('log') === 'r'.repeat(appends)) return undefined
-  return index === undefined ? { rule: 'lost', text: '' } : error('the log is shorter than its index says')
+  return index ? error('the log is shorter than its index says') : { rule: 'lost', text: '' }
 }
 
-function diagnoseCrash({ unsynced, losses }: ScriptedCrash) {
-  const sync = (file: string) => (file === unsynced ? [] : [`fsync ${file}`])
-  const script = losses.flatMap((_, at) => [
-    ...[`write log ${at} r`, ...sync('log'), 'acknowledge'],
-    ...['begin-close', 'create index.new', 'write index.new 0 ok', ...sync('index.new')],
-    ...['rename index.new index', 'acknowledge', 'end-close'],
+function diagnoseCrash(crash: ScriptedCrash) {
+  const script = crash.rounds.flatMap((_, at) => [
+    ...[`write log ${at} r`, 'acknowledge'],
+    ...['begin-close', 'create index.new', 'write index.new 0 ok', 'rename index.new index'],
+    ...['acknowledge', 'end-close'],
   ])
   const point = recordScript(['create log', 'sync', ...script]).addPoint('end', false)
   const pending = point.disk.pending()
-  const lost = losses.map((loss, at) => pending.filter(({ kind }) => kind === loss)[at])
+  const changesOf = (path: string, loss?: string) =>
+    pending.filter(({ kind, origin }) => kind === loss && origin.path === path)
+  const lost = crash.rounds.flatMap(({ log, index }, at) => [
+    changesOf('log', log)[at],
+    changesOf('index.new', index)[at],
+  ])
   return diagnose(
     {
       point,
@@ -45,31 +55,31 @@ function diagnoseCrash({ unsynced, losses }: ScriptedCrash) {
       findFrames: async () => [],
       async check(disk, _, at) {
         const appends = at.marks().filter(({ kind, path }) => kind === 'write' && path === 'log').length
-        return { violation: violationOf(disk, appends), trace: [] }
+        return { violation: violationOf(crash, disk, appends), trace: [] }
       },
     },
     new Map(pending.filter((change) => !lost.includes(change)).map(({ number }) => [number, 'whole'])),
   )
 }
 
-async function expectCloseToBeBlamedOnlyForItsIndex(crash: ScriptedCrash) {
-  const { remedy } = await diagnoseCrash(crash)
-  expect(remedy).toBe(crash.unsynced === 'log' ? 'unsynced file' : 'unsynced close')
-}
+const blamesClose = 'close leaves the write to index.new unsynced'
+const blamesAppend = 'append leaves its write to log unsynced'
 
-test('a close is blamed although the index of an earlier close has another error', () =>
-  expectCloseToBeBlamedOnlyForItsIndex({ unsynced: 'index.new', losses: ['data', 'size'] }))
+test('a close is blamed although the index of an earlier close has another error', async () => {
+  const rounds = [{ index: 'data' }, { index: 'size' }]
+  expect((await diagnoseCrash({ rounds, ignoresEmptyIndex: false })).cause).toBe(blamesClose)
+})
 
-test('a close is blamed for the index that it leaves unsynced, and never for the log', async () => {
-  const crashes = fc.record({
-    unsynced: fc.constantFrom('log' as const, 'index.new' as const),
-    // The last write always loses something, so that the store fails.
-    losses: fc
-      .tuple(
-        fc.array(fc.constantFrom<Loss>('nothing', 'data', 'size'), { maxLength: 3 }),
-        fc.constantFrom<Loss>('data', 'size'),
-      )
-      .map(([earlier, last]) => [...earlier, last]),
+test('a close is not blamed for a later append', async () => {
+  const rounds = [{ index: 'data' }, { log: 'data', index: 'size' }]
+  expect((await diagnoseCrash({ rounds, ignoresEmptyIndex: true })).cause).toBe(blamesAppend)
+})
+
+test('a close is blamed for its index, and an append for the log', async () => {
+  const property = fc.asyncProperty(crashes, async (crash) => {
+    const { violation, cause } = await diagnoseCrash(crash)
+    fc.pre(violation !== undefined)
+    expect([blamesClose, blamesAppend]).toContain(cause)
   })
-  await fc.assert(fc.asyncProperty(crashes, expectCloseToBeBlamedOnlyForItsIndex), propertyParameters(100))
+  await fc.assert(property, propertyParameters(200))
 })

@@ -72,7 +72,7 @@ async function findCauseOfLoss(
       isInterrupted: mark === point.marks().at(-1) && !point.isAcknowledgement,
     })
   }
-  if (await isCausedByClose(state, violation, point.closes)) return blameUnsyncedClose(loss)
+  if (await isCausedByClose(state, loss, point.closes)) return blameUnsyncedClose(loss)
   return blameLostData(loss, roles.ofChange(blamed), isAcknowledged)
 }
 
@@ -83,7 +83,7 @@ async function findCauseOfLoss(
  */
 async function isCausedByClose(
   state: FailingState,
-  violation: Violation,
+  { violation, phase }: Pick<Loss, 'violation' | 'phase'>,
   closes: Crash['point']['closes'],
 ): Promise<boolean> {
   for (const [at, { before, after }] of closes.entries()) {
@@ -91,10 +91,9 @@ async function isCausedByClose(
     const earlier = await findViolationAt(state, before)
     if (earlier === undefined || isMilder(earlier, violation)) return true
     // This close has only changed the symptom, as when its marker lets the store report a loss that was silent
-    // before. An earlier close may have caused that one. But if other files have lost changes too, the two
-    // symptoms may belong to different bugs.
-    const files = new Set(state.lost.map((change) => state.crash.point.roles.ofChange(change)))
-    return files.size === 1 && (await isCausedByClose(state, earlier, closes.slice(0, at)))
+    // before. An earlier close may have caused that one. But a call's write can be a second bug behind it.
+    if (phase !== 'reopen') return false
+    return await isCausedByClose(state, { violation: earlier, phase }, closes.slice(0, at))
   }
   return false
 }

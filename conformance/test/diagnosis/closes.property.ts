@@ -7,11 +7,22 @@ import type { Violation } from '../../src/core/oracle.ts'
 import { diagnose } from '../../src/diagnosis/diagnose.ts'
 import { recordScript } from '../support/scripted-trace.ts'
 
+/** The store's files. It writes each copy of its index under a temporary name, and needs only one to be intact. */
+const layouts = {
+  plain: { log: 'log', copies: ['index'] },
+  oneRole: { log: '1.new', copies: ['2'] },
+  redundant: { log: 'log', copies: ['index', 'spare'] },
+}
+
 const losses = fc.constantFrom(undefined, 'data', 'size')
 
 const crashes = fc.record({
+  files: fc.constantFrom(...Object.values(layouts)),
   /** Each round is an append and a close. It says what the power failure takes from their writes. */
-  rounds: fc.array(fc.record({ log: losses, index: losses }), { minLength: 1, maxLength: 3 }),
+  rounds: fc.array(fc.record({ log: losses, copies: fc.tuple(losses, losses) }), {
+    minLength: 1,
+    maxLength: 3,
+  }),
   ignoresEmptyIndex: fc.boolean(),
 })
 
@@ -25,26 +36,32 @@ function violationOf(crash: ScriptedCrash, disk: DiskState, appends: number): Vi
     const node = disk.namesIn(rootInode).get(name)
     return node === undefined ? undefined : disk.contentOf(node)?.read(0, 100).toString()
   }
-  const index = read('index')
+  const copies = crash.files.copies.map(read)
+  const index = copies.includes('ok') ? 'ok' : copies[0]
   if (index === '' && !crash.ignoresEmptyIndex) return error('empty index')
   if (index && index !== 'ok') return error('invalid index')
-  if (read('log') === 'r'.repeat(appends)) return undefined
+  if (read(crash.files.log) === 'r'.repeat(appends)) return undefined
   return index ? error('the log is shorter than its index says') : { rule: 'lost', text: '' }
 }
 
 function diagnoseCrash(crash: ScriptedCrash) {
+  const { log, copies } = crash.files
   const script = crash.rounds.flatMap((_, at) => [
-    ...[`write log ${at} r`, 'acknowledge'],
-    ...['begin-close', 'create index.new', 'write index.new 0 ok', 'rename index.new index'],
+    ...[`write ${log} ${at} r`, 'acknowledge', 'begin-close'],
+    ...copies.flatMap((name) => [
+      `create ${name}.new`,
+      `write ${name}.new 0 ok`,
+      `rename ${name}.new ${name}`,
+    ]),
     ...['acknowledge', 'end-close'],
   ])
-  const point = recordScript(['create log', 'sync', ...script]).addPoint('end', false)
+  const point = recordScript([`create ${log}`, 'sync', ...script]).addPoint('end', false)
   const pending = point.disk.pending()
   const changesOf = (path: string, loss?: string) =>
     pending.filter(({ kind, origin }) => kind === loss && origin.path === path)
-  const lost = crash.rounds.flatMap(({ log, index }, at) => [
-    changesOf('log', log)[at],
-    changesOf('index.new', index)[at],
+  const lost = crash.rounds.flatMap((round, at) => [
+    changesOf(log, round.log)[at],
+    ...copies.map((name, copy) => changesOf(`${name}.new`, round.copies[copy])[at]),
   ])
   return diagnose(
     {
@@ -54,7 +71,7 @@ function diagnoseCrash(crash: ScriptedCrash) {
       findRoutineFiles: async () => () => false,
       findFrames: async () => [],
       async check(disk, _, at) {
-        const appends = at.marks().filter(({ kind, path }) => kind === 'write' && path === 'log').length
+        const appends = at.marks().filter(({ kind, path }) => kind === 'write' && path === log).length
         return { violation: violationOf(crash, disk, appends), trace: [] }
       },
     },
@@ -62,24 +79,29 @@ function diagnoseCrash(crash: ScriptedCrash) {
   )
 }
 
-const blamesClose = 'close leaves the write to index.new unsynced'
-const blamesAppend = 'append leaves its write to log unsynced'
+const blamesClose = /^close leaves the write to \S+ unsynced$/
+const blamesAppend = /^append leaves its write to \S+ unsynced$/
 
-test('a close is blamed although the index of an earlier close has another error', async () => {
-  const rounds = [{ index: 'data' }, { index: 'size' }]
-  expect((await diagnoseCrash({ rounds, ignoresEmptyIndex: false })).cause).toBe(blamesClose)
+test.for([
+  ['one copy', layouts.plain, [{ copies: ['data'] }, { copies: ['size'] }]],
+  ['two copies', layouts.redundant, [{ copies: ['size', 'data'] }, { copies: ['data', 'data'] }]],
+])('a close is blamed although an earlier one has left another error in %s', async ([, files, rounds]) => {
+  expect((await diagnoseCrash({ files, rounds, ignoresEmptyIndex: false })).cause).toMatch(blamesClose)
 })
 
-test('a close is not blamed for a later append', async () => {
-  const rounds = [{ index: 'data' }, { log: 'data', index: 'size' }]
-  expect((await diagnoseCrash({ rounds, ignoresEmptyIndex: true })).cause).toBe(blamesAppend)
-})
+test.for([layouts.plain, layouts.oneRole])(
+  'a close is not blamed for a later append to $log',
+  async (files) => {
+    const rounds = [{ copies: ['data'] }, { log: 'data', copies: ['size'] }]
+    expect((await diagnoseCrash({ files, rounds, ignoresEmptyIndex: true })).cause).toMatch(blamesAppend)
+  },
+)
 
 test('a close is blamed for its index, and an append for the log', async () => {
   const property = fc.asyncProperty(crashes, async (crash) => {
-    const { violation, cause } = await diagnoseCrash(crash)
+    const { violation, cause, culprit } = await diagnoseCrash(crash)
     fc.pre(violation !== undefined)
-    expect([blamesClose, blamesAppend]).toContain(cause)
+    expect(cause).toMatch(culprit.mark.path === crash.files.log ? blamesAppend : blamesClose)
   })
-  await fc.assert(property, propertyParameters(200))
+  await fc.assert(property, propertyParameters(500))
 })

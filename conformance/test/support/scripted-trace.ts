@@ -29,9 +29,13 @@ export function recordScript(
     if (name === 'acknowledge') {
       recorder.mark('acknowledgement', 'acknowledged')
       recorder.addPoint('acknowledged', true)
-    } else if (name === 'begin-close') recorder.startClose()
-    else if (name === 'end-close') recorder.endClose()
-    else if (name === 'rename') apply(name, [quoted, `"${resolve(argument)}"`])
+    } else if (name === 'begin-close') {
+      recorder.startClose()
+      recorder.phase = 'reopen'
+    } else if (name === 'end-close') {
+      recorder.endClose()
+      recorder.phase = phase
+    } else if (name === 'rename') apply(name, [quoted, `"${resolve(argument)}"`])
     else if (name === 'mkdir') apply(name, [quoted, '0755'])
     else if (name === 'unlink' || name === 'rmdir') apply(name, [quoted])
     else if (name === 'sync') apply(name, [])

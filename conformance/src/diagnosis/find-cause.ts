@@ -72,7 +72,7 @@ async function findCauseOfLoss(
       isInterrupted: mark === point.marks().at(-1) && !point.isAcknowledgement,
     })
   }
-  if (await isCausedByClose(state, loss, point.closes)) return blameUnsyncedClose(loss)
+  if (await isCausedByClose(state, blamed)) return blameUnsyncedClose(loss)
   return blameLostData(loss, roles.ofChange(blamed), isAcknowledged)
 }
 
@@ -81,22 +81,26 @@ async function findCauseOfLoss(
  * afterwards. An example is an unsynced index that the store rebuilds after a crash, but trusts after a clean
  * shutdown.
  */
-async function isCausedByClose(
-  state: FailingState,
-  { violation, phase }: Pick<Loss, 'violation' | 'phase'>,
-  closes: Crash['point']['closes'],
-): Promise<boolean> {
-  for (const [at, { before, after }] of closes.entries()) {
-    if (after === before || !isAlike(await findViolationAt(state, after), violation)) continue
+async function isCausedByClose(state: FailingState, blamed: DiskChange): Promise<boolean> {
+  const { closes } = state.crash.point
+  for (const { before, after } of closes) {
+    if (after === before || !(await failsAt(state, after))) continue
+    // Each close may leave its file with another error, so the state before this one proves nothing.
+    if (closes.some((close) => isLeftUnsynced(blamed, close))) return true
+    // A close may only change the symptom, as when its marker lets the store report a loss that was silent
+    // before.
     const earlier = await findViolationAt(state, before)
-    if (earlier === undefined || isMilder(earlier, violation)) return true
-    // This close has only changed the symptom, as when its marker lets the store report a loss that was silent
-    // before. An earlier close may have caused that one. But a call's write can be a second bug behind it.
-    if (phase !== 'reopen') return false
-    return await isCausedByClose(state, { violation: earlier, phase }, closes.slice(0, at))
+    return earlier === undefined || isMilder(earlier, state.verdict.violation as Violation)
   }
   return false
 }
+
+/** Checks whether a close has made the change, and has not synced it. */
+const isLeftUnsynced = (
+  { number }: DiskChange,
+  { before, after }: Crash['point']['closes'][number],
+): boolean =>
+  number >= before.disk.changeCount && after.disk.pending().some((change) => change.number === number)
 
 /**
  * Checks whether a power failure at an earlier `point` causes the violation too, by losing the same changes.

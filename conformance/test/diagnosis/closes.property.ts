@@ -24,6 +24,8 @@ const crashes = fc.record({
     maxLength: 3,
   }),
   ignoresEmptyIndex: fc.boolean(),
+  /** The phase in which the store writes its log. The phase of a close, `reopen`, includes the next open. */
+  writer: fc.constantFrom('append', 'reopen'),
 })
 
 type ScriptedCrash = typeof crashes extends fc.Arbitrary<infer T> ? T : never
@@ -55,7 +57,8 @@ function diagnoseCrash(crash: ScriptedCrash) {
     ]),
     ...['acknowledge', 'end-close'],
   ])
-  const point = recordScript([`create ${log}`, 'sync', ...script]).addPoint('end', false)
+  const recorder = recordScript([`create ${log}`, 'sync', ...script], false, crash.writer)
+  const point = recorder.addPoint('end', false)
   const pending = point.disk.pending()
   const changesOf = (path: string, loss?: string) =>
     pending.filter(({ kind, origin }) => kind === loss && origin.path === path)
@@ -80,28 +83,34 @@ function diagnoseCrash(crash: ScriptedCrash) {
 }
 
 const blamesClose = /^close leaves the write to \S+ unsynced$/
-const blamesAppend = /^append leaves its write to \S+ unsynced$/
+const blames = (writer: string) => new RegExp(`^${writer} leaves its write to \\S+ unsynced$`)
 
 test.for([
   ['one copy', layouts.plain, [{ copies: ['data'] }, { copies: ['size'] }]],
   ['two copies', layouts.redundant, [{ copies: ['size', 'data'] }, { copies: ['data', 'data'] }]],
 ])('a close is blamed although an earlier one has left another error in %s', async ([, files, rounds]) => {
-  expect((await diagnoseCrash({ files, rounds, ignoresEmptyIndex: false })).cause).toMatch(blamesClose)
+  expect((await diagnoseCrash({ files, rounds, ignoresEmptyIndex: false, writer: 'append' })).cause).toMatch(
+    blamesClose,
+  )
 })
 
-test.for([layouts.plain, layouts.oneRole])(
-  'a close is not blamed for a later append to $log',
-  async (files) => {
-    const rounds = [{ copies: ['data'] }, { log: 'data', copies: ['size'] }]
-    expect((await diagnoseCrash({ files, rounds, ignoresEmptyIndex: true })).cause).toMatch(blamesAppend)
-  },
-)
+test.for([
+  ['append to another file', layouts.plain, 'append'],
+  ['append to a file with the same role', layouts.oneRole, 'append'],
+  ['write by open', layouts.plain, 'reopen'],
+])('a close is not blamed for a later %s', async ([, files, writer]) => {
+  const rounds = [{ copies: ['data'] }, { log: 'data', copies: ['size'] }]
+  const { cause } = await diagnoseCrash({ files, rounds, ignoresEmptyIndex: true, writer })
+  expect(cause).toMatch(blames(writer))
+})
 
-test('a close is blamed for its index, and an append for the log', async () => {
+test('a close is blamed for its index, and the writer of the log for the log', async () => {
   const property = fc.asyncProperty(crashes, async (crash) => {
+    // A diagnosis takes the writes of one phase to files with one role for one mistake.
+    fc.pre(crash.writer === 'append' || crash.files !== layouts.oneRole)
     const { violation, cause, culprit } = await diagnoseCrash(crash)
     fc.pre(violation !== undefined)
-    expect(cause).toMatch(culprit.mark.path === crash.files.log ? blamesAppend : blamesClose)
+    expect(cause).toMatch(culprit.mark.path === crash.files.log ? blames(crash.writer) : blamesClose)
   })
   await fc.assert(property, propertyParameters(500))
 })

@@ -72,7 +72,7 @@ async function findCauseOfLoss(
       isInterrupted: mark === point.marks().at(-1) && !point.isAcknowledgement,
     })
   }
-  if (await isCausedByClose(state, blamed)) return blameUnsyncedClose(loss)
+  if (await isCausedByClose(state)) return blameUnsyncedClose(loss)
   return blameLostData(loss, roles.ofChange(blamed), isAcknowledged)
 }
 
@@ -81,12 +81,11 @@ async function findCauseOfLoss(
  * afterwards. An example is an unsynced index that the store rebuilds after a crash, but trusts after a clean
  * shutdown.
  */
-async function isCausedByClose(state: FailingState, blamed: DiskChange): Promise<boolean> {
-  const { closes } = state.crash.point
-  for (const { before, after } of closes) {
+async function isCausedByClose(state: FailingState): Promise<boolean> {
+  for (const { before, after } of state.crash.point.closes) {
     if (after === before || !(await failsAt(state, after))) continue
-    // Each close may leave its file with another error, so the state before this one proves nothing.
-    if (closes.some((close) => isLeftUnsynced(blamed, close))) return true
+    // Each close may leave its file with another error, so the state before this one need not be harmless.
+    if (losesOnlyChangesOfCloses(state)) return true
     // A close may only change the symptom, as when its marker lets the store report a loss that was silent
     // before.
     const earlier = await findViolationAt(state, before)
@@ -95,12 +94,14 @@ async function isCausedByClose(state: FailingState, blamed: DiskChange): Promise
   return false
 }
 
-/** Checks whether a close has made the change, and has not synced it. */
-const isLeftUnsynced = (
-  { number }: DiskChange,
-  { before, after }: Crash['point']['closes'][number],
-): boolean =>
-  number >= before.disk.changeCount && after.disk.pending().some((change) => change.number === number)
+/** Compares the calls that made the changes, because a restart in the middle of a close reuses their numbers. */
+function losesOnlyChangesOfCloses({ crash, lost }: FailingState): boolean {
+  const leftUnsynced = crash.point.closes.flatMap(({ before, after }) =>
+    after.disk.pending().filter(({ number }) => number >= before.disk.changeCount),
+  )
+  const origins = new Set(leftUnsynced.map(({ origin }) => origin))
+  return lost.every(({ origin }) => origins.has(origin))
+}
 
 /**
  * Checks whether a power failure at an earlier `point` causes the violation too, by losing the same changes.

@@ -31,19 +31,39 @@ const crashes = fc.record({
 type ScriptedCrash = typeof crashes extends fc.Arbitrary<infer T> ? T : never
 
 const error = (text: string): Violation => ({ rule: 'unusable', source: 'open', text })
+const missingData: Violation = { rule: 'lost', text: '' }
+
+function read(disk: DiskState, name: string) {
+  const node = disk.namesIn(rootInode).get(name)
+  return node === undefined ? undefined : disk.contentOf(node)?.read(0, 100).toString()
+}
+
+const countWrites = (point, file: string) =>
+  point.marks().filter(({ kind, path }) => kind === 'write' && path === file).length
+
+function diagnoseLoss(point, lost, judge) {
+  const kept = point.disk.pending().filter((change) => !lost.includes(change))
+  return diagnose(
+    {
+      point,
+      hasData: true,
+      survivesKill: async () => true,
+      findRoutineFiles: async () => () => false,
+      findFrames: async () => [],
+      check: async (disk, _, at) => ({ violation: judge(disk, at), trace: [] }),
+    },
+    new Map(kept.map(({ number }) => [number, 'whole'])),
+  )
+}
 
 /** An empty index has another error than one of zeros, and an intact one turns a silent loss into an error. */
 function violationOf(crash: ScriptedCrash, disk: DiskState, appends: number): Violation | undefined {
-  function read(name: string) {
-    const node = disk.namesIn(rootInode).get(name)
-    return node === undefined ? undefined : disk.contentOf(node)?.read(0, 100).toString()
-  }
-  const copies = crash.files.copies.map(read)
+  const copies = crash.files.copies.map((name) => read(disk, name))
   const index = copies.includes('ok') ? 'ok' : copies[0]
   if (index === '' && !crash.ignoresEmptyIndex) return error('empty index')
   if (index && index !== 'ok') return error('invalid index')
-  if (read(crash.files.log) === 'r'.repeat(appends)) return undefined
-  return index ? error('the log is shorter than its index says') : { rule: 'lost', text: '' }
+  if (read(disk, crash.files.log) === 'r'.repeat(appends)) return undefined
+  return index ? error('the log is shorter than its index says') : missingData
 }
 
 function diagnoseCrash(crash: ScriptedCrash) {
@@ -66,20 +86,7 @@ function diagnoseCrash(crash: ScriptedCrash) {
     changesOf(log, round.log)[at],
     ...copies.map((name, copy) => changesOf(`${name}.new`, round.copies[copy])[at]),
   ])
-  return diagnose(
-    {
-      point,
-      hasData: true,
-      survivesKill: async () => true,
-      findRoutineFiles: async () => () => false,
-      findFrames: async () => [],
-      async check(disk, _, at) {
-        const appends = at.marks().filter(({ kind, path }) => kind === 'write' && path === log).length
-        return { violation: violationOf(crash, disk, appends), trace: [] }
-      },
-    },
-    new Map(pending.filter((change) => !lost.includes(change)).map(({ number }) => [number, 'whole'])),
-  )
+  return diagnoseLoss(point, lost, (disk, at) => violationOf(crash, disk, countWrites(at, log)))
 }
 
 const blamesClose = /^close leaves the write to \S+ unsynced$/
@@ -102,6 +109,29 @@ test.for([
   const rounds = [{ copies: ['data'] }, { log: 'data', copies: ['size'] }]
   const { cause } = await diagnoseCrash({ files, rounds, ignoresEmptyIndex: true, writer })
   expect(cause).toMatch(blames(writer))
+})
+
+const harmlessClose = ['begin-close', 'write meta 0 a', 'write meta 1 b', 'acknowledge', 'end-close']
+
+test('a close that a kill has cut short is not blamed for an append after the restart', async () => {
+  const { points } = recordScript(['create log', 'create meta', 'sync', ...harmlessClose])
+  const killedAt = points.find((point) => countWrites(point, 'meta') === 1)
+  const script = ['write log 0 r', 'acknowledge', ...harmlessClose]
+  const point = recordScript(script, false, 'append', killedAt).addPoint('end', false)
+  const lost = point.disk.pending().filter(({ origin }) => origin.path === 'log')
+  const { cause } = await diagnoseLoss(point, lost, (disk, at) =>
+    read(disk, 'log') === 'r'.repeat(countWrites(at, 'log')) ? undefined : missingData,
+  )
+  expect(cause).toMatch(blames('append'))
+})
+
+test('a close is not blamed for what open writes to the same file', async () => {
+  const script = [...harmlessClose, 'write meta 2 m', 'acknowledge', ...harmlessClose]
+  const point = recordScript(['create meta', 'sync', ...script], false, 'reopen').addPoint('end', false)
+  const { cause } = await diagnoseLoss(point, point.disk.pending(), (disk, at) =>
+    countWrites(at, 'meta') < 3 || read(disk, 'meta')?.includes('m') ? undefined : missingData,
+  )
+  expect(cause).toMatch(blames('reopen'))
 })
 
 test('a close is blamed for its index, and the writer of the log for the log', async () => {

@@ -1,7 +1,7 @@
 /** Feeds a recorder the system calls of a short script, as strace would report them. */
 
 import { DiskState } from 'holdfast/internal/disk'
-import { Recorder } from '../../src/trace/recorder.ts'
+import { type CrashPoint, Recorder } from '../../src/trace/recorder.ts'
 import { escapeText } from '../../src/trace/traced-call.ts'
 
 const resolve = (path: string): string =>
@@ -15,10 +15,12 @@ export function recordScript(
   steps: Iterable<string>,
   syncsNames = false,
   phase = 'append',
+  killedAt?: CrashPoint<undefined>,
 ): Recorder<undefined> {
   const recorder = new Recorder(
-    { root: '/data', disk: DiskState.empty(), volatileFiles: [], syncsNames },
+    { root: '/data', disk: killedAt?.disk ?? DiskState.empty(), volatileFiles: [], syncsNames },
     () => undefined,
+    killedAt,
   )
   recorder.phase = phase
   const apply = (name: string, args: string[], result = '0') =>

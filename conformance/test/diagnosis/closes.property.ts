@@ -89,16 +89,16 @@ function diagnoseCrash(crash: ScriptedCrash) {
   return diagnoseLoss(point, lost, (disk, at) => violationOf(crash, disk, countWrites(at, log)))
 }
 
-const blamesClose = /^close leaves the write to \S+ unsynced$/
-const blames = (writer: string) => new RegExp(`^${writer} leaves its write to \\S+ unsynced$`)
+const blamesClose = (role: string) => `close leaves the write to ${role} unsynced`
+const blames = (writer: string, role: string) => `${writer} leaves its write to ${role} unsynced`
+const roleOf = (path: string) => path.replace(/\d/, '#')
 
 test.for([
   ['one copy', layouts.plain, [{ copies: ['data'] }, { copies: ['size'] }]],
   ['two copies', layouts.redundant, [{ copies: ['size', 'data'] }, { copies: ['data', 'data'] }]],
 ])('a close is blamed although an earlier one has left another error in %s', async ([, files, rounds]) => {
-  expect((await diagnoseCrash({ files, rounds, ignoresEmptyIndex: false, writer: 'append' })).cause).toMatch(
-    blamesClose,
-  )
+  const { cause } = await diagnoseCrash({ files, rounds, ignoresEmptyIndex: false, writer: 'append' })
+  expect(cause).toBe(blamesClose('index.new'))
 })
 
 test.for([
@@ -108,7 +108,7 @@ test.for([
 ])('a close is not blamed for a later %s', async ([, files, writer]) => {
   const rounds = [{ copies: ['data'] }, { log: 'data', copies: ['size'] }]
   const { cause } = await diagnoseCrash({ files, rounds, ignoresEmptyIndex: true, writer })
-  expect(cause).toMatch(blames(writer))
+  expect(cause).toBe(blames(writer, roleOf(files.log)))
 })
 
 const harmlessClose = ['begin-close', 'write meta 0 a', 'write meta 1 b', 'acknowledge', 'end-close']
@@ -122,7 +122,7 @@ test('a close that a kill has cut short is not blamed for an append after the re
   const { cause } = await diagnoseLoss(point, lost, (disk, at) =>
     read(disk, 'log') === 'r'.repeat(countWrites(at, 'log')) ? undefined : missingData,
   )
-  expect(cause).toMatch(blames('append'))
+  expect(cause).toBe(blames('append', 'log'))
 })
 
 test('a close is not blamed for what open writes to the same file', async () => {
@@ -131,7 +131,7 @@ test('a close is not blamed for what open writes to the same file', async () => 
   const { cause } = await diagnoseLoss(point, point.disk.pending(), (disk, at) =>
     countWrites(at, 'meta') < 3 || read(disk, 'meta')?.includes('m') ? undefined : missingData,
   )
-  expect(cause).toMatch(blames('reopen'))
+  expect(cause).toBe(blames('reopen', 'meta'))
 })
 
 test('a close is blamed for its index, and the writer of the log for the log', async () => {
@@ -140,7 +140,10 @@ test('a close is blamed for its index, and the writer of the log for the log', a
     fc.pre(crash.writer === 'append' || crash.files !== layouts.oneRole)
     const { violation, cause, culprit } = await diagnoseCrash(crash)
     fc.pre(violation !== undefined)
-    expect(cause).toMatch(culprit.mark.path === crash.files.log ? blames(crash.writer) : blamesClose)
+    const { path } = culprit.mark
+    expect(cause).toBe(
+      path === crash.files.log ? blames(crash.writer, roleOf(path)) : blamesClose(roleOf(path)),
+    )
   })
   await fc.assert(property, propertyParameters(500))
 })

@@ -4,7 +4,7 @@ import { type DiskState, rootInode } from 'holdfast/internal/disk'
 import { expect, test } from 'vitest'
 import { propertyParameters } from '../../../test/support/property-parameters.ts'
 import type { Violation } from '../../src/core/oracle.ts'
-import { diagnose } from '../../src/diagnosis/diagnose.ts'
+import { diagnoseScripted, keptWhole } from '../support/scripted-crash.ts'
 import { recordScript } from '../support/scripted-trace.ts'
 
 /** The store's files. It writes each copy of its index under a temporary name, and needs only one to be intact. */
@@ -43,16 +43,12 @@ const countWrites = (point, file: string) =>
 
 function diagnoseLoss(point, lost, judge) {
   const kept = point.disk.pending().filter((change) => !lost.includes(change))
-  return diagnose(
+  return diagnoseScripted(
     {
       point,
-      hasData: true,
-      survivesKill: async () => true,
-      findRoutineFiles: async () => () => false,
-      findFrames: async () => [],
       check: async (disk, _, at) => ({ violation: judge(disk, at), trace: [] }),
     },
-    new Map(kept.map(({ number }) => [number, 'whole'])),
+    keptWhole(kept),
   )
 }
 

@@ -1,6 +1,6 @@
 /** Diagnoses scripted crashes, and checks what their IDs are made from. */
 import { describe, expect, test } from 'vitest'
-import { diagnose } from '../../src/diagnosis/diagnose.ts'
+import { diagnoseScripted, keptWhole } from '../support/scripted-crash.ts'
 import { recordScript } from '../support/scripted-trace.ts'
 
 /** Returns the bug of a store that fails if a power failure undoes the last call that matches `call`. */
@@ -10,17 +10,13 @@ async function bugOfLosing(call: RegExp, script: readonly string[]) {
   const lost = pending.findLast(({ origin }) => call.test(origin.syscall))
   const kept = pending.filter(({ number }) => number !== lost?.number)
   let checks = 0
-  const { bug } = await diagnose(
+  const { bug } = await diagnoseScripted(
     {
       point,
-      hasData: true,
-      survivesKill: async () => true,
-      findRoutineFiles: async () => () => false,
-      findFrames: async () => [],
       // The diagnosis keeps the state that it was given, because all the others pass.
       check: async () => ({ violation: checks++ === 0 ? { rule: 'lost', text: '' } : undefined, trace: [] }),
     },
-    new Map(kept.map(({ number }) => [number, 'whole'])),
+    keptWhole(kept),
   )
   return bug
 }

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import type { Survival } from '../../../src/disk/index.ts'
 import { formatStep } from '../../src/core/trace-steps.ts'
-import { diagnose } from '../../src/diagnosis/diagnose.ts'
+import { diagnoseScripted } from '../support/scripted-crash.ts'
 import { recordScript } from '../support/scripted-trace.ts'
 
 const zeroed = 'the rest of the block from byte 100 was zeroed'
@@ -55,13 +55,9 @@ async function describeFates(calls: readonly string[], parts: readonly (Survival
   const first = point.disk.changeCount - 2 * calls.length
   const survivors = new Map(parts.flatMap((part, at) => (part ? [[first + at, part] as const] : [])))
   const failing = point.disk.afterPowerLoss(survivors).hash()
-  const { trace } = await diagnose(
+  const { trace } = await diagnoseScripted(
     {
       point,
-      hasData: true,
-      survivesKill: async () => true,
-      findRoutineFiles: async () => () => false,
-      findFrames: async () => [],
       check: async (disk) => ({
         violation: disk.hash() === failing ? { rule: 'unusable', text: 'failed' } : undefined,
         trace: [],

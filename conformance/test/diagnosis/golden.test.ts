@@ -6,8 +6,8 @@ import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import type { Violation } from '../../src/core/oracle.ts'
 import { blameClose, blameError, blameTear } from '../../src/diagnosis/causes.ts'
-import { diagnose } from '../../src/diagnosis/diagnose.ts'
 import { findingId } from '../../src/run/findings.ts'
+import { diagnoseScripted, keptWhole } from '../support/scripted-crash.ts'
 import { recordScript } from '../support/scripted-trace.ts'
 
 const violations: Record<string, Violation> = {
@@ -68,17 +68,15 @@ async function diagnoseScript(
   const kept = pending.filter((change) => moment === 'kill' || !isLost(change))
   const missedSyncs = new Set(pending.map(({ number }) => number))
   let checks = 0
-  return await diagnose(
+  return await diagnoseScripted(
     {
       point,
-      hasData: true,
       earlierKill: moment === 'after a kill' ? { point: before, missedSyncs } : undefined,
       survivesKill: async (at) => at < recorder.points.indexOf(last),
       findRoutineFiles: async () => () => moment === 'routine',
-      findFrames: async () => [],
       check: async () => ({ violation: checks++ === 0 ? violation : undefined, trace: [] }),
     },
-    new Map(kept.map(({ number }) => [number, 'whole'])),
+    keptWhole(kept),
   )
 }
 

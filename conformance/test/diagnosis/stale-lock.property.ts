@@ -4,7 +4,7 @@ import { type DiskState, rootInode } from 'holdfast/internal/disk'
 import { expect, test } from 'vitest'
 import { propertyParameters } from '../../../test/support/property-parameters.ts'
 import type { Violation } from '../../src/core/oracle.ts'
-import { diagnose } from '../../src/diagnosis/diagnose.ts'
+import { diagnoseScripted, keptWhole } from '../support/scripted-crash.ts'
 import { recordScript } from '../support/scripted-trace.ts'
 
 const error = (text: string): Violation => ({ rule: 'unusable', source: 'open', text })
@@ -64,16 +64,13 @@ function diagnoseCrash(crash: ScriptedCrash, lockFile: 'lost' | 'empty') {
     .filter(({ kind, origin }) =>
       kind === 'name' ? lockFile === 'empty' : kept.some((file) => origin.path === file),
     )
-  return diagnose(
+  return diagnoseScripted(
     {
       point,
-      hasData: true,
       survivesKill: async () => false,
-      findRoutineFiles: async () => () => false,
-      findFrames: async () => [],
       check: async (disk) => ({ violation: violationOf(crash, disk), trace: [] }),
     },
-    new Map(survivors.map(({ number }) => [number, 'whole'])),
+    keptWhole(survivors),
   )
 }
 

@@ -38,8 +38,7 @@ export type ParsedAction =
   | { readonly kind: 'exit'; readonly code: number }
 
 export type FailpointAction =
-  | ParsedAction
-  | { readonly kind: 'callback'; readonly callback: FailpointCallback }
+  ParsedAction | { readonly kind: 'callback'; readonly callback: FailpointCallback }
 
 /** Returns whether `action` holds an operation without blocking the event loop. */
 export function isHold(

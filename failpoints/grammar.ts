@@ -234,7 +234,7 @@ function readArgument(scanner: Scanner): string | undefined {
   const open = scanner.position
   if (!scanner.skip('(')) return undefined
   let argument = ''
-  for (let depth = 1; ; ) {
+  for (let depth = 1; ;) {
     if (scanner.isAtEnd) scanner.fail('this "(" is never closed', open)
     let character = scanner.takeCharacter()
     if (character === '\\') {

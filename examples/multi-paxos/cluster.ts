@@ -9,9 +9,7 @@ import type { NodeMessage } from './node.ts'
 export const ids = [1, 2, 3]
 
 export type Request =
-  | { kind: 'put'; key: string; value: string }
-  | { kind: 'get'; key: string }
-  | { kind: 'status' }
+  { kind: 'put'; key: string; value: string } | { kind: 'get'; key: string } | { kind: 'status' }
 
 /** The value of the request's key, and the state of the member. */
 export interface Answer {

@@ -13,7 +13,7 @@ const idleLogs = 200
 const idleSeconds = 40
 
 async function append(log: LogStore, bytes: number) {
-  for (const end = log.nextIndex + bytes / entryBytes; log.nextIndex < end; ) await log.write(batch)
+  for (const end = log.nextIndex + bytes / entryBytes; log.nextIndex < end;) await log.write(batch)
 }
 
 /** Trims as a member does: every 64 MiB, up to where the log ended the last time. */

@@ -214,7 +214,7 @@ function watchStalls() {
 async function repeat(command: Command, request: Request) {
   const times: number[] = []
   let now = performance.now()
-  for (let yieldedAt = now, end = now + request.ms; times.length < request.calls && now < end; ) {
+  for (let yieldedAt = now, end = now + request.ms; times.length < request.calls && now < end;) {
     const result = command(request)
     if (result !== undefined) await result
     // A real program also lets the event loop run between blocking calls. The time counts.

@@ -4,7 +4,7 @@
  */
 export function partitionPoint<T>(items: readonly T[], isBefore: (item: T) => boolean, from = 0): number {
   let low = from
-  for (let high = items.length; low < high; ) {
+  for (let high = items.length; low < high;) {
     const middle = (low + high) >>> 1
     if (isBefore(items[middle] as T)) low = middle + 1
     else high = middle

@@ -69,7 +69,7 @@ export class Content {
   readInto(buffer: Uint8Array, offset: number): number {
     const blocks = this.#applyWrites()
     const length = Math.max(0, Math.min(buffer.length, this.size - offset))
-    for (let at = 0; at < length; ) {
+    for (let at = 0; at < length;) {
       const from = (offset + at) % blockBytes
       const block = blocks.get(offset + at - from)?.bytes ?? zeros
       at += block.copy(buffer, at, from, Math.min(blockBytes, from + length - at))
@@ -106,7 +106,7 @@ export class Content {
       writes.push(write)
     const copies = new Map<number, Buffer>()
     for (const { offset, bytes } of writes.reverse())
-      for (let at = 0; at < bytes.length; ) {
+      for (let at = 0; at < bytes.length;) {
         const from = (offset + at) % blockBytes
         const start = offset + at - from
         const part = bytes.subarray(at, at + blockBytes - from)

@@ -109,7 +109,7 @@ export function attachToAcceptor(acceptor: Acceptor, onSaved: OnSaved): AppliedL
     noteInstallation() {
       // The snapshot may have replaced entries of an old round, whose time must be forgotten.
       onSaved(0, [])
-      for (let next = log.firstIndex + 1; next <= log.nextIndex; ) {
+      for (let next = log.firstIndex + 1; next <= log.nextIndex;) {
         const kept = entries(next, log.nextIndex + 1)
         onSaved(next, kept)
         next += kept.length

@@ -406,7 +406,7 @@ export class Applier<C, R, Committed = LogId> {
       if (snapshot) await this.#load(snapshot, stored === undefined || stored.index < snapshot.index)
       this.#committedIndex = stored?.index ?? 0
       this.#log.markCommitted(this.#committedIndex)
-      for (const slice = new TimeSlice(); this.#at.index < this.#committedIndex; ) {
+      for (const slice = new TimeSlice(); this.#at.index < this.#committedIndex;) {
         this.#moveTo(this.#readBatch(this.#committedIndex))
         if (slice.isOver) await slice.next()
       }
@@ -422,7 +422,7 @@ export class Applier<C, R, Committed = LogId> {
   /** A new leader stamps commands before it has applied its log, so the clock must know the rest of the log. */
   async #startClock(): Promise<void> {
     const log = this.#log
-    for (let next = this.#at.index + 1, slice = new TimeSlice(); next <= log.lastIndex(); ) {
+    for (let next = this.#at.index + 1, slice = new TimeSlice(); next <= log.lastIndex();) {
       const entries = log.entries(next, log.lastIndex() + 1)
       this.#noteSaved(entries)
       next += entries.length
@@ -457,7 +457,7 @@ export class Applier<C, R, Committed = LogId> {
     // A state that became durable before its log would be ahead of the log after a crash.
     const durable = index > this.#at.index ? this.#log.whenDurable(index) : undefined
     if (durable !== undefined) await durable
-    for (const slice = new TimeSlice(); this.#at.index < index; ) {
+    for (const slice = new TimeSlice(); this.#at.index < index;) {
       this.#assertRunning()
       if (this.#awaitsRestore) await this.#restoreInstalled()
       else await this.#applyBatch(index, results)
@@ -674,7 +674,7 @@ export class Applier<C, R, Committed = LogId> {
 
   /** Returns the index of the first `config` entry in `[low, high)`. */
   #findConfig(low: number, high: number): number | undefined {
-    for (let next = low; next < high; )
+    for (let next = low; next < high;)
       for (const { index, kind } of this.#log.entries(next, high)) {
         if (kind === 'config') return index
         next = index + 1

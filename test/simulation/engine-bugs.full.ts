@@ -55,7 +55,7 @@ test.for([...subtleBugs, ...timingBugs])(
     let explanation = ''
     // The rarest bug needs about 60 seeds, so ten times as many do not miss it by chance.
     const end = first + 600
-    for (let seed = first; seed < end && !violation.test(failures.join()); )
+    for (let seed = first; seed < end && !violation.test(failures.join());)
       seed = await simulate({ seed, seeds: end - seed, shrink: false }).then(
         () => end,
         (error: SimulationError) => {

@@ -41,7 +41,7 @@ test.for(casesToRun(loads, (load) => loads.indexOf(load) > 1))(
     await using applier = opened.applier
     const { data } = applier.encode(new Uint8Array(commandBytes))
     let peakBytes = 0
-    for (let compactions = 0; compactions < 6; ) {
+    for (let compactions = 0; compactions < 6;) {
       const from = storage.log.lastIndex + 1
       const entries = Array.from({ length: perSave }, (_, at) => ({
         index: from + at,

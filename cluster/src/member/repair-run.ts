@@ -291,7 +291,7 @@ export class RepairRun implements TransportReceiver {
 async function findLastDamagedEntry(log: ReplicaLog): Promise<number | undefined> {
   const isIntact = (from: number, to: number): boolean => {
     try {
-      for (let index = from; index < to; ) {
+      for (let index = from; index < to;) {
         const { length } = log.entries(index, to, scanBytes)
         assert(length > 0, 'the log holds every entry from its start on')
         index += length

@@ -173,7 +173,7 @@ function split(message: readonly Uint8Array[]): Pick<Fragment, 'chunks' | 'bytes
   let last = { chunks: [] as Uint8Array[], bytes: 0 }
   const fragments = [last]
   for (const chunk of message) {
-    for (let at = 0; at < chunk.length; ) {
+    for (let at = 0; at < chunk.length;) {
       if (last.bytes === fragmentBytes) {
         last = { chunks: [], bytes: 0 }
         fragments.push(last)

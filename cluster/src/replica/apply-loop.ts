@@ -143,7 +143,7 @@ export class ApplyLoop {
   async #run(): Promise<void> {
     const { runtime, log } = this.#settings
     try {
-      for (let sliceEnd = runtime.now() + sliceMs; !this.#stopError && !this.#stall; ) {
+      for (let sliceEnd = runtime.now() + sliceMs; !this.#stopError && !this.#stall;) {
         const { index } = this.#applied
         if (this.#prepared) await this.#applyNext()
         else if (this.#tasks.length > 0) await this.#tasks.shift()?.run()

@@ -137,7 +137,7 @@ export function decodeEnvelope(bytes: Uint8Array, log: string, index?: number): 
   if (found === 0 || bytes.length < offsets.proposals) throw malformed()
   const { buffer: memory, byteOffset } = bytes
   const proposals: EncodedProposal[] = []
-  for (let offset: number = offsets.proposals; offset < bytes.length; ) {
+  for (let offset: number = offsets.proposals; offset < bytes.length;) {
     if (offset + 4 > bytes.length) throw malformed()
     const prefix = readU32(bytes, offset)
     const start = offset + 4 + (prefix < keyFlag ? 0 : keyDigestBytes)

@@ -16,8 +16,7 @@ export type OperatorAction =
   | { readonly kind: 'new addresses'; readonly ids: readonly number[]; readonly known: number | undefined }
 
 export type MemberAction =
-  | OperatorAction
-  | { readonly kind: 'corrupt snapshot' | 'bit rot' | 'divergence' | 'wrong clock' }
+  OperatorAction | { readonly kind: 'corrupt snapshot' | 'bit rot' | 'divergence' | 'wrong clock' }
 
 /** The error of a wrong clock. It exceeds any skew and the length of any run by far. */
 export const wrongClockMs: number = 365 * 86_400_000

@@ -78,7 +78,7 @@ class StorageCommand {
   }
 
   #measureLines(chunk: Buffer): void {
-    for (let from = 0; from < chunk.length && this.#lineBytes <= maxLineBytes; ) {
+    for (let from = 0; from < chunk.length && this.#lineBytes <= maxLineBytes;) {
       const end = chunk.indexOf(0x0a, from)
       this.#lineBytes += (end < 0 ? chunk.length : end) - from
       if (end < 0) return

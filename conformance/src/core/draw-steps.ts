@@ -135,7 +135,7 @@ export function drawRepetition(
     steps.length < removalCount
       ? countItems(subject.apply(state, call).state) < countItems(state)
       : !removals.some((removal) => subject.restores?.(call, removal))
-  for (let redraws = 0; steps.length < length; ) {
+  for (let redraws = 0; steps.length < length;) {
     const { kind, call, choices } = script(state, from + stepsPerRepeatedCall * steps.length) as Action
     if (kind !== 'call' || (redraws++ < maxRedrawsPerCall && !isWanted(call))) continue
     if (steps.length < removalCount) removals.push(call)

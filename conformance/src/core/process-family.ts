@@ -45,7 +45,7 @@ export class ProcessFamily {
   #list(): ProcessStatus[] {
     const running = listProcesses().flatMap((pid) => (this.#strangers.has(pid) ? [] : this.#read(pid)))
     const members = this.#members
-    for (let size = -1; size < members.size; ) {
+    for (let size = -1; size < members.size;) {
       size = members.size
       for (const { pid, isMarked, relatives } of running)
         if (isMarked || relatives.some((relative) => members.has(relative))) members.add(pid)

@@ -206,7 +206,7 @@ export function* writeAll(
   signal?: AbortSignal,
   maxWriteBytes: number = bytes.length,
 ): Operation<void> {
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     throwIfAborted(signal)
     at += yield* calls.write(descriptor, bytes.subarray(at, at + maxWriteBytes), null)
   }

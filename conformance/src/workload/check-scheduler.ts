@@ -22,7 +22,7 @@ export class CheckScheduler {
 
   /** Runs a check. If it fails beside another, it is repeated alone. */
   async run<Failure>(check: Check<Failure>): Promise<Failure | undefined> {
-    for (let awaited: unknown; awaited !== this.#exclusive; ) {
+    for (let awaited: unknown; awaited !== this.#exclusive;) {
       awaited = this.#exclusive
       await awaited
     }

@@ -45,7 +45,7 @@ function write(path, text) {
   const bytes = Buffer.from(text)
   const descriptor = openSync(path, 'w')
   try {
-    for (let at = 0; at < bytes.length; ) {
+    for (let at = 0; at < bytes.length;) {
       const count = writeSync(descriptor, bytes, at)
       at = bug === 'ignore-short-writes' ? bytes.length : at + count
     }

@@ -35,7 +35,7 @@ class Log {
   }
 
   #write(bytes, from) {
-    for (let at = 0; at < bytes.length; ) at += writeSync(this.file, bytes, at, bytes.length - at, from + at)
+    for (let at = 0; at < bytes.length;) at += writeSync(this.file, bytes, at, bytes.length - at, from + at)
   }
 
   read() {

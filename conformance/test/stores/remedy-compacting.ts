@@ -9,11 +9,7 @@ import { defineAdapter } from '../../dist/index.js'
 import { withFile } from './with-file.mjs'
 
 export type CompactingBug =
-  | 'as-log'
-  | 'appends-to-stale-file'
-  | 'compacts-rarely'
-  | 'in-background'
-  | 'checksum-of-body'
+  'as-log' | 'appends-to-stale-file' | 'compacts-rarely' | 'in-background' | 'checksum-of-body'
 
 const bugs = process.env['BUGS']?.split(' ') ?? []
 const has = (bug: CompactingBug): boolean => bugs.includes(bug)

@@ -59,7 +59,7 @@ export const keyValueRows: Rows = forEach('Keys', machines, (Machine) => {
         const [store, keys] = [await open(input.directory, drawPuts(input)), drawKeys(input)]
         return () => {
           for (const key of keys) store.get(key)
-          for (let gte: Buffer | undefined = Buffer.of(0); gte; ) gte = store.scan({ gte, limit: 100 }).next
+          for (let gte: Buffer | undefined = Buffer.of(0); gte;) gte = store.scan({ gte, limit: 100 }).next
         }
       },
     },

@@ -41,13 +41,7 @@ export interface FileSystem {
  * - `directory`: a directory, in order to flush it.
  */
 export type OpenMode =
-  | 'read'
-  | 'read-direct'
-  | 'write'
-  | 'write-durable'
-  | 'create'
-  | 'create-new'
-  | 'directory'
+  'read' | 'read-direct' | 'write' | 'write-durable' | 'create' | 'create-new' | 'directory'
 
 /** An open file description. Close it exactly once, after its asynchronous calls have settled. */
 export interface OpenFile {

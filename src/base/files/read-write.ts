@@ -31,7 +31,7 @@ export async function writeFully(
   position: number,
 ): Promise<void> {
   let rest = skip(chunks, 0)
-  for (let next = position; rest.length > 0; ) {
+  for (let next = position; rest.length > 0;) {
     const count = await file.write(rest, next)
     rest = skip(rest, count)
     next += count

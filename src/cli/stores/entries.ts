@@ -16,7 +16,7 @@ export function* scanEntries(
     if (lost !== undefined) yield new LostEntriesError(view.name, lost, lost.cause)
     lost = undefined
   }
-  for (let at = Math.max(from, view.firstIndex); at < end; ) {
+  for (let at = Math.max(from, view.firstIndex); at < end;) {
     const found = readNext(view, engine, at, end)
     const index = found === undefined ? end : (found.index ?? at)
     if (index > at && engine.isDense) lost = { from: at, ...lost, to: index }

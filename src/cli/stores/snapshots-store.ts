@@ -72,7 +72,7 @@ function pinSnapshots(
   const openErrors: IntegrityError[] = []
   const tried = new Set<string>()
   // If a snapshot vanishes before it is pinned, list again to find the one that superseded it.
-  for (let isOutdated = true; isOutdated; ) {
+  for (let isOutdated = true; isOutdated;) {
     isOutdated = false
     for (const id of listSnapshotNames(directory).directories.filter(
       (name) => stripStateSuffix(name) === name && !tried.has(name),

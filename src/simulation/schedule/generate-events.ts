@@ -17,7 +17,7 @@ export function generateEvents<Own>(
   const urn = scenarios.flatMap(([weight, compose]) => Array.from({ length: weight }, () => compose))
   const ids = Array.from({ length: members }, (_, index) => index + 1)
   const events: FaultEvent<Own>[] = []
-  for (let at = from; at < to; ) {
+  for (let at = from; at < to;) {
     let waitSteps: number | undefined
     const member = random.pick(ids)
     random.pick(urn)({

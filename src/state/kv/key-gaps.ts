@@ -85,7 +85,7 @@ export class KeyGaps {
       if (run && run.rows >= minRows) this.#add(run.span)
       run = undefined
     }
-    for (let rows = Math.min(limit.rows, maxRowsPerRead); rest.from < rest.to; ) {
+    for (let rows = Math.min(limit.rows, maxRowsPerRead); rest.from < rest.to;) {
       const gap = this.#firstIn(rest, reverse)
       const part = gap ? before(gap) : rest
       const page = part.from < part.to ? state.rows(toRowRange(part, reverse), { ...limit, rows }) : []

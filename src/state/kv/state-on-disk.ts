@@ -102,7 +102,7 @@ function wrapFileState(state: MemoryState, storeId: string): StateOnDisk {
 }
 
 function* readRows(state: MemoryState): Iterable<Row> {
-  for (let from: Uint8Array | undefined; ; ) {
+  for (let from: Uint8Array | undefined; ;) {
     const rows = state.rows({ from }, { rows: 1000, bytes: 4 * 1024 * 1024 })
     yield* rows
     const last = rows.at(-1)

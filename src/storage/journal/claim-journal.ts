@@ -122,7 +122,7 @@ export function assertJournalExists(
  * @throws {LogLockedError} If a segment is locked by a writer.
  */
 function assertNoWriter(directory: Path): void {
-  for (let checked = 0; ; ) {
+  for (let checked = 0; ;) {
     const sequences = listSegments(directory).filter((sequence) => sequence > checked)
     if (sequences.length === 0) return
     for (const sequence of sequences) {

@@ -18,7 +18,7 @@ export interface Commit {
 /** Yields the commits starting at `offset`. Stops at a seal, or at the first incomplete or corrupt commit. */
 export function* commitsFrom(segment: SegmentBytes, offset: number): Generator<Commit> {
   let records: JournalRecord[] = []
-  for (let at = offset; ; ) {
+  for (let at = offset; ;) {
     const header = readRecordHeader(segment, at)
     const body = header && readRecordBody(segment, header)
     if (header === undefined || body === undefined || header.role === 'seal') return

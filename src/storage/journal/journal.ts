@@ -802,7 +802,7 @@ export class Journal {
   /** Seals the segments that have a durable successor, unless one is still being written. Returns their number. */
   #sealFinished(): number {
     let count = 0
-    for (let at = 0; (this.#open[at + 1]?.durableEnd ?? 0) > 0; )
+    for (let at = 0; (this.#open[at + 1]?.durableEnd ?? 0) > 0;)
       if (this.#open[at] === this.#writing) at += 1
       else {
         this.#seal(this.#open.splice(at, 1)[0] as OpenSegment)

@@ -129,7 +129,7 @@ function findRecordHeader(segment: SegmentBytes, offset: number): RecordHeader |
 
 /** Yields the valid headers that start in `[from, to)`, skipping any corruption between them. */
 export function* recordHeadersIn(segment: SegmentBytes, from: number, to: number): Generator<RecordHeader> {
-  for (let at = from; at < to; ) {
+  for (let at = from; at < to;) {
     const header = findRecordHeader(segment, at)
     if (header === undefined || header.offset >= to) return
     yield header

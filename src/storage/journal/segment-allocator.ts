@@ -131,7 +131,7 @@ export class SegmentAllocator {
 
   /** Keeps obsolete segments as spares, and disposes of at most `maxDisposals`. Returns whether any are left. */
   collect(maxSpares: number, maxDisposals: number): boolean {
-    for (let disposals = 0; disposals < maxDisposals && this.#obsolete.length > 0; ) {
+    for (let disposals = 0; disposals < maxDisposals && this.#obsolete.length > 0;) {
       const sequence = this.#obsolete.pop() as number
       if (this.#spares.length < maxSpares && this.#keepAsSpare(sequence)) continue
       this.#dispose(sequence)

@@ -549,7 +549,7 @@ export class LmdbEnvironment {
    * @throws {NoSpaceError} If there is still no room.
    */
   #makeRoom(estimate: () => SpaceEstimate): number {
-    for (let hasWaited = false; ; ) {
+    for (let hasWaited = false; ;) {
       this.#prepare()
       const needed = estimate()
       if (this.#hasRoom(needed)) return needed.bytes

@@ -57,7 +57,7 @@ export class PackedEntries {
   /** Calls `visit` for each entry, which is `bytes[from..to)`. */
   forEach(visit: (bytes: Uint8Array, from: number, to: number) => void): void {
     for (const { bytes } of this.chunks)
-      for (let at = 0; at < bytes.length; ) {
+      for (let at = 0; at < bytes.length;) {
         const from = at + lengthBytes
         at = from + readLength(bytes, at)
         visit(bytes, from, at)

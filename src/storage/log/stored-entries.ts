@@ -8,7 +8,7 @@ export function* storedEntries(
   to: number = Number.MAX_SAFE_INTEGER,
 ): Generator<LogEntry> {
   const end = Math.min(to, log.nextIndex)
-  for (let start = from; ; )
+  for (let start = from; ;)
     try {
       return yield* log.entries(start, end)
     } catch (error) {

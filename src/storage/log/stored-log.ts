@@ -385,7 +385,7 @@ export class StoredLog implements LogStore {
   // Both iterators look up each entry separately, because the caller may write to the log between two of them.
 
   *#iterateStored(to = Number.POSITIVE_INFINITY): IterableIterator<LogEntry> {
-    for (let from = 0; ; ) {
+    for (let from = 0; ;) {
       this.#assertUsable('iterate over entries')
       const index = this.#entries.firstPresent(from)
       if (index === undefined || index >= to) return

@@ -107,7 +107,7 @@ export class VisibleEntries {
     const { first, denseFrom, end } = this.#bounds()
     if (from < first) return from
     const sparseTo = Math.min(to, denseFrom)
-    for (let expected = from; expected < sparseTo; ) {
+    for (let expected = from; expected < sparseTo;) {
       const batch = this.#presentIndexes(expected, sparseTo, holeScanBatchSize)
       if (batch.length === 0) return expected
       for (const index of batch) {

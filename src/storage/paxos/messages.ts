@@ -61,12 +61,7 @@ export interface RefusedMessage {
 
 /** Any message between two acceptors, except a snapshot. */
 export type PaxosMessage =
-  | PrepareMessage
-  | PromisedMessage
-  | EntriesMessage
-  | AcceptedMessage
-  | BehindMessage
-  | RefusedMessage
+  PrepareMessage | PromisedMessage | EntriesMessage | AcceptedMessage | BehindMessage | RefusedMessage
 
 /** Bounds a message of `Acceptor.read`. */
 export interface MessageLimit {

@@ -62,7 +62,7 @@ async function* readVerified(
   try {
     await deps.flush()
     const hash = createHash('sha256')
-    for (let position = 0, isAtEnd = false; !isAtEnd; ) {
+    for (let position = 0, isAtEnd = false; !isAtEnd;) {
       context.hitReadFailpoint('snapshot.read', info.id)
       const chunk = await (nextChunk ?? readChunk(deps, position))
       position += chunk.length

@@ -553,7 +553,7 @@ export class SnapshotStore {
       )
     })
     // Plan again after each verification, because the log and the snapshots may have changed meanwhile.
-    for (let verified: string | undefined; ; ) {
+    for (let verified: string | undefined; ;) {
       const { obsolete, survivor } = this.#planRetention(count)
       if (obsolete.length === 0 || (survivor === undefined && this.#log.needsSnapshot())) return 0
       if (survivor === undefined || survivor === verified) {
@@ -575,7 +575,7 @@ export class SnapshotStore {
   async remove(id: string): Promise<void> {
     this.#assertWritable('remove a snapshot')
     checkId(id)
-    for (let verified: string | undefined; this.#log.needsSnapshot(); ) {
+    for (let verified: string | undefined; this.#log.needsSnapshot();) {
       const found = this.inspectAll().find((snapshot) => snapshot.id === id)
       if (found === undefined || !('error' in found ? mayBeIntact(found.error) : this.#isUsable(found))) break
       const survivor = this.usable().find((snapshot) => snapshot.id !== id)?.id

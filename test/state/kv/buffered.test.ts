@@ -245,7 +245,7 @@ test('merges buffered and on-disk rows at any page size', () => {
           { rows: 99, bytes: 999 },
         )
         const found: Row[] = []
-        for (let page = layered.rows({ reverse }, { rows, bytes: 9 }); page.length > 0; ) {
+        for (let page = layered.rows({ reverse }, { rows, bytes: 9 }); page.length > 0;) {
           found.push(...page)
           const last = page.at(-1)?.key
           const rest = reverse ? { to: last } : { from: last && keyAfter(last) }

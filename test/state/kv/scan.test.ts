@@ -29,7 +29,7 @@ test.each([
   const row = { value: Buffer.alloc(mebibyte), createRevision: 1, modRevision: 1, expireAt: undefined }
   for (const key of 'abcd') state.put({ ...row, key: Buffer.from(key) })
   const found: string[] = []
-  for (let gte: Uint8Array | undefined = new Uint8Array(); gte !== undefined; ) {
+  for (let gte: Uint8Array | undefined = new Uint8Array(); gte !== undefined;) {
     const { items, next } = scanState(visible(state), 0, { limit: 9, maxBytes, gte })
     found.push(String(Buffer.concat(items.map(([key]) => key))))
     gte = next

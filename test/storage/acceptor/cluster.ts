@@ -23,8 +23,7 @@ export interface ClusterSettings {
 }
 
 type Message =
-  | PaxosMessage
-  | { readonly kind: 'snapshot'; readonly info: PaxosLeaderSnapshot; readonly data: Uint8Array }
+  PaxosMessage | { readonly kind: 'snapshot'; readonly info: PaxosLeaderSnapshot; readonly data: Uint8Array }
 
 export interface Envelope {
   readonly from: number

@@ -63,7 +63,7 @@ export async function snapshotOf({ acceptor }: Member) {
 
 /** Sends `to` the log of `from` until it has accepted all of it. */
 export async function replicate(from: Member, to: Member): Promise<PaxosMessage> {
-  for (let next = to.acceptor.decided; ; ) {
+  for (let next = to.acceptor.decided; ;) {
     if (from.acceptor.read(from.acceptor.promise, next).kind === 'trimmed') {
       const { info, data } = await snapshotOf(from)
       await to.acceptor.installSnapshot(info, data)

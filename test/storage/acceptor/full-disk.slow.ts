@@ -86,7 +86,7 @@ const startAll = async (volumes: readonly Volume[]) =>
 
 /** Sends the log of `source` until `target` has all of it, and returns the last reply. */
 async function sync(source: Node, target: Node, start = source.acceptor.length): Promise<PaxosMessage> {
-  for (let from = start; ; ) {
+  for (let from = start; ;) {
     const message = source.acceptor.read(source.acceptor.promise, from)
     assert(message.kind === 'entries', `the source has answered "${message.kind}"`)
     const reply = await target.acceptor.accept(message)

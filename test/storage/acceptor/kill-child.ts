@@ -38,7 +38,7 @@ function announce(step: Step): void {
 for (let turn = 0; ; turn++) {
   // The leader has encoded its undecided entries anew, so they differ from those of the follower in their IDs.
   const ballot = await lead(Math.max(acceptor.length, leader.length) + entriesPerStep)
-  for (let from = acceptor.decided; acknowledged.round < ballot.n; ) {
+  for (let from = acceptor.decided; acknowledged.round < ballot.n;) {
     const message = leader.read(ballot, from, { maxEntries: 4 })
     assert(message.kind === 'entries')
     announce('accept')

@@ -71,7 +71,7 @@ class Script {
   /** Sends `to` the log of `leader` for as long as it asks. Returns the most entries that it has buffered. */
   async catchUp(leader: Node, to: Node): Promise<number> {
     let most = 0
-    for (let reply = await this.send(leader, to, to.state.decided); reply?.kind === 'behind'; ) {
+    for (let reply = await this.send(leader, to, to.state.decided); reply?.kind === 'behind';) {
       most = Math.max(most, reply.from - to.state.decided)
       reply = await this.send(leader, to, reply.from)
     }

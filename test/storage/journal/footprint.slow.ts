@@ -275,6 +275,6 @@ test.each([100, 300])('reads of at most %i KiB fetch each large entry once', (li
   const log = open(disk, mebibyte)
   while (log.nextIndex < 16) log.writeSync([{ kind: 'append', entries: [entry(0, 200 * kibibyte)] }])
   const bytesRead = countBytes(disk, 'read')
-  for (let from = 0; from < 10; ) from += log.read(from, 10, { maxBytes: limit * kibibyte }).length
+  for (let from = 0; from < 10;) from += log.read(from, 10, { maxBytes: limit * kibibyte }).length
   expect(bytesRead() / (200 * kibibyte)).toBeCloseTo(10, 1)
 })

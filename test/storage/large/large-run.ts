@@ -142,7 +142,7 @@ class LargeRun {
     ]
     for (let pass = 0; pass < passes || this.#unreached.size > 0; pass++) {
       assert(pass < passes + maxExtraPasses, `The run never reached: ${[...this.#unreached].join(', ')}`)
-      for (const remaining = [...faults]; remaining.length > 0; ) {
+      for (const remaining = [...faults]; remaining.length > 0;) {
         for (let count = 0; count < 8; count++) await this.#write(this.#next())
         await remaining.splice(this.#draw.below(remaining.length), 1)[0]?.()
       }

@@ -212,7 +212,7 @@ async function openState(store: FileStateMachine | LmdbStateMachine): Promise<St
         while (generations[number] === 0)
         return number
       }
-      for (let gte: Uint8Array | undefined = keyOf(0); gte !== undefined; ) {
+      for (let gte: Uint8Array | undefined = keyOf(0); gte !== undefined;) {
         const { items, next } = store.scan({ gte, limit: 1000 })
         for (const [key, { value }] of items)
           if (!keyOf(nextKey()).equals(key) || !bytesOf(name, number, generations[number] ?? 0).equals(value))

@@ -7,8 +7,7 @@ import { LmdbEnvironment, openLmdbLogIn } from 'holdfast/lmdb'
 
 /** Flips one bit, or replaces the content of a page with that of another. */
 export type Damage =
-  | { readonly bit: number }
-  | { readonly from: number; readonly to: number; readonly bytes: number }
+  { readonly bit: number } | { readonly from: number; readonly to: number; readonly bytes: number }
 
 export interface Job {
   readonly original: string

@@ -207,7 +207,7 @@ test('under a quota, the room of the index costs neither an append nor a reserve
   const options = { fileSystem, create: true, segmentBytes: 64 * kibibyte }
   const reserveFiles = () => new Path(directory, disk).names().filter((name) => name.startsWith('reserve'))
   // Each open has forgotten that the last allocation failed.
-  for (let isFull = false; !isFull; ) {
+  for (let isFull = false; !isFull;) {
     using journal = SharedJournal.open(directory, options)
     const log = openSharedLog(journal, 'a', { create: true })
     log.writeSync([{ kind: 'setMeta', key: 'vote', value: Buffer.of(1) }])

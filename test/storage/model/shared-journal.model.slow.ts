@@ -439,7 +439,7 @@ class Run {
     if (this.#isFaulted) await this.#reopen()
     for (const name of this.#logs.keys()) this.#write(name, 'writeSync', [])
     await Promise.all(this.#pending.splice(0))
-    for (let flushes = -1; flushes < this.#disk.flushes; ) {
+    for (let flushes = -1; flushes < this.#disk.flushes;) {
       flushes = this.#disk.flushes
       for (let turn = 0; turn < 4; turn++) await this.#disk.idle().then(() => setImmediate())
     }

@@ -121,7 +121,7 @@ const sizeOf = (entries: readonly string[]): number =>
 
 /** Reads the log as a leader does that sends it in messages of limited size. */
 function readInPieces(storage: PaxosStorage<string, string>, from: number, maxBytes: number): void {
-  for (const rest = storage.getSuffix(from); rest.length > 0; ) {
+  for (const rest = storage.getSuffix(from); rest.length > 0;) {
     const piece = storage.getEntries(storage.nextIndex - rest.length, storage.nextIndex, { maxBytes })
     const fitting = rest.filter((_, at) => at === 0 || sizeOf(rest.slice(0, at + 1)) <= maxBytes)
     expect(piece).toEqual(fitting)

@@ -174,7 +174,7 @@ async function applyBatch(
     const codes = (await applyModelEntries(machine, entries)).map(formatModelResult)
     const expiredKeys: string[] = []
     // Queued events arrive in microtasks, so all of them precede the next event loop iteration.
-    for (const drained = setImmediate(undefined); ; ) {
+    for (const drained = setImmediate(undefined); ;) {
       const event = (await Promise.race([events.next(), drained]))?.value
       if (!event) return { codes, expiredKeys }
       if (event.kind === 'reset') return { codes, expiredKeys: 'reset' }

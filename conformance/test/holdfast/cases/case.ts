@@ -16,10 +16,7 @@ export interface NamedCase {
 
 /** A call or expectation, a function that builds one from the current state, or another {@link Action}. */
 type CaseStep<C> =
-  | C
-  | Expectation<C>
-  | ((observed: ObservedState) => C | Expectation<C>)
-  | Exclude<Action['kind'], 'call'>
+  C | Expectation<C> | ((observed: ObservedState) => C | Expectation<C>) | Exclude<Action['kind'], 'call'>
 
 /** A call with an explicit expected result, which overrides the model's. */
 interface ResultExpectation<C> {

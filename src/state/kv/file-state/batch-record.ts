@@ -28,7 +28,7 @@ export function replayBatch(state: MemoryState, { buffer, byteOffset, length }: 
   const body = new Uint8Array(buffer, byteOffset, length)
   if (length < headerBytes || readU64(body, appliedBytes) !== state.applied.index) return false
   const effects: Effect[] = []
-  for (let from = headerBytes; from < length; ) {
+  for (let from = headerBytes; from < length;) {
     const effect = decodeEffect(body, from)
     if (effect === undefined) return false
     effects.push(effect)

@@ -76,7 +76,7 @@ class BlockParser {
   parseRows({ payload, count, checksum }: Block): Row[] {
     this.#checksums = crc32(checksum, this.#checksums)
     const rows: Row[] = []
-    for (let offset = 0; offset < payload.length; ) {
+    for (let offset = 0; offset < payload.length;) {
       const found = decodeRow(payload, offset)
       if (found === undefined) throw corrupt('a truncated row')
       this.#acceptRow(found.row)
@@ -120,7 +120,7 @@ class ChunkReader {
   /** Reads exactly `count` bytes. The result is valid until the next call. */
   async read(count: number): Promise<Uint8Array> {
     if (count > this.#buffer.length) this.#buffer = Buffer.allocUnsafeSlow(count)
-    for (let filled = 0; filled < count; ) {
+    for (let filled = 0; filled < count;) {
       if (await this.isAtEnd()) throw invalidImageError('incomplete', 'it ends unexpectedly')
       const slice = this.#rest.subarray(0, count - filled)
       this.#buffer.set(slice, filled)

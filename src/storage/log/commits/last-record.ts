@@ -66,7 +66,7 @@ export class LastRecord {
 function entriesAt(bytes: Buffer, start: number, count: number): Uint8Array[] {
   const { buffer, byteOffset } = bytes
   const entries: Uint8Array[] = []
-  for (let at = start; entries.length < count; ) {
+  for (let at = start; entries.length < count;) {
     const length = readLength(bytes, at)
     entries.push(new Uint8Array(buffer, byteOffset + at + lengthBytes, length))
     at += lengthBytes + length

@@ -254,7 +254,7 @@ function apply(
 /** Returns the first index that has no record. */
 function findGap({ ranges, records }: LogState): number {
   for (const { from, to } of ranges)
-    for (let index = from; index < to; ) {
+    for (let index = from; index < to;) {
       const row = records.find(index)
       if (row === undefined) return index
       index = records.get(row).to

@@ -94,7 +94,7 @@ export class RecordIndex {
   /** Returns the row of the record that holds the entry `index`, if any. */
   find(index: number): number | undefined {
     let low = this.#firstRow
-    for (let high = this.#endRow; low < high; ) {
+    for (let high = this.#endRow; low < high;) {
       const middle = Math.floor((low + high) / 2)
       if (this.#fromOf(middle) <= index) low = middle + 1
       else high = middle

@@ -93,7 +93,7 @@ export class SharedContent {
     if (summary.readUInt32LE() !== version)
       throw new FormatVersionError(deps.name, summary.readUInt32LE(), version, 'a shared journal')
     this.#nextId = summary.readUIntLE(4, counterBytes)
-    for (let at = headerBytes; at < length; ) {
+    for (let at = headerBytes; at < length;) {
       const { log, end } = LogState.decode(summary.subarray(at), this.segments)
       this.add(log)
       at += end

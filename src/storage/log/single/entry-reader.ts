@@ -152,7 +152,7 @@ export class EntryReader {
 /** Scans from offset `from` for the record that holds entry `index`. Only that record is verified. */
 function search(region: Region, from: number, index: number): Position | undefined {
   const { segment, toOffset = region.range.endOffset } = region
-  for (let offset = from; offset < toOffset; ) {
+  for (let offset = from; offset < toOffset;) {
     const bodyBytes = uncheckedBodyBytes(segment, offset)
     if (bodyBytes === undefined) return undefined
     const position = locate(region, offset, bodyBytes, index)

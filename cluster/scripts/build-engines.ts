@@ -37,7 +37,7 @@ function checkVersion(output: string, minor: number) {
 /** Makes sure that the standard library for `target` is installed, before the compiler complains about it. */
 function ensureRustTarget(source: string, target: string) {
   const rustc = tool('rustc', source)
-  checkVersion(rustc('--version'), 85)
+  checkVersion(rustc('--version'), 100)
   const isInstalled = () => existsSync(rustc('--print', 'target-libdir', '--target', target).trim())
   if (isInstalled()) return
   try {
@@ -48,9 +48,9 @@ function ensureRustTarget(source: string, target: string) {
   if (!isInstalled()) throw new Error(`the ${target} target is not installed`)
 }
 
-/** Returns the license texts. Go downloads the toolchain named in go.mod. */
+/** Returns the license texts. */
 function buildWithGo(source: string, built: string) {
-  checkVersion(tool('go', root)('version'), 21)
+  checkVersion(tool('go', root)('version'), 27)
   const go = tool('go', source, { GOOS: 'wasip1', GOARCH: 'wasm', GOFLAGS: '-mod=readonly' })
   // Omit local paths, symbols and version control data, so that the build is reproducible.
   go('build', '-buildmode=c-shared', '-buildvcs=false', '-trimpath', '-ldflags=-s -w -buildid=', '-o', built)
@@ -116,13 +116,13 @@ const engines = [
     name: 'etcd-raft',
     build: buildWithGo,
     user: 'a Raft member',
-    advice: 'Install Go 1.26, or Go 1.21 or later if it may download toolchains',
+    advice: 'Install Go 1.27 or later',
   },
   {
     name: 'omnipaxos',
     build: buildWithCargo,
     user: 'a Paxos member',
-    advice: 'Install Rust 1.85 or later with rustup, or add the wasm32-unknown-unknown target',
+    advice: 'Install Rust 1.100 or later with rustup, or add the wasm32-unknown-unknown target',
   },
 ]
 

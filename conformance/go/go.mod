@@ -1,7 +1,8 @@
 module holdfast/conformance
 
-go 1.24.0
+go 1.27.0
 
+// A minimum, so that the store under test chooses the version. raft-wal 0.4.2 does not build with 1.8.0.
 require github.com/hashicorp/raft v1.6.0
 
 require (

@@ -41,7 +41,7 @@ fn with_node<R>(work: impl FnOnce(&mut Node) -> R) -> R {
         let mut messages = Vec::new();
         node.paxos.take_outgoing_messages(&mut messages);
         for message in messages {
-            let bytes = postcard::to_allocvec(&message).expect("failed to serialize a message");
+            let bytes = postcard::to_vec(&message).expect("failed to serialize a message");
             let is_heartbeat = matches!(message, Message::BLE(_));
             let to = message.get_receiver() as u32;
             host::send(to, is_heartbeat, bytes.as_ptr(), bytes.len());

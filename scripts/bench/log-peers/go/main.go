@@ -76,11 +76,11 @@ func (l *log) save(count uint64, r request) {
 		l.purgeIndex, l.unpurgedBytes = l.last, 0
 	}
 	if l.etcd != nil {
-		entries := make([]raftpb.Entry, count)
+		entries := make([]*raftpb.Entry, count)
 		for i := range count {
-			entries[i] = raftpb.Entry{Index: l.last + 1 + i, Term: l.term, Data: payload[:r.bytes]}
+			entries[i] = &raftpb.Entry{Index: new(l.last + 1 + i), Term: &l.term, Data: payload[:r.bytes]}
 		}
-		check(l.etcd.Save(raftpb.HardState{}, entries))
+		check(l.etcd.Save(&raftpb.HardState{}, entries))
 	} else {
 		entries := make([]*raft.Log, count)
 		for i := range count {
@@ -97,7 +97,7 @@ func (l *log) purge(through uint64) {
 		check(l.store.DeleteRange(must(l.store.FirstIndex()), through))
 		return
 	}
-	check(l.etcd.SaveSnapshot(walpb.Snapshot{Index: through, Term: 1, ConfState: &raftpb.ConfState{}}))
+	check(l.etcd.SaveSnapshot(&walpb.Snapshot{Index: &through, Term: new(uint64(1)), ConfState: &raftpb.ConfState{}}))
 	check(l.etcd.ReleaseLockTo(through))
 	go func() { // etcd also deletes released files in the background.
 		for _, name := range must(filepath.Glob(l.directory + "/wal/*.wal")) {
@@ -130,15 +130,13 @@ func (l *log) saveConcurrently(r request) []float64 {
 	var writers sync.WaitGroup
 	times := make([][]float64, r.writers)
 	for writer := range times {
-		writers.Add(1)
-		go func() {
-			defer writers.Done()
+		writers.Go(func() {
 			done := make(chan bool, 1)
 			times[writer] = repeat(r, func() {
 				queue <- done
 				<-done
 			})
-		}()
+		})
 	}
 	writers.Wait()
 	return slices.Concat(times...)
@@ -183,9 +181,7 @@ const groupSegmentBytes = 4 << 20
 func runOnGroups(logs []*log, command string, r request) {
 	var groups sync.WaitGroup
 	for group := range logs {
-		groups.Add(1)
-		go func() {
-			defer groups.Done()
+		groups.Go(func() {
 			switch command {
 			case "open":
 				directory := filepath.Join(os.Args[2], fmt.Sprint("group-", group))
@@ -202,7 +198,7 @@ func runOnGroups(logs []*log, command string, r request) {
 			case "close":
 				check(logs[group].close())
 			}
-		}()
+		})
 	}
 	groups.Wait()
 }

@@ -18,42 +18,42 @@ const examples = [
   {
     name: 'crash-test',
     summary: 'A tutorial, whose test fails until you fix a durability bug in a file store',
-    commands: ['tsx examples/crash-test/main.ts'],
+    commands: ['node examples/crash-test/main.ts'],
   },
   {
     name: 'embed',
     summary: 'A third-party Raft engine and the key-value store on RaftStorage',
-    commands: [installEngine, 'tsx examples/embed/main.ts'],
+    commands: [installEngine, 'node examples/embed/main.ts'],
   },
   {
     name: 'multi-paxos',
     summary: 'A small Multi-Paxos engine and the key-value store on three processes',
-    commands: ['tsx examples/multi-paxos/main.ts'],
+    commands: ['node examples/multi-paxos/main.ts'],
   },
   {
     name: 'multi-raft',
     summary: 'A node with many Raft groups in one shared journal',
-    commands: [installEngine, 'tsx examples/multi-raft/main.ts'],
+    commands: [installEngine, 'node examples/multi-raft/main.ts'],
   },
   {
     name: 'own-database',
     summary: 'A Raft node whose state is a SQLite database',
-    commands: [installSqlite, 'tsx examples/own-database/main.ts'],
+    commands: [installSqlite, 'node examples/own-database/main.ts'],
   },
   {
     name: 'key-value',
     summary: 'A cluster of three processes behind a web page. Needs Go',
-    commands: [buildEngines, 'tsx cluster/examples/key-value/start.ts'],
+    commands: [buildEngines, 'node cluster/examples/key-value/start.ts'],
   },
   {
     name: 'sqlite',
     summary: 'A cluster that replicates a SQLite database. Needs Go',
-    commands: [buildEngines, installSqlite, 'tsx cluster/examples/sqlite/main.ts'],
+    commands: [buildEngines, installSqlite, 'node cluster/examples/sqlite/main.ts'],
   },
   {
     name: 'timestamp-oracle',
     summary: 'Increasing timestamps from a Paxos cluster. Needs Rust',
-    commands: [buildEngines, 'tsx cluster/examples/timestamp-oracle/start.ts'],
+    commands: [buildEngines, 'node cluster/examples/timestamp-oracle/start.ts'],
   },
 ]
 

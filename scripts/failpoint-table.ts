@@ -1,5 +1,5 @@
 // Writes the table of the toolkit's failpoint sites. With --check, fails if it is stale.
-// Usage: npx tsx scripts/failpoint-table.ts [--check]
+// Usage: node scripts/failpoint-table.ts [--check]
 
 import { builtInSites } from '../failpoints/index.ts'
 import { writeFailpointTable } from './write-failpoint-table.ts'

@@ -1,4 +1,4 @@
-/** Corrects what the options of TypeDoc cannot. `npm run docs` uses tsx to load this file on Node 20. */
+/** Corrects what the options of TypeDoc cannot. */
 
 import {
   type Application,

@@ -26,7 +26,7 @@ export function writeFailpointTable(page: string, sites: readonly BuiltInSite[])
   if (!process.argv.includes('--check')) writeFileSync(path, updated)
   else if (updated !== current) {
     const script = relative('.', process.argv[1] ?? '')
-    process.stderr.write(`The table in ${page} is stale. Run npx tsx ${script}\n`)
+    process.stderr.write(`The table in ${page} is stale. Run node ${script}\n`)
     process.exitCode = 1
   }
 }

@@ -28,7 +28,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v5
         with:
-          node-version: 24
+          node-version: 26
           cache: npm
       - uses: actions/setup-go@v6
         with:
@@ -43,15 +43,13 @@ jobs:
       fail-fast: false
       matrix:
         host: [macos-15, windows-2025, ubuntu-24.04-arm]
-        # The two versions delete open files differently on Windows.
-        node: [20, 24]
     steps:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
       - uses: actions/setup-node@v5
         with:
-          node-version: ${{ matrix.node }}
+          node-version: 26
           cache: npm
       - uses: actions/setup-go@v6
         with:
@@ -60,5 +58,5 @@ jobs:
       - run: npm ci && npm start -- --all-combinations
       - run: npm test
       # Without its engine, a protocol's tests would be skipped.
-      - run: npx tsx cluster/scripts/build-engines.ts --require
+      - run: node cluster/scripts/build-engines.ts --require
       - run: npm run test:cluster

@@ -19,8 +19,8 @@ export class Deployment {
   constructor(protocol: Protocol, founders: Record<number, string>) {
     this.#protocol = protocol
     this.#founders = founders
-    writeFileSync(join(this.#home, 'service.js'), namedSnippet('cluster/docs/deployment.md', 'service.ts'))
-    copyFileSync('cluster/test/children/app.mjs', join(this.#home, 'app.js'))
+    writeFileSync(join(this.#home, 'service.ts'), namedSnippet('cluster/docs/deployment.md', 'service.ts'))
+    copyFileSync('cluster/test/children/app.mjs', join(this.#home, 'app.ts'))
   }
 
   process(id: number): MemberProcess {
@@ -39,7 +39,7 @@ export class Deployment {
   ): MemberProcess {
     const directory = this.directory(id)
     const env = { TLS_DIRECTORY: this.#home, LINGER_SECONDS: '0', ...variables }
-    const program = { path: join(this.#home, 'service.js'), env }
+    const program = { path: join(this.#home, 'service.ts'), env }
     const member = new MemberProcess({
       protocol: this.#protocol,
       id,

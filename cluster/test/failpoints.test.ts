@@ -120,7 +120,7 @@ forEachProtocol((protocol, test) => {
 })
 
 test('the documentation has the current table', () => {
-  const args = ['--import', 'tsx', 'cluster/scripts/failpoint-table.ts', '--check']
+  const args = ['cluster/scripts/failpoint-table.ts', '--check']
   const { status, stderr } = spawnSync(process.execPath, args, { encoding: 'utf8' })
   expect({ status, stderr }).toEqual({ status: 0, stderr: '' })
 })

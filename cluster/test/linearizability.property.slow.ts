@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { test } from 'vitest'
 import { SeededRandom } from '../../failpoints/index.ts'
 import { propertyParameters } from '../../test/support/property-parameters.ts'
@@ -35,8 +35,8 @@ function isLinearizable(rest: readonly Operation[], value: string | undefined): 
   })
 }
 
-test('the checker agrees with a brute-force search', () => {
-  fc.assert(
+test('the checker agrees with a brute-force search', async () => {
+  await fc.assert(
     fc.property(histories, (history) => {
       assert.equal(findViolation(history) === undefined, isLinearizable(history, undefined))
     }),
@@ -99,14 +99,17 @@ const suffixes = {
   '?=a a =b b a': 'a write that was applied twice',
 }
 
-test.each(Object.entries(suffixes))('classifies a long history ending in %s as %s', (suffix, verdict) => {
-  fc.assert(
-    fc.property(fc.nat({ max: 2 ** 32 - 1 }), (seed) => {
-      const violation = findViolation([...correctHistory(seed), ...parseSuffix(suffix)])
-      assert.equal(violation === undefined, verdict.startsWith('correct'))
-      // The reported violation must be in the suffix.
-      assert.ok(violation === undefined || violation.next.every(({ calledAt }) => calledAt >= 1e6))
-    }),
-    propertyParameters(10),
-  )
-})
+test.each(Object.entries(suffixes))(
+  'classifies a long history ending in %s as %s',
+  async (suffix, verdict) => {
+    await fc.assert(
+      fc.property(fc.nat({ max: 2 ** 32 - 1 }), (seed) => {
+        const violation = findViolation([...correctHistory(seed), ...parseSuffix(suffix)])
+        assert.equal(violation === undefined, verdict.startsWith('correct'))
+        // The reported violation must be in the suffix.
+        assert.ok(violation === undefined || violation.next.every(({ calledAt }) => calledAt >= 1e6))
+      }),
+      propertyParameters(10),
+    )
+  },
+)

@@ -2,7 +2,7 @@
 
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, onTestFinished } from 'vitest'
 import { freeAddress } from '../../test/support/free-ports.ts'
 import { testSeed } from '../../test/support/property-parameters.ts'

@@ -283,7 +283,7 @@ forEachProtocol((protocol, test) => {
     symlinkSync(resolve('node_modules'), join(cwd, 'node_modules'))
     const node = (...args: string[]) =>
       spawnSync(process.execPath, args, { cwd, env: { PATH: cwd }, encoding: 'utf8' })
-    expect(node('--import', 'tsx', 'scripts/build-engines.ts').status).toBe(0)
+    expect(node('scripts/build-engines.ts').status).toBe(0)
     const script = `
     import { openMember, clusterComponents, tcpTransport } from 'holdfast-cluster'
     const machine = { apply() {}, save: () => [new Uint8Array()], load() {} }

@@ -12,10 +12,10 @@ engineTest('the example in cluster/docs/guide.md runs in three processes', async
   let code = namedSnippet('cluster/docs/guide.md', 'member.ts')
   for (const port of [7001, 7002, 7003]) code = code.replace(`127.0.0.1:${port}`, await freeAddress())
   const cwd = newProject()
-  writeFileSync(join(cwd, 'member.mjs'), code)
+  writeFileSync(join(cwd, 'member.ts'), code)
 
   const printed = [1, 2, 3].map(async (id) => {
-    const member = spawn(process.execPath, ['member.mjs', `${id}`], {
+    const member = spawn(process.execPath, ['member.ts', `${id}`], {
       cwd,
       stdio: ['ignore', 'pipe', 'inherit'],
     })

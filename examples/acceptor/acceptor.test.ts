@@ -108,7 +108,7 @@ const run = fc.record({
 
 test('synced writes survive every crash, and deferred ones may be lost', async () => {
   let losses = 0
-  const property = fc.asyncProperty(fc.array(run, { minLength: 1 }), async (runs) => {
+  const property = fc.property(fc.array(run, { minLength: 1 }), async (runs) => {
     using directory = temporaryDirectory()
     const failpoints = new FailpointRegistry()
     let acceptor = new Acceptor(openLmdbLog(directory.path, { create: true, failpoints }))

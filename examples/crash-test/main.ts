@@ -21,7 +21,7 @@ const steps = fc.array(
 )
 
 await fc.assert(
-  fc.asyncProperty(steps, fc.noShrink(fc.nat()), async (history, seed) => {
+  fc.property(steps, fc.noShrink(fc.nat()), async (history, seed) => {
     /** The values that the store has acknowledged. */
     const model = new Map<string, string>()
     let disk = new SimulatedDisk({ seed })

@@ -53,7 +53,6 @@ export class Cluster {
   /** Resolves once the member has recovered. */
   start(id: number): Promise<void> {
     const child = fork(new URL('member.ts', import.meta.url), [join(this.#root, `${id}`), `${id}`], {
-      execArgv: ['--import', import.meta.resolve('tsx')],
       serialization: 'advanced',
     })
     return new Promise((resolve, reject) => {

@@ -52,7 +52,8 @@ async function measure(
   for (let round = -warmUpRounds; round < rounds; round++)
     for (const { child, replies, costs } of round % 2 === 0 ? workers : workers.toReversed()) {
       child.stdin.write('\n')
-      const { value } = await replies.next()
+      const { value, done } = await replies.next()
+      if (done) throw new Error('A worker of the benchmark has exited early')
       if (round >= 0) costs.push(JSON.parse(value))
     }
   for (const { child, directory } of workers) {

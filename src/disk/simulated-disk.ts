@@ -50,7 +50,7 @@ export interface SimulatedDiskOptions {
   /**
    * What may be done to a file that is open. Default: `posix`, which allows everything. With `windows`:
    * - A rename fails with `EPERM` if it would replace an open file, or move a directory that contains one.
-   * - A deleted file keeps its name until it is closed, as under Node.js 20. It is still listed, its directory is
+   * - A deleted file keeps its name until it is closed, as on FAT. It is still listed, its directory is
    *   not empty, any use of the name fails with `EPERM`, and a power failure undoes the deletion.
    */
   readonly rules?: 'posix' | 'windows' | undefined

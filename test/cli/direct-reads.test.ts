@@ -1,6 +1,6 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { CorruptionError, openLog } from '../../src/api/holdfast.ts'
 import { DirectReads, decorate, type FileSystem, Path, readFileSync } from '../../src/base/files/index.ts'
@@ -58,7 +58,7 @@ test.each(['open', 'read'])('verify warns if a direct %s is refused', async (sys
   expect(await verifyStores(node)).toMatchObject([{ items: 3, errors: [], warnings: [warning] }])
 })
 
-test('a direct read returns any range of a file that has not been flushed', () => {
+test('a direct read returns any range of a file that has not been flushed', async () => {
   const path = join(temporaryDirectory(), 'file')
   const bytes = Buffer.from(Uint32Array.from({ length: 600_001 }, (_, index) => index).buffer)
   writeFileSync(path, bytes)
@@ -67,5 +67,5 @@ test('a direct read returns any range of a file that has not been flushed', () =
   const property = fc.property(length, length, (from, count) =>
     readFileSync(direct, from, from + count).equals(bytes.subarray(from, from + count)),
   )
-  fc.assert(property, propertyParameters(50))
+  await fc.assert(property, propertyParameters(50))
 })

@@ -1,6 +1,6 @@
 /** Stores hostile bytes in each kind of store, and reads them back from the output of the commands. */
 import { join } from 'node:path'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { bytesCodec, createCborCodec, type LogStore, openLog } from '../../src/api/holdfast.ts'
 import { FileStateMachine, LmdbStateMachine } from '../../src/api/kv.ts'
@@ -123,7 +123,7 @@ const stores: Record<string, (directory: string, content: Content) => Line[] | P
 test.each(Object.entries(stores))(
   '%s: dump is exact, and no command prints a control character',
   async (_, fill) => {
-    const property = fc.asyncProperty(content, async (content) => {
+    const property = fc.property(content, async (content) => {
       const directory = join(fastDirectory(), 'store')
       const expected = await fill(directory, content)
       const commands = [['dump', '--json'], ['dump'], ['inspect', '--json'], ['inspect'], ['verify']]

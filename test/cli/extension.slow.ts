@@ -10,7 +10,7 @@ import { run } from './command.ts'
 
 function createEngine(entries: readonly string[]) {
   const project = newProject()
-  const [program, directory] = [join(project, 'my-engine.js'), join(project, 'log')]
+  const [program, directory] = [join(project, 'my-engine.ts'), join(project, 'log')]
   writeFileSync(program, namedSnippet('docs/extending.md', 'my-engine.ts'))
   using log = openLog(directory, { create: true })
   log.writeSync([

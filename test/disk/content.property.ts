@@ -1,14 +1,14 @@
 /** Compares the immutable structures of the disk model with plain ones, in every version that they have had. */
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { test } from 'vitest'
 import { Content } from '../../src/disk/index.ts'
 import { SortedMap } from '../../src/disk/sorted-map.ts'
 import { propertyParameters } from '../support/property-parameters.ts'
 
-test('a sorted map behaves like a sorted array', () => {
+test('a sorted map behaves like a sorted array', async () => {
   const step = fc.tuple(fc.constantFrom('with', 'with', 'with', 'without', 'below', 'rest'), fc.nat(40))
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 100, size: 'max' }), (steps) => {
       let [map, keys] = [SortedMap.empty<number, number>(), [] as number[]]
       const versions = steps.map(([kind, key]) => {
@@ -28,7 +28,7 @@ test('a sorted map behaves like a sorted array', () => {
   )
 })
 
-test('the bytes and the hash of a content do not depend on how it was written', () => {
+test('the bytes and the hash of a content do not depend on how it was written', async () => {
   const position = fc.oneof(fc.nat(10_000), fc.constantFrom(0, 4096, 8192))
   const step = fc.record({
     offset: position,
@@ -37,7 +37,7 @@ test('the bytes and the hash of a content do not depend on how it was written', 
     isResize: fc.nat(5).map((number) => number === 0),
     isHashed: fc.nat(9).map((number) => number === 0),
   })
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 80, size: 'max' }), (steps) => {
       const plain = Buffer.alloc(20_000)
       let content = new Content(5000)

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { seeded } from '../../conformance/src/core/draw.ts'
 import { Content, DiskState, numberOutcomes, rootInode, sectorBytes } from '../../src/disk/index.ts'
@@ -20,7 +20,7 @@ const step = fc.record({
   length: fc.integer({ min: 1, max: 2 * sectorBytes }),
 })
 
-test('every sector of a crash state is one that the file has had', () => {
+test('every sector of a crash state is one that the file has had', async () => {
   const property = fc.property(fc.array(step), fc.nat(), (steps, seed) => {
     let disk = initial
     const versions = [disk]
@@ -39,7 +39,7 @@ test('every sector of a crash state is one that the file has had', () => {
         read(crashed, offset, sectorBytes),
       )
   })
-  fc.assert(property, propertyParameters(300))
+  await fc.assert(property, propertyParameters(300))
 })
 
 test('a failed flush keeps its writes in order, but a later write can persist without them', () => {

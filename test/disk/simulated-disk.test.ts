@@ -1,5 +1,5 @@
 import { join } from 'node:path'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { type FileSystem, InvalidArgumentError, nodeFileSystem, openLog } from '../../src/api/holdfast.ts'
 import { flushDirectorySync, Path, readFileSync } from '../../src/base/files/index.ts'
@@ -114,7 +114,7 @@ test.each([null, { seed: 0.5 }, { capacityBytes: -1 }, { delayTicks: '1' }, { se
   },
 )
 
-test('without faults it behaves like the real file system', () => {
+test('without faults it behaves like the real file system', async () => {
   const name = fc.constantFrom('a', 'b', 'a/a', 'a/b', 'b/a')
   const operations = {
     mkdir: (path: Path) => path.mkdir(),
@@ -151,7 +151,7 @@ test('without faults it behaves like the real file system', () => {
     const disk = new SimulatedDisk({ rules: process.platform === 'win32' ? 'windows' : 'posix' })
     expect(run(disk, '/')).toEqual(run(nodeFileSystem, temporaryDirectory()))
   })
-  fc.assert(property, propertyParameters(100))
+  await fc.assert(property, propertyParameters(100))
 })
 
 test('a relative path starts at the root of the disk, whatever the working directory', () => {

@@ -5,7 +5,7 @@ import { testSiteEffects } from './site-effects.ts'
 import { scenarios } from './site-scenarios.ts'
 
 test('the documentation has the current table', () => {
-  const args = ['--import', 'tsx', 'scripts/failpoint-table.ts', '--check']
+  const args = ['scripts/failpoint-table.ts', '--check']
   const { status, stderr } = spawnSync(process.execPath, args, { encoding: 'utf8' })
   expect({ status, stderr }).toEqual({ status: 0, stderr: '' })
 })

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { test } from 'vitest'
 import type { ParsedAction } from '../../failpoints/actions.ts'
 import { FailpointUsageError } from '../../failpoints/errors.ts'
@@ -110,14 +110,14 @@ function isSame(left: unknown, right: unknown): boolean {
   return fc.stringify(left) === fc.stringify(right)
 }
 
-test('parseActions() is the inverse of formatActions()', () => {
-  fc.assert(
+test('parseActions() is the inverse of formatActions()', async () => {
+  await fc.assert(
     fc.property(terms, (written) => isSame(parseActions(formatActions(written)), written)),
     propertyParameters(200),
   )
 })
 
-test('parseSettings() recovers the actions of each site', () => {
+test('parseSettings() recovers the actions of each site', async () => {
   const settings = fc.uniqueArray(
     fc.tuple(fc.stringMatching(/^[a-z][a-z0-9_-]*(\.[a-z0-9_-]+){0,2}$/), terms),
     {
@@ -125,7 +125,7 @@ test('parseSettings() recovers the actions of each site', () => {
       maxLength: 4,
     },
   )
-  fc.assert(
+  await fc.assert(
     fc.property(settings, (pairs) => {
       const text = pairs.map(([site, written]) => `${site}=${formatActions(written)}`).join(';')
       return isSame(
@@ -142,8 +142,8 @@ test.each([
   ['parseSettings', parseSettings, ''],
   ['parseSettings with a site prefix', parseSettings, 'a.b='],
   ['parseSeed', parseSeed, ''],
-])('%s parses any string or reports a column within it', (_, read, prefix) => {
-  fc.assert(
+])('%s parses any string or reports a column within it', async (_, read, prefix) => {
+  await fc.assert(
     fc.property(anyText, (text) => {
       try {
         read(prefix + text)
@@ -158,8 +158,8 @@ test.each([
   )
 })
 
-test('normalizing parsed input is idempotent', () => {
-  fc.assert(
+test('normalizing parsed input is idempotent', async () => {
+  await fc.assert(
     fc.property(anyText, (text) => {
       let read: readonly ParsedTerm[]
       try {

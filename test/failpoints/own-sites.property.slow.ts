@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { builtInSites, FailpointRegistry } from '../../failpoints/index.ts'
 import { propertyParameters } from '../support/property-parameters.ts'
@@ -29,13 +29,13 @@ function outcomesAt(observed: string, steps: readonly Step[]): unknown[] {
   return outcomes.filter((_, index) => steps[index]?.site === observed)
 }
 
-test('a site behaves the same whatever happens at other sites', () => {
+test('a site behaves the same whatever happens at other sites', async () => {
   const sites = ['vote.reply', 'vote.replay', 'raft.vote', 'log.close', 'log.clos']
   const step = fc.record({
     call: fc.constantFrom(...(Object.keys(calls) as Step['call'][])),
     site: fc.constantFrom(...sites),
   })
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { size: 'medium' }), (steps) => {
       for (const site of sites) {
         const alone = steps.filter((each) => each.site === site)
@@ -46,10 +46,10 @@ test('a site behaves the same whatever happens at other sites', () => {
   )
 })
 
-test('refuses a built-in site with one character added, removed or replaced', () => {
+test('refuses a built-in site with one character added, removed or replaced', async () => {
   const names = builtInSites.map(({ name }) => name)
   const inserted = fc.constantFrom('', ...'aesX_-.')
-  fc.assert(
+  await fc.assert(
     fc.property(fc.constantFrom(...names), fc.nat(), fc.nat(1), inserted, (name, position, removed, text) => {
       const offset = position % (name.length + 1)
       const misspelled = name.slice(0, offset) + text + name.slice(offset + removed)

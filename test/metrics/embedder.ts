@@ -28,11 +28,11 @@ export async function startNode(
   code = engine,
 ) {
   const program = namedSnippet('docs/metrics.md', 'node.ts')
-  writeFileSync(join(project, 'node.mjs'), `import { runEngine } from './my-engine.mjs'\n${program}`)
+  writeFileSync(join(project, 'node.ts'), `import { runEngine } from './my-engine.mjs'\n${program}`)
   writeFileSync(join(project, 'my-engine.mjs'), code)
   const url = new URL(`http://${await freeAddress()}/metrics`)
   const env = { ...process.env, METRICS_PORT: url.port, ...variables }
-  const child = spawn(process.execPath, ['node.mjs'], {
+  const child = spawn(process.execPath, ['node.ts'], {
     cwd: project,
     env,
     stdio: ['ignore', 'pipe', 'ignore'],

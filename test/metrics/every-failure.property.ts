@@ -4,7 +4,7 @@ import { existsSync, mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { buffer } from 'node:stream/consumers'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { Registry } from 'prom-client'
 import { expect, test } from 'vitest'
 import { builtInSites, FailpointRegistry } from '../../failpoints/index.ts'
@@ -174,7 +174,7 @@ test.each(Object.entries(stores))('%s: each failed call changes the scrape', asy
     kind === 'snapshots' ? ['io'] : ['io', 'no_space', 'locked', 'corrupt', 'missing'],
   )
   const history = fc.noBias(fc.array(step, { maxLength: 25, size: 'max' }))
-  const property = fc.asyncProperty(history, async (steps) => {
+  const property = fc.property(history, async (steps) => {
     const directory = join(fastDirectory(), 'store')
     const [registry, failpoints] = [new Registry(), new FailpointRegistry()]
     const observer = createMetrics({ registry })

@@ -222,7 +222,7 @@ test.each([true, false])(
       log: fc.constantFrom('a', 'b'),
       reason: fc.constantFrom(...failureReasons),
     })
-    const property = fc.asyncProperty(fc.array(step), async (steps) => {
+    const property = fc.property(fc.array(step), async (steps) => {
       const registry = new Registry()
       const observer = createMetrics({ registry, perLog })
       const failed: string[] = []

@@ -9,7 +9,7 @@ import { scrape } from './scrape.ts'
 const program = `import * as sdk from '@opentelemetry/sdk-metrics'
 import { openLog } from 'holdfast'
 import { failpoints } from 'holdfast/failpoints'
-import { observer, producer, registry } from './opentelemetry.js'
+import { observer, producer, registry } from './opentelemetry.ts'
 
 const exporter = new sdk.InMemoryMetricExporter(sdk.AggregationTemporality.CUMULATIVE)
 const reader = new sdk.PeriodicExportingMetricReader({ exporter, metricProducers: [producer] })
@@ -59,7 +59,7 @@ async function parse(text: string): Promise<Record<string, number>> {
 
 test('the bridge exports what a scrape shows, and drops the series of a forgotten store', async () => {
   const project = newProject()
-  writeFileSync(join(project, 'opentelemetry.js'), namedSnippet('docs/metrics.md', 'opentelemetry.ts'))
+  writeFileSync(join(project, 'opentelemetry.ts'), namedSnippet('docs/metrics.md', 'opentelemetry.ts'))
   const { status, stdout, stderr } = run(program, project)
   expect({ status, stderr }).toEqual({ status: 0, stderr: '' })
   const seen = []

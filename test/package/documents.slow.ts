@@ -14,7 +14,6 @@ import {
   root,
   run,
   snippets,
-  toJavaScript,
 } from '../support/document-examples.ts'
 import { runWithEdits, type SourceEdit } from '../support/mutation.ts'
 import { testSeed } from '../support/property-parameters.ts'
@@ -141,9 +140,9 @@ describe.each(['README.md', 'docs/testing.md'])('the crash property in %s', (pag
       ['src/storage/log/single/open-log.ts', '() => content.encodeSummary()', '() => emptyLogSummary'],
     ],
   ])('reaches %s', async ([, bug]) => {
-    const script = join(newProject(), 'property.mjs')
+    const script = join(newProject(), 'property.ts')
     const code = snippets(page).find((snippet) => snippet.includes('fast-check')) ?? ''
-    writeFileSync(script, toJavaScript(code.replace('numRuns:', `seed: ${testSeed}, endOnFailure: true, $&`)))
+    writeFileSync(script, code.replace('numRuns:', `seed: ${testSeed}, endOnFailure: true, $&`))
     expect(await runWithEdits(script, [], [bug])).toContain('Property failed')
   })
 })

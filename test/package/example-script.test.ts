@@ -4,7 +4,7 @@ import { readdirSync } from 'node:fs'
 import { expect, test } from 'vitest'
 
 const run = (...args: string[]) =>
-  spawnSync(process.execPath, ['--import', 'tsx', 'scripts/example.ts', ...args], { encoding: 'utf8' })
+  spawnSync(process.execPath, ['scripts/example.ts', ...args], { encoding: 'utf8' })
 
 test('lists every example if it is given no name', () => {
   const folders = ['examples', 'cluster/examples']

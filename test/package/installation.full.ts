@@ -16,8 +16,6 @@ import { temporaryDirectory } from '../support/temporary-directory.ts'
 /** `npm run` puts the commands of this repository on the path, and a user does not have those. */
 const searchPath = process.env['PATH']?.split(delimiter).filter((folder) => !folder.includes('node_modules'))
 const env = { ...process.env, PATH: searchPath?.join(delimiter), NODE_PATH: undefined }
-const stripsTypes = 'typescript' in process.features && Boolean(process.features.typescript)
-const runTypeScript = stripsTypes ? 'node' : 'npx --yes tsx'
 
 function shell(cwd: string, script: string, expectedStatus = 0) {
   const result = spawnSync('sh', ['-ec', script], { cwd, env, encoding: 'utf8' })
@@ -53,7 +51,7 @@ function install(page: string, home: string): string {
 
 function expectDocumentedOutput(directory: string, page: string, code: string): void {
   writeFileSync(join(directory, 'example.ts'), code)
-  expect(shell(directory, `${runTypeScript} example.ts`).stdout).toBe(documentedOutput(page, code) ?? '')
+  expect(shell(directory, 'node example.ts').stdout).toBe(documentedOutput(page, code) ?? '')
 }
 
 /** Runs them one after the other in the same directory, as a reader does. */
@@ -95,9 +93,7 @@ describe('the toolkit and the crash tests', () => {
   test('find the bug of the crash-test tutorial', () => {
     const directory = temporaryDirectory(project)
     cpSync(join(project, 'node_modules/holdfast/examples/crash-test'), directory, { recursive: true })
-    expect(shell(directory, 'npx --yes tsx main.ts', 1).stderr).toMatch(
-      /Counterexample: .*"put".*AssertionError/s,
-    )
+    expect(shell(directory, 'node main.ts', 1).stderr).toMatch(/Counterexample: .*"put".*AssertionError/s)
   })
 
   test('run the complete programs, once they are copied as the guide says', () => {
@@ -146,8 +142,7 @@ describe('one installation', () => {
       writeFileSync(join(project, 'pnpm-workspace.yaml'), settings.replace('git+URL', `git+${url}`))
     }
     const [command = ''] = /^npm install git\+URL.*/m.exec(read('README.md')) ?? []
-    // Unlike npm, pnpm would choose a fast-check that does not run on Node.js 20.
-    const withPnpm = command.replace('npm install', 'npx --yes pnpm@12 add').replace('fast-check', '$&@4')
+    const withPnpm = command.replace('npm install', 'npx --yes pnpm@12 add')
     shell(project, (manager === 'pnpm' ? withPnpm : command).replace('git+URL', `'${holdfast}'`))
 
     expectExamplesToRun(project, 'README.md')

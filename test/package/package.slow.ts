@@ -135,7 +135,7 @@ test('the crash-test tutorial fails, passes after its fix, and finds the bugs of
   writeFileSync(join(directory, 'package.json'), '{ "type": "module" }')
   const runWith = (store: string) => {
     writeFileSync(join(directory, 'store.ts'), store)
-    return spawnSync(installed('.bin/tsx'), ['main.ts'], { cwd: directory, encoding: 'utf8' })
+    return spawnSync(process.execPath, ['main.ts'], { cwd: directory, encoding: 'utf8' })
   }
   const original = readFileSync(join(directory, 'store.ts'), 'utf8')
   expect(runWith(original).stderr).toMatch(/Counterexample: .*"put".*"(power failure|interrupted put)"/)

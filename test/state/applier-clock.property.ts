@@ -1,6 +1,6 @@
 /** Runs the appliers of several nodes on fake clocks, and compares the life of each lock with the real time. */
 import { buffer } from 'node:stream/consumers'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { beforeEach, expect, onTestFinished, test } from 'vitest'
 import { FailpointRegistry } from '../../failpoints/index.ts'
 import { SimulatedDisk } from '../../src/disk/index.ts'
@@ -126,7 +126,7 @@ test('restarts and new leaders shorten no TTL, and the time of a leader keeps ru
     maxLength: 30,
     size: 'max',
   })
-  const property = fc.asyncProperty(fc.boolean(), steps, async (wasWrong, history) => {
+  const property = fc.property(fc.boolean(), steps, async (wasWrong, history) => {
     const nodes = await startNodes(3)
     let [leader, term, committed] = [nodes[0] as Node, 1, 1]
     if (wasWrong) proposeFromTheFuture(leader)

@@ -16,7 +16,7 @@ import { LmdbStateMachine } from '../../src/api/kv.ts'
 import { RaftStorage } from '../../src/api/raft.ts'
 import { Applier } from '../../src/api/state-machine.ts'
 import { run } from '../cli/command.ts'
-import { compileProgram, type Program } from '../support/program.ts'
+import { type Program, prepareProgram } from '../support/program.ts'
 import { testSeed } from '../support/property-parameters.ts'
 import { isFullRun } from '../support/repetitions.ts'
 import { temporaryDirectory } from '../support/temporary-directory.ts'
@@ -79,7 +79,7 @@ async function checkNode(directory: string, acknowledged: number): Promise<void>
 }
 
 test(`a follower on LMDB survives SIGKILL in each of its steps (seed ${testSeed})`, async () => {
-  const program = await compileProgram(['test/state/applier-child.ts', 'test/state/applier-history.ts'])
+  const program = await prepareProgram(['test/state/applier-child.ts', 'test/state/applier-history.ts'])
   const directory = temporaryDirectory()
   const random = createRandom(testSeed)
   for (let kills = 0; kills < killsPerStep; kills++)

@@ -1,6 +1,6 @@
 /** Compares `Applier.isCompactionDue` with the rule in docs/applying.md, across failures, installations and restarts. */
 import { buffer } from 'node:stream/consumers'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { SimulatedDisk } from '../../src/api/disk.ts'
 import { FailpointRegistry } from '../../src/api/failpoints.ts'
@@ -72,7 +72,7 @@ const step = fc.oneof(
 
 test('a compaction is due by the size of the snapshot, the floor and the terms', async () => {
   const unreached = new Set(['due by size', 'due by terms', 'held by the snapshot', 'held by a failure'])
-  const property = fc.asyncProperty(
+  const property = fc.property(
     fc.array(step, { maxLength: 25, size: 'max' }),
     fc.boolean(),
     async (steps, isOnDisk) => {

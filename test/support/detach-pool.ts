@@ -54,7 +54,7 @@ new ReadableStream({
 startNewSlab()
 for (const name of ['from', 'concat', 'allocUnsafe'] as const) trackSlabs(name)
 const [scenario, ...args] = process.argv.slice(2)
-const { run } = await import(`./${scenario}.js`)
+const { run } = await import(`./${scenario}.ts`)
 createHook({ before: destroySlabs }).enable()
 
 const canary = Buffer.from('canary')

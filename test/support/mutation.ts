@@ -25,7 +25,7 @@ export async function nodeWithEdits(
   // Load the compiler late, because vitest.config.ts imports this module.
   const { default: typescript } = await import('typescript')
   const compilerOptions = {
-    target: typescript.ScriptTarget.ES2022,
+    target: typescript.ScriptTarget.ESNext,
     module: typescript.ModuleKind.ESNext,
     rewriteRelativeImportExtensions: true,
   }
@@ -46,7 +46,6 @@ export async function runWithEdits(
   edits: readonly SourceEdit[] = [],
 ): Promise<string> {
   const { options, env } = await nodeWithEdits(edits)
-  if (script.endsWith('.ts')) options.unshift('--import', 'tsx')
   return await new Promise((resolve) =>
     execFile(process.execPath, [...options, script, ...args], { env }, (_, stdout, stderr) =>
       resolve(stdout + stderr),

@@ -6,12 +6,15 @@
  *     HOLDFAST_EFFORT=100 npx vitest run test/base/codec
  */
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect } from 'vitest'
 
 type PropertyParameters<T> = fc.Parameters<T> & { readonly numRuns: number; readonly seed: number }
 
 const { HOLDFAST_SEED, HOLDFAST_EFFORT, HOLDFAST_PATH, HOLDFAST_BUG } = process.env
+
+/** A test may fake the global one. */
+const realSetImmediate = setImmediate
 
 /** The seed of every generated test. */
 export const testSeed = Number(HOLDFAST_SEED || 20)
@@ -28,9 +31,12 @@ export function propertyParameters<T>(runs: number, examples: NoInfer<T>[] = [])
     numRuns: examples.length + Math.ceil(runs * effort),
     examples,
     seed: testSeed,
-    // Shorter than the timeout of a test, so that slow shrinking reports its counterexample and not a timeout.
-    interruptAfterTimeLimit: 240_000 * Math.max(1, effort),
-    markInterruptAsFailure: true,
+    plugins: [
+      // Shorter than the timeout of a test, so that slow shrinking reports its counterexample and not a timeout.
+      fc.interruptAfterTimeLimit(240_000 * Math.max(1, effort), { failOnInterrupt: true }),
+      // A simulated disk stays in memory while it has calls pending, and those need turns of the event loop.
+      fc.afterEach(() => new Promise((resolve) => realSetImmediate(resolve))),
+    ],
     // A planted bug only has to be found, unless this is a longer search for a history to keep.
     ...(HOLDFAST_BUG && !HOLDFAST_EFFORT && { endOnFailure: true }),
     ...(HOLDFAST_PATH && { path: HOLDFAST_PATH }),
@@ -45,7 +51,7 @@ const maxExtraRounds = 100
  * runs again on the following seeds, so that an unlucky seed cannot fail the test.
  */
 export async function assertReaching<T>(
-  property: fc.IAsyncProperty<T>,
+  property: fc.Property<T>,
   parameters: PropertyParameters<T>,
   unreached: () => readonly string[],
 ): Promise<void> {

@@ -3,11 +3,11 @@ import { basename } from 'node:path'
 import type { Readable } from 'node:stream'
 import { text } from 'node:stream/consumers'
 import { expect, onTestFinished } from 'vitest'
-import { compileProgram } from './program.ts'
+import { prepareProgram } from './program.ts'
 
 /** Calls `run` of the module `scenario` in a child process, in which no pooled Buffer survives an `await`. */
 export async function expectToRunWithoutPool(scenario: string, args: readonly string[]): Promise<void> {
-  const program = await compileProgram(['test/support/detach-pool.ts', scenario])
+  const program = await prepareProgram(['test/support/detach-pool.ts', scenario])
   const child = program.spawn([basename(scenario, '.ts'), ...args])
   onTestFinished(() => void child.kill('SIGKILL'))
   const [[code], stdout, stderr] = await Promise.all([

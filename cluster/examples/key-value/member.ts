@@ -1,5 +1,5 @@
 // One member of a replicated key-value store with an HTTP API. start.ts launches three of them. To run one
-// by hand: npx tsx member.ts 1
+// by hand: node member.ts 1
 import { createServer, type IncomingMessage } from 'node:http'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'

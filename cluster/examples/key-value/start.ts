@@ -1,4 +1,4 @@
-// Starts three member processes and serves a status page. Usage: npx tsx start.ts
+// Starts three member processes and serves a status page. Usage: node start.ts
 import { type ChildProcess, fork } from 'node:child_process'
 import { once } from 'node:events'
 import { createReadStream, existsSync } from 'node:fs'
@@ -9,7 +9,7 @@ import { refuseForeignRequest } from './same-origin.ts'
 if (
   !existsSync(new URL('dist/engines/etcd-raft.wasm', import.meta.resolve('holdfast-cluster/package.json')))
 ) {
-  process.stderr.write('This example needs the Raft engine. Install Go 1.21 or later and try again.\n')
+  process.stderr.write('This example needs the Raft engine. Install Go 1.27 or later and try again.\n')
   process.exit(1)
 }
 

@@ -1,4 +1,4 @@
-// One member of the timestamp oracle. start.ts launches three. To run one by hand: npx tsx member.ts 4
+// One member of the timestamp oracle. start.ts launches three. To run one by hand: node member.ts 4
 import { createServer, type IncomingMessage, type OutgoingHttpHeaders } from 'node:http'
 import { inspect } from 'node:util'
 import { failpoints, serveFailpoints } from 'holdfast/failpoints'

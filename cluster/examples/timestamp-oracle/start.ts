@@ -1,4 +1,4 @@
-// Starts the three founding members. Usage: npx tsx start.ts
+// Starts the three founding members. Usage: node start.ts
 import { fork } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
@@ -7,7 +7,7 @@ import { founders, settingsOf } from './settings.ts'
 if (
   !existsSync(new URL('dist/engines/omnipaxos.wasm', import.meta.resolve('holdfast-cluster/package.json')))
 ) {
-  process.stderr.write('This example needs the Paxos engine. Install Rust 1.85 or later and try again.\n')
+  process.stderr.write('This example needs the Paxos engine. Install Rust 1.100 or later and try again.\n')
   process.exit(1)
 }
 

@@ -1,7 +1,7 @@
 /**
  * Runs many simulation seeds on the built package, and prints the failures and the totals.
  *
- *     npx tsx cluster/scripts/simulate/main.ts [--seed 1] [--seeds 5000] [--protocol raft|paxos]
+ *     node cluster/scripts/simulate/main.ts [--seed 1] [--seeds 5000] [--protocol raft|paxos]
  *       [--machine memory|disk|kv] [--members N] [--faults 'crash,slow disk'] [--bail] [--shrink] [--twice]
  *
  * Without `--machine`, the seed selects it. `--shrink` prints a minimized trace of each failure. `--twice`

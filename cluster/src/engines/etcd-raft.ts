@@ -113,7 +113,7 @@ const maxReusedMemoryBytes = 64 * 1024 * 1024
 /** Free 64 KiB pages of a reused instance, so that a short run triggers no growth and no V8 collection. */
 const sparePages = 48
 
-const load = () => loadEngine('etcd-raft', 'Go 1.21 or later')
+const load = () => loadEngine('etcd-raft', 'Go 1.27 or later')
 
 async function instantiate(options: EtcdRaftOptions, extraPages = 0): Promise<Host> {
   const createInstance = await load()

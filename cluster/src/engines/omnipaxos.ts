@@ -84,7 +84,7 @@ interface Exports {
 
 /** @throws {FeatureDisabledError} If the WebAssembly module is missing. Building it requires Rust. */
 export async function loadOmniPaxos(): Promise<StartOmniPaxos> {
-  const toolchain = 'Rust 1.85 or later with cargo (then `rustup target add wasm32-unknown-unknown`)'
+  const toolchain = 'Rust 1.100 or later with cargo (then `rustup target add wasm32-unknown-unknown`)'
   const createInstance = await loadEngine('omnipaxos', toolchain)
   return (options) => start(createInstance, options)
 }

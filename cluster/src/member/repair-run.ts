@@ -71,7 +71,7 @@ export class RepairRun implements TransportReceiver {
   #replacing: Promise<void> | undefined
   #outcome: 'repaired' | 'failed' | 'closed' | undefined
   #closing: Promise<void> | undefined
-  #markReleased!: () => void
+  readonly #released = Promise.withResolvers<void>()
 
   /** @throws {MemberDamagedError} If no repair is possible. */
   static async prepare(deps: RepairDeps): Promise<RepairRun> {
@@ -113,9 +113,7 @@ export class RepairRun implements TransportReceiver {
     this.#receiver = new SnapshotReceiver(store.snapshots)
     this.#patienceTicks = firstPatienceTimeouts * this.#context.electionTicks
     this.#startedAt = runtime.now()
-    this.released = new Promise((resolve) => {
-      this.#markReleased = resolve
-    })
+    this.released = this.#released.promise
   }
 
   /** Begins work once the transport has started. */
@@ -187,7 +185,7 @@ export class RepairRun implements TransportReceiver {
   /** Abandons the repair, and closes the transport and the store. Idempotent. */
   close(): Promise<void> {
     this.#end('closed')
-    this.#closing ??= this.#close().finally(this.#markReleased)
+    this.#closing ??= this.#close().finally(this.#released.resolve)
     return this.#closing
   }
 

@@ -73,7 +73,7 @@ export class RunningMember<C, R> implements TransportReceiver {
   readonly #driver: Driver
   readonly #reporter: StatusReporter
   readonly #tasks: LeaderTasks
-  #markReleased!: () => void
+  readonly #released = Promise.withResolvers<void>()
   #isScheduled = false
   #stopped: ClosedError | MemberFailedError | undefined
   #closing: Promise<void> | undefined
@@ -92,9 +92,7 @@ export class RunningMember<C, R> implements TransportReceiver {
     this.#reads = reads
     this.#stalls = new StallDetector(context, peers)
     this.#divergence = divergence
-    this.released = new Promise((resolve) => {
-      this.#markReleased = resolve
-    })
+    this.released = this.#released.promise
     this.#tasks = new LeaderTasks({
       now: () => deps.runtime.now(),
       timeoutMs: context.timeoutMs,
@@ -352,7 +350,7 @@ export class RunningMember<C, R> implements TransportReceiver {
     try {
       store.close()
     } finally {
-      void this.#tasks.idle().then(this.#markReleased)
+      void this.#tasks.idle().then(this.#released.resolve)
     }
     for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason
   }

@@ -72,7 +72,7 @@ export class Supervisor<C, R> {
   /** The time by which a member that has stopped for good must have released its store. */
   #closeDeadline = Number.POSITIVE_INFINITY
   #rejectClose: ((error: Error) => void) | undefined
-  #end!: () => void
+  readonly #ended = Promise.withResolvers<void>()
 
   /** Starts the first run. Rejects if it cannot be opened, because the cause is usually the configuration. */
   static async start<C, R>(deps: SupervisorDeps<C, R>): Promise<Supervisor<C, R>> {
@@ -84,9 +84,7 @@ export class Supervisor<C, R> {
   private constructor(deps: SupervisorDeps<C, R>) {
     this.#deps = deps
     this.#waits = new Waits(deps.now, Number.POSITIVE_INFINITY)
-    this.ended = new Promise((resolve) => {
-      this.#end = resolve
-    })
+    this.ended = this.#ended.promise
   }
 
   /** The latest run, which may have stopped, or `undefined` if it is a repair. */
@@ -159,7 +157,7 @@ export class Supervisor<C, R> {
    * @throws {MemberTimeoutError} If the store is still in use `timeoutMs` after the member has stopped.
    */
   close(): Promise<void> {
-    this.#closing ??= this.#close().finally(this.#end)
+    this.#closing ??= this.#close().finally(this.#ended.resolve)
     return this.#closing
   }
 

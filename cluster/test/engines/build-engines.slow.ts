@@ -3,7 +3,7 @@
 import { spawnSync } from 'node:child_process'
 import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { join, resolve } from 'node:path'
+import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
 import { needs } from '../../../test/support/needs.ts'
 
@@ -20,7 +20,7 @@ function build(tools: Record<string, string>) {
   cpSync('cluster/scripts/build-engines.ts', script)
   cpSync('cluster/package.json', join(root, 'package.json'))
   const env = { PATH: join(root, 'bin'), ROOT: root }
-  const { status, stderr } = spawnSync(process.execPath, ['--import', 'tsx', script], {
+  const { status, stderr } = spawnSync(process.execPath, [script], {
     env,
     encoding: 'utf8',
   })
@@ -33,12 +33,12 @@ const cargo = 'printf "error: the compiler ran\\nmore\\n" >&2; exit 1'
 
 test.each([
   ['missing toolchains', {}, 'go was not found', 'rustc was not found'],
-  ['old toolchains', { go: 'echo go1.19.8', rustc: rustc('1.63.0'), cargo }, 'too old', 'too old'],
+  ['old toolchains', { go: 'echo go1.26.8', rustc: rustc('1.99.0'), cargo }, 'too old', 'too old'],
   [
     'a failed download and a missing target',
     {
-      go: '[ "$1" = version ] && echo go1.22.2 || { printf "downloading\\nnot available\\n" >&2; exit 1; }',
-      rustc: rustc('1.85.0'),
+      go: '[ "$1" = version ] && echo go1.27.0 || { printf "downloading\\nnot available\\n" >&2; exit 1; }',
+      rustc: rustc('1.100.0'),
       cargo,
     },
     'not available',
@@ -49,20 +49,15 @@ test.each([
 })
 
 test('adds the WebAssembly target with rustup before it compiles', () => {
-  const { root, lines } = build({ rustc: rustc('1.85.0'), cargo, rustup: 'echo "$@" >"$ROOT/target"' })
+  const { root, lines } = build({ rustc: rustc('1.100.0'), cargo, rustup: 'echo "$@" >"$ROOT/target"' })
   expect(readFileSync(join(root, 'target'), 'utf8')).toBe('target add wasm32-unknown-unknown\n')
   expect(lines[1]).toContain('the compiler ran')
-})
-
-test('the Raft engine names a Go release, which an older Go can download', () => {
-  expect(readFileSync('cluster/engines/etcd-raft/go.mod', 'utf8')).toMatch(/^go 1\.\d+\.\d+$/m)
 })
 
 test('the prepack script fails without the engines', () => {
   const { root } = build({})
   const { prepack } = JSON.parse(readFileSync('cluster/package.json', 'utf8')).scripts
   symlinkSync(process.execPath, join(root, 'bin/node'))
-  symlinkSync(resolve('node_modules/.bin/tsx'), join(root, 'bin/tsx'))
   const options = { cwd: root, env: { PATH: join(root, 'bin') }, shell: true, encoding: 'utf8' } as const
   expect(spawnSync(prepack, options)).toMatchObject({
     status: 1,

@@ -4,7 +4,7 @@
  * A mutation that is accepted is a well-formed lie, which neither protocol tolerates. From then on the nodes may
  * disagree and refuse honest messages, but they still must not trap.
  */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect } from 'vitest'
 import { SeededRandom } from '../../../failpoints/index.ts'
 import { assertReaching, propertyParameters } from '../../../test/support/property-parameters.ts'
@@ -56,7 +56,7 @@ forEachProtocol((protocol, test) => {
 
   test('refuses or survives a mutated message, in any state', async () => {
     const counts = { refused: 0, accepted: 0, applied: 0 }
-    const property = fc.asyncProperty(fc.nat(), async (seed) => {
+    const property = fc.property(fc.nat(), async (seed) => {
       const random = new SeededRandom(seed)
       const nodes: EngineNode[] = await (protocol === 'raft' ? startRaftNodes : startPaxosNodes)(1, 2, 3)
       const nodeOf = (id: number) => nodes[id - 1] as EngineNode

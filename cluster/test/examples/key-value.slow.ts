@@ -51,7 +51,7 @@ engineTest('the key-value server survives a leader crash, catches up, and expire
   writeFileSync(join(directory, 'package.json'), '{ "type": "module" }')
   symlinkSync(resolve('node_modules'), join(directory, 'node_modules'))
   const env = { ...process.env, PORT: `${port}` }
-  const server = spawn(resolve('node_modules/.bin/tsx'), ['start.ts'], {
+  const server = spawn(process.execPath, ['start.ts'], {
     cwd: directory,
     env,
     stdio: 'ignore',

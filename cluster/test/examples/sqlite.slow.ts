@@ -10,9 +10,7 @@ async function transcript(example: string, signal: AbortSignal): Promise<string[
     env: { ...process.env, PORT: `${await freePorts(4)}` },
     signal,
   }
-  return (await execute(process.execPath, ['--import', 'tsx', 'main.ts'], options)).stdout
-    .trimEnd()
-    .split('\n')
+  return (await execute(process.execPath, ['main.ts'], options)).stdout.trimEnd().split('\n')
 }
 
 engineTest(

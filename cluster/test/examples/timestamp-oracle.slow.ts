@@ -25,7 +25,7 @@ async function deploy() {
     const env = { ...process.env, PORT: `${port}`, DATA: data }
     const child = fork(join(folder, script), args, {
       env,
-      execArgv: ['--import', 'tsx'],
+      execArgv: [],
       stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
     })
     for (const pipe of [child.stdout, child.stderr])

@@ -1,6 +1,6 @@
 /** Writes backups, and restores them and stopped members on a simulated disk, with power failures, I/O errors and damage. */
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { FileSystem } from 'holdfast'
 import type { SimulatedDisk } from 'holdfast/disk'
 import { expect } from 'vitest'
@@ -46,7 +46,7 @@ async function interrupt(disk: SimulatedDisk, seed: number, command: () => Promi
 forEachProtocol((protocol, test) => {
   test('a backup that is interrupted is either complete or unusable', async () => {
     const original = await stoppedMember(protocol)
-    const property = fc.asyncProperty(seed, async (seed) => {
+    const property = fc.property(seed, async (seed) => {
       const disk = original.kill()
       const { complete, interrupted } = await interrupt(disk, seed, () => backUp(protocol, disk))
       for (const crashed of complete) expect(at(crashed, '/backups').names()).toContain('file')
@@ -60,27 +60,22 @@ forEachProtocol((protocol, test) => {
   test('a restore that is interrupted is either complete or unusable', async () => {
     const original = await stoppedMember(protocol)
     await backUp(protocol, original)
-    const property = fc.asyncProperty(
-      seed,
-      fc.boolean(),
-      fc.boolean(),
-      async (seed, isVolume, isDirectory) => {
-        const disk = original.kill()
-        if (isVolume) makeDirectoryDurable(at(disk, '/new/lost+found'))
-        const { complete, interrupted } = await interrupt(disk, seed, () =>
-          isDirectory ? restoreMember(disk) : restore(disk, '/new'),
+    const property = fc.property(seed, fc.boolean(), fc.boolean(), async (seed, isVolume, isDirectory) => {
+      const disk = original.kill()
+      if (isVolume) makeDirectoryDurable(at(disk, '/new/lost+found'))
+      const { complete, interrupted } = await interrupt(disk, seed, () =>
+        isDirectory ? restoreMember(disk) : restore(disk, '/new'),
+      )
+      for (const crashed of complete) {
+        expect(exitCodeForChecks(await verifyStores(at(crashed, '/new')))).toBe(exitCodes.success)
+        expect(await start(protocol, crashed, '/new')).toBe(writes)
+      }
+      for (const crashed of interrupted)
+        await start(protocol, crashed, '/new').then(
+          (count) => expect(count).toBe(writes),
+          (error) => expect(error.message).toMatch(/No log found|unfinished restore/),
         )
-        for (const crashed of complete) {
-          expect(exitCodeForChecks(await verifyStores(at(crashed, '/new')))).toBe(exitCodes.success)
-          expect(await start(protocol, crashed, '/new')).toBe(writes)
-        }
-        for (const crashed of interrupted)
-          await start(protocol, crashed, '/new').then(
-            (count) => expect(count).toBe(writes),
-            (error) => expect(error.message).toMatch(/No log found|unfinished restore/),
-          )
-      },
-    )
+    })
     await fc.assert(property, propertyParameters(10))
   })
 
@@ -89,7 +84,7 @@ forEachProtocol((protocol, test) => {
     await backUp(protocol, original)
     expect(await verifyStores(at(original, '/backups/file'))).toMatchObject([{ errors: [] }])
     const size = at(original, '/backups/file').stat()?.size ?? 0
-    const property = fc.asyncProperty(fc.nat(size - 1), async (offset) => {
+    const property = fc.property(fc.nat(size - 1), async (offset) => {
       for (const length of [offset, size, size + 1 + offset]) {
         const disk = original.kill()
         const path = at(disk, '/backups/file')

@@ -1,6 +1,6 @@
 /** Nodes that were copied with an ordinary tool, which flushes nothing and may share or omit blocks. */
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { SimulatedDisk } from 'holdfast/disk'
 import { expect, test } from 'vitest'
 import { seeded } from '../../../conformance/src/core/draw.ts'
@@ -40,7 +40,7 @@ async function expectIntact(
 }
 
 test('opening makes an unflushed copy durable', async () => {
-  const property = fc.asyncProperty(seed, nodeShape, history, async (seed, shape, steps) => {
+  const property = fc.property(seed, nodeShape, history, async (seed, shape, steps) => {
     const { disk, count } = await buildNode(seed, shape, steps)
     copyTree(new Path('/node', disk), new Path('/copy', disk))
     await new TestedNode(disk, '/copy', shape, false).start()
@@ -50,32 +50,26 @@ test('opening makes an unflushed copy durable', async () => {
 })
 
 test('a node with shared blocks survives a crash at any step of opening, however little space is left', async () => {
-  const property = fc.asyncProperty(
-    seed,
-    nodeShape,
-    history,
-    fc.nat(60),
-    async (seed, shape, steps, blocks) => {
-      const { disk, count } = await buildNode(seed, shape, steps)
-      const random = seeded(seed)
-      disk.shareBlocks('/node')
-      disk.capacityBytes = disk.usedBytes + 4096 * blocks
-      const crashes: SimulatedDisk[] = []
-      disk.onCall = ({ syscall }) => {
-        if (['write', 'fsync', 'unlink'].includes(syscall) && random(15) === 0) crashes.push(disk.crash())
-        return undefined
-      }
-      try {
-        await new TestedNode(disk, '/node', shape, false).start()
-      } catch (error) {
-        // Recovery must write the last commit again, which is impossible without a free block.
-        expect(error).toMatchObject({ reason: 'no_space' })
-      }
-      for (const crashed of [...crashes, disk.crash()]) {
-        crashed.capacityBytes = Number.POSITIVE_INFINITY
-        await expectIntact(crashed, '/node', shape, count)
-      }
-    },
-  )
+  const property = fc.property(seed, nodeShape, history, fc.nat(60), async (seed, shape, steps, blocks) => {
+    const { disk, count } = await buildNode(seed, shape, steps)
+    const random = seeded(seed)
+    disk.shareBlocks('/node')
+    disk.capacityBytes = disk.usedBytes + 4096 * blocks
+    const crashes: SimulatedDisk[] = []
+    disk.onCall = ({ syscall }) => {
+      if (['write', 'fsync', 'unlink'].includes(syscall) && random(15) === 0) crashes.push(disk.crash())
+      return undefined
+    }
+    try {
+      await new TestedNode(disk, '/node', shape, false).start()
+    } catch (error) {
+      // Recovery must write the last commit again, which is impossible without a free block.
+      expect(error).toMatchObject({ reason: 'no_space' })
+    }
+    for (const crashed of [...crashes, disk.crash()]) {
+      crashed.capacityBytes = Number.POSITIVE_INFINITY
+      await expectIntact(crashed, '/node', shape, count)
+    }
+  })
   await fc.assert(property, propertyParameters(10))
 })

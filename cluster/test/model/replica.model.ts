@@ -3,7 +3,7 @@
  * must recover, and must then reach the state of a leader that never crashed.
  */
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { SimulatedDisk } from 'holdfast/disk'
 import { expect, test } from 'vitest'
 import { createRandom } from '../../../failpoints/index.ts'
@@ -51,7 +51,7 @@ async function expectConvergence(follower: TestReplica, leader: TestReplica): Pr
 
 test('a replica recovers from any power failure and applies each command once', async () => {
   const reached = { crashes: 0, restores: 0, resumesAfterPurge: 0 }
-  const property = fc.asyncProperty(histories, async ({ seed, isOnDisk, delayTicks, history, ...tuning }) => {
+  const property = fc.property(histories, async ({ seed, isOnDisk, delayTicks, history, ...tuning }) => {
     const random = createRandom(seed)
     const open = ({ log, state }: Disks) =>
       openTestReplica({ ...tuning, logDisk: log, machine: new ListMachine(isOnDisk ? state : undefined) })

@@ -1,7 +1,7 @@
 /** Test nodes of every kind, for `verify` and `dump`. Each log entry puts two new keys. */
 
 import { text } from 'node:stream/consumers'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { bytesCodec, type FileSystem, type LogStore, openLog } from 'holdfast'
 import { type Command, FileStateMachine } from 'holdfast/kv'
 import { PaxosStorage } from 'holdfast/paxos'

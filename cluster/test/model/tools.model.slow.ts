@@ -1,6 +1,6 @@
 /** `verify` and `dump`, on generated nodes on a simulated disk. */
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { type FileSystem, HoldfastError } from 'holdfast'
 import type { SimulatedDisk } from 'holdfast/disk'
 import { expect, test } from 'vitest'
@@ -143,7 +143,7 @@ const storeFaults = fc.record({
 // opens and `verify` fails, but only in the corrupt store: its verdict on the log still agrees with the node.
 test('verify passes exactly when the node opens, unless it finds corrupt data that the node does not need', async () => {
   const shortHistory = fc.array(fc.constantFrom('append', ...actions), { maxLength: 6, size: 'max' })
-  const property = fc.asyncProperty(
+  const property = fc.property(
     seed,
     nodeShape,
     fc.tuple(shortHistory, shortHistory),
@@ -236,7 +236,7 @@ test('verify passes on busy nodes', async ({ onTestFinished }) => {
   // Otherwise the real clock decides when the nodes' background work runs, and a history cannot be replayed.
   onTestFinished(TimeSlice.suspend())
   const groups = fc.array(fc.tuple(nodeShape, history), { minLength: 1, maxLength: 2 })
-  const property = fc.asyncProperty(seed, groups, fc.boolean(), async (seed, groups, hasVolumes) => {
+  const property = fc.property(seed, groups, fc.boolean(), async (seed, groups, hasVolumes) => {
     const disk = modelDisk({ seed })
     if (hasVolumes) makeDirectoryDurable(at(disk, '/node/lost+found'))
     disk.onCall = ({ path }) => (path.endsWith('lost+found') ? { kind: 'error', code: 'EACCES' } : undefined)
@@ -285,7 +285,7 @@ test('dump prints every entry of a corrupt log, or names its gap', async () => {
     'missingTail',
     'firstEntry',
   )
-  const property = fc.asyncProperty(
+  const property = fc.property(
     seed,
     nodeShape,
     history,

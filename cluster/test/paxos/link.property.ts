@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { SeededRandom } from '../../../failpoints/index.ts'
 import { propertyParameters } from '../../../test/support/property-parameters.ts'
@@ -58,7 +58,7 @@ function exchange(a: Endpoint, b: Endpoint, ticks: number): void {
     }
 }
 
-test('a session delivers a prefix of its messages in order, and all of them once the network heals', () => {
+test('a session delivers a prefix of its messages in order, and all of them once the network heals', async () => {
   const run = (seed: number): void => {
     const random = new SeededRandom(seed)
     const [a, b] = [new Endpoint(), new Endpoint()]
@@ -89,7 +89,7 @@ test('a session delivers a prefix of its messages in order, and all of them once
       a.sent,
     ])
   }
-  fc.assert(fc.property(fc.nat(), run), propertyParameters(6))
+  await fc.assert(fc.property(fc.nat(), run), propertyParameters(6))
 })
 
 test('carries a message above the size limit of the TCP transport, one window at a time', () => {

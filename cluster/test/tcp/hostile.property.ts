@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { connect, createServer, type Socket } from 'node:net'
 import { Readable } from 'node:stream'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { onTestFinished, test } from 'vitest'
 import { freeAddress } from '../../../test/support/free-ports.ts'
 import { propertyParameters } from '../../../test/support/property-parameters.ts'
@@ -37,7 +37,7 @@ const lengths = fc.array(fc.integer({ min: 1, max: 2 * maxPayloadBytes }), { max
 
 test('frames round-trip regardless of chunk boundaries', () =>
   fc.assert(
-    fc.asyncProperty(payloads, lengths, async (sent, cuts) => {
+    fc.property(payloads, lengths, async (sent, cuts) => {
       const { received, error } = await read(Buffer.concat(sent.map(toFrame)), cuts)
       assert.equal(error, undefined)
       assert.deepEqual(received.map(Buffer.from), sent.map(Buffer.from))
@@ -45,7 +45,7 @@ test('frames round-trip regardless of chunk boundaries', () =>
     propertyParameters(60),
   ))
 
-test('a message in parts arrives joined, although the receiver reuses its read buffer', () => {
+test('a message in parts arrives joined, although the receiver reuses its read buffer', async () => {
   const parts = fc.array(fc.constantFrom(0, 1, 100, 4095, 4096, 20_000), { minLength: 1, maxLength: 6 })
   const property = fc.property(
     fc.array(parts, { maxLength: 4 }),
@@ -67,12 +67,12 @@ test('a message in parts arrives joined, although the receiver reuses its read b
       assert.deepEqual(received, expected)
     },
   )
-  fc.assert(property, propertyParameters(20))
+  await fc.assert(property, propertyParameters(20))
 })
 
 test('a truncated or corrupt stream yields only the frames before the fault', () =>
   fc.assert(
-    fc.asyncProperty(payloads, lengths, fc.nat(), fc.boolean(), async (sent, cuts, at, isTruncated) => {
+    fc.property(payloads, lengths, fc.nat(), fc.boolean(), async (sent, cuts, at, isTruncated) => {
       const stream = Buffer.concat(sent.map(toFrame))
       const position = at % (stream.length + 1)
       const bytes = isTruncated ? stream.subarray(0, position) : stream
@@ -164,7 +164,7 @@ test('keeps serving peers despite arbitrary input on unauthenticated connections
   await expectToReach(member3, member1, 1)
   const port = Number(members.get(1)?.split(':')[1])
   await fc.assert(
-    fc.asyncProperty(garbage, async (bytes) => {
+    fc.property(garbage, async (bytes) => {
       const socket = connect(port, '127.0.0.1')
       socket.end(bytes)
       await closed(socket)
@@ -192,7 +192,7 @@ test('an outbound connection terminates on any server response', async () => {
   await new Promise<void>((resolve) => server.listen(Number(address.split(':')[1]), '127.0.0.1', resolve))
   onTestFinished(() => void server.close())
   await fc.assert(
-    fc.asyncProperty(garbage, async (bytes) => {
+    fc.property(garbage, async (bytes) => {
       response = bytes
       const { signal } = new AbortController()
       try {

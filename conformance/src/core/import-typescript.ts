@@ -1,7 +1,6 @@
 /**
- * Node.js 20 cannot load TypeScript, and later versions reject an enum, and do not find `store.ts` for
- * `import './store.js'`. jiti can, and it needs no thread or process, which the `node` recorder would take
- * for the store's.
+ * The TypeScript support of Node.js rejects an enum, and does not find `store.ts` for `import './store.js'`.
+ * jiti handles both, and it needs no thread or process, which the `node` recorder would take for the store's.
  */
 import { createRequire } from 'node:module'
 

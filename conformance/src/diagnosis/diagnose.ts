@@ -1,6 +1,5 @@
 /** Checks a crash state, and narrows a violation down to the lost changes that cause it. */
 import type { DiskChange, Survivors } from 'holdfast/internal/disk'
-import { groupBy } from '../core/group-by.ts'
 import type { Violation } from '../core/oracle.ts'
 import { withChanges } from '../trace/crash-states.ts'
 import { type Crash, checkState, describeChange, hasMissedSync, markOf, toCulprit } from './crash.ts'
@@ -27,7 +26,7 @@ export async function diagnose(crash: Crash, survivors: Survivors): Promise<Verd
   state.bypass = await findBypass(state, kindOf)
   await state.restore(state.lost)
   await state.restore([], 'ext4')
-  const groups = groupBy(state.lost, kindOf)
+  const groups = Map.groupBy(state.lost, kindOf)
   for (const group of Array.from(groups.values(), (changes) => new Set(changes)).reverse())
     if (state.lost.some((change) => !group.has(change))) await state.restore([...group])
   // Try ext4 again, because it may allow the state now that fewer changes are lost.
@@ -68,7 +67,7 @@ async function findBypass(
   kindOf: (change: DiskChange) => string,
 ): Promise<DiskChange[]> {
   const current = verdict.violation as Violation
-  const groups = groupBy(lost, kindOf)
+  const groups = Map.groupBy(lost, kindOf)
   if (groups.size < 2 || current.isHang) return []
   const { violation: afterKill } = await checkState(crash, withChanges(survivors, lost))
   if (afterKill === undefined || afterKill.isHang || hasSameSymptom(afterKill, current)) return []
@@ -92,7 +91,7 @@ async function findBlamedChange(
 ): Promise<DiskChange | undefined> {
   const current = verdict.violation as Violation
   const suspects = lost.filter((change) => !bypass.includes(change))
-  const groups = groupBy(suspects, kindOf)
+  const groups = Map.groupBy(suspects, kindOf)
   if (groups.size < 2 || current.isHang) return suspects[0]
   let failing = survivors
   for (const group of groups.values()) {

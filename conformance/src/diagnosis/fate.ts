@@ -1,6 +1,5 @@
 /** Says what a power failure left of each call, which the disk model may hold as several changes. */
 import { type DiskChange, type Survivors, sectorBytes } from 'holdfast/internal/disk'
-import { groupBy } from '../core/group-by.ts'
 import type { Fate, TraceStep } from '../core/trace-steps.ts'
 import { formatOrigin } from '../trace/origin.ts'
 import type { TimelineMark } from '../trace/recorder.ts'
@@ -18,7 +17,7 @@ interface CallFate {
 /** Adds the fate of each unsynced call to the trace and the timeline. */
 export function describeState({ crash, pending, lost, survivors, verdict }: FailingState): Verdict {
   const marks = crash.point.marks()
-  const calls = groupBy(
+  const calls = Map.groupBy(
     pending,
     (change) => `${markOf(marks, change)?.firstChange} ${formatOrigin(change.origin)}`,
   )

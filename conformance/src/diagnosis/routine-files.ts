@@ -4,7 +4,6 @@
  */
 import { loadSubject } from '../core/adapter.ts'
 import { drawSteps } from '../core/draw-steps.ts'
-import { groupBy } from '../core/group-by.ts'
 import { isOpening } from '../recording/phases.ts'
 import { newScenario, Recording } from '../recording/recording.ts'
 import { usesFreshProcesses } from '../recording/storage-process.ts'
@@ -35,7 +34,7 @@ async function survey(target: Target): Promise<RoutineFiles> {
     calls.at(-1)?.changed.add(roles.ofPath(path))
     if (kind === 'directory') calls.at(-1)?.named.add(roles.ofPath(path))
   }
-  const kinds = [...groupBy(calls, ({ phase }) => phase)].filter(([phase]) => !isOpening(phase))
+  const kinds = [...Map.groupBy(calls, ({ phase }) => phase)].filter(([phase]) => !isOpening(phase))
   return (role, isName) =>
     kinds.some(
       ([, all]) =>

@@ -5,7 +5,6 @@
 
 import { type DiskChange, numberOutcomes } from 'holdfast/internal/disk'
 import type { Source } from '../core/draw.ts'
-import { groupBy } from '../core/group-by.ts'
 import { type Sample, seedFor, shuffle, type Variant } from '../trace/crash-states.ts'
 import { type CrashPoint, maxRecentChanges } from '../trace/recorder.ts'
 import type { CoverageSampler } from './coverage-sampler.ts'
@@ -97,7 +96,7 @@ function* listKills<P extends Point>(
   sampler: CoverageSampler,
   draw: Source,
 ): Generator<Sample<P>> {
-  const bySite = groupBy(shuffle(points, draw), ({ site }) => `kill ${site}`)
+  const bySite = Map.groupBy(shuffle(points, draw), ({ site }) => `kill ${site}`)
   for (const point of sampler.interleave(bySite)) yield { point, seed: seedFor('kill', draw) }
 }
 
@@ -107,7 +106,7 @@ function* listKills<P extends Point>(
  */
 function thin<P extends Point>(points: readonly P[], max: number, draw: Source): readonly P[] {
   if (points.length <= max) return points
-  const bySite = groupBy(shuffle(points, draw), ({ site }) => site)
+  const bySite = Map.groupBy(shuffle(points, draw), ({ site }) => site)
   const perSite = Math.ceil(max / bySite.size)
   const kept = new Set([...bySite.values()].flatMap((members) => members.slice(0, perSite)))
   return points.filter((point) => kept.has(point))
@@ -136,7 +135,7 @@ function* listSingleLosses<P extends Point>(
   const isLast = ({ point, change }: (typeof losses)[number]) =>
     lastPoints.get(change.number)?.point === point
   const ordered = shuffle(losses, draw).sort((a, b) => Number(isLast(b)) - Number(isLast(a)))
-  const byKind = groupBy(
+  const byKind = Map.groupBy(
     ordered,
     ({ point, change }) =>
       `loss ${point.phase} ${point.isAcknowledgement} ${lastPoints.get(change.number)?.kind}`,
@@ -158,14 +157,14 @@ export function* drawCrashes<P extends Point>(
   sampler: CoverageSampler,
   draw: Source,
 ): Generator<Sample<P>> {
-  const classes = [...groupBy(points, ({ site }) => site)].flatMap(([site, members]) =>
+  const classes = [...Map.groupBy(points, ({ site }) => site)].flatMap(([site, members]) =>
     variantsAt(members[0] as P).map((variant, at) => [`${at} ${site}`, { variant, members }] as const),
   )
   const all = new Map(shuffle(classes, draw))
   const acknowledged = new Map([...all].filter(([, { variant }]) => variant === 'all lost'))
   const tears = new Map(
     Array.from(
-      groupBy(points.filter(hasLargeWrite), ({ site }) => site),
+      Map.groupBy(points.filter(hasLargeWrite), ({ site }) => site),
       ([site, members]) => [`tear ${site}`, { variant: 'partial, ext4' as Variant, members }],
     ),
   )

@@ -5,7 +5,6 @@
  *     write keys to compact -- kill -- restart -- delete a key -- append keys to compact -- rename it to data
  *                              '-- compact keeps the key ----------------------------------------'-- it is back
  */
-import { groupBy } from '../core/group-by.ts'
 import { isOpening } from '../recording/phases.ts'
 import type { Recording, StorePoint } from '../recording/recording.ts'
 import type { StoreSyscall } from '../recording/store-syscalls.ts'
@@ -61,7 +60,7 @@ function listOccurrences(recording: Recording): { change: NameChange; points: St
 
 /** Lists the occurrences of each kind of step. The rarest kind comes last. */
 export function listRareSteps(recording: Recording): RareStep[][] {
-  const kinds = groupBy(listOccurrences(recording), ({ change }) => kindOf(recording, change) as string)
+  const kinds = Map.groupBy(listOccurrences(recording), ({ change }) => kindOf(recording, change) as string)
   const steps = Array.from(kinds, ([kind, occurrences]) =>
     occurrences.map(({ change, points }, at): RareStep => {
       const [previous = 0, own = 0] = [occurrences[at - 1]?.points, points].map(

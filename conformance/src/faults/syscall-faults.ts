@@ -6,7 +6,6 @@
 import { loadSubject } from '../core/adapter.ts'
 import { type Source, seeded } from '../core/draw.ts'
 import { drawSteps, toSteps } from '../core/draw-steps.ts'
-import { groupBy } from '../core/group-by.ts'
 import { IncompleteError } from '../core/incomplete-error.ts'
 import { isClose, isHang, type Violation } from '../core/oracle.ts'
 import { inParallel } from '../core/parallel.ts'
@@ -322,7 +321,7 @@ function selectNewSites(long: readonly Injection[], short: readonly Injection[])
   const seen = new Set(short.map(({ site }) => site))
   const added = long.filter(({ site, call }) => !seen.has(site) && !isOpening(call.phase))
   // Any kind of call may happen to start a compaction, and one fault in that code is enough.
-  const byCode = groupBy(added, ({ site, call }) => site.replace(`${call.phase}:`, ''))
+  const byCode = Map.groupBy(added, ({ site, call }) => site.replace(`${call.phase}:`, ''))
   return [...byCode.values()].flatMap((members) => members.slice(0, 1))
 }
 
@@ -349,7 +348,7 @@ interface Site {
 }
 
 function listSites(injections: readonly Injection[], draw: Source): Site[] {
-  return shuffle([...groupBy(injections, ({ site }) => site).values()], draw)
+  return shuffle([...Map.groupBy(injections, ({ site }) => site).values()], draw)
     .sort((a, b) => a.length - b.length)
     .map((members) => {
       const first = members[0] as Injection

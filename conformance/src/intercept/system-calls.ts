@@ -303,7 +303,7 @@ const nodeNames: Readonly<Record<string, string>> = {
   getdents64: 'scandir',
 }
 
-function createSystemError(code: string, name: string, path: string | undefined): NodeJS.ErrnoException {
+function createSystemError(code: string, name: string, path: string | undefined): Error {
   const [errno, [, text] = []] = [...getSystemErrorMap()].find(([, [other]]) => other === code) ?? []
   const syscall = nodeNames[name] ?? name
   const message = `${code}: ${text}, ${syscall}${path === undefined ? '' : ` '${path}'`}`

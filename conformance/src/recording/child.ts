@@ -222,7 +222,8 @@ for await (const line of lines) {
     const stepCount = at - from
     if (stepsPerPause && stepCount > 0 && stepCount < steps.length && stepCount % stepsPerPause === 0) {
       send({ kind: 'pausing', stepCount })
-      if (JSON.parse((await lines.next()).value)) steps = [...steps.slice(0, stepCount), ...steps.slice(-1)]
+      if (JSON.parse((await lines.next()).value as string))
+        steps = [...steps.slice(0, stepCount), ...steps.slice(-1)]
     }
     return script(state, at)
   })

@@ -1,5 +1,4 @@
 /** What every report format shows of a whole run: its verdict, its table of tests and its notes. */
-import { groupBy } from '../core/group-by.ts'
 import { distinctFindings, type TestResult } from './test-result.ts'
 
 export interface RunReport {
@@ -85,12 +84,12 @@ const nameStore = ({ storage, kind }: TestResult, results: readonly TestResult[]
 
 /** Arranges the results in one row per store and kind, and one column per fault mode. */
 export function toTable(results: readonly TestResult[]): Table {
-  const columns = Array.from(groupBy(results, modeOf), ([mode, tests]) => ({
+  const columns = Array.from(Map.groupBy(results, modeOf), ([mode, tests]) => ({
     mode,
     measure: measures.find((name) => tests.some(({ counts }) => name in counts)) ?? '',
   }))
   const rows = Array.from(
-    groupBy(results, (result) => nameStore(result, results)),
+    Map.groupBy(results, (result) => nameStore(result, results)),
     ([store, tests]) => ({
       store,
       cells: columns.map(({ mode, measure }) => {
@@ -111,12 +110,12 @@ interface Note {
 /** Names some tests of a run, such as `power-loss, io-errors (log, raft on lmdb-log)`. */
 function nameTests(tests: readonly TestResult[], results: readonly TestResult[]): string {
   const hasSeveralStores = toTable(results).rows.length > 1
-  const modes = Array.from(groupBy(tests, modeOf), ([mode, members]) => ({
+  const modes = Array.from(Map.groupBy(tests, modeOf), ([mode, members]) => ({
     mode,
     stores: hasSeveralStores ? ` (${members.map((test) => nameStore(test, results)).join(', ')})` : '',
   }))
   return Array.from(
-    groupBy(modes, ({ stores }) => stores),
+    Map.groupBy(modes, ({ stores }) => stores),
     ([stores, members]) => members.map(({ mode }) => mode).join(', ') + stores,
   ).join(', ')
 }
@@ -136,7 +135,7 @@ export function listNotes(report: RunReport): Note[] {
     return notes.map((note) => ({ ...note, result }))
   })
   const notes = Array.from(
-    groupBy(entries, ({ kind, text }) => `${kind} ${text}`).values(),
+    Map.groupBy(entries, ({ kind, text }) => `${kind} ${text}`).values(),
     (group): Note => {
       const { kind, text } = group[0] as Note
       const tests = nameTests(

@@ -5,7 +5,6 @@ import { existsSync, readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { isDeepStrictEqual } from 'node:util'
-import { groupBy } from '../core/group-by.ts'
 import { loaderFlags } from '../core/loader-flags.ts'
 import { withScratchDirectory } from '../core/scratch.ts'
 import { print } from '../core/terminal.ts'
@@ -125,7 +124,7 @@ function settingsOf(
 type Absent = ReadonlyMap<string, readonly string[]>
 
 function findAbsent(known: KnownFindings, results: readonly TestResult[]): Absent {
-  const seen = groupBy(
+  const seen = Map.groupBy(
     findingsOf(results).flatMap(({ entries }) => entries),
     ({ id }) => id,
   )

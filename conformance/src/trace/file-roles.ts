@@ -1,7 +1,6 @@
 /** Names files by their role, so that sites and findings do not depend on the names that one run chose. */
 import { posix } from 'node:path'
 import type { ChangeOrigin, DiskChange } from 'holdfast/internal/disk'
-import { groupBy } from '../core/group-by.ts'
 
 const variableParts = [
   /(?<=te?mp)[.\w-]\w{5,}/, // A suffix of "tmp", which error messages may quote.
@@ -112,7 +111,7 @@ export class FileRoles {
    */
   #findRandomNames(): Set<string> {
     const lasting = [...this.#fates].filter(([, { isExclusive, isGone }]) => isExclusive && !isGone)
-    const series = groupBy(
+    const series = Map.groupBy(
       lasting.map(([path]) => path),
       (path) => `${posix.dirname(path)} ${path.length}`,
     )

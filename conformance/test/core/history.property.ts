@@ -1,6 +1,6 @@
 /** Checks the history in a report against the calls that the adapter has really received. */
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { propertyParameters } from '../../../test/support/property-parameters.ts'
 import { temporaryDirectory } from '../../../test/support/temporary-directory.ts'
@@ -19,7 +19,7 @@ const scenarios = fc.record({
 
 test('a history lists each open, write, close and crash, and the one that failed', async () => {
   const directory = temporaryDirectory()
-  const property = fc.asyncProperty(scenarios, async ({ actions, methods, failing, closesAfterError }) => {
+  const property = fc.property(scenarios, async ({ actions, methods, failing, closesAfterError }) => {
     const received: string[] = []
     const values: Record<string, string> = {}
     let isPoisoned = false

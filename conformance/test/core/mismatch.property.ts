@@ -1,5 +1,5 @@
 /** Checks how the oracle classifies a log that has lost entries or has too many, and the IDs and ranks that follow. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { propertyParameters } from '../../../test/support/property-parameters.ts'
 import { Oracle, type Violation } from '../../src/core/oracle.ts'
@@ -43,7 +43,7 @@ describe.each(['log', 'raft', 'paxos'] as const)(
       return oracle.violation
     }
 
-    test('is reported for the worst of its differences', () => {
+    test('is reported for the worst of its differences', async () => {
       const ends = fc.integer({ min: 5, max: 9 })
       const property = fc.property(fc.nat(4), ends, fc.boolean(), fc.nat(20), (from, to, isHint, garbled) => {
         const positions = range(from, to)
@@ -62,7 +62,7 @@ describe.each(['log', 'raft', 'paxos'] as const)(
         ])
         expect(`${violation?.text}`.includes('trimIsHint')).toBe(worst?.excess === 'trimmed')
       })
-      fc.assert(property, propertyParameters(300))
+      await fc.assert(property, propertyParameters(300))
     })
 
     test('has data in excess if it repeats an entry', () => {
@@ -115,7 +115,7 @@ const diagnoses = fc.record({
   needsIoError: fc.boolean(),
 })
 
-test('a loss has another ID than data in excess, and a higher rank than an error or data that returns', () => {
+test('a loss has another ID than data in excess, and a higher rank than an error or data that returns', async () => {
   const property = fc.property(diagnoses, diagnoses, (one, other) => {
     const trial = (diagnosis: object, violation: Omit<Violation, 'text'>): Trial => ({
       ...emptyTrial,
@@ -132,5 +132,5 @@ test('a loss has another ID than data in excess, and a higher rank than an error
     const ranked = [trimmed, removed, error, lost].sort((a, b) => severityOf(b) - severityOf(a))
     expect(ranked).toEqual([lost, error, removed, trimmed])
   })
-  fc.assert(property, propertyParameters(100))
+  await fc.assert(property, propertyParameters(100))
 })

@@ -1,5 +1,5 @@
 /** Diagnoses scripted crashes of a store that syncs neither its log, nor the index that it writes at each close. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { type DiskState, rootInode } from 'holdfast/internal/disk'
 import { expect, test } from 'vitest'
 import { propertyParameters } from '../../../test/support/property-parameters.ts'
@@ -131,7 +131,7 @@ test('a close is not blamed for what open writes to the same file', async () => 
 })
 
 test('a close is blamed for its index, and the writer of the log for the log', async () => {
-  const property = fc.asyncProperty(crashes, async (crash) => {
+  const property = fc.property(crashes, async (crash) => {
     // A diagnosis takes the writes of one phase to files with one role for one mistake.
     fc.pre(crash.writer === 'append' || crash.files !== layouts.oneRole)
     const { violation, cause, culprit } = await diagnoseCrash(crash)

@@ -96,7 +96,7 @@ test.each([
   )
 })
 
-test('the ID of invalid JSON is the same on Node.js 20 and 22', () => {
+test('the ID of invalid JSON does not depend on a line and column in the message', () => {
   const text = 'open failed: SyntaxError: Unterminated string in JSON at position 5'
   expect(symptomOf(`${text} (line 1 column 6)`)).toBe(symptomOf(text))
 })

@@ -1,5 +1,5 @@
 /** A cause names a file as it is, and an operation whichever system call has made it. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { DiskState } from 'holdfast/internal/disk'
 import { expect, test } from 'vitest'
 import { propertyParameters } from '../../../test/support/property-parameters.ts'
@@ -20,7 +20,7 @@ const name = fc
   })
   .map((parts) => `${parts.join('.')}.z`)
 
-test('a name may contain the words and the punctuation of a cause', () => {
+test('a name may contain the words and the punctuation of a cause', async () => {
   const property = fc.property(name, name, (from, to) => {
     fc.pre(from !== to)
     const [a, b] = [from, to].map(encodeURIComponent)
@@ -30,7 +30,7 @@ test('a name may contain the words and the punctuation of a cause', () => {
       `rename of ${from} to ${to}`,
     ])
   })
-  fc.assert(property, propertyParameters(200))
+  await fc.assert(property, propertyParameters(200))
 })
 
 const [root, file, directory, next] = ['', '/file', '/dir', '/next'].map((path) => escapeText(`/data${path}`))

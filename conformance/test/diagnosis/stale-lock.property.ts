@@ -1,5 +1,5 @@
 /** Diagnoses scripted crashes of a store that has two bugs, of which the first can hide the second. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { type DiskState, rootInode } from 'holdfast/internal/disk'
 import { expect, test } from 'vitest'
 import { propertyParameters } from '../../../test/support/property-parameters.ts'
@@ -107,11 +107,11 @@ test.each<[string, ScriptedCrash]>([
 ])('%s', (_, crash) => expectLossToBeBlamed(crash))
 
 test('a loss behind a stale lock keeps its symptom, and is blamed on a write that matters', async () => {
-  await fc.assert(fc.asyncProperty(crashes, expectLossToBeBlamed), propertyParameters(200))
+  await fc.assert(fc.property(crashes, expectLossToBeBlamed), propertyParameters(200))
 })
 
 test('a stale lock that has lost its content is blamed on the kill, and not on a missing sync', async () => {
-  const property = fc.asyncProperty(crashes, async (crash) => {
+  const property = fc.property(crashes, async (crash) => {
     expect((await diagnoseCrash(crash, 'empty')).cause).toMatch(/ after a kill /)
   })
   await fc.assert(property, propertyParameters(50))

@@ -1,6 +1,6 @@
 /** Compares the chosen crash states with a brute-force list of all states. */
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { Content, DiskState, type FileSystemModel, rootInode } from 'holdfast/internal/disk'
 import { expect, test } from 'vitest'
 import type { Survival } from '../../../src/disk/index.ts'
@@ -94,10 +94,10 @@ const statesLosing = (points: readonly Point[], count: 0 | 1, model: FileSystemM
     })
   })
 
-test('checks each state at most once, all that fit, and kills and single losses first', () => {
+test('checks each state at most once, all that fit, and kills and single losses first', async () => {
   const history = fc.array(operation, { maxLength: 24, size: 'max' })
   const models = fc.constantFrom<FileSystemModel>('posix', 'ext4')
-  fc.assert(
+  await fc.assert(
     fc.property(
       history,
       fc.integer({ min: 1, max: 120 }),

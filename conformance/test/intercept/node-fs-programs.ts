@@ -7,7 +7,7 @@ import { buffer } from 'node:stream/consumers'
 import { finished, pipeline } from 'node:stream/promises'
 import { pathToFileURL } from 'node:url'
 import { promisify } from 'node:util'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 
 export const forms = ['blocking', 'callback', 'promise'] as const
 type Form = (typeof forms)[number]
@@ -121,7 +121,7 @@ const pathActions: Record<string, (step: Step) => Promise<unknown>> = {
   },
   async abortWrite({ path, text }) {
     const controller = new AbortController()
-    // Since Node.js 26, an abort cannot stop a small write that is given as one piece.
+    // An abort cannot stop a small write that is given as one piece.
     const written = fs.promises.writeFile(path, [text], { signal: controller.signal })
     controller.abort()
     await written

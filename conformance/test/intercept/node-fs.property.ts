@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import type { Readable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import { fileURLToPath } from 'node:url'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { DiskState } from 'holdfast/internal/disk'
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
 import { needs } from '../../../test/support/needs.ts'
@@ -66,7 +66,7 @@ const listFiles = (root: string): string[] => {
 
 test('behaves like the real functions, and its calls reproduce the files', async () => {
   await fc.assert(
-    fc.asyncProperty(program, async (steps) => {
+    fc.property(program, async (steps) => {
       const realRoot = fastDirectory()
       const expected = await execute(steps, realRoot)
       const { root, results } = await record((root) => execute(steps, root))
@@ -82,7 +82,7 @@ function traceRealFunctions(): (steps: Program, root: string) => Promise<TracedC
   const [command = '', ...args] = straceCommand(fileCalls, '|exec cat >&4', refuseRings)
   const worker = fileURLToPath(new URL('node-fs-worker.ts', import.meta.url))
   const sink = fs.openSync('/dev/zero', 'w')
-  const child = spawn(command, [...args, process.execPath, '--import', 'tsx', worker], {
+  const child = spawn(command, [...args, process.execPath, worker], {
     stdio: ['pipe', 'ignore', 'inherit', sink, 'pipe'],
     detached: true,
   })
@@ -121,7 +121,7 @@ test('reports the writes and syncs that strace sees from the real functions', as
   needs('strace')
   const trace = traceRealFunctions()
   await fc.assert(
-    fc.asyncProperty(program, async (steps) => {
+    fc.property(program, async (steps) => {
       const realRoot = fs.realpathSync.native(fastDirectory())
       const expected = listWritesAndSyncs(await trace(steps, realRoot), realRoot)
       const { calls } = await record((root) => execute(steps, root))
@@ -133,7 +133,7 @@ test('reports the writes and syncs that strace sees from the real functions', as
 
 test('fails exactly the call that it aims at, and still reproduces the files', async () => {
   await fc.assert(
-    fc.asyncProperty(program, fc.nat(), async (steps, choice) => {
+    fc.property(program, fc.nat(), async (steps, choice) => {
       const { calls } = await record((root) => execute(steps, root))
       const finished = calls.filter(({ result }) => result !== undefined)
       const aimed = finished[choice % finished.length]

@@ -3,7 +3,7 @@ import { execFileSync, spawnSync } from 'node:child_process'
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { basename, join } from 'node:path'
 import { pathToFileURL } from 'node:url'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { needs } from '../../../test/support/needs.ts'
 import { propertyParameters } from '../../../test/support/property-parameters.ts'
@@ -74,16 +74,16 @@ function formatAll(result: TestResult): string {
   ].join('')
 }
 
-test('a report has no control character, and a name adds no line to it', () => {
+test('a report has no control character, and a name adds no line to it', async () => {
   const countLines = (name: string) => formatAll(resultWith(name)).split('\n').length
   const property = fc.property(text, (name) => {
     expect(formatAll({ ...resultWith(name), reason: name, warnings: [name] })).not.toMatch(unsafe)
     expect(countLines(name)).toBe(countLines('plain'))
   })
-  fc.assert(property, propertyParameters(100))
+  await fc.assert(property, propertyParameters(100))
 })
 
-test('a shell passes on the words of a printed command unchanged', () => {
+test('a shell passes on the words of a printed command unchanged', async () => {
   needs('a POSIX shell')
   const run = (command: string): string[] =>
     execFileSync('sh', ['-c', `npx() { printf '%s\\0' "$@"; }; docker() { npx "$@"; }; ${command}`], {
@@ -104,7 +104,7 @@ test('a shell passes on the words of a printed command unchanged', () => {
     for (const command of [replay, inContainer])
       expect(parseOptions(run(command).slice(2))).toMatchObject({ workload, check })
   })
-  fc.assert(property, propertyParameters(30))
+  await fc.assert(property, propertyParameters(30))
 })
 
 test('the command and listCrashTests escape the message of an error', async () => {

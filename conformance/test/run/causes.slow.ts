@@ -92,8 +92,7 @@ test('a missing sync is named, although the store skips it only by chance', () =
 
 describe('a correct store without close', () => {
   test('passes although it leaves a FileHandle open', () => {
-    // Before Node.js 25, the collection of an open handle is only deprecated.
-    const env = { ...process.env, NODE_OPTIONS: '--expose-gc --throw-deprecation' }
+    const env = { ...process.env, NODE_OPTIONS: '--expose-gc' }
     const { status, output } = crashTest([json('with=open-handle'), ...shortRun], env)
     expect(status, output).toBe(0)
   })

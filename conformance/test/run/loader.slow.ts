@@ -27,7 +27,10 @@ function project(type?: string) {
   // No version of Node.js strips an enum by default, or resolves the name of a compiled file to its source.
   write('store.ts', "enum Unused {}\nexport { default } from './planted.mjs'")
   return {
-    loader: write('my loader.mjs', "(await import('node:module')).register('./hooks.mjs', import.meta.url)"),
+    loader: write(
+      'my loader.mjs',
+      "(await import('node:module')).registerHooks(await import('./hooks.mjs'))",
+    ),
     adapter: write('my store.tsx', `export { default } from '${store}'`),
     ordinary: write('adapter.ts', "export { default } from './store.js'"),
     runner: write('runner.mjs', `await import('./my loader.mjs'); await import('${main}')`),

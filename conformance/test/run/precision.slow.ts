@@ -8,14 +8,11 @@ const seed = `--seed=${Math.abs(testSeed)}`
 const withFeatures = (features: string): string => features.replaceAll(/(\S+) ?/g, '&with=$1')
 
 const runEntries = (kind: string, features: string, ...args: string[]) =>
-  crashTest(
-    [
-      new URL(`../stores/planted-entries.ts?kind=${kind}${withFeatures(features)}`, import.meta.url).href,
-      seed,
-      ...args,
-    ],
-    { ...process.env, NODE_OPTIONS: '--import tsx' },
-  )
+  crashTest([
+    new URL(`../stores/planted-entries.ts?kind=${kind}${withFeatures(features)}`, import.meta.url).href,
+    seed,
+    ...args,
+  ])
 const powerLoss = ['--fault=power-loss', '--effort=0.2']
 
 test('a known loss that needs no crash hides no loss that does', () => {

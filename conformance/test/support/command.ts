@@ -4,7 +4,6 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { temporaryDirectory } from '../../../test/support/temporary-directory.ts'
-import { groupBy } from '../../src/core/group-by.ts'
 import { otherStep } from '../../src/core/trace-steps.ts'
 import type { Finding, TestResult } from '../../src/report/index.ts'
 
@@ -42,7 +41,7 @@ export const racePattern = '/^(missing|wrong) data($| that depends on chance)/'
 
 /** Returns the option that tolerates the causes of these findings, as one run of `--update-known` would. */
 export function known(findings: readonly Finding[]): string {
-  const byId = groupBy(
+  const byId = Map.groupBy(
     findings.flatMap(({ entries }) => entries),
     ({ id }) => id,
   )

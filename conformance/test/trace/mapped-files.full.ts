@@ -105,10 +105,13 @@ test.each([
 })
 
 const testLmdb = (query: string) =>
-  crashTest(
-    [`${projectPath('scripts/third-party/lmdb.ts')}?${query}`, '--fault', 'power-loss', '--effort', '0.1'],
-    { ...process.env, NODE_OPTIONS: '--import tsx' },
-  )
+  crashTest([
+    `${projectPath('scripts/third-party/lmdb.ts')}?${query}`,
+    '--fault',
+    'power-loss',
+    '--effort',
+    '0.1',
+  ])
 
 test('passes LMDB with useWritemap', () => {
   const { status, output } = testLmdb('useWritemap=true&overlappingSync=false')

@@ -114,7 +114,6 @@ export const toolRows: Rows = {
     size: 1,
     async prepare({ size, random }) {
       // The example is not compiled with the benchmarks.
-      ;(await import('tsx/esm/api')).register()
       const { simulatedNode } = await import(pathToFileURL(resolve('examples/multi-paxos/simulated.ts')).href)
       return () => simulateEngine({ ...simulatedNode(3), seeds: size, seed: random.integer(0, 2 ** 30) })
     },

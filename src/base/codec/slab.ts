@@ -2,10 +2,10 @@
  * Memory for small buffers that outlive the call that made them.
  *
  * `Buffer.from`, `Buffer.concat` and `Buffer.allocUnsafe` cut a small buffer from a pool that the whole
- * process shares. On Node.js 20 and 22, a Web byte stream detaches the `ArrayBuffer` of each chunk that it is
- * given, which silently empties the chunk's neighbors in that pool. So use those functions only for what is
- * dropped before the next `await` or `yield`. Give a constant its own memory with `Buffer.alloc`, and cut the
- * rest from a slab.
+ * process shares. A buffer that is kept retains all of that pool, and any code that writes to the `buffer` of a
+ * neighbor, for example to wipe a secret, silently changes it. So use those functions only for what is dropped
+ * before the next `await` or `yield`. Give a constant its own memory with `Buffer.alloc`, and cut the rest from
+ * a slab.
  */
 import { markAsUntransferable } from 'node:worker_threads'
 import { checkBytes } from '../index.ts'

@@ -69,9 +69,7 @@ export class Path {
   assertNames(file: OpenFile): void {
     const opened = file.statSync()
     const found = this.stat()
-    // On Windows, Node.js 22.12 to 22.16 and 24.0 to 24.1 report different devices for a path and a descriptor.
-    const isOtherDevice = found?.device !== opened.device && process.platform !== 'win32'
-    if (found?.inode !== opened.inode || isOtherDevice)
+    if (found?.inode !== opened.inode || found.device !== opened.device)
       throw new DiskChangedError(`${this} was removed or replaced after it was opened`)
   }
 

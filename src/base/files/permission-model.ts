@@ -4,6 +4,6 @@ import { FeatureDisabledError } from '../index.ts'
 export function fsyncDisabled(cause: unknown): FeatureDisabledError {
   const message =
     'Cannot make writes durable: the permission model of Node.js disables fsync, and no --allow flag enables it. ' +
-    'Run Node.js without --permission or --experimental-permission, and check NODE_OPTIONS for them'
+    'Run Node.js without --permission, and check NODE_OPTIONS for it'
   return new FeatureDisabledError('fsync', message, { cause })
 }

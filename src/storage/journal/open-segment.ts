@@ -1,4 +1,3 @@
-import { MessageChannel, type MessagePort } from 'node:worker_threads'
 import { recordBytes, recordHeaderBytes, type SegmentBytes, wrapSegment } from './record.ts'
 import type { SegmentFile } from './segment-file.ts'
 
@@ -39,8 +38,6 @@ export function freeImage(segment: OpenSegment): void {
   segment.imageFrom = segment.end
 }
 
-let closedPort: MessagePort | undefined
-
 /**
  * Returns the memory of `buffer` to the system, and leaves every view of it empty. Dropping the references
  * would not do, because an idle process may never collect its garbage.
@@ -49,10 +46,6 @@ let closedPort: MessagePort | undefined
  */
 export function freeBuffer(buffer: Buffer | undefined): void {
   if (buffer === undefined || buffer.length === 0) return
-  // `ArrayBuffer#transfer` needs Node 21. A closed port takes over what is sent to it, and discards it.
-  if (closedPort === undefined) {
-    closedPort = new MessageChannel().port1
-    closedPort.close()
-  }
-  closedPort.postMessage(undefined, [buffer.buffer as ArrayBuffer])
+  const memory = buffer.buffer as ArrayBuffer
+  memory.transfer(0)
 }

@@ -2,7 +2,7 @@
  * Validates a data file before LMDB maps it. LMDB opens a truncated file without error, and the first access
  * past its end kills the process with SIGBUS. LMDB has no page checksums, so Holdfast checksums each value.
  *
- * The offsets match lmdb 3.5.9 on 64-bit little-endian machines (`MDB_page` and `MDB_meta` in mdb.c).
+ * The offsets match lmdb 3.5.12 on 64-bit little-endian machines (`MDB_page` and `MDB_meta` in mdb.c).
  */
 
 import { type OpenFile, type Path, readFullySync } from '../../base/files/index.ts'

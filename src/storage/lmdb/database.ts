@@ -68,7 +68,7 @@ export class LmdbDatabase {
    * @internal
    */
   peek(key: Uint8Array): Uint8Array | undefined {
-    // lmdb-js returns one large shared Buffer with an overridden `length`, which Node 24 and native code
+    // lmdb-js returns one large shared Buffer with an overridden `length`, which Node.js and native code
     // ignore.
     const shared = this.#database.getBinaryFast(key, this.#readOptions)
     return shared?.subarray(0, shared.length)

@@ -195,11 +195,9 @@ export class LmdbEnvironment {
   #readers = 0
   /** Keeps pages from being reused while another process copies the data file. */
   #copyGuard: NativeTransaction | undefined
-  #resolveClosed: (rootClosed: Promise<void> | undefined) => void = () => undefined
+  readonly #closed = Promise.withResolvers<void>()
   /** Resolves when the data file is closed and the owner lock is released. */
-  readonly closed: Promise<void> = new Promise((resolve) => {
-    this.#resolveClosed = resolve
-  })
+  readonly closed: Promise<void> = this.#closed.promise
 
   /**
    * Opens the environment in `directory` and takes its owner lock. All readable data is durable on return,
@@ -860,7 +858,7 @@ export class LmdbEnvironment {
     } finally {
       this.#lock.release()
       // `closed` waits until LMDB has closed the files, because Windows refuses to delete them before that.
-      this.#resolveClosed(rootClosed)
+      this.#closed.resolve(rootClosed)
     }
   }
 

@@ -119,7 +119,7 @@ export class EntryPacker {
     try {
       block.set(data, at + lengthBytes + headerBytes)
     } catch {
-      // No earlier check can replace this one. In Node.js 20, optimized code may see the old length of a detached array.
+      // A detached array has length 0, so only the copy tells it from an empty one.
       throw detachedError(this.#nextName)
     }
     this.#end = at + bytes

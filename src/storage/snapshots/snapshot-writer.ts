@@ -45,9 +45,8 @@ export class SnapshotWriter extends Writable {
   readonly #deps: SnapshotWriterDeps
   readonly #staged: StagedDirectory
   readonly #startedAt = performance.now()
-  /** Promise that resolves after cleanup, with the cleanup error if there was one. */
-  readonly #ended: Promise<Error | undefined>
-  #end: (problem: Error | undefined) => void = () => undefined
+  /** Resolves after cleanup, with the cleanup error if there was one. */
+  readonly #ended = Promise.withResolvers<Error | undefined>()
   readonly #releaseHolds = new AbortController()
   #cause: Error | null = null
   #isRenamed = false
@@ -61,9 +60,6 @@ export class SnapshotWriter extends Writable {
     this.#deps = deps
     deps.context.hitNeverInDoubt('snapshot.create', this.#action)
     this.#staged = deps.stage()
-    this.#ended = new Promise((resolve) => {
-      this.#end = resolve
-    })
     // After a write that follows `end()`, Node emits an error, but does not destroy the stream. The snapshot
     // would then be published without that chunk.
     this.on('error', (error) => this.destroy(error))
@@ -106,7 +102,7 @@ export class SnapshotWriter extends Writable {
       // A source that fails is no failure of this store.
       if (!this.destroyed && source.failure === undefined) this.#deps.context.reportFailure(failure)
       this.destroy()
-      await this.#ended
+      await this.#ended.promise
       throw failure
     }
     return await this.finish()
@@ -138,12 +134,12 @@ export class SnapshotWriter extends Writable {
    */
   async abort(): Promise<void> {
     this.destroy()
-    const problem = await this.#ended
+    const problem = await this.#ended.promise
     if (problem !== undefined) throw problem
   }
 
   /** Aborts the snapshot unless it is finished. */
-  [Symbol.asyncDispose](): Promise<void> {
+  override [Symbol.asyncDispose](): Promise<void> {
     return this.abort()
   }
 
@@ -169,7 +165,7 @@ export class SnapshotWriter extends Writable {
     // report.
     if (problem !== undefined) this.#deps.context.reportFailure(problem, 'clean_up')
     void this.#staged.close().then(() => {
-      this.#end(problem)
+      this.#ended.resolve(problem)
       done(error ?? problem)
     })
   }
@@ -203,7 +199,7 @@ export class SnapshotWriter extends Writable {
       return info
     } catch (error) {
       const failure = this.#fail(error)
-      await this.#ended
+      await this.#ended.promise
       throw failure
     }
   }

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { createContext } from 'node:vm'
 import { MessageChannel, moveMessagePortToContext, receiveMessageOnPort } from 'node:worker_threads'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { onTestFinished, test } from 'vitest'
 import { createCborCodec } from '../../../src/base/codec/index.ts'
 import { propertyParameters } from '../../support/property-parameters.ts'
@@ -67,8 +67,8 @@ function roundTripsExactly(date: Date): boolean {
   return Number.isNaN(time) || Math.round((time / 1000) * 1000) === time
 }
 
-test('supported values round-trip', () => {
-  fc.assert(
+test('supported values round-trip', async () => {
+  await fc.assert(
     fc.property(value, (input) => {
       const encoded = attempt(() => codec.encode(input))
       if (encoded === undefined) {
@@ -82,11 +82,11 @@ test('supported values round-trip', () => {
   )
 })
 
-test('a value from another realm has the same encoding', () => {
+test('a value from another realm has the same encoding', async () => {
   const { port1, port2 } = new MessageChannel()
   const receiver = moveMessagePortToContext(port2, createContext())
   onTestFinished(() => port1.close())
-  fc.assert(
+  await fc.assert(
     fc.property(value, (input) => {
       port1.postMessage([input])
       const foreign = receiveMessageOnPort(receiver)?.message
@@ -100,8 +100,8 @@ test('a value from another realm has the same encoding', () => {
   )
 })
 
-test('a date round-trips unless it would lose precision, in which case it is rejected', () => {
-  fc.assert(
+test('a date round-trips unless it would lose precision, in which case it is rejected', async () => {
+  await fc.assert(
     fc.property(fc.date({ noInvalidDate: true }), (date) => {
       const encoded = attempt(() => codec.encode(date))
       assert.equal(encoded !== undefined, roundTripsExactly(date))
@@ -111,7 +111,7 @@ test('a date round-trips unless it would lose precision, in which case it is rej
   )
 })
 
-test('an arbitrary value either round-trips or is rejected', () => {
+test('an arbitrary value either round-trips or is rejected', async () => {
   const anything = fc.anything({
     withBigInt: true,
     withBoxedValues: true,
@@ -124,7 +124,7 @@ test('an arbitrary value either round-trips or is rejected', () => {
     withTypedArray: true,
     withUnicodeString: true,
   })
-  fc.assert(
+  await fc.assert(
     fc.property(anything, (input) => {
       const encoded = attempt(() => codec.encode(input))
       if (encoded === undefined) return
@@ -154,9 +154,9 @@ function assertDecodesSafely(bytes: Uint8Array): void {
   if (decoded !== undefined) assert.ok(countSupported(decoded.result) <= bytes.length)
 }
 
-test('decoding a corrupt encoding returns a supported value or throws an Error', () => {
+test('decoding a corrupt encoding returns a supported value or throws an Error', async () => {
   const corruption = fc.array(fc.tuple(fc.nat(), fc.nat({ max: 255 })), { minLength: 1, maxLength: 5 })
-  fc.assert(
+  await fc.assert(
     fc.property(value, corruption, fc.nat(), fc.boolean(), (input, changes, cut, isCut) => {
       const encoded = attempt(() => codec.encode(input))
       if (encoded === undefined) return
@@ -230,8 +230,8 @@ const item: fc.Arbitrary<Uint8Array> = fc.oneof(
   },
 )
 
-test('decoding malicious input returns a supported value or throws an Error', () => {
-  fc.assert(
+test('decoding malicious input returns a supported value or throws an Error', async () => {
+  await fc.assert(
     fc.property(fc.array(item, { maxLength: 40, size: 'max' }), (items) => {
       // Most sequences of fragments are not one value, so try each prefix.
       for (const count of items.keys()) assertDecodesSafely(Buffer.concat(items.slice(0, count + 1)))
@@ -242,12 +242,12 @@ test('decoding malicious input returns a supported value or throws an Error', ()
   )
 })
 
-test('encoding is independent of earlier calls, including failed ones', () => {
+test('encoding is independent of earlier calls, including failed ones', async () => {
   const maybeBad = fc.oneof(
     value,
     value.map((inner) => [inner, () => 1]),
   )
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(maybeBad, { maxLength: 5 }), value, (earlier, input) => {
       const used = createCborCodec<unknown>()
       for (const element of earlier) attempt(() => used.encode(element))
@@ -283,17 +283,22 @@ function isLooselyEqual(a: unknown, b: unknown): boolean {
 }
 
 // The decoder selects one of three algorithms by length.
-test.each([0, 20, 70])('a Unicode scalar value round-trips at both ends of %i other characters', (length) => {
-  const scalar = fc.oneof(fc.nat(0x7ff), fc.nat(0xd7ff), fc.integer({ min: 0xe000, max: 0x10ffff }))
-  const lengthBoundaries = [
-    0, 0x7f, 0x80, 0xff, 0x100, 0x7ff, 0x800, 0xd7ff, 0xe000, 0xffff, 0x10000, 0x10ffff,
-  ]
-  const [byteOrderMark, replacementCharacter] = [0xfeff, 0xfffd]
-  const examples = [...lengthBoundaries, byteOrderMark, replacementCharacter].map((code): [number] => [code])
-  const property = fc.property(scalar, (code) => {
-    const character = String.fromCodePoint(code)
-    const text = character + 'x'.repeat(length) + character
-    assert.deepEqual(codec.decode(codec.encode([text, text])), [text, text])
-  })
-  fc.assert(property, propertyParameters(1000, examples))
-})
+test.each([0, 20, 70])(
+  'a Unicode scalar value round-trips at both ends of %i other characters',
+  async (length) => {
+    const scalar = fc.oneof(fc.nat(0x7ff), fc.nat(0xd7ff), fc.integer({ min: 0xe000, max: 0x10ffff }))
+    const lengthBoundaries = [
+      0, 0x7f, 0x80, 0xff, 0x100, 0x7ff, 0x800, 0xd7ff, 0xe000, 0xffff, 0x10000, 0x10ffff,
+    ]
+    const [byteOrderMark, replacementCharacter] = [0xfeff, 0xfffd]
+    const examples = [...lengthBoundaries, byteOrderMark, replacementCharacter].map((code): [number] => [
+      code,
+    ])
+    const property = fc.property(scalar, (code) => {
+      const character = String.fromCodePoint(code)
+      const text = character + 'x'.repeat(length) + character
+      assert.deepEqual(codec.decode(codec.encode([text, text])), [text, text])
+    })
+    await fc.assert(property, propertyParameters(1000, examples))
+  },
+)

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { test } from 'vitest'
 import {
   decodeFrame,
@@ -15,8 +15,8 @@ const payload = fc.oneof(
   { weight: 1, arbitrary: fc.uint8Array({ minLength: 1000, maxLength: 9000 }) },
 )
 
-test('a payload round-trips under the same key', () => {
-  fc.assert(
+test('a payload round-trips under the same key', async () => {
+  await fc.assert(
     fc.property(key, payload, (storageKey, bytes) => {
       const { payload: read, error } = decodeFrame(storageKey, encodeFrame(storageKey, bytes))
       assert.equal(error, undefined)
@@ -26,8 +26,8 @@ test('a payload round-trips under the same key', () => {
   )
 })
 
-test('detects any single bit flip in the frame or key', () => {
-  fc.assert(
+test('detects any single bit flip in the frame or key', async () => {
+  await fc.assert(
     fc.property(key, payload, fc.nat(), (storageKey, bytes, position) => {
       const frame = encodeFrame(storageKey, bytes)
       const all = Buffer.concat([storageKey, frame])
@@ -42,11 +42,11 @@ test('detects any single bit flip in the frame or key', () => {
   )
 })
 
-test('detects any burst error of up to four bytes', () => {
+test('detects any burst error of up to four bytes', async () => {
   const burst = fc
     .uint8Array({ minLength: 1, maxLength: 4 })
     .filter((bytes) => bytes.some((byte) => byte !== 0))
-  fc.assert(
+  await fc.assert(
     fc.property(key, payload, fc.nat(), burst, (storageKey, bytes, position, corruption) => {
       const frame = encodeFrame(storageKey, bytes)
       // Stay within the payload, where CRC-32 detects every burst of up to 32 bits.
@@ -62,8 +62,8 @@ test('detects any burst error of up to four bytes', () => {
   )
 })
 
-test('detects a truncated or extended frame', () => {
-  fc.assert(
+test('detects a truncated or extended frame', async () => {
+  await fc.assert(
     fc.property(
       key,
       payload,
@@ -80,8 +80,8 @@ test('detects a truncated or extended frame', () => {
   )
 })
 
-test('detects a frame read under the wrong key', () => {
-  fc.assert(
+test('detects a frame read under the wrong key', async () => {
+  await fc.assert(
     fc.property(key, key, payload, (storageKey, other, bytes) => {
       fc.pre(Buffer.compare(storageKey, other) !== 0)
       assert.ok(decodeFrame(other, encodeFrame(storageKey, bytes)).error)
@@ -90,8 +90,8 @@ test('detects a frame read under the wrong key', () => {
   )
 })
 
-test('decodeFrame() never throws', () => {
-  fc.assert(
+test('decodeFrame() never throws', async () => {
+  await fc.assert(
     fc.property(key, fc.uint8Array({ maxLength: 40 }), (storageKey, bytes) => {
       const { payload: read, error } = decodeFrame(storageKey, bytes)
       assert.notEqual(read === undefined, error === undefined)
@@ -100,8 +100,8 @@ test('decodeFrame() never throws', () => {
   )
 })
 
-test('decodeFrameInPlace() agrees with decodeFrame() and does not copy', () => {
-  fc.assert(
+test('decodeFrameInPlace() agrees with decodeFrame() and does not copy', async () => {
+  await fc.assert(
     fc.property(key, payload, fc.nat(), fc.boolean(), (storageKey, bytes, position, isCorrupt) => {
       const frame = Buffer.from(encodeFrame(storageKey, bytes))
       if (isCorrupt)

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { test } from 'vitest'
 import { readU32, readU64, writeU32, writeU64 } from '../../../src/base/codec/index.ts'
 import { propertyParameters } from '../../support/property-parameters.ts'
@@ -13,8 +13,8 @@ function encode(value: number): Buffer {
   return bytes
 }
 
-test('writeU64() writes eight big-endian bytes', () => {
-  fc.assert(
+test('writeU64() writes eight big-endian bytes', async () => {
+  await fc.assert(
     fc.property(index, (value) => {
       const expected = Buffer.alloc(8)
       expected.writeBigUInt64BE(BigInt(value))
@@ -24,15 +24,15 @@ test('writeU64() writes eight big-endian bytes', () => {
   )
 })
 
-test('readU64() is the inverse of writeU64()', () => {
-  fc.assert(
+test('readU64() is the inverse of writeU64()', async () => {
+  await fc.assert(
     fc.property(index, (value) => assert.equal(readU64(encode(value), 0), value)),
     propertyParameters(2000),
   )
 })
 
-test('encoded integers sort in numeric order', () => {
-  fc.assert(
+test('encoded integers sort in numeric order', async () => {
+  await fc.assert(
     fc.property(index, index, (a, b) => {
       assert.equal(Buffer.compare(encode(a), encode(b)), Math.sign(a - b))
     }),
@@ -40,8 +40,8 @@ test('encoded integers sort in numeric order', () => {
   )
 })
 
-test('values of 2^53 and above never decode as safe integers', () => {
-  fc.assert(
+test('values of 2^53 and above never decode as safe integers', async () => {
+  await fc.assert(
     fc.property(fc.bigInt({ min: 2n ** 53n, max: 2n ** 64n - 1n }), (value) => {
       const bytes = Buffer.alloc(8)
       bytes.writeBigUInt64BE(value)
@@ -51,8 +51,8 @@ test('values of 2^53 and above never decode as safe integers', () => {
   )
 })
 
-test('a u32 round-trips at any offset without changing adjacent bytes', () => {
-  fc.assert(
+test('a u32 round-trips at any offset without changing adjacent bytes', async () => {
+  await fc.assert(
     fc.property(fc.nat({ max: 2 ** 32 - 1 }), fc.nat({ max: 4 }), (value, offset) => {
       const bytes = Buffer.alloc(8, 0xaa)
       const expected = Buffer.alloc(8, 0xaa)

@@ -42,18 +42,6 @@ test('verify tells apart directories whose file IDs differ only in their lowest 
   expect(await verifyStores(new Path(root))).toMatchObject([{ directory: 'a' }, { directory: 'b' }])
 })
 
-test('keeps writing on Windows if a path and its descriptor report different devices', () => {
-  vi.spyOn(process, 'platform', 'get').mockReturnValue('win32')
-  const disk = new SimulatedDisk()
-  const statSync = (path: string) => {
-    const stats = disk.statSync(path)
-    return stats && { ...stats, device: 7 }
-  }
-  using log = openLog('/log', { create: true, fileSystem: decorate(disk, { statSync }) })
-  log.writeSync([{ kind: 'append', entries: [Buffer.from('a')] }])
-  expect(log.durableIndex).toBe(1)
-})
-
 test('reopens on Windows without a failure while the last owner is still filling a file', async () => {
   const [fileSystem, onFailure] = [new SimulatedDisk({ rules: 'windows' }), vi.fn()]
   const open = () =>

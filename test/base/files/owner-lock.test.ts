@@ -1,6 +1,6 @@
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
-import { chmodSync, statSync, symlinkSync, writeFileSync } from 'node:fs'
+import { chmodSync, readFileSync, statSync, symlinkSync, writeFileSync } from 'node:fs'
 import Module from 'node:module'
 import { hostname } from 'node:os'
 import { join } from 'node:path'
@@ -279,6 +279,11 @@ test('acquire() locks if the package does not find its own binary, as on Alpine 
   expect(acquireError(directory)).toBeInstanceOf(LogLockedError)
   lock.release()
   expect(acquireError(directory)).toBeUndefined()
+})
+
+test.each(['x64', 'arm64'])('the addon for Linux on %s does not call fcntl64, which musl lacks', (arch) => {
+  const addon = `node_modules/fs-native-extensions/prebuilds/linux-${arch}/fs-native-extensions.node`
+  expect(readFileSync(addon).includes('fcntl64')).toBe(false)
 })
 
 test('acquire() on Deno throws without calling the addon, which would end the process', () => {

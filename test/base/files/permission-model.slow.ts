@@ -29,10 +29,7 @@ for (const [name, call] of Object.entries(calls))
   }
 `
 
-const flag = process.allowedNodeEnvironmentFlags.has('--permission')
-  ? '--permission'
-  : '--experimental-permission'
-const restricted = [flag, '--allow-fs-read=*', '--allow-fs-write=*']
+const restricted = ['--permission', '--allow-fs-read=*', '--allow-fs-write=*']
 
 function run(cwd: string, flags: readonly string[]): string[] {
   const args = [...flags, '--input-type=module', '--eval', program]

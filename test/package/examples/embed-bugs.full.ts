@@ -65,7 +65,7 @@ test.for(Object.entries(bugs))(
     writeFileSync(join(cwd, 'node.ts'), parts.join(replace))
     writeFileSync(join(cwd, 'search.ts'), searchScript)
 
-    const { stdout } = await execute(process.execPath, ['--import', 'tsx', 'search.ts'], { cwd, signal })
+    const { stdout } = await execute(process.execPath, ['search.ts'], { cwd, signal })
     expect(stdout).toMatch(violation)
   },
 )

@@ -25,7 +25,7 @@ const indexes = [
 const program = `
   import fs from 'node:fs'
   import { failpoints } from 'holdfast/failpoints'
-  import { importLog } from './import-log.mjs'
+  import { importLog } from './import-log.ts'
 
   let steps = Number(process.argv[2])
   const step = () => void (steps-- === 0 && process.kill(process.pid, 'SIGKILL'))
@@ -47,8 +47,8 @@ const program = `
 
 function createProject() {
   const cwd = newProject()
-  writeFileSync(join(cwd, 'import-log.mjs'), namedSnippet('docs/importing.md', 'import-log.ts'))
-  return { cwd, node: join(cwd, 'node'), load: () => import(join(cwd, 'import-log.mjs')) }
+  writeFileSync(join(cwd, 'import-log.ts'), namedSnippet('docs/importing.md', 'import-log.ts'))
+  return { cwd, node: join(cwd, 'node'), load: () => import(join(cwd, 'import-log.ts')) }
 }
 
 async function expectWholeNode(directory: string): Promise<void> {

@@ -20,7 +20,7 @@ const patience = { timeout: 120_000, interval: 50 }
 test('a follower catches up from the log and from a snapshot, and a new leader takes over', async ({
   signal,
 }) => {
-  const args = ['--import', 'tsx', 'examples/multi-paxos/main.ts']
+  const args = ['examples/multi-paxos/main.ts']
   const { stdout, stderr } = await execute(process.execPath, args, { signal })
   expect(stderr).toBe('')
   expect(stdout.trimEnd().split('\n')).toEqual([

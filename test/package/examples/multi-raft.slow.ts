@@ -18,7 +18,7 @@ import type { WorkerEvent } from './multi-raft-worker.ts'
 beforeAll(installExample, 600_000)
 
 test('the example creates a group again under the name of a removed one', async ({ signal }) => {
-  const { stdout } = await execute(process.execPath, ['--import', 'tsx', 'examples/multi-raft/main.ts'], {
+  const { stdout } = await execute(process.execPath, ['examples/multi-raft/main.ts'], {
     signal,
   })
   expect(stdout).toContain('after a restart, orders has 3 commands and no snapshot')
@@ -29,14 +29,7 @@ test('the example creates a group again under the name of a removed one', async 
 test('a node with 300 groups takes snapshots and restarts with 100 descriptors', async ({ signal }) => {
   const directory = join(temporaryDirectory(), 'node')
   SharedJournal.open(directory, { create: true }).close()
-  const worker = [
-    process.execPath,
-    '--import',
-    'tsx',
-    'test/package/examples/restart-worker.ts',
-    directory,
-    '300',
-  ]
+  const worker = [process.execPath, 'test/package/examples/restart-worker.ts', directory, '300']
   const { stdout, stderr } = await execute('sh', ['-c', 'ulimit -n 100 && exec "$@"', 'sh', ...worker], {
     signal,
   })
@@ -54,7 +47,7 @@ async function expectVerified(directory: string): Promise<string> {
  * the worker has recorded.
  */
 async function runAndKill(directory: string, seed: number): Promise<WorkerEvent[]> {
-  const args = ['--import', 'tsx', 'test/package/examples/multi-raft-worker.ts', directory, '200', `${seed}`]
+  const args = ['test/package/examples/multi-raft-worker.ts', directory, '200', `${seed}`]
   const child = spawn(process.execPath, args)
   const ended = Promise.all([text(child.stderr), once(child, 'exit')])
   try {

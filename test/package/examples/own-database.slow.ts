@@ -16,7 +16,6 @@ import {
   read,
   root,
   run as runExample,
-  toJavaScript,
 } from '../../support/document-examples.ts'
 import { testSeed } from '../../support/property-parameters.ts'
 import { isFullRun } from '../../support/repetitions.ts'
@@ -28,7 +27,7 @@ const killsPerStep = isFullRun ? 10 : 2
 beforeAll(installSqlite)
 
 test('the example resumes after a restart, and rebuilds a lost database', async () => {
-  const { stdout } = await execute(process.execPath, ['--import', 'tsx', 'examples/own-database/main.ts'])
+  const { stdout } = await execute(process.execPath, ['examples/own-database/main.ts'])
   expect(stdout.trimEnd().split('\n')).toEqual([
     'The database resumes after entry 0: empty',
     'An overdraft is rolled back: CHECK constraint failed: balance >= 0',
@@ -45,7 +44,7 @@ test('the program of docs/own-database.md runs on a copy of the machine', () => 
     join(project, 'node_modules/better-sqlite3'),
   )
   const [, machine] = /^cp node_modules\/holdfast\/(\S+) \.$/m.exec(read(page))
-  writeFileSync(join(project, 'sqlite-machine.js'), toJavaScript(read(machine)))
+  writeFileSync(join(project, 'sqlite-machine.ts'), read(machine))
   const [{ code }] = examples(page)
   expect(runExample(code, project)).toMatchObject({ status: 0, stdout: documentedOutput(page, code) })
 })
@@ -56,7 +55,7 @@ test('the program of docs/own-database.md runs on a copy of the machine', () => 
  */
 async function runUntilKilled(protocol: string, home: string, step: string, share: number) {
   const worker = 'test/package/examples/own-database-worker.ts'
-  const child = spawn(process.execPath, ['--import', 'tsx', worker, protocol, home])
+  const child = spawn(process.execPath, [worker, protocol, home])
   onTestFinished(() => void child.kill('SIGKILL'))
   const ended = Promise.all([once(child, 'close'), text(child.stderr)])
   let [lastStep, acknowledged, startedAt, durationMs] = ['', 0, Number.NaN, Number.NaN]

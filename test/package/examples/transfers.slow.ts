@@ -12,7 +12,7 @@ const info = { index: 9, term: 2, sha256: sha256Of(Buffer.concat([chunk, chunk, 
 const { signal } = new AbortController()
 
 async function load(file: string) {
-  const script = join(newProject(), 'snippet.mjs')
+  const script = join(newProject(), 'snippet.ts')
   writeFileSync(script, namedSnippet('docs/appendix/snapshots.md', file))
   const storage = RaftStorage.open(temporaryDirectory(), { create: true })
   onTestFinished(() => storage.close())

@@ -1,5 +1,5 @@
 /**
- * Records the fixture of a release: `npm run build:all && npx tsx test/package/formats/record.ts VERSION`.
+ * Records the fixture of a release: `npm run build:all && node test/package/formats/record.ts VERSION`.
  */
 import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -380,7 +380,7 @@ function recordWire(): void {
 }
 
 const [name] = process.argv.slice(2)
-if (name === undefined) throw new Error('Usage: npx tsx test/package/formats/record.ts VERSION')
+if (name === undefined) throw new Error('Usage: node test/package/formats/record.ts VERSION')
 const root = mkdtempSync(join(tmpdir(), 'holdfast-formats-'))
 process.chdir(root)
 try {

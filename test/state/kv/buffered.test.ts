@@ -1,5 +1,5 @@
 /** Tests that write buffering is invisible to readers. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
 import {
   applyModelEntries,
@@ -185,7 +185,7 @@ function createRow(key: number, value: string): Row {
 
 test('matches the model across flushes, flush failures and crashes', async () => {
   await fc.assert(
-    fc.asyncProperty(fc.nat(2 ** 32 - 1), (seed) => new History(seed).run(40)),
+    fc.property(fc.nat(2 ** 32 - 1), (seed) => new History(seed).run(40)),
     propertyParameters(20),
   )
 })
@@ -214,8 +214,8 @@ test('retries a recoverable flush failure after one second without further write
   await machine.close()
 })
 
-test('merges buffered and on-disk rows at any page size', () => {
-  fc.assert(
+test('merges buffered and on-disk rows at any page size', async () => {
+  await fc.assert(
     fc.property(
       fc.uniqueArray(fc.nat(11)),
       fc.uniqueArray(fc.tuple(fc.nat(11), fc.boolean()), { selector: ([key]) => key }),

@@ -1,5 +1,5 @@
 /** Checks that no command, however it was produced, can stop a store or make two stores differ. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { InvalidArgumentError } from '../../../src/base/index.ts'
 import { type Command, decodeCommand, encodeCommand } from '../../../src/state/kv/index.ts'
@@ -40,8 +40,8 @@ const mutated = fc.tuple(command, fc.nat(20), fc.nat(255)).map(([valid, offset, 
 })
 const payload = fc.oneof({ arbitrary: command.map(encodeCommand), weight: 4 }, mutated, fc.uint8Array())
 
-test('decodes every command that it agrees to encode', () => {
-  fc.assert(
+test('decodes every command that it agrees to encode', async () => {
+  await fc.assert(
     fc.property(command, (valid) => void expect(decodeCommand(encodeCommand(valid))).toEqual(valid)),
     propertyParameters(40),
   )
@@ -54,7 +54,7 @@ test('applies arbitrary bytes identically, regardless of backend, batch boundari
     elapsedMs: fc.nat(3),
     payloads: fc.array(payload, { maxLength: 4 }),
   })
-  const property = fc.asyncProperty(fc.array(entry, { minLength: 1 }), async (entries) => {
+  const property = fc.property(fc.array(entry, { minLength: 1 }), async (entries) => {
     const commands = []
     const results = []
     for (const { gap, elapsedMs, payloads } of entries) {

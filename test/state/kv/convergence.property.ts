@@ -1,6 +1,6 @@
 /** Checks that replicas of one log converge despite different backends and histories. */
 import { join } from 'node:path'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { applyModelEntries } from '../../../conformance/src/holdfast/subjects/state-machine-entries.ts'
 import type { ModelEntry } from '../../../conformance/src/holdfast/subjects/state-machine-model.ts'
@@ -49,7 +49,7 @@ async function applyThrough(replica: Replica, log: readonly ModelEntry[], index:
 
 test('replicas agree at each index regardless of batching, crashes, garbage collection and snapshots', async () => {
   await fc.assert(
-    fc.asyncProperty(fc.nat(2 ** 32 - 1), async (seed) => {
+    fc.property(fc.nat(2 ** 32 - 1), async (seed) => {
       const log = new LogGenerator(new SeededRandom(seed, 'log'), { index: 0, term: 0, clock: 0 }).entries(
         length,
       )

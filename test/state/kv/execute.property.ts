@@ -1,5 +1,5 @@
 /** What `execute` acknowledges is durable, whatever overlaps it, and an error says truly what was stored. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { FailpointRegistry } from '../../../failpoints/index.ts'
 import { ClosedError, type FailureEvent, WriteFailedError } from '../../../src/base/index.ts'
@@ -38,7 +38,7 @@ describe.each([
     )
     const unreached = new Set(['stored', 'absent', 'either'])
     const steps = fc.array(step, { minLength: 4, maxLength: 16, size: 'max' })
-    const property = fc.asyncProperty(steps, async (history) => {
+    const property = fc.property(steps, async (history) => {
       const { store, failpoints, reopen } = await start()
       const calls: Promise<unknown>[] = []
       const fates = new Map<string, string>()

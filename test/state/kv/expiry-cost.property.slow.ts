@@ -1,5 +1,5 @@
 /** Counts the reads that TTLs cause, and checks the cache and the background collection that limit them. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { FailpointRegistry } from '../../../failpoints/index.ts'
 import { SimulatedDisk } from '../../../src/disk/index.ts'
@@ -43,7 +43,7 @@ afterEach(() => {
   vi.restoreAllMocks()
 })
 
-test('a window of any size answers like the index', () => {
+test('a window of any size answers like the index', async () => {
   const step = fc.record({
     name: fc.constantFrom(...'abcdefg\xff'),
     expireAt: fc.option(fc.nat(5), { nil: undefined }),
@@ -63,7 +63,7 @@ test('a window of any size answers like the index', () => {
       expect(window.read(index, range, limit)).toEqual(index.expiries(range, limit))
     }
   })
-  fc.assert(property, propertyParameters(150))
+  await fc.assert(property, propertyParameters(150))
 })
 
 test('LMDB reads a few index entries per write, in any pattern of TTLs', async () => {
@@ -71,7 +71,7 @@ test('LMDB reads a few index entries per write, in any pattern of TTLs', async (
   const reads = vi.spyOn(LmdbTables.prototype, 'expiriesIn')
   const flag = fc.boolean()
   const pattern = fc.record({ renews: flag, isTied: flag, hasLock: flag, hasBacklog: flag, isWatched: flag })
-  const property = fc.asyncProperty(pattern, async ({ renews, isTied, hasLock, hasBacklog, isWatched }) => {
+  const property = fc.property(pattern, async ({ renews, isTied, hasLock, hasBacklog, isWatched }) => {
     await using store = await startStore(lmdbAdapter, { collectPerApply: 1 }, fastDirectory())
     const leases = puts('k', keys, (at) => (isTied ? keys : at + 9))
     await applyNext(store, [...leases, ...puts('old', hasBacklog ? 2 * keys : 0, () => 1)], { time: 0 })
@@ -104,7 +104,7 @@ describe.each(backends)('$name', (adapter) => {
   test.each(['batch', 'crash', 'stop', 'restore', 'failure'])(
     'collects in bounded steps when quiet after a %s',
     async (event) => {
-      const property = fc.asyncProperty(fc.integer({ min: 65, max: 400 }), async (count) => {
+      const property = fc.property(fc.integer({ min: 65, max: 400 }), async (count) => {
         const directory = fastDirectory()
         const failpoints = new FailpointRegistry()
         let store = await startStore(adapter, { failpoints }, directory)

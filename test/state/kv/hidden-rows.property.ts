@@ -1,5 +1,5 @@
 /** Checks that reads and the quota meet a hidden row about once, and that remembering it changes no answer. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { afterEach, describe, expect, type MockInstance, test, vi } from 'vitest'
 import { FilesBackend } from '../../../src/state/kv/file-state/files-backend.ts'
 import type { Command, KeyValueStore } from '../../../src/state/kv/index.ts'
@@ -47,7 +47,7 @@ const step = fc.record({ change, scans: fc.array(scan, { maxLength: 3 }), readsS
 describe.each(backends)('$name', (adapter) => {
   test('scans and sizes follow a model, whatever earlier calls have skipped', async () => {
     const steps = fc.array(step, { minLength: 15, maxLength: 30 })
-    const property = fc.asyncProperty(fc.constantFrom(0, 5), steps, async (collectPerApply, history) => {
+    const property = fc.property(fc.constantFrom(0, 5), steps, async (collectPerApply, history) => {
       await using store = await startStore(adapter, { collectPerApply }, fastDirectory())
       /** The expiry time of each key. */
       let model = new Map<number, number>()

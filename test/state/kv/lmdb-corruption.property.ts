@@ -3,7 +3,7 @@
 import { cpSync, readFileSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { buffer } from 'node:stream/consumers'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
 import { frameOverheadBytes } from '../../../src/base/codec/index.ts'
 import { CorruptionError } from '../../../src/base/index.ts'
@@ -140,7 +140,7 @@ test('a flipped bit in a key, a value or the expiry index never gives a wrong an
       { target: { kind: 'branchKey', ...range }, position: 0, bit: 0, written: Buffer.from('new') },
     ])
   await assertReaching(
-    fc.asyncProperty(flip, async ({ target: { kind, from, bytes }, position, bit, written }) => {
+    fc.property(flip, async ({ target: { kind, from, bytes }, position, bit, written }) => {
       const damaged = Buffer.from(intact)
       const offset = from + (position % bytes)
       damaged.writeUInt8(intact.readUInt8(offset) ^ (1 << bit), offset)
@@ -165,7 +165,7 @@ test('an outdated version of a row is neither sent in a snapshot nor passed by a
     const from = file.indexOf(value)
     return file.subarray(from - frameOverheadBytes - minPackedBytes, from + valueBytes)
   }
-  const overwrite = fc.asyncProperty(fc.constantFrom(...rows), async (row) => {
+  const overwrite = fc.property(fc.constantFrom(...rows), async (row) => {
     const value = Buffer.alloc(valueBytes, 'new')
     cpSync(original, directory, { recursive: true })
     {

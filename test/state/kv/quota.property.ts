@@ -1,5 +1,5 @@
 /** Compares quota decisions with the model, in states that hold many expired rows. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { applyModelEntries } from '../../../conformance/src/holdfast/subjects/state-machine-entries.ts'
 import {
@@ -33,7 +33,7 @@ test.each(backends)(
     const machine = await startStore(adapter, { collectPerApply: 0 })
     const unreached = new Set(['a refusal among many expired rows'])
     let view = emptyModelView
-    const property = fc.asyncProperty(batch, async ({ steps, collected }) => {
+    const property = fc.property(batch, async ({ steps, collected }) => {
       const entries: ModelEntry[] = []
       const codes: string[] = []
       for (const { command, elapsedMs } of steps) {

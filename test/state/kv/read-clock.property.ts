@@ -1,6 +1,6 @@
 /** Without an engine, reads follow the system's clock. With one, or with the caller's own time, they never do. */
 import { scheduler } from 'node:timers/promises'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest'
 import type { KeyValueStore } from '../../../src/state/kv/index.ts'
 import { applyNext } from '../../support/apply-next.ts'
@@ -44,7 +44,7 @@ describe.each(backends)('$name', (adapter) => {
     })
     const unreached = new Set(['expired while idle', 'expired after a restart', 'clock went back'])
     const steps = fc.array(step, { minLength: 10, maxLength: 30, size: 'max' })
-    const property = fc.asyncProperty(steps, async (history) => {
+    const property = fc.property(steps, async (history) => {
       const directory = fastDirectory()
       let store = await startStore(adapter, {}, directory)
       const expiries = new Map<string, number>()

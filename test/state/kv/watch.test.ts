@@ -1,5 +1,5 @@
 import { setImmediate } from 'node:timers/promises'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import {
   applyModelEntries,
@@ -101,7 +101,7 @@ async function mirror(events: AsyncIterable<WatchEvent>, random: SeededRandom): 
 
 test.each(backends)('the events of $name reproduce its contents at any buffer size', async (adapter) => {
   const machine = await startStore(adapter)
-  const property = fc.asyncProperty(fc.nat(), fc.constantFrom(1, 5000, 1e9), async (seed, maxBufferBytes) => {
+  const property = fc.property(fc.nat(), fc.constantFrom(1, 5000, 1e9), async (seed, maxBufferBytes) => {
     await machine.reset()
     const random = new SeededRandom(seed)
     const log = new LogGenerator(random, { index: 0, term: 0, clock: 0 })

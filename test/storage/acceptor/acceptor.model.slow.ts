@@ -1,5 +1,5 @@
 /** Longer histories than those of `acceptor.model.ts`, which must reach every rare state. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { assertReaching, propertyParameters } from '../../support/property-parameters.ts'
 import { histories, runHistory } from './history.ts'
@@ -11,17 +11,14 @@ test.each([
   [5, 20],
 ] as const)('%d acceptors agree, and catch up once the faults end', async (size, runs) => {
   const reached = new Set<RareState>()
-  const property = fc.asyncProperty(
-    histories(size),
-    async (history) => void (await runHistory(history, reached)),
-  )
+  const property = fc.property(histories(size), async (history) => void (await runHistory(history, reached)))
   await assertReaching(property, propertyParameters(runs), () =>
     rareStates.filter((state) => !reached.has(state)),
   )
 })
 
 test('a long history replays exactly', async () => {
-  const property = fc.asyncProperty(histories(3), async (history) => {
+  const property = fc.property(histories(3), async (history) => {
     expect(await runHistory(history, new Set())).toBe(await runHistory(history, new Set()))
   })
   await fc.assert(property, propertyParameters(5))

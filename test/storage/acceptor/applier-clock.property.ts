@@ -1,5 +1,5 @@
 /** The applier's clock under Paxos. `test/state/applier-clock.property.ts` has the same checks for Raft. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { beforeEach, expect, onTestFinished, test } from 'vitest'
 import { assertReaching, propertyParameters } from '../../support/property-parameters.ts'
 import { commit, elect, type Member, openMember, read, replicate, snapshotOf } from './fixtures.ts'
@@ -86,7 +86,7 @@ test('restarts, new leaders, replaced entries and installations shorten no TTL',
     maxLength: 30,
     size: 'max',
   })
-  const property = fc.asyncProperty(fc.boolean(), steps, async (wasWrong, history) => {
+  const property = fc.property(fc.boolean(), steps, async (wasWrong, history) => {
     const nodes = [await openMember(), await openMember(), await openMember()]
     const nodeAt = (at: number) => nodes[at % 3] as Member
     let leader = nodeAt(0)

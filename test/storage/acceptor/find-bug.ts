@@ -2,7 +2,7 @@
  * Runs the scenarios, and then the given number of histories, on the built package. Prints the first failure.
  */
 import { AssertionError } from 'node:assert'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { HoldfastError } from 'holdfast'
 import { histories, runHistory } from './history.ts'
 import { runScenario, scenarios } from './scenarios.ts'
@@ -11,7 +11,7 @@ const trials = [
   ...Object.entries(scenarios).map(([name, scenario]) => [`"${name}"`, () => runScenario(scenario)] as const),
   ...Array.from({ length: Number(process.argv[2]) }, (_, seed) => {
     const run = async () => {
-      for (const history of fc.sample(histories(seed % 3 === 2 ? 5 : 3), { seed, numRuns: 1 }))
+      for (const history of await fc.sample(histories(seed % 3 === 2 ? 5 : 3), { seed, numRuns: 1 }))
         await runHistory(history, new Set())
     }
     return [`history ${seed}`, run] as const

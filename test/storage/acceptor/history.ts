@@ -2,7 +2,7 @@
  * Generates histories of a cluster with faults, and runs them. Once the faults end, the cluster must agree.
  */
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { createRandom } from 'holdfast/internal'
 import { Cluster, type ClusterSettings, type Envelope } from './cluster.ts'
 import type { Node, RareState } from './node.ts'

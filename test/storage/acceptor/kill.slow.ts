@@ -13,7 +13,7 @@ import type { EntriesMessage } from 'holdfast/paxos'
 import { expect, onTestFinished, test } from 'vitest'
 import { createRandom } from '../../../failpoints/index.ts'
 import { run } from '../../cli/command.ts'
-import { compileProgram, type Program } from '../../support/program.ts'
+import { type Program, prepareProgram } from '../../support/program.ts'
 import { testSeed } from '../../support/property-parameters.ts'
 import { isFullRun } from '../../support/repetitions.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
@@ -84,7 +84,7 @@ async function checkNode(directory: string, acknowledged: Acknowledged): Promise
 
 test(`an acceptor on LMDB survives SIGKILL in each of its steps (seed ${testSeed})`, async () => {
   const folder = 'test/storage/acceptor'
-  const program = await compileProgram([`${folder}/kill-child.ts`, `${folder}/kill-history.ts`])
+  const program = await prepareProgram([`${folder}/kill-child.ts`, `${folder}/kill-history.ts`])
   const directory = temporaryDirectory()
   const random = createRandom(testSeed)
   for (let kills = 0; kills < killsPerStep; kills++)

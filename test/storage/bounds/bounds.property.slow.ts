@@ -26,7 +26,7 @@ import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import type { Readable } from 'node:stream'
 import { text } from 'node:stream/consumers'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import {
   type LogStore,
@@ -36,7 +36,7 @@ import {
   WriteFailedError,
 } from '../../../src/api/holdfast.ts'
 import { SimulatedDisk } from '../../../src/disk/index.ts'
-import { compileProgram } from '../../support/program.ts'
+import { prepareProgram } from '../../support/program.ts'
 import { propertyParameters } from '../../support/property-parameters.ts'
 import { removeDirectory, temporaryDirectory } from '../../support/temporary-directory.ts'
 import type { Habit, Reading, Shape } from './shape.ts'
@@ -132,8 +132,8 @@ test.each([
   ['shared', 2],
   ['lmdb', 1],
 ] as const)('the %s backend keeps its bounds under any load', async (backend, runs) => {
-  const worker = await compileProgram(['test/storage/bounds/worker.ts'])
-  const property = fc.asyncProperty(fc.noBias(shapeFor(backend)), async (shape) => {
+  const worker = await prepareProgram(['test/storage/bounds/worker.ts'])
+  const property = fc.property(fc.noBias(shapeFor(backend)), async (shape) => {
     const directory = temporaryDirectory()
     const child = worker.spawn([directory, JSON.stringify(shape)])
     const [output, errors, [code]] = await Promise.all([
@@ -164,7 +164,7 @@ function fill(logs: readonly LogStore[], entries: readonly Uint8Array[]): number
     }
 }
 
-test('a shared journal on a full disk gets back most of the space of the logs that leave or trim', () => {
+test('a shared journal on a full disk gets back most of the space of the logs that leave or trim', async () => {
   const shape = fc.record({
     // From the thirtieth log on, the segments grow.
     count: fc.constantFrom(20, 40, 60, 80),
@@ -191,5 +191,5 @@ test('a shared journal on a full disk gets back most of the space of the logs th
     )
     assert(accepted >= freed / 2, `${freed} commits were freed, but only ${accepted} fit`)
   })
-  fc.assert(property, propertyParameters(8))
+  await fc.assert(property, propertyParameters(8))
 })

@@ -17,7 +17,7 @@ import { startWatchdog } from '../../../conformance/src/core/watchdog.ts'
 import { Path } from '../../../src/base/files/index.ts'
 import { root } from '../../support/document-examples.ts'
 import type { SourceEdit } from '../../support/mutation.ts'
-import { compileProgram, type Program } from '../../support/program.ts'
+import { type Program, prepareProgram } from '../../support/program.ts'
 import { testSeed } from '../../support/property-parameters.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
 import { canMountExt4, fillUp, mountExt4 } from '../../support/tmpfs.ts'
@@ -380,7 +380,7 @@ function sizeOfFiles(directory: string): number {
 }
 
 export async function runLarge(options: LargeRunOptions): Promise<void> {
-  const program = await compileProgram(
+  const program = await prepareProgram(
     ['test/storage/large/worker.ts', 'test/storage/large/expected.ts'],
     options.edits,
   )

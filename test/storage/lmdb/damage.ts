@@ -7,7 +7,7 @@ import type { Readable } from 'node:stream'
 import { expect } from 'vitest'
 import type { LogOp } from '../../../src/api/holdfast.ts'
 import { LmdbEnvironment, openLmdbLogIn } from '../../../src/api/lmdb.ts'
-import { compileProgram } from '../../support/program.ts'
+import { prepareProgram } from '../../support/program.ts'
 import { fastDirectory } from '../../support/temporary-directory.ts'
 import type { Damage, Job } from './damage-worker.ts'
 
@@ -71,7 +71,7 @@ export async function expectNoWrongAnswer(
   subject: Subject,
   select: (file: Buffer) => Damage[],
 ): Promise<void> {
-  const program = await compileProgram(['test/storage/lmdb/damage-worker.ts'])
+  const program = await prepareProgram(['test/storage/lmdb/damage-worker.ts'])
   const job = { ...(await create(subject)), scratch: fastDirectory() }
   const damages = select(readFileSync(join(job.original, 'data.mdb')))
   const outcomes: string[] = []

@@ -5,12 +5,12 @@ import { join } from 'node:path'
 import type { Readable } from 'node:stream'
 import { text } from 'node:stream/consumers'
 import { describe, expect, test } from 'vitest'
-import { compileProgram } from '../../support/program.ts'
+import { prepareProgram } from '../../support/program.ts'
 import { isStraceMissing, readCalls, strace } from '../../support/strace.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
 
 async function trace(way: string, inject: readonly string[] = []) {
-  const program = await compileProgram(['test/storage/lmdb/macos-worker.ts'])
+  const program = await prepareProgram(['test/storage/lmdb/macos-worker.ts'])
   const recording = join(temporaryDirectory(), 'calls')
   const child = program.spawn(
     [temporaryDirectory(), way],

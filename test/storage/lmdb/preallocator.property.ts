@@ -1,5 +1,5 @@
 /** The estimates must cover every transaction, or a full disk would leave it in doubt instead of rejecting it. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import type { LogOp, LogStore } from '../../../src/api/holdfast.ts'
 import { LmdbEnvironment, openLmdbLogIn } from '../../../src/api/lmdb.ts'
@@ -28,7 +28,7 @@ function change({ firstIndex, nextIndex }: LogStore, kind: string, entries: Uint
 
 test('leaves the reserve unused after every transaction', async () => {
   const history = fc.noBias(fc.array(work, { minLength: 1, maxLength: 12, size: 'max' }))
-  const property = fc.asyncProperty(history, async (steps) => {
+  const property = fc.property(history, async (steps) => {
     using environment = LmdbEnvironment.open(fastDirectory(), { create: true })
     const database = environment.openDatabase('keys', { create: true })
     const logs = Array.from({ length: 100 }, (_, at) => openLmdbLogIn(environment, `${at}`, { create: true }))

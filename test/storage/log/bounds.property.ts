@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { test } from 'vitest'
 import { CompactedError, LogGapError } from '../../../src/base/index.ts'
 import type { LogBounds } from '../../../src/storage/log/bounds.ts'
@@ -52,10 +52,10 @@ function property<Args extends [unknown, ...unknown[]]>(
   name: string,
   ...args: [...{ [K in keyof Args]: fc.Arbitrary<Args[K]> }, (...args: Args) => void]
 ): void {
-  test(name, () => {
+  test(name, async () => {
     const check = args.pop() as (...args: Args) => void
     const arbitraries = args as unknown as [fc.Arbitrary<unknown>]
-    fc.assert(
+    await fc.assert(
       fc.property(fc.tuple(...arbitraries), (values) => check(...(values as unknown as Args))),
       propertyParameters(200),
     )

@@ -1,5 +1,5 @@
 /** A backend lends the bytes of its entries, so whatever a caller gets must be a copy with a buffer of its own. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { SimulatedDisk } from '../../../src/api/disk.ts'
 import { createCborCodec, openSharedLog, SharedJournal } from '../../../src/api/holdfast.ts'
@@ -25,7 +25,7 @@ const read = fc.record({
 const ownsMemory = (bytes?: Uint8Array) => bytes !== undefined && bytes.buffer.byteLength === bytes.length
 
 describe.for(Object.entries(logBackends))('%s', ([, open]) => {
-  test('changing or transferring an entry affects no other entry and no later read', () => {
+  test('changing or transferring an entry affects no other entry and no later read', async () => {
     const history = fc.array(fc.oneof(commit, read, read), { maxLength: 40, size: 'max' })
     const property = fc.property(history, (steps) => {
       const { log, owner } = open()
@@ -54,7 +54,7 @@ describe.for(Object.entries(logBackends))('%s', ([, open]) => {
       }
       expect(kept.findIndex(([actual, expected]) => !expected.equals(actual))).toBe(-1)
     })
-    fc.assert(property, propertyParameters(60))
+    await fc.assert(property, propertyParameters(60))
   })
 
   test('every other read of a log returns memory of its own', () => {

@@ -1,5 +1,5 @@
 /** A write stores the bytes that it was given, whatever happens to the caller's buffers or to the packer's memory. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { FailpointRegistry } from '../../../failpoints/index.ts'
 import {
@@ -229,7 +229,7 @@ test.for(['Raft', 'Paxos'] as const)(
   },
 )
 
-test('packed entries keep their bytes while the memory grows, and fill their chunks', () => {
+test('packed entries keep their bytes while the memory grows, and fill their chunks', async () => {
   const size = fc.constantFrom(0, 1, 300, 8188, 8189, 16_380, 16_381, 70_000)
   const property = fc.property(
     fc.array(fc.array(size), { minLength: 1, maxLength: 3 }),
@@ -259,5 +259,5 @@ test('packed entries keep their bytes while the memory grows, and fill their chu
       }
     },
   )
-  fc.assert(property, propertyParameters(30))
+  await fc.assert(property, propertyParameters(30))
 })

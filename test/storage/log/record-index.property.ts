@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { test } from 'vitest'
 import { type EntryRecord, RecordIndex } from '../../../src/storage/log/shared/record-index.ts'
 import { propertyParameters } from '../../support/property-parameters.ts'
@@ -9,7 +9,7 @@ const step = fc.tuple(
   fc.constantFrom(1, 2, 63, 64, 65, 200),
 )
 
-test('the index of records matches an array, across its blocks and at any log index', () => {
+test('the index of records matches an array, across its blocks and at any log index', async () => {
   const property = fc.property(
     fc.constantFrom(0, 2 ** 32 - 100, 2 ** 53 - 10_000),
     fc.array(step),
@@ -38,5 +38,5 @@ test('the index of records matches an array, across its blocks and at any log in
       }
     },
   )
-  fc.assert(property, propertyParameters(30))
+  await fc.assert(property, propertyParameters(30))
 })

@@ -5,7 +5,7 @@
 import { cpSync } from 'node:fs'
 import { join } from 'node:path'
 import { crc32 } from 'node:zlib'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test, vi } from 'vitest'
 import { SimulatedDisk } from '../../../src/api/disk.ts'
 import {
@@ -147,7 +147,7 @@ async function failEachAllocation<Store extends Closable>(script: Script<Store>,
 
 function testScript<Store extends Closable>(name: string, script: Script<Store>): void {
   test(`${name} survives each failed allocation`, async () => {
-    const property = fc.asyncProperty(fc.nat(), (seed) => failEachAllocation(script, seed))
+    const property = fc.property(fc.nat(), (seed) => failEachAllocation(script, seed))
     await fc.assert(property, { ...propertyParameters(1), numRuns: 1, endOnFailure: true })
   })
 }

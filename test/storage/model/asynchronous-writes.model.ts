@@ -1,7 +1,7 @@
 /** What the asynchronous calls promise beyond their effect: when they resolve, and which thread does the I/O. */
 
 import { setImmediate } from 'node:timers/promises'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { bytesCodec, type LogOp, openLog, SharedJournal } from '../../../src/api/holdfast.ts'
 import { decorate, type FileSystem } from '../../../src/base/files/index.ts'
@@ -45,53 +45,48 @@ test('write and defer never flush or fill a file on the event loop, except to en
     bytes: fc.constantFrom(10, 3000, 5000, 40_000, 300_000),
     pause: fc.constantFrom('none', 'tick', 'durable'),
   })
-  const property = fc.asyncProperty(
-    fc.nat(),
-    segmentSize,
-    steps(step),
-    async (seed, segmentBytes, history) => {
-      const disk = modelDisk({ seed })
-      const blocking: string[] = []
-      const log = openLog('/log', {
-        fileSystem: recordBlockingCalls(disk, blocking),
-        segmentBytes,
-        create: true,
-      })
-      blocking.length = 0
-      const writes: Promise<void>[] = []
-      for (const [at, { kind, bytes, pause }] of history.entries()) {
-        const value = Buffer.alloc(bytes, at)
-        const ops: Record<typeof kind, LogOp[]> = {
-          append: [{ kind: 'append', entries: [value] }],
-          value: [{ kind: 'setMeta', key: 'value', value }],
-          deferredValue: [],
-          newKeys: [0, 1, 2].map((key) => ({
-            kind: 'setMeta',
-            key: `${at}.${key}`,
-            value: value.subarray(0, 4000),
-          })),
-          trim: [{ kind: 'trim', upTo: log.nextIndex }],
-        }
-        const [reserveBytes, earlier] = [reserveBytesOf(disk), blocking.length]
-        if (kind === 'deferredValue') log.defer([{ kind: 'setMeta', key: 'value', value }])
-        writes.push(log.write(ops[kind]))
-        // The reserve fills new files and flushes their directory, after the pending values and segments.
-        if (reserveBytesOf(disk) !== reserveBytes)
-          for (const call of blocking.splice(earlier))
-            expect(call).toMatch(/log([\\/](new-[\da-f-]+|value-\d+))?$/)
-        if (pause === 'tick') await setImmediate()
-        else if (pause === 'durable') await Promise.all(writes)
+  const property = fc.property(fc.nat(), segmentSize, steps(step), async (seed, segmentBytes, history) => {
+    const disk = modelDisk({ seed })
+    const blocking: string[] = []
+    const log = openLog('/log', {
+      fileSystem: recordBlockingCalls(disk, blocking),
+      segmentBytes,
+      create: true,
+    })
+    blocking.length = 0
+    const writes: Promise<void>[] = []
+    for (const [at, { kind, bytes, pause }] of history.entries()) {
+      const value = Buffer.alloc(bytes, at)
+      const ops: Record<typeof kind, LogOp[]> = {
+        append: [{ kind: 'append', entries: [value] }],
+        value: [{ kind: 'setMeta', key: 'value', value }],
+        deferredValue: [],
+        newKeys: [0, 1, 2].map((key) => ({
+          kind: 'setMeta',
+          key: `${at}.${key}`,
+          value: value.subarray(0, 4000),
+        })),
+        trim: [{ kind: 'trim', upTo: log.nextIndex }],
       }
-      await Promise.all(writes)
-      expect(blocking).toEqual([])
-      using recovered = openLog('/log', { fileSystem: disk.crash() })
-      expect(recovered.nextIndex).toBe(log.nextIndex)
-      expect(
-        Buffer.compare(recovered.getMeta('value') ?? Buffer.of(), log.getMeta('value') ?? Buffer.of()),
-      ).toBe(0)
-      log.close()
-    },
-  )
+      const [reserveBytes, earlier] = [reserveBytesOf(disk), blocking.length]
+      if (kind === 'deferredValue') log.defer([{ kind: 'setMeta', key: 'value', value }])
+      writes.push(log.write(ops[kind]))
+      // The reserve fills new files and flushes their directory, after the pending values and segments.
+      if (reserveBytesOf(disk) !== reserveBytes)
+        for (const call of blocking.splice(earlier))
+          expect(call).toMatch(/log([\\/](new-[\da-f-]+|value-\d+))?$/)
+      if (pause === 'tick') await setImmediate()
+      else if (pause === 'durable') await Promise.all(writes)
+    }
+    await Promise.all(writes)
+    expect(blocking).toEqual([])
+    using recovered = openLog('/log', { fileSystem: disk.crash() })
+    expect(recovered.nextIndex).toBe(log.nextIndex)
+    expect(
+      Buffer.compare(recovered.getMeta('value') ?? Buffer.of(), log.getMeta('value') ?? Buffer.of()),
+    ).toBe(0)
+    log.close()
+  })
   const growsBehindValue = (['value', 'newKeys'] as const).map((kind) => ({
     kind,
     bytes: 5000 as const,
@@ -107,7 +102,7 @@ test('ordinary Raft and Paxos writes never flush on the event loop', async () =>
     bytes: fc.constantFrom(10, 3000, 5000, 300_000),
     isAwaited: fc.boolean(),
   })
-  const property = fc.asyncProperty(fc.nat(), fc.boolean(), steps(step), async (seed, isShared, history) => {
+  const property = fc.property(fc.nat(), fc.boolean(), steps(step), async (seed, isShared, history) => {
     const disk = modelDisk({ seed })
     const blocking: string[] = []
     const options = { fileSystem: recordBlockingCalls(disk, blocking), create: true }
@@ -167,27 +162,22 @@ test('ordinary Raft and Paxos writes never flush on the event loop', async () =>
 test('overlapping writes that fill the disk are rejected without poisoning the log', async () => {
   const step = fc.record({ isValue: fc.boolean(), bytes: fc.constantFrom(10, 5000, 100_000, 450_000) })
   const freeBytes = fc.integer({ min: 0, max: 1_500_000 })
-  const property = fc.asyncProperty(
-    segmentSize,
-    freeBytes,
-    steps(step),
-    async (segmentBytes, free, history) => {
-      const disk = new SimulatedDisk()
-      using log = openLog('/log', { fileSystem: disk, segmentBytes, create: true })
-      await disk.idle()
-      disk.capacityBytes = disk.usedBytes + free
-      const writes = history.map(({ isValue, bytes }, at) => {
-        const value = Buffer.alloc(bytes)
-        return log.write([
-          isValue ? { kind: 'setMeta', key: `${at}`, value } : { kind: 'append', entries: [value] },
-        ])
-      })
-      for (const write of await Promise.allSettled(writes))
-        if (write.status === 'rejected')
-          expect(write.reason).toMatchObject({ reason: 'no_space', inDoubt: false })
-      await log.write([{ kind: 'setMeta', key: 'vote', value: Buffer.from('a') }])
-    },
-  )
+  const property = fc.property(segmentSize, freeBytes, steps(step), async (segmentBytes, free, history) => {
+    const disk = new SimulatedDisk()
+    using log = openLog('/log', { fileSystem: disk, segmentBytes, create: true })
+    await disk.idle()
+    disk.capacityBytes = disk.usedBytes + free
+    const writes = history.map(({ isValue, bytes }, at) => {
+      const value = Buffer.alloc(bytes)
+      return log.write([
+        isValue ? { kind: 'setMeta', key: `${at}`, value } : { kind: 'append', entries: [value] },
+      ])
+    })
+    for (const write of await Promise.allSettled(writes))
+      if (write.status === 'rejected')
+        expect(write.reason).toMatchObject({ reason: 'no_space', inDoubt: false })
+    await log.write([{ kind: 'setMeta', key: 'vote', value: Buffer.from('a') }])
+  })
   await fc.assert(
     property,
     propertyParameters(10, [
@@ -292,7 +282,7 @@ test.each(Object.entries(nodes))(
       ticks: fc.nat(2),
       calls: fc.subarray([...laterCalls]),
     })
-    const property = fc.asyncProperty(fc.nat(), steps(step), async (seed, history) => {
+    const property = fc.property(fc.nat(), steps(step), async (seed, history) => {
       const disk = modelDisk({ seed, delayTicks: 3 })
       const node = open(disk)
       const replies: Promise<{ round: number; crashed: SimulatedDisk }>[] = []
@@ -318,7 +308,7 @@ test("Raft's durable entry survives a power failure, and is never one that the l
     offset: fc.integer({ min: -2, max: 2 }),
     ticks: fc.constantFrom(0, 0, 2, 20),
   })
-  const property = fc.asyncProperty(fc.nat(), steps(step), async (seed, history) => {
+  const property = fc.property(fc.nat(), steps(step), async (seed, history) => {
     const disk = modelDisk({ seed, delayTicks: 3 })
     using storage = RaftStorage.open('/node', { fileSystem: disk, create: true })
     storage.attachStateMachine({ durableApplied: () => ({ index: Number.MAX_SAFE_INTEGER, term: 0 }) })

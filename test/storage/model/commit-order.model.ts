@@ -1,7 +1,7 @@
 /** The order between the logs of a shared journal, on which splitting a group relies. */
 import assert from 'node:assert/strict'
 import { setImmediate } from 'node:timers/promises'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { test } from 'vitest'
 import {
   type LogOp,
@@ -33,7 +33,7 @@ const summarize = (logs: Iterable<LogStore>): string =>
 
 test('a crash keeps a prefix of the commits of all logs', async () => {
   const history = fc.noBias(fc.array(step, { maxLength: 30, size: 'max' }))
-  const property = fc.asyncProperty(fc.nat(), history, async (seed, steps) => {
+  const property = fc.property(fc.nat(), history, async (seed, steps) => {
     const fileSystem = modelDisk({ seed, delayTicks: seed % 3 })
     const journal = SharedJournal.open('/journal', { fileSystem, create: true, segmentBytes: 32_768 })
     const logs = new Map<string, LogStore>()

@@ -1,7 +1,7 @@
 /** Changes the limit on open files while a log is busy. That may reject or delay a write, but never poison the log. */
 
 import { setImmediate } from 'node:timers/promises'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { SimulatedDisk } from '../../../src/api/disk.ts'
 import { type LogOp, openLog } from '../../../src/api/holdfast.ts'
@@ -39,7 +39,7 @@ function opsOf({ content, bytes }: { content: string; bytes: number }, at: numbe
 test('a lack of descriptors rejects or delays a write, and poisons nothing', async () => {
   const unreached = new Set(['rejected', 'delayed'])
   const history = fc.noBias(fc.array(step, { maxLength: 30, size: 'max' }))
-  const property = fc.asyncProperty(fc.nat(), history, async (seed, steps) => {
+  const property = fc.property(fc.nat(), history, async (seed, steps) => {
     const disk = modelDisk({ seed, delayTicks: seed % 3 })
     const log = openLog('/log', { fileSystem: disk, segmentBytes: 4096, create: true })
     let limit = Number.POSITIVE_INFINITY
@@ -82,7 +82,7 @@ test('a lack of descriptors rejects or delays a write, and poisons nothing', asy
 test('a log that is closed without free descriptors keeps its lock only while its I/O lasts', async () => {
   const history = fc.noBias(fc.array(fc.record(writeFields), { minLength: 1, maxLength: 4 }))
   const ending = fc.constantFrom('close', 'abort')
-  const property = fc.asyncProperty(fc.nat(), history, ending, async (seed, steps, end) => {
+  const property = fc.property(fc.nat(), history, ending, async (seed, steps, end) => {
     const disk = modelDisk({ seed, delayTicks: seed % 3 })
     const log = openLog('/log', { fileSystem: disk, segmentBytes: 4096, create: true })
     const calls: Promise<void>[] = []

@@ -1,5 +1,5 @@
 /** Compares the failure that a log reports with a model of the operations that are not durable yet. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { FailpointRegistry } from '../../../failpoints/index.ts'
 import { type FailureEvent, reportFailure } from '../../../src/base/index.ts'
@@ -16,7 +16,7 @@ const step = fc.record({
 test('a failure is reported once, with the operations that it held', async () => {
   const history = fc.tuple(fc.array(step, { maxLength: 8 }), fc.constantFrom('writeSync', 'write'))
   await fc.assert(
-    fc.asyncProperty(history, async ([steps, last]) => {
+    fc.property(history, async ([steps, last]) => {
       const events: FailureEvent[] = []
       const observer = { onFailure: (event: FailureEvent) => void events.push(event) }
       const failpoints = new FailpointRegistry()

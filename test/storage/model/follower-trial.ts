@@ -11,7 +11,7 @@
  * - Every error is Holdfast's own, names the injected error as its cause, and does not blame the replica.
  */
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { createRandom } from '../../../failpoints/index.ts'
 import type { DiskCall, SimulatedDisk } from '../../../src/api/disk.ts'
@@ -97,7 +97,7 @@ export function testFollower<
         leader: await protocol.runLeader(machine),
         reached: new Set<RareState | State>(),
       }
-      const property = fc.asyncProperty(fc.noShrink(fc.noBias(fc.nat())), async (seed) => {
+      const property = fc.property(fc.noShrink(fc.noBias(fc.nat())), async (seed) => {
         // Every second scenario gets the rules of Windows.
         const trial = new Trial(protocol, scenario, setup, seed + at)
         await trial.run()

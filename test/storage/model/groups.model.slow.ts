@@ -4,7 +4,7 @@
  * power failure. The next session starts from one of those outcomes.
  */
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { test } from 'vitest'
 import { HoldfastError, SharedJournal } from '../../../src/api/holdfast.ts'
 import { Path } from '../../../src/base/files/index.ts'
@@ -90,7 +90,7 @@ function wholeLife(name: string) {
 
 test('no group sees the data of another, and no file of a removed group stays', async () => {
   const history = fc.noBias(fc.array(session, { minLength: 2, maxLength: 3 }))
-  const property = fc.asyncProperty(fc.noShrink(fc.nat()), history, async (seed, sessions) => {
+  const property = fc.property(fc.noShrink(fc.nat()), history, async (seed, sessions) => {
     let start: Outcome = { disk: modelDisk({ seed }), lives: new Map() }
     SharedJournal.open(directory, { fileSystem: start.disk, create: true, segmentBytes: 32_768 }).close()
     for (const { steps, killAt } of sessions) {

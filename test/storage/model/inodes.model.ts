@@ -1,5 +1,5 @@
 /** A disk without inodes is full, although it reports free space. Only creating a file reveals that. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import type { SimulatedDisk } from '../../../src/api/disk.ts'
 import {
@@ -80,7 +80,7 @@ async function expectLargerSegment(open: Open, disk: SimulatedDisk, ops: LogOp[]
 test.each(Object.entries(journals))('without inodes, %s rejects writes, and still votes', async (_, open) => {
   const unreached = new Set(['append', 'largeAppend', 'largeValue', 'keys', 'in doubt'])
   const history = fc.noBias(fc.array(step, { maxLength: 30, size: 'max' }))
-  const property = fc.asyncProperty(fc.nat(), history, async (seed, steps) => {
+  const property = fc.property(fc.nat(), history, async (seed, steps) => {
     const disk = modelDisk({ seed })
     let store = open(disk)
     store.log.writeSync([set('snapshot', 5000)])

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { CorruptionError, type LogStore } from '../../../src/api/holdfast.ts'
 import type { SetMetaOp } from '../../../src/storage/log/index.ts'
 

@@ -1,7 +1,7 @@
 /** Properties of the journal that need longer or denser histories than the general models produce. */
 
 import { setImmediate } from 'node:timers/promises'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { Draw, seeded } from '../../../conformance/src/core/draw.ts'
 import { type LogOp, type LogStore, openLog, WriteFailedError } from '../../../src/api/holdfast.ts'
@@ -30,7 +30,7 @@ const hasRecycledFile = (directory: Path): boolean =>
   )
 const segmentSize = fc.constantFrom(4096, 16_384, 65_536)
 
-test('a read returns the latest write as a copy, regardless of earlier reads', () => {
+test('a read returns the latest write as a copy, regardless of earlier reads', async () => {
   const step = fc.record({
     kind: fc.constantFrom(
       'append',
@@ -94,7 +94,7 @@ test('a read returns the latest write as a copy, regardless of earlier reads', (
           expect(String(Buffer.concat(cold.read(index, index + 1))).trim()).toBe(model[index])
     },
   )
-  fc.assert(property, propertyParameters(10))
+  await fc.assert(property, propertyParameters(10))
 })
 
 test('salvage applies exactly the whole commits that are intact and not part of a torn tail', async () => {
@@ -106,7 +106,7 @@ test('salvage applies exactly the whole commits that are intact and not part of 
   })
   const batches = fc.array(fc.array(commit, { minLength: 1, maxLength: 3 }), { minLength: 1, maxLength: 6 })
   const segmentBytes = fc.constantFrom(256 * 1024, 1024 * 1024)
-  const property = fc.asyncProperty(fc.nat(), segmentBytes, batches, async (seed, segmentBytes, batches) => {
+  const property = fc.property(fc.nat(), segmentBytes, batches, async (seed, segmentBytes, batches) => {
     const running = new SimulatedDisk()
     using log = openLog('/log', { fileSystem: running, segmentBytes, create: true })
     const history: { batch: number; from: number; texts: string[]; vote: string | undefined }[] = []
@@ -219,7 +219,7 @@ test('salvage applies exactly the whole commits that are intact and not part of 
   )
 })
 
-test('replacements that split the log into many ranges never block a vote on a full disk', () => {
+test('replacements that split the log into many ranges never block a vote on a full disk', async () => {
   const property = fc.property(
     segmentSize,
     fc.nat(20),
@@ -241,7 +241,7 @@ test('replacements that split the log into many ranges never block a vote on a f
       for (let round = 0; round < 200; round++) log.writeSync([setMeta('vote', 300)])
     },
   )
-  fc.assert(property, propertyParameters(10))
+  await fc.assert(property, propertyParameters(10))
 })
 
 test('a full disk never blocks votes, trims, close or reopen', async () => {
@@ -275,7 +275,7 @@ test('a full disk never blocks votes, trims, close or reopen', async () => {
       rejections += 1
     }
   }
-  const property = fc.asyncProperty(
+  const property = fc.property(
     fc.nat(),
     // By default, the first segments are smaller than the reserve files.
     fc.option(segmentSize, { nil: undefined, freq: 3 }),
@@ -427,7 +427,7 @@ test('a full disk never blocks votes, trims, close or reopen', async () => {
   )
 })
 
-test('disk usage is proportional to the data, however much metadata there is', () => {
+test('disk usage is proportional to the data, however much metadata there is', async () => {
   const property = fc.property(
     segmentSize,
     fc.nat(30),
@@ -441,7 +441,7 @@ test('disk usage is proportional to the data, however much metadata there is', (
       expect(disk.usedBytes).toBeLessThan(4 * commits * (bytes + 100) + 20 * (keys * 4000 + segmentBytes))
     },
   )
-  fc.assert(property, propertyParameters(10))
+  await fc.assert(property, propertyParameters(10))
 })
 
 // Commits of one size line up with the records that a recycled file still holds, which makes those plausible.
@@ -462,7 +462,7 @@ test('a recycled segment yields none of its old records', async () => {
     count: fc.integer({ min: 1, max: 40 }),
   })
   const reached = new Set<string>()
-  const property = fc.asyncProperty(fc.nat(), steps(step, 40), async (seed, history) => {
+  const property = fc.property(fc.nat(), steps(step, 40), async (seed, history) => {
     let disk = modelDisk({ seed })
     const open = () => openLog('/log', { fileSystem: disk, segmentBytes: 4096, create: true })
     let log = open()
@@ -524,7 +524,7 @@ test('a discarded commit never reappears, even if recovery itself fails', async 
   const round = fc.record({ writes: fc.integer({ min: 1, max: 4 }), failingFlush: fc.nat(6) })
   const texts = (log: LogStore) =>
     Array.from(log.entries(), ({ value }) => Buffer.from(value).toString().trim())
-  const property = fc.asyncProperty(fc.nat(), steps(round, 30), async (seed, rounds) => {
+  const property = fc.property(fc.nat(), steps(round, 30), async (seed, rounds) => {
     let disk = modelDisk({ seed })
     const open = () => openLog('/log', { fileSystem: disk, segmentBytes: 4096, create: true })
     let written: string[] = []

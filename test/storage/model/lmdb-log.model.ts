@@ -1,7 +1,7 @@
 /** Compares LMDB logs that share an environment with journals, under group commits, long truncations and removals. */
 import { join } from 'node:path'
 import { crc32 } from 'node:zlib'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { FailpointRegistry } from '../../../failpoints/index.ts'
 import { type LogOp, type LogStore, MemoryLog } from '../../../src/api/holdfast.ts'
@@ -53,7 +53,7 @@ const step = fc.record({
 
 test('LMDB logs read their staged commits, and share one transaction for them', async () => {
   const history = fc.noBias(fc.array(step, { maxLength: 60, size: 'max' }))
-  const property = fc.asyncProperty(history, async (steps) => {
+  const property = fc.property(history, async (steps) => {
     let environment = openEnvironment()
     using _ = { [Symbol.dispose]: () => environment.close() }
     const journals = { a: new MemoryLog(), b: new MemoryLog() }

@@ -1,7 +1,7 @@
 /** Compares a store with its model under crashes, I/O errors, full disks and corruption. */
 
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { test } from 'vitest'
 import { recorded, type Source, seeded } from '../../../conformance/src/core/draw.ts'
 import type { Action } from '../../../conformance/src/core/oracle.ts'
@@ -40,7 +40,7 @@ export function testOnSimulatedDisk({
   rare = [],
 }: ModelTest): void {
   test.for(Object.entries(stored))(`the ${name} matches its model when %s`, async ([, history]) => {
-    const property = fc.asyncProperty(seed, async (runSeed) => {
+    const property = fc.property(seed, async (runSeed) => {
       assertNoViolation(await replayOnSimulatedDisk(subject as AnySubject, runSeed, history))
     })
     await fc.assert(property, propertyParameters(2))
@@ -48,7 +48,7 @@ export function testOnSimulatedDisk({
 
   test(`the ${name} matches its model on a simulated disk`, async () => {
     const totals = new Map<string, number>()
-    const property = fc.asyncProperty(seed, history, async (runSeed, steps) => {
+    const property = fc.property(seed, history, async (runSeed, steps) => {
       const result = await runOnSimulatedDisk(subject as AnySubject, runSeed, steps.map(seeded))
       assertNoViolation(result)
       for (const [counter, count] of Object.entries(result.coverage))
@@ -77,7 +77,7 @@ export function testOnRealFiles(
 ): void {
   test.for(Object.entries(stored))(`the ${name} matches its model when %s`, async ([, actions]) => {
     assert(subject)
-    const property = fc.asyncProperty(fc.constant(actions), async () => {
+    const property = fc.property(fc.constant(actions), async () => {
       const result = await runInProcess(subject, (_, at) => actions[at])
       assertNoViolation(result)
     })
@@ -87,7 +87,7 @@ export function testOnRealFiles(
   test(`the ${name} matches its model on real files`, async () => {
     assert(subject)
     const steps = fc.noBias(fc.array(faultyStep, { maxLength: 80, size: 'max' }))
-    const property = fc.asyncProperty(
+    const property = fc.property(
       steps,
       fc.noBias(fc.integer({ min: 1, max: 9 })),
       async (calls, lastFault) => {

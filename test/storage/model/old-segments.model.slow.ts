@@ -1,5 +1,4 @@
-import { setImmediate } from 'node:timers/promises'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { Draw, seeded } from '../../../conformance/src/core/draw.ts'
 import { openLog } from '../../../src/api/holdfast.ts'
@@ -12,7 +11,7 @@ import { readIfIntact, setMeta, steps } from './journal-fixtures.ts'
 
 test('corruption in an old segment loses only the entries of its record, and brings back none', async () => {
   const step = fc.record({ removed: fc.nat(2), added: fc.nat(2), isAtomic: fc.boolean() })
-  const property = fc.asyncProperty(fc.nat(), steps(step, 12), async (seed, history) => {
+  const property = fc.property(fc.nat(), steps(step, 12), async (seed, history) => {
     const disk = new SimulatedDisk()
     const model: string[] = []
     using log = openLog('/log', { fileSystem: disk, segmentBytes: 4096, create: true })
@@ -48,8 +47,7 @@ test('corruption in an old segment loses only the entries of its record, and bri
     }
   })
   await fc.assert(
-    // A simulated disk stays in memory while it has calls pending, and those need turns of the event loop.
-    property.afterEach(() => setImmediate()),
+    property,
     propertyParameters(10, [
       // Finds 'a corrupt length hides later records'.
       [

@@ -9,7 +9,7 @@
  */
 import assert from 'node:assert/strict'
 import { crc32 } from 'node:zlib'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import type { DiskCall, DiskFault, SimulatedDisk } from '../../../src/api/disk.ts'
 import {
@@ -356,7 +356,7 @@ describe.each(Object.entries(journals))('%s', (name, open) => {
   const chosen = casesToRun(possible, ([work]) => repetitions.includes(`${name}: ${work}`))
   test.each(chosen)('loses nothing when a call overtakes %s', async (_, work) => {
     // The seed only chooses between the rules of POSIX and those of Windows, so more runs would find nothing.
-    const property = fc.asyncProperty(fc.noShrink(fc.nat()), (seed) => enumerate(open, work, seed))
+    const property = fc.property(fc.noShrink(fc.nat()), (seed) => enumerate(open, work, seed))
     await fc.assert(property, propertyParameters(0.1))
   })
 })

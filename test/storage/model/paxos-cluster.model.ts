@@ -13,7 +13,7 @@
 import assert from 'node:assert/strict'
 import { json } from 'node:stream/consumers'
 import { setImmediate } from 'node:timers/promises'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { test } from 'vitest'
 import type { SimulatedDisk } from '../../../src/api/disk.ts'
 import { HoldfastError } from '../../../src/api/holdfast.ts'
@@ -462,7 +462,7 @@ const storedHistories: Record<string, Step[]> = {
 }
 
 test('no chosen entry is lost when messages are repeated, late and reordered', async () => {
-  const property = fc.asyncProperty(
+  const property = fc.property(
     fc.array(step, { maxLength: 40, size: 'max' }),
     fc.nat(),
     async (steps, seed) => {

@@ -3,7 +3,7 @@
  * in the log, snapshot files and a state on disk. Checks what docs/appendix/paxos.md promises.
  */
 import { createHash } from 'node:crypto'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { SimulatedDisk } from '../../../src/api/disk.ts'
 import {
@@ -47,7 +47,7 @@ function compactAtomically(storage: Storage, index: number): void {
   ])
 }
 
-test('Paxos compaction in separate calls keeps every decided entry, in any order', () => {
+test('Paxos compaction in separate calls keeps every decided entry, in any order', async () => {
   const rounds = fc.array(round, { maxLength: 12, size: 'max' })
   const property = fc.property(order, rounds, (names, history) => {
     let log = new MemoryLog()
@@ -107,7 +107,7 @@ test('Paxos compaction in separate calls keeps every decided entry, in any order
       ])
     }
   })
-  fc.assert(property, propertyParameters(100))
+  await fc.assert(property, propertyParameters(100))
 })
 
 test('a node that changes between kinds of snapshots never starts without its trimmed entries', async () => {
@@ -116,7 +116,7 @@ test('a node that changes between kinds of snapshots never starts without its tr
     /** The entries that are decided before the step. */
     count: fc.nat(2),
   })
-  const property = fc.asyncProperty(fc.array(step, { maxLength: 10 }), fc.nat(), async (steps, seed) => {
+  const property = fc.property(fc.array(step, { maxLength: 10 }), fc.nat(), async (steps, seed) => {
     let disk = modelDisk({ seed })
     const open = (): Storage =>
       PaxosStorage.open('/node', { fileSystem: disk, create: true, segmentBytes: 32_768 })
@@ -179,7 +179,7 @@ test('a node that changes between kinds of snapshots never starts without its tr
 })
 
 test('a trim relies only on a durable file, wherever SIGKILL has ended its compaction', async () => {
-  const property = fc.asyncProperty(fc.nat(), async (seed) => {
+  const property = fc.property(fc.nat(), async (seed) => {
     // Only a group leaves its snapshots unflushed when it opens.
     const open = (fileSystem: SimulatedDisk): Storage =>
       PaxosStorage.openShared(

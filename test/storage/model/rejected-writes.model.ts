@@ -1,6 +1,6 @@
 /** Callers that go on writing before they know that a write was rejected, or although they know. */
 import { setImmediate } from 'node:timers/promises'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { FailpointRegistry } from '../../../failpoints/index.ts'
 import { bytesCodec, type LogStore } from '../../../src/api/holdfast.ts'
@@ -56,7 +56,7 @@ describe.for(Object.entries(logBackends))('in %s', ([, open]) => {
         ticks: fc.constantFrom(0, 0, 1, 2, 10),
       })
       const burst = fc.record({ steps: fc.array(step, { maxLength: 8 }), usesAwait: fc.boolean() })
-      const property = fc.asyncProperty(fc.array(burst, { minLength: 1, maxLength: 4 }), async (bursts) => {
+      const property = fc.property(fc.array(burst, { minLength: 1, maxLength: 4 }), async (bursts) => {
         const failpoints = new FailpointRegistry()
         const { log, owner } = open(failpoints)
         using _ = owner
@@ -118,7 +118,7 @@ describe.for(Object.entries(logBackends))('in %s', ([, open]) => {
       catchesUp: fc.boolean(),
     })
     const unreached = new Set(['append entry', 'commit entry'])
-    const property = fc.asyncProperty(fc.array(leader, { minLength: 2, maxLength: 6 }), async (leaders) => {
+    const property = fc.property(fc.array(leader, { minLength: 2, maxLength: 6 }), async (leaders) => {
       const failpoints = new FailpointRegistry()
       const { log, owner } = open(failpoints)
       using _ = owner

@@ -4,7 +4,7 @@
  */
 
 import { text } from 'node:stream/consumers'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { flushDirectorySync, Path } from '../../../src/base/files/index.ts'
 import {
@@ -38,7 +38,7 @@ function ignoreRefusal(error: unknown): void {
 }
 
 test('removal spares what recovery needs, and nothing obsolete', async () => {
-  const property = fc.asyncProperty(fc.nat(), fc.boolean(), history, async (seed, isOnDisk, steps) => {
+  const property = fc.property(fc.nat(), fc.boolean(), history, async (seed, isOnDisk, steps) => {
     const disk = modelDisk({ seed })
     const directory = new Path('/node/snapshots', disk)
     const ids = () => listSnapshotNames(directory).directories.filter(parseSnapshotId).sort()

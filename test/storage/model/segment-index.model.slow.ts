@@ -1,7 +1,6 @@
 /** The index in a seal is only a hint: whatever it says, no entry is lost, wrong or reported as corrupt. */
 import assert from 'node:assert/strict'
-import { setImmediate } from 'node:timers/promises'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { test } from 'vitest'
 import { Draw, seeded } from '../../../conformance/src/core/draw.ts'
 import { FailpointRegistry } from '../../../failpoints/index.ts'
@@ -148,12 +147,9 @@ async function build(kind: LogKind, draw: Draw): Promise<Store> {
 
 const seed = fc.noShrink(fc.noBias(fc.nat()))
 
-/** A simulated disk stays in memory while it has calls pending, and those need turns of the event loop. */
-const forEachSeed = (run) => fc.asyncProperty(seed, run).afterEach(() => setImmediate())
-
 test.for(['log', 'shared journal'] as const)('no index costs a %s an entry', async (kind) => {
   const unreached = new Set(['a wrong index'])
-  const property = forEachSeed(async (runSeed) => {
+  const property = fc.property(seed, async (runSeed) => {
     const draw = new Draw(seeded(runSeed))
     const { disk, contents } = await build(kind, draw)
     assert.deepEqual(wrongIndexesIn(kind, disk), [])
@@ -187,7 +183,7 @@ test.for(['log', 'shared journal'] as const)('no index costs a %s an entry', asy
 
 test('a rewrite loses nothing to a wrong index', async () => {
   const kind = 'shared journal'
-  const property = forEachSeed(async (runSeed) => {
+  const property = fc.property(seed, async (runSeed) => {
     const draw = new Draw(seeded(runSeed))
     const built = new Store(kind, new SimulatedDisk())
     // Each segment has a few large records of one quiet log, so its rewrite takes several steps.
@@ -216,7 +212,7 @@ test('a rewrite loses nothing to a wrong index', async () => {
 test('an original is given up only for an intact copy', async () => {
   const unreached = new Set(['an original and its copy in sealed segments'])
   const kind = 'shared journal'
-  const property = forEachSeed(async (runSeed) => {
+  const property = fc.property(seed, async (runSeed) => {
     const draw = new Draw(seeded(runSeed))
     const store = new Store(kind, new SimulatedDisk())
     for (let round = 0; round < 30; round++) {

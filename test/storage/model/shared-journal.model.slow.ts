@@ -5,7 +5,7 @@
 
 import assert from 'node:assert/strict'
 import { setImmediate } from 'node:timers/promises'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { test } from 'vitest'
 import { Draw, seeded } from '../../../conformance/src/core/draw.ts'
 import { FailpointRegistry } from '../../../failpoints/index.ts'
@@ -558,7 +558,7 @@ test('the logs of a shared journal match their models', async () => {
     'a poisoned journal',
     'a detected corruption',
   ])
-  const property = fc.asyncProperty(seed, history, async (runSeed, steps) => {
+  const property = fc.property(seed, history, async (runSeed, steps) => {
     const run = new Run(runSeed, unreached)
     for (const step of steps) await run.step(step)
     await run.finish()

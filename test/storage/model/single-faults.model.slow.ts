@@ -4,7 +4,7 @@
  */
 import { buffer } from 'node:stream/consumers'
 import { setImmediate } from 'node:timers/promises'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { SimulatedDisk } from '../../../src/api/disk.ts'
 import { HoldfastError, openLog, type StoreObserver } from '../../../src/api/holdfast.ts'
@@ -157,7 +157,7 @@ test.each(Object.entries(subjects))(
       pause: fc.constantFrom('none', 'none', 'tick', 'durable'),
     })
     const history = fc.noBias(fc.array(step, { minLength: 1, maxLength, size: 'max' }))
-    const property = fc.asyncProperty(history, async (steps) => {
+    const property = fc.property(history, async (steps) => {
       let failing = 0
       while (await run(open, steps, failing)) failing += 1
       expect(failing).toBeGreaterThan(0)

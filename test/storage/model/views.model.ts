@@ -1,5 +1,5 @@
 /** A view reads through the page cache, so it can see commits that a power failure takes back. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import {
   type LogOp,
@@ -50,7 +50,7 @@ test.for(Object.entries(journals))(
   'what a view of %s calls durable survives a power failure',
   async ([, { open, view }]) => {
     const history = fc.array(step, { minLength: 3, maxLength: 8 })
-    const property = fc.asyncProperty(fc.nat(), history, async (seed, steps) => {
+    const property = fc.property(fc.nat(), history, async (seed, steps) => {
       const disk = new SimulatedDisk({ seed })
       const { log, close } = open(disk)
       const moments: [visible: SimulatedDisk, surviving: SimulatedDisk][] = []

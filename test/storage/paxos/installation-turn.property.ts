@@ -1,5 +1,5 @@
 /** An engine that keeps the length of its log in a variable appends all the time, and installs a snapshot. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { SimulatedDisk } from '../../../src/api/disk.ts'
 import { SharedJournal } from '../../../src/api/holdfast.ts'
@@ -18,7 +18,7 @@ const engines = fc.record({
 
 test('no append comes between the move of the log and the result of the installation', async () => {
   const snapshot = await leaderSnapshot(1, 'x'.repeat(1000))
-  const property = fc.asyncProperty(engines, async ({ seed, delayTicks, isShared, waitsFor, hops }) => {
+  const property = fc.property(engines, async ({ seed, delayTicks, isShared, waitsFor, hops }) => {
     const options = { fileSystem: new SimulatedDisk({ seed, delayTicks }), create: true }
     using journal = isShared ? SharedJournal.open('/node', options) : undefined
     using storage: Storage = journal

@@ -1,6 +1,6 @@
 /** Checks that Paxos storage stays recoverable under random crashes and calls, including invalid calls. */
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { createCborCodec } from '../../../src/base/codec/index.ts'
 import { HoldfastError, InvalidArgumentError } from '../../../src/base/index.ts'
@@ -176,7 +176,7 @@ function startEngine(storage: PaxosStorage<string, string>, maxBytes: number): v
 
 test('an engine can start after a crash at any point in any history of accepted calls', async () => {
   let [calls, accepted] = [0, 0]
-  const property = fc.asyncProperty(
+  const property = fc.property(
     fc.array(draw, { maxLength: 30 }),
     fc.nat({ max: 9 }),
     fc.boolean(),
@@ -229,7 +229,7 @@ test('an engine can start after a crash at any point in any history of accepted 
   expect(accepted / calls).toBeGreaterThan(0.5)
 })
 
-test('ballots compare by their fields in order, unless a wire format has omitted one', () => {
+test('ballots compare by their fields in order, unless a wire format has omitted one', async () => {
   const names = ['configId', 'n', 'priority', 'pid'] as const
   const ballot = fc.record({ configId: fc.nat(2), n: fc.nat(2), priority: fc.nat(2), pid: fc.nat(2) })
   const property = fc.property(ballot, ballot, fc.constantFrom(...names), (left, right, omitted) => {
@@ -239,5 +239,5 @@ test('ballots compare by their fields in order, unless a wire format has omitted
     expect(() => compareBallots(malformed, right)).toThrow(InvalidArgumentError)
     expect(() => compareBallots(right, malformed)).toThrow(InvalidArgumentError)
   })
-  fc.assert(property, propertyParameters(50))
+  await fc.assert(property, propertyParameters(50))
 })

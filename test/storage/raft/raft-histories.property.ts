@@ -1,6 +1,6 @@
 /** Checks that Raft storage stays recoverable under random crashes and calls, including invalid calls. */
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { HoldfastError, type LogId } from '../../../src/base/index.ts'
 import { MemoryLog } from '../../../src/storage/log/index.ts'
@@ -189,7 +189,7 @@ async function startEngine(storage: RaftStorage): Promise<void> {
 test('an engine can start after a crash at any point in any history of accepted calls', async () => {
   let [calls, accepted] = [0, 0]
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       fc.array(call, { minLength: 1, maxLength: 30 }),
       fc.nat({ max: 9 }),
       async (drawnCalls, flushDraw) => {

@@ -1,7 +1,7 @@
 /** An entry with a stored index and term is skipped only if it is the stored entry. */
 import { isDeepStrictEqual } from 'node:util'
 import { deserialize, serialize } from 'node:v8'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { type Codec, createCborCodec } from '../../../src/api/holdfast.ts'
 import { MemoryLog } from '../../../src/storage/log/index.ts'
@@ -26,7 +26,7 @@ const meaningOf = ({ kind, tag = 0, data = new Uint8Array() }: RaftEntry<unknown
 describe.for(Object.entries(logBackends))('in %s', ([, open]) => {
   test('an acknowledged entry is in the log, and a true repeat is harmless', async () => {
     const save = fc.record({ back: fc.nat(2), contents: fc.array(content, { minLength: 1, maxLength: 2 }) })
-    const property = fc.asyncProperty(fc.array(save, { maxLength: 40, size: 'max' }), async (saves) => {
+    const property = fc.property(fc.array(save, { maxLength: 40, size: 'max' }), async (saves) => {
       const { log, owner } = open()
       using _ = owner
       const deps = { log, snapshots: new MemorySnapshotStore() }

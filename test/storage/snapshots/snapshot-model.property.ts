@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { mkdtempSync, readdirSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { test } from 'vitest'
 import { FailpointRegistry } from '../../../failpoints/index.ts'
 import { SnapshotStore, type SnapshotWriter } from '../../../src/storage/snapshots/index.ts'
@@ -154,7 +154,7 @@ class Harness {
 
 test('the store matches the model after any sequence of operations', async () => {
   await fc.assert(
-    fc.asyncProperty(fc.array(step, { maxLength: 25 }), async (steps) => {
+    fc.property(fc.array(step, { maxLength: 25 }), async (steps) => {
       const directory = mkdtempSync(join(tmpdir(), 'holdfast-test-'))
       try {
         const harness = new Harness(directory)

@@ -5,13 +5,13 @@ import type { Readable } from 'node:stream'
 import { text } from 'node:stream/consumers'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { failureReasons } from '../../../src/base/index.ts'
-import { compileProgram } from '../../support/program.ts'
+import { prepareProgram } from '../../support/program.ts'
 import { casesToRun } from '../../support/repetitions.ts'
 import { isStraceMissing, strace } from '../../support/strace.ts'
 import { fastDirectory } from '../../support/temporary-directory.ts'
 
 async function run(scenario: string, prefix: (home: string) => readonly string[]) {
-  const [program, home] = [await compileProgram(['test/storage/system-errors/worker.ts']), fastDirectory()]
+  const [program, home] = [await prepareProgram(['test/storage/system-errors/worker.ts']), fastDirectory()]
   const child = program.spawn([scenario, home], ['env', 'UV_THREADPOOL_SIZE=1', ...prefix(home)])
   onTestFinished(() => void child.kill('SIGKILL'))
   const [output, stderr] = await Promise.all([

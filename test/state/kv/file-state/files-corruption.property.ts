@@ -2,7 +2,7 @@
 
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { Path } from '../../../../src/base/files/index.ts'
 import { CorruptionError } from '../../../../src/base/index.ts'
@@ -33,7 +33,7 @@ test('detects a flipped bit in any file, except in the last write', async () => 
   const needed = filesIn(directory).filter((name) => /^(segment|checkpoint)-/.test(name))
   expect(journal.sequence - recoveryPoint.from.sequence).toBeGreaterThan(1)
   await fc.assert(
-    fc.asyncProperty(fc.constantFrom(...needed), fc.nat(), fc.nat(7), async (name, where, bit) => {
+    fc.property(fc.constantFrom(...needed), fc.nat(), fc.nat(7), async (name, where, bit) => {
       const path = join(directory, name)
       const before = readFileSync(path)
       const changed = Buffer.from(before)

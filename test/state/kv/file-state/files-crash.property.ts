@@ -1,7 +1,7 @@
 /** Simulates SIGKILL by copying the files at each failpoint, and checks that every copy recovers. */
 import { copyFileSync, mkdirSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { builtInSites } from '../../../../failpoints/index.ts'
 import type { Command } from '../../../../src/state/kv/commands/command.ts'
@@ -172,7 +172,7 @@ const step: fc.Arbitrary<Step> = fc.oneof(
 test('recovers the last synced state or a later one in random histories', async () => {
   const histories = fc.array(step, { minLength: 1, maxLength: 20 })
   await fc.assert(
-    fc.asyncProperty(histories, async (steps) => void (await check(steps))),
+    fc.property(histories, async (steps) => void (await check(steps))),
     propertyParameters(5),
   )
 })

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { crc32 } from '../../../../src/base/codec/index.ts'
 import { type Row, stringToKey } from '../../../../src/state/kv/commands/values.ts'
@@ -72,8 +72,8 @@ function fill(keys: readonly string[], rowsPerPage: number, tree = new RowTree()
   return tree
 }
 
-test('a tree and its copies match a sorted Map', () => {
-  fc.assert(
+test('a tree and its copies match a sorted Map', async () => {
+  await fc.assert(
     fc.property(
       fc.array(fc.tuple(key, valueBytes), { size: 'max', maxLength: 1000 }),
       fc.array(step, { size: 'max', maxLength: 1500 }),

@@ -49,6 +49,8 @@ const interpreter =
 const goRuntime =
   /^(syscall|runtime|internal|os|io|bufio|bytes|strings|sync|time|fmt|log|path|reflect|encoding|compress|archive|hash|golang\.org\/x\/sys|holdfast\/conformance)[./]/
 const rustOrCppRuntime = /^<*(&(mut )?)?(std|core|alloc|__gnu_cxx)::|^<\w+ as (std|core)::|^_start$/
+/** What the Rust compiler generates to call a function pointer or a closure. */
+const rustShim = / as core::ops::function::Fn\w*<.*>>::call\w*(::\{shim[^}]*\})?$/
 
 export function parseNativeFrames(stack: readonly string[]): Frame[] {
   const frames: Frame[] = []
@@ -58,7 +60,7 @@ export function parseNativeFrames(stack: readonly string[]): Frame[] {
     if (frames.length === maxFrames || interpreter.test(basename(binary)) || name.startsWith('std::rt::'))
       break
     if (name === '' || systemLibrary.test(basename(binary))) continue
-    if (goRuntime.test(name) || rustOrCppRuntime.test(name)) continue
+    if ([goRuntime, rustOrCppRuntime, rustShim].some((runtime) => runtime.test(name))) continue
     if (!trusted.has(binary)) trusted.set(binary, hasSymbolTable(binary))
     if (trusted.get(binary)) frames.push({ function: name })
   }

@@ -106,7 +106,9 @@ test('names the functions of a Rust store behind the line protocol', () => {
     '--effort=0.02',
     '--bail',
   ])
-  expect(findings[0]?.call?.frames[0], output).toEqual({ function: 'store::Store::set' })
+  expect(findings[0]?.call?.frames, output).toEqual(
+    ['<store::Store>::set', 'store::handle', 'store::main'].map((name) => ({ function: name })),
+  )
 })
 
 test('names the functions of a Go store behind the line protocol', () => {

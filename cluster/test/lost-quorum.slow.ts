@@ -23,9 +23,9 @@ forProtocol('raft', (protocol, test) => {
   test.each(casesToRun(['file', 'lmdb'] as const, (backend) => backend === 'lmdb'))(
     `a survivor with %s state keeps every write that it has stored (seed ${testSeed})`,
     async (backend) => {
-      const [[writes = 0, isLeader] = []] = fc
-        .sample(fc.tuple(fc.integer({ min: 100, max: 400 }), fc.boolean()), { seed: testSeed, numRuns: 2 })
-        .slice(backend === 'file' ? 0 : 1)
+      const scenario = fc.tuple(fc.integer({ min: 100, max: 400 }), fc.boolean())
+      const scenarios = await fc.sample(scenario, { seed: testSeed, numRuns: 2 })
+      const [writes, isLeader] = scenarios[backend === 'file' ? 0 : 1]
       const home = temporaryDirectory()
       const addresses = new Map<number, string>()
       for (const id of [1, 2, 3, 11, 12, 13]) addresses.set(id, await freeAddress())

@@ -1,17 +1,25 @@
 """A store that changes files in the ways that node:fs lacks. It keeps its values in memory."""
-import contextlib, fcntl, json, os, sys
+import contextlib, ctypes, fcntl, json, os, sys
 
 FICLONE = 0x40049409
+libc = ctypes.CDLL(None, use_errno=True)
 
 
 def create(name):
     return os.open(name, os.O_RDWR | os.O_CREAT | os.O_TRUNC, dir_fd=directory)
 
 
+def copy_file_range(source, target, length):
+    """The portable builds of Python lack os.copy_file_range."""
+    offset = ctypes.byref(ctypes.c_int64(0))
+    if libc.copy_file_range(source, offset, target, None, ctypes.c_size_t(length), 0) < 0:
+        raise OSError(code := ctypes.get_errno(), os.strerror(code))
+
+
 def change_files():
     # Each copy is longer than the one before, so that a limit on the size of files can cut it short.
     os.sendfile(create("sent"), source, 0, 100)
-    os.copy_file_range(source, create("copied"), 1 << 20, 0)
+    copy_file_range(source, create("copied"), 1 << 20)
     with contextlib.suppress(OSError):
         fcntl.ioctl(create("cloned"), FICLONE, source)
     unnamed = os.open(".", os.O_RDWR | os.O_TMPFILE, dir_fd=directory)

@@ -55,11 +55,12 @@ function change(code: string) {
 }
 
 test.each([
-  'pwritev(f, [b"n", b"ew"], -1, RWF_DSYNC)',
+  // The portable builds of Python lack pwritev2 and copy_file_range.
+  'RWF_DSYNC = 2; n = ctypes.c_char_p; c.pwritev2(f, (n * 4)(b"n", n(1), b"ew", n(2)), 2, ctypes.c_int64(-1), RWF_DSYNC)',
   'write(f, b"new"); c.mmap.restype = p = ctypes.c_void_p; c.msync(p(c.mmap(0, 3, mmap.PROT_READ, mmap.MAP_SHARED, f, 0)), 3, 4)',
   'write(f, b"new"); c.syncfs(d)',
   'read(f, 1); write(dup(f), b"ew"); pwrite(f, b"n", 0); fdatasync(f)',
-  'copy_file_range(open("other", 0), f, 3); fsync(f)',
+  'c.copy_file_range(open("other", 0), None, f, None, 3, 0); fsync(f)',
   'sendfile(f, open("other", 0), 0, 3); fsync(f)',
   'c.renameat2(d, b"data", d, b"other", 2); fsync(d)',
   't = open(".", O_TMPFILE | O_RDWR); write(t, b"new"); fsync(t); unlink("data"); link(f"/proc/self/fd/{t}", "data", dst_dir_fd=d); fsync(d)',

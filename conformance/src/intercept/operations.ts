@@ -18,6 +18,7 @@ const {
   lstatSync,
   opendirSync,
   readdirSync,
+  rmdirSync,
   rmSync,
   statSync,
 } = fs
@@ -66,10 +67,7 @@ export const operations: Readonly<Record<string, FileFunction>> = {
   link: (calls, from, to) => calls.link(from, to),
   symlink: (calls, target, path, type) => calls.symlink(target, path, type),
   unlink: (calls, path) => calls.remove('unlink', path),
-  rmdir: (calls, path, options) =>
-    options?.recursive && statSync(path).isDirectory()
-      ? rm(calls, path, options)
-      : calls.remove('rmdir', path),
+  rmdir,
   rm,
   mkdir: (calls, path, options) =>
     options?.recursive
@@ -170,8 +168,20 @@ function* readFile(
   given?: GivenOptions,
 ): Operation<Buffer | string> {
   const options = toOptions(given, 'r')
-  const bytes = yield* withFile(calls, file, options, (descriptor) => calls.readToEnd(descriptor))
+  const read = yield* withFile(calls, file, options, (descriptor) => calls.readToEnd(descriptor))
+  const { buffer } = Object(given)
+  const bytes = buffer === undefined ? read : copyInto(buffer, read)
   return Buffer.isEncoding(`${options.encoding}`) ? bytes.toString(options.encoding ?? undefined) : bytes
+}
+
+/** Implements the option `buffer` of `readFile`. */
+function copyInto(buffer: Data | ((size: number) => Data), bytes: Buffer): Buffer {
+  const target = toBytes(typeof buffer === 'function' ? buffer(bytes.length) : buffer)
+  if (target.length < bytes.length) {
+    const message = `A buffer of ${target.length} bytes is smaller than the file size of ${bytes.length} bytes`
+    throw Object.assign(new TypeError(message), { code: 'ERR_INVALID_ARG_VALUE' })
+  }
+  return target.subarray(0, bytes.copy(target))
 }
 
 function writeFile(
@@ -231,6 +241,12 @@ function copyFile(calls: SystemCalls, from: Path, to: Path, flags = 0): Operatio
       }
     })
   })
+}
+
+function* rmdir(calls: SystemCalls, path: Path, options?: { readonly recursive?: boolean }): Operation<void> {
+  // Let Node.js word its refusal of the option.
+  if (options?.recursive !== undefined) return Reflect.apply(rmdirSync, fs, [path, options])
+  yield* calls.remove('rmdir', path)
 }
 
 function* rm(calls: SystemCalls, path: Path, { force, recursive }: fs.RmOptions = {}): Operation<void> {

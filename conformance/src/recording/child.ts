@@ -91,11 +91,7 @@ reportUncaughtErrors()
 
 const [kind, adapterUrl = '', role] = process.argv.slice(2)
 const isRecorded = role !== undefined
-if (isRecorded)
-  watchForUnseenCode((activity) => {
-    if (unseenActivity === undefined) send({ kind: 'unseen', activity })
-    unseenActivity ??= activity
-  })
+const reportNativeModules = isRecorded ? watchForUnseenCode(reportUnseen) : undefined
 if (role === 'stacks') takeStacks()
 const writtenPaths = isRecorded ? new WrittenPaths() : undefined
 const leftovers = new Leftovers()
@@ -112,6 +108,11 @@ function send(message: ChildMessage): void {
     // An injected error can hit this write instead of the store's. It fires only once, so retry.
     write()
   }
+}
+
+function reportUnseen(activity: string): void {
+  if (unseenActivity === undefined) send({ kind: 'unseen', activity })
+  unseenActivity ??= activity
 }
 
 function sendCall({ data, ...call }: TracedCall): void {
@@ -231,6 +232,7 @@ for await (const line of lines) {
   const leftover = hasHung ? 'a call that hangs' : await leftovers.endHistory()
   recording?.stop()
   const outsidePaths = writtenPaths?.listOutside(dirname(directory)) ?? []
+  reportNativeModules?.()
   send({ kind: 'finished', hits, leftover, outsidePaths })
 }
 // Exit explicitly, because the store may have leaked timers or handles.

@@ -12,6 +12,10 @@ import * as fc from 'fast-check'
 export const forms = ['blocking', 'callback', 'promise'] as const
 type Form = (typeof forms)[number]
 
+/** Node.js 26.0 ignores the option `buffer` of `readFile`. */
+const probe = Buffer.alloc(100_000)
+const fillsGivenBuffer = fs.readFileSync(import.meta.filename, { buffer: probe }).buffer === probe.buffer
+
 const methodNames: Record<string, string> = { fsync: 'sync', fdatasync: 'datasync', ftruncate: 'truncate' }
 
 /** Calls a function in one of its forms. `target` is a path, or what `open` has returned in that form. */
@@ -127,6 +131,11 @@ const pathActions: Record<string, (step: Step) => Promise<unknown>> = {
     await written
   },
   readPath: ({ form, path }) => call(form, 'readFile', path),
+  async readIntoBuffer({ form, path, number }) {
+    const given = Buffer.alloc(200 * number)
+    if (!fillsGivenBuffer) return undefined
+    return [await call(form, 'readFile', path, { buffer: number % 2 ? given : () => given }), given]
+  },
   readStream: ({ path }) => buffer(fs.createReadStream(path)),
   truncate: ({ form, path, number }) => call(form, 'truncate', path, number),
   copyFile: ({ form, path, other, number }) => call(form, 'copyFile', path, other, number % 2),
@@ -136,7 +145,7 @@ const pathActions: Record<string, (step: Step) => Promise<unknown>> = {
   mkdir: async ({ form, path, number }) => !(await call(form, 'mkdir', path, { recursive: number > 1 })),
   mkdtemp: async ({ form, path, other }) =>
     call(form, 'rename', await call(form, 'mkdtemp', `${path}-`), other),
-  rmdir: ({ form, path }) => call(form, 'rmdir', path),
+  rmdir: ({ form, path, number }) => call(form, 'rmdir', path, number > 3 ? { recursive: true } : {}),
   // The versions of Node.js disagree on whether a path below a file counts as missing.
   rm: ({ form, path, number }) =>
     call(form, 'rm', path, { recursive: number > 1, force: number % 2 === 0 }).catch((error) =>

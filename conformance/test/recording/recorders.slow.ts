@@ -23,6 +23,9 @@ test.each([
   ['process', 'strace, because the store starts a process'],
   ['late-process', 'strace, because the store starts a process'],
   ['cp', 'strace, because the store calls fs.cp'],
+  ['mkdtempDisposable', 'strace, because the store calls fs.mkdtempDisposable'],
+  ['node:sqlite', 'strace, because the store loads node:sqlite'],
+  ['node:ffi', 'strace, because the store loads node:ffi'],
 ])('a store with %s is recorded by %s', (feature, recorder) => {
   const { status, output } = powerLoss(files(feature))
   expect(status, output).toBe(0)

@@ -14,6 +14,7 @@ import { withFile } from './with-file.mjs'
 const has = (feature) => new URL(import.meta.url).searchParams.getAll('with').includes(feature)
 
 if (has('addon')) await import('lmdb')
+if (has('node:sqlite')) await import('node:sqlite')
 // From here, the relative path of a store does not begin by climbing to the root.
 if (has('relative-path')) process.chdir('/dev')
 
@@ -67,6 +68,8 @@ export default defineAdapter({
   async set(directory, { key, value }) {
     if (has('exit-hook') && process.listenerCount('SIGXFSZ') < 2) addExitHook()
     await write(`${directory}/${key}.new`, value)
+    if (has('mkdtempDisposable')) fs.mkdtempDisposableSync(`${directory}/scratch.`).remove()
+    if (has('node:ffi')) process.getBuiltinModule('node:ffi')
     if (has('cp')) fs.cpSync(`${directory}/${key}.new`, `${directory}/${key}.copy`)
     sync(`${directory}/${key}.new`)
     fs.renameSync(`${directory}/${key}.new`, `${directory}/${key}`)

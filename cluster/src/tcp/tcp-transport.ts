@@ -132,7 +132,8 @@ class SocketTransport implements TcpTransport {
       (socket) => void this.#serve(socket),
       // Only the peer knows why it has hung up. A crash looks the same here as a certificate that it distrusts.
       ({ message }) =>
-        this.#strangerWarnings.warn(
+        this.#warnAboutConnection(
+          this.#strangerWarnings,
           `TLS handshake failed: ${message}. If a member keeps failing to connect, its own warnings say why`,
         ),
     )
@@ -253,6 +254,11 @@ class SocketTransport implements TcpTransport {
     }
   }
 
+  /** Is silent once the transport has closed, which itself breaks every connection. */
+  #warnAboutConnection(warnings: Warnings, message: string): void {
+    if (this.#listener !== undefined) warnings.warn(message)
+  }
+
   #track(socket: Socket): void {
     if (!(socket instanceof TLSSocket)) return
     this.#tlsSockets.add(socket)
@@ -290,7 +296,7 @@ class SocketTransport implements TcpTransport {
       else await this.#receiveSnapshot(peer, hello, { socket, frames })
     } catch (error) {
       const warnings = isStranger ? this.#strangerWarnings : this.#warnings
-      warnings.warn(`Closed a connection from ${remoteAddress}: ${messageOf(error)}`)
+      this.#warnAboutConnection(warnings, `Closed a connection from ${remoteAddress}: ${messageOf(error)}`)
       socket.end(this.#reply(0, messageOf(error)))
     }
     // Drain until the peer closes. Closing with unread data resets the connection, which can lose the reply.

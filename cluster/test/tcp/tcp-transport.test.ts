@@ -1,6 +1,7 @@
 import dns from 'node:dns/promises'
 import { once } from 'node:events'
 import { connect } from 'node:net'
+import { setImmediate } from 'node:timers/promises'
 import { type ConnectionOptions, connect as connectTls } from 'node:tls'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { eventually } from '../../../test/support/eventually.ts'
@@ -368,3 +369,22 @@ test('rejects a listen address that is in use and suggests a fix', async () => {
     /Cannot listen on .*EADDRINUSE.*Assign member 1/,
   )
 })
+
+test.each(['TCP', 'TLS'])(
+  'does not warn about a handshake over %s that its own close ends',
+  async (protocol) => {
+    const warnings = recordedWarnings()
+    const tls = protocol === 'TLS' ? new Authority().identity('127.0.0.1') : undefined
+    const members = await addresses(1)
+    const { transport } = await startMember({ id: 1, members, ...(tls && { tls }) })
+    const address = parseAddress(members.get(1) ?? '')
+    const silent = connect(address).on('error', () => {})
+    await once(silent, 'connect')
+    // Connections are accepted in order, so the first one is being served when the second one has been refused.
+    await once(connect(address).end('not a handshake').resume(), 'close')
+    await eventually(() => expect(warnings).toHaveLength(1))
+    await Promise.all([transport.close(), once(silent.resume(), 'close')])
+    await setImmediate()
+    expect(warnings).toHaveLength(1)
+  },
+)

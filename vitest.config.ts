@@ -43,6 +43,8 @@ export default defineConfig({
     sequence: { sequencer: LongestFirst },
     // Loading and compiling the sources again for each file would double the CPU time.
     isolate: false,
+    // A cached module would bypass `plantBug`, or carry a planted bug into a later run.
+    fsModuleCache: false,
     setupFiles: ['test/support/restore-globals.ts'],
     // Let Node load the built files untransformed, as it does for users.
     server: { deps: { external: [/\/dist\//] } },

@@ -7,7 +7,7 @@ import type { ModelBugs } from './model-bugs.ts'
 
 const inherited = Object.entries(process.env).filter(([name]) => !name.startsWith('HOLDFAST_'))
 
-function runTests(filters: readonly string[], bug?: string): Promise<string> {
+export function runTests(filters: readonly string[], bug?: string): Promise<string> {
   const env = { ...Object.fromEntries(inherited), HOLDFAST_BUG: bug, HOLDFAST_FULL: '1', NO_COLOR: '1' }
   const args = ['node_modules/vitest/vitest.mjs', 'run', '--project=!full', ...filters]
   return new Promise((resolve) =>

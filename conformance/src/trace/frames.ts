@@ -48,7 +48,8 @@ const interpreter =
   /^(lib)?(python|pypy|node|nodejs|uv|bun|deno|ruby|perl|php|lua|luajit|java|jvm|nio|beam|dotnet|coreclr|System\.Native|tclsh|tcl|bash|dash|busybox)(\d[\w.-]*|\.(so|smp).*)?$/
 const goRuntime =
   /^(syscall|runtime|internal|os|io|bufio|bytes|strings|sync|time|fmt|log|path|reflect|encoding|compress|archive|hash|golang\.org\/x\/sys|holdfast\/conformance)[./]/
-const rustOrCppRuntime = /^<*(&(mut )?)?(std|core|alloc|__gnu_cxx)::|^<\w+ as (std|core)::|^_start$/
+const rustOrCppRuntime =
+  /^<*(&(mut )?)?(std|core|alloc|__gnu_cxx)::|^<\w+ as (std|core)::|^(_start|__rust_try)$/
 /** What the Rust compiler generates to call a function pointer or a closure. */
 const rustShim = / as core::ops::function::Fn\w*<.*>>::call\w*(::\{shim[^}]*\})?$/
 

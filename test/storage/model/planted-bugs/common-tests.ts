@@ -6,7 +6,7 @@ export const follower = (scenario: string) => ['follower', `every fault in ${sce
 export const fullDisk = ['journal', 'a full disk never blocks'] as const
 export const groups = ['groups', 'no group sees'] as const
 export const log = ['stores', 'the log matches'] as const
-export const overlaps = ['overlaps', 'a log loses nothing when a call overtakes value files'] as const
+export const overlaps = ['overlaps', 'a log > loses nothing when a call overtakes value files'] as const
 export const paxosFollower = (scenario: string) => ['paxos-follower', `every fault in ${scenario}`] as const
 export const pipelined = (writer: string) => ['rejected-writes', `no entry of ${writer} takes`] as const
 export const shared = ['shared-journal', 'the logs of a shared journal'] as const

@@ -2,7 +2,7 @@
 import type { ModelBugs } from '../../../support/model-bugs.ts'
 import { eventLoop, fullDisk, log, overlaps, shared, wholeCommits } from './common-tests.ts'
 
-const shortOverlaps = ['overlaps', 'a log loses nothing when a call overtakes a larger reserve'] as const
+const shortOverlaps = ['overlaps', 'a log > loses nothing when a call overtakes a larger reserve'] as const
 const usage = ['journal', 'disk usage'] as const
 const discarded = ['journal', 'a discarded commit'] as const
 const recycled = ['journal', 'a recycled segment'] as const
@@ -35,7 +35,7 @@ export const journalBugs: ModelBugs = {
     '',
   ],
   'a segment is sealed during its write': [
-    ['overlaps', 'a log loses nothing when a call overtakes new segments'],
+    ['overlaps', 'a log > loses nothing when a call overtakes new segments'],
     'src/storage/journal/journal.ts',
     'this.#writing = segment',
     '',

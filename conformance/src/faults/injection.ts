@@ -8,7 +8,7 @@ import { largeValueBytes } from '../core/values.ts'
 import type { Fault } from '../intercept/aim.ts'
 import type { RunRequest } from '../recording/child.ts'
 import { placeOf } from '../recording/phases.ts'
-import type { Recording, Tampering } from '../recording/recording.ts'
+import { Recording, type Tampering } from '../recording/recording.ts'
 import { messageSink } from '../recording/storage-process.ts'
 import type { Effect, StoreSyscall } from '../recording/store-syscalls.ts'
 import { type Scope, type StraceOptions, scopes } from '../recording/strace-tracer.ts'
@@ -39,6 +39,7 @@ export interface Attempt {
 }
 
 const stepsAfterFault = 4
+const runsPerOpen = 6
 
 /** One pool thread makes Node's asynchronous calls countable, because strace counts per thread. */
 const oneThread = ['-E', 'UV_THREADPOOL_SIZE=1']
@@ -122,7 +123,7 @@ export function decodeAttempt(baseline: Recording, faultParams: readonly number[
 export const lastStepOf = ({ injection: { call }, runsOn }: Attempt): number =>
   call.at + stepsAfterFault + (runsOn ? Math.max(0, call.at) : 0)
 
-export function tamperingFor(attempt: Attempt, killsAtClose: RunRequest['killsAtClose']): Tampering {
+function tamperingFor(attempt: Attempt, killsAtClose: RunRequest['killsAtClose']): Tampering {
   const { injection, seed, scope, runsOn } = attempt
   const { fault, call, baseline } = injection
   const { tracer, scenario } = baseline
@@ -251,6 +252,25 @@ export function findTested(run: Recording, attempt: Attempt, hit: StoreSyscall):
   }
   const { syncedFiles, unsupported } = run.recorder.replayer
   return syncedFiles.size > 0 && unsupported === undefined && !hidesSyncs(attempt) ? tested : undefined
+}
+
+/**
+ * Runs the history with the fault of an attempt. The threads of V8 race to open two files in /sys, which shifts the
+ * position of every later open. So a run that misses its open is repeated, unless the store has failed in it. A
+ * narrower scope would be exact, but its trace shows less of what the store does after the error.
+ */
+export async function recordAttempt(
+  attempt: Attempt,
+  killsAtClose?: RunRequest['killsAtClose'],
+): Promise<Recording> {
+  const { site, call, baseline } = attempt.injection
+  const mayShift = baseline.tracer.kind === 'strace' && attempt.scope === 'all' && call.effect === 'open'
+  for (let runs = 1; ; runs++) {
+    const run = await Recording.of(baseline.scenario, tamperingFor(attempt, killsAtClose))
+    if (!mayShift || runs === runsPerOpen) return run
+    const [hit] = run.faults
+    if (hit && (run.oracle.violation || findTested(run, attempt, hit)?.site === site)) return run
+  }
 }
 
 /** Returns the disk at the end of a run, with as many of its unsynced changes as the trace can vouch for. */

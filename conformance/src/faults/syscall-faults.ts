@@ -46,7 +46,7 @@ import {
   lastStepOf,
   listInjections,
   noFault,
-  tamperingFor,
+  recordAttempt,
 } from './injection.ts'
 import { LongHistory } from './long-history.ts'
 import { diagnoseRecording, hasRestartedAfterWrite, recordedTrial } from './power-loss.ts'
@@ -200,7 +200,7 @@ interface InjectionTrial extends Trial {
 /** Counts a fault only for the site that it has tested, if any. A violation is reported in any case. */
 async function inject(attempt: Attempt, killsAtClose?: RunRequest['killsAtClose']): Promise<InjectionTrial> {
   const { baseline } = attempt.injection
-  const run = await Recording.of(baseline.scenario, tamperingFor(attempt, killsAtClose))
+  const run = await recordAttempt(attempt, killsAtClose)
   const [hit] = run.faults
   // With overlapping calls, a size limit can tear two files, and either could be to blame.
   const tornFiles = new Set(run.faults.flatMap(({ path, written }) => (written ? [path] : [])))

@@ -153,6 +153,9 @@ export class SystemCalls {
     yield 'call'
     const [source, target] = [this.#toRecorded(from), this.#toRecorded(to)]
     this.#perform(this.#beginAt('rename', from, quote(target)), () => real.renameSync(from, to))
+    // A rename between two links to the same file does nothing.
+    const left = real.existsSync(from) ? real.lstatSync(from) : undefined
+    if (left?.isFile() && left.nlink > 1) return
     if (source !== target) this.#markDeleted(target)
     for (const file of this.#files.values())
       if (!file.isDeleted && isWithin(file.path, source)) file.path = target + file.path.slice(source.length)

@@ -117,6 +117,12 @@ function listWritesAndSyncs(calls: readonly TracedCall[], root: string): string[
   })
 }
 
+/** A rename does nothing if both names are links to the same file. */
+const renameOntoLink: Program = ['open', 'link', 'rename', 'writeAll'].map((action) => [
+  action,
+  { form: 'blocking', path: 'a', other: 'd', text: 'x', flag: 'w' },
+])
+
 test('reports the writes and syncs that strace sees from the real functions', async () => {
   needs('strace')
   const trace = traceRealFunctions()
@@ -127,7 +133,7 @@ test('reports the writes and syncs that strace sees from the real functions', as
       const { calls } = await record((root) => execute(steps, root))
       expect(listWritesAndSyncs(calls, recordedRoot)).toEqual(expected)
     }),
-    propertyParameters(100),
+    propertyParameters(100, [[renameOntoLink]]),
   )
 })
 

@@ -198,7 +198,8 @@ export class KeyValueStore implements StateMachine<Command, ApplyResult> {
 
   /**
    * Closes the store immediately without writing anything, as SIGKILL would. Calls in progress reject, except a
-   * close that is already flushing. Such a close, or an open, keeps the directory locked until it settles.
+   * close that is already flushing. Such a close, or an open, keeps the directory locked until it settles. So
+   * does a write that is still in flight after a failure, so reopen with backoff on `LogLockedError`.
    */
   abort(): void {
     this.#closeCalls += 1

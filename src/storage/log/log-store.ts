@@ -207,7 +207,10 @@ export interface LogStore {
    */
   close(): void
 
-  /** Releases the files and the lock without flushing. Deferred operations are lost, as after SIGKILL. */
+  /**
+   * Releases the files and the lock without flushing. Deferred operations are lost, as after SIGKILL. If a write
+   * has failed, the lock can remain a little longer, as after {@link close}.
+   */
   abort(): void
 
   /** Releases the resource at the end of a `using` block. */

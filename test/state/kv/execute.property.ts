@@ -1,8 +1,8 @@
 /** What `execute` acknowledges is durable, whatever overlaps it, and an error says truly what was stored. */
 import * as fc from 'fast-check'
-import { describe, expect, test } from 'vitest'
+import { describe, expect, test, vi } from 'vitest'
 import { FailpointRegistry } from '../../../failpoints/index.ts'
-import { ClosedError, type FailureEvent, WriteFailedError } from '../../../src/base/index.ts'
+import { ClosedError, type FailureEvent, LogLockedError, WriteFailedError } from '../../../src/base/index.ts'
 import type { KeyValueStore } from '../../../src/state/kv/index.ts'
 import { assertReaching, propertyParameters } from '../../support/property-parameters.ts'
 import { fastDirectory } from '../../support/temporary-directory.ts'
@@ -70,14 +70,19 @@ describe.each([
       }
       await Promise.all(calls)
       store.abort()
-      await using reopened = await reopen()
+      // If a failed store still has a write in flight, it keeps its lock until that has ended.
+      const hasFault = history.some((kind) => kind in faults)
+      const ifLocked = (error) =>
+        hasFault && error instanceof LogLockedError ? undefined : Promise.reject(error)
+      await using reopened = await vi.waitUntil(() => reopen().catch(ifLocked), { timeout: 30_000 })
       expect(early).toEqual([])
       for (const [key, fate] of fates) {
         unreached.delete(fate)
         if (fate !== 'either') expect(reopened.get(bytes(key)) ? 'stored' : 'absent', key).toBe(fate)
       }
     })
-    await assertReaching(property, propertyParameters(40), () => [...unreached])
+    const failedAbort = ['execute', 'turn', 'turn', 'full disk', 'execute', 'abort', 'execute', 'execute']
+    await assertReaching(property, propertyParameters(40, [[failedAbort]]), () => [...unreached])
   })
 
   test('concurrent calls share one flush, and those that arrive during it share the next', async () => {

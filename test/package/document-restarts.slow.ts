@@ -35,7 +35,7 @@ const examples = [
   },
   {
     name: 'the Paxos cluster of cluster/docs/guide.md',
-    code: snippets('cluster/docs/guide.md').find((code) => code.includes('MemoryNetwork')),
+    code: snippets('cluster/docs/guide.md').find((code) => code.includes("protocol: 'paxos'")),
     store: 'counter-1',
     fillsSegments: true,
     // Without trimming, each round leaves at least one entry.

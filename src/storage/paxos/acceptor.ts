@@ -574,7 +574,10 @@ export class Acceptor {
     this.#core.end('close')
   }
 
-  /** Closes both stores without flushing, as after SIGKILL. */
+  /**
+   * Closes both stores without flushing, as after SIGKILL. If a write has failed, the lock can remain a little longer,
+   * so reopen with backoff on `LogLockedError`.
+   */
   abort(): void {
     this.#incoming = undefined
     this.#core.end('abort')

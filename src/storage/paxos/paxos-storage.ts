@@ -586,7 +586,10 @@ export class PaxosStorage<T, S = unknown> {
     this.#core.end('close')
   }
 
-  /** Closes both stores without flushing. Deferred writes are lost, as they would be after SIGKILL. */
+  /**
+   * Closes both stores without flushing. Deferred writes are lost, as they would be after SIGKILL. If a write has
+   * failed, the lock can remain a little longer, so reopen with backoff on `LogLockedError`.
+   */
   abort(): void {
     this.#core.end('abort')
   }

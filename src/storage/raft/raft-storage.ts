@@ -529,7 +529,10 @@ export class RaftStorage<T = Uint8Array> {
     }
   }
 
-  /** Closes both stores without flushing. Deferred writes are lost, as they would be after SIGKILL. */
+  /**
+   * Closes both stores without flushing. Deferred writes are lost, as they would be after SIGKILL. If a write has
+   * failed, the lock can remain a little longer, so reopen with backoff on `LogLockedError`.
+   */
   abort(): void {
     try {
       this.snapshots.close()

@@ -246,7 +246,10 @@ export class SharedJournal {
     this.#end('close')
   }
 
-  /** Releases the logs, the files and the lock without flushing, as SIGKILL would. Idempotent. */
+  /**
+   * Releases the logs, the files and the lock without flushing, as SIGKILL would. If a write has failed, the lock can
+   * remain a little longer, as after {@link close}. Idempotent.
+   */
   abort(): void {
     this.#end('abort')
   }

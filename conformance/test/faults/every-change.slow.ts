@@ -26,7 +26,7 @@ async function listChanges(recorder: RecorderName, adapterUrl: string): Promise<
   return listInjections(await Recording.of(scenario, noFault)).filter(({ call }) => !call.isPassive)
 }
 
-/** Injects each fault into each call of a step, with a second attempt after a miss. Returns these injections. */
+/** Injects each fault into each call of a step, and returns these injections. */
 async function injectAll(recorder: RecorderName, adapterUrl: string): Promise<Injection[]> {
   const all = await listChanges(recorder, adapterUrl)
   const keyOf = ({ fault, call }: Injection) => `${fault} ${call.name} ${call.path === 'store/copy'}`
@@ -35,7 +35,10 @@ async function injectAll(recorder: RecorderName, adapterUrl: string): Promise<In
     const { name, path } = injection.call
     const attempt = aim([injection], [], settings)
     let [hit] = (await recordAttempt(attempt)).faults
-    if (hit?.path !== path) [hit] = (await recordAttempt(aim([injection], [attempt], settings))).faults
+    // strace selects an open by its number, and the number of opens before it varies as Node.js starts.
+    const mayMiss = recorder === 'strace' && injection.fault === 'EMFILE'
+    if (mayMiss && hit?.path !== path)
+      [hit] = (await recordAttempt(aim([injection], [attempt], settings))).faults
     expect(hit, injection.site).toMatchObject({ name, path })
     hits.push(injection)
   }

@@ -17,7 +17,6 @@ import {
 } from './oracle.ts'
 import {
   type AnySubject,
-  type Awaitable,
   type CallResult,
   PendingResult,
   type StopMethod,
@@ -108,6 +107,8 @@ export interface RunOptions {
   readonly awaitsWrites?: boolean | undefined
   /** Checks for asynchronous I/O that is running outside the thread pool. */
   readonly isBusy?: (() => boolean) | undefined
+  /** Lets the store's background work advance by one step. Default: turn the event loop once. */
+  readonly tick?: (() => Promise<void>) | undefined
 }
 
 class HangError extends Error {
@@ -170,11 +171,11 @@ export class Run {
     this.#oracle = new Oracle(subject, options.start)
   }
 
-  async execute(script: (...args: Parameters<Script>) => Awaitable<Action | undefined>): Promise<RunResult> {
+  async execute(script: Script): Promise<RunResult> {
     const [steps, hits]: [StepChoices[], number[]] = [[], []]
     await this.#open()
     for (let at = this.#options.from ?? 0; this.#oracle.violation === undefined; at++) {
-      const drawn = await script(this.#oracle.state, at)
+      const drawn = script(this.#oracle.state, at)
       if (drawn === undefined) break
       const mustClose = drawn.kind === 'crash' && !this.#options.kill && !this.#has('simulateCrash')
       const action: Action = mustClose ? { ...drawn, kind: 'reopen' } : drawn
@@ -184,6 +185,8 @@ export class Run {
       this.#hits = 0
       this.#isFaulted = this.#hasLatentFault || this.#options.hasExternalFaults === true
       await this.#perform(at, action)
+      // Blocking calls never turn the event loop, and a long history has no steps that do.
+      if (action.choices[0] === bulkChoice) await this.#tick()
       hits.push(this.#hits)
     }
     this.#hits = undefined
@@ -198,9 +201,13 @@ export class Run {
     else if (kind === 'crash') await this.#crash(this.#options.kill)
     else if (kind === 'call') await this.#end(await this.#call(at, call))
     else {
-      await (kind === 'wait' ? Promise.all(this.#pending) : setImmediate())
+      await (kind === 'wait' ? Promise.all(this.#pending) : this.#tick())
       await this.#end({ returned: undefined })
     }
+  }
+
+  #tick(): Promise<void> {
+    return this.#options.tick?.() ?? setImmediate()
   }
 
   async #call(at: number, call: unknown): Promise<CallResult> {

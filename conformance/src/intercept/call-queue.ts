@@ -41,6 +41,14 @@ export class CallQueue {
     }
   }
 
+  /**
+   * Waits in the queue as a call does. One turn of the event loop would not do, because the speed of the machine
+   * decides how many of those pass while the queue stands still.
+   */
+  tick(): Promise<void> {
+    return this.#wait('call')
+  }
+
   /** Runs a call that only the real thread pool can make. The queue stands still meanwhile. */
   async runInPool<T>(call: () => Promise<T>): Promise<T> {
     await this.#wait('call')

@@ -40,7 +40,7 @@ export function startRecording(
   root: string,
   fault: AimedFault | undefined,
   report: (call: TracedCall) => void,
-): { isBusy(): boolean; stop(): void } {
+): { isBusy(): boolean; tick(): Promise<void>; stop(): void } {
   const session: Session = {
     // A call that was queued earlier can still finish after the recording has ended.
     calls: new SystemCalls(
@@ -53,6 +53,7 @@ export function startRecording(
   current = session
   return {
     isBusy: () => session.queue.isBusy,
+    tick: () => session.queue.tick(),
     stop() {
       current = undefined
     },

@@ -20,8 +20,9 @@ import { watchForUnseenCode } from '../intercept/unseen-code.ts'
 import { WrittenPaths } from '../intercept/written-paths.ts'
 import type { TracedCall } from '../trace/traced-call.ts'
 import { type Leftover, Leftovers } from './leftovers.ts'
+import { readAnswerSync } from './pauses.ts'
 
-export interface RunRequest extends Omit<RunOptions, 'onEvent' | 'kill' | 'isBusy'> {
+export interface RunRequest extends Omit<RunOptions, 'onEvent' | 'kill' | 'isBusy' | 'tick'> {
   readonly directory: string
   readonly steps: readonly StepChoices[]
   /** Whether crashes in the history kill the process. Default: simulate them and reopen the store. */
@@ -30,10 +31,7 @@ export interface RunRequest extends Omit<RunOptions, 'onEvent' | 'kill' | 'isBus
   readonly crashAt?: number | undefined
   /** Kills the process just before or just after one close of the store. `nth` counts the closes from 1. */
   readonly killsAtClose?: { readonly nth: number; readonly when: 'before' | 'after' } | undefined
-  /**
-   * After every so many steps, the child sends `pausing`, and reads a line with a JSON boolean. `true` makes it
-   * skip to the last step.
-   */
+  /** After every so many steps, the child sends `pausing`, and learns whether to skip to the last step. */
   readonly stepsPerPause?: number | undefined
   /** Limits the size of all files during one step, which cuts a write short. */
   readonly sizeLimit?: { readonly at: number; readonly bytes: number } | undefined
@@ -193,8 +191,7 @@ const reportingSubject: AnySubject = {
     }),
 }
 
-const lines = createInterface({ input: process.stdin })[Symbol.asyncIterator]()
-for await (const line of lines) {
+for await (const line of createInterface({ input: process.stdin })) {
   request = JSON.parse(line) as RunRequest
   hasThrown = false
   closes = 0
@@ -210,24 +207,22 @@ for await (const line of lines) {
     onEvent,
     kill: killsOnCrash ? kill : undefined,
     isBusy: recording?.isBusy,
+    tick: recording?.tick,
   })
   const script = drawScript(subject, (at) => {
+    const stepCount = at - from
+    if (stepsPerPause && stepCount > 0 && stepCount < steps.length && stepCount % stepsPerPause === 0) {
+      send({ kind: 'pausing', stepCount })
+      if (readAnswerSync()) steps = [...steps.slice(0, stepCount), ...steps.slice(-1)]
+    }
     if (at === crashAt && !hasThrown) kill()
-    const step = steps[at - from]
+    const step = steps[stepCount]
     if (step !== undefined) return recorded(step)
     send({ kind: 'closing' })
     if (fault !== undefined) closeTimer = setTimeout(kill, faultedCloseMs)
     return undefined
   })
-  const { hits } = await run.execute(async (state, at) => {
-    const stepCount = at - from
-    if (stepsPerPause && stepCount > 0 && stepCount < steps.length && stepCount % stepsPerPause === 0) {
-      send({ kind: 'pausing', stepCount })
-      if (JSON.parse((await lines.next()).value as string))
-        steps = [...steps.slice(0, stepCount), ...steps.slice(-1)]
-    }
-    return script(state, at)
-  })
+  const { hits } = await run.execute(script)
   clearTimeout(closeTimer)
   const leftover = hasHung ? 'a call that hangs' : await leftovers.endHistory()
   recording?.stop()

@@ -46,7 +46,7 @@ export class NodeTracer {
     for (let line = await process.readLine(); line !== undefined; line = await process.readLine()) {
       const message = JSON.parse(line) as ChildMessage
       if (message.kind !== 'called') process.noteProgress()
-      if (message.kind === 'pausing') process.send(listener.isLongEnough(message.stepCount))
+      if (message.kind === 'pausing') process.answer(listener.isLongEnough(message.stepCount))
       if (message.kind === 'called') this.#onCall(message.call, message.data)
       else if (message.kind === 'closing' && isFaulted) this.endDisk = this.#recorder.replayer.disk
       else if (this.endDisk === undefined) this.#onMessage(message)

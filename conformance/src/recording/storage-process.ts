@@ -4,7 +4,7 @@ import { type ChildProcess, spawn } from 'node:child_process'
 import { closeSync, openSync } from 'node:fs'
 import type { Socket } from 'node:net'
 import { join } from 'node:path'
-import type { Readable } from 'node:stream'
+import type { Readable, Writable } from 'node:stream'
 import { fileURLToPath } from 'node:url'
 import type { DiskState } from 'holdfast/internal/disk'
 import { loadAdapter, loadSubject } from '../core/adapter.ts'
@@ -20,6 +20,7 @@ import { callTimeoutSeconds, startWatchdog } from '../core/watchdog.ts'
 import { loadDisk, storeName } from '../trace/disk-image.ts'
 import { decodeTraceLine } from '../trace/traced-call.ts'
 import type { ChildMessage, Finished, RunRequest } from './child.ts'
+import { answerDescriptor, encodeAnswer } from './pauses.ts'
 import type { Target } from './target.ts'
 
 /** The file to which a traced child writes its messages. Not /dev/null, because stores write there too. */
@@ -84,6 +85,7 @@ interface ProcessOptions {
 export class StorageProcess {
   readonly #command: string
   readonly #child: ChildProcess
+  readonly #answers: Writable
   readonly #lines: AsyncGenerator<string>
   readonly exited: Promise<ProcessExit>
   /** A process with no output for this long is considered hung. Calls time out first, if they can. */
@@ -115,7 +117,7 @@ export class StorageProcess {
     this.#command = [command, ...args].join(' ')
     const sink = isWrapped ? openSync(messageSink, 'w') : undefined
     this.#child = spawn(command, args, {
-      stdio: ['pipe', 'ignore', 'pipe', sink ?? 'pipe', isWrapped ? 'pipe' : 'ignore', 'pipe'],
+      stdio: ['pipe', 'ignore', 'pipe', sink ?? 'pipe', isWrapped ? 'pipe' : 'ignore', 'pipe', 'pipe'],
       // Create a process group, so that one signal also kills the child's descendants. Windows has none.
       detached: process.platform !== 'win32',
       // Disable io_uring in libuv, because strace cannot see its writes. Loading extra certificates would
@@ -123,8 +125,9 @@ export class StorageProcess {
       env: { ...runEnvironment(), FAILPOINTS: '', UV_USE_IO_URING: '0', NODE_EXTRA_CA_CERTS: undefined },
     })
     if (sink !== undefined) closeSync(sink)
+    this.#answers = this.#child.stdio.at(answerDescriptor) as Writable
     // Ignore write errors from a dead child. `exited` reports the cause.
-    this.#child.stdin?.on('error', () => undefined)
+    for (const input of [this.#child.stdin, this.#answers]) input?.on('error', () => undefined)
     readUncaughtErrors(this.#child.stdio.at(uncaughtErrorDescriptor) as Readable, (error) => {
       this.#uncaughtError = error
     })
@@ -142,9 +145,13 @@ export class StorageProcess {
     this.#lines = isWrapped ? readLines(trace as Readable, decodeTraceLine) : readLines(messages as Readable)
   }
 
-  /** Sends a request, or the answer for which the child waits during one. */
-  send(request: RunRequest | boolean): void {
+  send(request: RunRequest): void {
     this.#child.stdin?.write(`${JSON.stringify(request)}\n`)
+  }
+
+  /** Ends the pause of a child that has sent `pausing`. */
+  answer(isLongEnough: boolean): void {
+    this.#answers.write(encodeAnswer(isLongEnough))
   }
 
   /** Reads the next line from the child or its wrapper. Returns `undefined` once the process has exited. */

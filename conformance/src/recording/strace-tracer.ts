@@ -122,7 +122,7 @@ export class StraceTracer {
       process.noteProgress()
       this.hasMisfired ||= message.kind === 'misfired'
       order.addMessage(message, () => listener.onMessage(message))
-      if (message.kind === 'pausing') process.send(listener.isLongEnough(message.stepCount))
+      if (message.kind === 'pausing') process.answer(listener.isLongEnough(message.stepCount))
       if (message.kind !== 'finished') continue
       if (!isFaulted) return message
       process.kill()

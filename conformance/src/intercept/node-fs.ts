@@ -202,12 +202,16 @@ async function openHandle(session: Session, ...[path, flags, mode]: Arguments): 
       return await result.finally(() => running.delete(result))
     })
   }
+  const closes: Promise<void>[] = []
   // Like the original, it waits for the calls that are running.
   handle.close = async () => {
     while (running.size > 0) await Promise.allSettled(running)
     const closed = close.call(handle)
-    // If a stream still uses the handle, the close waits for calls that need the queue.
-    await (handle.fd < 0 ? queue.pauseFor(closed) : closed)
+    closes.push(closed)
+    // If a stream still uses the handle, the close waits for calls that need the queue. It reaches the pool when
+    // the stream closes the handle too, although that second close resolves at once.
+    if (handle.fd < 0) void queue.pauseFor(Promise.allSettled(closes))
+    await closed
   }
   return handle
 }

@@ -38,7 +38,7 @@ describe(`with the seed ${testSeed}`, () => {
   })
 
   // Under strace, these calls run on the real thread pool, so their steps vary.
-  test.each(['callback', 'handle'])('calls overtake asynchronous work with a %s', async (work) => {
+  test.each(['callback', 'handle', 'stream'])('calls overtake asynchronous work with a %s', async (work) => {
     const { writes, syncs } = await recordTwice(work, 'node', longHistory)
     expect(syncs.length).toBeGreaterThan(5)
     expect(syncs[0] - writes[0]).toBeGreaterThan(10)

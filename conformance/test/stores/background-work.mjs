@@ -15,6 +15,11 @@ const write = {
     await handle.write('.')
     await handle.sync()
   },
+  async stream(path) {
+    const handle = await fs.promises.open(path, 'w')
+    handle.createWriteStream({ flush: true }).write('.')
+    await handle.close()
+  },
 }[new URL(import.meta.url).searchParams.get('work')]
 
 const valuesByDirectory = new Map()

@@ -34,7 +34,7 @@ export interface Violation extends ErrorFacts, Pick<Mismatch, 'item' | 'excess'>
 
 /** One step of a history. */
 export interface Action {
-  /** `wait` awaits all pending writes. `tick` yields to the event loop once. */
+  /** `wait` awaits all pending writes. `tick` lets background work advance by one step. */
   readonly kind: 'call' | 'wait' | 'tick' | 'reopen' | 'crash'
   readonly call?: unknown
   /** The choices that generated this action. Empty if it was constructed directly. */

@@ -66,6 +66,9 @@ function drawOperations(draw: Source, type: FileSystemType): Operation[] {
     const [node, replaced] = [find(disk, path), find(disk, to)]
     const kind = node === undefined ? 'create' : pick([...kinds.slice(1), 'write', 'write', 'write'] as const)
     if ((kind === 'rename' && node === replaced) || (kind === 'link' && replaced !== undefined)) continue
+    // On btrfs, a file that is replaced from another directory can vanish, which the model leaves out.
+    const isMove = kind === 'rename' && posix.dirname(path) !== posix.dirname(to)
+    if (type === 'btrfs' && isMove && replaced !== undefined) continue
     const size = disk.contentOf(node ?? rootInode)?.size ?? 0
     const offset = pick([size, size, 0, draw(size + 1), 4096 * draw(4)])
     // On XFS, the truncated bytes of a page can return, which the model leaves out.

@@ -118,6 +118,21 @@ test.for<Surprise>([
     isModelled: true,
   },
   {
+    outcome: 'lose a file that is replaced from another directory',
+    type: 'btrfs',
+    operations: [
+      { kind: 'mkdir', path: 'd' },
+      { kind: 'create', path: 'a' },
+      { kind: 'create', path: 'b' },
+      { kind: 'create', path: 'd/c' },
+      { kind: 'fsync', path: 'd' },
+      { kind: 'rename', path: 'b', to: 'd/c' },
+      { kind: 'fdatasync', path: 'a' },
+    ],
+    files: /^a= d\/$/,
+    isModelled: false,
+  },
+  {
     outcome: 'expose the data of a deleted file',
     type: 'ext4',
     mountOptions: 'data=writeback,nodelalloc',

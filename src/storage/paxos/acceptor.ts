@@ -420,11 +420,13 @@ export class Acceptor {
     if (entries.length > 0)
       ops.push({ kind: 'appendOnPrefix', from, entries }, ...this.#decideOps(incoming.decided))
     const adopted = this.#campaign?.adopted
-    const reply = this.#reply(behind(ballot, incoming.next), ops)
+    const reply = behind(ballot, incoming.next)
+    this.#write(ops)
     incoming.startAt(from + entries.length)
     // During the write, an observer may have promised a higher ballot, or adopted another log.
     if (isSameBallot(ballot, this.promise) && adopted === this.#campaign?.adopted) this.#incoming = incoming
-    return reply
+    // Create the promise last. If a read threw after that, nobody would handle the failure of its flush.
+    return this.#reply(reply)
   }
 
   /**

@@ -98,6 +98,11 @@ const commits: readonly Write[] = [
     call: (acceptor) => acceptor.accept(message(2, 0, 3, 1)),
   },
   {
+    name: 'accept of a part of a new round',
+    operations: ['append_on_prefix', 'set_decided_idx', 'set_promise'],
+    call: (acceptor) => acceptor.accept({ ...message(2, 0, 3, 3), end: 4 }),
+  },
+  {
     name: 'append',
     needsLeader: true,
     operations: ['append_entries'],
@@ -152,6 +157,20 @@ describe.each(Object.entries(backends))('on %s', (_, open) => {
 
     const reopened = (await reopen()).acceptor
     expect([stateOf(reopened), reopened.isLeader, await hasFailed()]).toEqual([written, false, false])
+  })
+
+  // Vitest fails the run on an unhandled rejection, which would end a user's process.
+  test.each(commits)('$name leaves no promise unhandled if any of its reads fails', async (write) => {
+    for (let reads = 0; ; reads++) {
+      const { acceptor, failpoints, failures } = await start(open)
+      if (write.needsLeader) await lead(acceptor)
+      failpoints.arm('log.read', `${'1*off->'.repeat(reads)}1*return`)
+      const call = Promise.try(write.call, acceptor)
+      acceptor.abort()
+      const [outcome] = await Promise.allSettled([call])
+      if (!(await failures()).includes('1 read corrupt')) return expect(reads).toBeGreaterThan(0)
+      expect(outcome).toMatchObject({ reason: { name: 'CorruptionError' } })
+    }
   })
 
   test('no entry overtakes a rejected append', async () => {

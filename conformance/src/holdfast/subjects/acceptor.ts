@@ -259,8 +259,11 @@ async function perform(acceptor: Acceptor, call: Call): Promise<unknown> {
     }
   } catch (error) {
     if (replies.length === 0) throw error
-    // Drop `inDoubt: false`, because the earlier steps have taken effect.
     const { name, message, reason } = error as Error & { readonly reason?: string }
+    // After a failed read, the node may keep a part of the round's log. The model does not know that part, and could
+    // send other entries under the same ballot, which no leader does. So the node has to restart.
+    if (call.kind === 'accept' && name !== 'WriteFailedError' && name !== 'PoisonedError') acceptor.abort()
+    // Drop `inDoubt: false`, because the earlier steps have taken effect.
     throw Object.assign(new Error(message, { cause: error }), { name, reason })
   }
   return new PendingResult(Promise.all(replies))

@@ -266,7 +266,8 @@ export class Acceptor {
     const { configId, n } = this.promise
     const ballot = { configId, n: n + 1, priority: Math.floor(Math.random() * 2 ** 53), pid: nodeId }
     await this.#reply(undefined, [{ kind: 'setPromise', ballot }])
-    if (isSameBallot(ballot, this.promise)) this.#campaign = { ballot }
+    // A later campaign may have resolved first.
+    if (compareBallots(ballot, this.#campaign?.ballot ?? zeroBallot) > 0) this.#campaign = { ballot }
     return { kind: 'prepare', ballot: { ...ballot } }
   }
 
@@ -419,14 +420,13 @@ export class Acceptor {
     const entries = incoming.storableEntries(this.#core.log)
     if (entries.length > 0)
       ops.push({ kind: 'appendOnPrefix', from, entries }, ...this.#decideOps(incoming.decided))
-    const adopted = this.#campaign?.adopted
-    const reply = behind(ballot, incoming.next)
-    this.#write(ops)
+    // During the write, an observer may promise a higher ballot, or adopt another log. Both drop this empty buffer.
+    const placeholder = new IncomingRound(ballot)
+    this.#incoming = placeholder
+    const reply = this.#reply(behind(ballot, incoming.next), ops)
     incoming.startAt(from + entries.length)
-    // During the write, an observer may have promised a higher ballot, or adopted another log.
-    if (isSameBallot(ballot, this.promise) && adopted === this.#campaign?.adopted) this.#incoming = incoming
-    // Create the promise last. If a read threw after that, nobody would handle the failure of its flush.
-    return this.#reply(reply)
+    if (this.#incoming === placeholder) this.#incoming = incoming
+    return reply
   }
 
   /**
@@ -613,6 +613,8 @@ export class Acceptor {
   /**
    * Stages `ops`, and resolves to `reply` once they and all earlier writes are durable. Compute the reply first,
    * because an observer may call the acceptor during the write. A rejected write is thrown at once.
+   *
+   * Read nothing afterwards. If that read failed, the call would reject although it has taken effect.
    */
   #reply<Reply>(reply: Reply, ops: readonly Op[] = []): Promise<Reply> {
     this.#write(ops)
@@ -629,7 +631,8 @@ export class Acceptor {
     if (isCommit) this.#lastWrite = undefined
     core.write(operation, ops, { commit: 'background' })
     for (const op of ops)
-      if (op.kind === 'setPromise') this.#incoming = undefined
+      if (op.kind === 'setPromise' && !isSameBallot(op.ballot, this.#incoming?.ballot))
+        this.#incoming = undefined
       else if ('entries' in op) this.#watcher?.noteEntries('from' in op ? op.from : length, op.entries)
     if (!isCommit) return
     const flushed = core.log.flush({ operation })

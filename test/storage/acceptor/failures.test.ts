@@ -159,17 +159,16 @@ describe.each(Object.entries(backends))('on %s', (_, open) => {
     expect([stateOf(reopened), reopened.isLeader, await hasFailed()]).toEqual([written, false, false])
   })
 
-  // Vitest fails the run on an unhandled rejection, which would end a user's process.
-  test.each(commits)('$name leaves no promise unhandled if any of its reads fails', async (write) => {
+  test.each([...commits, decide])('$name changes nothing if any of its reads fails', async (write) => {
+    const { acceptor, failpoints, failures } = await start(open)
+    if (write.needsLeader) await lead(acceptor)
+    const before = stateOf(acceptor)
     for (let reads = 0; ; reads++) {
-      const { acceptor, failpoints, failures } = await start(open)
-      if (write.needsLeader) await lead(acceptor)
       failpoints.arm('log.read', `${'1*off->'.repeat(reads)}1*return`)
-      const call = Promise.try(write.call, acceptor)
-      acceptor.abort()
-      const [outcome] = await Promise.allSettled([call])
-      if (!(await failures()).includes('1 read corrupt')) return expect(reads).toBeGreaterThan(0)
-      expect(outcome).toMatchObject({ reason: { name: 'CorruptionError' } })
+      const [outcome] = await Promise.allSettled([Promise.try(write.call, acceptor)])
+      failpoints.arm('log.read', 'off')
+      if (outcome.status === 'fulfilled') return expect(await failures()).toEqual([`${reads} read corrupt`])
+      expect([outcome.reason.name, stateOf(acceptor)], `read ${reads}`).toEqual(['CorruptionError', before])
     }
   })
 

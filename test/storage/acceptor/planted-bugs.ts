@@ -92,9 +92,9 @@ export const acceptorBugs: Readonly<Record<string, SourceEdit>> = {
   ],
   'a buffered round decides the stored entries': [
     acceptor,
-    'const reply = behind(ballot, incoming.next)',
+    'const reply = this.#reply(behind(ballot, incoming.next), ops)',
     `if (entries.length === 0) ops.push(...this.#decideOps(Math.min(this.length, message.decided)))
-    const reply = behind(ballot, incoming.next)`,
+    const reply = this.#reply(behind(ballot, incoming.next), ops)`,
   ],
   'a new round skips equal entries': [
     acceptor,

@@ -534,9 +534,10 @@ export class Acceptor {
         this.#checkConfiguration(ballot)
       },
       onInstalled: () => {
+        // The call has resolved, so a failed read below must not keep this from the applier.
+        this.#watcher?.noteInstallation()
         if (!isSameBallot(this.promise, this.#incoming?.ballot)) this.#incoming = undefined
         this.#incoming?.startAt(this.decided)
-        this.#watcher?.noteInstallation()
       },
     })
   }

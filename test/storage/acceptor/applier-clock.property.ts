@@ -202,6 +202,25 @@ test.each(['a new round', 'a snapshot'])('a wrong time is forgotten if %s replac
   expect(wrong.applier.now()).toBe(trueTime())
 })
 
+test('an installation forgets a wrong time, whichever of its reads fails', async () => {
+  for (let reads = 0, hasFailed = true; hasFailed; reads++) {
+    hasFailed = false
+    const observer = { onFailure: () => (hasFailed = true) }
+    const [wrong, next] = [await openMember({ observer }), await openMember()]
+    await next.acceptor.prepare(await elect(wrong))
+    await propose(wrong, { errorMs: yearMs })
+    await elect(next)
+    await commit(next, ['lock'])
+    await compact(next)
+    const { info, data } = await snapshotOf(next)
+    wrong.failpoints.arm('log.read', `${'1*off->'.repeat(reads)}1*return`)
+    const install = () => wrong.acceptor.installSnapshot(info, data)
+    await install().catch(install)
+    expect(wrong.applier.now(), `read ${reads}`).toBe(trueTime())
+    await wrong.applier.close()
+  }
+})
+
 test('an installation keeps the time of the entries after its snapshot', async () => {
   const [leader, follower] = [await openMember(), await openMember()]
   const ballot = await elect(leader, follower)

@@ -12,7 +12,7 @@
  *     60  u32  CRC-32 of the preceding bytes
  */
 
-import { crc32 } from 'node:zlib'
+import { crc32 } from '../../base/codec/index.ts'
 import {
   hasSegmentHeader,
   journalKinds,
@@ -59,7 +59,7 @@ export function segmentName(sequence: number): string {
 export function segmentSeed({ journalId, sequence }: Pick<SegmentHeader, 'journalId' | 'sequence'>): number {
   const bytes = Buffer.alloc(8)
   bytes.writeBigUInt64LE(BigInt(sequence))
-  return crc32(bytes, crc32(journalId))
+  return crc32(bytes, crc32(journalId, 0))
 }
 
 export function encodeSegmentHeader(
@@ -74,7 +74,7 @@ export function encodeSegmentHeader(
   bytes.writeBigUInt64LE(BigInt(sequence), 32)
   bytes.writeBigUInt64LE(BigInt(fileBytes), 40)
   bytes.writeBigUInt64LE(BigInt(reserveBytes), 48)
-  bytes.writeUInt32LE(crc32(bytes.subarray(0, 60)), 60)
+  bytes.writeUInt32LE(crc32(bytes.subarray(0, 60), 0), 60)
 }
 
 /**

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { crc32 as zlibCrc32 } from 'node:zlib'
 import * as fc from 'fast-check'
-import { test } from 'vitest'
+import { expect, test } from 'vitest'
 import { crc32, crc32OfRange } from '../../../src/base/codec/checksum.ts'
 import { propertyParameters } from '../../support/property-parameters.ts'
 
@@ -47,4 +47,11 @@ test('incremental and one-shot checksums are equal', async () => {
     }),
     propertyParameters(1000),
   )
+})
+
+test('crc32() does not move a small array out of the heap, which can abort Node.js inside zlib', () => {
+  const arrays = Array.from({ length: 50_000 }, () => new Uint8Array(64))
+  const before = process.memoryUsage().arrayBuffers
+  for (const array of arrays) crc32(array, 0)
+  expect(process.memoryUsage().arrayBuffers - before).toBeLessThan(arrays.length)
 })

@@ -1,6 +1,6 @@
 /** Large metadata values have their own files, so that segment summaries do not repeat them. */
 
-import { crc32 } from 'node:zlib'
+import { crc32 } from '../../../base/codec/index.ts'
 import {
   assertSpace,
   bestEffort,
@@ -80,7 +80,7 @@ export class ValueFiles implements ReferencedFiles {
       throw error
     }
     this.#undurable.set(number, { unflushed })
-    return { number, bytes: value.length, checksum: crc32(value) }
+    return { number, bytes: value.length, checksum: crc32(value, 0) }
   }
 
   undurable(): number[] {
@@ -170,7 +170,7 @@ export class ValueFiles implements ReferencedFiles {
     const file = valueFileName(value.number)
     const bytes =
       this.#undurable.get(value.number)?.unflushed ?? this.#loaded.get(value.number) ?? this.#readFile(file)
-    if (bytes?.length === value.bytes && crc32(bytes) === value.checksum) return new Uint8Array(bytes)
+    if (bytes?.length === value.bytes && crc32(bytes, 0) === value.checksum) return new Uint8Array(bytes)
     const problem = bytes === undefined ? 'is missing' : 'fails its checksum'
     throw new CorruptionError({ log: this.#log, file }, `${file}, with the metadata "${key}", ${problem}`)
   }

@@ -135,8 +135,8 @@ export const journalBugs: ModelBugs = {
   'all segments share a seed': [
     recycled,
     'src/storage/journal/segment-header.ts',
-    'return crc32(bytes, crc32(journalId))',
-    'return crc32(journalId)',
+    'return crc32(bytes, crc32(journalId, 0))',
+    'return crc32(journalId, 0)',
   ],
   'a freed image is read': [
     recycled,

@@ -106,14 +106,9 @@ export function attachToAcceptor(acceptor: Acceptor, onSaved: OnSaved): AppliedL
     },
     checkSnapshot: (info, head) => void decodeSnapshotHeader(name, info, head),
     noteEntries: (from, saved) => onSaved(from + 1, toEntries(from + 1, saved)),
-    noteInstallation() {
+    noteInstallation(upTo, kept) {
       // The snapshot may have replaced entries of an old round, whose time must be forgotten.
-      onSaved(0, [])
-      for (let next = log.firstIndex + 1; next <= log.nextIndex;) {
-        const kept = entries(next, log.nextIndex + 1)
-        onSaved(next, kept)
-        next += kept.length
-      }
+      onSaved(0, toEntries(upTo + 1, kept))
     },
   })
   return {

@@ -25,8 +25,11 @@ import {
 export interface InstallationHooks {
   /** Throws to refuse the snapshot of a sender with `ballot`. */
   check(ballot: Ballot): void
-  /** Called as soon as the log has moved. */
-  onInstalled(): void
+  /**
+   * Called just before the write that moves the log to `upTo`. Returns what to call once that write is visible, which
+   * must not throw, and so must read nothing.
+   */
+  prepare(upTo: number): () => void
 }
 
 export class PaxosSnapshotCalls<T, S> {
@@ -106,14 +109,15 @@ export class PaxosSnapshotCalls<T, S> {
       },
       commit: async (received) => {
         const deletesSnapshot = this.#passesSnapshot(index)
+        const onWritten = hooks?.prepare(index)
         core.write(paxosAtomicWriteName, plan(), {
           commit: core.isStrict ? 'blocking' : 'background',
           deletesSnapshot,
         })
+        onWritten?.()
         if (core.isStrict) core.batches.noteInstallation()
         else await core.log.flush({ operation: paxosAtomicWriteName })
         resolve(toPaxosInfo(received))
-        hooks?.onInstalled()
       },
     }
   }

@@ -221,15 +221,24 @@ test('an installation forgets a wrong time, whichever of its reads fails', async
   }
 })
 
-test('an installation keeps the time of the entries after its snapshot', async () => {
-  const [leader, follower] = [await openMember(), await openMember()]
-  const ballot = await elect(leader, follower)
-  await propose(leader)
-  const { time } = await propose(leader, { errorMs: yearMs })
-  await replicate(leader, follower)
-  leader.acceptor.decide(ballot, new Map([[1, { kind: 'accepted', ballot, length: 1 }]]), 1)
-  await compact(leader)
-  const { info, data } = await snapshotOf(leader)
-  expect(await follower.acceptor.installSnapshot(info, data)).toMatchObject({ upTo: 1 })
-  expect(follower.applier.now()).toBe(time)
+test('an installation keeps the time of the entries after its snapshot, whichever of its reads fails', async () => {
+  for (let reads = 0, hasFailed = true; hasFailed; reads++) {
+    hasFailed = false
+    const observer = { onFailure: () => (hasFailed = true) }
+    const [leader, follower] = [await openMember(), await openMember({ observer })]
+    const ballot = await elect(leader, follower)
+    await propose(leader)
+    const { time } = await propose(leader, { errorMs: yearMs })
+    await replicate(leader, follower)
+    leader.acceptor.decide(ballot, new Map([[1, { kind: 'accepted', ballot, length: 1 }]]), 1)
+    await compact(leader)
+    const { info, data } = await snapshotOf(leader)
+    follower.failpoints.arm('log.read', `${'1*off->'.repeat(reads)}1*return`)
+    const install = () => follower.acceptor.installSnapshot(info, data)
+    const installed = await install().catch(() => undefined)
+    expect(installed === undefined, `read ${reads} is reported`).toBe(hasFailed)
+    expect(installed ?? (await install()), `read ${reads}`).toMatchObject({ upTo: 1 })
+    expect(follower.applier.now(), `read ${reads}`).toBe(time)
+    await follower.applier.close()
+  }
 })

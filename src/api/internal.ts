@@ -10,6 +10,7 @@ export {
   SeededRandom,
 } from '../../failpoints/index.ts'
 export {
+  compareBytes,
   createTransientCborCodec,
   decodeFrame,
   decodeFrameInPlace,

@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto'
-import { privateSlab } from '../base/codec/index.ts'
+import { compareBytes, privateSlab } from '../base/codec/index.ts'
 import { SortedMap } from './sorted-map.ts'
 
 /** The size of a file system block, and of a page of its cache. */
@@ -114,16 +114,17 @@ export class Content {
         let copy = copies.get(start)
         if (copy === undefined) {
           const block = this.#blocks.get(start)?.bytes ?? zeros
-          if (block.subarray(from, from + part.length).equals(part)) continue
+          if (compareBytes(block.subarray(from, from + part.length), part) === 0) continue
           copy = privateSlab.copy(block)
           copies.set(start, copy)
         }
         copy.set(part, from)
       }
     for (const [offset, bytes] of copies)
-      this.#blocks = bytes.equals(zeros)
-        ? this.#blocks.without(offset)
-        : this.#blocks.with(offset, { offset, bytes })
+      this.#blocks =
+        compareBytes(bytes, zeros) === 0
+          ? this.#blocks.without(offset)
+          : this.#blocks.with(offset, { offset, bytes })
     this.#deferred = undefined
     return this.#blocks
   }

@@ -11,6 +11,7 @@ import { createCborCodec, FormatVersionError, HoldfastError } from 'holdfast'
 import { CliUsageError, type Progress, type ReportFields } from 'holdfast/cli'
 import {
   bestEffort,
+  compareBytes,
   decodeFrame,
   encodeFrame,
   flushDirectorySync,
@@ -97,7 +98,7 @@ export function readBackup(path: Path, progress: Progress): Backup & { readonly 
 
 function parse(path: Path, progress: Progress): ReturnType<typeof readBackup> {
   const start = readFileSync(path, 0, headerOffset)
-  if (start.length < headerOffset || !magic.equals(start.subarray(0, magic.length)))
+  if (start.length < headerOffset || compareBytes(magic, start.subarray(0, magic.length)) !== 0)
     throw new InvalidBackupError(path, 'it does not begin like a file from "holdfast-cluster backup"')
   const dataOffset = headerOffset + Math.min(start.readUInt32BE(magic.length), maxHeaderBytes)
   const { payload, error } = decodeFrame(magic, readFileSync(path, headerOffset, dataOffset))

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { type Codec, createCborCodec } from 'holdfast'
-import { encodeStopSign } from 'holdfast/internal'
+import { compareBytes, encodeStopSign } from 'holdfast/internal'
 import type { PaxosOp, PaxosStorage, StopSign } from 'holdfast/paxos'
 
 type Storage = PaxosStorage<Uint8Array>
@@ -73,7 +73,7 @@ export function storageImports(
     is_stored_stop_sign(address: number, length: number) {
       const [offered, stored] = [decodeStopSign(memory.copy(address, length)), storage.getStopsign()]
       if (offered === undefined || stored === undefined) return false
-      return Buffer.compare(encodeStopSign(offered), encodeStopSign(stored)) === 0
+      return compareBytes(encodeStopSign(offered), encodeStopSign(stored)) === 0
     },
     read_stop_sign() {
       const stopSign = storage.getStopsign()

@@ -19,7 +19,7 @@
  */
 import assert from 'node:assert/strict'
 import { createCborCodec } from 'holdfast'
-import { writeReserved } from 'holdfast/internal'
+import { compareBytes, writeReserved } from 'holdfast/internal'
 import { type Ballot, compareBallots, type PaxosOp, type PaxosStorage, zeroBallot } from 'holdfast/paxos'
 
 type Operation = PaxosOp<Uint8Array, unknown>
@@ -225,7 +225,7 @@ function firstBallot(configId: number): Ballot {
 }
 
 function isSame(entry: Uint8Array, other: Uint8Array | undefined): boolean {
-  return other !== undefined && Buffer.compare(entry, other) === 0
+  return other !== undefined && compareBytes(entry, other) === 0
 }
 
 /** An accepted stop sign follows the last entry, so it is replaced with the suffix. */

@@ -1,5 +1,6 @@
 /** Observes the log of one run of a member, and checks that copying and trimming lose no entry. */
 
+import { compareBytes } from 'holdfast/internal'
 import type { ProtocolStore } from '../context/driver.ts'
 import { PaxosStore } from '../paxos/store.ts'
 import { RaftStore } from '../raft/store.ts'
@@ -36,7 +37,7 @@ export class LogMonitor {
     const { committedIndex, durableIndex } = this.#store.replicaLog
     for (const { index, data } of this.#read(this.#checkedIndex, Math.min(committedIndex, durableIndex))) {
       const first = world.decided.get(index) ?? data
-      if (Buffer.compare(first, data) !== 0)
+      if (compareBytes(first, data) !== 0)
         world.history.fail(`the members diverged: member ${id} has committed another entry at index ${index}`)
       world.decided.set(index, first)
       this.#checkedIndex = index
@@ -72,7 +73,7 @@ export class LogMonitor {
     if (previous === undefined || previous.round !== round) return
     for (const { index, data } of previous.entries) {
       const decided = world.decided.get(index)
-      if (decided === undefined || Buffer.compare(decided, data) !== 0) return
+      if (decided === undefined || compareBytes(decided, data) !== 0) return
       if (index > replicaLog.lastIndex)
         world.history.fail(`member ${id} dropped entry ${index}, which it had accepted and which is decided`)
     }

@@ -3,7 +3,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { HoldfastError } from 'holdfast'
 import type { SimulatedDisk } from 'holdfast/disk'
-import { findJournal, Path, readFileSync, type SeededRandom } from 'holdfast/internal'
+import { compareBytes, findJournal, Path, readFileSync, type SeededRandom } from 'holdfast/internal'
 import { storeDirectory, type Volume } from 'holdfast/internal/simulation'
 
 /**
@@ -91,7 +91,9 @@ export class MemberVolume implements Volume {
   }
 
   #remainingFlips(): Flip[] {
-    return this.#flips.filter(({ path, offset, context }) => this.#readContext(path, offset).equals(context))
+    return this.#flips.filter(
+      ({ path, offset, context }) => compareBytes(this.#readContext(path, offset), context) === 0,
+    )
   }
 
   #readContext(path: string, offset: number): Buffer {

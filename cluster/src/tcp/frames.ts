@@ -63,7 +63,7 @@ export function toSharedFrame(parts: readonly Uint8Array[]): SharedFrame {
  */
 export class FrameParser {
   readonly #limit: { readonly maxPayloadBytes: number }
-  readonly #length = Buffer.alloc(lengthBytes)
+  readonly #length = privateSlab.allocate(lengthBytes)
   /** Not the private slab, because a transport's receiver owns the payloads. */
   readonly #slab = new Slab()
   /** The buffer that is being filled: the length, and then the frame. */

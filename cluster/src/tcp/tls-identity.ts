@@ -3,7 +3,7 @@ import { X509Certificate } from 'node:crypto'
 import type { Socket } from 'node:net'
 import { checkServerIdentity, createSecureContext, TLSSocket } from 'node:tls'
 import { InvalidArgumentError } from 'holdfast'
-import { checkObject, checkOptions, messageOf } from 'holdfast/internal'
+import { checkObject, checkOptions, compareBytes, messageOf } from 'holdfast/internal'
 import { parseAddress } from './address.ts'
 
 /** TLS credentials of a member, in PEM format. */
@@ -108,7 +108,8 @@ export class Credentials {
     // An old root may lack the extension that marks an authority.
     const mayIssue = (issuer: X509Certificate) => issuer.ca || this.#authorities.includes(issuer)
     const extend = (last: X509Certificate, unused: readonly X509Certificate[]): X509Certificate[][] => {
-      const isRoot = last.subject === last.issuer && this.#authorities.some(({ raw }) => raw.equals(last.raw))
+      const isRoot =
+        last.subject === last.issuer && this.#authorities.some(({ raw }) => compareBytes(raw, last.raw) === 0)
       if (isRoot) return [[last]]
       return unused
         .filter((issuer) => mayIssue(issuer) && last.checkIssued(issuer) && last.verify(issuer.publicKey))

@@ -1,5 +1,6 @@
 /** Converts between the value names in models and the strings that adapters exchange. Validates replies. */
 import { inspect } from 'node:util'
+import { compareBytes } from 'holdfast/internal'
 import type { Draw } from '../core/draw.ts'
 import { largeValueBytes, noiseFor, smallValueBytes, valueSize } from '../core/values.ts'
 import { AdapterError } from './adapter-error.ts'
@@ -72,7 +73,7 @@ function expectedBytes(name: string, options: ValueOptions): Buffer {
 function identify(text: string, options: ValueOptions): string {
   const bytes = Buffer.from(text, options.binaryValues ? 'base64' : 'utf8')
   const [name = ''] = /^v\d+\.\d+:\d+/.exec(bytes.toString('latin1', 0, 40)) ?? []
-  const isIntact = valueSize(name) === bytes.length && expectedBytes(name, options).equals(bytes)
+  const isIntact = valueSize(name) === bytes.length && compareBytes(expectedBytes(name, options), bytes) === 0
   return isIntact ? name : `${bytes.length} unrecognized bytes`
 }
 

@@ -181,7 +181,8 @@ function copyInto(buffer: Data | ((size: number) => Data), bytes: Buffer): Buffe
     const message = `A buffer of ${target.length} bytes is smaller than the file size of ${bytes.length} bytes`
     throw Object.assign(new TypeError(message), { code: 'ERR_INVALID_ARG_VALUE' })
   }
-  return target.subarray(0, bytes.copy(target))
+  target.set(bytes)
+  return target.subarray(0, bytes.length)
 }
 
 function writeFile(

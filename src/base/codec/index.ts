@@ -1,6 +1,7 @@
 /** Checksums, frames and binary encodings. */
 export { crc32, crc32OfRange } from './checksum.ts'
 export { bytesCodec, type Codec, createCborCodec, createTransientCborCodec } from './codec.ts'
+export { compareBytes } from './compare-bytes.ts'
 export {
   decodeFrame,
   decodeFrameInPlace,

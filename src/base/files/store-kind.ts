@@ -108,7 +108,7 @@ export function hasSegmentHeader(bytes: Buffer): boolean {
   return (
     bytes.length >= segmentHeaderBytes &&
     crc32(bytes.subarray(0, 60)) === bytes.readUInt32LE(60) &&
-    segmentMagic.equals(bytes.subarray(0, segmentMagic.length))
+    segmentMagic.every((byte, at) => bytes[at] === byte)
   )
 }
 

@@ -1,5 +1,7 @@
 /** Reads the state of a Raft or Paxos store, and judges a claim by it. */
+
 import { isDeepStrictEqual } from 'node:util'
+import { compareBytes } from '../../base/codec/index.ts'
 import { ClosedError, type LogId, PoisonedError } from '../../base/index.ts'
 import type { LogStore } from '../../storage/log/index.ts'
 import {
@@ -225,7 +227,7 @@ export class StoredPaxos implements StoredState {
     const from = Math.max(this.#core.decidedIdx(), this.log.firstIndex, log.firstIndex)
     for (let index = from; index < Math.min(count, this.log.nextIndex, log.nextIndex); index++) {
       const [a, b] = [this.log.get(index), log.get(index)]
-      if (!a || !b || Buffer.compare(a, b) === 0) continue
+      if (!a || !b || compareBytes(a, b) === 0) continue
       if (commandsIn(a).length === 0 || !isDeepStrictEqual(toEntry(a), toEntry(b))) return true
     }
     return false

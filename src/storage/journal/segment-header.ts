@@ -12,7 +12,7 @@
  *     60  u32  CRC-32 of the preceding bytes
  */
 
-import { crc32 } from '../../base/codec/index.ts'
+import { compareBytes, crc32 } from '../../base/codec/index.ts'
 import {
   hasSegmentHeader,
   journalKinds,
@@ -67,10 +67,10 @@ export function encodeSegmentHeader(
   { kind, journalId, sequence, fileBytes, reserveBytes = 0 }: SegmentHeader,
 ): void {
   bytes.fill(0, 0, segmentHeaderBytes)
-  segmentMagic.copy(bytes)
+  bytes.set(segmentMagic)
   bytes.writeUInt32LE(version, 8)
   bytes.writeUInt32LE(journalKinds.indexOf(kind), 12)
-  journalId.copy(bytes, 16)
+  bytes.set(journalId, 16)
   bytes.writeBigUInt64LE(BigInt(sequence), 32)
   bytes.writeBigUInt64LE(BigInt(fileBytes), 40)
   bytes.writeBigUInt64LE(BigInt(reserveBytes), 48)
@@ -107,7 +107,7 @@ export function describeHeaderMismatch(
 ): string | undefined {
   if (header === undefined) return 'has a corrupt header'
   if (header.kind !== expected.kind) return `belongs to a ${header.kind}`
-  if (!header.journalId.equals(expected.journalId)) return 'belongs to another store'
+  if (compareBytes(header.journalId, expected.journalId) !== 0) return 'belongs to another store'
   if (header.sequence !== expected.sequence) return `has the header of segment ${header.sequence}`
   if (header.fileBytes !== fileBytes) return `has ${fileBytes} bytes instead of ${header.fileBytes}`
   return undefined

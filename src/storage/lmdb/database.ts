@@ -3,7 +3,7 @@
  * a transaction of its {@link LmdbEnvironment}.
  */
 import { AssertionError } from 'node:assert/strict'
-import { privateSlab } from '../../base/codec/index.ts'
+import { compareBytes, privateSlab } from '../../base/codec/index.ts'
 import {
   ClosedError,
   CorruptionError,
@@ -152,7 +152,7 @@ export class LmdbDatabase {
     // Without an explicit `end`, lmdb-js skips keys whose first byte is less than 5.
     const bounds = { start: range.to, end: range.from, inclusiveEnd: true, reverse: true }
     for (const key of this.#iterate(this.#database.getKeys({ ...bounds, ...this.#readOptions }))) {
-      if (Buffer.compare(key, range.to) < 0) yield copyKey(key)
+      if (compareBytes(key, range.to) < 0) yield copyKey(key)
     }
   }
 
@@ -252,7 +252,7 @@ function checkRange(range: LmdbKeyRange): void {
   checkKey('range.from', range.from, 0)
   // lmdb-js would take an empty end for no end.
   checkKey('range.to', range.to)
-  if (Buffer.compare(range.from, range.to) > 0)
+  if (compareBytes(range.from, range.to) > 0)
     throw new InvalidArgumentError(
       'range',
       'Invalid range: expected from <= to in byte order, but from is greater',

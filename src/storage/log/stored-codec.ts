@@ -2,10 +2,12 @@
  * A codec whose name is stored with the first value that it encodes. Another codec would misread those
  * values, or report a healthy log as corrupt.
  */
+
 import { isDeepStrictEqual } from 'node:util'
 import { isUint8Array } from 'node:util/types'
 import { deserialize, serialize } from 'node:v8'
 import type { Codec } from '../../base/codec/index.ts'
+import { compareBytes } from '../../base/codec/index.ts'
 import {
   checkObject,
   checkSynchronous,
@@ -107,7 +109,7 @@ export class StoredCodec<T> {
    * @param encoded The result of {@link encode}.
    */
   isSameValue(stored: Uint8Array, encoded: Uint8Array): boolean {
-    if (Buffer.compare(stored, encoded) === 0) return true
+    if (compareBytes(stored, encoded) === 0) return true
     try {
       // The codec owns what it decodes, and may reuse the buffer of `encoded` when it is called again.
       const copies = [new Uint8Array(stored), new Uint8Array(encoded)]

@@ -17,6 +17,7 @@
  *
  * `coverage.ts` has the last rule: no entry is removed unless the node has another copy of it.
  */
+import { compareBytes } from '../../base/codec/index.ts'
 import { CorruptionError, InvalidArgumentError, LogGapError } from '../../base/index.ts'
 import { type Ballot, compareBallots, formatBallot } from './ballot.ts'
 import type { PaxosOp } from './operations.ts'
@@ -200,7 +201,7 @@ function writesEntries(stored: StoredPaxos, op: Ops[number]): boolean {
     return op.kind === 'appendEntry' || ('entries' in op && op.entries.length > 0)
   if (op.stopsign === undefined) return false
   const before = stored.encodedStopsign()
-  return before === undefined || Buffer.compare(before, encodeStopSign(op.stopsign)) !== 0
+  return before === undefined || compareBytes(before, encodeStopSign(op.stopsign)) !== 0
 }
 
 function checkDecidedStopsign(stored: StoredPaxos, ops: Ops, nextIndex: number): void {
@@ -216,8 +217,7 @@ function checkDecidedStopsign(stored: StoredPaxos, ops: Ops, nextIndex: number):
   const isLater = (ballot: Ballot | undefined): boolean =>
     ballot !== undefined && ballot.configId > endedConfigId
   const after = stopsignAfter(stored, ops)
-  const keepsEnd =
-    nextIndex === stored.nextIndex && after !== undefined && Buffer.compare(after, decided) === 0
+  const keepsEnd = nextIndex === stored.nextIndex && after !== undefined && compareBytes(after, decided) === 0
   const isValid = keepsEnd
     ? !isLater(ops.findLast((op) => op.kind === 'setAcceptedRound')?.ballot)
     : isLater(ops.findLast((op) => op.kind === 'setPromise')?.ballot)

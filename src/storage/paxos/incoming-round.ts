@@ -13,6 +13,7 @@
  * Decided entries can be stored under the old round, provided that the node gives up no entry that may be chosen.
  * So they are stored once they reach the end of the stored log, or once one of them differs from the stored entry.
  */
+import { compareBytes } from '../../base/codec/index.ts'
 import type { LogStore } from '../log/index.ts'
 import type { Ballot } from './ballot.ts'
 import type { EntriesMessage } from './messages.ts'
@@ -77,8 +78,7 @@ export class IncomingRound {
     this.#equalUpTo = Math.max(this.#equalUpTo, this.#from)
     while (this.#equalUpTo < this.decided)
       for (const stored of log.read(this.#equalUpTo, this.decided, { maxBytes: 2 ** 20 })) {
-        if (Buffer.compare(stored, this.#entries[this.#equalUpTo - this.#from] as Uint8Array) !== 0)
-          return true
+        if (compareBytes(stored, this.#entries[this.#equalUpTo - this.#from] as Uint8Array) !== 0) return true
         this.#equalUpTo += 1
       }
     return false

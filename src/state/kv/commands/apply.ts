@@ -2,6 +2,7 @@
  * Command semantics. The outcome must be a deterministic function of the state and the command, so it cannot
  * depend on the wall clock, randomness, local options or batch boundaries.
  */
+import { compareBytes } from '../../../base/codec/index.ts'
 import type { Command, CommandFields } from './command.ts'
 import type { ResultCode } from './effects.ts'
 import { type Effect, noEffect } from './effects.ts'
@@ -74,7 +75,7 @@ function noChange(code: ResultCode): Decision {
 function isExpected(expected: CommandFields['expected'], row: Row | undefined): boolean {
   if (expected === undefined) return true
   if (expected === null) return row === undefined
-  return row !== undefined && Buffer.compare(expected, row.value) === 0
+  return row !== undefined && compareBytes(expected, row.value) === 0
 }
 
 function expiry({ time }: ApplyState, ttlMs: number): number {

@@ -1,5 +1,5 @@
 /** The data model of the key-value store: rows, expiry times and the applied position. */
-import { readU32, readU64, writeU32, writeU64 } from '../../../base/codec/index.ts'
+import { compareBytes, readU32, readU64, writeU32, writeU64 } from '../../../base/codec/index.ts'
 import type { Position } from '../../index.ts'
 
 /** A position without the machine version, which is always 1 for this store. */
@@ -123,5 +123,5 @@ export function keyAfter(key: Uint8Array): Uint8Array {
 
 /** Compares by expiry time and then by key. */
 export function compareExpiries(left: ExpiryEntry, right: ExpiryEntry): number {
-  return left.expireAt - right.expireAt || Buffer.compare(left.key, right.key)
+  return left.expireAt - right.expireAt || compareBytes(left.key, right.key)
 }

@@ -1,5 +1,6 @@
 /** A reader that overlays buffered changes on the on-disk state. */
 
+import { compareBytes } from '../../../base/codec/index.ts'
 import type { ExpiryRange, RowLimit, RowRange, StateReader } from '../backend.ts'
 import { unpackRow } from '../commands/packed-row.ts'
 import {
@@ -58,7 +59,7 @@ export class LayeredState implements StateReader {
 function* merge(left: Iterable<Row>, right: Iterator<Row, void>, direction: 1 | -1): Generator<Row> {
   let next = right.next().value
   for (const row of left) {
-    for (; next && direction * Buffer.compare(next.key, row.key) < 0; next = right.next().value) yield next
+    for (; next && direction * compareBytes(next.key, row.key) < 0; next = right.next().value) yield next
     yield row
   }
   for (; next; next = right.next().value) yield next

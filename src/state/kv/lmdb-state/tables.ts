@@ -12,7 +12,13 @@
  * the correct sides. The latter also detects a damaged key in a branch page, which leads to the wrong leaf.
  */
 
-import { decodeFrameInPlace, formatFrameError, privateSlab, readU32 } from '../../../base/codec/index.ts'
+import {
+  compareBytes,
+  decodeFrameInPlace,
+  formatFrameError,
+  privateSlab,
+  readU32,
+} from '../../../base/codec/index.ts'
 import { CorruptionError, FormatVersionError } from '../../../base/index.ts'
 import {
   type LmdbDatabase,
@@ -159,7 +165,7 @@ export class LmdbTables {
     reverse: boolean,
     visit: (key: Uint8Array, payload: Uint8Array) => boolean,
   ): void {
-    if (Buffer.compare(from, to) >= 0) return
+    if (compareBytes(from, to) >= 0) return
     const start = reverse ? to : from
     this.#read(() => {
       const [behind] = database.entriesFrom(start, !reverse)
@@ -168,7 +174,7 @@ export class LmdbTables {
       for (const entry of database.entriesFrom(start, reverse)) {
         const payload = this.#verifyNext(database, entry, bound, reverse)
         const { key } = entry
-        const isInRange = reverse ? Buffer.compare(key, from) >= 0 : Buffer.compare(key, to) < 0
+        const isInRange = reverse ? compareBytes(key, from) >= 0 : compareBytes(key, to) < 0
         if (!isInRange || !visit(key, payload)) return
         bound = reverse ? key : keyAfter(key)
       }
@@ -183,7 +189,7 @@ export class LmdbTables {
     reverse: boolean,
   ): Uint8Array {
     const payload = this.#verify(database, key, value)
-    const isBefore = Buffer.compare(key, bound) < 0
+    const isBefore = compareBytes(key, bound) < 0
     if (isBefore !== reverse) throw this.#corrupt(`${this.#describe(database, key)} is out of order`)
     return payload
   }

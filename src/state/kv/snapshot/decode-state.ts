@@ -1,6 +1,6 @@
 /** Decodes and validates a canonical stream. See `format.ts` for the layout. */
 
-import { crc32, privateSlab, readU32 } from '../../../base/codec/index.ts'
+import { compareBytes, crc32, privateSlab, readU32 } from '../../../base/codec/index.ts'
 import { FormatVersionError, SnapshotError, TimeSlice } from '../../../base/index.ts'
 import type { StateBuilder } from '../backend.ts'
 import { maxKeyBytes } from '../commands/limits.ts'
@@ -91,7 +91,7 @@ class BlockParser {
 
   checkFooter({ payload }: Block): void {
     const matches =
-      Buffer.compare(payload.subarray(0, -checksumBytes), encodeCounts(this.#totals)) === 0 &&
+      compareBytes(payload.subarray(0, -checksumBytes), encodeCounts(this.#totals)) === 0 &&
       readU32(payload, countsBytes) === this.#checksums
     if (!matches) throw corrupt('a footer that does not match the preceding blocks')
   }
@@ -99,7 +99,7 @@ class BlockParser {
   #acceptRow(row: Row): void {
     const { key } = row
     if (key.length === 0 || key.length > maxKeyBytes) throw corrupt(`a key of ${key.length} bytes`)
-    if (this.#lastKey && Buffer.compare(this.#lastKey, key) >= 0) throw corrupt('rows out of order')
+    if (this.#lastKey && compareBytes(this.#lastKey, key) >= 0) throw corrupt('rows out of order')
     this.#lastKey = key
     this.#totals.add(row)
   }

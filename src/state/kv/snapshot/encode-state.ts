@@ -1,6 +1,6 @@
 /** Encodes a state as a canonical stream. See `format.ts` for the layout. */
 
-import { crc32, GrowingBuffer, privateSlab, writeU32 } from '../../../base/codec/index.ts'
+import { compareBytes, crc32, GrowingBuffer, privateSlab, writeU32 } from '../../../base/codec/index.ts'
 import { CorruptionError, TimeSlice } from '../../../base/index.ts'
 import type { PinnedState } from '../backend.ts'
 import { rowBytes, writeRow } from '../commands/row-codec.ts'
@@ -86,7 +86,7 @@ class RowVerifier {
   }
 
   add(row: Row): void {
-    if (this.#lastKey !== undefined && Buffer.compare(this.#lastKey, row.key) >= 0)
+    if (this.#lastKey !== undefined && compareBytes(this.#lastKey, row.key) >= 0)
       throw new CorruptionError({ log: this.#log }, 'the rows are out of order')
     this.#lastKey = row.key
     this.#totals.add(row)

@@ -1,4 +1,5 @@
 /** Point reads and range scans. They skip the rows that are expired at `time`, and return bytes that the caller owns. */
+import { compareBytes } from '../../../base/codec/index.ts'
 import {
   checkBoolean,
   checkBytes,
@@ -86,12 +87,12 @@ function toRowRange({ gte, lt, prefix }: ScanOptions): RowRange {
 }
 
 function maxKey(left: Uint8Array | undefined, right: Uint8Array): Uint8Array {
-  return left === undefined || Buffer.compare(left, right) < 0 ? right : left
+  return left === undefined || compareBytes(left, right) < 0 ? right : left
 }
 
 function minKey(left: Uint8Array | undefined, right: Uint8Array | undefined): Uint8Array | undefined {
   if (left === undefined || right === undefined) return left ?? right
-  return Buffer.compare(left, right) < 0 ? left : right
+  return compareBytes(left, right) < 0 ? left : right
 }
 
 /** Returns the exclusive upper bound of the keys that start with `prefix`, or `undefined` if unbounded. */

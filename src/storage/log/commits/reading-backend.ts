@@ -3,6 +3,7 @@
  * `JournalBackend` and `SharedBackend` extend it with their writes.
  */
 
+import { compareBytes } from '../../../base/codec/index.ts'
 import { knownFreeBytes, type Path } from '../../../base/files/index.ts'
 import type { DiscardedTail, Durability } from '../../../base/index.ts'
 import { ClosedError, partitionPoint } from '../../../base/index.ts'
@@ -110,7 +111,7 @@ export class ReadingBackend implements LogBackend {
   }
 
   metaKeys(): string[] {
-    return [...this.#deps.content.meta.keys()].sort((a, b) => Buffer.compare(Buffer.from(a), Buffer.from(b)))
+    return [...this.#deps.content.meta.keys()].sort((a, b) => compareBytes(Buffer.from(a), Buffer.from(b)))
   }
 
   stage(_writes: LogWrites, operation: string, _durability: Durability): void {

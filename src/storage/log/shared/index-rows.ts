@@ -9,7 +9,7 @@
  *     20  u48  log ID
  *     26  u48  generation of the entries
  */
-import { GrowingBuffer } from '../../../base/codec/index.ts'
+import { compareBytes, GrowingBuffer } from '../../../base/codec/index.ts'
 import {
   hasIntactBody,
   recordHeaderBytes,
@@ -98,10 +98,12 @@ export function scanSegment(stored: SegmentBytes, end: number): Scan {
  * correct index still lists them. So in a damaged segment, the index only has to include the scanned rows.
  */
 export function isWrongIndex(rows: Buffer, scan: Scan): boolean {
-  if (!scan.isDamaged) return !rows.equals(scan.rows)
+  if (!scan.isDamaged) return compareBytes(rows, scan.rows) !== 0
   let scanned = 0
-  for (let at = 0; at < rows.length; at += indexRowBytes)
-    if (rows.subarray(at, at + indexRowBytes).equals(scan.rows.subarray(scanned, scanned + indexRowBytes)))
+  for (let at = 0; at < rows.length; at += indexRowBytes) {
+    const row = rows.subarray(at, at + indexRowBytes)
+    if (compareBytes(row, scan.rows.subarray(scanned, scanned + indexRowBytes)) === 0)
       scanned += indexRowBytes
+  }
   return scanned < scan.rows.length
 }

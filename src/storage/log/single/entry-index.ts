@@ -160,7 +160,7 @@ export class SparseIndex {
     return isSampled
   }
 
-  equals(other: SparseIndex): boolean {
+  matches(other: SparseIndex): boolean {
     return isDeepStrictEqual(this.#entries, other.#entries)
   }
 

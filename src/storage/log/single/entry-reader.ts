@@ -63,7 +63,7 @@ export class EntryReader {
   /** Scans `range`, so that its reads use no stored index. Returns whether that index is wrong. */
   hasWrongIndex(range: Readonly<EntryRange>): boolean {
     const stored = this.#readIndex(range)
-    if (stored === undefined || stored.equals(this.#scan(range))) return false
+    if (stored === undefined || stored.matches(this.#scan(range))) return false
     // A scan omits corrupt records, whereas a correct index still lists them. So the difference shows that
     // the index is wrong only if all records are intact.
     const { sequence, startOffset, endOffset } = range

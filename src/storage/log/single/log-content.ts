@@ -200,7 +200,8 @@ export function encodeLogSummary(
 ): Uint8Array {
   const change = encodeChange({ bounds, truncateFrom: nothingTruncated, meta })
   const bytes = Buffer.alloc(change.length + ranges.length * rangeBytes)
-  let at = change.copy(bytes)
+  bytes.set(change)
+  let at = change.length
   for (const { sequence, from, to, startOffset, endOffset } of ranges)
     for (const number of [sequence, from, to, startOffset, endOffset]) at = writeIndex(bytes, number, at)
   return bytes

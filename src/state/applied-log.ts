@@ -33,8 +33,12 @@ export interface AppliedLog extends ApplierAccess {
   start(applied: number): void
 }
 
-/** Called when `entries` have replaced the log from the index `from` on. */
-export type OnSaved = (from: number, entries: readonly RaftEntry[]) => void
+export interface LogWatcher {
+  /** Called when `entries` have replaced the log from the index `from` on. */
+  onSaved(from: number, entries: readonly RaftEntry[]): void
+  /** Called when the entries up to `index` have made way for the snapshot of another applier. */
+  onInstalled(index: number): void
+}
 
 /** The entries that are read, and passed to the machine, at a time. */
 const batchBytes = 256 * 1024
@@ -44,7 +48,7 @@ export function hasCommand(entry: RaftEntry): entry is RaftEntry & { readonly da
   return entry.kind === 'command' && entry.data?.length !== 0
 }
 
-export function attachToRaft(storage: RaftStorage, onSaved: OnSaved): AppliedLog {
+export function attachToRaft(storage: RaftStorage, { onSaved, onInstalled }: LogWatcher): AppliedLog {
   const { log, name } = storage
   let committedIndex = 0
 
@@ -60,7 +64,7 @@ export function attachToRaft(storage: RaftStorage, onSaved: OnSaved): AppliedLog
   }
 
   function noteChange({ suffix, discardsLog }: RaftChange<Uint8Array>): void {
-    if (discardsLog) onSaved(0, [])
+    if (discardsLog) onInstalled(Number.POSITIVE_INFINITY)
     if (suffix !== undefined) onSaved(suffix.from, suffix.entries)
   }
 
@@ -93,7 +97,7 @@ export function attachToRaft(storage: RaftStorage, onSaved: OnSaved): AppliedLog
   }
 }
 
-export function attachToAcceptor(acceptor: Acceptor, onSaved: OnSaved): AppliedLog {
+export function attachToAcceptor(acceptor: Acceptor, { onSaved, onInstalled }: LogWatcher): AppliedLog {
   const { name, logStore: log } = acceptor
   const toEntries = (low: number, entries: readonly Uint8Array[]): RaftEntry[] =>
     entries.map((data, offset) => ({ index: low + offset, term: 0, kind: 'command', data }))
@@ -106,10 +110,7 @@ export function attachToAcceptor(acceptor: Acceptor, onSaved: OnSaved): AppliedL
     },
     checkSnapshot: (info, head) => void decodeSnapshotHeader(name, info, head),
     noteEntries: (from, saved) => onSaved(from + 1, toEntries(from + 1, saved)),
-    noteInstallation(upTo, kept) {
-      // The snapshot may have replaced entries of an old round, whose time must be forgotten.
-      onSaved(0, toEntries(upTo + 1, kept))
-    },
+    noteInstallation: onInstalled,
   })
   return {
     ...access,

@@ -58,6 +58,20 @@ export class ApplierClock {
     this.countAnew()
   }
 
+  /**
+   * Notes that the entries up to `index` have made way for a peer's snapshot, which may cover different entries.
+   *
+   * The later entries that they were hiding need not be found again. If the snapshot covers the same entries, it
+   * brings their time back. Otherwise those later entries can never be applied.
+   */
+  noteInstalled(index: number): void {
+    this.#unapplied.splice(
+      0,
+      partitionPoint(this.#unapplied, (entry) => entry.index <= index),
+    )
+    this.countAnew()
+  }
+
   /** Notes the time of the applied entries or of a snapshot, which is final. */
   noteApplied(time: number): void {
     this.#appliedTime = time

@@ -36,7 +36,13 @@ import {
   RaftStorage,
 } from '../storage/raft/index.ts'
 import type { SnapshotInfo } from '../storage/snapshots/index.ts'
-import { type AppliedLog, attachToAcceptor, attachToRaft, hasCommand } from './applied-log.ts'
+import {
+  type AppliedLog,
+  attachToAcceptor,
+  attachToRaft,
+  hasCommand,
+  type LogWatcher,
+} from './applied-log.ts'
 import {
   type ApplierCompactOptions,
   type ApplierOptions,
@@ -145,9 +151,12 @@ export class Applier<C, R, Committed = LogId> {
     this.#schedule = new CompactionSchedule(minCompactionBytes)
     this.#releaseMachine = claimMachine(machine, 'Applier')
     try {
-      const onSaved = (from: number, entries: readonly RaftEntry[]): void => this.#noteChange(from, entries)
+      const watcher: LogWatcher = {
+        onSaved: (from, entries) => this.#noteChange(from, entries),
+        onInstalled: (index) => this.#clock.noteInstalled(index),
+      }
       this.#log =
-        storage instanceof Acceptor ? attachToAcceptor(storage, onSaved) : attachToRaft(storage, onSaved)
+        storage instanceof Acceptor ? attachToAcceptor(storage, watcher) : attachToRaft(storage, watcher)
     } catch (error) {
       this.#releaseMachine()
       throw error
@@ -606,8 +615,6 @@ export class Applier<C, R, Committed = LogId> {
 
   #noteChange(from: number, entries: readonly RaftEntry[]): void {
     this.#clock.noteRemoved(from)
-    // The whole log has made way for the snapshot of another applier.
-    if (from === 0) this.#clock.countAnew()
     this.#noteSaved(entries)
   }
 

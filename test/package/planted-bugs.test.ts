@@ -3,6 +3,7 @@ import { expect, test } from 'vitest'
 import { plantedBugs as clusterModelBugs } from '../../cluster/test/model/planted-bugs.ts'
 import { clusterBugs } from '../../cluster/test/simulation/planted-bugs.ts'
 import { plantedBugs as conformanceBugs } from '../../conformance/test/holdfast/planted-bugs.ts'
+import { acceptorBugs } from '../storage/acceptor/planted-bugs.ts'
 import { wastefulBugs, wrongEstimates, zerosOverPages } from '../storage/large/planted-bugs.ts'
 import { plantedBugs as modelBugs } from '../storage/model/planted-bugs.ts'
 import { applyEdits, type SourceEdit } from '../support/mutation.ts'
@@ -16,7 +17,7 @@ const mutations: { name: string; edits: readonly SourceEdit[] }[] = [
     Object.entries(bugs).map(([name, edit]) => ({ name, edits: [edit] })),
   ),
   ...Object.entries(clusterBugs).map(([name, { edits }]) => ({ name, edits })),
-  ...Object.entries(wrongEstimates).map(([name, edit]) => ({ name, edits: [edit] })),
+  ...Object.entries({ ...acceptorBugs, ...wrongEstimates }).map(([name, edit]) => ({ name, edits: [edit] })),
   ...Object.entries(wastefulBugs).map(([name, [edit]]) => ({ name, edits: [edit] })),
   { name: 'zeros over pages', edits: zerosOverPages },
 ]

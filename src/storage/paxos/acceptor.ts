@@ -90,8 +90,8 @@ export interface AcceptorWatcher {
   checkSnapshot(info: SnapshotInfo, head: Uint8Array): void
   /** Called once `entries` have replaced the log from `from` on. */
   noteEntries(from: number, entries: readonly Uint8Array[]): void
-  /** Called once a snapshot has replaced the entries before `upTo`. `kept` is the rest of the log. */
-  noteInstallation(upTo: number, kept: readonly Uint8Array[]): void
+  /** Called once a snapshot has replaced the entries before `upTo`. */
+  noteInstallation(upTo: number): void
 }
 
 /** What only the applier of an acceptor may call. */
@@ -534,11 +534,10 @@ export class Acceptor {
         this.#assertStarted('installSnapshot')
         this.#checkConfiguration(ballot)
       },
-      prepare: (upTo) => {
+      onInstalled: (upTo) => {
         // A peer sends its snapshot when it has trimmed what follows this buffer.
         this.#incoming = undefined
-        const kept = upTo < this.length ? this.#core.log.read(upTo, this.length) : []
-        return () => this.#watcher?.noteInstallation(upTo, kept)
+        this.#watcher?.noteInstallation(upTo)
       },
     })
   }

@@ -25,11 +25,8 @@ import {
 export interface InstallationHooks {
   /** Throws to refuse the snapshot of a sender with `ballot`. */
   check(ballot: Ballot): void
-  /**
-   * Called just before the write that moves the log to `upTo`. Returns what to call once that write is visible, which
-   * must not throw, and so must read nothing.
-   */
-  prepare(upTo: number): () => void
+  /** Called as soon as the log has moved to `upTo`. The call has resolved, so this must not throw, or read the log. */
+  onInstalled(upTo: number): void
 }
 
 export class PaxosSnapshotCalls<T, S> {
@@ -109,15 +106,14 @@ export class PaxosSnapshotCalls<T, S> {
       },
       commit: async (received) => {
         const deletesSnapshot = this.#passesSnapshot(index)
-        const onWritten = hooks?.prepare(index)
         core.write(paxosAtomicWriteName, plan(), {
           commit: core.isStrict ? 'blocking' : 'background',
           deletesSnapshot,
         })
-        onWritten?.()
         if (core.isStrict) core.batches.noteInstallation()
         else await core.log.flush({ operation: paxosAtomicWriteName })
         resolve(toPaxosInfo(received))
+        hooks?.onInstalled(index)
       },
     }
   }

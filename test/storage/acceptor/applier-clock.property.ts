@@ -242,3 +242,32 @@ test('an installation keeps the time of the entries after its snapshot, whicheve
     await follower.applier.close()
   }
 })
+
+test.each(['adds', 'replaces'])(
+  'an installation allows for a wrong time that its observer %s',
+  async (change) => {
+    let onOperation = () => {}
+    const follower = await openMember({ observer: { onOperation: () => onOperation() } })
+    const [leader, next] = [await openMember(), await openMember()]
+    await elect(leader, follower, next)
+    await commit(leader, ['lock'], next)
+    await propose(leader, { errorMs: yearMs })
+    if (change === 'replaces') {
+      await follower.acceptor.accept({ ...read(leader, 0), decided: 0 })
+      await elect(next)
+      await propose(next)
+    }
+    const message = read(change === 'adds' ? leader : next, 1)
+    await compact(leader)
+    const { info, data } = await snapshotOf(leader)
+    let reply: Promise<unknown> | undefined
+    onOperation = () => {
+      if (follower.acceptor.logStore.firstIndex === 0) return
+      onOperation = () => {}
+      reply = follower.acceptor.accept(message)
+    }
+    await follower.acceptor.installSnapshot(info, data)
+    expect(await reply).toMatchObject({ kind: 'accepted', length: 2 })
+    expect(follower.applier.now() - trueTime()).toBe(change === 'adds' ? yearMs : 0)
+  },
+)

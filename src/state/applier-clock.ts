@@ -61,8 +61,8 @@ export class ApplierClock {
   /**
    * Notes that the entries up to `index` have made way for a peer's snapshot, which may cover different entries.
    *
-   * The later entries that they were hiding need not be found again. If the snapshot covers the same entries, it
-   * brings their time back. Otherwise those later entries can never be applied.
+   * A later entry that was not ahead of them counts only once it or the snapshot is applied. Until then, the count can
+   * be too low, which shortens no TTL.
    */
   noteInstalled(index: number): void {
     this.#unapplied.splice(
@@ -79,6 +79,7 @@ export class ApplierClock {
       0,
       partitionPoint(this.#unapplied, (entry) => entry.time <= time),
     )
+    this.catchUp()
   }
 
   /** Call it at a start, and when the log has received entries or a snapshot from another applier. */

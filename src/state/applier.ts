@@ -217,7 +217,8 @@ export class Applier<C, R, Committed = LogId> {
    *
    * It is `Date.now()`, unless that is behind the time in the log. It then runs on from the log's newest time by a
    * monotonic clock. It counts anew at a start, and whenever an entry of another applier is saved, so it can go
-   * back. Counting anew can lengthen a TTL, but does not shorten one.
+   * back. Counting anew can lengthen a TTL, but does not shorten one. The time in an installed snapshot counts once
+   * {@link apply} has restored it.
    */
   now(): number {
     return this.#clock.now()

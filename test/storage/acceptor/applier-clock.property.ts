@@ -271,3 +271,29 @@ test.each(['adds', 'replaces'])(
     expect(follower.applier.now() - trueTime()).toBe(change === 'adds' ? yearMs : 0)
   },
 )
+
+test('the time runs on from an applied entry that a replaced one was hiding during an installation', async () => {
+  let onOperation = () => {}
+  const old = await openMember({ observer: { onOperation: () => onOperation() } })
+  const leader = await openMember()
+  await leader.acceptor.prepare(await elect(old))
+  await propose(old, { errorMs: 2 * yearMs })
+  await elect(leader)
+  await commit(leader, ['lock'])
+  await compact(leader)
+  const { time } = await propose(leader, { errorMs: yearMs })
+  await commit(leader, [])
+  const { info, data } = await snapshotOf(leader)
+  let reply: Promise<unknown> | undefined
+  onOperation = () => {
+    if (old.acceptor.logStore.firstIndex === 0) return
+    onOperation = () => {}
+    reply = old.acceptor.accept(read(leader, 1))
+  }
+  await old.acceptor.installSnapshot(info, data)
+  expect(await reply).toMatchObject({ kind: 'accepted', length: 2 })
+  await elect(old)
+  await old.applier.apply()
+  world.realMs += 7
+  expect(old.applier.now() - time).toBe(7)
+})

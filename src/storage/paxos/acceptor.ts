@@ -534,11 +534,7 @@ export class Acceptor {
         this.#assertStarted('installSnapshot')
         this.#checkConfiguration(ballot)
       },
-      onInstalled: (upTo) => {
-        // A peer sends its snapshot when it has trimmed what follows this buffer.
-        this.#incoming = undefined
-        this.#watcher?.noteInstallation(upTo)
-      },
+      onInstalled: (upTo) => this.#watcher?.noteInstallation(upTo),
     })
   }
 

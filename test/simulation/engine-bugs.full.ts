@@ -35,7 +35,7 @@ const causes: Record<string, RegExp> = {
   'Raft: reused read context': /begins the read as the leader.*'confirmed'.*sent at step/s,
   // If a follower's store refuses the second entry, the explanation shows both entries.
   'Raft: index reused after a failed write of the leader':
-    /is asked to propose.*fails to write: ENOSPC|writes index (\d+) .*receives [^\n]*entries: \[\{ index: \1,/s,
+    /is asked to propose.*fails to write: ENOSPC|writes [^\n]*index (\d+) .*receives [^\n]*entries: \[\{ index: \1,/s,
   'Paxos: longer stale tail kept in a new round':
     /could leave (node \d).*\1 writes [^\n]*as its accepted round/s,
   'Paxos: repeated accept appended again': writtenTwice,

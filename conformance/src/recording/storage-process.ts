@@ -12,7 +12,7 @@ import { runEnvironment } from '../core/cleanup.ts'
 import type { StepChoices } from '../core/draw.ts'
 import { loaderFlags } from '../core/loader-flags.ts'
 import { type Event, Oracle } from '../core/oracle.ts'
-import { asJob } from '../core/parallel.ts'
+import { asJob, getMaxJobs } from '../core/parallel.ts'
 import { describeExit, killGroup, readLines, waitForGroup } from '../core/processes.ts'
 import { withScratchDirectory } from '../core/scratch.ts'
 import { readUncaughtErrors, type UncaughtError, uncaughtErrorDescriptor } from '../core/uncaught-error.ts'
@@ -34,8 +34,27 @@ export async function childProcessSkipReason({ adapterUrl }: Target): Promise<st
 /** A recorder slows a blocking call down, so it gets this many timeouts more while it makes system calls. */
 const tracedSlowdown = 10
 
-/** Idle processes, keyed by command line. They exit when the parent does. */
+/** The idle processes of each store, with the store that was used last at the end. They exit when the parent does. */
 const idleProcesses = new Map<string, StorageProcess[]>()
+
+/** Besides one store for each job. `listCrashTests` starts a test for every kind of an adapter at once. */
+const extraIdleStores = 4
+
+/**
+ * Returns the idle processes of `store`, and kills those of the stores that have been unused for longest. The limit
+ * counts stores and not processes, because the reruns that confirm a finding must get the same process.
+ */
+function idleProcessesOf(store: string): StorageProcess[] {
+  const idle = idleProcesses.get(store) ?? []
+  idleProcesses.delete(store)
+  idleProcesses.set(store, idle)
+  for (const [oldest, processes] of idleProcesses) {
+    if (idleProcesses.size <= getMaxJobs() + extraIdleStores) break
+    idleProcesses.delete(oldest)
+    for (const process of processes) process.kill()
+  }
+  return idle
+}
 
 const freshScope = new AsyncLocalStorage<true>()
 
@@ -83,6 +102,7 @@ interface ProcessOptions {
 }
 
 export class StorageProcess {
+  readonly #store: string
   readonly #command: string
   readonly #child: ChildProcess
   readonly #answers: Writable
@@ -105,15 +125,21 @@ export class StorageProcess {
     const preload = role ? ['--import', new URL('../intercept/preload.js', import.meta.url).href] : []
     const node = [process.execPath, ...preload, ...loaderFlags]
     const command = [...wrapper, ...launcher, ...node, program, kind, adapterUrl, ...(role ? [role] : [])]
-    const idle = usesFreshProcesses() ? undefined : idleProcesses.get(command.join(' '))?.pop()
-    if (idle === undefined) return new StorageProcess(command, wrapper.length > 0)
+    const [store, commandLine] = [`${kind} ${adapterUrl}`, command.join(' ')]
+    const pool = idleProcessesOf(store)
+    const idle = usesFreshProcesses()
+      ? undefined
+      : pool.findLast((process) => process.#command === commandLine)
+    if (idle === undefined) return new StorageProcess(store, command, wrapper.length > 0)
+    pool.splice(pool.indexOf(idle), 1)
     idle.#setReferenced(true)
     // The store has survived it with a handler of its own.
     idle.#uncaughtError = undefined
     return idle
   }
 
-  private constructor([command = '', ...args]: readonly string[], isWrapped: boolean) {
+  private constructor(store: string, [command = '', ...args]: readonly string[], isWrapped: boolean) {
+    this.#store = store
     this.#command = [command, ...args].join(' ')
     const sink = isWrapped ? openSync(messageSink, 'w') : undefined
     this.#child = spawn(command, args, {
@@ -224,7 +250,7 @@ export class StorageProcess {
   release({ leftover }: Finished): void {
     if (leftover !== undefined || usesFreshProcesses()) return void this.kill()
     this.#setReferenced(false)
-    idleProcesses.set(this.#command, [...(idleProcesses.get(this.#command) ?? []), this])
+    idleProcessesOf(this.#store).push(this)
   }
 
   /** Sets whether the child keeps the parent's event loop alive. */

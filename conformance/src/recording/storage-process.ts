@@ -12,7 +12,7 @@ import { runEnvironment } from '../core/cleanup.ts'
 import type { StepChoices } from '../core/draw.ts'
 import { loaderFlags } from '../core/loader-flags.ts'
 import { type Event, Oracle } from '../core/oracle.ts'
-import { asJob, getMaxJobs } from '../core/parallel.ts'
+import { asJob } from '../core/parallel.ts'
 import { describeExit, killGroup, readLines, waitForGroup } from '../core/processes.ts'
 import { withScratchDirectory } from '../core/scratch.ts'
 import { readUncaughtErrors, type UncaughtError, uncaughtErrorDescriptor } from '../core/uncaught-error.ts'
@@ -34,26 +34,31 @@ export async function childProcessSkipReason({ adapterUrl }: Target): Promise<st
 /** A recorder slows a blocking call down, so it gets this many timeouts more while it makes system calls. */
 const tracedSlowdown = 10
 
-/** The idle processes of each store, with the store that was used last at the end. They exit when the parent does. */
-const idleProcesses = new Map<string, StorageProcess[]>()
+interface Pool {
+  /** They exit when the parent does, at the latest. */
+  readonly idle: StorageProcess[]
+  runningTests: number
+}
 
-/** Besides one store for each job. `listCrashTests` starts a test for every kind of an adapter at once. */
-const extraIdleStores = 4
+/** Keyed by the adapter's URL. */
+const pools = new Map<string, Pool>()
+
+const poolOf = (adapterUrl: string): Pool => pools.getOrInsert(adapterUrl, { idle: [], runningTests: 0 })
 
 /**
- * Returns the idle processes of `store`, and kills those of the stores that have been unused for longest. The limit
- * counts stores and not processes, because the reruns that confirm a finding must get the same process.
+ * Runs a test of `target`, and first kills the idle processes of the adapters that are no longer under test. A running
+ * test must keep its processes, or it would miss the state that outlives a store.
  */
-function idleProcessesOf(store: string): StorageProcess[] {
-  const idle = idleProcesses.get(store) ?? []
-  idleProcesses.delete(store)
-  idleProcesses.set(store, idle)
-  for (const [oldest, processes] of idleProcesses) {
-    if (idleProcesses.size <= getMaxJobs() + extraIdleStores) break
-    idleProcesses.delete(oldest)
-    for (const process of processes) process.kill()
+export async function asTestOf<T>({ adapterUrl }: Target, test: () => Promise<T>): Promise<T> {
+  const pool = poolOf(adapterUrl)
+  pool.runningTests += 1
+  for (const { idle, runningTests } of pools.values())
+    if (runningTests === 0) for (const process of idle.splice(0)) process.kill()
+  try {
+    return await test()
+  } finally {
+    pool.runningTests -= 1
   }
-  return idle
 }
 
 const freshScope = new AsyncLocalStorage<true>()
@@ -102,7 +107,7 @@ interface ProcessOptions {
 }
 
 export class StorageProcess {
-  readonly #store: string
+  readonly #pool: Pool
   readonly #command: string
   readonly #child: ChildProcess
   readonly #answers: Writable
@@ -125,21 +130,20 @@ export class StorageProcess {
     const preload = role ? ['--import', new URL('../intercept/preload.js', import.meta.url).href] : []
     const node = [process.execPath, ...preload, ...loaderFlags]
     const command = [...wrapper, ...launcher, ...node, program, kind, adapterUrl, ...(role ? [role] : [])]
-    const [store, commandLine] = [`${kind} ${adapterUrl}`, command.join(' ')]
-    const pool = idleProcessesOf(store)
+    const [pool, commandLine] = [poolOf(adapterUrl), command.join(' ')]
     const idle = usesFreshProcesses()
       ? undefined
-      : pool.findLast((process) => process.#command === commandLine)
-    if (idle === undefined) return new StorageProcess(store, command, wrapper.length > 0)
-    pool.splice(pool.indexOf(idle), 1)
+      : pool.idle.findLast((process) => process.#command === commandLine)
+    if (idle === undefined) return new StorageProcess(pool, command, wrapper.length > 0)
+    pool.idle.splice(pool.idle.indexOf(idle), 1)
     idle.#setReferenced(true)
     // The store has survived it with a handler of its own.
     idle.#uncaughtError = undefined
     return idle
   }
 
-  private constructor(store: string, [command = '', ...args]: readonly string[], isWrapped: boolean) {
-    this.#store = store
+  private constructor(pool: Pool, [command = '', ...args]: readonly string[], isWrapped: boolean) {
+    this.#pool = pool
     this.#command = [command, ...args].join(' ')
     const sink = isWrapped ? openSync(messageSink, 'w') : undefined
     this.#child = spawn(command, args, {
@@ -250,7 +254,7 @@ export class StorageProcess {
   release({ leftover }: Finished): void {
     if (leftover !== undefined || usesFreshProcesses()) return void this.kill()
     this.#setReferenced(false)
-    idleProcessesOf(this.#store).push(this)
+    this.#pool.idle.push(this)
   }
 
   /** Sets whether the child keeps the parent's event loop alive. */

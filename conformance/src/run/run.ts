@@ -6,7 +6,7 @@ import type { Violation } from '../core/oracle.ts'
 import { reuseBug } from '../diagnosis/causes.ts'
 import { remedies } from '../diagnosis/remedies.ts'
 import type { Target, Trial } from '../faults/index.ts'
-import { inFreshProcesses } from '../recording/storage-process.ts'
+import { asTestOf, inFreshProcesses } from '../recording/storage-process.ts'
 import { compareFindings, type Finding, type TestResult } from '../report/index.ts'
 import { saveDisk, storeName } from '../trace/disk-image.ts'
 import { bugOf, causeOf, entriesOf, findingId, mergeFailures, severityOf } from './findings.ts'
@@ -36,7 +36,10 @@ export interface JobOptions {
   readonly onWarning?: ((warning: string) => void) | undefined
 }
 
-export async function runJob(job: Job, options: JobOptions): Promise<TestResult> {
+export const runJob = (job: Job, options: JobOptions): Promise<TestResult> =>
+  asTestOf(job, () => runTest(job, options))
+
+async function runTest(job: Job, options: JobOptions): Promise<TestResult> {
   const { mode } = job
   const startedAt = performance.now()
   if (job.obstacle !== undefined) {
@@ -80,12 +83,12 @@ export async function runJob(job: Job, options: JobOptions): Promise<TestResult>
       recorderReason: search.incomplete,
       fallsBackToStrace: false,
     } as const
-    return await runJob({ ...job, ...underStrace }, { ...options, optionsFor })
+    return await runTest({ ...job, ...underStrace }, { ...options, optionsFor })
   }
   const reuse = [...search.failures.values()].find(({ trial }) => mayBeKnownReuse(trial))?.trial
   if (reuse !== undefined) {
     // Start again, because the reuse may have spoiled any history so far.
-    const fresh = await inFreshProcesses(() => runJob(job, options))
+    const fresh = await inFreshProcesses(() => runTest(job, options))
     // Even if the reuse was only suspected, its entry has been used, and must not look absent.
     const known = reuse.needsReuse ? reuse : { ...reuse, knownAs: reuseId, knownEntries: reuseEntries }
     const findings = [...fresh.findings, ...toFindings(job, known, tokenOf(job, known), options)]

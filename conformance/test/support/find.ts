@@ -1,5 +1,6 @@
 /** Runs one fault mode with a fixed seed and no shrinking. */
 import type { Kind } from '../../dist/core/adapter.js'
+import { asTestOf } from '../../dist/recording/storage-process.js'
 import type { RecorderName } from '../../dist/recording/target.js'
 import { findFaultMode } from '../../dist/run/plan.js'
 
@@ -14,7 +15,9 @@ export async function find(
   effort = 1,
 ) {
   const target = { kind: kind as Kind, adapterUrl, recorder }
-  for await (const { violation } of findFaultMode(mode).trials(target, 1, effort))
-    if (violation !== undefined) return violation
-  return undefined
+  return await asTestOf(target, async () => {
+    for await (const { violation } of findFaultMode(mode).trials(target, 1, effort))
+      if (violation !== undefined) return violation
+    return undefined
+  })
 }

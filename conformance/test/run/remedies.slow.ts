@@ -15,6 +15,8 @@ interface Case {
   readonly bugs: readonly string[]
   /** The switches of the fixed store, if the fix adds code that the correct store does not need. */
   readonly fix?: readonly string[]
+  /** Another remedy that asks for the same fix. The sample decides which of the two has the worst finding. */
+  readonly rival?: Remedy
 }
 
 const log = (options: Case['options'], ...bugs: LogBug[]): Case => ({ store: 'log', options, bugs })
@@ -63,7 +65,7 @@ const cases: Record<Remedy, readonly [Case, ...Case[]]> = {
   'stale file': [compacting(compactions, 'appends-to-stale-file')],
   'interrupted steps': [
     keyValue(allFindings, 'keeps-stale-lock'),
-    keyValue(allFindings, 'rewrites-in-place'),
+    { ...keyValue(allFindings, 'rewrites-in-place'), rival: 'torn write' },
   ],
   'early return': [keyValue(powerLoss, 'saves-only-in-close')],
   'ignored read error': [keyValue(everyError, 'ignores-read-error')],
@@ -119,10 +121,13 @@ function runFixed(broken: Case, seed: number) {
 
 describe.each(Object.keys(cases) as Remedy[])('the remedy for "%s"', (remedy) => {
   for (const broken of cases[remedy]) {
-    const { store, bugs, fix } = broken
+    const { store, bugs, fix, rival } = broken
     test(`fixes the ${store} store with ${bugs.join(', ')}${fix ? `, as ${fix.at(-1)}` : ''}`, () => {
       const { status, results, output, seed } = runBroken(broken)
-      expect([status, distinctFindings(results)[0]?.finding.remedy], output).toEqual([1, remedies[remedy]])
+      const worst = distinctFindings(results).find(
+        ({ finding }) => !rival || finding.remedy !== remedies[rival],
+      )
+      expect([status, worst?.finding.remedy], output).toEqual([1, remedies[remedy]])
       const fixed = runFixed(broken, seed)
       expect(fixed.status, fixed.output).toBe(0)
     })

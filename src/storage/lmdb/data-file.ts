@@ -2,14 +2,25 @@
  * Validates a data file before LMDB maps it. LMDB opens a truncated file without error, and the first access
  * past its end kills the process with SIGBUS. LMDB has no page checksums, so Holdfast checksums each value.
  *
- * The offsets match lmdb 3.5.12 on 64-bit little-endian machines (`MDB_page` and `MDB_meta` in mdb.c).
+ * The offsets match lmdb 3.5.12 on 64-bit little-endian machines (`MDB_meta` in mdb.c).
  */
 
-import { type OpenFile, type Path, readFullySync } from '../../base/files/index.ts'
+import { type Path, readFullySync } from '../../base/files/index.ts'
 import { CorruptionError, FormatVersionError } from '../../base/index.ts'
+import {
+  flags,
+  hasEveryUsedPage,
+  maxPageSize,
+  nodesOf,
+  noPage,
+  page,
+  readPage,
+  readU64,
+  type Trees,
+  tree,
+} from './pages.ts'
 
 const minPageSize = 512
-const maxPageSize = 65_536
 const magicWord = 0xbeefc0de
 const formatVersion = 2
 /**
@@ -18,8 +29,7 @@ const formatVersion = 2
  */
 const maxMissingBytes = 256 * 1024 * 1024
 
-/** Offsets in any page, in a meta page, in a node of a tree, and in the record that describes a tree. */
-const page = { transaction: 8, flags: 18, nodeTableBytes: 20, nodeTable: 24 } as const
+/** Offsets in a meta page. */
 const meta = {
   magic: 24,
   version: 28,
@@ -29,21 +39,13 @@ const meta = {
   lastPage: 144,
   id: 152,
 } as const
-const node = { valueBytes: 0, flags: 4, keyBytes: 6, key: 8 } as const
-const tree = { root: 40 } as const
-const flags = { branchPage: 1, overflowNode: 1, treeNode: 2 } as const
-/** The root of an empty tree. */
-const noPage = 2 ** 64
 
 /** The two meta pages of a data file, and the fields of the newer one. */
-export interface DataFile {
-  readonly pageSize: number
+export interface DataFile extends Trees {
   /** Number of pages up to and including the last one in use. */
   readonly pageCount: number
   /** ID of the last committed transaction. */
   readonly transaction: number
-  /** The root pages of the free list, and of the root database. */
-  readonly roots: readonly [free: number, main: number]
   readonly metaPages: Uint8Array
 }
 
@@ -127,32 +129,6 @@ function tryReadMetaPages(file: Path): DataFile | undefined {
   }
 }
 
-/**
- * Walks every tree of a file that ends before its last page. That can be healthy: if a transaction outgrows the
- * preallocated space and then frees its last pages again, LMDB never writes them.
- */
-function hasEveryUsedPage(file: OpenFile, { pageSize, roots }: DataFile): boolean {
-  const filePages = Math.floor(file.statSync().size / pageSize)
-  const pending = [...roots]
-  for (let visited = 0, number = pending.pop(); number !== undefined; number = pending.pop()) {
-    if (number === noPage) continue
-    // A damaged tree can have a cycle.
-    if (number >= filePages || ++visited > filePages) return false
-    const bytes = readPage(file, number, pageSize)
-    for (const { child, nodeFlags, value } of nodesOf(bytes)) {
-      if (child !== undefined) pending.push(child)
-      else if (nodeFlags & flags.treeNode) pending.push(readU64(bytes, value + tree.root))
-      // A large value is stored as its first page, a transaction ID and its number of pages.
-      else if (
-        nodeFlags & flags.overflowNode &&
-        readU64(bytes, value) + readU64(bytes, value + 16) > filePages
-      )
-        return false
-    }
-  }
-  return true
-}
-
 /** The pages on the free list. */
 export interface FreePages {
   /** The pages that the next transaction can use, unless a reader still needs them. */
@@ -205,28 +181,6 @@ function countListedPages(list: Buffer): number {
   return pages
 }
 
-/** Yields the nodes of a page. Those of a branch have a `child` page, and those of a leaf the offset of a `value`. */
-function* nodesOf(bytes: Buffer) {
-  const isBranch = (bytes.readUInt16LE(page.flags) & flags.branchPage) !== 0
-  for (let slot = 0; slot < bytes.readUInt16LE(page.nodeTableBytes); slot += 2) {
-    const at = page.nodeTable + bytes.readUInt16LE(page.nodeTable + slot)
-    yield {
-      child: isBranch ? bytes.readUIntLE(at, 6) : undefined,
-      nodeFlags: bytes.readUInt16LE(at + node.flags),
-      key: at + node.key,
-      value: at + node.key + bytes.readUInt16LE(at + node.keyBytes),
-      valueBytes: bytes.readUInt32LE(at + node.valueBytes),
-    }
-  }
-}
-
-/** Pads the page with zeros, so that no offset in a damaged page is out of bounds. */
-function readPage(file: OpenFile, number: number, pageSize: number): Buffer {
-  const bytes = Buffer.alloc(3 * maxPageSize)
-  readFullySync(file, bytes.subarray(0, pageSize), number * pageSize)
-  return bytes
-}
-
 /** Reads enough bytes for two meta pages of the maximum size, padding a shorter file with zeros. */
 function readHeader(path: Path): { readonly header: Buffer; readonly actualBytes: number } {
   return path.withFile('read', (file) => {
@@ -234,8 +188,4 @@ function readHeader(path: Path): { readonly header: Buffer; readonly actualBytes
     readFullySync(file, header, 0)
     return { header, actualBytes: file.statSync().size }
   })
-}
-
-function readU64(bytes: Buffer, offset: number): number {
-  return Number(bytes.readBigUInt64LE(offset))
 }

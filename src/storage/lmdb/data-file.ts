@@ -7,9 +7,10 @@
 
 import { type Path, readFullySync } from '../../base/files/index.ts'
 import { CorruptionError, FormatVersionError } from '../../base/index.ts'
+import { catalogName } from './native.ts'
 import {
+  findBadPage,
   flags,
-  hasEveryUsedPage,
   maxPageSize,
   nodesOf,
   noPage,
@@ -53,7 +54,7 @@ export interface DataFile extends Trees {
  * Validates a data file that nobody is writing. File system errors propagate unchanged.
  *
  * @param log The name in errors.
- * @throws {CorruptionError} If the file is truncated, overwritten or not an LMDB file. It is unsafe to map.
+ * @throws {CorruptionError} If the file is truncated, overwritten, malformed or not an LMDB file. It is unsafe to map.
  * @throws {FormatVersionError} If the LMDB format version is unsupported.
  */
 export function checkDataFile(path: Path, log: string = path.absolute): DataFile {
@@ -62,7 +63,9 @@ export function checkDataFile(path: Path, log: string = path.absolute): DataFile
   path.withFile('read', (file) => {
     const [actualBytes, expectedBytes] = [file.statSync().size, pageCount * pageSize]
     const missingBytes = expectedBytes - actualBytes
-    if (missingBytes > maxMissingBytes || (missingBytes > 0 && !hasEveryUsedPage(file, dataFile))) {
+    // If a transaction outgrows the preallocated space and then frees its last pages again, LMDB never writes them.
+    const lacksUsedPage = () => findBadPage(file, dataFile, () => true) !== undefined
+    if (missingBytes > maxMissingBytes || (missingBytes > 0 && lacksUsedPage())) {
       const detail = `the data file is truncated: expected at least ${expectedBytes} bytes, found ${actualBytes}`
       throw new CorruptionError({ log, actualBytes, expectedBytes }, detail)
     }
@@ -72,6 +75,10 @@ export function checkDataFile(path: Path, log: string = path.absolute): DataFile
     const writer = main < pageCount ? readU64(readPage(file, main, pageSize), page.transaction) : undefined
     if (writer !== transaction)
       throw new CorruptionError({ log }, `the root page ${main} is not that of transaction ${transaction}`)
+    // Every commit changes these trees, and they say which logs exist. The others can be too large to read here.
+    const badPage = findBadPage(file, dataFile, (name) => name === catalogName)
+    if (badPage !== undefined)
+      throw new CorruptionError({ log }, `page ${badPage} of the data file is damaged`)
   })
   return dataFile
 }

@@ -9,8 +9,10 @@ import { type OpenFile, readFullySync } from '../../base/files/index.ts'
 export const maxPageSize = 65_536
 
 /** Offsets in a page, in a node of a tree, and in the record that describes a tree. */
-export const page = { transaction: 8, flags: 18, nodeTableBytes: 20, nodeTable: 24 } as const
+export const page = { transaction: 8, flags: 18, nodeTableBytes: 20, firstNode: 22, nodeTable: 24 } as const
 const node = { valueBytes: 0, flags: 4, keyBytes: 6, key: 8 } as const
+/** What a node holds in place of a large value, which has pages of its own. */
+const overflow = { firstPage: 0, pageCount: 16, bytes: 24 } as const
 export const tree = { root: 40 } as const
 export const flags = { branchPage: 1, overflowNode: 1, treeNode: 2 } as const
 /** The root of an empty tree. */
@@ -24,51 +26,78 @@ export interface Trees {
 }
 
 /**
- * Walks every tree of a file that ends before its last page. That can be healthy: if a transaction outgrows the
- * preallocated space and then frees its last pages again, LMDB never writes them.
+ * Returns the number of a page that is missing from the file or malformed, if there is one. It walks the free list,
+ * the root database, and each named database that `isIncluded` accepts.
  */
-export function hasEveryUsedPage(file: OpenFile, { pageSize, roots }: Trees): boolean {
+export function findBadPage(
+  file: OpenFile,
+  { pageSize, roots }: Trees,
+  isIncluded: (name: string) => boolean,
+): number | undefined {
   const filePages = Math.floor(file.statSync().size / pageSize)
   const pending = [...roots]
-  for (let visited = 0, number = pending.pop(); number !== undefined; number = pending.pop()) {
+  const visited = new Set<number>()
+  for (let number = pending.pop(); number !== undefined; number = pending.pop()) {
     if (number === noPage) continue
     // A damaged tree can have a cycle.
-    if (number >= filePages || ++visited > filePages) return false
+    if (number >= filePages || visited.has(number)) return number
+    visited.add(number)
     const bytes = readPage(file, number, pageSize)
-    for (const { child, nodeFlags, value } of nodesOf(bytes)) {
+    if (!isWellFormed(bytes, pageSize)) return number
+    for (const { child, nodeFlags, key, value } of nodesOf(bytes)) {
       if (child !== undefined) pending.push(child)
-      else if (nodeFlags & flags.treeNode) pending.push(readU64(bytes, value + tree.root))
-      // A large value is stored as its first page, a transaction ID and its number of pages.
-      else if (
-        nodeFlags & flags.overflowNode &&
-        readU64(bytes, value) + readU64(bytes, value + 16) > filePages
-      )
-        return false
+      else if (nodeFlags & flags.treeNode) {
+        // lmdb-js terminates names with NUL.
+        if (isIncluded(bytes.toString('utf8', key, value - 1)))
+          pending.push(readU64(bytes, value + tree.root))
+      } else if (nodeFlags & flags.overflowNode) {
+        const end = readU64(bytes, value + overflow.firstPage) + readU64(bytes, value + overflow.pageCount)
+        if (end > filePages) return number
+      }
     }
   }
-  return true
+  return undefined
 }
 
-/** The node of a branch has a `child` page, and that of a leaf a `value`. `key` and `value` are offsets in the page. */
+/**
+ * Returns whether the nodes fill the end of the page, without a gap or an overlap. To change a page, LMDB moves its
+ * nodes by their stored sizes. If one is wrong, it destroys the other nodes, and can write to any memory of the process.
+ */
+function isWellFormed(bytes: Buffer, pageSize: number): boolean {
+  const firstNode = bytes.readUInt16LE(page.firstNode)
+  if (bytes.readUInt16LE(page.nodeTableBytes) > firstNode) return false
+  let expected = page.nodeTable + firstNode
+  for (const { start, end } of Array.from(nodesOf(bytes)).sort((a, b) => a.start - b.start)) {
+    if (start !== expected) return false
+    // Each node begins at an even offset.
+    expected = end + (end % 2)
+  }
+  return expected === pageSize
+}
+
 interface TreeNode {
+  /** The page below a node of a branch. The node of a leaf has a value instead. */
   readonly child: number | undefined
   readonly nodeFlags: number
+  readonly valueBytes: number
+  /** Offsets in the page. */
+  readonly start: number
   readonly key: number
   readonly value: number
-  readonly valueBytes: number
+  readonly end: number
 }
 
 export function* nodesOf(bytes: Buffer): Generator<TreeNode, void, undefined> {
   const isBranch = (bytes.readUInt16LE(page.flags) & flags.branchPage) !== 0
   for (let slot = 0; slot < bytes.readUInt16LE(page.nodeTableBytes); slot += 2) {
-    const at = page.nodeTable + bytes.readUInt16LE(page.nodeTable + slot)
-    yield {
-      child: isBranch ? bytes.readUIntLE(at, 6) : undefined,
-      nodeFlags: bytes.readUInt16LE(at + node.flags),
-      key: at + node.key,
-      value: at + node.key + bytes.readUInt16LE(at + node.keyBytes),
-      valueBytes: bytes.readUInt32LE(at + node.valueBytes),
-    }
+    const start = page.nodeTable + bytes.readUInt16LE(page.nodeTable + slot)
+    const nodeFlags = bytes.readUInt16LE(start + node.flags)
+    const valueBytes = isBranch ? 0 : bytes.readUInt32LE(start + node.valueBytes)
+    const key = start + node.key
+    const value = key + bytes.readUInt16LE(start + node.keyBytes)
+    const end = value + (!isBranch && nodeFlags & flags.overflowNode ? overflow.bytes : valueBytes)
+    const child = isBranch ? bytes.readUIntLE(start, 6) : undefined
+    yield { child, nodeFlags, valueBytes, start, key, value, end }
   }
 }
 

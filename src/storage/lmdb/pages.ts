@@ -9,12 +9,19 @@ import { type OpenFile, readFullySync } from '../../base/files/index.ts'
 export const maxPageSize = 65_536
 
 /** Offsets in a page, in a node of a tree, and in the record that describes a tree. */
-export const page = { transaction: 8, flags: 18, nodeTableBytes: 20, firstNode: 22, nodeTable: 24 } as const
+export const page = {
+  number: 0,
+  transaction: 8,
+  flags: 18,
+  nodeTableBytes: 20,
+  firstNode: 22,
+  nodeTable: 24,
+} as const
 const node = { valueBytes: 0, flags: 4, keyBytes: 6, key: 8 } as const
 /** What a node holds in place of a large value, which has pages of its own. */
 const overflow = { firstPage: 0, pageCount: 16, bytes: 24 } as const
 export const tree = { root: 40 } as const
-export const flags = { branchPage: 1, overflowNode: 1, treeNode: 2 } as const
+export const flags = { branchPage: 1, leafPage: 2, overflowNode: 1, treeNode: 2 } as const
 /** The root of an empty tree. */
 export const noPage: number = 2 ** 64
 
@@ -43,7 +50,8 @@ export function findBadPage(
     if (number >= filePages || visited.has(number)) return number
     visited.add(number)
     const bytes = readPage(file, number, pageSize)
-    if (!isWellFormed(bytes, pageSize)) return number
+    // LMDB frees a page by the number that is stored in it.
+    if (readU64(bytes, page.number) !== number || !isWellFormed(bytes, pageSize)) return number
     for (const { child, nodeFlags, key, value } of nodesOf(bytes)) {
       if (child !== undefined) pending.push(child)
       else if (nodeFlags & flags.treeNode) {
@@ -60,10 +68,13 @@ export function findBadPage(
 }
 
 /**
- * Returns whether the nodes fill the end of the page, without a gap or an overlap. To change a page, LMDB moves its
- * nodes by their stored sizes. If one is wrong, it destroys the other nodes, and can write to any memory of the process.
+ * Returns whether this is a page of a tree, whose nodes fill its end without a gap or an overlap. To change a page,
+ * LMDB moves the nodes by their stored sizes. If one is wrong, it destroys the other nodes, and can overwrite other
+ * memory of the process.
  */
 function isWellFormed(bytes: Buffer, pageSize: number): boolean {
+  const kind = bytes.readUInt8(page.flags)
+  if (kind !== flags.branchPage && kind !== flags.leafPage) return false
   const firstNode = bytes.readUInt16LE(page.firstNode)
   if (bytes.readUInt16LE(page.nodeTableBytes) > firstNode) return false
   let expected = page.nodeTable + firstNode

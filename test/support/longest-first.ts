@@ -5,6 +5,7 @@ const longest = [
   'test/simulation/simulate-engine.slow.ts',
   'test/storage/large/large.slow.ts',
   'cluster/test/simulation/random-faults.slow.ts',
+  'test/storage/acceptor/acceptor.model.slow.ts',
   'conformance/test/run/built-in-stores.slow.ts',
 ]
 

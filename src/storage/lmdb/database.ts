@@ -68,10 +68,15 @@ export class LmdbDatabase {
    * @internal
    */
   peek(key: Uint8Array): Uint8Array | undefined {
-    // lmdb-js returns one large shared Buffer with an overridden `length`, which Node.js and native code
-    // ignore.
-    const shared = this.#database.getBinaryFast(key, this.#readOptions)
-    return shared?.subarray(0, shared.length)
+    const database = this.#database
+    try {
+      // lmdb-js returns one large shared Buffer with an overridden `length`, which Node.js and native code
+      // ignore.
+      const shared = database.getBinaryFast(key, this.#readOptions)
+      return shared?.subarray(0, shared.length)
+    } catch (error) {
+      throw this.#failRead(error)
+    }
   }
 
   /** Returns a copy of the value of `key`, or `undefined` if the key does not exist. */
@@ -219,15 +224,22 @@ export class LmdbDatabase {
 
   /** lmdb-js leaves a cursor open if moving it fails, which would keep its read transaction from ending. */
   *#iterate<T>(cursor: Iterable<T>): Generator<T, void, undefined> {
-    const iterator = cursor[Symbol.iterator]()
+    let iterator: Iterator<T> | undefined
     try {
+      iterator = cursor[Symbol.iterator]()
       for (let step = iterator.next(); step.done !== true; step = iterator.next()) yield step.value
     } catch (error) {
-      // Callers classify errors by their code, which this one lacks.
-      throw isInvalidLength(error) ? toCorruptionError(this.#name, error) : error
+      throw this.#failRead(error)
     } finally {
-      iterator.return?.()
+      iterator?.return?.()
     }
+  }
+
+  /** A damaged page spoils the shared read transaction. Without a new one, intact databases would seem corrupt too. */
+  #failRead(error: unknown): unknown {
+    this.#handle?.resetReadTxn()
+    // Callers classify errors by their code, which this one lacks.
+    return isInvalidLength(error) ? toCorruptionError(this.#name, error) : error
   }
 
   /** LMDB gives a freed handle to the next database, so a stale one would access that database. */

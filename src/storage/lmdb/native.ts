@@ -50,6 +50,8 @@ export interface NativeDatabase {
   put(key: Uint8Array, value: Uint8Array): unknown
   remove(key: Uint8Array): unknown
   getStats(): NativeStats
+  /** Stops using the current read transaction, which all databases share, for new reads. */
+  resetReadTxn(): void
   /** Deletes the database and closes this handle, even if the transaction then aborts. */
   dropSync(): void
   /** Closes at once, except for a root that has had a {@link NativeRoot.batch}. */
@@ -70,8 +72,6 @@ export interface NativeRoot extends NativeDatabase {
   /** Commits the writes queued by `work` as one transaction. Resolves when it is durable. */
   batch(work: () => void): Promise<unknown>
   useReadTransaction(): NativeTransaction
-  /** Stops using the current read transaction for new reads. */
-  resetReadTxn(): void
 }
 
 /** Options that pass keys and values through as raw bytes. */

@@ -20,7 +20,7 @@ export const page = {
 const node = { valueBytes: 0, flags: 4, keyBytes: 6, key: 8 } as const
 /** What a node holds in place of a large value, which has pages of its own. */
 const overflow = { firstPage: 0, pageCount: 16, bytes: 24 } as const
-export const tree = { root: 40 } as const
+export const tree = { root: 40, bytes: 48 } as const
 export const flags = { branchPage: 1, leafPage: 2, overflowNode: 1, treeNode: 2 } as const
 /** The root of an empty tree. */
 export const noPage: number = 2 ** 64
@@ -52,9 +52,10 @@ export function findBadPage(
     const bytes = readPage(file, number, pageSize)
     // LMDB frees a page by the number that is stored in it.
     if (readU64(bytes, page.number) !== number || !isWellFormed(bytes, pageSize)) return number
-    for (const { child, nodeFlags, key, value } of nodesOf(bytes)) {
+    for (const { child, nodeFlags, key, value, valueBytes } of nodesOf(bytes)) {
       if (child !== undefined) pending.push(child)
       else if (nodeFlags & flags.treeNode) {
+        if (valueBytes !== tree.bytes) return number
         // lmdb-js terminates names with NUL.
         if (isIncluded(bytes.toString('utf8', key, value - 1)))
           pending.push(readU64(bytes, value + tree.root))
@@ -73,7 +74,8 @@ export function findBadPage(
  * memory of the process.
  */
 function isWellFormed(bytes: Buffer, pageSize: number): boolean {
-  const kind = bytes.readUInt8(page.flags)
+  // Any other flag makes LMDB misread the page, or leave it out of a commit.
+  const kind = bytes.readUInt16LE(page.flags)
   if (kind !== flags.branchPage && kind !== flags.leafPage) return false
   const firstNode = bytes.readUInt16LE(page.firstNode)
   if (bytes.readUInt16LE(page.nodeTableBytes) > firstNode) return false

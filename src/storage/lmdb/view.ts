@@ -97,9 +97,14 @@ export class LmdbView {
     return listDatabaseNames(this.#root)
   }
 
-  /** Opens a named database, or returns `undefined` if it does not exist. */
+  /**
+   * Opens a named database, or returns `undefined` if it does not exist.
+   * @throws {CorruptionError} If it is listed, but cannot be found by its name.
+   */
   findDatabase(name: string): LmdbDatabase | undefined {
     const opened = openNamed(this.#root, name)
+    if (opened === undefined && this.databaseNames().includes(name))
+      throw new CorruptionError({ log: `${this.directory}#${name}` }, 'the list of databases is damaged')
     return opened && new LmdbDatabase(opened)
   }
 

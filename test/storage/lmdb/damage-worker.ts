@@ -3,11 +3,14 @@ import { cpSync, readFileSync, rmSync, statSync, writeFileSync, writeSync } from
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { CorruptionError, type LogStore, WriteFailedError } from 'holdfast'
+import { Path } from 'holdfast/internal'
+import { verifyStores } from 'holdfast/internal/cli'
 import { LmdbEnvironment, openLmdbLogIn } from 'holdfast/lmdb'
 
 /** Flips one bit, or replaces the content of a page with that of another. */
 export type Damage =
-  { readonly bit: number } | { readonly from: number; readonly to: number; readonly bytes: number }
+  | { readonly bit: number; readonly isInRootPage: boolean }
+  | { readonly from: number; readonly to: number; readonly bytes: number }
 
 export interface Job {
   readonly original: string
@@ -24,8 +27,7 @@ function describe(log: LogStore): string {
   return `${log.firstIndex} to ${log.nextIndex}: ${values.map((value) => value && Buffer.from(value))}`
 }
 
-/** Reads each log before and after a write, because a damaged free list shows only once a page is reused. */
-function observe(damage?: Damage): string {
+function copyWith(damage?: Damage): void {
   const file = Buffer.from(intact)
   if (damage && 'bit' in damage)
     file[damage.bit >> 3] = (file[damage.bit >> 3] ?? 0) ^ (1 << (damage.bit & 7))
@@ -34,6 +36,11 @@ function observe(damage?: Damage): string {
   rmSync(join(scratch, 'data.mdb'), { force: true })
   writeFileSync(join(scratch, 'data.mdb'), file)
   cpSync(join(original, 'holdfast.lock'), join(scratch, 'holdfast.lock'))
+}
+
+/** Reads each log before and after a write, because a damaged free list shows only once a page is reused. */
+function observe(damage?: Damage): string {
+  copyWith(damage)
   // With `create`, a log that seems to be missing would start again without its vote.
   using environment = LmdbEnvironment.open(scratch, { create: true })
   // Stop here, because the next write would fill the file with zeros up to that size, and so fill the disk.
@@ -46,6 +53,20 @@ function observe(damage?: Damage): string {
   return [...seen, ...(isIntact ? logs.map(describe) : [])].join('\n')
 }
 
+/** Every commit changes the root page. If a refused file was intact before that, the commit has destroyed it. */
+async function checkRefusal(damage: Damage): Promise<string> {
+  if (!('bit' in damage && damage.isInRootPage)) return 'refused'
+  copyWith(damage)
+  const checks = await verifyStores(new Path(scratch))
+  return checks.some(({ errors }) => errors.length > 0) ? 'refused' : 'wrong: destroyed by a commit'
+}
+
+function outcomeOfError(error: unknown): string {
+  // A damaged page number can make the kernel refuse a write.
+  const isRefusal = error instanceof CorruptionError || error instanceof WriteFailedError
+  return isRefusal ? 'refused' : `wrong error: ${error}`
+}
+
 let expected: string | undefined
 expected = observe()
 for (const damage of damages) {
@@ -54,9 +75,8 @@ for (const damage of damages) {
     const found = observe(damage)
     outcome = found === expected ? 'harmless' : `wrong: ${found}`
   } catch (error) {
-    // A damaged page number can make the kernel refuse a write.
-    const isRefusal = error instanceof CorruptionError || error instanceof WriteFailedError
-    outcome = isRefusal ? 'refused' : `wrong error: ${error}`
+    outcome = outcomeOfError(error)
   }
+  if (outcome === 'refused') outcome = await checkRefusal(damage).catch(outcomeOfError)
   writeSync(3, `${JSON.stringify(outcome)}\n`)
 }

@@ -3,7 +3,7 @@ import { seeded } from '../../../conformance/src/core/draw.ts'
 import type { LogOp } from '../../../src/api/holdfast.ts'
 import { testSeed } from '../../support/property-parameters.ts'
 import { casesToRun } from '../../support/repetitions.ts'
-import { expectNoWrongAnswer, flips, subjects } from './damage.ts'
+import { expectNoWrongAnswer, flips, isInRootPage, subjects } from './damage.ts'
 import { pageSizeOf } from './page-size.ts'
 
 const flipped = casesToRun(Object.entries(subjects), ([name]) => !name.includes('replaced an entry'))
@@ -19,6 +19,18 @@ test.each(flipped)('no flipped bit rolls back %s', (_, subject) => {
       offset < 2 * pageSizeOf(file)
         ? file.subarray(Math.max(0, offset - 2), offset + 1).some(Boolean)
         : file[offset] !== 0 && draw(8) === 0,
+    ),
+  )
+})
+
+/** The high bytes of a size are zero, and do the most harm. */
+test('no commit spreads a flipped bit of the root page', () => {
+  const draw = seeded(testSeed)
+  return expectNoWrongAnswer({ ...subjects['a closed log'], logs: 3 }, (file) =>
+    flips(
+      file,
+      (offset) =>
+        isInRootPage(file, offset) && file.subarray(offset - 3, offset + 1).some(Boolean) && draw(4) === 0,
     ),
   )
 })

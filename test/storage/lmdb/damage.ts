@@ -10,6 +10,7 @@ import { LmdbEnvironment, openLmdbLogIn } from '../../../src/api/lmdb.ts'
 import { prepareProgram } from '../../support/program.ts'
 import { fastDirectory } from '../../support/temporary-directory.ts'
 import type { Damage, Job } from './damage-worker.ts'
+import { pageSizeOf } from './page-size.ts'
 
 export interface Subject {
   /** The number of logs. Only the first and the last are written again, and checked. */
@@ -92,8 +93,17 @@ export async function expectNoWrongAnswer(
   expect(outcomes).toEqual(expect.arrayContaining(['harmless', 'refused']))
 }
 
+/** Returns whether `offset` is in the root page of the root database, as the newer meta page names it. */
+export function isInRootPage(file: Buffer, offset: number): boolean {
+  const pageSize = pageSizeOf(file)
+  const newer = file.readBigUInt64LE(152) > file.readBigUInt64LE(pageSize + 152) ? 0 : pageSize
+  return Math.floor(offset / pageSize) === Number(file.readBigUInt64LE(newer + 136))
+}
+
 /** Returns a flip of each bit that `isSelected` accepts. */
 export function flips(file: Buffer, isSelected: (offset: number, bit: number) => boolean): Damage[] {
   const bits = Array.from({ length: 8 * file.length }, (_, bit) => bit)
-  return bits.filter((bit) => isSelected(bit >> 3, bit & 7)).map((bit) => ({ bit }))
+  return bits
+    .filter((bit) => isSelected(bit >> 3, bit & 7))
+    .map((bit) => ({ bit, isInRootPage: isInRootPage(file, bit >> 3) }))
 }

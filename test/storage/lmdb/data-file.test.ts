@@ -75,6 +75,28 @@ test('refuses a last page far beyond the end of the file, instead of filling the
   expect(() => LmdbEnvironment.open(directory).close()).toThrow(CorruptionError)
 })
 
+test.each([
+  ['the root database', '~catalog\0'],
+  ['the catalog', 'group-7\x01'],
+])('refuses a wrong size of a node in %s, before a commit can spread the damage', (_, key) => {
+  const directory = fastDirectory()
+  const file = join(directory, 'data.mdb')
+  {
+    using environment = LmdbEnvironment.open(directory, create)
+    // Both trees have several pages.
+    for (let group = 0; group < 200; group++) openLmdbLogIn(environment, `group-${group}`, create).close()
+  }
+  const bytes = readFileSync(file)
+  // The size of the value grows by 64 KiB, in every copy of the page.
+  for (let at = bytes.indexOf(key); at >= 0; at = bytes.indexOf(key, at + 1)) bytes[at - 6] = 1
+  writeFileSync(file, bytes)
+  expect(() => LmdbEnvironment.open(directory, create).close()).toThrow(
+    /page \d+ of the data file is damaged/,
+  )
+  expect(() => LmdbView.open(directory).close()).toThrow(CorruptionError)
+  expect(readFileSync(file).equals(bytes)).toBe(true)
+})
+
 test('does not size its reserve by a count in the pages of LMDB, which has no checksum', () => {
   const directory = fastDirectory()
   const file = join(directory, 'data.mdb')

@@ -331,33 +331,16 @@ test('a log whose record in the catalog is lost is listed, and reported as corru
   expect(() => openLmdbLogIn(environment, 'log', { create: true })).toThrow(CorruptionError)
 })
 
-/** Returns the directory of a closed environment with three logs, each with its name as an entry. */
-function createLogs(): string {
-  using environment = LmdbEnvironment.open(temporaryDirectory(), { create: true })
-  for (const name of ['alpha', 'bravo', 'delta'])
-    openLmdbLogIn(environment, name, { create: true }).writeSync([
-      { kind: 'append', entries: [bytes(`${name}!`)] },
-    ])
-  return environment.directory
-}
-
 test('verify reports a damaged name of a database as corruption, not as a log that does not exist', async () => {
-  const directory = createLogs()
-  flipBit(directory, 'bravo\0', 5)
+  const directory = createLog()
+  {
+    using environment = LmdbEnvironment.open(directory)
+    openLmdbLogIn(environment, 'other', { create: true }).close()
+  }
+  flipBit(directory, 'other\0', 5)
   const checks = await verifyStores(new Path(directory))
   const failed = checks.filter(({ errors }) => errors.length > 0)
-  expect(failed.map(({ log }) => log)).toEqual(['bravo', 'bravo\x01'])
-})
-
-test('a missing page of one log does not make the next read of another fail', () => {
-  const directory = createLogs()
-  // The number of its root page grows by 65,536.
-  flipBit(directory, 'bravo\0', 48)
-  using environment = LmdbEnvironment.open(directory)
-  const alpha = openLmdbLogIn(environment, 'alpha')
-  expect(() => openLmdbLogIn(environment, 'bravo')).toThrow(CorruptionError)
-  expect(alpha.read(0, 1)).toEqual([bytes('alpha!')])
-  expect(openLmdbLogIn(environment, 'delta').read(0, 1)).toEqual([bytes('delta!')])
+  expect(failed.map(({ log }) => log)).toEqual(['other', 'other\x01'])
 })
 
 test('the garbage of a damaged log is left alone, and fails no write of another', () => {

@@ -1,8 +1,12 @@
-import { test } from 'vitest'
+import { readFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { expect, test } from 'vitest'
 import { seeded } from '../../../conformance/src/core/draw.ts'
-import type { LogOp } from '../../../src/api/holdfast.ts'
+import { CorruptionError, type LogOp } from '../../../src/api/holdfast.ts'
+import { LmdbEnvironment, openLmdbLogIn } from '../../../src/api/lmdb.ts'
 import { testSeed } from '../../support/property-parameters.ts'
 import { casesToRun } from '../../support/repetitions.ts'
+import { fastDirectory } from '../../support/temporary-directory.ts'
 import { expectNoWrongAnswer, flips, isInRootPage, subjects } from './damage.ts'
 import { pageSizeOf } from './page-size.ts'
 
@@ -56,3 +60,24 @@ test.each([
     return recent.flatMap((to) => recent.map((from) => ({ from, to, bytes })))
   }),
 )
+
+/** This is not a quick test only because LMDB prints its error, which no test can capture. */
+test('a damaged page of one log does not make the next read of another fail', () => {
+  const directory = fastDirectory()
+  {
+    using environment = LmdbEnvironment.open(directory, { create: true })
+    for (const name of ['intact', 'damaged'])
+      openLmdbLogIn(environment, name, { create: true }).writeSync([
+        { kind: 'append', entries: [Buffer.from(`${name} entry`)] },
+      ])
+  }
+  const file = readFileSync(join(directory, 'data.mdb'))
+  const at = file.indexOf('damaged entry')
+  // Without its flags, the page of this entry is neither a branch nor a leaf.
+  file[at - (at % pageSizeOf(file)) + 18] = 0
+  writeFileSync(join(directory, 'data.mdb'), file)
+  using environment = LmdbEnvironment.open(directory)
+  const intact = openLmdbLogIn(environment, 'intact')
+  expect(() => openLmdbLogIn(environment, 'damaged')).toThrow(CorruptionError)
+  expect(intact.read(0, 1).map((entry) => Buffer.from(entry).toString())).toEqual(['intact entry'])
+})

@@ -137,7 +137,7 @@ export function openFileLog(directory: Path, extension?: ToolExtension): LogOnDi
 }
 
 export function openLogInLmdb(view: LmdbView, name: string, extension: ToolExtension | undefined): LogOnDisk {
-  return new LogOnDisk(openLmdbLogView(view, name), 'lmdb', extension)
+  return new LogOnDisk(openLmdbLogView(view, name), 'lmdb', extension, { openErrors: view.openErrors })
 }
 
 /** Reports LMDB records that are invisible through the log's bounds. */

@@ -38,7 +38,7 @@ function toStore(state: StateOnDisk, kind: string): Store {
     applied: { ...applied, storeId },
     logIds: [storeId],
     workUnits: counts.keys,
-    openErrors: [],
+    openErrors: state.openErrors ?? [],
     discardedTail: state.discardedTail,
     summary: () => ({
       applied: { index: applied.index, term: applied.term },

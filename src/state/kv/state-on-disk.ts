@@ -22,6 +22,8 @@ export interface StateOnDisk {
   readonly counts: StoredCounts
   readonly storeId: string
   readonly discardedTail?: DiscardedTail | undefined
+  /** Corruption that prevents a start, although rows can still be read. */
+  readonly openErrors?: readonly CorruptionError[]
   /** Yields rows in key order. An unreadable row is yielded as its error. */
   rows(): Iterable<Row | CorruptionError>
   close(): void
@@ -77,6 +79,7 @@ export function openLmdbState(directory: string): StateOnDisk {
     return {
       storeId: tables.storeId(),
       ...tables.applied(),
+      openErrors: view.openErrors,
       rows: () => tables.scanRows(),
       close: () => view.close(),
     }

@@ -102,7 +102,7 @@ export class Catalog {
   /** Returns the names whose records are intact and match `filter`, without that of the catalog. */
   names(filter: (record: CatalogRecord) => boolean): string[] {
     const range = { from: Uint8Array.of(0), to: Buffer.from(catalogName) }
-    const keys = this.#database?.keys(range, Number.POSITIVE_INFINITY) ?? []
+    const keys = this.#database?.firstKeys(range, Number.POSITIVE_INFINITY) ?? []
     const names = keys.map((key) => String(Buffer.from(key)))
     return names.filter((name) => {
       const record = this.get(name)

@@ -9,8 +9,9 @@ import { type Path, readFullySync } from '../../base/files/index.ts'
 import { CorruptionError, FormatVersionError } from '../../base/index.ts'
 import { catalogName } from './native.ts'
 import {
-  findBadPage,
+  findMalformedPage,
   flags,
+  hasEveryUsedPage,
   maxPageSize,
   nodesOf,
   noPage,
@@ -54,7 +55,7 @@ export interface DataFile extends Trees {
  * Validates a data file that nobody is writing. File system errors propagate unchanged.
  *
  * @param log The name in errors.
- * @throws {CorruptionError} If the file is truncated, overwritten, malformed or not an LMDB file. It is unsafe to map.
+ * @throws {CorruptionError} If the file is truncated, overwritten or not an LMDB file. It is unsafe to map.
  * @throws {FormatVersionError} If the LMDB format version is unsupported.
  */
 export function checkDataFile(path: Path, log: string = path.absolute): DataFile {
@@ -64,8 +65,7 @@ export function checkDataFile(path: Path, log: string = path.absolute): DataFile
     const [actualBytes, expectedBytes] = [file.statSync().size, pageCount * pageSize]
     const missingBytes = expectedBytes - actualBytes
     // If a transaction outgrows the preallocated space and then frees its last pages again, LMDB never writes them.
-    const lacksUsedPage = () => findBadPage(file, dataFile, () => true) !== undefined
-    if (missingBytes > maxMissingBytes || (missingBytes > 0 && lacksUsedPage())) {
+    if (missingBytes > maxMissingBytes || (missingBytes > 0 && !hasEveryUsedPage(file, dataFile))) {
       const detail = `the data file is truncated: expected at least ${expectedBytes} bytes, found ${actualBytes}`
       throw new CorruptionError({ log, actualBytes, expectedBytes }, detail)
     }
@@ -75,12 +75,21 @@ export function checkDataFile(path: Path, log: string = path.absolute): DataFile
     const writer = main < pageCount ? readU64(readPage(file, main, pageSize), page.transaction) : undefined
     if (writer !== transaction)
       throw new CorruptionError({ log }, `the root page ${main} is not that of transaction ${transaction}`)
-    // Every commit changes these trees, and they say which logs exist. The others can be too large to read here.
-    const badPage = findBadPage(file, dataFile, (name) => name === catalogName)
-    if (badPage !== undefined)
-      throw new CorruptionError({ log }, `page ${badPage} of the data file is damaged`)
   })
   return dataFile
+}
+
+/**
+ * Returns an error if a page of the free list, the root database or the catalog is malformed. Every commit changes
+ * these trees, so none is safe then, although the file may still be readable. The other trees can be too large to check.
+ *
+ * @param log The name in the error.
+ */
+export function findSharedDamage(path: Path, log: string = path.absolute): CorruptionError | undefined {
+  const trees = readMetaPages(path)
+  const number = path.withFile('read', (file) => findMalformedPage(file, trees, catalogName))
+  if (number === undefined) return undefined
+  return new CorruptionError({ log }, `page ${number} of the data file is damaged`)
 }
 
 /** Returns whether `path` is a file that begins like an LMDB data file. */

@@ -47,6 +47,7 @@ const appendOptions = { append: true } as const
  * and a value is a `Uint8Array` that may be empty. Methods may throw:
  * - `InvalidArgumentError` if an argument has another type or is out of range, or if a write is made outside
  *   `transact`. The call has no effect, and the environment remains usable.
+ * - `CorruptionError` if a read finds a damaged page.
  * - `ClosedError` after the environment is closed.
  */
 export class LmdbDatabase {
@@ -82,7 +83,7 @@ export class LmdbDatabase {
   /** Returns a copy of the value of `key`, or `undefined` if the key does not exist. */
   get(key: Uint8Array): Uint8Array | undefined {
     checkKey('key', key)
-    const value = this.peek(key)
+    const value = this.#reportingDamage(() => this.peek(key))
     return value && new Uint8Array(value)
   }
 
@@ -134,6 +135,14 @@ export class LmdbDatabase {
     checkRange(range)
     if (limit !== Number.POSITIVE_INFINITY && !(Number.isSafeInteger(limit) && limit >= 0))
       throw invalidArgument('limit', 'a non-negative integer or Infinity', limit)
+    return this.#reportingDamage(() => this.firstKeys(range, limit))
+  }
+
+  /**
+   * Like {@link keys}, but leaves LMDB's errors for the caller to classify.
+   * @internal
+   */
+  firstKeys(range: LmdbKeyRange, limit: number): Uint8Array[] {
     if (limit === 0) return []
     const bound = limit > 0xffff_ffff ? {} : { limit }
     const keys = this.#database.getKeys({ start: range.from, end: range.to, ...bound, ...this.#readOptions })
@@ -235,7 +244,15 @@ export class LmdbDatabase {
     }
   }
 
-  /** A damaged page spoils the shared read transaction. Without a new one, intact databases would seem corrupt too. */
+  #reportingDamage<T>(read: () => T): T {
+    try {
+      return read()
+    } catch (error) {
+      throw toCorruptionError(this.#name, error)
+    }
+  }
+
+  /** Replaces the read transaction, like `lookUp` in native.ts. */
   #failRead(error: unknown): unknown {
     this.#handle?.resetReadTxn()
     // Callers classify errors by their code, which this one lacks.

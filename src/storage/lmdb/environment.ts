@@ -55,6 +55,7 @@ import { LmdbDatabase } from './database.ts'
 import { toCorruptionError } from './lmdb-errors.ts'
 import { type EnvironmentKind, storeIdOf } from './marker.ts'
 import {
+  hasDatabase,
   listDatabaseNames,
   maxDatabases,
   type NativeDatabase,
@@ -400,11 +401,14 @@ export class LmdbEnvironment {
 
   /**
    * Returns the names of all databases, sorted.
+   * @throws {CorruptionError} If one cannot be found by its name, so that it would seem to be missing.
    * @internal
    */
   databaseNames(): string[] {
     this.assertUsable(this.directory, 'list the logs')
-    return listDatabaseNames(this.#root)
+    const names = listDatabaseNames(this.#root)
+    if (names.every((name) => hasDatabase(this.#root, name))) return names
+    throw new CorruptionError({ log: this.directory }, 'the list of databases is damaged')
   }
 
   /**

@@ -143,11 +143,16 @@ export function openRoot(
 export function openNamed(root: NativeRoot, name: string, create = false): NativeDatabase | undefined {
   // Inside a write transaction, opening ends the current read transaction, even if it is still in use.
   root.resetReadTxn()
-  const database = root.openDB({ ...binary, name, create })
+  const database = lookUp(root, () => root.openDB({ ...binary, name, create }))
   // lmdb-js keeps every handle in a global map, which would grow with each retired log.
   const { allDbs } = load()
   for (const [key, value] of allDbs) if (value === database) allDbs.delete(key)
   return database
+}
+
+/** Looks a database up without opening it. */
+export function hasDatabase(root: NativeRoot, name: string): boolean {
+  return lookUp(root, () => root.getBinaryFast(Buffer.from(`${name}\0`))) !== undefined
 }
 
 /** Returns the names of all databases, sorted. */
@@ -155,8 +160,18 @@ export function listDatabaseNames(root: NativeRoot): string[] {
   // lmdb-js terminates names with NUL. The key that starts with NUL is the marker record.
   // The default start is a Buffer that lmdb-js keeps in Node's pool, where it can be detached.
   const keys = root.getKeys({ start: Uint8Array.of(0) })
-  const names = Array.from(keys, (key) => Buffer.from(key).toString().replace(/\0$/, ''))
+  const names = lookUp(root, () => Array.from(keys, (key) => Buffer.from(key).toString().replace(/\0$/, '')))
   return names.filter((name) => !name.startsWith('\0') && name !== catalogName).sort()
+}
+
+/** A damaged page spoils the shared read transaction. Without a new one, intact databases would seem corrupt too. */
+function lookUp<T>(root: NativeRoot, read: () => T): T {
+  try {
+    return read()
+  } catch (error) {
+    root.resetReadTxn()
+    throw error
+  }
 }
 
 function load(): { open(options: object): NativeRoot; readonly allDbs: Map<string, unknown> } {

@@ -32,33 +32,42 @@ export interface Trees {
   readonly roots: readonly [free: number, main: number]
 }
 
-/**
- * Returns the number of a page that is missing from the file or malformed, if there is one. It walks the free list,
- * the root database, and each named database that `isIncluded` accepts.
- */
-export function findBadPage(
-  file: OpenFile,
-  { pageSize, roots }: Trees,
-  isIncluded: (name: string) => boolean,
-): number | undefined {
+/** What a walk through the trees looks at. It always includes the free list and the root database. */
+interface Search {
+  includesDatabase(name: string): boolean
+  accepts(bytes: Buffer, number: number): boolean
+}
+
+/** Walks every tree, and returns whether the file has all of their pages. */
+export function hasEveryUsedPage(file: OpenFile, trees: Trees): boolean {
+  return findBadPage(file, trees, { includesDatabase: () => true, accepts: () => true }) === undefined
+}
+
+/** Returns the number of a missing or malformed page of the free list, the root database or `database`, if any. */
+export function findMalformedPage(file: OpenFile, trees: Trees, database: string): number | undefined {
+  return findBadPage(file, trees, {
+    includesDatabase: (name) => name === database,
+    accepts: (bytes, number) => isWellFormed(bytes, number, trees.pageSize),
+  })
+}
+
+function findBadPage(file: OpenFile, { pageSize, roots }: Trees, search: Search): number | undefined {
   const filePages = Math.floor(file.statSync().size / pageSize)
   const pending = [...roots]
-  const visited = new Set<number>()
+  const visited = new Uint8Array(filePages)
   for (let number = pending.pop(); number !== undefined; number = pending.pop()) {
     if (number === noPage) continue
     // A damaged tree can have a cycle.
-    if (number >= filePages || visited.has(number)) return number
-    visited.add(number)
+    if (number >= filePages || visited[number] === 1) return number
+    visited[number] = 1
     const bytes = readPage(file, number, pageSize)
-    // LMDB frees a page by the number that is stored in it.
-    if (readU64(bytes, page.number) !== number || !isWellFormed(bytes, pageSize)) return number
-    for (const { child, nodeFlags, key, value, valueBytes } of nodesOf(bytes)) {
+    if (!search.accepts(bytes, number)) return number
+    for (const { child, nodeFlags, key, value } of nodesOf(bytes)) {
       if (child !== undefined) pending.push(child)
       else if (nodeFlags & flags.treeNode) {
-        if (valueBytes !== tree.bytes) return number
         // lmdb-js terminates names with NUL.
-        if (isIncluded(bytes.toString('utf8', key, value - 1)))
-          pending.push(readU64(bytes, value + tree.root))
+        const name = bytes.toString('utf8', key, value - 1)
+        if (search.includesDatabase(name)) pending.push(readU64(bytes, value + tree.root))
       } else if (nodeFlags & flags.overflowNode) {
         const end = readU64(bytes, value + overflow.firstPage) + readU64(bytes, value + overflow.pageCount)
         if (end > filePages) return number
@@ -69,19 +78,23 @@ export function findBadPage(
 }
 
 /**
- * Returns whether this is a page of a tree, whose nodes fill its end without a gap or an overlap. To change a page,
- * LMDB moves the nodes by their stored sizes. If one is wrong, it destroys the other nodes, and can overwrite other
- * memory of the process.
+ * Returns whether this is page `number` of a tree, and its nodes fill its end without a gap or an overlap. To change a
+ * page, LMDB moves the nodes by their stored sizes. If one is wrong, it destroys the other nodes, and can overwrite
+ * other memory of the process.
  */
-function isWellFormed(bytes: Buffer, pageSize: number): boolean {
+function isWellFormed(bytes: Buffer, number: number, pageSize: number): boolean {
+  // LMDB frees a page by the number that is stored in it.
+  if (readU64(bytes, page.number) !== number) return false
   // Any other flag makes LMDB misread the page, or leave it out of a commit.
   const kind = bytes.readUInt16LE(page.flags)
   if (kind !== flags.branchPage && kind !== flags.leafPage) return false
   const firstNode = bytes.readUInt16LE(page.firstNode)
   if (bytes.readUInt16LE(page.nodeTableBytes) > firstNode) return false
+  const nodes = Array.from(nodesOf(bytes)).sort((a, b) => a.start - b.start)
   let expected = page.nodeTable + firstNode
-  for (const { start, end } of Array.from(nodesOf(bytes)).sort((a, b) => a.start - b.start)) {
+  for (const { child, nodeFlags, valueBytes, start, end } of nodes) {
     if (start !== expected) return false
+    if (child === undefined && nodeFlags & flags.treeNode && valueBytes !== tree.bytes) return false
     // Each node begins at an even offset.
     expected = end + (end % 2)
   }

@@ -16,7 +16,7 @@ import {
   removeTree,
 } from '../../base/files/index.ts'
 import { CorruptionError, LogNotFoundError } from '../../base/index.ts'
-import { checkDataFile } from './data-file.ts'
+import { checkDataFile, findSharedDamage } from './data-file.ts'
 import { openRoot } from './native.ts'
 
 /** Size of `lock.mdb`, enough for LMDB's default of 126 readers. */
@@ -57,6 +57,8 @@ export function prepareDataFile(directory: string, create: boolean, lock: OwnerL
   flushParentsSync(new Path(directory))
   const dataFile = new Path(dataFilePath(directory))
   const { pageCount, pageSize } = checkDataFile(dataFile)
+  const damage = findSharedDamage(dataFile)
+  if (damage !== undefined) throw damage
   // Only the preallocated end, because the file can be huge. Without the space, the store must still open.
   claimBlocks(dataFile, pageCount * pageSize)
   resetReaderTable(directory)

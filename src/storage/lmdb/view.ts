@@ -31,7 +31,7 @@ import {
   withOpenErrors,
 } from '../../base/index.ts'
 import { Catalog } from './catalog.ts'
-import { checkDataFile, readMetaPages } from './data-file.ts'
+import { checkDataFile, findSharedDamage, readMetaPages } from './data-file.ts'
 import { LmdbDatabase } from './database.ts'
 import { toCorruptionError } from './lmdb-errors.ts'
 import { boundsKey, entryKeyRange, readBounds } from './log-records.ts'
@@ -52,6 +52,8 @@ export class LmdbView {
   readonly catalog: Catalog
   /** Whether the owner has recorded that the last transaction of the copy is durable. */
   readonly isProvenDurable: boolean
+  /** Damage for which an owner would refuse the environment. The view still shows what can be read. */
+  readonly openErrors: readonly CorruptionError[]
   readonly #root: NativeRoot
   readonly #copyDirectory: string
   #isClosed = false
@@ -81,6 +83,8 @@ export class LmdbView {
     this.#root = openCopy(directory, copyDirectory)
     this.#copyDirectory = copyDirectory
     try {
+      const damage = findSharedDamage(new Path(dataFilePath(copyDirectory)), dataFilePath(directory))
+      this.openErrors = damage === undefined ? [] : [damage]
       // Delete the copy while it is open, so that it is not left behind even if the process is killed.
       if (canDeleteOpenCopy) removeCopy(copyDirectory)
       this.catalog = new Catalog(directory, this.#root, lock, 'logs')
@@ -114,16 +118,17 @@ export class LmdbView {
    * @throws {CorruptionError} If one of them is damaged.
    */
   checkRemovedLogs(): void {
-    for (const name of this.catalog.names(({ kind }) => kind === 'removed log')) {
-      const log = `${this.directory}#${name}`
-      try {
+    let log = this.directory
+    try {
+      for (const name of this.catalog.names(({ kind }) => kind === 'removed log')) {
+        log = `${this.directory}#${name}`
         const database = this.findDatabase(name)
         if (database === undefined) throw new CorruptionError({ log }, 'its database is missing')
         readBounds(database, log, this.catalog.get(name)?.commitSequence)
         database.peekEach({ from: boundsKey, to: entryKeyRange.to }, () => true)
-      } catch (error) {
-        throw toCorruptionError(log, error)
       }
+    } catch (error) {
+      throw toCorruptionError(log, error)
     }
   }
 

@@ -331,7 +331,7 @@ test('a log whose record in the catalog is lost is listed, and reported as corru
   expect(() => openLmdbLogIn(environment, 'log', { create: true })).toThrow(CorruptionError)
 })
 
-test('verify reports a damaged name of a database as corruption, not as a log that does not exist', async () => {
+test('reports a damaged name of a database as corruption, not as a log that does not exist', async () => {
   const directory = createLog()
   {
     using environment = LmdbEnvironment.open(directory)
@@ -341,6 +341,8 @@ test('verify reports a damaged name of a database as corruption, not as a log th
   const checks = await verifyStores(new Path(directory))
   const failed = checks.filter(({ errors }) => errors.length > 0)
   expect(failed.map(({ log }) => log)).toEqual(['other', 'other\x01'])
+  using environment = LmdbEnvironment.open(directory)
+  expect(() => listLmdbLogs(environment)).toThrow(CorruptionError)
 })
 
 test('the garbage of a damaged log is left alone, and fails no write of another', () => {

@@ -62,22 +62,33 @@ test.each([
 )
 
 /** This is not a quick test only because LMDB prints its error, which no test can capture. */
-test('a damaged page of one log does not make the next read of another fail', () => {
-  const directory = fastDirectory()
+test('a damaged page of a log or a database is corruption, and fails no read of another log', () => {
+  const [directory, key] = [fastDirectory(), Buffer.from('key')]
   {
     using environment = LmdbEnvironment.open(directory, { create: true })
     for (const name of ['intact', 'damaged'])
       openLmdbLogIn(environment, name, { create: true }).writeSync([
         { kind: 'append', entries: [Buffer.from(`${name} entry`)] },
       ])
+    const database = environment.openDatabase('own', { create: true })
+    environment.transact(() => database?.put(key, Buffer.from('damaged value')))
   }
   const file = readFileSync(join(directory, 'data.mdb'))
-  const at = file.indexOf('damaged entry')
-  // Without its flags, the page of this entry is neither a branch nor a leaf.
-  file[at - (at % pageSizeOf(file)) + 18] = 0
+  // Without its flags, a page is neither a branch nor a leaf.
+  for (const at of [file.indexOf('damaged entry'), file.indexOf('damaged value')])
+    file[at - (at % pageSizeOf(file)) + 18] = 0
   writeFileSync(join(directory, 'data.mdb'), file)
   using environment = LmdbEnvironment.open(directory)
-  const intact = openLmdbLogIn(environment, 'intact')
-  expect(() => openLmdbLogIn(environment, 'damaged')).toThrow(CorruptionError)
-  expect(intact.read(0, 1).map((entry) => Buffer.from(entry).toString())).toEqual(['intact entry'])
+  const [intact, own] = [
+    openLmdbLogIn(environment, 'intact'),
+    environment.openDatabase('own', { create: false }),
+  ]
+  for (const read of [
+    () => openLmdbLogIn(environment, 'damaged'),
+    () => own?.get(key),
+    () => own?.keys({ from: key, to: Buffer.from('z') }, 1),
+  ]) {
+    expect(read).toThrow(CorruptionError)
+    expect(intact.read(0, 1).map((entry) => Buffer.from(entry).toString())).toEqual(['intact entry'])
+  }
 })

@@ -1,12 +1,13 @@
 /** Holdfast resizes and copies a file that LMDB owns, and must not depend on what it expects LMDB to do. */
-import { readFileSync, statSync, truncateSync, writeFileSync } from 'node:fs'
+import { globSync, readFileSync, statSync, truncateSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { CorruptionError, type LogOp, openLog } from '../../../src/api/holdfast.ts'
-import { FileStateMachine } from '../../../src/api/kv.ts'
+import { FileStateMachine, LmdbStateMachine } from '../../../src/api/kv.ts'
 import { LmdbEnvironment, openLmdbLog, openLmdbLogIn, removeLmdbLog } from '../../../src/api/lmdb.ts'
 import { Path } from '../../../src/base/files/index.ts'
 import { verifyStores } from '../../../src/cli/check-stores.ts'
+import { readItems } from '../../../src/cli/dump.ts'
 import { readMetaPages } from '../../../src/storage/lmdb/data-file.ts'
 import { LmdbView } from '../../../src/storage/lmdb/index.ts'
 import { openNamed, openRoot } from '../../../src/storage/lmdb/native.ts'
@@ -93,8 +94,39 @@ test.each([
   expect(() => LmdbEnvironment.open(directory, create).close()).toThrow(
     /page \d+ of the data file is damaged/,
   )
-  expect(() => LmdbView.open(directory).close()).toThrow(CorruptionError)
   expect(readFileSync(file).equals(bytes)).toBe(true)
+})
+
+/** Wipes the page of the free list, which no read needs. */
+function wipeFreeList(file: string): void {
+  const { roots, pageSize } = readMetaPages(new Path(file))
+  writeFileSync(file, readFileSync(file).fill(0, roots[0] * pageSize, (roots[0] + 1) * pageSize))
+}
+
+test('verify reports a malformed shared page, and dump still prints the entries', async () => {
+  const directory = fastDirectory()
+  {
+    using log = openLmdbLog(directory, create)
+    log.writeSync(append(10))
+  }
+  wipeFreeList(join(directory, 'data.mdb'))
+  expect(() => openLmdbLog(directory)).toThrow(CorruptionError)
+  const damage = expect.any(CorruptionError)
+  expect(await verifyStores(new Path(directory))).toMatchObject([{ items: 1, errors: [damage] }])
+  expect(await Array.fromAsync(readItems(new Path(directory)))).toMatchObject([{ index: 0 }, damage])
+})
+
+test('verify reports a malformed shared page of a key-value store', async () => {
+  const directory = fastDirectory()
+  {
+    await using state = new LmdbStateMachine(directory, create)
+    await state.start()
+  }
+  const [file = ''] = globSync('*/data.mdb', { cwd: directory })
+  wipeFreeList(join(directory, file))
+  expect(await verifyStores(new Path(directory))).toMatchObject([
+    { errors: [{ message: expect.stringMatching(/page \d+ .* damaged/) }] },
+  ])
 })
 
 test('does not size its reserve by a count in the pages of LMDB, which has no checksum', () => {

@@ -223,8 +223,8 @@ export class LmdbTables {
   }
 
   #meta(key: Uint8Array): Uint8Array | undefined {
-    const stored = this.#read(() => this.meta.get(key))
-    return stored && this.#verify(this.meta, key, stored)
+    const stored = this.#read(() => this.meta.peek(key))
+    return stored && this.#verify(this.meta, key, new Uint8Array(stored))
   }
 
   #read<T>(read: () => T): T {

@@ -281,7 +281,7 @@ export class LmdbBackend implements LogBackend {
   }
 
   #storedMetaKeys(): Uint8Array[] {
-    return this.#deps.database.keys(metaKeyRange, noLimit).filter((key) => !isLaterChunk(key))
+    return this.#deps.database.firstKeys(metaKeyRange, noLimit).filter((key) => !isLaterChunk(key))
   }
 
   storedIndexes(from: number, to: number, limit: number): number[] {
@@ -406,7 +406,10 @@ export class LmdbBackend implements LogBackend {
 
   auditKeys(): AuditFinding[] {
     const findings: AuditFinding[] = []
-    for (const key of this.#deps.database.keys({ from: everyKey.from, to: metaKeyRange.from }, noLimit)) {
+    for (const key of this.#deps.database.firstKeys(
+      { from: everyKey.from, to: metaKeyRange.from },
+      noLimit,
+    )) {
       if (key.length !== 1 || key[0] !== boundsKey[0]) findings.push(malformed(key))
     }
     for (const key of this.#storedMetaKeys()) {
@@ -414,7 +417,7 @@ export class LmdbBackend implements LogBackend {
       const detail = describeReadError(() => this.#load(key, undefined, `metadata "${metaNameOf(key)}"`))
       if (detail !== undefined) findings.push({ kind: 'corrupt', index: undefined, detail })
     }
-    for (const key of this.#deps.database.keys({ from: entryKeyRange.to, to: everyKey.to }, noLimit)) {
+    for (const key of this.#deps.database.firstKeys({ from: entryKeyRange.to, to: everyKey.to }, noLimit)) {
       findings.push(malformed(key))
     }
     return findings
@@ -451,7 +454,7 @@ export class LmdbBackend implements LogBackend {
   }
 
   #keysOnDisk(from: number, to: number, limit: number): Uint8Array[] {
-    return from < to ? this.#deps.database.keys(keysOfEntries(from, to), limit) : []
+    return from < to ? this.#deps.database.firstKeys(keysOfEntries(from, to), limit) : []
   }
 
   #isStale(index: number): boolean {

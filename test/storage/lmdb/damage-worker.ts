@@ -27,7 +27,8 @@ function describe(log: LogStore): string {
   return `${log.firstIndex} to ${log.nextIndex}: ${values.map((value) => value && Buffer.from(value))}`
 }
 
-function copyWith(damage?: Damage): void {
+/** Writes a damaged copy of the environment, and returns its data file. */
+function copyWith(damage?: Damage): Buffer {
   const file = Buffer.from(intact)
   if (damage && 'bit' in damage)
     file[damage.bit >> 3] = (file[damage.bit >> 3] ?? 0) ^ (1 << (damage.bit & 7))
@@ -36,6 +37,7 @@ function copyWith(damage?: Damage): void {
   rmSync(join(scratch, 'data.mdb'), { force: true })
   writeFileSync(join(scratch, 'data.mdb'), file)
   cpSync(join(original, 'holdfast.lock'), join(scratch, 'holdfast.lock'))
+  return file
 }
 
 /** Reads each log before and after a write, because a damaged free list shows only once a page is reused. */
@@ -53,10 +55,11 @@ function observe(damage?: Damage): string {
   return [...seen, ...(isIntact ? logs.map(describe) : [])].join('\n')
 }
 
-/** Every commit changes the root page. If a refused file was intact before that, the commit has destroyed it. */
+/** Every commit changes the root page. If the logs were intact before a commit, it has destroyed them. */
 async function checkRefusal(damage: Damage): Promise<string> {
   if (!('bit' in damage && damage.isInRootPage)) return 'refused'
-  copyWith(damage)
+  const after = readFileSync(join(scratch, 'data.mdb')).subarray(0, intact.length)
+  if (after.equals(copyWith(damage))) return 'refused'
   const checks = await verifyStores(new Path(scratch))
   return checks.some(({ errors }) => errors.length > 0) ? 'refused' : 'wrong: destroyed by a commit'
 }

@@ -174,7 +174,10 @@ function storesIn(
       const view = views.ofLmdb(directory)
       if (view.catalog.environmentKind === 'state machine')
         return [{ ...at, role: 'state', open: () => openStateInLmdb(directory.absolute) }]
-      return findLogs(view).map((log) => ({
+      const logs = findLogs(view)
+      // Otherwise each log reports this damage.
+      if (logs.length === 0 && view.openErrors.length > 0) throw view.openErrors[0]
+      return logs.map((log) => ({
         ...at,
         role: 'log',
         log,

@@ -80,11 +80,11 @@ export class LmdbView {
     this.directory = directory
     const lock = readLockFile(new Path(directory))
     const copyDirectory = mkdtempSync(join(tmpdir(), 'holdfast-'))
-    this.#root = openCopy(directory, copyDirectory)
+    const { root, damage } = openCopy(directory, copyDirectory)
+    this.#root = root
+    this.openErrors = damage === undefined ? [] : [damage]
     this.#copyDirectory = copyDirectory
     try {
-      const damage = findSharedDamage(new Path(dataFilePath(copyDirectory)), dataFilePath(directory))
-      this.openErrors = damage === undefined ? [] : [damage]
       // Delete the copy while it is open, so that it is not left behind even if the process is killed.
       if (canDeleteOpenCopy) removeCopy(copyDirectory)
       this.catalog = new Catalog(directory, this.#root, lock, 'logs')
@@ -167,13 +167,17 @@ function removeCopy(copyDirectory: string): void {
 }
 
 /** Opens a copy in the empty `copyDirectory`, or else removes that directory. */
-function openCopy(directory: string, copyDirectory: string): NativeRoot {
+function openCopy(
+  directory: string,
+  copyDirectory: string,
+): { readonly root: NativeRoot; readonly damage: CorruptionError | undefined } {
   const [original, copy] = [dataFilePath(directory), dataFilePath(copyDirectory)]
   try {
     for (let attempt = 0; attempt < maxCopyAttempts; attempt++) {
       if (!copyDataFile(original, copy)) continue
       checkDataFile(new Path(copy), original)
-      return openRoot(copyDirectory, { readOnly: true })
+      const damage = findSharedDamage(new Path(copy), original)
+      return { root: openRoot(copyDirectory, { readOnly: true }), damage }
     }
     throw new LogLockedError(directory, findOwner(new Path(directory)))
   } catch (error) {

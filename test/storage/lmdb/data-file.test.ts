@@ -116,6 +116,16 @@ test('verify reports a malformed shared page, and dump still prints the entries'
   expect(await Array.fromAsync(readItems(new Path(directory)))).toMatchObject([{ index: 0 }, damage])
 })
 
+test('verify reports a malformed shared page of an environment without a log', async () => {
+  const directory = fastDirectory()
+  {
+    using environment = LmdbEnvironment.open(directory, create)
+    environment.openDatabase('application', create)
+  }
+  wipeFreeList(join(directory, 'data.mdb'))
+  expect(await verifyStores(new Path(directory))).toMatchObject([{ errors: [expect.any(CorruptionError)] }])
+})
+
 test('verify reports a malformed shared page of a key-value store', async () => {
   const directory = fastDirectory()
   {

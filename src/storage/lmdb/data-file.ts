@@ -85,8 +85,11 @@ export function checkDataFile(path: Path, log: string = path.absolute): DataFile
  *
  * @param log The name in the error.
  */
-export function findSharedDamage(path: Path, log: string = path.absolute): CorruptionError | undefined {
-  const trees = readMetaPages(path)
+export function findSharedDamage(
+  path: Path,
+  trees: Trees,
+  log: string = path.absolute,
+): CorruptionError | undefined {
   const number = path.withFile('read', (file) => findMalformedPage(file, trees, catalogName))
   if (number === undefined) return undefined
   return new CorruptionError({ log }, `page ${number} of the data file is damaged`)

@@ -12,7 +12,7 @@ import {
   InvalidArgumentError,
   invalidArgument,
 } from '../../base/index.ts'
-import { isInvalidLength, toCorruptionError } from './lmdb-errors.ts'
+import { isInvalidLength, toCorruptionError, withCorruptionErrors } from './lmdb-errors.ts'
 import type { NativeDatabase, NativeTransaction } from './native.ts'
 
 /** A half-open range of keys. */
@@ -83,7 +83,7 @@ export class LmdbDatabase {
   /** Returns a copy of the value of `key`, or `undefined` if the key does not exist. */
   get(key: Uint8Array): Uint8Array | undefined {
     checkKey('key', key)
-    const value = this.#reportingDamage(() => this.peek(key))
+    const value = withCorruptionErrors(this.#name, () => this.peek(key))
     return value && new Uint8Array(value)
   }
 
@@ -135,7 +135,7 @@ export class LmdbDatabase {
     checkRange(range)
     if (limit !== Number.POSITIVE_INFINITY && !(Number.isSafeInteger(limit) && limit >= 0))
       throw invalidArgument('limit', 'a non-negative integer or Infinity', limit)
-    return this.#reportingDamage(() => this.firstKeys(range, limit))
+    return withCorruptionErrors(this.#name, () => this.firstKeys(range, limit))
   }
 
   /**
@@ -241,14 +241,6 @@ export class LmdbDatabase {
       throw this.#failRead(error)
     } finally {
       iterator?.return?.()
-    }
-  }
-
-  #reportingDamage<T>(read: () => T): T {
-    try {
-      return read()
-    } catch (error) {
-      throw toCorruptionError(this.#name, error)
     }
   }
 

@@ -13,7 +13,7 @@ export {
   type Transaction,
   type TransactionSites,
 } from './environment.ts'
-export { toCorruptionError } from './lmdb-errors.ts'
+export { toCorruptionError, withCorruptionErrors } from './lmdb-errors.ts'
 export * from './log-records.ts'
 export {
   bytesPerRange,

@@ -8,6 +8,15 @@ export function toCorruptionError(log: string, error: unknown): unknown {
   return new CorruptionError({ log }, `LMDB found an invalid page (${messageOf(cause)})`, { cause })
 }
 
+/** Calls `read`, and converts what it throws with {@link toCorruptionError}. */
+export function withCorruptionErrors<T>(log: string, read: () => T): T {
+  try {
+    return read()
+  } catch (error) {
+    throw toCorruptionError(log, error)
+  }
+}
+
 /** lmdb-js reports an impossible length of a key or value without a code. */
 export function isInvalidLength(error: unknown): boolean {
   return /^Invalid (key size|typed array length)/.test(messageOf(error))

@@ -56,11 +56,11 @@ export function prepareDataFile(directory: string, create: boolean, lock: OwnerL
   flushFilesSync(new Path(directory), (name) => name === 'data.mdb' || name === lockFileName)
   flushParentsSync(new Path(directory))
   const dataFile = new Path(dataFilePath(directory))
-  const { pageCount, pageSize } = checkDataFile(dataFile)
-  const damage = findSharedDamage(dataFile)
+  const layout = checkDataFile(dataFile)
+  const damage = findSharedDamage(dataFile, layout)
   if (damage !== undefined) throw damage
   // Only the preallocated end, because the file can be huge. Without the space, the store must still open.
-  claimBlocks(dataFile, pageCount * pageSize)
+  claimBlocks(dataFile, layout.pageCount * layout.pageSize)
   resetReaderTable(directory)
 }
 

@@ -33,7 +33,7 @@ import {
 import { Catalog } from './catalog.ts'
 import { checkDataFile, findSharedDamage, readMetaPages } from './data-file.ts'
 import { LmdbDatabase } from './database.ts'
-import { toCorruptionError } from './lmdb-errors.ts'
+import { toCorruptionError, withCorruptionErrors } from './lmdb-errors.ts'
 import { boundsKey, entryKeyRange, readBounds } from './log-records.ts'
 import { listDatabaseNames, type NativeRoot, openNamed, openRoot } from './native.ts'
 import { dataFilePath, hasDataFile } from './prepare-files.ts'
@@ -118,17 +118,17 @@ export class LmdbView {
    * @throws {CorruptionError} If one of them is damaged.
    */
   checkRemovedLogs(): void {
-    let log = this.directory
-    try {
-      for (const name of this.catalog.names(({ kind }) => kind === 'removed log')) {
-        log = `${this.directory}#${name}`
+    const names = withCorruptionErrors(this.directory, () =>
+      this.catalog.names(({ kind }) => kind === 'removed log'),
+    )
+    for (const name of names) {
+      const log = `${this.directory}#${name}`
+      withCorruptionErrors(log, () => {
         const database = this.findDatabase(name)
         if (database === undefined) throw new CorruptionError({ log }, 'its database is missing')
         readBounds(database, log, this.catalog.get(name)?.commitSequence)
         database.peekEach({ from: boundsKey, to: entryKeyRange.to }, () => true)
-      }
-    } catch (error) {
-      throw toCorruptionError(log, error)
+      })
     }
   }
 
@@ -175,8 +175,8 @@ function openCopy(
   try {
     for (let attempt = 0; attempt < maxCopyAttempts; attempt++) {
       if (!copyDataFile(original, copy)) continue
-      checkDataFile(new Path(copy), original)
-      const damage = findSharedDamage(new Path(copy), original)
+      const trees = checkDataFile(new Path(copy), original)
+      const damage = findSharedDamage(new Path(copy), trees, original)
       return { root: openRoot(copyDirectory, { readOnly: true }), damage }
     }
     throw new LogLockedError(directory, findOwner(new Path(directory)))

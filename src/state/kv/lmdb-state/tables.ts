@@ -25,6 +25,7 @@ import {
   type LmdbEntry,
   type LmdbKeyRange,
   toCorruptionError,
+  withCorruptionErrors,
 } from '../../../storage/lmdb/index.ts'
 import type { ExpiryRange, RowLimit, RowRange } from '../backend.ts'
 import { decodeExpiryKey, encodeExpiryKey } from '../commands/expiry-key.ts'
@@ -104,7 +105,7 @@ export class LmdbTables {
    * is verified, but the caller must check their order and number.
    */
   forEachRow(from: Uint8Array | undefined, visit: (row: Row) => boolean): Uint8Array | undefined {
-    return this.#read(() =>
+    return withCorruptionErrors(this.#name, () =>
       this.rows.peekEach(toKeyRange({ from }), (key, stored) => {
         if (stored === undefined) throw this.#missingRowError(key)
         return visit(this.#decodeRow(key, stored))
@@ -142,7 +143,7 @@ export class LmdbTables {
   }
 
   #readRow(key: Uint8Array, copyValue: (value: Uint8Array) => Uint8Array): Row | undefined {
-    return this.#read(() => {
+    return withCorruptionErrors(this.#name, () => {
       const stored = this.rows.peek(key)
       if (stored !== undefined) {
         const row = this.#decodeRow(key, stored)
@@ -167,7 +168,7 @@ export class LmdbTables {
   ): void {
     if (compareBytes(from, to) >= 0) return
     const start = reverse ? to : from
-    this.#read(() => {
+    withCorruptionErrors(this.#name, () => {
       const [behind] = database.entriesFrom(start, !reverse)
       if (behind !== undefined) this.#verifyNext(database, behind, start, !reverse)
       let bound = start
@@ -223,16 +224,8 @@ export class LmdbTables {
   }
 
   #meta(key: Uint8Array): Uint8Array | undefined {
-    const stored = this.#read(() => this.meta.peek(key))
+    const stored = withCorruptionErrors(this.#name, () => this.meta.peek(key))
     return stored && this.#verify(this.meta, key, new Uint8Array(stored))
-  }
-
-  #read<T>(read: () => T): T {
-    try {
-      return read()
-    } catch (error) {
-      throw toCorruptionError(this.#name, error)
-    }
   }
 
   #corruptionOrThrow(error: unknown): CorruptionError {

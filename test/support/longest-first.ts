@@ -7,6 +7,7 @@ const longest = [
   'cluster/test/simulation/random-faults.slow.ts',
   'test/storage/acceptor/acceptor.model.slow.ts',
   'conformance/test/run/built-in-stores.slow.ts',
+  'conformance/test/faults/rare-steps.full.ts',
 ]
 
 /**

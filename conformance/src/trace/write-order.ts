@@ -1,4 +1,5 @@
 /** Infers the order of concurrent writes from the final files, because a trace shows only when each returned. */
+import { compareBytes } from 'holdfast/internal'
 import type { Content, DiskState } from 'holdfast/internal/disk'
 
 interface PendingWrite {
@@ -50,7 +51,7 @@ function matchWrites<T extends PendingWrite>(writes: readonly T[], offset: numbe
   // Try the longest first, because one write may be a prefix of another.
   const next = writes
     .toSorted((a, b) => b.bytes.length - a.bytes.length)
-    .find(({ bytes }) => content.read(offset, bytes.length).equals(bytes))
+    .find(({ bytes }) => compareBytes(content.read(offset, bytes.length), bytes) === 0)
   if (next === undefined) return []
   const others = writes.filter((write) => write !== next)
   return [next, ...matchWrites(others, offset + next.bytes.length, content)]

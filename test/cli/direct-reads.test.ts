@@ -3,6 +3,7 @@ import { join } from 'node:path'
 import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { CorruptionError, openLog } from '../../src/api/holdfast.ts'
+import { compareBytes } from '../../src/base/codec/index.ts'
 import { DirectReads, decorate, type FileSystem, Path, readFileSync } from '../../src/base/files/index.ts'
 import { verifyStores } from '../../src/cli/check-stores.ts'
 import { SimulatedDisk } from '../../src/disk/index.ts'
@@ -64,8 +65,11 @@ test('a direct read returns any range of a file that has not been flushed', asyn
   writeFileSync(path, bytes)
   const direct = new DirectReads().of(new Path(path))
   const length = fc.oneof(fc.nat(9000), fc.nat(bytes.length + 9000))
-  const property = fc.property(length, length, (from, count) =>
-    readFileSync(direct, from, from + count).equals(bytes.subarray(from, from + count)),
+  const property = fc.property(
+    length,
+    length,
+    (from, count) =>
+      compareBytes(readFileSync(direct, from, from + count), bytes.subarray(from, from + count)) === 0,
   )
   await fc.assert(property, propertyParameters(50))
 })

@@ -7,6 +7,7 @@ import { FileStateMachine, LmdbStateMachine } from '../../src/api/kv.ts'
 import { openLmdbLog } from '../../src/api/lmdb.ts'
 import { PaxosStorage } from '../../src/api/paxos.ts'
 import { RaftStorage } from '../../src/api/raft.ts'
+import { compareBytes } from '../../src/base/codec/index.ts'
 import { encodeCommand } from '../../src/state/kv/index.ts'
 import { writeReserved } from '../../src/storage/log/index.ts'
 import { propertyParameters } from '../support/property-parameters.ts'
@@ -76,7 +77,7 @@ async function fillState(store: FileStateMachine | LmdbStateMachine, { pairs }: 
   await store.execute(pairs.map(([key, value]) => ({ kind: 'put', key, value })))
   await store.close()
   return pairs
-    .toSorted(([a], [b]) => a.compare(b))
+    .toSorted(([a], [b]) => compareBytes(a, b))
     .map(([key, value]) => ({ key: exact(key), ...undecoded(value) }))
 }
 

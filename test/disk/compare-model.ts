@@ -2,6 +2,7 @@
 import { posix } from 'node:path'
 import { expect } from 'vitest'
 import { type Source, seeded } from '../../conformance/src/core/draw.ts'
+import { compareBytes } from '../../src/base/codec/index.ts'
 import {
   Content,
   Directory,
@@ -151,7 +152,8 @@ function withWrites(disk: DiskState, chosen: Survivors, files: ReadonlyMap<Inode
     const first = write.offset - (write.offset % sectorBytes)
     const sectors = new Set<number>()
     for (let at = first; at < write.offset + write.bytes.length; at += sectorBytes) {
-      if (before.read(at, sectorBytes).equals(real.read(at, sectorBytes))) matched.add(`${write.node} ${at}`)
+      if (compareBytes(before.read(at, sectorBytes), real.read(at, sectorBytes)) === 0)
+        matched.add(`${write.node} ${at}`)
       if (!matched.has(`${write.node} ${at}`)) sectors.add((at - first) / sectorBytes)
     }
     if (sectors.size > 0) survivors.set(write.number, sectors)

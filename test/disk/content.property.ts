@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import * as fc from 'fast-check'
 import { test } from 'vitest'
+import { compareBytes } from '../../src/base/codec/index.ts'
 import { Content } from '../../src/disk/index.ts'
 import { SortedMap } from '../../src/disk/sorted-map.ts'
 import { propertyParameters } from '../support/property-parameters.ts'
@@ -57,7 +58,7 @@ test('the bytes and the hash of a content do not depend on how it was written', 
       const hashes = new Set<string>()
       for (const { content, bytes } of versions.reverse()) {
         assert.deepEqual(content.hash(), new Content(bytes.length).write(0, bytes).hash())
-        assert(content.read(0, plain.length).equals(bytes))
+        assert(compareBytes(content.read(0, plain.length), bytes) === 0)
         hashes.add(content.hash().toString('hex'))
       }
       assert.equal(hashes.size, new Set(versions.map(({ bytes }) => bytes.toString('latin1'))).size)

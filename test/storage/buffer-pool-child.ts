@@ -10,6 +10,7 @@ import { LmdbEnvironment, listLmdbLogs, openLmdbLogIn } from 'holdfast/lmdb'
 import { PaxosStorage } from 'holdfast/paxos'
 import { RaftStorage, SnapshotStore } from 'holdfast/raft'
 import { Applier } from 'holdfast/state-machine'
+import { compareBytes } from '../../src/base/codec/index.ts'
 
 type OpenLog = (directory: string) => { readonly log: LogStore; close(): void }
 
@@ -75,7 +76,7 @@ async function openNode(directory: string, open: OpenLog, Machine: Machine) {
         for (const { index, data } of entries) {
           const read = storage.log.entry(index)?.data as Uint8Array
           await Promise.resolve()
-          assert.equal(Buffer.compare(read, data), 0)
+          assert.equal(compareBytes(read, data), 0)
           if (index % 5 === 0) detach(read)
         }
       }

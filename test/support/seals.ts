@@ -1,5 +1,6 @@
 /** Erases, damages and forges the indexes in the seals of a journal that is not open. */
 import type { Draw } from '../../conformance/src/core/draw.ts'
+import { compareBytes } from '../../src/base/codec/index.ts'
 import { type Path, readFileSync, writeFullySync } from '../../src/base/files/index.ts'
 import { findJournal } from '../../src/storage/journal/index.ts'
 import {
@@ -65,7 +66,7 @@ function forgeRows(seal: Seal, seals: readonly Seal[], kind: LogKind, draw: Draw
   const row = pick(rows)
   // The closer the other row is in its indexes or its log, the less an exchange stands out.
   const agreeingIn = (from: number, to: number) =>
-    rows.filter((each) => each !== row && each.subarray(from, to).equals(row.subarray(from, to)))
+    rows.filter((each) => each !== row && compareBytes(each.subarray(from, to), row.subarray(from, to)) === 0)
   const [sameIndexes, sameLog] = [agreeingIn(0, 12), agreeingIn(20, 32)]
   const other = pick(pick([rows, sameIndexes, sameLog].filter(({ length }) => length > 0)))
   const foreign = pick(pick(seals.filter(({ rows }) => rows.length > 0)).rows)

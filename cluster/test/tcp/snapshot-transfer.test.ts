@@ -1,3 +1,4 @@
+import { compareBytes } from 'holdfast/internal'
 import type { IncomingSnapshot } from 'holdfast/internal/simulation'
 import { expect, test, vi } from 'vitest'
 import { eventually } from '../../../test/support/eventually.ts'
@@ -56,7 +57,7 @@ test('resumes an interrupted snapshot transfer', async () => {
   expect(warnings.join()).toContain('the disk is full')
   await send()
   expect(calls).toEqual(['from 0', `from ${2 * chunkBytes}`, `done: ${data.length}`])
-  expect(Buffer.concat(received).equals(data)).toBe(true)
+  expect(compareBytes(Buffer.concat(received), data)).toBe(0)
 })
 
 test('applies backpressure to a snapshot transfer without blocking messages', async () => {

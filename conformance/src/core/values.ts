@@ -51,6 +51,7 @@ export function valueToBytes(name: string): Uint8Array {
 
 export function identifyValue(bytes: Uint8Array): string {
   const [name = ''] = Buffer.from(bytes.subarray(0, 40)).toString('latin1').split(';')
+  // biome-ignore lint/nursery/noJsRestrictedProperties: `subarray` has moved both arrays out of the heap.
   const isIntact = valueSize(name) === bytes.length && Buffer.compare(valueToBytes(name), bytes) === 0
   return isIntact ? name : `${bytes.length} unrecognized bytes`
 }

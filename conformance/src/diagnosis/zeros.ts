@@ -12,6 +12,7 @@ interface Range {
 const zeros = Buffer.alloc(sectorBytes)
 const garbageByte = 0xa5
 
+// biome-ignore lint/nursery/noJsRestrictedProperties: Each caller passes a result of `subarray`.
 const isZero = (bytes: Uint8Array): boolean => zeros.compare(bytes, 0, bytes.length, 0, bytes.length) === 0
 
 /** Lists the parts of a change that read as zeros on `disk`, although they were written as something else. */

@@ -240,6 +240,7 @@ export class SystemCalls {
   #isUnwritten(descriptor: number, data: Buffer): boolean {
     if (this.#unwritten?.descriptor !== descriptor) return false
     const { bytes } = this.#unwritten
+    // biome-ignore lint/nursery/noJsRestrictedProperties: Both are results of `subarray`.
     return data.subarray(0, bytes.length).equals(bytes.subarray(0, data.length))
   }
 

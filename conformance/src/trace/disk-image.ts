@@ -93,6 +93,7 @@ export function correctModel(model: DiskState, real: DiskState): DiskState {
   for (const [name] of model.namesIn(rootInode).entries()) disk = disk.setName(rootInode, name, undefined)
   for (const { directory, name, path, node } of real.paths()) {
     const [content, parent, twin] = [real.contentOf(node), nodes.get(directory) as Inode, modelled.get(path)]
+    // biome-ignore lint/nursery/noJsRestrictedProperties: Both are in the shared Buffer pool.
     const isCorrect = twin !== undefined && content && model.contentOf(twin)?.hash().equals(content.hash())
     const existing = nodes.get(node) ?? (isCorrect ? twin : undefined)
     disk =
@@ -148,9 +149,11 @@ export function* readBlocks(
   for (let offset = 0; offset < size && (offset === 0 || unseenBytes > 0); offset += chunk.length) {
     budget.spend(Math.min(chunk.length, size - offset), 'bytes to read, including holes', label, size)
     const length = fs.readSync(descriptor, chunk, 0, chunk.length, offset)
+    // biome-ignore lint/nursery/noJsRestrictedProperties: Both are too large for the heap.
     if (chunk.fill(0, length).equals(zeros)) continue
     for (let at = 0; at < length; at += blockBytes) {
       const block = chunk.subarray(at, at + blockBytes)
+      // biome-ignore lint/nursery/noJsRestrictedProperties: Both are too large for the heap.
       if (block.compare(zeros, 0, blockBytes) === 0) continue
       unseenBytes -= blockBytes
       budget.spend(blockBytes, 'bytes of data', label, size)

@@ -204,6 +204,7 @@ function refresh(file: WatchedFile, budget: Budget): boolean {
   if (size !== before.size) file.content = before.resize(size)
   const unvisited = new Map(file.content.blocks())
   for (const [offset, bytes] of readBlocks(descriptor, file.path, budget)) {
+    // biome-ignore lint/nursery/noJsRestrictedProperties: Both are too large for the heap.
     if (!unvisited.get(offset)?.equals(bytes)) file.content = file.content.write(offset, bytes)
     unvisited.delete(offset)
   }

@@ -19,6 +19,7 @@ export function findMappedWrites(before: Content, after: Content): MappedWrite[]
   const writes: MappedWrite[] = []
   for (const start of [...new Set([...oldPages.keys(), ...newPages.keys()])].sort((a, b) => a - b)) {
     const [oldPage, newPage] = [oldPages.get(start) ?? zeros, newPages.get(start) ?? zeros]
+    // biome-ignore lint/nursery/noJsRestrictedProperties: Both are too large for the heap.
     if (oldPage.equals(newPage)) continue
     const [from, to] = findChangedSectors(oldPage, newPage, Math.min(blockBytes, size - start))
     if (from >= to) continue
@@ -36,6 +37,7 @@ function findChangedSectors(one: Buffer, other: Buffer, length: number): [from: 
   let [from, to] = [blockBytes, 0]
   for (let at = 0; at < length; at += sectorBytes) {
     const end = Math.min(length, at + sectorBytes)
+    // biome-ignore lint/nursery/noJsRestrictedProperties: Both are too large for the heap.
     if (one.compare(other, at, end, at, end) !== 0) [from, to] = [Math.min(from, at), end]
   }
   return [from, to]

@@ -22,7 +22,8 @@ test('crc32() matches zlib for any non-empty input and seed', async () => {
       bytes.filter(({ length }) => length > 0),
       seed,
       (input, initial) => {
-        assert.equal(crc32(input, initial), zlibCrc32(input, initial))
+        // `subarray` moves the input out of the heap. See `heap-arrays.ts`.
+        assert.equal(crc32(input, initial), zlibCrc32(input.subarray(), initial))
       },
     ),
     propertyParameters(3000),

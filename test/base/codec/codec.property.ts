@@ -3,7 +3,7 @@ import { createContext } from 'node:vm'
 import { MessageChannel, moveMessagePortToContext, receiveMessageOnPort } from 'node:worker_threads'
 import * as fc from 'fast-check'
 import { onTestFinished, test } from 'vitest'
-import { createCborCodec } from '../../../src/base/codec/index.ts'
+import { compareBytes, createCborCodec } from '../../../src/base/codec/index.ts'
 import { propertyParameters } from '../../support/property-parameters.ts'
 
 const codec = createCborCodec<unknown>()
@@ -268,7 +268,7 @@ function isLooselyEqual(a: unknown, b: unknown): boolean {
   if (a instanceof Map && b instanceof Map) return isLooselyEqual([...a], [...b])
   if (a instanceof Set && b instanceof Set) return isLooselyEqual([...a], [...b])
   if (a instanceof Date && b instanceof Date) return Object.is(a.getTime(), b.getTime())
-  if (a instanceof Uint8Array && b instanceof Uint8Array) return Buffer.compare(a, b) === 0
+  if (a instanceof Uint8Array && b instanceof Uint8Array) return compareBytes(a, b) === 0
   if (Array.isArray(a) !== Array.isArray(b)) return false
   if (Array.isArray(a) && Array.isArray(b)) {
     return a.length === b.length && a.every((element, position) => isLooselyEqual(element, b[position]))

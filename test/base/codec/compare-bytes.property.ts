@@ -8,7 +8,8 @@ test('compareBytes() matches Buffer.compare() after a common prefix of any lengt
   const [prefix, suffix] = [fc.uint8Array({ maxLength: 130, size: 'max' }), fc.uint8Array({ maxLength: 3 })]
   const property = fc.property(prefix, suffix, suffix, (common, first, second) => {
     const [left, right] = [Uint8Array.of(...common, ...first), Buffer.concat([common, second])]
-    assert.equal(compareBytes(left, right), Buffer.compare(left, right))
+    // biome-ignore lint/nursery/noJsRestrictedProperties: `subarray` moves both arrays out of the heap.
+    assert.equal(compareBytes(left, right), Buffer.compare(left.subarray(), right.subarray()))
   })
   await fc.assert(property, propertyParameters(2000))
 })

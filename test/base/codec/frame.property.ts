@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import * as fc from 'fast-check'
 import { test } from 'vitest'
 import {
+  compareBytes,
   decodeFrame,
   decodeFrameInPlace,
   encodeFrame,
@@ -20,7 +21,7 @@ test('a payload round-trips under the same key', async () => {
     fc.property(key, payload, (storageKey, bytes) => {
       const { payload: read, error } = decodeFrame(storageKey, encodeFrame(storageKey, bytes))
       assert.equal(error, undefined)
-      assert.ok(read && Buffer.compare(read, bytes) === 0)
+      assert.ok(read && compareBytes(read, bytes) === 0)
     }),
     propertyParameters(100),
   )
@@ -56,7 +57,7 @@ test('detects any burst error of up to four bytes', async () => {
         if (from + offset < frame.length) frame[from + offset] = (frame[from + offset] ?? 0) ^ byte
       })
       const { error } = decodeFrame(storageKey, frame)
-      assert.equal(error?.kind, before.equals(frame) ? undefined : 'checksum')
+      assert.equal(error?.kind, compareBytes(before, frame) === 0 ? undefined : 'checksum')
     }),
     propertyParameters(200),
   )
@@ -83,7 +84,7 @@ test('detects a truncated or extended frame', async () => {
 test('detects a frame read under the wrong key', async () => {
   await fc.assert(
     fc.property(key, key, payload, (storageKey, other, bytes) => {
-      fc.pre(Buffer.compare(storageKey, other) !== 0)
+      fc.pre(compareBytes(storageKey, other) !== 0)
       assert.ok(decodeFrame(other, encodeFrame(storageKey, bytes)).error)
     }),
     propertyParameters(100),
@@ -109,7 +110,7 @@ test('decodeFrameInPlace() agrees with decodeFrame() and does not copy', async (
       const [opened, decoded] = [decodeFrameInPlace(storageKey, frame), decodeFrame(storageKey, frame)]
       assert.deepEqual(opened.error, decoded.error)
       if (opened.payload === undefined) return
-      assert.ok(Buffer.compare(opened.payload, decoded.payload ?? Buffer.of()) === 0)
+      assert.ok(compareBytes(opened.payload, decoded.payload ?? Buffer.of()) === 0)
       assert.equal(opened.payload.buffer, frame.buffer)
     }),
     propertyParameters(50),

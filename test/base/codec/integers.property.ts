@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import * as fc from 'fast-check'
 import { test } from 'vitest'
-import { readU32, readU64, writeU32, writeU64 } from '../../../src/base/codec/index.ts'
+import { compareBytes, readU32, readU64, writeU32, writeU64 } from '../../../src/base/codec/index.ts'
 import { propertyParameters } from '../../support/property-parameters.ts'
 
 const edges = [0, 1, 255, 256, 2 ** 31, 2 ** 32 - 1, 2 ** 32, 2 ** 32 + 1, 2 ** 52, Number.MAX_SAFE_INTEGER]
@@ -34,7 +34,7 @@ test('readU64() is the inverse of writeU64()', async () => {
 test('encoded integers sort in numeric order', async () => {
   await fc.assert(
     fc.property(index, index, (a, b) => {
-      assert.equal(Buffer.compare(encode(a), encode(b)), Math.sign(a - b))
+      assert.equal(compareBytes(encode(a), encode(b)), Math.sign(a - b))
     }),
     propertyParameters(2000),
   )

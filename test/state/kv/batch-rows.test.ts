@@ -1,5 +1,6 @@
 /** Tests writing the rows of a batch to LMDB. */
 import { expect, onTestFinished, test } from 'vitest'
+import { compareBytes } from '../../../src/base/codec/index.ts'
 import { type Command, LmdbStateMachine } from '../../../src/state/kv/index.ts'
 import { applyNext } from '../../support/apply-next.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
@@ -28,7 +29,7 @@ test('preserves rows of varied lengths across a reopen', async () => {
   await machine.close()
   const reopened = await start(directory)
   const wrong = lengths.flatMap((_, index) =>
-    Buffer.compare(reopened.get(Buffer.from(keyAt(index)))?.value ?? Buffer.of(1), valueAt(index)) === 0
+    compareBytes(reopened.get(Buffer.from(keyAt(index)))?.value ?? Buffer.of(1), valueAt(index)) === 0
       ? []
       : [index],
   )

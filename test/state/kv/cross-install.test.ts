@@ -4,6 +4,7 @@ import { describe, expect, test } from 'vitest'
 import { exportSnapshot } from '../../../conformance/src/holdfast/subjects/state-machine-driver.ts'
 import { applyModelEntries, put } from '../../../conformance/src/holdfast/subjects/state-machine-entries.ts'
 import { SeededRandom } from '../../../failpoints/index.ts'
+import { compareBytes } from '../../../src/base/codec/index.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
 import { backends, fileAdapter, startStore } from './adapters.ts'
 import { applySteps, computeDigest, transfer } from './expectations.ts'
@@ -66,7 +67,7 @@ describe.each(backends)('from $name', (sender) => {
         await source.execute(changes)
         chunks.push(Buffer.from(chunk))
       }
-      return Buffer.concat(chunks).equals(image)
+      return compareBytes(Buffer.concat(chunks), image) === 0
     }
     expect([isRepeatable, await read(), ...(await Promise.all([read(), read()]))]).toEqual(
       Array(4).fill(true),

@@ -1,6 +1,7 @@
 /** Tests zero-copy row iteration on each backend. */
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
+import { compareBytes } from '../../../src/base/codec/index.ts'
 import type { PinnedState } from '../../../src/state/kv/backend.ts'
 import { initialAppliedState, type Row } from '../../../src/state/kv/commands/values.ts'
 import { MemoryState } from '../../../src/state/kv/file-state/memory-state.ts'
@@ -59,7 +60,7 @@ test.each([
     const visited: string[] = []
     const stopKey = state.forEachRow(from, (row) => visited.push(formatRow(row)) > 0)
     expect(stopKey).toBeUndefined()
-    const expected = rows.filter(({ key }) => from === undefined || Buffer.compare(key, from) >= 0)
+    const expected = rows.filter(({ key }) => from === undefined || compareBytes(key, from) >= 0)
     expect(visited).toStrictEqual(expected.map(formatRow))
   }
 })

@@ -1,6 +1,7 @@
 /** The applier's clock under Paxos. `test/state/applier-clock.property.ts` has the same checks for Raft. */
 import * as fc from 'fast-check'
 import { beforeEach, expect, onTestFinished, test } from 'vitest'
+import { compareBytes } from '../../../src/base/codec/index.ts'
 import { assertReaching, propertyParameters } from '../../support/property-parameters.ts'
 import { commit, elect, type Member, openMember, read, replicate, snapshotOf } from './fixtures.ts'
 
@@ -98,7 +99,7 @@ test('restarts, new leaders, replaced entries and installations shorten no TTL',
       ...decided.slice(0, log.firstIndex),
       ...log
         .read(log.firstIndex, log.nextIndex)
-        .map((entry) => stamps.find(({ data }) => Buffer.compare(data, entry) === 0) as Stamp),
+        .map((entry) => stamps.find(({ data }) => compareBytes(data, entry) === 0) as Stamp),
     ]
     const awaitsRestore = ({ acceptor, applier }: Member) =>
       applier.applied.index < acceptor.logStore.firstIndex

@@ -10,6 +10,7 @@ import { openLmdbLog } from '../../../src/api/lmdb.ts'
 import { Acceptor, type PaxosMessage } from '../../../src/api/paxos.ts'
 import { SnapshotStore } from '../../../src/api/raft.ts'
 import { Applier } from '../../../src/api/state-machine.ts'
+import { compareBytes } from '../../../src/base/codec/index.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
 import { canMount, fillUp, mountTmpfs } from '../../support/tmpfs.ts'
 
@@ -171,7 +172,9 @@ async function expectProgress(nodes: Nodes, length: number): Promise<void> {
   await commit(nodes, nodes[1])
   for (const { applier, machine } of nodes) {
     expect(applier.applied).toMatchObject({ index: length + 1, revision: length + 1 })
-    expect(Buffer.alloc(valueBytes, `${length} `).equals(machine.get(key)?.value ?? Buffer.of())).toBe(true)
+    expect(compareBytes(Buffer.alloc(valueBytes, `${length} `), machine.get(key)?.value ?? Buffer.of())).toBe(
+      0,
+    )
   }
 }
 

@@ -2,6 +2,7 @@
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { expect, onTestFinished, test, vi } from 'vitest'
+import { compareBytes } from '../../../src/base/codec/index.ts'
 import { decorate, nodeFileSystem, type OpenFile, Path } from '../../../src/base/files/index.ts'
 import { SimulatedDisk } from '../../../src/disk/index.ts'
 import { listSegments, segmentName } from '../../../src/storage/journal/index.ts'
@@ -104,7 +105,7 @@ test.each([
   for (const fraction of [0.85, 0.31]) {
     const index = Math.floor(fraction * count)
     const bytesRead = countBytes(disk, 'read')
-    expect(Buffer.concat(log.read(index, index + 1)).equals(entry(index, bytes))).toBe(true)
+    expect(compareBytes(Buffer.concat(log.read(index, index + 1)), entry(index, bytes))).toBe(0)
     expect(bytesRead()).toBeGreaterThan(bytes)
     expect(bytesRead()).toBeLessThan(maxBytes)
   }
@@ -172,7 +173,9 @@ test('an idle log frees its buffers without a garbage collection, and stays usab
   disk.advanceTime(4000)
   expect(before - process.memoryUsage().arrayBuffers).toBeGreaterThan(7.5 * mebibyte)
   append(log, 100)
-  expect(Buffer.concat(log.read(8, 10)).equals(Buffer.concat([entry(8, mebibyte), entry(9, 100)]))).toBe(true)
+  expect(
+    compareBytes(Buffer.concat(log.read(8, 10)), Buffer.concat([entry(8, mebibyte), entry(9, 100)])),
+  ).toBe(0)
 })
 
 test('commits of 4 MiB are written once, and their larger segments block no vote on a full disk', async () => {
@@ -249,7 +252,7 @@ test('hundreds of logs keep at most 128 files open for reads, and none once they
   for (const log of logs) onTestFinished(() => log.close())
   for (const log of logs) while (log.nextIndex < 3) append(log, 3000)
   for (const log of [...logs, ...logs])
-    for (const index of [1, 0]) expect(entry(index, 3000).compare(log.get(index) as Uint8Array)).toBe(0)
+    for (const index of [1, 0]) expect(compareBytes(entry(index, 3000), log.get(index) as Uint8Array)).toBe(0)
   expect(reading.size).toBeGreaterThan(1)
   expect(reading.size).toBeLessThanOrEqual(128)
   for (const log of logs) log.writeSync([{ kind: 'trim', upTo: 2 }])

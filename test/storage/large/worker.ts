@@ -20,6 +20,7 @@ import { type BatchCommand, FileStateMachine, LmdbStateMachine } from 'holdfast/
 import { LmdbEnvironment, listLmdbLogs, openLmdbLogIn, removeLmdbLog } from 'holdfast/lmdb'
 import { type PaxosOp, PaxosStorage } from 'holdfast/paxos'
 import { open } from 'lmdb'
+import { compareBytes } from '../../../src/base/codec/index.ts'
 import { bytesOf, keyOf, keysAfter, keysOf, logAfter, type StoreKind, type Write } from './expected.ts'
 
 /** The writes of a store, of which the first `acknowledged` must have survived. */
@@ -70,7 +71,7 @@ const entriesOf = (name: string, { from, count, generation }: Write): Buffer[] =
 function isValueOf(name: string, generation: number | undefined, found: Uint8Array | undefined): boolean {
   return generation === undefined
     ? found === undefined
-    : bytesOf(name, -1, generation).equals(found ?? Buffer.of())
+    : compareBytes(bytesOf(name, -1, generation), found ?? Buffer.of()) === 0
 }
 
 function plainGroup(name: string, log: LogStore): Group {
@@ -145,7 +146,7 @@ function findDifference(
   let end = state.next
   for (const { from, generation } of state.sources) {
     for (let index = Math.max(from, state.first); index < end; index++)
-      if (!bytesOf(name, index, generation).equals(group.log.get(index) ?? Buffer.of()))
+      if (compareBytes(bytesOf(name, index, generation), group.log.get(index) ?? Buffer.of()) !== 0)
         return `entry ${index} differs`
     end = Math.min(end, from)
   }
@@ -215,7 +216,10 @@ async function openState(store: FileStateMachine | LmdbStateMachine): Promise<St
       for (let gte: Uint8Array | undefined = keyOf(0); gte !== undefined;) {
         const { items, next } = store.scan({ gte, limit: 1000 })
         for (const [key, { value }] of items)
-          if (!keyOf(nextKey()).equals(key) || !bytesOf(name, number, generations[number] ?? 0).equals(value))
+          if (
+            compareBytes(keyOf(nextKey()), key) !== 0 ||
+            compareBytes(bytesOf(name, number, generations[number] ?? 0), value) !== 0
+          )
             assert.fail(`${name} lost an acknowledged write: key ${number} differs`)
         gte = next
       }

@@ -12,7 +12,7 @@ import {
   type LogOp,
   type LogStore,
 } from '../../../src/api/holdfast.ts'
-import { encodeFrame } from '../../../src/base/codec/index.ts'
+import { compareBytes, encodeFrame } from '../../../src/base/codec/index.ts'
 import { Path } from '../../../src/base/files/index.ts'
 import { verifyStores } from '../../../src/cli/check-stores.ts'
 import { LmdbEnvironment } from '../../../src/storage/lmdb/index.ts'
@@ -440,7 +440,7 @@ describe('invalid directories', () => {
     void unrelated.close()
     const before = readFileSync(join(directory, 'data.mdb'))
     expect(errorOf(() => openLmdbLog(directory, { create: true }))).toBeInstanceOf(LogNotFoundError)
-    expect(readFileSync(join(directory, 'data.mdb')).equals(before)).toBe(true)
+    expect(compareBytes(readFileSync(join(directory, 'data.mdb')), before)).toBe(0)
   })
 
   test.each([

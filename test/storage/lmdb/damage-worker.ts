@@ -6,6 +6,7 @@ import { CorruptionError, type LogStore, WriteFailedError } from 'holdfast'
 import { Path } from 'holdfast/internal'
 import { verifyStores } from 'holdfast/internal/cli'
 import { LmdbEnvironment, openLmdbLogIn } from 'holdfast/lmdb'
+import { compareBytes } from '../../../src/base/codec/index.ts'
 
 /** Flips one bit, or replaces the content of a page with that of another. */
 export type Damage =
@@ -59,7 +60,7 @@ function observe(damage?: Damage): string {
 async function checkRefusal(damage: Damage): Promise<string> {
   if (!('bit' in damage && damage.isInRootPage)) return 'refused'
   const after = readFileSync(join(scratch, 'data.mdb')).subarray(0, intact.length)
-  if (after.equals(copyWith(damage))) return 'refused'
+  if (compareBytes(after, copyWith(damage)) === 0) return 'refused'
   const checks = await verifyStores(new Path(scratch))
   return checks.some(({ errors }) => errors.length > 0) ? 'refused' : 'wrong: destroyed by a commit'
 }

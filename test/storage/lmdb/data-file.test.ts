@@ -5,6 +5,7 @@ import { expect, test } from 'vitest'
 import { CorruptionError, type LogOp, openLog } from '../../../src/api/holdfast.ts'
 import { FileStateMachine, LmdbStateMachine } from '../../../src/api/kv.ts'
 import { LmdbEnvironment, openLmdbLog, openLmdbLogIn, removeLmdbLog } from '../../../src/api/lmdb.ts'
+import { compareBytes } from '../../../src/base/codec/index.ts'
 import { Path } from '../../../src/base/files/index.ts'
 import { verifyStores } from '../../../src/cli/check-stores.ts'
 import { readItems } from '../../../src/cli/dump.ts'
@@ -29,7 +30,7 @@ test('preallocation keeps the pages with which LMDB has extended the file', () =
   preallocator.close()
   void root.close()
   expect(statSync(file).size).toBeGreaterThan(written.length)
-  expect(readFileSync(file).subarray(0, written.length).equals(written)).toBe(true)
+  expect(compareBytes(readFileSync(file).subarray(0, written.length), written)).toBe(0)
 })
 
 test('a file may end before its last page if only free pages are missing, but not a used one', () => {
@@ -94,7 +95,7 @@ test.each([
   expect(() => LmdbEnvironment.open(directory, create).close()).toThrow(
     /page \d+ of the data file is damaged/,
   )
-  expect(readFileSync(file).equals(bytes)).toBe(true)
+  expect(compareBytes(readFileSync(file), bytes)).toBe(0)
 })
 
 /** Wipes the page of the free list, which no read needs. */

@@ -5,6 +5,7 @@ import { SimulatedDisk } from '../../../src/api/disk.ts'
 import { createCborCodec, openSharedLog, SharedJournal } from '../../../src/api/holdfast.ts'
 import { PaxosStorage } from '../../../src/api/paxos.ts'
 import { MemorySnapshotStore, RaftStorage } from '../../../src/api/raft.ts'
+import { compareBytes } from '../../../src/base/codec/index.ts'
 import { logBackends } from '../../support/log-backends.ts'
 import { propertyParameters } from '../../support/property-parameters.ts'
 
@@ -48,11 +49,11 @@ describe.for(Object.entries(logBackends))('%s', ([, open]) => {
         for (const [at, entry] of entries.entries()) kept.push([entry, stored[from + at] as Buffer])
         if (entries.length === 0 || step.use === 'keep') continue
         const [last, expected] = kept.pop() as [Uint8Array, Buffer]
-        expect(expected.equals(last)).toBe(true)
+        expect(compareBytes(expected, last)).toBe(0)
         if (step.use === 'change') last.fill(0xff)
         else structuredClone(last, { transfer: [last.buffer as ArrayBuffer] })
       }
-      expect(kept.findIndex(([actual, expected]) => !expected.equals(actual))).toBe(-1)
+      expect(kept.findIndex(([actual, expected]) => compareBytes(expected, actual) !== 0)).toBe(-1)
     })
     await fc.assert(property, propertyParameters(60))
   })

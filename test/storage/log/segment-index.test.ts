@@ -9,6 +9,7 @@ import {
   SharedJournal,
   type SharedJournalOptions,
 } from '../../../src/api/holdfast.ts'
+import { compareBytes } from '../../../src/base/codec/index.ts'
 import { decorate, Path } from '../../../src/base/files/index.ts'
 import { SimulatedDisk } from '../../../src/disk/index.ts'
 import { sealsOf } from '../../support/seals.ts'
@@ -163,10 +164,10 @@ describe('a rewrite loses nothing', () => {
       quiet.writeSync([{ kind: 'trim', upTo: 1 }])
       for (let round = 0; round < 100; round++)
         busy.writeSync([...append(1, 1000), { kind: 'trim', upTo: busy.nextIndex }])
-      expect(contentOf(quiet).equals(expected)).toBe(true)
+      expect(compareBytes(contentOf(quiet), expected)).toBe(0)
       journal.close()
       const reopened = reopen()
-      expect(contentOf(reopened.quiet).equals(expected)).toBe(true)
+      expect(compareBytes(contentOf(reopened.quiet), expected)).toBe(0)
       reopened.journal.close()
     }
     return { seals, quietRowsOf, rewrite, failpoints: options.failpoints }

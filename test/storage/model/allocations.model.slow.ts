@@ -4,7 +4,6 @@
  */
 import { cpSync } from 'node:fs'
 import { join } from 'node:path'
-import { crc32 } from 'node:zlib'
 import * as fc from 'fast-check'
 import { expect, test, vi } from 'vitest'
 import { SimulatedDisk } from '../../../src/api/disk.ts'
@@ -23,6 +22,7 @@ import { FileStateMachine, type KeyValueStore, LmdbStateMachine } from '../../..
 import { openLmdbLog } from '../../../src/api/lmdb.ts'
 import { PaxosStorage } from '../../../src/api/paxos.ts'
 import { RaftStorage } from '../../../src/api/raft.ts'
+import { crc32 } from '../../../src/base/codec/index.ts'
 import { applyNext } from '../../support/apply-next.ts'
 import { FailingAllocations } from '../../support/failing-allocations.ts'
 import { modelDisk } from '../../support/model-disk.ts'
@@ -158,7 +158,7 @@ const append = (bytes: number, fill: number, count = 1): LogOp => ({
   kind: 'append',
   entries: Array.from({ length: count }, () => Buffer.alloc(bytes, fill)),
 })
-const digest = (bytes: Uint8Array | undefined) => bytes && crc32(bytes)
+const digest = (bytes: Uint8Array | undefined) => bytes && crc32(bytes, 0)
 
 const contentOfLog = (log: LogStore) => [
   log.nextIndex,

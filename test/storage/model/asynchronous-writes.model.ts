@@ -4,6 +4,7 @@ import { setImmediate } from 'node:timers/promises'
 import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { bytesCodec, type LogOp, openLog, SharedJournal } from '../../../src/api/holdfast.ts'
+import { compareBytes } from '../../../src/base/codec/index.ts'
 import { decorate, type FileSystem } from '../../../src/base/files/index.ts'
 import { SimulatedDisk } from '../../../src/disk/index.ts'
 import { PaxosStorage } from '../../../src/storage/paxos/index.ts'
@@ -82,9 +83,9 @@ test('write and defer never flush or fill a file on the event loop, except to en
     expect(blocking).toEqual([])
     using recovered = openLog('/log', { fileSystem: disk.crash() })
     expect(recovered.nextIndex).toBe(log.nextIndex)
-    expect(
-      Buffer.compare(recovered.getMeta('value') ?? Buffer.of(), log.getMeta('value') ?? Buffer.of()),
-    ).toBe(0)
+    expect(compareBytes(recovered.getMeta('value') ?? Buffer.of(), log.getMeta('value') ?? Buffer.of())).toBe(
+      0,
+    )
     log.close()
   })
   const growsBehindValue = (['value', 'newKeys'] as const).map((kind) => ({

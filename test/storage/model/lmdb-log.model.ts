@@ -1,11 +1,11 @@
 /** Compares LMDB logs that share an environment with journals, under group commits, long truncations and removals. */
 import { join } from 'node:path'
-import { crc32 } from 'node:zlib'
 import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { FailpointRegistry } from '../../../failpoints/index.ts'
 import { type LogOp, type LogStore, MemoryLog } from '../../../src/api/holdfast.ts'
 import { LmdbEnvironment, openLmdbLogIn, removeLmdbLog } from '../../../src/api/lmdb.ts'
+import { crc32 } from '../../../src/base/codec/index.ts'
 import { Path } from '../../../src/base/files/index.ts'
 import type { FailureEvent } from '../../../src/base/index.ts'
 import { readMetaPages } from '../../../src/storage/lmdb/data-file.ts'
@@ -25,7 +25,7 @@ const append = (count: number): LogOp[] => [{ kind: 'append', entries: smallEntr
 
 function observe(log: LogStore) {
   const { firstIndex, nextIndex, compactedIndex } = log
-  const entries = Array.from(log.entries(), ({ index, value }) => `${index}=${crc32(value)}`).join(' ')
+  const entries = Array.from(log.entries(), ({ index, value }) => `${index}=${crc32(value, 0)}`).join(' ')
   return { firstIndex, nextIndex, compactedIndex, entries, meta: log.getMeta('key'), audit: log.audit() }
 }
 

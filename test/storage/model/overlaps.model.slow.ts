@@ -8,7 +8,6 @@
  *     power failures                                       ^             ^
  */
 import assert from 'node:assert/strict'
-import { crc32 } from 'node:zlib'
 import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import type { DiskCall, DiskFault, SimulatedDisk } from '../../../src/api/disk.ts'
@@ -21,6 +20,7 @@ import {
   SharedJournal,
   WriteFailedError,
 } from '../../../src/api/holdfast.ts'
+import { crc32 } from '../../../src/base/codec/index.ts'
 import { modelDisk } from '../../support/model-disk.ts'
 import { effort, propertyParameters } from '../../support/property-parameters.ts'
 import { casesToRun } from '../../support/repetitions.ts'
@@ -65,8 +65,9 @@ const keys = ['a', 'b', 'c', 'd', 'e', 'f', 'vote']
 
 function applied(content: Content, op: Op): Content {
   const { nextIndex } = content
-  if (op.kind === 'setMeta') return { ...content, [op.key]: crc32(op.value) }
-  if (op.kind === 'append') return { ...content, [nextIndex]: crc32(op.entries[0]), nextIndex: nextIndex + 1 }
+  if (op.kind === 'setMeta') return { ...content, [op.key]: crc32(op.value, 0) }
+  if (op.kind === 'append')
+    return { ...content, [nextIndex]: crc32(op.entries[0], 0), nextIndex: nextIndex + 1 }
   const kept = Object.entries(content).filter(([name]) => !(Number(name) < op.upTo))
   return { ...Object.fromEntries(kept), nextIndex }
 }
@@ -74,7 +75,9 @@ function applied(content: Content, op: Op): Content {
 function contentOf(log: LogStore): Content {
   const values = keys.map((key) => [key, log.getMeta(key)] as const)
   const entries = Array.from(log.entries(), ({ index, value }) => [index, value] as const)
-  const checksums = [...values, ...entries].flatMap(([name, bytes]) => (bytes ? [[name, crc32(bytes)]] : []))
+  const checksums = [...values, ...entries].flatMap(([name, bytes]) =>
+    bytes ? [[name, crc32(bytes, 0)]] : [],
+  )
   return { ...Object.fromEntries(checksums), nextIndex: log.nextIndex }
 }
 

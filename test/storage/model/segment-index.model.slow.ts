@@ -11,6 +11,7 @@ import {
   openSharedLog,
   SharedJournal,
 } from '../../../src/api/holdfast.ts'
+import { compareBytes } from '../../../src/base/codec/index.ts'
 import { Path, readFileSync } from '../../../src/base/files/index.ts'
 import { SimulatedDisk } from '../../../src/disk/index.ts'
 import { segmentName } from '../../../src/storage/journal/index.ts'
@@ -103,7 +104,7 @@ class Store {
       assert.deepEqual([log.firstIndex, log.nextIndex], [first, first + entries.length])
       for (const [position, entry] of [...entries.entries()].reverse())
         assert(
-          entry.equals(log.get(first + position) ?? Buffer.of()),
+          compareBytes(entry, log.get(first + position) ?? Buffer.of()) === 0,
           `entry ${first + position} of log ${at}`,
         )
     }

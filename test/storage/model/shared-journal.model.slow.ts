@@ -22,6 +22,7 @@ import {
   SharedJournal,
   WriteFailedError,
 } from '../../../src/api/holdfast.ts'
+import { compareBytes } from '../../../src/base/codec/index.ts'
 import { Path, readFileSync } from '../../../src/base/files/index.ts'
 import { type DiskCall, type DiskFault, SimulatedDisk } from '../../../src/disk/index.ts'
 import { findJournal, segmentName } from '../../../src/storage/journal/index.ts'
@@ -69,7 +70,9 @@ function holds(log: LogStore | undefined, content: Content | undefined, onCorrup
   const equals = (expected: Buffer | undefined, read: () => Uint8Array | undefined): boolean => {
     try {
       const found = read()
-      return expected === undefined || found === undefined ? found === expected : expected.equals(found)
+      return expected === undefined || found === undefined
+        ? found === expected
+        : compareBytes(expected, found) === 0
     } catch (error) {
       if (onCorrupt === undefined || !(error instanceof CorruptionError)) throw error
       onCorrupt()
@@ -396,7 +399,7 @@ class Run {
       const [index, { first, entries }] = [log.durableIndex - 1, this.#visible(name)]
       if (index >= first)
         assert(
-          entries[index - first]?.equals(survivor.get(index) ?? Buffer.of()),
+          compareBytes(entries[index - first] as Buffer, survivor.get(index) ?? Buffer.of()) === 0,
           `entry ${index} of "${name}" is lost`,
         )
     }

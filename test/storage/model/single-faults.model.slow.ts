@@ -10,6 +10,7 @@ import { SimulatedDisk } from '../../../src/api/disk.ts'
 import { HoldfastError, openLog, type StoreObserver } from '../../../src/api/holdfast.ts'
 import { FileStateMachine } from '../../../src/api/kv.ts'
 import { SnapshotStore } from '../../../src/api/raft.ts'
+import { compareBytes } from '../../../src/base/codec/index.ts'
 import { propertyParameters } from '../../support/property-parameters.ts'
 
 interface Step {
@@ -133,7 +134,9 @@ async function run(open: Subject['open'], history: readonly Step[], failing: num
   await store.write(history.length, Buffer.of(0), 0).catch(reject)
   const recovered = await open({ fileSystem: crashed })
   const values = await recovered.read([...acknowledged.keys()])
-  const lost = [...acknowledged].filter(([, value]) => !values.some((found) => found && value.equals(found)))
+  const lost = [...acknowledged].filter(
+    ([, value]) => !values.some((found) => found && compareBytes(value, found) === 0),
+  )
   await Promise.allSettled([recovered, store].map(async ({ close }) => close()))
 
   const description = `after a failed ${fault?.syscall} of ${fault?.path}`

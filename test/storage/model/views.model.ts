@@ -10,6 +10,7 @@ import {
   openSharedLog,
   SharedJournal,
 } from '../../../src/api/holdfast.ts'
+import { compareBytes } from '../../../src/base/codec/index.ts'
 import { Path } from '../../../src/base/files/index.ts'
 import { SimulatedDisk } from '../../../src/disk/index.ts'
 import { openSharedJournalView } from '../../../src/storage/log/index.ts'
@@ -72,7 +73,7 @@ test.for(Object.entries(journals))(
         const [seen, kept] = [view(visible), view(surviving)]
         expect(seen.durableIndex).toBeLessThanOrEqual(kept.nextIndex)
         for (const { index, value } of seen.entries(undefined, seen.durableIndex))
-          expect(Buffer.compare(value, kept.get(index) ?? Buffer.of())).toBe(0)
+          expect(compareBytes(value, kept.get(index) ?? Buffer.of())).toBe(0)
       }
     })
     await fc.assert(property, propertyParameters(10))

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { spawn, spawnSync } from 'node:child_process'
 import { readdirSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
+import { compareBytes } from '../../../src/base/codec/index.ts'
 import { SnapshotStore } from '../../../src/storage/snapshots/index.ts'
 import { readAll } from './fixtures.ts'
 
@@ -104,7 +105,10 @@ export async function assertRecovered(
     assert(started.includes(id), `snapshot ${id} is a phantom write`)
     assert(!removed.includes(id), `removed snapshot ${id} was resurrected`)
     assert.deepStrictEqual(Buffer.from(membership ?? []), Buffer.from(`members at ${index}`))
-    assert((await readAll(store, id)).equals(Buffer.alloc(bytes, index)), `snapshot ${id} has the wrong data`)
+    assert(
+      compareBytes(await readAll(store, id), Buffer.alloc(bytes, index)) === 0,
+      `snapshot ${id} has the wrong data`,
+    )
   }
   await assertWritable(store)
 }

@@ -7,6 +7,7 @@ import { join } from 'node:path'
 import * as fc from 'fast-check'
 import { test } from 'vitest'
 import { FailpointRegistry } from '../../../failpoints/index.ts'
+import { compareBytes } from '../../../src/base/codec/index.ts'
 import { SnapshotStore, type SnapshotWriter } from '../../../src/storage/snapshots/index.ts'
 import { propertyParameters } from '../../support/property-parameters.ts'
 import { removeDirectory } from '../../support/temporary-directory.ts'
@@ -126,7 +127,8 @@ class Harness {
   }
 
   async checkData(): Promise<void> {
-    for (const { id, data } of this.#published) assert((await readAll(this.#store, id)).equals(data))
+    for (const { id, data } of this.#published)
+      assert(compareBytes(await readAll(this.#store, id), data) === 0)
     assert.equal((await this.#store.latestUsable()).info?.id, this.#sorted()[0]?.id)
     this.#store.close()
   }

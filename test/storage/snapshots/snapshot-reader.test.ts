@@ -5,6 +5,7 @@ import { open } from 'node:fs/promises'
 import { Readable, Writable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import { describe, expect, test } from 'vitest'
+import { compareBytes } from '../../../src/base/codec/index.ts'
 import { SnapshotError } from '../../../src/base/index.ts'
 import {
   createFixture,
@@ -32,7 +33,7 @@ describe('open()', () => {
       const store = openStore()
       const data = createPattern(bytes)
       const { id } = await writeSnapshot(store, {}, data)
-      expect(Buffer.compare(await readAll(store, id), data)).toBe(0)
+      expect(compareBytes(await readAll(store, id), data)).toBe(0)
     },
   )
 
@@ -53,7 +54,7 @@ describe('open()', () => {
       if (chunks.length === 0) await store.remove(id)
       chunks.push(chunk)
     }
-    expect(Buffer.compare(Buffer.concat(chunks), data)).toBe(0)
+    expect(compareBytes(Buffer.concat(chunks), data)).toBe(0)
     expect(store.list()).toStrictEqual([])
   })
 
@@ -63,7 +64,7 @@ describe('open()', () => {
     const { id } = await writeSnapshot(store, {}, data)
     const chunks: Uint8Array[] = []
     for await (const chunk of Readable.toWeb(store.open(id))) chunks.push(chunk)
-    expect(Buffer.compare(Buffer.concat(chunks), data)).toBe(0)
+    expect(compareBytes(Buffer.concat(chunks), data)).toBe(0)
   })
 
   test('respects backpressure', async () => {

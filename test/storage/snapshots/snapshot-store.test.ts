@@ -4,6 +4,7 @@ import { createHash } from 'node:crypto'
 import { mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
+import { compareBytes } from '../../../src/base/codec/index.ts'
 import { InvalidArgumentError, SnapshotError, WriteFailedError } from '../../../src/base/index.ts'
 import { SimulatedDisk } from '../../../src/disk/index.ts'
 import { MemorySnapshotStore, SnapshotStore } from '../../../src/storage/snapshots/index.ts'
@@ -321,7 +322,7 @@ describe('create()', () => {
     const store = openStore()
     const membership = new Uint8Array(maxMembershipBytes).fill(7)
     await writeSnapshot(store, { membership })
-    expect(Buffer.compare(store.list()[0]?.membership ?? Buffer.alloc(0), membership)).toBe(0)
+    expect(compareBytes(store.list()[0]?.membership ?? Buffer.alloc(0), membership)).toBe(0)
   })
 })
 

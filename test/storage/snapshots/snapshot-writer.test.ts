@@ -8,6 +8,7 @@ import { pipeline } from 'node:stream/promises'
 import { ReadableStream } from 'node:stream/web'
 import { describe, expect, test } from 'vitest'
 import { builtInSites } from '../../../failpoints/index.ts'
+import { compareBytes } from '../../../src/base/codec/index.ts'
 import { SnapshotError, WriteFailedError } from '../../../src/base/index.ts'
 import { needs } from '../../support/needs.ts'
 import { openFiles } from '../../support/open-files.ts'
@@ -28,7 +29,7 @@ describe('writing', () => {
     const info = await writer.finish()
     expect(info.bytes).toBe(data.length)
     expect(info.id).toBe(writer.id)
-    expect(Buffer.compare(await readAll(store, info.id), data)).toBe(0)
+    expect(compareBytes(await readAll(store, info.id), data)).toBe(0)
   })
 
   test('stores data from a Web stream', async () => {
@@ -45,7 +46,7 @@ describe('writing', () => {
     })
     await source.pipeTo(Writable.toWeb(writer))
     const { id } = await writer.finish()
-    expect(Buffer.compare(await readAll(store, id), data)).toBe(0)
+    expect(compareBytes(await readAll(store, id), data)).toBe(0)
   })
 
   test('preserves the order of many small queued writes', async () => {

@@ -2,6 +2,7 @@
 import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
+import { compareBytes } from '../../../src/base/codec/index.ts'
 import { isStraceMissing, readCalls, type SystemCall, strace } from '../../support/strace.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
 import { type ChildResult, runToEnd } from './child.ts'
@@ -143,7 +144,7 @@ describe.skipIf(isStraceMissing)('system call failures (needs strace)', () => {
       const store = openStore({ directory: run.directory })
       expect(store.list().map(({ index }) => index)).toStrictEqual([3, 1])
       expect(store.unusable()).toStrictEqual([])
-      expect((await readAll(store, store.list()[0]?.id ?? '')).equals(Buffer.alloc(150_000, 3))).toBe(true)
+      expect(compareBytes(await readAll(store, store.list()[0]?.id ?? ''), Buffer.alloc(150_000, 3))).toBe(0)
     },
   )
 

@@ -221,6 +221,7 @@ const toEntry = (name: string): Uint8Array =>
   name === '' ? new Uint8Array() : Buffer.concat([entryHeader, valueToBytes(name)])
 
 function nameOf(entry: Uint8Array): string {
+  // biome-ignore lint/nursery/noJsRestrictedProperties: Only the first call can move the header.
   const hasHeader = entryHeader.equals(entry.subarray(0, entryHeader.length))
   return consumeValue(hasHeader ? entry.subarray(entryHeader.length) : entry)
 }

@@ -5,12 +5,12 @@
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { type LogStore, openLog, openSharedLog, SharedJournal } from 'holdfast'
+import { compareBytes } from 'holdfast/internal'
 import { FileStateMachine, LmdbStateMachine } from 'holdfast/kv'
 import { LmdbEnvironment, listLmdbLogs, openLmdbLogIn } from 'holdfast/lmdb'
 import { PaxosStorage } from 'holdfast/paxos'
 import { RaftStorage, SnapshotStore } from 'holdfast/raft'
 import { Applier } from 'holdfast/state-machine'
-import { compareBytes } from '../../src/base/codec/index.ts'
 
 type OpenLog = (directory: string) => { readonly log: LogStore; close(): void }
 

@@ -16,11 +16,11 @@ import {
   SharedJournal,
   WriteFailedError,
 } from 'holdfast'
+import { compareBytes } from 'holdfast/internal'
 import { type BatchCommand, FileStateMachine, LmdbStateMachine } from 'holdfast/kv'
 import { LmdbEnvironment, listLmdbLogs, openLmdbLogIn, removeLmdbLog } from 'holdfast/lmdb'
 import { type PaxosOp, PaxosStorage } from 'holdfast/paxos'
 import { open } from 'lmdb'
-import { compareBytes } from '../../../src/base/codec/index.ts'
 import { bytesOf, keyOf, keysAfter, keysOf, logAfter, type StoreKind, type Write } from './expected.ts'
 
 /** The writes of a store, of which the first `acknowledged` must have survived. */

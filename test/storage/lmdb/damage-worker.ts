@@ -3,10 +3,9 @@ import { cpSync, readFileSync, rmSync, statSync, writeFileSync, writeSync } from
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { CorruptionError, type LogStore, WriteFailedError } from 'holdfast'
-import { Path } from 'holdfast/internal'
+import { compareBytes, Path } from 'holdfast/internal'
 import { verifyStores } from 'holdfast/internal/cli'
 import { LmdbEnvironment, openLmdbLogIn } from 'holdfast/lmdb'
-import { compareBytes } from '../../../src/base/codec/index.ts'
 
 /** Flips one bit, or replaces the content of a page with that of another. */
 export type Damage =

@@ -11,7 +11,7 @@ import { readFileSync } from './read-write.ts'
 
 /** How a message names each kind of store, and what opens it. */
 const storeKinds = {
-  log: 'a log, which openLog, RaftStorage.open or PaxosStorage.open opens',
+  log: 'a log, which openLog, RaftStorage.open, Acceptor.open or PaxosStorage.open opens',
   'shared journal': 'a shared journal, which SharedJournal.open opens',
   'state machine': 'a key-value store on files, which FileStateMachine opens',
   'LMDB logs': 'an LMDB environment, which openLmdbLog or LmdbEnvironment.open opens',
